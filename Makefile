@@ -1,7 +1,7 @@
 # Each target runs a script in scripts/. `make` lists the targets.
 SHELL := /bin/sh
 .DEFAULT_GOAL := help
-.PHONY: help up down check test test-all e2e e2e-remote night e2e-kubernetes kubernetes-up kubernetes-down image kubernetes lint bench scale recovery sim versions console pictures dist install-test docs
+.PHONY: help up down check test test-all e2e e2e-remote night e2e-kubernetes kubernetes-up kubernetes-debug kubernetes-down image kubernetes lint bench scale recovery sim fuzz versions console pictures dist install-test docs
 # One thing at a time: each target uses all cores by itself.
 .NOTPARALLEL:
 # These come only from the command line, so that a variable in the environment cannot narrow a test run.
@@ -49,6 +49,9 @@ e2e-kubernetes:  ## test members as pods, node failures and the chart on a local
 kubernetes-up:  ## start that Kubernetes cluster, with the cetcd and etcd images (needs root)
 	@scripts/e2e-kubernetes --up
 
+kubernetes-debug:  ## start that cluster from the debug build; with ARGS='-k NAME', run those pod tests and stop it
+	@scripts/e2e-kubernetes --debug $(or $(ARGS),--up)
+
 kubernetes-down:  ## stop that Kubernetes cluster and delete its data
 	@scripts/bed/bed down
 
@@ -69,6 +72,9 @@ recovery:  ## time recoveries and planned changes against their targets, and upd
 
 sim:  ## run 100,000 simulated scenarios against the real controller and planner
 	@scripts/sim
+
+fuzz:  ## fuzz the WAL reader (needs cargo-fuzz; ARGS=600: seconds)
+	@scripts/fuzz $(ARGS)
 
 dist:  ## build the release files: a tarball, a Debian package, an OCI image and an SBOM
 	@scripts/dist

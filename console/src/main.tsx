@@ -4,6 +4,7 @@ import { StrictMode } from 'react'
 import { createRoot } from 'react-dom/client'
 import { BASE } from './api/base'
 import { ApiError } from './api/client'
+import { linkFailure, redeemLink } from './api/link'
 import { announce } from './i18n'
 import { createConsoleRouter } from './router'
 import { currentSession, joinTabs, subscribe } from './session'
@@ -24,24 +25,30 @@ const queries = new QueryClient({
     },
   },
 })
-const router = createConsoleRouter()
 
-// What one user saw is not shown to the next.
-let known = currentSession()?.secretId
-subscribe(() => {
-  const now = currentSession()?.secretId
-  if (now === known) return
-  known = now
-  queries.removeQueries({ predicate: (query) => query.queryKey[0] !== 'schema' })
-  void router.invalidate()
-})
+async function start() {
+  await redeemLink()
+  // After a failed link, another tab's user must not pass for the one whom the link was for.
+  await joinTabs(BASE, linkFailure() === undefined)
+  const router = createConsoleRouter()
 
-void joinTabs(BASE).then(() =>
+  // What one user saw is not shown to the next.
+  let known = currentSession()?.secretId
+  subscribe(() => {
+    const now = currentSession()?.secretId
+    if (now === known) return
+    known = now
+    queries.removeQueries({ predicate: (query) => query.queryKey[0] !== 'schema' })
+    void router.invalidate()
+  })
+
   createRoot(document.getElementById('root')!).render(
     <StrictMode>
       <QueryClientProvider client={queries}>
         <RouterProvider router={router} />
       </QueryClientProvider>
     </StrictMode>,
-  ),
-)
+  )
+}
+
+void start()

@@ -27,6 +27,7 @@ import { Metrics } from './pages/instance/Metrics'
 import { Overview } from './pages/instance/Overview'
 import { Snapshots } from './pages/instance/Snapshots'
 import { Space } from './pages/instance/Space'
+import { Load } from './pages/load/Load'
 import { TasksPage } from './pages/TasksPage'
 import { UsersPage } from './pages/users/UsersPage'
 import { currentSession } from './session'
@@ -78,7 +79,6 @@ const create = createRoute({
   getParentRoute: () => shell,
   path: '/instances/new',
   component: CreatePage,
-  validateSearch: (search): { step?: number } => (Number.isInteger(search['step']) ? { step: Number(search['step']) } : {}),
 })
 
 const instance = createRoute({
@@ -107,6 +107,12 @@ const metrics = createRoute({
     const range = RANGES.find(({ name }) => name === search['range'])?.name
     return range ? { range } : {}
   },
+})
+
+const load = createRoute({
+  getParentRoute: () => instance,
+  path: 'load',
+  component: Load,
 })
 
 const configuration = createRoute({
@@ -201,7 +207,7 @@ const tree = root.addChildren([
     home,
     instances,
     create,
-    instance.addChildren([overview, connect, metrics, configuration, access, keys, space, snapshots, instanceTasks, events, logs]),
+    instance.addChildren([overview, connect, metrics, load, configuration, access, keys, space, snapshots, instanceTasks, events, logs]),
     tasks,
     audit,
     users,

@@ -14,6 +14,8 @@ export interface Session extends KeyPair {
 /** Why nobody is signed in. */
 export type SignedOut = 'never' | 'left' | 'refused'
 
+export const DEFAULT_REGION = 'ap-guangzhou'
+
 const KEY = 'cetcd.session'
 const REGION = 'cetcd.region'
 const listeners = new Set<() => void>()
@@ -35,7 +37,7 @@ const ASKING = 150
 let tabs: BroadcastChannel | undefined
 
 /** Shares the sign-in with the other tabs of the console at `base`. Resolves once one has given it, or none did in time. */
-export function joinTabs(base: string): Promise<void> {
+export function joinTabs(base: string, asks = true): Promise<void> {
   const channel = (tabs = new BroadcastChannel(`${KEY}:${base}`))
   return new Promise((resolve) => {
     channel.onmessage = ({ data }: MessageEvent<Message>) => {
@@ -44,7 +46,7 @@ export function joinTabs(base: string): Promise<void> {
       if (data.given && !session && why === 'never') signIn(data.given, true)
       if (session) resolve()
     }
-    if (session) return resolve()
+    if (session || !asks) return resolve()
     channel.postMessage({ wanted: true } satisfies Message)
     setTimeout(resolve, ASKING)
   })

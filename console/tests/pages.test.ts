@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest'
 import { compareVersions, upgradeTargets } from '../src/api/versions'
-import { EMPTY, stepOf, toRequest } from '../src/pages/create/request'
+import { EMPTY, isAdvanced, toRequest } from '../src/pages/create/request'
 import { byZone, quorum, responding } from '../src/pages/instance/quorum'
 import { lacksGrafana, NEW, toMonitorSettings, UNWATCHED } from '../src/pages/prometheus'
 import { matches } from '../src/pages/match'
@@ -61,12 +61,9 @@ describe("the wizard's request", () => {
     expect(['{"Grafana":false}', '{"Grafana":true}', '{}', null].map(lacksGrafana)).toEqual([true, false, false, false])
   })
 
-  test('every path belongs to the step that asks for it', () => {
-    expect(stepOf('Name')).toBe(0)
-    expect(stepOf('SubnetIds.1')).toBe(1)
-    expect(stepOf('AdvancedSettings.CustomDomains')).toBe(1)
-    expect(stepOf('AdvancedSettings.BackupSettings.BackupInterval')).toBe(2)
-    expect(stepOf('AdvancedSettings.MonitorSettings.PrometheusCreationParam.DataRetention')).toBe(2)
+  test('only the name, size and networks are outside Advanced', () => {
+    const paths = ['Name', 'Size', 'AllowedNetworks.1', 'SubnetIds.1', 'DiskSize']
+    expect(paths.filter(isAdvanced)).toEqual(['SubnetIds.1', 'DiskSize'])
   })
 })
 

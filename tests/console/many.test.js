@@ -115,7 +115,7 @@ test('an instance is not shown as healthy once the service stops answering', asy
 test('the first page is small', async () => {
   const page = await visit();
   await signIn(page, '/instances');
-  await page.getByRole('heading', { name: 'No instances in this region yet' }).waitFor();
+  await page.getByRole('heading', { name: 'No instances yet' }).waitFor();
   await page.waitForFunction(() => performance.getEntriesByType('resource').some(({ name }) => name.endsWith('schema.json')));
   const bytes = await page.evaluate(() => performance.getEntries().reduce((sum, entry) => sum + (entry.transferSize ?? 0), 0));
   console.log(`first page: ${bytes} bytes`);

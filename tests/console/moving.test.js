@@ -154,7 +154,7 @@ chapter('an instance is released only after its files are saved', async ({ page 
   await dialog().getByText(`${download.suggestedFilename()} is saved`).click();
   await inspect('release-saved');
   await confirmByName('prod');
-  await page.getByRole('heading', { name: 'No instances in this region yet' }).waitFor();
+  await page.getByRole('heading', { name: 'No instances yet' }).waitFor();
   await inspect('released');
   nothingWentWrong();
 });

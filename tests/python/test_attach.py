@@ -228,6 +228,7 @@ def test_full_cluster_is_repaired_only_on_request(elsewhere, tmp_path, version):
         # For a hosted instance, cetcd would have compacted the history by the end of this.
         restore_tested(api, instance, "while-full")
         assert source.etcdctl("get", "big", "--rev=2", "--keys-only").stdout.strip() == "big"
+        assert "was not disarmed" in cetcd(server, "disarm", "full", "nospace", code=1)
         cetcd(server, "compact", "full")
         assert "compacted" in source.etcdctl("get", "big", "--rev=2", check=False).stderr
         cetcd(server, "defrag", "full")

@@ -133,7 +133,7 @@ def test_guessed_commands_work(server, orders):
     assert orders in cetcd(server, "ls") and orders in cetcd(server, "describe", "orders")
     assert "already in the desired state" in output_of(server, "scale", "orders", "1")
     assert cetcd(server, "version") == cetcd(server, "--version")
-    assert cetcd(server, "console") == f"{server.url}/\n"
+    assert cetcd(server, "console").startswith(f"{server.url}/#sign-in=")
     assert server.credentials()["TENCENTCLOUD_SECRET_ID"] in cetcd(server, "whoami")
     name = cetcd(server, "backup", "orders", "-o", "json")["Name"]
     assert re.fullmatch(r"manual-\d{8}-\d{6}", name)

@@ -238,7 +238,7 @@ def test_preflight_refuses_and_changes_nothing(elsewhere, tmp_path, version):
             cetcd(server, "delete", "prod")
         with Source(tmp_path / "plain", version, HOSTS[:1], prefix=elsewhere, tls=False) as plain:
             attach(server, plain)
-            assert "snapshot import" in cetcd(server, *start, *foreign, code=3)
+            assert "cetcd import" in cetcd(server, *start, *foreign, code=3)
 
 
 @pytest.mark.variant

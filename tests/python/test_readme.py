@@ -91,7 +91,7 @@ class Shell:
         line = line.replace("VERSION", version_to_test())
         if line.startswith("cetcd versions import"):  # on another host
             line = f"CETCD_ETCD_VERSIONS_DIR=elsewhere/versions {line}"
-        if line.startswith("cetcd snapshot import"):  # the line before it saves the file from the old cluster
+        if line.startswith("cetcd import"):  # the line before it saves the file from the old cluster
             with Source(self.home, version_to_test()) as old:
                 old.save(self.home / "snapshot.db")
         print(line)

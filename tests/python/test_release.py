@@ -12,7 +12,7 @@ from support.changes import SteadyWriter
 from support.clients import Sdk
 from support.command import cetcd, output_of
 from support.etcd import Client, etcdctl
-from support.life import described, refused
+from support.life import creation, described, refused, wait_until_running
 from support.members import made, member_processes
 from support.waiting import until
 from test_readme import commands
@@ -150,3 +150,28 @@ def test_store_from_before_the_release_leaves_the_member_alone(own_server, versi
         assert member_processes(server, instance) == members
         with Client(etcd["Endpoint"], certificates) as client:
             client.put("key", "value")
+
+
+@pytest.mark.timeout(120)
+@pytest.mark.variant
+def test_released_instance_is_attached_again(own_server, version, tmp_path):
+    instance, etcd, _ = made(own_server, version, tmp_path, 1)
+    with owner_of(own_server, tmp_path / "owner.log"):
+        cetcd(own_server, "release", instance, "--write", str(tmp_path / "released"))
+        files = tmp_path / "released/client"
+        flags = [f"--cacert={files}/ca.crt", f"--cert={files}/client.crt", f"--key={files}/client.key"]
+        assert "Took the snapshot" in output_of(own_server, "attach", "again", "--endpoints", etcd["Endpoint"], *flags)
+
+
+@pytest.mark.timeout(120)
+@pytest.mark.parametrize("https", [True, False])
+@pytest.mark.variant
+def test_health_check_passes_on_a_password_only_instance(own_server, https, version, tmp_path):
+    api, security = Sdk(own_server), {"SecuritySettings": {"Https": https, "ClientCertAuth": False}}
+    instance = api.call("CreateEtcdInstance", creation(version, 1, AdvancedSettings=security))["InstanceId"]
+    wait_until_running(api, instance)
+    cetcd(own_server, "auth", "enable", instance, "--password-stdin", stdin="A-root-password-1\n")
+    with owner_of(own_server, tmp_path / "owner.log"):
+        cetcd(own_server, "release", instance, "--write", str(tmp_path / "released"))
+        (check,) = (line for line in (tmp_path / "released/README.md").read_text().splitlines() if line.rstrip("'").endswith("health"))
+        subprocess.run(["sh", "-c", check], cwd=tmp_path / "released", check=True)

@@ -107,7 +107,7 @@ function commonHeaders(action: string, region: string): Record<string, string> {
   }
 }
 
-/** Calls the one action that takes requests without a signature: the token in them says who asks. */
+/** Calls an action that takes requests without a signature: the token in them says who asks. */
 export async function callUnsigned(action: string, request: unknown): Promise<Record<string, unknown>> {
   const timestamp = String(Math.floor(Date.now() / 1000) + clockOffset)
   const headers = { ...commonHeaders(action, ''), 'X-TC-Timestamp': timestamp, Authorization: 'SKIP' }

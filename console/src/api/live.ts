@@ -34,7 +34,17 @@ export function concerns(key: readonly unknown[], instance: string): boolean {
 }
 
 /** What changes all the time, or when somebody writes to the cluster, is asked for by the clock alone. */
-const BY_CLOCK = ['DescribeEtcdMetrics', 'DescribeEtcdMembers', 'DescribeEtcdKeys', 'DescribeEtcdLeases', 'keys', 'audit']
+const BY_CLOCK = [
+  'DescribeEtcdMetrics',
+  'DescribeEtcdMembers',
+  'DescribeEtcdKeys',
+  'DescribeEtcdLeases',
+  'DescribeEtcdSlowRequests',
+  'keys',
+  'history',
+  'busy',
+  'audit',
+]
 
 class Refresher {
   private instances = new Set<string>()

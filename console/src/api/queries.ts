@@ -174,3 +174,8 @@ export function useBegin() {
     return { answer, task: (await tasksOf(id)).find((task) => !before.includes(task.TaskID))?.TaskID }
   }
 }
+
+/** The state of an instance's WAL archive. */
+export function useArchive(id: string) {
+  return useRead('DescribeEtcdArchive', { InstanceId: id }, { interval: 3000 })
+}

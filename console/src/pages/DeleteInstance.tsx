@@ -1,5 +1,7 @@
 import { useState } from 'react'
+import { ApiError } from '../api/client'
 import { useChange, useHealth } from '../api/queries'
+import { useRepeat } from '../api/repeat'
 import type { Etcd } from '../api/types'
 import { useT } from '../i18n'
 import { Confirm } from '../ui/Confirm'
@@ -7,6 +9,9 @@ import { Alert } from '../ui/Notice'
 import { Checkbox } from '../ui/td'
 import { isExternal } from './external/external'
 import { useOpenMigration } from './external/useMigration'
+import { useBackups } from './snapshots/backups'
+import { proposedName } from './snapshots/dialogs'
+import { LastBackup } from './snapshots/LastBackup'
 
 interface Props {
   instance: Etcd
@@ -25,6 +30,11 @@ export function DeleteInstance({ instance, onClose, onDeleted }: Props) {
   const lacksBackup = health?.Hibernation === 'hibernated' && (!health.FinalBackupComplete || wasRefused)
   const isFinishing = useOpenMigration(instance) === 'finishing'
   const [discards, setDiscards] = useState(false)
+  const repeat = useRepeat()
+  const backups = useBackups(id)
+  const losesBackups = backups.data?.deletedWithInstance
+  const [wantsFinal, setWantsFinal] = useState(true)
+  const [final, setFinal] = useState<'running' | 'failed'>()
   if (instance.DeletionProtection) {
     return (
       <Confirm
@@ -38,6 +48,21 @@ export function DeleteInstance({ instance, onClose, onDeleted }: Props) {
     )
   }
   const detaches = isExternal(instance)
+  const offersFinal = !detaches && !losesBackups && !health?.DataLost && instance.Status !== 'hibernated'
+  const takesFinal = offersFinal && wantsFinal
+  const remove = async () => {
+    const request = { InstanceId: id, ...(discards ? { DiscardData: true } : {}) }
+    const withFinal = { ...request, FinalSnapshotName: proposedName('final') }
+    setFinal(takesFinal ? 'running' : undefined)
+    try {
+      await (takesFinal ? repeat(() => change('DeleteEtcdInstance', withFinal)) : change('DeleteEtcdInstance', request))
+    } catch (error) {
+      setWasRefused(true)
+      setFinal(takesFinal && error instanceof ApiError ? 'failed' : undefined)
+      throw error
+    }
+    onDeleted?.()
+  }
   return (
     <Confirm
       title={t(detaches ? 'external.detachTitle' : 'delete.title', { name: instance.Name })}
@@ -45,17 +70,21 @@ export function DeleteInstance({ instance, onClose, onDeleted }: Props) {
       action={t(detaches ? 'external.detach' : 'delete.confirm')}
       danger
       onClose={onClose}
-      onConfirm={async () => {
-        try {
-          await change('DeleteEtcdInstance', discards ? { InstanceId: id, DiscardData: true } : { InstanceId: id })
-        } catch (error) {
-          setWasRefused(true)
-          throw error
-        }
-        onDeleted?.()
-      }}
+      disabled={backups.isPending}
+      onConfirm={remove}
     >
       <Alert theme="warning" message={detaches ? t('external.detachHint') : t('delete.lost', { id, members: instance.Members?.length ?? 0 })} />
+      {losesBackups ? <p className="strong">{t('delete.backupsLost')}</p> : <LastBackup id={id} />}
+      {offersFinal && (
+        <div>
+          <Checkbox checked={wantsFinal} disabled={final === 'running'} onChange={setWantsFinal}>
+            {t('delete.final')}
+          </Checkbox>
+          <div className="hint">{t('delete.finalHint')}</div>
+        </div>
+      )}
+      {final === 'running' && <Alert theme="info" role="status" message={t('delete.finalRunning')} />}
+      {final === 'failed' && takesFinal && <Alert theme="warning" role="status" message={t('delete.finalFailed')} />}
       {(lacksBackup || isFinishing) && (
         <Checkbox checked={discards} onChange={setDiscards}>
           {t(isFinishing ? 'migration.discard' : 'delete.discard')}

@@ -1,10 +1,13 @@
 import { Link, useNavigate, useSearch } from '@tanstack/react-router'
 import { useMemo, useState } from 'react'
+import { useFeature } from '../api/features'
 import { useInstances, useRead, useSummaries } from '../api/queries'
 import type { Etcd, EtcdHealthSummary } from '../api/types'
 import { useT } from '../i18n'
+import { DEFAULT_REGION, useSession } from '../session'
 import { addressesOf } from './addresses'
 import { AddressList } from './AddressList'
+import { DeletedInstances } from './DeletedInstances'
 import { AttachCluster } from './external/AttachCluster'
 import { isExternal } from './external/external'
 import { fleet, grade, GRADES, ORDERS, type Row } from './fleet'
@@ -15,6 +18,7 @@ import { matches, type ListSearch } from './match'
 import { Trouble } from './Trouble'
 import { Pager } from '../ui/Pager'
 import { Select } from '../ui/Select'
+import { RegionSelect } from '../ui/Shell'
 import { Empty, Failure, Waiting } from '../ui/States'
 import { Status } from '../ui/Status'
 import { Input } from '../ui/Input'
@@ -99,7 +103,23 @@ export function InstancesPage() {
           <Pager page={current} pages={pages} onChange={setPage} />
         </>
       )}
+      <DeletedInstances />
+      <OtherRegions />
     </>
+  )
+}
+
+/** A server without configured regions accepts all of the API's, so an SDK may have created instances in another. */
+function OtherRegions() {
+  const t = useT()
+  const region = useSession()?.region
+  const [isOpen, setOpen] = useState(false)
+  if (useFeature('CustomRegions') || region !== DEFAULT_REGION) return null
+  return (
+    <details className="other-regions quiet small" onToggle={(event) => setOpen(event.currentTarget.open)}>
+      <summary>{t('nav.otherRegion')}</summary>
+      {isOpen && <RegionSelect region={region} />}
+    </details>
   )
 }
 
@@ -131,6 +151,7 @@ function Counts({ all, search, narrow }: FiltersProps) {
 
 function Filters({ all, search, narrow }: FiltersProps) {
   const t = useT()
+  const hasNetworks = useFeature('CustomNetworks')
   const some = (values: string[], chosen: string | undefined) => [...new Set([...values, ...(chosen ? [chosen] : [])])].sort()
   const statuses = some(all.map((instance) => instance.Status), search.status)
   const vpcs = some(all.map((instance) => instance.VpcId), search.vpc)
@@ -152,12 +173,14 @@ function Filters({ all, search, narrow }: FiltersProps) {
           ...statuses.map((value) => ({ value, label: t.word('status', value) })),
         ]}
       />
-      <Select
-        aria-label={t('instances.filterVpc')}
-        value={search.vpc ?? ''}
-        onChange={(vpc) => narrow({ vpc })}
-        choices={[{ value: '', label: t('instances.anyVpc') }, ...vpcs.map((value) => ({ value, label: value }))]}
-      />
+      {(hasNetworks || search.vpc) && (
+        <Select
+          aria-label={t('instances.filterVpc')}
+          value={search.vpc ?? ''}
+          onChange={(vpc) => narrow({ vpc })}
+          choices={[{ value: '', label: t('instances.anyVpc') }, ...vpcs.map((value) => ({ value, label: value }))]}
+        />
+      )}
       <Select
         aria-label={t('fleet.sort')}
         value={search.order ?? ''}
@@ -171,6 +194,7 @@ function Filters({ all, search, narrow }: FiltersProps) {
 function Instances({ rows }: { rows: Row[] }) {
   const t = useT()
   const navigate = useNavigate()
+  const hasNetworks = useFeature('CustomNetworks')
   return (
     <Scrolling label={t('instances.title')}>
       <Table
@@ -200,7 +224,7 @@ function Instances({ rows }: { rows: Row[] }) {
             cell: (instance) => (
               <div>
                 <Addresses instance={instance} />
-                {!isExternal(instance) && <div className="quiet mono small">{instance.VpcId}</div>}
+                {hasNetworks && !isExternal(instance) && <div className="quiet mono small">{instance.VpcId}</div>}
               </div>
             ),
           },

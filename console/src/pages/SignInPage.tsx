@@ -1,18 +1,18 @@
 import { useNavigate, useSearch } from '@tanstack/react-router'
 import { useEffect, useState, type FormEvent } from 'react'
 import { ApiError, callAs } from '../api/client'
+import { linkFailure } from '../api/link'
 import { begin, finish, isReturn, providers, type Provider } from '../api/login'
 import { canSign } from '../api/sign'
 import { useT } from '../i18n'
-import { lastRegion, signIn, useSession, whySignedOut } from '../session'
+import { DEFAULT_REGION, lastRegion, signIn, useSession, whySignedOut } from '../session'
 import { Field } from '../ui/Field'
+import { Prose } from '../ui/Prose'
 import { Brand, Preferences } from '../ui/Shell'
 import { Failure } from '../ui/States'
 import { Alert } from '../ui/Notice'
 import { Input } from '../ui/Input'
 import { Button, Checkbox } from '../ui/td'
-
-const DEFAULT_REGION = 'ap-guangzhou'
 
 export function SignInPage() {
   const t = useT()
@@ -23,7 +23,8 @@ export function SignInPage() {
   const [region, setRegion] = useState(() => lastRegion() ?? DEFAULT_REGION)
   const [keep, setKeep] = useState(true)
   const [busy, setBusy] = useState(false)
-  const [error, setError] = useState<unknown>()
+  const [error, setError] = useState(() => (whySignedOut() === 'never' ? linkFailure() : undefined))
+  const [asksRegion, setAsksRegion] = useState(region !== DEFAULT_REGION)
   const [offered, setOffered] = useState<Provider[]>([])
   const ready = secretId.trim() !== '' && secretKey.trim() !== '' && region.trim() !== ''
 
@@ -40,6 +41,7 @@ export function SignInPage() {
       await navigate({ href: next ?? '/instances', replace: true })
     } catch (failure) {
       setError(failure)
+      if (failure instanceof ApiError && failure.code === 'UnsupportedRegion') setAsksRegion(true)
       setBusy(false)
     }
   }
@@ -83,6 +85,7 @@ export function SignInPage() {
       <main>
         <form className="card stack" onSubmit={submit}>
           <h1>{t('signIn.title')}</h1>
+          <p><Prose text={t('signIn.link')} /></p>
           <p className="quiet">{t('signIn.intro')}</p>
           {!canSign() && <Alert theme="error" message={t('signIn.insecure')} />}
           {whySignedOut() === 'refused' && !error && <Alert theme="warning" message={t('signIn.refused')} />}
@@ -121,9 +124,11 @@ export function SignInPage() {
               />
             )}
           </Field>
-          <Field label={t('nav.region')}>
-            {(control) => <Input {...control} value={region} onChange={setRegion} spellCheck={false} />}
-          </Field>
+          {(asksRegion || offered.length > 0) && (
+            <Field label={t('nav.region')}>
+              {(control) => <Input {...control} value={region} onChange={setRegion} spellCheck={false} />}
+            </Field>
+          )}
           <Checkbox checked={keep} onChange={setKeep}>
             {t('signIn.keep')}
           </Checkbox>

@@ -3,11 +3,12 @@
 import { useQueryClient } from '@tanstack/react-query'
 import { Link, Outlet, useNavigate, useRouterState } from '@tanstack/react-router'
 import { useEffect } from 'react'
+import { useFeature } from '../api/features'
 import { NetworkError } from '../api/client'
 import { useLive } from '../api/live'
 import { useInstances, useRead } from '../api/queries'
 import { setLanguage, useT } from '../i18n'
-import { setRegion, signOut, useSession, whySignedOut } from '../session'
+import { DEFAULT_REGION, setRegion, signOut, useSession, whySignedOut } from '../session'
 import { setTheme, useTheme, type Theme } from '../theme'
 import { Select } from './Select'
 import { Button } from './td'
@@ -60,6 +61,7 @@ export function Brand() {
 export function Shell() {
   const t = useT()
   const session = useSession()
+  const hasRegions = useFeature('CustomRegions')
   useLive()
   useTitle()
   const navigate = useNavigate()
@@ -88,7 +90,7 @@ export function Shell() {
           <Link to="/explorer">{t('nav.explorer')}</Link>
         </nav>
         <div className="header-end">
-          <RegionSelect region={session.region} />
+          {(hasRegions || session.region !== DEFAULT_REGION) && <RegionSelect region={session.region} />}
           <Preferences />
           <Button variant="text" size="small" onClick={() => signOut('left')} title={session.secretId}>
             {t('nav.signOut')}
@@ -103,7 +105,7 @@ export function Shell() {
   )
 }
 
-function RegionSelect({ region }: { region: string }) {
+export function RegionSelect({ region }: { region: string }) {
   const t = useT()
   const navigate = useNavigate()
   const regions = useRead('DescribeEtcdRegions', {}, { staleTime: Infinity }).data?.Regions ?? []

@@ -52,7 +52,8 @@ export function Failure({ error, retry }: { error: unknown; retry?: () => void }
     </Button>
   )
   if (error instanceof ApiError) {
-    const next = NEXT[error.code] ?? NEXT[error.code.split('.')[0] ?? '']
+    // A token failure's own message has the next step.
+    const next = error.code === 'AuthFailure.TokenFailure' ? undefined : NEXT[error.code] ?? NEXT[error.code.split('.')[0] ?? '']
     return (
       <Alert theme="error" role="alert" operation={again} message={
         <>

@@ -21,6 +21,8 @@ const MEMBER: Record<string, Tone> = {
   Learner: 'busy',
   Pending: 'busy',
   Unhealthy: 'bad',
+  DataLost: 'bad',
+  NoQuorum: 'warn',
   Stopped: 'idle',
   Unknown: 'warn',
 }
@@ -34,8 +36,9 @@ const STATE: Record<string, Tone> = {
   pending: 'idle',
 }
 const CERTIFICATE: Record<string, Tone> = { valid: 'good', revoking: 'busy' }
+const ARCHIVER: Record<string, Tone> = { starting: 'busy', archiving: 'good', failing: 'bad' }
 
-const TONES = { status: INSTANCE, member: MEMBER, state: STATE, certificate: CERTIFICATE }
+const TONES = { archiver: ARCHIVER, status: INSTANCE, member: MEMBER, state: STATE, certificate: CERTIFICATE }
 
 /** A state of the API's: of an instance, a member, a certificate, or a task and its steps. */
 export function Status({ of, value }: { of: keyof typeof TONES; value: string }) {

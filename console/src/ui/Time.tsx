@@ -68,3 +68,13 @@ export function duration(from: string, to: string | null | undefined, now: numbe
   if (seconds === 0) return '< 1 s'
   return seconds < 60 ? `${seconds} s` : `${Math.floor(seconds / 60)} min ${seconds % 60} s`
 }
+
+/** A date and time to the second, in the browser's time zone. */
+export function ExactTime({ at }: { at: string }) {
+  const language = useLanguage()
+  return (
+    <time dateTime={at} title={at}>
+      {new Date(at).toLocaleString(language)}
+    </time>
+  )
+}

@@ -66,7 +66,11 @@ export function useForm(
 
 export function focusFirstProblem(): void {
   // After React has marked them.
-  requestAnimationFrame(() => document.querySelector<HTMLElement>('[aria-invalid="true"]')?.focus())
+  requestAnimationFrame(() => {
+    const field = document.querySelector<HTMLElement>('[aria-invalid="true"]')
+    field?.closest('details')?.setAttribute('open', '')
+    field?.focus()
+  })
 }
 
 /** A number field's text as a number; what is no number stays text, for the check to find. */

@@ -1,6 +1,7 @@
 //! The control plane's side.
 
 mod contract;
+mod replay;
 mod workloads;
 
 use std::{
@@ -176,11 +177,20 @@ impl Remote {
         request: Result<Request<Body>, hyper::http::Error>,
         longest: Duration,
     ) -> Result<T, Error> {
-        let result = async {
-            let answer = self.ask(request).await?.into_body().collect().await;
-            let answer = answer.map_err(|error| self.unreachable(error))?.to_bytes();
-            serde_json::from_slice::<Result<T, Error>>(&answer).map_err(|error| self.unreachable(error))?
-        };
+        self.while_alive(longest, async { self.decode(self.ask(request).await?).await }).await
+    }
+
+    async fn decode<T: DeserializeOwned>(&self, response: Response<Incoming>) -> Result<T, Error> {
+        let body = response.into_body().collect().await.map_err(|error| self.unreachable(error))?.to_bytes();
+        serde_json::from_slice::<Result<T, Error>>(&body).map_err(|error| self.unreachable(error))?
+    }
+
+    /// Fails after `longest`, or when the agent's heartbeat stops.
+    async fn while_alive<T>(
+        &self,
+        longest: Duration,
+        result: impl Future<Output = Result<T, Error>>,
+    ) -> Result<T, Error> {
         let late = |_| self.unreachable(format!("no response within {} s", longest.as_secs()));
         let mut lost = self.lost.subscribe();
         let is_lost = async { while lost.changed().await.is_ok() && lost.borrow().is_none() {} };
@@ -205,12 +215,23 @@ impl Remote {
         job: &(impl Serialize + Sync),
         file: &Path,
     ) -> Result<T, Error> {
+        let request = self.upload(path, header, job, file).await?;
+        self.result(Ok(request), MAKING).await
+    }
+
+    async fn upload(
+        &self,
+        path: &str,
+        header: &str,
+        job: &(impl Serialize + Sync),
+        file: &Path,
+    ) -> Result<Request<Body>, Error> {
         let unreadable =
             |error: std::io::Error| Error::Io { doing: format!("read {}", file.display()), source: error.into() };
         let job = serde_json::to_string(job).map_err(|error| self.unreachable(error))?;
         let file = File::open(file).await.map_err(unreadable)?;
         let body = StreamBody::new(ReaderStream::with_capacity(file, 256 * 1024).map_ok(Frame::data)).boxed();
-        self.result(self.post(path).header(header, job).body(body), MAKING).await
+        self.post(path).header(header, job).body(body).map_err(|error| self.unreachable(error))
     }
 
     /// Notes that the agent is lost or found. From a heartbeat on no end is missed; those before are found by observing.

@@ -5,6 +5,7 @@
 //! | `POST /v1/call` | a [`Call`] | the result of the method, or its error |
 //! | `POST /v1/make-data` with the header [`MAKE_DATA`] | the plain snapshot | the same |
 //! | `POST /v1/test-restore` with the header [`RESTORE_TEST`] | the plain snapshot | the same |
+//! | `POST /v1/replay` with the header [`REPLAY_JOB`] | a database and entries | the new database with the header [`REPLAYED`], or the error |
 //! | `GET /v1/changes` | | a line for each instance of which a process ended; [`WORKLOAD_EXITED`]; an empty one every [`BEAT`] |
 
 use std::{collections::BTreeSet, net::SocketAddr, time::Duration};
@@ -14,12 +15,13 @@ use cetcd_core::{
     instance::Internet,
     member::{LogRange, MemberCertificates, MemberSpec},
 };
-use cetcd_runtime::{EndpointSpec, NewData, Stop, WorkloadId, WorkloadSpec};
+use cetcd_runtime::{EndpointSpec, NewData, Stop, WorkloadId, WorkloadSpec, clients};
 use serde::{Deserialize, Serialize};
 
 pub const CALL: &str = "/v1/call";
 pub const DATA: &str = "/v1/make-data";
 pub const TEST: &str = "/v1/test-restore";
+pub const REPLAY: &str = "/v1/replay";
 pub const CHANGES: &str = "/v1/changes";
 
 /// The header with a [`MakeData`].
@@ -27,6 +29,12 @@ pub const MAKE_DATA: &str = "cetcd-make-data";
 
 /// The header with a [`RestoreTest`](cetcd_core::backup::RestoreTest).
 pub const RESTORE_TEST: &str = "cetcd-restore-test";
+
+/// The header with a [`Replay`](cetcd_core::backup::Replay).
+pub const REPLAY_JOB: &str = "cetcd-replay";
+
+/// The header with a [`Replayed`](cetcd_core::backup::Replayed).
+pub const REPLAYED: &str = "cetcd-replayed";
 
 /// The header with the [`Epoch`](cetcd_core::epoch::Epoch) of a caller that leads.
 pub const EPOCH: &str = "cetcd-epoch";
@@ -59,6 +67,10 @@ pub enum Call {
         stop: Stop,
     },
     Remove {
+        instance: InstanceId,
+        ordinal: u32,
+    },
+    V2Data {
         instance: InstanceId,
         ordinal: u32,
     },
@@ -141,6 +153,10 @@ pub enum Call {
     ObserveEndpoint {
         instance: InstanceId,
     },
+    Clients {
+        instance: InstanceId,
+        part: clients::Part,
+    },
     Traffic,
     Workload(WorkloadCall),
 }
@@ -217,6 +233,7 @@ impl Call {
             Self::RemoveEndpoint { instance } => format!("remove-route {instance}"),
             Self::Workload(call) => return call.change(),
             Self::Place { .. }
+            | Self::V2Data { .. }
             | Self::Examine { .. }
             | Self::Log { .. }
             | Self::Observe { .. }
@@ -228,6 +245,7 @@ impl Call {
             | Self::PlaceEndpoint { .. }
             | Self::PlacePublic { .. }
             | Self::ObserveEndpoint { .. }
+            | Self::Clients { .. }
             | Self::Traffic => return None,
         })
     }

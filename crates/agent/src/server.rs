@@ -4,7 +4,7 @@ use std::{convert::Infallible, io, path::PathBuf, sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use cetcd_core::{
-    backup::{RestoreFindings, RestoreTest},
+    backup::{Replay, RestoreFindings, RestoreTest},
     epoch::Epoch,
 };
 use cetcd_pki::tls::{self, CertificateDer};
@@ -19,7 +19,7 @@ use hyper::{
 use serde::{Serialize, de::DeserializeOwned};
 use tempfile::TempPath;
 use tokio::{
-    io::AsyncWriteExt,
+    io::{AsyncReadExt, AsyncWriteExt},
     net::TcpListener,
     sync::{broadcast::error::RecvError, watch},
     time::timeout,
@@ -30,7 +30,8 @@ use crate::{
     Supervisor, certificates,
     fence::Fence,
     protocol::{
-        BEAT, CALL, CHANGES, Call, DATA, EPOCH, MAKE_DATA, MakeData, RESTORE_TEST, TEST, WORKLOAD_EXITED, WorkloadCall,
+        BEAT, CALL, CHANGES, Call, DATA, EPOCH, MAKE_DATA, MakeData, REPLAY, REPLAY_JOB, REPLAYED, RESTORE_TEST, TEST,
+        WORKLOAD_EXITED, WorkloadCall,
     },
 };
 
@@ -82,7 +83,7 @@ pub async fn serve(
         cetcd_pki::common_name(certificate).filter(|name| name == certificates::CALLER)?;
         let (agent, fence) = (Arc::clone(&agent), Arc::clone(&fence));
         Some(service_fn(move |request: Request<Incoming>| {
-            let gives_way = request.uri().path() == TEST;
+            let gives_way = matches!(request.uri().path(), TEST | REPLAY);
             let answer = Arc::clone(&agent).answer(Arc::clone(&fence), request);
             let failed = |error| refused(StatusCode::INTERNAL_SERVER_ERROR, &format!("the agent failed: {error}"));
             // By a task: what was begun on a member is not cut off where the control plane no longer waits for it.
@@ -148,6 +149,12 @@ impl Agent {
                 Some(test) => result(self.test_restore(&test, request.into_body()).await),
                 None => refused(StatusCode::BAD_REQUEST, "the request does not specify the expected snapshot contents"),
             },
+            (&Method::POST, REPLAY) => match header(&request, REPLAY_JOB) {
+                Some(job) => {
+                    self.replay(&job, request.into_body()).await.unwrap_or_else(|error| result::<()>(Err(error)))
+                }
+                None => refused(StatusCode::BAD_REQUEST, "the request does not specify what to replay"),
+            },
             (&Method::GET, CHANGES) => self.changes(),
             _ => refused(StatusCode::NOT_FOUND, "not found"),
         }
@@ -175,6 +182,7 @@ impl Agent {
             }
             Call::Stop { instance, ordinal, stop } => result(members.stop(&instance, ordinal, stop).await),
             Call::Remove { instance, ordinal } => result(members.remove(&instance, ordinal).await),
+            Call::V2Data { instance, ordinal } => result(members.v2_data(&instance, ordinal).await),
             Call::Examine { instance, ordinal } => result(members.examine(&instance, ordinal).await),
             Call::RemoveLeftovers { instance, ordinal } => result(members.remove_leftovers(&instance, ordinal).await),
             Call::Log { instance, ordinal, range } => result(members.log(&instance, ordinal, range).await),
@@ -203,6 +211,7 @@ impl Agent {
             }
             Call::RemoveEndpoint { instance } => result(endpoints.remove(&instance).await),
             Call::ObserveEndpoint { instance } => result(endpoints.observe(&instance).await),
+            Call::Clients { instance, part } => result(endpoints.clients(&instance, part).await),
             Call::Traffic => result(Ok(endpoints.traffic())),
             Call::Workload(call) => self.call_workloads(call).await,
         }
@@ -243,6 +252,22 @@ impl Agent {
 
     async fn test_restore(&self, test: &RestoreTest, body: Incoming) -> Result<RestoreFindings, Error> {
         self.software.test_restore(&self.receive(body).await?, test).await
+    }
+
+    /// Responds with the replayed database. A read error cuts the body short, which the caller detects by its size.
+    async fn replay(&self, job: &Replay, body: Incoming) -> Result<Response<Body>, Error> {
+        let failed =
+            |error: io::Error| Error::Io { doing: "send the replayed database".to_owned(), source: error.into() };
+        let path = self.receive(body).await?;
+        let replayed = self.software.replay(&path, job).await?;
+        let replayed = serde_json::to_string(&replayed).map_err(|error| failed(error.into()))?;
+        let parts = stream::unfold(tokio::fs::File::open(&path).await.map_err(failed)?, |mut file| async move {
+            let mut part = Vec::with_capacity(256 << 10);
+            file.read_buf(&mut part).await.ok().filter(|count| *count > 0)?;
+            Some((Ok(Frame::data(Bytes::from(part))), file))
+        });
+        let response = Response::builder().header(REPLAYED, replayed).body(StreamBody::new(parts).boxed());
+        response.map_err(|error| failed(io::Error::other(error)))
     }
 
     async fn make_data(

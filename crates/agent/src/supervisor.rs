@@ -182,7 +182,7 @@ mod tests {
 
     #[test]
     fn a_restart_neither_founds_nor_joins_nor_forces() {
-        for start in [Start::New, Start::Join, Start::Forced] {
+        for start in [Start::New, Start::Join, Start::Forced, Start::ForcedWithWholeLog] {
             assert_eq!(after(None, &Call::Ensure(Box::new(spec(start)))), Some(Some(spec(Start::Existing))));
         }
     }

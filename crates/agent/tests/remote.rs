@@ -83,7 +83,7 @@ impl Members for Noted {
     }
 
     async fn examine(&self, _: &InstanceId, _: u32) -> Result<MemberData, Error> {
-        Ok(MemberData { cluster_id: u64::MAX, member_id: 1, index: 2, revision: 3, peers: Vec::new() })
+        Ok(MemberData { cluster_id: u64::MAX, member_id: 1, index: 2, revision: 3, peers: Vec::new(), log_end: None })
     }
 
     async fn remove_leftovers(&self, _: &InstanceId, ordinal: u32) -> Result<(), Error> {

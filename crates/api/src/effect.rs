@@ -60,6 +60,8 @@ effects! {
         blocked by [DescribeEtcdKeys];
     READS_KEY_NAMES: "shows the names of etcd keys", "会显示 etcd 中的键名",
         needs [DescribeEtcdKeys], blocked by [DescribeEtcdCredentials];
+    WRITES_KEYS: "writes and deletes etcd keys", "会写入和删除 etcd 中的键",
+        needs [SetEtcdKey, DeleteEtcdKey];
     SETS_GRAFANA_PASSWORD: "chooses the password of a new Grafana", "会设置新 Grafana 的密码",
         needs [DescribeEtcdPrometheusAccess];
     EXPOSES_METRICS: "makes the instance's metrics readable through a Prometheus", "可用于通过 Prometheus 读取该实例的指标",
@@ -69,6 +71,8 @@ effects! {
 
     // Deletion
     SHORTENS_RETENTION: "makes the policy keep fewer backups, or keep them for a shorter time", "会减少该策略保留的备份数量或缩短保留时间",
+        needs [DeleteEtcdSnapshot];
+    SHORTENS_ARCHIVE: "makes the WAL archive keep fewer days", "会缩短 WAL 归档的保留天数",
         needs [DeleteEtcdSnapshot];
     ADOPTS_BACKUPS: "applies retention to the backups of a deleted policy with the same name", "会按新的保留规则清理同名的已删除策略留下的备份",
         needs [DeleteEtcdSnapshot];
@@ -86,6 +90,8 @@ effects! {
     // Other changes
     CREATES_INSTANCE: "creates an instance", "会创建实例",
         needs [CreateEtcdInstance];
+    TAKES_SNAPSHOT: "takes a snapshot", "会创建快照",
+        needs [CreateEtcdSnapshot];
     OPENS_PUBLIC_ADDRESS: "opens the public address to more networks", "会向更多网段开放公网地址",
         needs [EnableEtcdInternet];
     RESIZES: "changes the number of members", "会改变成员数量",

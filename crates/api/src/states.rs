@@ -78,7 +78,7 @@ documented! {
         HibernationOpen,
         /// The source of a migration has been removed, but the migration has not ended.
         MigrationOpen,
-        /// The source of a migration has lost data.
+        /// The source of a migration has lost data, differs from the hosted members, or is down while none of them votes.
         SourceLostData,
         /// The restored data has passed its check.
         RestoreChecked,

@@ -121,6 +121,9 @@ pub enum Error {
         /// What it said.
         reason: String,
     },
+    /// Replaying archived entries did not give the data that the cluster had.
+    #[error("{0}. Choose another moment, or restore a snapshot")]
+    Replay(String),
     /// The operating system refused.
     #[error("cannot {doing}: {source}")]
     Io {

@@ -18,12 +18,13 @@ const PREFIX: &str = "drill-";
 const LOCK: &str = "lock";
 
 /// The folder of a restore test that is under way. Its lock is held until it is removed.
-pub(crate) struct Place {
+pub struct Place {
     path: PathBuf,
     lock: Option<File>,
 }
 
 impl Place {
+    /// Creates and locks a folder in `work_dir`.
     pub fn make(work_dir: &Path, instance: &InstanceId) -> Result<Self> {
         let make = || {
             DirBuilder::new().recursive(true).mode(0o700).create(work_dir)?;
@@ -36,6 +37,7 @@ impl Place {
         make().map_err(Error::io(format!("create a folder in {}", work_dir.display())))
     }
 
+    /// The folder.
     pub fn path(&self) -> &Path {
         &self.path
     }

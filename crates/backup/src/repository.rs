@@ -1,5 +1,6 @@
 //! The snapshots that are stored.
 
+mod database;
 mod import;
 mod inventory;
 
@@ -86,6 +87,13 @@ impl Repository {
     /// The snapshots in `store`. `entropy` has to be fit for secrets.
     pub fn new(store: Arc<dyn ObjectStore>, clock: Arc<dyn Clock>, entropy: Arc<dyn Entropy>) -> Self {
         Self { store, clock, entropy }
+    }
+
+    /// A separate repository under `prefix`, which ends in a slash.
+    #[must_use]
+    pub fn under(&self, prefix: &str) -> Self {
+        let store = crate::store::Prefixed { objects: Arc::clone(&self.store), prefix: prefix.to_owned() };
+        Self { store: Arc::new(store), ..self.clone() }
     }
 
     pub(crate) fn clock(&self) -> &dyn Clock {

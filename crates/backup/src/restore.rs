@@ -116,6 +116,11 @@ impl RestoreTool {
         parts.into_iter().try_for_each(Made::put_in_place)
     }
 
+    /// Defragments the database in the data directory of a stopped member of a job.
+    pub(crate) async fn defragment(&self, data: &Path) -> Result<()> {
+        self.run(&["defrag", &format!("--data-dir={}", data.display())], Some(data), LIMIT).await.map(drop)
+    }
+
     async fn make(&self, snapshot: &Path, member: &RestoredMember, made: &Made, bump: Option<u64>) -> Result<()> {
         let mut arguments = vec![
             "snapshot".to_owned(),
@@ -171,12 +176,23 @@ impl RestoreTool {
         if let Some(killed) = killed(&self.program, output.status) {
             return Err(killed);
         }
-        let from = said.char_indices().rev().nth(SHOWN).map_or(0, |(at, _)| at);
-        let shown = said[from..].trim();
-        if shown.contains("no space left on device") {
+        let shown = cause(&said);
+        if said.contains("no space left on device") {
             return Err(Error::Full { doing: "restore a snapshot".to_owned(), reason: shown.to_owned() });
         }
         Err(failed(format!("{}: {shown}", output.status)))
+    }
+}
+
+/// The line of the tool's output that names its failure, or else the end of the output. A stack trace follows that line.
+fn cause(output: &str) -> &str {
+    let is_cause = |line: &&str| {
+        ["panic:", "fatal error:", "Error:"].iter().any(|start| line.starts_with(start))
+            || ["\tfatal\t", "\tpanic\t", r#""level":"fatal""#].iter().any(|level| line.contains(level))
+    };
+    match output.lines().find(is_cause) {
+        Some(line) => &line[..line.floor_char_boundary(SHOWN)],
+        None => output[output.floor_char_boundary(output.len().saturating_sub(SHOWN))..].trim(),
     }
 }
 

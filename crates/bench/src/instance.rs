@@ -63,9 +63,12 @@ impl Instance {
 
     /// Makes one of one member from a snapshot, in the same way, and reads `key` from it as early as that goes.
     pub async fn restore(server: &Server, source: &str, snapshot: &str, key: &str) -> Result<Self> {
-        let parameters = json!({
-            "InstanceId": source, "SnapshotName": snapshot, "NewInstance": { "Name": "restored", "Size": 1 },
-        });
+        Self::restore_with(server, json!({ "InstanceId": source, "SnapshotName": snapshot }), key).await
+    }
+
+    /// The same from the source that `parameters` names.
+    pub async fn restore_with(server: &Server, mut parameters: serde_json::Value, key: &str) -> Result<Self> {
+        parameters["NewInstance"] = json!({ "Name": "restored", "Size": 1 });
         let requested = processes::uptime()?;
         let began = Instant::now();
         let answer = server.api.call("RestoreEtcdSnapshot", &parameters).await?;
@@ -73,7 +76,7 @@ impl Instance {
         Self::restored(server, id, key, requested, began).await
     }
 
-    /// The same from a file, with `cetcd snapshot import`.
+    /// The same from a file, with `cetcd import`.
     pub async fn import(server: &Server, cetcd: &Path, file: &Path, version: &str, key: &str) -> Result<Self> {
         let mut command = tokio::process::Command::new(cetcd);
         // Without the caller's environment, which could name another service.

@@ -5,9 +5,11 @@
 
 mod analyze;
 mod api;
+mod archiver;
 mod backup;
 mod bare;
 mod by_hand;
+mod clients;
 mod create;
 mod defrag;
 mod endpoint;
@@ -15,12 +17,14 @@ mod etcd;
 mod figures;
 mod gateway;
 mod haproxy;
+mod history;
 mod import;
 mod instance;
 mod load;
 mod machine;
 mod memory;
 mod processes;
+mod replay;
 mod report;
 mod scale;
 mod server;
@@ -107,10 +111,14 @@ enum Part {
     Gateway,
     Endpoint,
     Haproxy,
+    Clients,
     Memory,
     Backup,
     Downtime,
+    Archiver,
+    Replay,
     Defrag,
+    History,
     Import,
     Analyze,
 }
@@ -122,10 +130,14 @@ impl Part {
             Self::Gateway => "gateway",
             Self::Endpoint => "endpoint",
             Self::Haproxy => "haproxy",
+            Self::Clients => "clients",
             Self::Memory => "memory",
             Self::Backup => "backup",
             Self::Downtime => "downtime",
+            Self::Archiver => "archiver",
+            Self::Replay => "replay",
             Self::Defrag => "defrag",
+            Self::History => "history",
             Self::Import => "import",
             Self::Analyze => "analyze",
         }
@@ -137,10 +149,14 @@ impl Part {
             Self::Gateway => gateway::measure(bench).await,
             Self::Endpoint => endpoint::measure(bench).await,
             Self::Haproxy => haproxy::measure(bench).await,
+            Self::Clients => clients::measure(bench).await,
             Self::Memory => memory::measure(bench).await,
             Self::Backup => backup::measure(bench).await,
             Self::Downtime => backup::measure_downtime(bench).await,
+            Self::Archiver => archiver::measure(bench).await,
+            Self::Replay => replay::measure(bench).await,
             Self::Defrag => defrag::measure(bench).await,
+            Self::History => history::measure(bench).await,
             Self::Import => import::measure(bench).await,
             Self::Analyze => analyze::measure(bench).await,
         }

@@ -20,6 +20,16 @@ use super::{
 };
 use cetcd_server::system::SystemEntropy;
 
+/// The subcommands of `cetcd account`.
+#[derive(Debug, Subcommand)]
+pub enum Command {
+    #[command(flatten)]
+    Accounts(Accounts),
+    /// Manage the key pairs of all accounts, without signing in. Through the API, use `cetcd access key`
+    #[command(subcommand)]
+    Key(super::keys::Keys),
+}
+
 /// Accounts.
 #[derive(Debug, Subcommand)]
 pub enum Accounts {

@@ -122,6 +122,18 @@ impl Addresses {
         Ok(endpoint.to_owned())
     }
 
+    /// Like [`Self::for_connecting`], but fails if this machine cannot reach the address. Another etcd may have the
+    /// server's loopback address here.
+    pub fn require_reachable(&self, choice: Option<Choice>) -> Result<String> {
+        anyhow::ensure!(
+            choice.is_some() || !self.reachable().is_some_and(|endpoint| self.is_unreachable(endpoint)),
+            "{} is reachable only from the server itself. To connect from this machine, run `{}`",
+            self.id,
+            self.command_to_open()
+        );
+        self.for_connecting(choice)
+    }
+
     /// The address to print with saved credentials. They are often copied to another machine, so the public address is
     /// preferred if it also works on this one.
     pub fn for_credentials(&self, choice: Option<Choice>) -> Result<String> {
@@ -151,12 +163,13 @@ impl Addresses {
             (true, true) => format!(
                 "Endpoint: {private} (reachable only from the server itself)\n\
                  To open it to other machines: {open}   ({example})\n\
-                 Next: {program} ctl {id} -- put hello world"
+                 Next: {program} kv put {id} hello world"
             ),
         }
     }
 
-    fn command_to_open(&self) -> String {
+    /// The command that opens the public address.
+    pub fn command_to_open(&self) -> String {
         format!("{} internet enable {} --allow CIDR", program(), self.id)
     }
 
@@ -181,7 +194,7 @@ impl Addresses {
 }
 
 /// The host of a URL, without its port or the brackets of an IPv6 address.
-fn host(url: &str) -> &str {
+pub fn host(url: &str) -> &str {
     let rest = url.split_once("://").map_or(url, |(_, rest)| rest);
     match rest.strip_prefix('[') {
         Some(bracketed) => bracketed.split(']').next(),
@@ -261,7 +274,7 @@ mod tests {
     #[test]
     fn next_command_after_creation_works_for_the_caller() {
         for (allowed, is_on_server, next) in [
-            (None, true, "cetcd ctl etcd-a"),
+            (None, true, "cetcd kv put etcd-a"),
             (None, false, "cetcd internet enable etcd-a"),
             (Some("10.0.0.0/8"), false, "cetcd credentials etcd-a"),
         ] {

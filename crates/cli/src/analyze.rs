@@ -8,9 +8,8 @@ use std::{
     time::{Duration, Instant},
 };
 
-use anyhow::{Context, Result, anyhow, bail, ensure};
+use anyhow::{Context, Result, bail, ensure};
 use cetcd_api::{
-    Language,
     actions::{CreateEtcdSnapshotRequest, DescribeEtcdKeyspaceRequest},
     structures::{EtcdKeyspace, EtcdSpace, EtcdSpaceRow, EtcdSpaceTable},
 };
@@ -63,8 +62,8 @@ pub struct Analyze {
     /// Number of rows in each table, up to 200 [default: 10]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..=200))]
     top: Option<u64>,
-    /// Seconds to wait for the server's analysis
-    #[arg(long, default_value_t = 1800)]
+    /// How long to wait for the server's analysis
+    #[arg(long, default_value = "30m", value_name = "DURATION", value_parser = crate::duration::seconds)]
     timeout: u64,
 }
 
@@ -80,7 +79,7 @@ pub fn run(global: &Global, analyze: &Analyze) -> Result<()> {
         rows: analyze.top,
     };
     // Checked here too, so that --fresh takes no snapshot for an invalid request.
-    let (options, rows) = keyspace_options(&request).map_err(|error| anyhow!("{}", error.message(Language::En)))?;
+    let (options, rows) = keyspace_options(&request)?;
     let (source, analysis, data) = if let Some(path) = &analyze.file {
         let read = |path: &Path| of_file(path, &options).with_context(|| format!("cannot analyze {}", path.display()));
         let (now, earlier) = (read(path)?, analyze.since.as_ref().map(|since| read(Path::new(since))).transpose()?);

@@ -50,8 +50,8 @@ pub struct Apply {
     /// the fields of CreateEtcdInstance and ModifyEtcdSettings. The output of `cetcd get -o yaml` is accepted too
     #[arg(long, short)]
     file: PathBuf,
-    /// Seconds to wait for each change. The change continues after a timeout
-    #[arg(long, default_value_t = 600)]
+    /// How long to wait for each change. The change continues after a timeout
+    #[arg(long, default_value = "10m", value_name = "DURATION", value_parser = crate::duration::seconds)]
     timeout: u64,
 }
 

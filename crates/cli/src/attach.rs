@@ -7,18 +7,20 @@ use std::{
 
 use anyhow::{Context, Result, ensure};
 use cetcd_api::{
-    actions::{AttachEtcdClusterRequest, DisarmEtcdAlarmRequest, ModifyEtcdAttachmentRequest},
+    actions::{
+        AttachEtcdClusterRequest, DescribeEtcdHealthRequest, DisarmEtcdAlarmRequest, ModifyEtcdAttachmentRequest,
+    },
     structures::Etcd,
     values::AlarmType,
 };
-use cetcd_core::external::{LABEL, VPC_ID};
+use cetcd_core::external::{FIRST_SNAPSHOT, LABEL, VPC_ID};
 
 use super::{
     address::program,
     change::{Wait, change},
     client::Client,
     context::variable,
-    output::{Format, inform, say},
+    output::{Format, inform, one_line, say},
     password,
 };
 
@@ -102,7 +104,7 @@ pub fn attach(client: &Client, attach: &Attach, format: Format) -> Result<()> {
     let endpoints = urls(&given.unwrap_or_default(), ca_cert.is_some() || cert.is_some());
     let (user, password) = login(attach)?.unzip();
     if attach.update {
-        client.call(&ModifyEtcdAttachmentRequest {
+        let reply = client.call(&ModifyEtcdAttachmentRequest {
             instance_id: attach.name.clone(),
             endpoints: Some(endpoints).filter(|all| !all.is_empty()),
             ca_cert,
@@ -112,6 +114,7 @@ pub fn attach(client: &Client, attach: &Attach, format: Format) -> Result<()> {
             password,
             accept_new_cluster: Some(attach.accept_new_cluster),
         })?;
+        warn_about_endpoints(reply.failed_endpoints.as_deref());
         inform!("Checked and replaced the credentials of {}.", attach.name);
         return Ok(());
     }
@@ -120,6 +123,7 @@ pub fn attach(client: &Client, attach: &Attach, format: Format) -> Result<()> {
     let (name, description) = (attach.name.clone(), attach.description.clone());
     let reply =
         client.call(&AttachEtcdClusterRequest { name, description, endpoints, ca_cert, cert, key, user, password })?;
+    warn_about_endpoints(reply.failed_endpoints.as_deref());
     let id = &reply.instance_id;
     // The instance exists, so a failed lookup must not make a script attach the cluster again.
     let began = Instant::now();
@@ -131,10 +135,43 @@ pub fn attach(client: &Client, attach: &Attach, format: Format) -> Result<()> {
     }
     inform!(
         "Attached {id} ({LABEL}). cetcd monitors it and backs it up every hour, and changes it only on request.\n\
-         Next: {} status {id}",
+         {}\nNext: {} status {id}",
+        first_snapshot(client, id),
         program()
     );
     Ok(())
+}
+
+fn warn_about_endpoints(failed: Option<&[String]>) {
+    for endpoint in failed.unwrap_or_default() {
+        inform!("warning: an endpoint failed its health check: {}", one_line(endpoint));
+    }
+}
+
+/// Warns if the newest snapshot may be from after a loss. The instance may be gone, or a policy may refuse the lookup.
+pub fn warn_about_lost_history(client: &Client, id: &str) {
+    let Ok(health) = client.call(&DescribeEtcdHealthRequest { instance_id: id.into() }) else { return };
+    if let Some(loss) = health.conditions.iter().flatten().find(|one| one.kind == "HistoryKept" && !one.holds) {
+        inform!("warning: that snapshot may lack the data that the cluster has lost: {}", one_line(&loss.reason));
+    }
+}
+
+/// Waits a while for the first snapshot, and describes its state.
+fn first_snapshot(client: &Client, id: &str) -> String {
+    let (began, list) = (Instant::now(), format!("{} snapshot list {id}", program()));
+    while let Ok(snapshot) = super::snapshot::one(client, id, FIRST_SNAPSHOT) {
+        if let Some(revision) = snapshot.revision {
+            return format!("Took the snapshot `{FIRST_SNAPSHOT}` at revision {revision}.");
+        }
+        if !snapshot.failed_msg.is_empty() {
+            return format!("warning: the first snapshot failed: {}. See `{list}`.", snapshot.failed_msg);
+        }
+        if began.elapsed() > FIRST_CHECK_WITHIN {
+            break;
+        }
+        std::thread::park_timeout(POLL_EVERY);
+    }
+    format!("The first snapshot was requested. Follow it with `{list}`.")
 }
 
 /// Disarms the alarm and waits.

@@ -113,6 +113,14 @@ pub fn endpoint(dir: PathBuf) -> Result<()> {
     })
 }
 
+/// Runs an archiver until SIGTERM.
+pub fn archiver(dir: &Path, members: PathBuf) -> Result<()> {
+    let _log = log::start(&Log::default())?;
+    let_others_finish();
+    let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build()?;
+    runtime.block_on(async { Box::pin(cetcd_server::archives::run_archiver(dir, members, stop_signal()?)).await })
+}
+
 /// Runs the metrics proxy of a host until SIGTERM.
 pub fn metrics_proxy(dir: PathBuf, members: PathBuf) -> Result<()> {
     let _log = log::start(&Log::default())?;

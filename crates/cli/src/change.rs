@@ -17,13 +17,14 @@ use cetcd_core::{
     EtcdVersion,
     upgrade::{check, recommended_first},
 };
-use indicatif::ProgressBar;
+use indicatif::{ProgressBar, ProgressDrawTarget};
 use serde_json::json;
 
 use super::{
     client::{Client, filter},
     create::offered_versions,
-    output::{Format, inform, say, set_outcome},
+    output::{Format, inform, say, set_outcome, size},
+    progress::{self, Progress},
     titles,
 };
 
@@ -46,6 +47,9 @@ pub struct Upgrade {
     /// Version to upgrade to, such as v3.5.30. Must be in the same or the next minor version [default: the newest such
     /// version that is installed]
     version: Option<String>,
+    /// Let an upgrade to 3.6 delete the v2 data that a migration brought
+    #[arg(long)]
+    discard_v2_data: bool,
     #[command(flatten)]
     wait: Wait,
 }
@@ -56,8 +60,8 @@ pub struct Wait {
     /// Return as soon as the request is accepted
     #[arg(long)]
     pub no_wait: bool,
-    /// Seconds to wait. The change continues after a timeout
-    #[arg(long, default_value_t = 600)]
+    /// How long to wait. The change continues after a timeout
+    #[arg(long, default_value = "10m", value_name = "DURATION", value_parser = crate::duration::seconds)]
     pub timeout: u64,
 }
 
@@ -79,16 +83,24 @@ pub fn resize(client: &Client, resize: &Resize) -> Result<()> {
 
 /// Upgrades and waits.
 pub fn upgrade(client: &Client, upgrade: &Upgrade) -> Result<()> {
+    // A caller may be allowed to upgrade an instance that it cannot list.
+    let instance = client.instance(&upgrade.id).ok();
+    let is_external = instance.as_deref().is_some_and(super::attach::is_external);
     let version = match &upgrade.version {
         Some(version) => Some(version.clone()),
+        // The service refuses this, so no upgrade is announced.
+        None if is_external => instance.as_ref().map(|instance| instance.version.clone()),
         None => successor(client, &upgrade.id)?,
     };
     let Some(version) = version else { return Ok(()) };
-    // A caller may be allowed to upgrade an instance that it cannot list.
-    if let Ok(instance) = client.instance(&upgrade.id) {
+    if let Some(instance) = instance.filter(|_| !is_external) {
         warn_about_upgrade(&upgrade.id, &instance.version, &version);
     }
-    let request = UpgradeEtcdInstanceRequest { instance_id: upgrade.id.clone(), etcd_version: version };
+    let request = UpgradeEtcdInstanceRequest {
+        instance_id: upgrade.id.clone(),
+        etcd_version: version,
+        discard_v2_data: upgrade.discard_v2_data.then_some(true),
+    };
     change(client, &upgrade.id, &request, &upgrade.wait)
 }
 
@@ -191,7 +203,9 @@ pub fn wait_with_bar(
         return Ok(());
     }
     let start = Instant::now();
-    let mut said = String::new();
+    let mut progress = Progress::default();
+    // The bar only counts. Its figures are part of the one line.
+    bar.set_draw_target(ProgressDrawTarget::hidden());
     loop {
         let mut begun = tasks(client, id)?;
         // Snapshots that are taken beside it change nothing.
@@ -200,15 +214,9 @@ pub fn wait_with_bar(
         let trouble = under_way.map(|task| trouble(client, task)).transpose()?.unwrap_or_default();
         // Only the tasks tell the outcome: the instance may have been deleted since they were read.
         let instance = client.instance(id).map(|instance| state(&instance)).unwrap_or_default();
-        let line = format!("{instance} {trouble}");
-        if line != said {
-            if !line.trim().is_empty() {
-                bar.suspend(|| inform!("{}", line.trim_end()));
-            }
-            said = line;
-        }
+        progress.show_with(&instance, &transferred(bar.position(), bar.length()));
+        progress.report(&trouble);
         if under_way.is_none() {
-            bar.finish_and_clear();
             return outcome(client, id, &begun, start.elapsed());
         }
         if start.elapsed() > Duration::from_secs(wait.timeout) {
@@ -225,13 +233,27 @@ pub fn wait_with_bar(
     }
 }
 
-/// How an instance and its members are, in a line.
+/// The end of a progress line while a transfer runs.
+pub fn transferred(bytes: u64, expected: Option<u64>) -> String {
+    let total = expected.filter(|total| bytes < *total);
+    total.map(|total| format!(", {} of {}", size(bytes), size(total))).unwrap_or_default()
+}
+
+/// The state of an instance in one line. A log gets every member, and a terminal their counts.
 fn state(instance: &Etcd) -> String {
+    if progress::is_live() {
+        let members = instance.members.as_deref().unwrap_or_default();
+        let running = members.iter().filter(|member| member.status == "Running").count();
+        let same = members.iter().filter(|member| member.version == instance.version).count();
+        let versions =
+            if instance.status == "upgrading" { format!(", {same} on {}", instance.version) } else { String::new() };
+        return format!("{}: {running} of {} members running{versions}", instance.status, members.len());
+    }
     let members = instance.members.iter().flatten().map(|member| {
         let ordinal = member.name.rsplit('-').next().unwrap_or_default();
         format!("{ordinal}:{} {}", member.status, member.version)
     });
-    format!("  {:10} {}", instance.status, members.collect::<Vec<_>>().join(", "))
+    format!("{:10} {}", instance.status, members.collect::<Vec<_>>().join(", "))
 }
 
 /// Says how the tasks ended.

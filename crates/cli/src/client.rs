@@ -115,7 +115,7 @@ impl Client {
         let is_only_checked = self.is_dry_run() && info.takes_dry_run();
         if !is_only_checked && confirm::is_needed(info, parameters) && !self.is_confirmed.swap(true, Ordering::Relaxed)
         {
-            confirm::ask(self, self.api.endpoint(), info, parameters)?;
+            confirm::ask(self, info, parameters)?;
         }
         Ok(())
     }
@@ -123,6 +123,11 @@ impl Client {
     /// Returns true if `--yes` was given or a prompt was answered already.
     pub fn is_confirmed(&self) -> bool {
         self.is_confirmed.load(Ordering::Relaxed)
+    }
+
+    /// Records that the command has asked its own question.
+    pub fn set_confirmed(&self) {
+        self.is_confirmed.store(true, Ordering::Relaxed);
     }
 
     /// The IDs that names and IDs were resolved to.

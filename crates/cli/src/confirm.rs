@@ -1,15 +1,19 @@
 //! A person at a terminal types the name of what a command destroys. Which commands do follows from the class of their action.
 
-use std::io::{self, IsTerminal};
+mod losses;
+
+use std::io::{self, IsTerminal, Write};
 
 use anyhow::{Result, ensure};
-use cetcd_api::{ActionInfo, Class, DRY_RUN, Record, actions::RestoreEtcdSnapshotRequest};
+use cetcd_api::{ActionInfo, Class, DRY_RUN, Record, actions::RestoreEtcdSnapshotRequest, structures::Etcd};
 use serde_json::{Map, Value};
 
+pub use self::losses::{Backups, of_deletion};
 use super::{
+    attach::is_external,
     client::{Client, unless_refused},
     names,
-    output::inform,
+    output::{inform, one_line, wrapped},
 };
 
 /// Whether the request destroys something, and there is a person to ask. Scripts are not asked.
@@ -39,32 +43,85 @@ pub fn name_reuse(client: &Client, name: &str, renamed: Option<&str>) -> Result<
         "warning: the name {name} is already used by {}. Commands need an ID to tell such instances apart.",
         others.join(" and ")
     );
-    if client.is_confirmed() || client.is_dry_run() || !is_run_by_a_person() {
-        return Ok(());
-    }
-    inform!("Use the name again? [y/N]");
-    let mut typed = String::new();
-    io::stdin().read_line(&mut typed)?;
     ensure!(
-        matches!(typed.trim().to_lowercase().as_str(), "y" | "yes"),
+        !is_interactive(client) || agrees("Use the name again? [y/N]"),
         "nothing was changed. Choose another name, or use --yes to skip this prompt"
     );
     Ok(())
 }
 
-/// Asks; an error where anything else is typed.
-pub fn ask(client: &Client, endpoint: &str, action: &ActionInfo, parameters: &Map<String, Value>) -> Result<()> {
-    let mut texts = parameters.values().filter_map(Value::as_str);
-    let name = match parameters.get(names::INSTANCE_ID).and_then(Value::as_str) {
-        // Backups outlive their instance.
-        Some(id) => client.instance(id).map_or_else(|_| id.to_owned(), |instance| instance.name.clone()),
-        None => texts.next().unwrap_or("yes").to_owned(),
-    };
-    inform!("{} at {endpoint}: {}\nType {name} to continue:", action.name, action.doc.trim());
+/// Whether a change is about to be made, and there is a person who has not confirmed it.
+pub fn is_interactive(client: &Client) -> bool {
+    !client.is_confirmed() && !client.is_dry_run() && is_run_by_a_person()
+}
+
+/// Says what the request destroys, and fails unless the person types the name of its subject.
+pub fn ask(client: &Client, action: &ActionInfo, parameters: &Map<String, Value>) -> Result<()> {
+    let id = parameters.get(names::INSTANCE_ID).and_then(Value::as_str);
+    // Backups outlive their instance.
+    let instance = id.and_then(|id| client.instance(id).ok());
+    let instance = instance.as_deref();
+    let name = instance
+        .map(|one| one.name.as_str())
+        .or(id)
+        .or_else(|| parameters.values().find_map(Value::as_str))
+        .unwrap_or("yes");
+    let backups = id.map(|id| Backups::of(client, id)).unwrap_or_default();
+    let subject = instance.map_or_else(|| name.to_owned(), subject);
+    let loss = losses::describe(action.name, parameters, &subject, instance.is_some_and(is_external), &backups);
+    explain(client, loss.as_deref().unwrap_or(action.doc));
+    type_name(name)
+}
+
+/// An instance as a prompt names it.
+pub fn subject(instance: &Etcd) -> String {
+    format!("{} ({})", one_line(&instance.name), instance.instance_id)
+}
+
+/// Prints what a command destroys, and on which server.
+pub fn explain(client: &Client, loss: &str) {
+    tell(&format!("{loss}\nServer: {}", client.endpoint()));
+}
+
+/// Prints sentences at the terminal's width.
+pub fn tell(text: &str) {
+    inform!("{}", wrapped(text, &console::Term::stderr()));
+}
+
+/// Asks, and returns the typed line.
+pub fn read(question: &str) -> Result<String> {
+    super::progress::erase();
+    write!(io::stderr().lock(), "{} ", one_line(question))?;
     let mut typed = String::new();
     io::stdin().read_line(&mut typed)?;
+    ensure!(!typed.is_empty(), "there was no answer, so nothing was changed");
+    Ok(typed.trim().to_owned())
+}
+
+/// Returns `None` for any other answer.
+pub fn yes_or_no(typed: &str, default: bool) -> Option<bool> {
+    match cetcd_text::keyword(typed).as_str() {
+        "" => Some(default),
+        "y" | "yes" => Some(true),
+        "n" | "no" => Some(false),
+        _ => None,
+    }
+}
+
+/// Asks a question whose default is no.
+pub fn agrees(question: &str) -> bool {
+    read(question).is_ok_and(|typed| yes_or_no(&typed, false) == Some(true))
+}
+
+/// Fails unless the person types `name`.
+pub fn type_name(name: &str) -> Result<()> {
+    require_name(&read(&format!("Type {name} to continue:"))?, name)
+}
+
+/// Fails unless `typed` is `name`.
+pub fn require_name(typed: &str, name: &str) -> Result<()> {
     ensure!(
-        typed.trim() == name.trim(),
+        typed == name.trim(),
         "the input does not match {name}, so nothing was changed. Use --yes to skip this prompt"
     );
     Ok(())

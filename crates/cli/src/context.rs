@@ -74,10 +74,15 @@ pub fn variable(name: &str) -> Option<String> {
     env::var(name).ok().map(|value| trim(&value).to_owned()).filter(|value| !value.is_empty())
 }
 
+/// The directory of this user's contexts and saved credentials.
+pub fn config_dir() -> Option<PathBuf> {
+    let config = variable("XDG_CONFIG_HOME").or_else(|| Some(variable("HOME")? + "/.config"))?;
+    Some(Path::new(&config).join("cetcd"))
+}
+
 impl Saved {
     fn path() -> Option<PathBuf> {
-        let config = variable("XDG_CONFIG_HOME").or_else(|| Some(variable("HOME")? + "/.config"))?;
-        Some(Path::new(&config).join("cetcd/contexts.toml"))
+        Some(config_dir()?.join("contexts.toml"))
     }
 
     fn read() -> Result<Self> {

@@ -1,9 +1,6 @@
 //! `cetcd create`: one request, then the five steps as they happen.
 
-use std::{
-    io::IsTerminal,
-    time::{Duration, Instant},
-};
+use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail};
 use cetcd_api::{
@@ -15,7 +12,6 @@ use cetcd_api::{
     values::StepState,
 };
 use cetcd_client::{Document, Reply};
-use indicatif::{MultiProgress, ProgressBar, ProgressStyle};
 use ipnet::IpNet;
 
 use super::{
@@ -23,6 +19,7 @@ use super::{
     ca_files::CaFiles,
     client::Client,
     output::{Format, cell, inform, items, print_data, say},
+    progress::{self, Progress},
     titles,
 };
 
@@ -75,8 +72,8 @@ pub struct Create {
     /// Return as soon as the request is accepted
     #[arg(long)]
     no_wait: bool,
-    /// Seconds to wait before timing out
-    #[arg(long, default_value_t = 300)]
+    /// How long to wait, such as 90s or 1h
+    #[arg(long, default_value = "5m", value_name = "DURATION", value_parser = crate::duration::seconds)]
     timeout: u64,
 }
 
@@ -195,24 +192,22 @@ fn newest_installed(client: &Client) -> Result<String> {
 
 /// Shows the steps of a creation until all are passed.
 pub fn watch(client: &Client, id: &str, limit: Duration) -> Result<()> {
-    let mut display = Display::new(id);
+    inform!("Creating {id}");
+    let mut display = Display::default();
     let began = Instant::now();
     loop {
         let steps = client.call(&DescribeEtcdCreatingProgressRequest { instance_id: id.into() })?.items(|f| f.steps);
         display.show(&steps);
         if !steps.is_empty() && steps.iter().all(|step| step.life_state == StepState::Success) {
-            display.finish();
             return Ok(());
         }
         // A failed step is retried for as long as its task is open.
         if steps.iter().any(|step| step.life_state == StepState::Failed)
             && let Some(task) = super::change::tasks(client, id)?.first().filter(|task| task.life_state == "failed")
         {
-            display.finish();
             bail!("cannot create {id}. {}", super::change::trouble(client, task)?);
         }
         if began.elapsed() > limit {
-            display.finish();
             let stuck = steps.iter().find(|step| step.life_state != StepState::Success);
             let (step, why) = stuck.map_or_else(Default::default, |s| (titles::of_step(&s.step), cell!(s.failed_msg)));
             let why = if why.is_empty() { why } else { format!(" ({why})") };
@@ -225,55 +220,28 @@ pub fn watch(client: &Client, id: &str, limit: Duration) -> Result<()> {
     }
 }
 
-/// A line a step: live on a terminal, a line at each change elsewhere.
+/// Shows the current step at a terminal. A log gets a line for each change of a step.
+#[derive(Default)]
 struct Display {
-    lines: Vec<(String, ProgressBar)>,
-    all: Option<MultiProgress>,
+    progress: Progress,
     said: Vec<String>,
 }
 
 impl Display {
-    fn new(id: &str) -> Self {
-        inform!("Creating {id}");
-        let all = std::io::stderr().is_terminal().then(MultiProgress::new);
-        Self { lines: Vec::new(), all, said: Vec::new() }
-    }
-
     fn show(&mut self, steps: &[Reply<TaskStepInfo>]) {
-        for step in steps {
+        for (index, step) in steps.iter().enumerate() {
             let (name, state) = (titles::of_step(&step.step), titles::of_state(&cell!(step.life_state)));
             let why = super::output::one_line(&cell!(step.failed_msg));
             let line = if why.is_empty() { format!("{name:37} {state}") } else { format!("{name:37} {state}: {why}") };
-            match &self.all {
-                Some(all) => {
-                    if !self.lines.iter().any(|(known, _)| *known == name) {
-                        let bar = all.add(ProgressBar::new_spinner());
-                        bar.set_style(
-                            ProgressStyle::with_template("  {spinner} {msg}")
-                                .unwrap_or_else(|_| ProgressStyle::default_spinner()),
-                        );
-                        bar.enable_steady_tick(Duration::from_millis(100));
-                        self.lines.push((name.clone(), bar));
-                    }
-                    let Some((_, bar)) = self.lines.iter().find(|(known, _)| *known == name) else { continue };
-                    if step.life_state == StepState::Success {
-                        bar.finish_with_message(line);
-                    } else {
-                        bar.set_message(line);
-                    }
+            if progress::is_live() {
+                if step.life_state != StepState::Success {
+                    self.progress.report(&why);
+                    return self.progress.show(&format!("{name} (step {} of {})", index + 1, steps.len()));
                 }
-                None if state != "pending" && !self.said.contains(&line) => {
-                    inform!("  {line}");
-                    self.said.push(line);
-                }
-                None => {}
+            } else if state != "pending" && !self.said.contains(&line) {
+                inform!("  {line}");
+                self.said.push(line);
             }
-        }
-    }
-
-    fn finish(&mut self) {
-        for (_, bar) in &self.lines {
-            bar.finish();
         }
     }
 }

@@ -19,7 +19,7 @@ use cetcd_core::shell::quote;
 use cetcd_host::files::{private_dir, write_private};
 
 use super::{
-    address::{Addresses, Choice},
+    address::{Addresses, Choice, is_loopback},
     ca_files::CaFiles,
     change::{Wait, change},
     client::{Client, Error},
@@ -35,7 +35,7 @@ pub struct Credentials {
     /// Name or ID of the instance
     #[arg(required = true)]
     id: Option<String>,
-    /// Write ca.crt, client.crt and client.key to this directory, with mode 0600
+    /// Write ca.crt, client.crt, client.key and endpoint (the address) to this directory, with mode 0600
     #[arg(long, value_name = "DIR")]
     write: Option<PathBuf>,
     #[command(flatten)]
@@ -96,10 +96,10 @@ struct Issue {
     /// The etcd user that the certificate identifies. Omit it for clients of the JSON gateway, such as Patroni
     #[arg(long, value_name = "NAME")]
     user: Option<String>,
-    /// Validity in days
-    #[arg(long, default_value_t = 365)]
+    /// Validity in whole days, such as 90 or 90d
+    #[arg(long, default_value_t = 365, value_parser = crate::duration::days)]
     days: u64,
-    /// Write ca.crt, client.crt and client.key to this directory, with mode 0600
+    /// Write ca.crt, client.crt, client.key and endpoint (the address) to this directory, with mode 0600
     #[arg(long, value_name = "DIR")]
     write: Option<PathBuf>,
     #[command(flatten)]
@@ -112,7 +112,7 @@ struct Rotate {
     /// Name or ID of the instance
     id: String,
     /// How long the old credentials stay valid [default: the server's setting, normally one day]
-    #[arg(long, value_name = "SECONDS", conflicts_with = "end_overlap")]
+    #[arg(long, value_name = "DURATION", value_parser = crate::duration::seconds, conflicts_with = "end_overlap")]
     overlap: Option<u64>,
     /// End the overlap period of the last rotation now, instead of starting a new rotation
     #[arg(long, conflicts_with = "client_ca")]
@@ -125,6 +125,8 @@ struct Rotate {
     #[command(flatten)]
     wait: Wait,
 }
+
+const FILES: [&str; 3] = ["ca.crt", "client.crt", "client.key"];
 
 /// Files of a client of an instance.
 pub struct ClientFiles {
@@ -174,14 +176,14 @@ pub fn run(client: &Client, show: &Credentials, format: Format) -> Result<()> {
         }
         return print_data(format, answer.json_of(|f| f.credentials));
     };
-    let files = write(client, id, endpoint(client, id, show.shown.address)?, dir, false)?;
+    let place = Place::prepare(client, id, show.shown.address, dir)?;
+    let files = write(client, id, place.here.clone(), dir, false)?;
     if let Some(info) =
         files.files.as_ref().and_then(|[_, cert, _]| cetcd_pki::first_to_expire(&std::fs::read(cert).ok()?))
     {
         inform!("The client certificate expires at {:.0}. Run this command again before then.", info.not_after);
     }
-    say!("{}", files.etcdctl_command())?;
-    Ok(())
+    place.finish(&files)
 }
 
 /// Prints the two certificates, the endpoint and the ways to get the private key.
@@ -213,7 +215,7 @@ fn print_texts(credential: &EtcdCredential) -> Result<()> {
 }
 
 /// The CA, the certificate and its key.
-fn pem_texts(credential: &EtcdCredential) -> [&str; 3] {
+pub fn pem_texts(credential: &EtcdCredential) -> [&str; 3] {
     [&credential.ca_cert, &credential.cert, &credential.key].map(|pem| pem.as_deref().unwrap_or_default())
 }
 
@@ -229,18 +231,14 @@ fn issue(client: &Client, issue: &Issue, format: Format) -> Result<()> {
         "the private key is available only once, and is not printed on a terminal by default. Add --write DIR to save \
          it, or --show-key to print it. No certificate was issued"
     );
-    let place = issue
-        .write
-        .as_deref()
-        .map(|dir| anyhow::Ok((endpoint(client, &issue.id, issue.shown.address)?, folder(dir)?)))
-        .transpose()?;
+    let place =
+        issue.write.as_deref().map(|dir| Place::prepare(client, &issue.id, issue.shown.address, dir)).transpose()?;
     let answer = client.call(&request)?;
     let credential = &answer.credential;
     inform!("The client certificate expires at {}. Issue a new one before then.", answer.expires_at);
     match place {
-        Some((endpoint, dir)) => {
-            let files = ClientFiles { endpoint, files: Some(put(credential, &dir)?) };
-            say!("{}", files.etcdctl_command())
+        Some(place) => {
+            place.finish(&ClientFiles { endpoint: place.here.clone(), files: Some(put(credential, &place.dir)?) })
         }
         None if format == Format::Table => print_texts(credential),
         None => print_data(format, answer.json()),
@@ -326,7 +324,8 @@ pub fn write(client: &Client, id: &str, endpoint: String, dir: &Path, temporary:
     Ok(ClientFiles { endpoint, files: Some(put(credential, &folder(dir)?)?) })
 }
 
-fn fetch(client: &Client, id: &str, temporary: bool) -> Result<Reply<DescribeEtcdCredentialsResponse>> {
+/// Downloads the credentials. See [`write()`] for `temporary`.
+pub fn fetch(client: &Client, id: &str, temporary: bool) -> Result<Reply<DescribeEtcdCredentialsResponse>> {
     let call = |temporary| client.call(&DescribeEtcdCredentialsRequest { instance_id: id.into(), temporary });
     call(temporary.then_some(true)).or_else(|error| match error.downcast_ref() {
         // A server of an earlier release does not know `Temporary`.
@@ -335,8 +334,43 @@ fn fetch(client: &Client, id: &str, temporary: bool) -> Result<Reply<DescribeEtc
     })
 }
 
-fn endpoint(client: &Client, id: &str, choice: Option<Choice>) -> Result<String> {
-    Addresses::of(client, &*client.instance(id)?)?.for_credentials(choice)
+/// A directory for credentials, and the addresses to use them with.
+struct Place {
+    dir: PathBuf,
+    /// The address for this machine.
+    here: String,
+    /// The address for a copy of the directory.
+    elsewhere: String,
+    addresses: Addresses,
+}
+
+impl Place {
+    fn prepare(client: &Client, id: &str, choice: Option<Choice>, dir: &Path) -> Result<Self> {
+        let addresses = Addresses::of(client, &*client.instance(id)?)?;
+        let here = addresses.for_credentials(choice)?;
+        let elsewhere = addresses.public().filter(|_| choice.is_none()).unwrap_or(&here).to_owned();
+        Ok(Self { dir: folder(dir)?, here, elsewhere, addresses })
+    }
+
+    /// Saves the address. Prints the command for this machine on stdout, and the one for a copy on stderr.
+    fn finish(&self, saved: &ClientFiles) -> Result<()> {
+        let path = self.dir.join("endpoint");
+        write_private(&path, format!("{}\n", self.elsewhere).as_bytes())
+            .with_context(|| format!("cannot write {}", path.display()))?;
+        say!("{}", saved.etcdctl_command())?;
+        let copy = ClientFiles {
+            endpoint: self.elsewhere.clone(),
+            files: saved.files.as_ref().map(|_| FILES.map(PathBuf::from)),
+        };
+        inform!("If you copy the directory elsewhere, run this inside the copy:\n  {}", copy.etcdctl_command());
+        if self.addresses.public().is_none() && is_loopback(&self.elsewhere) {
+            inform!(
+                "For other machines, first run `{}`, which prints the address to use.",
+                self.addresses.command_to_open()
+            );
+        }
+        Ok(())
+    }
 }
 
 fn folder(dir: &Path) -> Result<PathBuf> {
@@ -346,7 +380,7 @@ fn folder(dir: &Path) -> Result<PathBuf> {
 
 /// Writes one credential: the CA, the certificate and its key.
 fn put(credential: &EtcdCredential, dir: &Path) -> Result<[PathBuf; 3]> {
-    let paths = ["ca.crt", "client.crt", "client.key"].map(|name| dir.join(name));
+    let paths = FILES.map(|name| dir.join(name));
     for (path, pem) in paths.iter().zip(pem_texts(credential)) {
         write_private(path, pem.as_bytes()).with_context(|| format!("cannot write {}", path.display()))?;
     }

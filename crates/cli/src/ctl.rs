@@ -8,6 +8,8 @@ use std::{
 };
 
 use anyhow::{Context, Result};
+use cetcd_api::structures::Etcd;
+use cetcd_client::Reply;
 use cetcd_core::EtcdVersion;
 use cetcd_etcd::versions::Installer;
 
@@ -35,18 +37,7 @@ pub struct Ctl {
 /// Runs etcdctl and answers its exit code. The credentials live in a private directory until it ends.
 pub fn run(global: &Global, ctl: &Ctl) -> Result<ExitCode> {
     let client = &Client::open(global)?;
-    let instance = client.instance(&ctl.id)?;
-    anyhow::ensure!(
-        instance.status != "hibernated",
-        "{} is hibernated. Wake it first: `cetcd wake {}`",
-        ctl.id,
-        instance.instance_id
-    );
-    anyhow::ensure!(
-        !super::attach::is_external(&instance),
-        "{} is an external cluster, and cetcd does not hand out its credentials. Run etcdctl with your own",
-        ctl.id
-    );
+    let instance = connectable(client, &ctl.id)?;
     let version: EtcdVersion = instance.version.parse()?;
     // Any user of the API runs this command, also one who may not read the service's data directory.
     let is_operator = global.context.is_none() && std::fs::read_dir(global.data_dir()).is_ok();
@@ -67,6 +58,9 @@ pub fn run(global: &Global, ctl: &Ctl) -> Result<ExitCode> {
         .context("cannot create a private temporary directory")?;
     let files = credentials::write(client, &ctl.id, endpoint, dir.path(), true)?;
     let mut command = Command::new(&etcdctl);
+    for variable in super::env::VARIABLES {
+        command.env_remove(variable);
+    }
     if !version.at_least(3, 4) {
         // Older ones speak the API of etcd 2 unless told; newer ones warn of the variable.
         command.env("ETCDCTL_API", "3");
@@ -78,4 +72,19 @@ pub fn run(global: &Global, ctl: &Ctl) -> Result<ExitCode> {
         .with_context(|| format!("cannot run {}", etcdctl.display()))?;
     // 128 + n is how a shell tells that signal n ended a program; without a code there was a signal.
     Ok(ExitCode::from(status.code().and_then(|code| u8::try_from(code).ok()).unwrap_or(130)))
+}
+
+/// Returns the instance, unless it has no endpoint and credentials to connect with.
+pub fn connectable(client: &Client, id: &str) -> Result<Reply<Etcd>> {
+    let instance = client.instance(id)?;
+    anyhow::ensure!(
+        instance.status != "hibernated",
+        "{id} is hibernated. Wake it first: `cetcd wake {}`",
+        instance.instance_id
+    );
+    anyhow::ensure!(
+        !super::attach::is_external(&instance),
+        "{id} is an external cluster, and cetcd does not hand out its credentials. Run etcdctl with your own"
+    );
+    Ok(instance)
 }

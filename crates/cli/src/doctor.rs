@@ -28,6 +28,7 @@ use super::{
     Exit, Global,
     client::Client,
     output::{print, size, text},
+    permissions,
 };
 use cetcd_server::{advisories, disks, policies, serve, settings::Settings, state, storage};
 
@@ -67,6 +68,9 @@ pub fn run(global: &Global, doctor: &Doctor) -> Result<ExitCode> {
 
 /// Makes every check. One that cannot be made has failed.
 pub fn checks(global: &Global, doctor: &Doctor) -> Result<Vec<Value>> {
+    if permissions::needs_sudo(&global.data_dir()) {
+        return Ok(unprivileged_checks(&global.data_dir()));
+    }
     let settings = global.settings(doctor.config.as_deref())?;
     let dir = std::path::absolute(&settings.data_dir)?;
     // Before the first start, the disk that it will be on.
@@ -86,15 +90,25 @@ pub fn checks(global: &Global, doctor: &Doctor) -> Result<Vec<Value>> {
         ("certificate", certificate(&settings)),
         ("service", service(&Global { data_dir: Some(dir.clone()), ..global.clone() }, &settings)),
     ];
-    let shown = |(name, found): (&str, Result<Found>)| {
-        let (state, finding) = match found {
-            Ok(Found::Well(seen)) => ("ok", seen),
-            Ok(Found::Warning(seen)) => ("warning", seen),
-            Err(error) => ("failed", format!("{error:#}")),
-        };
-        json!({ "Name": name, "State": state, "Finding": finding })
-    };
     Ok(all.map(shown).into())
+}
+
+/// Makes the checks that need neither the service's files nor its settings.
+fn unprivileged_checks(dir: &Path) -> Vec<Value> {
+    let rest =
+        format!("the other checks were skipped, because you cannot read {}. Run `sudo cetcd doctor`", dir.display());
+    [("host", host()), ("clock", clock(dir)), ("ports", ports()), ("permissions", Ok(Found::Warning(rest)))]
+        .map(shown)
+        .into()
+}
+
+fn shown((name, found): (&str, Result<Found>)) -> Value {
+    let (state, finding) = match found {
+        Ok(Found::Well(seen)) => ("ok", seen),
+        Ok(Found::Warning(seen)) => ("warning", seen),
+        Err(error) => ("failed", format!("{error:#}")),
+    };
+    json!({ "Name": name, "State": state, "Finding": finding })
 }
 
 /// The words after `label` in a file of the kernel.
@@ -290,7 +304,15 @@ fn certificate(settings: &Settings) -> Result<Found> {
 
 /// Members have loopback addresses of their own: only what listens on every address is in their way.
 fn ports() -> Result<Found> {
-    for port in [2379, 2380] {
+    let Err(error) = bind_ports([2379, 2380]) else {
+        return Ok(Found::Well("members can listen on ports 2379 and 2380".to_owned()));
+    };
+    bind_ports([12379, 12380])?;
+    Ok(Found::Warning(format!("{error}. Until it stops, new members use ports 12379 and 12380")))
+}
+
+fn bind_ports(ports: [u16; 2]) -> Result<()> {
+    for port in ports {
         let advice = || {
             format!(
                 "members cannot listen on port {port}. Find the process that uses it with `ss -ltnp sport = {port}`"
@@ -298,7 +320,7 @@ fn ports() -> Result<Found> {
         };
         TcpListener::bind((std::net::Ipv4Addr::new(127, 255, rand::random(), 254), port)).with_context(advice)?;
     }
-    Ok(Found::Well("members can listen on ports 2379 and 2380".to_owned()))
+    Ok(())
 }
 
 fn service(global: &Global, settings: &Settings) -> Result<Found> {

@@ -36,6 +36,7 @@ impl Exit {
             Some(Error::Refused { .. }) => Self::Refused,
             Some(Error::DryRun) => Self::Done,
             Some(Error::Unreachable { .. } | Error::Interrupted { .. } | Error::Untrusted { .. }) => Self::Unreachable,
+            None if error.is::<super::kv::NoSuchKey>() => Self::NotFound,
             Some(Error::Mismatch { .. }) | None => Self::Failed,
         }
     }

@@ -19,33 +19,27 @@ const COMPLETE: &str = "CETCD_COMPLETE";
 
 /// Every command, by what a person wants to do.
 pub const GROUPS: [(&str, &[&str]); 9] = [
-    ("Get started", &["serve", "login", "create", "credentials", "ctl", "console"]),
-    ("Inspect", &["status", "list", "get", "members", "top", "analyze", "alarm", "events", "logs", "tasks", "wait"]),
+    ("Get started", &["serve", "login", "create", "kv", "credentials", "console"]),
     (
-        "Change",
+        "Inspect",
         &[
-            "apply",
-            "diff",
-            "resize",
-            "upgrade",
-            "modify",
-            "settings",
-            "cancel",
-            "protect",
-            "hibernate",
-            "wake",
-            "delete",
+            "status", "list", "get", "members", "top", "slow", "analyze", "history", "alarm", "events", "logs",
+            "tasks", "wait",
         ],
     ),
+    ("Change", &["apply", "diff", "resize", "upgrade", "settings", "cancel", "protect", "hibernate", "wake", "delete"]),
     (
         "Maintain and repair",
         &["restart", "move-leader", "defrag", "compact", "disarm", "pause", "resume", "recover", "doctor"],
     ),
-    ("Back up and monitor", &["backup", "restore", "snapshot", "policy", "store", "prometheus", "silence"]),
-    ("Move in and out", &["attach", "migrate", "release"]),
-    ("Control access", &["auth", "internet", "access", "account", "key", "audit"]),
+    (
+        "Back up and monitor",
+        &["backup", "restore", "undo", "snapshot", "archive", "backup-policy", "store", "prometheus", "silence"],
+    ),
+    ("Move in and out", &["import", "attach", "migrate", "release"]),
+    ("Control access", &["auth", "internet", "access", "account", "audit"]),
     ("Resources and billing", &["versions", "subnets", "quota", "usage", "renew"]),
-    ("Tools", &["context", "whoami", "api", "report", "completions", "version"]),
+    ("Tools", &["ctl", "env", "context", "whoami", "api", "report", "completions", "version"]),
 ];
 
 /// The commands that the short help describes. It lists only the names of the others.
@@ -54,7 +48,7 @@ const COMMON: [&str; 14] = [
     "login",
     "create",
     "credentials",
-    "ctl",
+    "kv",
     "console",
     "list",
     "status",

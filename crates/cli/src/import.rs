@@ -1,4 +1,4 @@
-//! `cetcd snapshot import`: creates an instance from a snapshot of another etcd cluster.
+//! `cetcd import`: creates an instance from a snapshot of another etcd cluster.
 
 use std::{
     fs::{File, Metadata},
@@ -10,7 +10,7 @@ use std::{
 use anyhow::{Context, Result};
 use base64::{Engine, engine::general_purpose::STANDARD};
 use cetcd_api::{actions::ImportEtcdSnapshotRequest, structures::EtcdRestoreTarget};
-use cetcd_etcd::snapshot_file::database_in;
+use cetcd_etcd::snapshot_file::{Packed, database_in};
 use indicatif::{ProgressBar, ProgressStyle};
 
 use super::{
@@ -28,7 +28,7 @@ const CHUNK_BYTES: u64 = 512 << 10;
 /// Imports a snapshot.
 #[derive(Debug, clap::Args)]
 pub struct Import {
-    /// A snapshot, a copy of member/snap/db, a data directory, or a gzip, zip or tar file of one. Use - for standard input
+    /// A snapshot, a copy of member/snap/db, a data directory, or a gzip, zlib, zstd, xz, zip or tar file of one. Use - for standard input
     file: PathBuf,
     /// Name of the new instance
     #[arg(long, value_name = "NAME", value_parser = super::arguments::trimmed)]
@@ -55,6 +55,8 @@ pub struct Import {
 /// The file that is uploaded.
 struct Source {
     file: File,
+    /// For a directory, the archive that is sent. `file` is then its database.
+    packed: Option<Packed>,
     /// The state of a regular file when it was opened. A pipe has none.
     opened: Option<Metadata>,
     read_bytes: u64,
@@ -62,26 +64,32 @@ struct Source {
 
 impl Source {
     fn open(path: &Path) -> Result<Self> {
+        let mut packed = None;
         let file = if path == Path::new("-") {
             File::from(io::stdin().as_fd().try_clone_to_owned()?)
         } else if path.is_dir() {
-            File::open(
-                database_in(path).context("it is not an etcd data directory, because it has no member/snap/db")?,
-            )?
+            let database =
+                database_in(path).context("it has no member/snap/db, so pass the data directory of one member")?;
+            packed = Some(Packed::new(path, &database)?);
+            File::open(database)?
         } else {
             File::open(path)?
         };
-        Ok(Self { opened: Some(file.metadata()?).filter(Metadata::is_file), file, read_bytes: 0 })
+        Ok(Self { opened: Some(file.metadata()?).filter(Metadata::is_file), file, packed, read_bytes: 0 })
     }
 
     fn size(&self) -> Option<u64> {
-        self.opened.as_ref().map(Metadata::len)
+        self.packed.as_ref().map(|packed| packed.bytes).or(self.opened.as_ref().map(Metadata::len))
     }
 
     /// Reads up to `bytes`. Fails if the file has changed, so that the service never gets the end of a torn copy.
     fn read(&mut self, bytes: u64) -> io::Result<Vec<u8>> {
         let mut chunk = Vec::with_capacity(usize::try_from(bytes).unwrap_or(0));
-        self.read_bytes += (&self.file).take(bytes).read_to_end(&mut chunk)? as u64;
+        let input: &mut dyn Read = match &mut self.packed {
+            Some(packed) => packed,
+            None => &mut self.file,
+        };
+        self.read_bytes += input.take(bytes).read_to_end(&mut chunk)? as u64;
         if let Some(opened) = self.opened.as_ref().filter(|_| !chunk.is_empty()) {
             let now = self.file.metadata()?;
             if now.len() != opened.len() || now.modified()? != opened.modified()? {
@@ -136,13 +144,25 @@ pub fn run(global: &Global, import: &Import) -> Result<()> {
     let (id, imported) =
         uploaded.instance_id.as_ref().zip(uploaded.imported.as_ref()).context("the service created no instance")?;
     let (bytes, revision, version) = (size(imported.size), imported.revision, &imported.etcd_version);
-    inform!("{id}: imported {bytes} at revision {revision}. Starting etcd {version}");
+    let keys =
+        imported.keys.map(|keys| format!("{keys} {}, ", if keys == 1 { "key" } else { "keys" })).unwrap_or_default();
+    inform!("{id}: received {keys}{bytes} at revision {revision}. Starting etcd {version}");
+    let left_out = imported.files_left_out.as_deref().unwrap_or_default();
+    for name in left_out {
+        inform!("Not imported: {}", super::output::one_line(name));
+    }
+    if let more @ 1.. = imported.files_left_out_count.unwrap_or(0).saturating_sub(left_out.len() as u64) {
+        inform!("Not imported: {more} more files");
+    }
     for warning in &imported.warnings {
         inform!("warning: {}", warning.message);
     }
 
     change::wait_with_bar(&client, id, &import.wait, &change::Before::default(), &stored::bar(0), |bar| {
-        if let Some(transfer) = &backup_overview(&client, id)?.restoring {
+        // The service deletes the instance if the restore fails. The task then has the cause.
+        if let Ok(overview) = backup_overview(&client, id)
+            && let Some(transfer) = &overview.restoring
+        {
             show(bar, transfer.transferred_bytes, transfer.expected_bytes);
         }
         Ok(())

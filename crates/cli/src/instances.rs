@@ -1,16 +1,12 @@
-//! `cetcd list`, `get` and `delete`.
+//! `cetcd list` and `get`.
 
-use std::{
-    collections::BTreeMap,
-    time::{Duration, Instant},
-};
+use std::{collections::BTreeMap, io::IsTerminal};
 
-use anyhow::{Result, bail};
+use anyhow::Result;
 use cetcd_api::{
     actions::{
-        DeleteEtcdInstanceRequest, DescribeEtcdAttachmentRequest, DescribeEtcdBackupsRequest,
-        DescribeEtcdHealthRequest, DescribeEtcdHealthSummaryRequest, DescribeEtcdInstancesRequest,
-        DescribeEtcdInternetRequest, DisableEtcdInstanceDeletionProtectionRequest,
+        DescribeEtcdAttachmentRequest, DescribeEtcdDeletedInstancesRequest, DescribeEtcdHealthRequest,
+        DescribeEtcdHealthSummaryRequest, DescribeEtcdInstancesRequest, DescribeEtcdInternetRequest,
     },
     structures::{Etcd, EtcdHealthSummary},
 };
@@ -20,7 +16,7 @@ use serde_json::json;
 use super::{
     address::{self, Addresses},
     attach::{is_external, marked},
-    client::{Client, Error, filter},
+    client::{Client, filter},
     follow::repeat,
     output::{Format, cell, cells, inform, pick, print, print_all, print_streamed, say, text},
     status::print_health,
@@ -35,6 +31,9 @@ pub struct List {
     /// Print the list again whenever it changes
     #[arg(long, short)]
     watch: bool,
+    /// List the deleted instances that still have backups
+    #[arg(long, conflicts_with_all = ["vpc", "watch"])]
+    deleted: bool,
 }
 
 /// Shows an instance.
@@ -44,31 +43,11 @@ pub struct Get {
     id: String,
 }
 
-/// Deletes an instance.
-#[derive(Debug, clap::Args)]
-pub struct Delete {
-    /// Name or ID of the instance
-    id: String,
-    /// Turn off deletion protection first
-    #[arg(long)]
-    unprotect: bool,
-    /// Delete a hibernated instance even if its final backup is missing or lacks the last writes, or an instance whose
-    /// migration is still finishing
-    #[arg(long)]
-    discard_data: bool,
-    /// Return as soon as the request is accepted
-    #[arg(long)]
-    no_wait: bool,
-    /// Seconds to wait before timing out
-    #[arg(long, default_value_t = 120)]
-    timeout: u64,
-}
-
-/// Between two looks: under the service's limit of 20 requests a second.
-const POLL_EVERY: Duration = Duration::from_millis(150);
-
 /// Prints every instance.
 pub fn list(client: &Client, list: &List, format: Format) -> Result<()> {
+    if list.deleted {
+        return list_deleted(client, format);
+    }
     let filters = list.vpc.as_ref().and_then(|vpc| filter("vpc-id", &[vpc]));
     let request = DescribeEtcdInstancesRequest { filters, ..Default::default() };
     let mut printed = None;
@@ -86,7 +65,27 @@ pub fn list(client: &Client, list: &List, format: Format) -> Result<()> {
         } else {
             print_list(all, cells, format)
         }
-    })
+    })?;
+    if format == Format::Table
+        && std::io::stdout().is_terminal()
+        && let Ok(deleted) = client.call(&DescribeEtcdDeletedInstancesRequest::default())
+        && deleted.total_count > 0
+    {
+        inform!("Deleted instances with backups: {}. See `cetcd list --deleted`.", deleted.total_count);
+    }
+    Ok(())
+}
+
+fn list_deleted(client: &Client, format: Format) -> Result<()> {
+    let all = client.list(&DescribeEtcdDeletedInstancesRequest::default())?;
+    if format == Format::Name {
+        return all.iter().try_for_each(|one| say!("{}", one.instance_id));
+    }
+    print_all(format, &all, ["id", "name", "last good backup"], |one| cells!(one; instance_id, name, last_backup_at))?;
+    if format == Format::Table && !all.is_empty() {
+        inform!("To restore one, run `{} restore ID --latest --new NAME`.", address::program());
+    }
+    Ok(())
 }
 
 /// The cells for the health, the endpoint and the public endpoint, by instance ID.
@@ -189,74 +188,4 @@ pub fn get(client: &Client, get: &Get, format: Format) -> Result<()> {
         )?;
     }
     Ok(())
-}
-
-/// Deletes an instance and waits until nothing of it is left.
-pub fn delete(client: &Client, delete: &Delete) -> Result<()> {
-    // A caller may be allowed to delete an instance without being allowed to describe it.
-    let is_detached = client.instance(&delete.id).is_ok_and(|instance| is_external(&instance));
-    if delete.unprotect {
-        client.call(&DisableEtcdInstanceDeletionProtectionRequest { instance_id: delete.id.clone() })?;
-    }
-    request_deletion(client, delete)?;
-    if delete.no_wait {
-        return Ok(());
-    }
-    let began = Instant::now();
-    loop {
-        match client.instance(&delete.id) {
-            Ok(_) => {}
-            Err(error) => match error.downcast_ref::<Error>() {
-                Some(Error::Refused { code, .. }) if code == "ResourceNotFound" => break,
-                _ => return Err(error),
-            },
-        }
-        if began.elapsed() > Duration::from_secs(delete.timeout) {
-            bail!(
-                "{} is still being deleted after {} s. Follow the deletion with `cetcd tasks`",
-                delete.id,
-                delete.timeout
-            );
-        }
-        std::thread::park_timeout(POLL_EVERY);
-    }
-    if is_detached {
-        inform!("Detached {}. The cluster was not changed, and cetcd no longer monitors it or backs it up.", delete.id);
-    } else {
-        inform!("Deleted {} in {:.1} s", delete.id, began.elapsed().as_secs_f64());
-    }
-    report_backups_left(client, &delete.id);
-    Ok(())
-}
-
-/// Repeats the request while the service verifies the final backup of a hibernated instance.
-fn request_deletion(client: &Client, delete: &Delete) -> Result<()> {
-    let request =
-        DeleteEtcdInstanceRequest { instance_id: delete.id.clone(), discard_data: delete.discard_data.then_some(true) };
-    let began = Instant::now();
-    while let Err(error) = client.call(&request) {
-        let is_verifying =
-            matches!(error.downcast_ref::<Error>(), Some(Error::Refused { code, .. }) if code == "ResourceUnavailable");
-        if !is_verifying || began.elapsed() > Duration::from_secs(delete.timeout) {
-            return Err(error);
-        }
-        inform!("Still verifying the final backup of {}", delete.id);
-        std::thread::park_timeout(POLL_EVERY);
-    }
-    Ok(())
-}
-
-/// Lists the snapshots that should have been deleted with the instance and were not.
-fn report_backups_left(client: &Client, id: &str) {
-    let request = DescribeEtcdBackupsRequest {
-        instance_id: id.into(),
-        filters: filter("state", &["deleting"]),
-        ..Default::default()
-    };
-    // The request is refused if no snapshot is left, or if the caller may not list them.
-    let left = client.list(&request).unwrap_or_default();
-    for backup in &left {
-        let (name, cause) = (&backup.name, &backup.storage_msg);
-        inform!("warning: snapshot {name} of {id} is still in the storage, and its deletion will be retried: {cause}");
-    }
 }

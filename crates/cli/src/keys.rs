@@ -1,4 +1,4 @@
-//! `cetcd key`: key pairs, on the host of the service. It works on the store itself, whether the service runs
+//! `cetcd account key`: key pairs, on the host of the service. It works on the store itself, whether the service runs
 //! or not; a running one follows within a second.
 
 use std::path::Path;

@@ -6,6 +6,7 @@ mod address;
 mod analyze;
 mod api;
 mod apply;
+mod archive;
 mod arguments;
 mod attach;
 mod audit;
@@ -19,27 +20,34 @@ mod context;
 mod create;
 mod credentials;
 mod ctl;
+mod delete;
 mod doctor;
+mod duration;
+mod env;
 mod events;
 mod exit;
 mod follow;
 mod help;
 mod hibernate;
+mod history;
 mod import;
 mod instances;
 mod internet;
 mod keys;
+mod kv;
 mod login;
 mod members;
 mod migrate;
-mod modify;
+mod moment;
 mod names;
 mod offers;
 mod operate;
 mod output;
 mod parameters;
 mod password;
+mod permissions;
 mod policy;
+mod progress;
 mod prometheus;
 mod recover;
 mod reference;
@@ -50,12 +58,15 @@ mod report;
 mod restore;
 mod settings;
 mod silence;
+mod slow;
 mod snapshot;
 mod status;
 mod store;
 mod stored;
 mod tasks;
 mod titles;
+mod top;
+mod undo;
 mod usage;
 mod values;
 
@@ -200,6 +211,8 @@ enum Command {
     },
     /// Create an instance (an etcd cluster) and wait until it is running
     Create(create::Create),
+    /// Create an instance from a snapshot or data directory of another etcd cluster
+    Import(import::Import),
     /// Monitor and back up an etcd cluster that runs elsewhere
     Attach(attach::Attach),
     /// Disarm a NOSPACE or CORRUPT alarm of an attached cluster
@@ -219,16 +232,30 @@ enum Command {
     Get(instances::Get),
     /// Show, save, issue or rotate the TLS credentials of an instance
     Credentials(credentials::Credentials),
+    /// Get, put, delete or watch the keys of an instance
+    #[command(subcommand)]
+    Kv(kv::Kv),
+    /// Print the variables that point etcdctl at an instance: eval "$(cetcd env ID)"
+    Env(env::Env),
     /// Run the matching etcdctl against an instance: cetcd ctl ID -- get --prefix /
     Ctl(ctl::Ctl),
     /// Show what takes the space in an instance or a snapshot file
     Analyze(analyze::Analyze),
+    /// Archive every write, so that any moment can be restored
+    #[command(subcommand)]
+    Archive(archive::Archive),
+    /// Put keys back as they were at an earlier time, while the cluster serves
+    Undo(undo::Undo),
+    /// Show who wrote or deleted a key, and when
+    History(history::History),
+    /// Show the slow requests that the members logged, and their clients
+    Slow(slow::Slow),
     /// Change the number of members and wait until they are serving
     #[command(visible_alias = "scale")]
     Resize(change::Resize),
     /// Upgrade etcd one member at a time and wait until it is done
     Upgrade(change::Upgrade),
-    /// Show or change disk size, certificate names, and etcd limits and timeouts
+    /// Show or change an instance's name, resources, history retention and etcd settings
     Settings(settings::Settings),
     /// Extend the period of a prepaid instance
     Renew(change::Renew),
@@ -256,12 +283,17 @@ enum Command {
     #[command(subcommand)]
     Snapshot(snapshot::Snapshots),
     /// Take a snapshot and wait until it is stored (same as `snapshot create`)
-    #[command(after_help = "To list, test or delete snapshots, see `cetcd snapshot --help`.")]
+    #[command(
+        after_help = "`cetcd backup list [ID]` lists snapshots. To test, compare or delete them, see `cetcd snapshot --help`."
+    )]
     Backup(snapshot::Create),
     /// Restore a snapshot in place or into a new instance (same as `snapshot restore`)
     Restore(restore::Restore),
     /// Manage backup schedules and retention
     #[command(subcommand)]
+    BackupPolicy(policy::Policies),
+    /// Same as `backup-policy`
+    #[command(hide = true, subcommand)]
     Policy(policy::Policies),
     /// Show how to recover from quorum loss. With --yes, run the recovery
     Recover(recover::Recover),
@@ -271,8 +303,9 @@ enum Command {
     Apply(apply::Apply),
     /// Show what `apply` would change
     Diff(apply::Apply),
-    /// Change the name, description, subnets, CPU, memory or history retention
-    Modify(modify::Modify),
+    /// Same as `settings`
+    #[command(hide = true)]
+    Modify(settings::Settings),
     #[command(flatten)]
     Operate(operate::Operate),
     #[command(flatten)]
@@ -290,7 +323,7 @@ enum Command {
     Login(login::Login),
     /// Show the server, account and user that commands use
     Whoami,
-    /// Print the URL of the web console and open it in a browser
+    /// Open the web console with a link that signs you in
     Console(login::Console),
     /// Print the version of cetcd
     Version,
@@ -301,7 +334,7 @@ enum Command {
     /// List the subnets available for members
     Subnets,
     /// Delete an instance and wait until it is gone. An attached cluster is only detached
-    Delete(instances::Delete),
+    Delete(delete::Delete),
     /// Take an instance out of cetcd and keep its members running
     Release(release::Release),
     /// List API actions, print the API schema, or call an action
@@ -313,11 +346,11 @@ enum Command {
     /// List or verify the audit log
     #[command(subcommand)]
     Audit(audit::Audit),
-    /// Manage accounts, each with its own instances and users (run on the server)
+    /// Manage accounts and their key pairs (run on the server)
     #[command(subcommand)]
-    Account(accounts::Accounts),
-    /// Manage API key pairs (run on the server)
-    #[command(subcommand)]
+    Account(accounts::Command),
+    /// Same as `account key`
+    #[command(hide = true, subcommand)]
     Key(keys::Keys),
     /// Back up, restore or recover cetcd's own state (run on the server)
     #[command(subcommand)]
@@ -366,6 +399,14 @@ enum Command {
         /// Address at which the server reaches the agent
         address: IpAddr,
     },
+    /// Copy an instance's WAL to backup storage (started by serve)
+    #[command(hide = true)]
+    Archiver {
+        #[arg(long)]
+        dir: PathBuf,
+        #[arg(long)]
+        members: PathBuf,
+    },
     /// Run the proxy that exposes member metrics to Prometheus (started by serve)
     #[command(hide = true)]
     MetricsProxy {
@@ -385,12 +426,14 @@ enum Command {
 /// Runs the command that the process's arguments name, and returns its exit code.
 pub fn main() -> ExitCode {
     let (arguments, matches) = help::parse();
+    let data_dir = arguments.global.data_dir();
     match run(arguments) {
         Ok(code) => code,
         Err(error) if error.is::<output::NoReader>() => ExitCode::SUCCESS,
         Err(mut error) => {
             refusal::name_flags(&mut error, &matches);
             output::note(format_args!("cetcd: {error:#}"));
+            permissions::suggest_sudo(&error, &data_dir);
             Exit::of(&error).into()
         }
     }
@@ -407,6 +450,7 @@ fn run(arguments: Arguments) -> Result<ExitCode> {
     match command {
         Command::ExecSession { program } => return Ok(background::exec_session(&program)),
         Command::Endpoint { dir } => background::endpoint(dir)?,
+        Command::Archiver { dir, members } => background::archiver(&dir, members)?,
         Command::MetricsProxy { dir, members } => background::metrics_proxy(dir, members)?,
         Command::Agent { listen, certificates, config } => {
             background::agent(&global, listen, certificates, config.as_deref())?;
@@ -433,7 +477,7 @@ fn run(arguments: Arguments) -> Result<ExitCode> {
         Command::Report(report) => report::run(&global, &report)?,
         Command::Apply(file) => apply::apply(&Client::open(&global)?, &file, global.output)?,
         Command::Diff(file) => return apply::diff(&Client::open(&global)?, &file, global.output),
-        Command::Modify(modify) => modify::run(&Client::open(&global)?, &modify)?,
+        Command::Modify(modify) => settings::modify(&Client::open(&global)?, &modify)?,
         Command::Hibernation(command) => hibernate::run(&Client::open(&global)?, &command)?,
         Command::Operate(command) => operate::run(&Client::open(&global)?, &command)?,
         Command::Inspect(command) => members::run(&Client::open(&global)?, &command, global.output)?,
@@ -441,17 +485,24 @@ fn run(arguments: Arguments) -> Result<ExitCode> {
         Command::Store(command) => store::run(&global, command)?,
         Command::Access(command) => access::run(&Client::open(&global)?, &command, global.output)?,
         Command::Audit(command) => return audit::run(&global, &command),
-        Command::Account(command) => accounts::run(&global, command)?,
-        Command::Key(key) => keys::run(&global, key)?,
+        Command::Account(accounts::Command::Accounts(command)) => accounts::run(&global, command)?,
+        Command::Account(accounts::Command::Key(key)) | Command::Key(key) => keys::run(&global, key)?,
         Command::Api(api) => api::run(&global, api)?,
         Command::Create(create) => create::run(&Client::open(&global)?, create, global.output)?,
+        Command::Import(wanted) => import::run(&global, &wanted)?,
         Command::Attach(attach) => attach::attach(&Client::open(&global)?, &attach, global.output)?,
         Command::Disarm(disarm) => attach::disarm(&Client::open(&global)?, &disarm)?,
         Command::Migrate(command) => migrate::run(&Client::open(&global)?, &command, global.output)?,
         Command::List(list) => instances::list(&Client::open(&global)?, &list, global.output)?,
         Command::Get(get) => instances::get(&Client::open(&global)?, &get, global.output)?,
         Command::Credentials(show) => credentials::run(&Client::open(&global)?, &show, global.output)?,
+        Command::Slow(wanted) => slow::run(&Client::open(&global)?, &wanted, global.output)?,
+        Command::Archive(command) => archive::run(&Client::open(&global)?, &command, global.output)?,
+        Command::History(wanted) => history::run(&Client::open(&global)?, &wanted, global.output)?,
+        Command::Undo(wanted) => undo::run(&Client::open(&global)?, &wanted, global.output)?,
         Command::Analyze(wanted) => analyze::run(&global, &wanted)?,
+        Command::Kv(command) => kv::run(&Client::open(&global)?, &command, global.output)?,
+        Command::Env(wanted) => env::run(&Client::open(&global)?, &wanted, global.output)?,
         Command::Ctl(ctl) => return ctl::run(&global, &ctl),
         Command::Resize(resize) => change::resize(&Client::open(&global)?, &resize)?,
         Command::Renew(renew) => change::renew(&Client::open(&global)?, &renew, global.output)?,
@@ -472,11 +523,13 @@ fn run(arguments: Arguments) -> Result<ExitCode> {
         Command::Tasks(tasks) => tasks::run(&Client::open(&global)?, &tasks, global.output)?,
         Command::Events(events) => events::run(&Client::open(&global)?, &events, global.output)?,
         Command::Snapshot(command) => snapshot::run(&global, &command)?,
-        Command::Backup(create) => snapshot::run(&global, &snapshot::Snapshots::Create(create))?,
+        Command::Backup(create) => snapshot::backup(&global, &create)?,
         Command::Restore(restore) => restore::run(&global, &restore)?,
-        Command::Policy(command) => policy::run(&Client::open(&global)?, &command, global.output)?,
+        Command::BackupPolicy(command) | Command::Policy(command) => {
+            policy::run(&Client::open(&global)?, &command, global.output)?
+        }
         Command::Release(release) => release::run(&Client::open(&global)?, &release)?,
-        Command::Delete(delete) => instances::delete(&Client::open(&global)?, &delete)?,
+        Command::Delete(delete) => delete::delete(&Client::open(&global)?, &delete)?,
     }
     output::finish(global.output)?;
     Ok(ExitCode::SUCCESS)

@@ -6,7 +6,7 @@ use std::{
 };
 
 use anyhow::{Context as _, Result, ensure};
-use cetcd_api::actions::{DescribeEtcdQuotaRequest, GetCallerIdentityRequest};
+use cetcd_api::actions::{CreateSignInCodeRequest, DescribeEtcdQuotaRequest, GetCallerIdentityRequest};
 use console::Term;
 use serde_json::json;
 
@@ -36,7 +36,7 @@ pub struct Login {
 /// Opens the web console.
 #[derive(Debug, clap::Args)]
 pub struct Console {
-    /// Only print the URL
+    /// Only print the link
     #[arg(long)]
     no_open: bool,
 }
@@ -131,15 +131,32 @@ pub fn whoami(client: &Client, format: Format) -> Result<()> {
     print(format, &data, &headings, vec![row.map(str::to_owned).into()])
 }
 
-/// Prints the console's URL, and opens it if a person is at a desktop.
+/// Returns a link that signs the caller in. The code is in the fragment, which browsers send to no server or proxy.
+fn sign_in_link(global: &Global, url: &str) -> Result<String> {
+    let client = Client::open(global)?;
+    let reply = client.api().call(&CreateSignInCodeRequest {})?;
+    Ok(format!("{url}#sign-in={}&region={}", reply.sign_in_code, client.region()))
+}
+
+/// Prints a link to the console, and opens it if a person is at a desktop.
 pub fn console(global: &Global, console: &Console) -> Result<()> {
     // A server that listens on all addresses records the wildcard, which browsers refuse.
     let url = context::endpoint(global)?.replace("//0.0.0.0:", "//localhost:").replace("//[::]:", "//localhost:") + "/";
-    if global.output != Format::Table {
-        return print_data(global.output, &json!({ "Url": url }));
+    let link = sign_in_link(global, &url);
+    if let Err(error) = &link {
+        inform!("Cannot create a sign-in link: {error:#}");
     }
+    let link = link.ok();
+    if global.output != Format::Table {
+        return print_data(global.output, &json!({ "Url": url, "SignInUrl": link }));
+    }
+    let url = link.as_ref().unwrap_or(&url);
     say!("{url}")?;
-    inform!("Sign in with a key pair. The first one is in credentials.env in the server's data directory.");
+    if link.is_some() {
+        inform!("This link signs you in. It works once and expires in a minute.");
+    } else {
+        inform!("Sign in with a key pair. The first one is in credentials.env in the server's data directory.");
+    }
     let is_mac = cfg!(target_os = "macos");
     let has_desktop = is_mac || variable("DISPLAY").or_else(|| variable("WAYLAND_DISPLAY")).is_some();
     // Under sudo, the browser would run as root.
@@ -147,7 +164,7 @@ pub fn console(global: &Global, console: &Console) -> Result<()> {
         let opener = if is_mac { "open" } else { "xdg-open" };
         // The opener may run for as long as the browser does, so it is not waited for.
         let started =
-            Command::new(opener).arg(&url).stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null()).spawn();
+            Command::new(opener).arg(url).stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null()).spawn();
         if let Err(error) = started {
             inform!("Cannot run {opener}: {error}. Open the URL in a browser.");
         }

@@ -58,14 +58,8 @@ pub enum Inspect {
     },
     /// Print the logs of one member or all members
     Logs(Logs),
-    /// Show the resource usage of members, busiest first
-    Top {
-        /// Name or ID of the instance [default: all instances]
-        id: Option<String>,
-        /// Refresh every second until interrupted
-        #[arg(long, short)]
-        watch: bool,
-    },
+    /// Show the resource usage of members, or the busiest clients or keys
+    Top(super::top::Top),
     /// Show etcd alarms. cetcd disarms those of a hosted instance once their cause is resolved
     Alarm {
         /// Name or ID of the instance
@@ -95,13 +89,16 @@ pub fn run(client: &Client, command: &Inspect, format: Format) -> Result<()> {
             print_members(&client.call(&DescribeEtcdMembersRequest { instance_id: id.into() })?, format)
         }
         Inspect::Logs(wanted) => logs(client, wanted, format),
-        Inspect::Top { id, watch } => repeat(*watch, || top(client, id.as_deref(), *watch, format)),
+        Inspect::Top(top) => super::top::run(client, top, format),
         Inspect::Alarm { id } => alarms(client, id, format),
     }
 }
 
 /// Prints what DescribeEtcdMembers answered.
 pub fn print_members(answer: &Reply<DescribeEtcdMembersResponse>, format: Format) -> Result<()> {
+    let is_terminal = std::io::stdout().is_terminal();
+    let none_serves =
+        answer.members.iter().flatten().all(|one| one.status != "Running" && one.role.as_deref() != Some("Leader"));
     let is_external = answer.members.iter().flatten().any(|member| member.etcd_name.is_some());
     let headings =
         ["member", "status", "role", "behind", "database", "version", if is_external { "etcd name" } else { "zone" }];
@@ -112,6 +109,14 @@ pub fn print_members(answer: &Reply<DescribeEtcdMembersResponse>, format: Format
         headings,
         |member| {
             let [name, status, role, lag, version, zone] = cells!(member; name, status, role, lag, version, zone);
+            // Scripts get the API's words.
+            let status = match member.data_lost {
+                Some(true) if is_terminal => "Data lost".to_owned(),
+                _ if is_terminal && none_serves && status == "Unhealthy" && member.role.is_some() => {
+                    "No quorum".to_owned()
+                }
+                _ => status,
+            };
             let zone = member.etcd_name.clone().unwrap_or(zone);
             [name, status, role, lag, member.database_size.map_or_else(|| "unknown".to_owned(), size), version, zone]
         },
@@ -147,7 +152,7 @@ fn logs(client: &Client, logs: &Logs, format: Format) -> Result<()> {
     })
 }
 
-fn top(client: &Client, id: Option<&str>, is_watching: bool, format: Format) -> Result<()> {
+pub fn top(client: &Client, id: Option<&str>, is_watching: bool, format: Format) -> Result<()> {
     let mut all = Vec::new();
     for instance in names::one_or_all(client, id)? {
         let answer = client.call(&DescribeEtcdMetricsRequest {

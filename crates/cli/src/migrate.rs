@@ -8,10 +8,12 @@ use std::{
 use anyhow::{Context, Result, ensure};
 use cetcd_api::{
     actions::{
-        AbortEtcdMigrationRequest, DescribeEtcdMigrationRequest, FinishEtcdMigrationRequest, StartEtcdMigrationRequest,
+        AbortEtcdMigrationRequest, DescribeEtcdMigrationRequest, DescribeEtcdMigrationResponse,
+        FinishEtcdMigrationRequest, StartEtcdMigrationRequest,
     },
     structures::{EtcdMigrationMember, EtcdPeerCredentials},
 };
+use cetcd_client::Reply;
 use cetcd_core::tuning::Tuning;
 use cetcd_text::read_pem;
 use indicatif::ProgressBar;
@@ -40,6 +42,12 @@ pub enum Migrate {
         /// Finish although the migration is not ready, such as when a member of the source is lost
         #[arg(long)]
         force: bool,
+        /// Refuse if the source has open watch or lease streams, or if they cannot be counted
+        #[arg(long)]
+        refuse_if_clients: bool,
+        /// Finish although the source has v2 data, which hosted members do not serve
+        #[arg(long)]
+        discard_v2_data: bool,
         #[command(flatten)]
         wait: Wait,
     },
@@ -57,14 +65,15 @@ pub enum Migrate {
 
 /// Starts a migration.
 #[derive(Debug, clap::Args)]
+#[expect(clippy::struct_excessive_bools, reason = "command-line flags")]
 pub struct Start {
     /// Name or ID of the attached instance
     id: String,
     /// PEM file with the CA of the source's peer certificates
-    #[arg(long, value_name = "FILE")]
-    peer_ca: PathBuf,
+    #[arg(long, value_name = "FILE", required_unless_present = "plain_peers")]
+    peer_ca: Option<PathBuf>,
     /// PEM file with the key of that CA, with which cetcd issues peer certificates
-    #[arg(long, value_name = "FILE", required_unless_present = "peer_cert", conflicts_with = "peer_cert")]
+    #[arg(long, value_name = "FILE", required_unless_present_any = ["peer_cert", "plain_peers"], conflicts_with = "peer_cert")]
     peer_ca_key: Option<PathBuf>,
     /// PEM file with a peer certificate for --peer-address, instead of the CA's key
     #[arg(long, value_name = "FILE", requires = "peer_key", requires = "peer_address")]
@@ -75,6 +84,24 @@ pub struct Start {
     /// IP address of the cetcd server that the source's members can connect to. Not used on Kubernetes
     #[arg(long, value_name = "IP")]
     peer_address: Option<IpAddr>,
+    /// Join a source whose peers use plain HTTP. Peer traffic is unencrypted and unauthenticated until the finish
+    #[arg(long, conflicts_with_all = ["peer_ca", "peer_ca_key", "peer_cert"])]
+    plain_peers: bool,
+    /// With --plain-peers: address or network that the source connects from, besides its peer URLs (repeatable)
+    #[arg(long, value_name = "CIDR", value_delimiter = ',', conflicts_with = "peer_ca")]
+    peer_allow: Vec<String>,
+    /// PEM file with the key that signs the source's JWT tokens, so that they are valid on both sides
+    #[arg(long, value_name = "FILE")]
+    jwt_key: Option<PathBuf>,
+    /// Comma-separated URLs of the members' metrics, if their client ports serve none [default: ports 2381 and 2382]
+    #[arg(long, value_name = "URLS", value_delimiter = ',')]
+    metrics_urls: Vec<String>,
+    /// The source's --quota-backend-bytes, if its metrics cannot be read
+    #[arg(long, value_name = "BYTES")]
+    source_quota_bytes: Option<u64>,
+    /// Keep no hosted learner in the cluster before the finish, so that other members can join
+    #[arg(long)]
+    no_waiting_learner: bool,
     /// The source's --max-request-bytes, which cannot be read from it
     #[arg(long, value_name = "BYTES", required_unless_present = "default_limits")]
     max_request_bytes: Option<u64>,
@@ -85,15 +112,15 @@ pub struct Start {
     #[arg(long)]
     default_limits: bool,
     /// The source's --heartbeat-interval [default: 100]
-    #[arg(long, value_name = "MS")]
+    #[arg(long, value_name = "MS", value_parser = crate::duration::millis)]
     heartbeat_interval: Option<u64>,
     /// The source's --election-timeout [default: 1000]
-    #[arg(long, value_name = "MS")]
+    #[arg(long, value_name = "MS", value_parser = crate::duration::millis)]
     election_timeout: Option<u64>,
     /// Number of hosted members after the migration: 1, 3, 5, 7 or 9 [default: 3]
     #[arg(long)]
     size: Option<u64>,
-    /// etcd version of the hosted members [default: the newest installed one of the source's minor version]
+    /// etcd version of the hosted members [default: the source's if authentication is on, else the newest installed patch]
     #[arg(long)]
     version: Option<String>,
     /// ID of the VPC [default: the first VPC]
@@ -119,8 +146,19 @@ pub fn run(client: &Client, command: &Migrate, format: Format) -> Result<()> {
     match command {
         Migrate::Start(arguments) => start(client, arguments),
         Migrate::Status { id } => status(client, id, format),
-        Migrate::Finish { id, force, wait } => {
-            let request = FinishEtcdMigrationRequest { instance_id: id.clone(), force: Some(*force) };
+        Migrate::Finish { id, force, discard_v2_data, refuse_if_clients, wait } => {
+            // Before the prompt, and also in a dry run. A policy may refuse the lookup.
+            if !refuse_if_clients && let Ok(reply) = describe(client, id, true) {
+                for warning in reply.warnings.iter().flatten() {
+                    inform!("warning: {}", one_line(warning));
+                }
+            }
+            let request = FinishEtcdMigrationRequest {
+                instance_id: id.clone(),
+                force: Some(*force),
+                refuse_if_clients: refuse_if_clients.then_some(true),
+                discard_v2_data: discard_v2_data.then_some(true),
+            };
             explained(client, id, change_or_join(client, id, "finish_migration", &request, wait))
         }
         Migrate::Abort { id, force, wait } => {
@@ -131,16 +169,17 @@ pub fn run(client: &Client, command: &Migrate, format: Format) -> Result<()> {
 }
 
 fn start(client: &Client, start: &Start) -> Result<()> {
-    let key = start.peer_key.as_deref().or(start.peer_ca_key.as_deref()).context("pass --peer-ca-key or --peer-key")?;
     let (max_request_bytes, max_txn_ops) = (start.max_request_bytes, start.max_txn_ops);
     let limits = Tuning { max_request_bytes, max_txn_ops, ..Tuning::default() }.in_full();
     let request = StartEtcdMigrationRequest {
         instance_id: start.id.clone(),
-        peer_credentials: EtcdPeerCredentials {
-            ca: read_file(&start.peer_ca)?,
-            certificate: start.peer_cert.as_deref().map(read_file).transpose()?,
-            key: read_file(key)?,
-        },
+        peer_credentials: start.peer_ca.as_deref().map(|ca| peer_credentials(start, ca)).transpose()?,
+        plain_peers: start.plain_peers.then_some(true),
+        peer_allowed_cidrs: Some(start.peer_allow.clone()).filter(|all| !all.is_empty()),
+        jwt_key: start.jwt_key.as_deref().map(read_file).transpose()?,
+        metrics_urls: Some(start.metrics_urls.clone()).filter(|all| !all.is_empty()),
+        source_quota_bytes: start.source_quota_bytes,
+        no_waiting_learner: start.no_waiting_learner.then_some(true),
         peer_address: start.peer_address.map(|address| address.to_string()),
         max_request_bytes: limits.max_request_bytes.unwrap_or_default(),
         max_txn_ops: limits.max_txn_ops.unwrap_or_default(),
@@ -166,6 +205,19 @@ fn start(client: &Client, start: &Start) -> Result<()> {
     explained(client, id, wait_with_bar(client, id, &start.wait, &before, &ProgressBar::hidden(), |_| Ok(())))
 }
 
+fn peer_credentials(start: &Start, ca: &Path) -> Result<EtcdPeerCredentials> {
+    let key = start.peer_key.as_deref().or(start.peer_ca_key.as_deref()).context("pass --peer-ca-key or --peer-key")?;
+    let certificate = start.peer_cert.as_deref().map(read_file).transpose()?;
+    Ok(EtcdPeerCredentials { ca: read_file(ca)?, certificate, key: read_file(key)? })
+}
+
+fn describe(client: &Client, id: &str, counts_clients: bool) -> Result<Reply<DescribeEtcdMigrationResponse>> {
+    let request =
+        DescribeEtcdMigrationRequest { instance_id: id.to_owned(), count_clients: counts_clients.then_some(true) };
+    // An earlier release does not know the parameter.
+    client.call(&request).or_else(|error| if counts_clients { describe(client, id, false) } else { Err(error) })
+}
+
 /// The service would take an empty certificate for one that was left out.
 fn read_file(path: &Path) -> Result<String> {
     let pem = read_pem(path)?;
@@ -175,7 +227,7 @@ fn read_file(path: &Path) -> Result<String> {
 
 /// Prints the next steps after a change, or the reason why it has not ended. A failed lookup does not change `outcome`.
 fn explained(client: &Client, id: &str, outcome: Result<()>) -> Result<()> {
-    if let Ok(reply) = client.call(&DescribeEtcdMigrationRequest { instance_id: id.to_owned() }) {
+    if let Ok(reply) = describe(client, id, false) {
         if outcome.is_ok() {
             for step in &reply.next_steps {
                 inform!("Next: {step}");
@@ -189,13 +241,13 @@ fn explained(client: &Client, id: &str, outcome: Result<()>) -> Result<()> {
 
 /// Describes an open migration for `cetcd status`. An earlier release or a policy may refuse the lookup.
 pub fn summary(client: &Client, id: &str) -> Option<String> {
-    let reply = client.call(&DescribeEtcdMigrationRequest { instance_id: id.to_owned() }).ok()?;
+    let reply = describe(client, id, false).ok()?;
     let is_open = !["none", "finished", "aborted"].contains(&reply.state.as_str());
     is_open.then(|| format!("A migration is open and {}.\n  Next: cetcd migrate status {id}", reply.state))
 }
 
 fn status(client: &Client, id: &str, format: Format) -> Result<()> {
-    let reply = client.call(&DescribeEtcdMigrationRequest { instance_id: id.to_owned() })?;
+    let reply = describe(client, id, true)?;
     let is_table = format == Format::Table;
     if is_table && reply.state == "none" {
         return say!("{id} has not been migrated.");
@@ -208,6 +260,9 @@ fn status(client: &Client, id: &str, format: Format) -> Result<()> {
     };
     let rows = reply.members.iter().map(row).collect();
     print(format, reply.json(), &["MEMBER", "SIDE", "ROLE", "ID", "PEER URL"], rows)?;
+    for warning in reply.warnings.iter().flatten().filter(|_| is_table) {
+        say!("Warning: {}", one_line(warning))?;
+    }
     for step in reply.next_steps.iter().filter(|_| is_table) {
         say!("Next: {}", one_line(step))?;
     }

@@ -63,6 +63,7 @@ pub fn versions(global: &Global, command: &Versions) -> Result<()> {
     let versions = match bundle {
         Bundle::Import { file } => {
             let dir = settings.etcd.dir()?;
+            super::permissions::create_for_service(&dir, &settings.data_dir)?;
             let new = bundle::import(file, &dir)?;
             inform!(
                 "New versions installed in {}: {}. The service loads the new advisories when it next starts.",

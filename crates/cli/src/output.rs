@@ -1,10 +1,11 @@
 //! Printing: a table to read, JSON or YAML to parse.
 
+mod narrow;
 mod yaml;
 
 use std::{
     fmt,
-    io::{self, IsTerminal, Write},
+    io::{self, Write},
     sync::{Mutex, MutexGuard, PoisonError},
 };
 
@@ -19,7 +20,8 @@ use cetcd_api::{
 use cetcd_client::Reply;
 use cetcd_core::shell::steers_terminal;
 use clap::ValueEnum;
-use comfy_table::{ContentArrangement, Table, presets::NOTHING};
+use comfy_table::{Table, presets::NOTHING};
+use console::{Term, measure_text_width};
 use serde_json::Value;
 
 /// The reader of what is printed has ended, as after `cetcd list | head -1`. It is no failure.
@@ -60,18 +62,20 @@ pub fn finish(format: Format) -> Result<()> {
 
 /// Prints data on stdout, without adding a newline. Control characters other than line ends and tabs are escaped.
 pub fn write(text: fmt::Arguments<'_>) -> Result<()> {
-    write_unescaped(&printable(&text.to_string()))
+    write_bytes(printable(&text.to_string()).as_bytes())
 }
 
 /// Moves the cursor to the top left corner and erases the screen from there.
 pub fn clear_screen() -> Result<()> {
-    write_unescaped("\x1b[H\x1b[J")
+    write_bytes(b"\x1b[H\x1b[J")
 }
 
-fn write_unescaped(text: &str) -> Result<()> {
+/// Prints without escaping. Never pass users' data while stdout is a terminal.
+pub fn write_bytes(bytes: &[u8]) -> Result<()> {
     *outcome() = Outcome::Printed;
+    super::progress::erase();
     let mut stdout = io::stdout().lock();
-    match stdout.write_all(text.as_bytes()).and_then(|()| stdout.flush()) {
+    match stdout.write_all(bytes).and_then(|()| stdout.flush()) {
         Err(error) if error.kind() == io::ErrorKind::BrokenPipe => Err(NoReader.into()),
         written => Ok(written?),
     }
@@ -79,6 +83,7 @@ fn write_unescaped(text: &str) -> Result<()> {
 
 /// Says on stderr how far it is. A closed stderr is no error: progress is not the result.
 pub fn note(text: fmt::Arguments<'_>) {
+    super::progress::erase();
     let _ = writeln!(io::stderr().lock(), "{}", printable(&text.to_string()));
 }
 
@@ -195,15 +200,34 @@ pub fn print_data(format: Format, data: &Value) -> Result<()> {
 fn table(headings: &[&str], rows: Vec<Vec<String>>) -> String {
     let mut table = Table::new();
     table.load_preset(NOTHING).set_header(headings.iter().map(|heading| heading.to_uppercase()));
-    // A terminal whose size was never set has a width of 0.
-    if std::io::stdout().is_terminal() && table.width() != Some(0) {
-        table.set_content_arrangement(ContentArrangement::Dynamic);
-    }
-    table.add_rows(rows.iter().map(|row| row.iter().map(|cell| one_line(cell))));
+    let rows: Vec<Vec<String>> = rows.into_iter().map(|row| row.iter().map(|cell| one_line(cell)).collect()).collect();
+    table.add_rows(rows.clone());
     for column in table.column_iter_mut() {
         column.set_padding((0, 2));
     }
-    table.to_string().lines().map(str::trim_end).collect::<Vec<_>>().join("\n")
+    let text = table.to_string().lines().map(str::trim_end).collect::<Vec<_>>().join("\n");
+    match width(&Term::stdout()) {
+        Some(width) if text.lines().any(|line| measure_text_width(line) > width) => {
+            narrow::table(headings, &rows, width)
+        }
+        _ => text,
+    }
+}
+
+/// The number of columns, if the stream is a terminal whose size was set.
+fn width(stream: &Term) -> Option<usize> {
+    stream.size_checked().map(|(_, columns)| usize::from(columns))
+}
+
+/// Wraps each line of `text` between words if `stream` is a terminal. A wrapped line keeps its indentation.
+pub fn wrapped(text: &str, stream: &Term) -> String {
+    let Some(width) = width(stream) else { return text.to_owned() };
+    let wrap = |line: &str| {
+        let words = line.trim_start_matches(' ');
+        let indent = &line[..line.len() - words.len()];
+        indent.to_owned() + &narrow::wrap(words, width.saturating_sub(indent.len())).join(&format!("\n{indent}"))
+    };
+    text.split('\n').map(wrap).collect::<Vec<_>>().join("\n")
 }
 
 /// A field as text; empty where it is absent.

@@ -1,4 +1,4 @@
-//! `cetcd policy`: when an instance is backed up and what is kept.
+//! `cetcd backup-policy`: when an instance is backed up and what is kept.
 
 use anyhow::{Result, bail};
 use cetcd_api::{
@@ -45,8 +45,8 @@ pub struct Settings {
     id: String,
     /// Name of the policy
     name: String,
-    /// Seconds between backups, at least 60
-    #[arg(long, value_name = "SECONDS")]
+    /// Time between backups, such as 30m, 24h or 7d (at least 60s)
+    #[arg(long, value_name = "DURATION", value_parser = crate::duration::seconds)]
     interval: Option<u64>,
     /// Number of most recent backups to keep
     #[arg(long, value_name = "COUNT")]
@@ -62,6 +62,9 @@ pub struct Settings {
     keep_weekly: Option<u64>,
     /// Run a restore test on one in every COUNT backups. 0 turns the tests off
     #[arg(long, value_name = "COUNT")]
+    test_every: Option<u64>,
+    /// Same as --test-every
+    #[arg(long, hide = true, value_name = "COUNT", conflicts_with = "test_every")]
     prove_every: Option<u64>,
     /// Bucket to store the backups in [default: the server's backup storage]
     #[arg(long)]
@@ -110,7 +113,7 @@ fn present(client: &Client, settings: &Settings) -> Result<EtcdBackupPolicy> {
     let answer = backup_overview(client, &settings.id)?;
     let Some(policy) = answer.policies.iter().find(|policy| policy.name == settings.name) else {
         bail!(
-            "{} has no policy {}. List its policies with `cetcd policy list {}`",
+            "{} has no policy {}. List its policies with `cetcd backup-policy list {}`",
             settings.id,
             settings.name,
             quote(&settings.id)
@@ -133,7 +136,9 @@ fn backup_settings(settings: &Settings, interval: u64, keep: u64) -> Result<Etcd
 }
 
 fn has_retention(settings: &Settings) -> bool {
-    [settings.keep_hourly, settings.keep_daily, settings.keep_weekly, settings.prove_every].iter().any(Option::is_some)
+    [settings.keep_hourly, settings.keep_daily, settings.keep_weekly, settings.test_every, settings.prove_every]
+        .iter()
+        .any(Option::is_some)
 }
 
 /// What the published structure has no place for.
@@ -145,7 +150,7 @@ fn retention(client: &Client, settings: &Settings) -> Result<()> {
             keep_hourly: settings.keep_hourly,
             keep_daily: settings.keep_daily,
             keep_weekly: settings.keep_weekly,
-            prove_every: settings.prove_every,
+            prove_every: settings.test_every.or(settings.prove_every),
         })?;
     }
     Ok(())

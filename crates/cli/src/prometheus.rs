@@ -45,8 +45,8 @@ pub enum Prometheus {
         #[arg(long, value_name = "SUBNET")]
         new: Option<String>,
         /// Data retention of the new Prometheus instance, in days
-        #[arg(long, default_value_t = 15)]
-        retention: u32,
+        #[arg(long, default_value_t = 15, value_name = "DAYS", value_parser = crate::duration::days)]
+        retention: u64,
         /// Grafana user name for the new Prometheus instance, if the server runs Grafana
         #[arg(long, default_value = "admin")]
         grafana_user: String,
@@ -101,7 +101,7 @@ pub fn run(global: &Global, command: &Prometheus) -> Result<()> {
             })?;
             let new = PrometheusCreationParam {
                 subnet_id: new.clone().unwrap_or_default(),
-                data_retention: (*retention).into(),
+                data_retention: i64::try_from(*retention).unwrap_or(i64::MAX),
                 grafana_user_name: grafana_user.clone(),
                 grafana_password: password,
             };

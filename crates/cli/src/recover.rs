@@ -22,6 +22,9 @@ use super::{
 pub struct Recover {
     /// Name or ID of the instance
     id: String,
+    /// Continue with the surviving member even if the archive is newer or cannot be read
+    #[arg(long)]
+    skip_archive: bool,
     #[command(flatten)]
     wait: Wait,
 }
@@ -38,7 +41,11 @@ pub struct Protect {
 
 /// Says what would be kept, and does it where that was asked for.
 pub fn recover(client: &Client, recover: &Recover, global: &Global) -> Result<()> {
-    let request = |dry_run| RecoverEtcdInstanceRequest { instance_id: recover.id.clone(), dry_run };
+    let request = |dry_run| RecoverEtcdInstanceRequest {
+        instance_id: recover.id.clone(),
+        dry_run,
+        skip_archive: recover.skip_archive.then_some(true),
+    };
     let report = client.call(&request(Some(true)))?;
     let survivors = report.items(|f| f.survivors);
     let rows = survivors.iter().map(|one| cells!(one; member, revision, complete_until, chosen).into()).collect();
@@ -51,7 +58,8 @@ pub fn recover(client: &Client, recover: &Recover, global: &Global) -> Result<()
         inform!("\n{}", consequences(kept));
     }
     if !global.yes || global.dry_run {
-        inform!("Nothing was changed. To recover, run `cetcd recover {} --yes`.", quote(&recover.id));
+        let flag = if recover.skip_archive { " --skip-archive" } else { "" };
+        inform!("Nothing was changed. To recover, run `cetcd recover {}{flag} --yes`.", quote(&recover.id));
         return Ok(());
     }
     change(client, &recover.id, &request(None), &recover.wait)

@@ -17,20 +17,25 @@ pub fn print() -> Result<()> {
     let all = json!({
         "Conditions": ConditionKind::ALL.map(condition).to_vec(),
         "Events": EventKind::ALL.iter().map(event).collect::<Vec<_>>(),
-        "Commands": commands(&help::command(), "cetcd"),
+        "Commands": commands(&help::command(), "cetcd", false),
     });
     print_data(Format::Json, &all)
 }
 
 /// The help of a command and of all below it. Options that all have are shown with the first only.
-fn commands(command: &Command, path: &str) -> Vec<Value> {
+fn commands(command: &Command, path: &str, is_alias: bool) -> Vec<Value> {
     let own = command.clone().bin_name(path).term_width(100).disable_help_subcommand(true);
     let help = own
         .mut_args(|argument| if argument.get_env().is_some() { argument.hide_env_values(true) } else { argument })
         .render_help();
-    let below = command.get_subcommands().filter(|one| !one.is_hide_set());
-    let below = below.flat_map(|one| commands(one, &format!("{path} {}", one.get_name())));
-    std::iter::once(json!({ "Name": path, "Help": help.to_string() })).chain(below).collect()
+    // A hidden alias is part of the interface, although the docs leave it out.
+    let is_public = |one: &&Command| {
+        !one.is_hide_set() || one.get_about().is_some_and(|about| about.to_string().starts_with("Same as"))
+    };
+    let below = command.get_subcommands().filter(is_public);
+    let below =
+        below.flat_map(|one| commands(one, &format!("{path} {}", one.get_name()), is_alias || one.is_hide_set()));
+    std::iter::once(json!({ "Name": path, "Help": help.to_string(), "Alias": is_alias })).chain(below).collect()
 }
 
 #[cfg(test)]

@@ -5,9 +5,11 @@ use clap::{Arg, ArgMatches, Command, CommandFactory, parser::ValueSource};
 use super::{Arguments, client::Error};
 
 /// The IDs of the arguments that can set a parameter, unless the ID is simply the parameter's name in snake case. The first
-/// one that the command has is used.
-const ARGUMENTS: [(&str, &[&str]); 27] = [
+/// one that was typed is used, or else the first that the command has.
+const ARGUMENTS: &[(&str, &[&str])] = &[
+    ("AccessKeyId", &["secret_id"]),
     ("AccountIds", &["accounts"]),
+    ("ActionName", &["action"]),
     ("AllowedNetworks", &["allow"]),
     ("AutoCompactionRetention", &["keep_history"]),
     ("BackupInterval", &["interval"]),
@@ -17,7 +19,9 @@ const ARGUMENTS: [(&str, &[&str]); 27] = [
     ("DataRetention", &["retention"]),
     ("DurationSeconds", &["duration"]),
     ("EtcdVersion", &["version"]),
+    ("FromSnapshotName", &["from"]),
     ("GrafanaUserName", &["grafana_user"]),
+    ("GroupName", &["name"]),
     ("MaintenanceWindow", &["window"]),
     ("MaxBackupCount", &["keep"]),
     ("Mem", &["memory"]),
@@ -25,15 +29,46 @@ const ARGUMENTS: [(&str, &[&str]); 27] = [
     ("NewInstance.Name", &["new"]),
     ("NewInstance.Region", &["into_region"]),
     ("OverlapSeconds", &["overlap"]),
+    ("PeerCredentials.Certificate", &["peer_cert"]),
     ("Period", &["months"]),
+    ("PodSettings", &["pod_settings", "pods"]),
+    ("PointInTime.Time", &["at"]),
+    ("PolicyName", &["name"]),
+    ("ProveEvery", &["test_every", "prove_every"]),
+    ("ResourceId", &["resource"]),
+    ("RoleArn", &["arn"]),
+    ("RoleName", &["name", "role"]),
     ("RoleSessionName", &["session"]),
-    ("Seconds", &["time"]),
+    ("Rows", &["top"]),
+    ("Seconds", &["time", "since"]),
     ("SerialNumber", &["serial"]),
     ("ServiceSubnetId", &["service_subnet", "subnets"]),
-    ("SnapshotName", &["name"]),
+    ("SilenceId", &["silence"]),
+    ("SinceSnapshotName", &["since"]),
+    ("SnapshotName", &["name", "snapshot"]),
     ("SnapshotPolicyName", &["name"]),
+    ("SortBy", &["sort"]),
+    ("SourceIp", &["from"]),
     ("SubnetIds", &["subnets"]),
+    ("TaskID", &["task"]),
+    ("ToSnapshotName", &["to"]),
     ("VpcId", &["vpc"]),
+];
+
+/// The commands for the actions that refusals recommend.
+const COMMANDS: &[(&str, &str)] = &[
+    ("DeleteEtcdInstance", "delete ID"),
+    ("DeleteEtcdPrometheus", "prometheus delete ID"),
+    ("DeleteEtcdSnapshot", "snapshot delete ID NAME"),
+    ("DescribeEtcdBackups", "snapshot list ID"),
+    ("DescribeEtcdCertificates", "credentials list ID"),
+    ("DescribeEtcdCreatingProgress", "status ID"),
+    ("DescribeEtcdPrometheus", "prometheus list"),
+    ("DescribeEtcdTasks", "tasks"),
+    ("DisableEtcdInstanceDeletionProtection", "protect ID --off"),
+    ("DisableEtcdInternet", "internet disable ID"),
+    ("RenewEtcdInstance", "renew ID"),
+    ("RotateEtcdCredentials", "credentials rotate ID"),
 ];
 
 /// Users of these commands write the API's parameters themselves.
@@ -41,9 +76,26 @@ const VERBATIM: [&str; 3] = ["api", "apply", "diff"];
 
 /// If `error` is a refusal, replaces the parameters in its message with the arguments of the command in `matches`.
 pub fn name_flags(error: &mut anyhow::Error, matches: &ArgMatches) {
-    if let Some(Error::Refused { message, .. }) = error.downcast_mut() {
+    if let Some(Error::Refused { code, message, .. }) = error.downcast_mut() {
         *message = reword(message, matches);
+        // A denied permission has the action's name in policies.
+        if !code.contains("Unauthorized") && matches.subcommand_name() != Some("api") {
+            *message = name_commands(message);
+        }
+    } else if let Some(invalid) = error.downcast_ref::<cetcd_api::Error>().filter(|_| error.source().is_none()) {
+        let message = reword(invalid.message(cetcd_api::Language::En), matches);
+        *error = anyhow::Error::msg(message);
     }
+}
+
+/// Replaces the actions that a refusal recommends with their commands.
+fn name_commands(message: &str) -> String {
+    COMMANDS.iter().fold(message.to_owned(), |message, (action, command)| {
+        let phrases = ["with {} ", "with {}.", "from {}.", "{} shows ", "通过 {} ", "用 {} "];
+        phrases.iter().fold(message, |message, phrase| {
+            message.replace(&phrase.replace("{}", action), &phrase.replace("{}", &format!("`cetcd {command}`")))
+        })
+    })
 }
 
 /// The API puts the names of parameters in backticks, in both languages.
@@ -61,7 +113,12 @@ fn reword(message: &str, mut matches: &ArgMatches) -> String {
         let argument = if index % 2 == 1 { argument_for(text, command, matches) } else { None };
         argument.map_or_else(|| text.to_owned(), spelling)
     };
-    message.split('`').enumerate().map(part).collect::<Vec<_>>().join("`")
+    let reworded = message.split('`').enumerate().map(part).collect::<Vec<_>>().join("`");
+    // Some messages already give the flag after the parameter.
+    command.get_arguments().map(spelling).fold(reworded, |text, flag| {
+        let once = format!("`{flag}`");
+        text.replace(&format!("{once} ({once})"), &once).replace(&format!("{once}（{once}）"), &once)
+    })
 }
 
 /// The argument that sets the parameter at `path`, such as `NewInstance.SubnetIds.0`.
@@ -77,12 +134,12 @@ fn argument_for<'a>(path: &str, command: &'a Command, matches: &ArgMatches) -> O
     }
     let find = |id: &str| command.get_arguments().find(|argument| argument.get_id() == id);
     let listed = |parameter: &str| ARGUMENTS.iter().find(|(known, _)| *known == parameter);
+    let is_typed = |argument: &Arg| matches.value_source(argument.get_id().as_str()) == Some(ValueSource::CommandLine);
     let argument = match listed(path).or_else(|| listed(name)) {
-        Some((_, ids)) => ids.iter().copied().find_map(find),
+        Some((_, ids)) => ids.iter().copied().filter_map(find).min_by_key(|argument| !is_typed(argument)),
         None => find(&snake_case(name)),
     }?;
     // Beside `--json`, a parameter whose flag was not typed may come from the JSON.
-    let is_typed = |argument: &Arg| matches.value_source(argument.get_id().as_str()) == Some(ValueSource::CommandLine);
     (is_typed(argument) || !find("json").is_some_and(is_typed)).then_some(argument)
 }
 
@@ -119,7 +176,7 @@ mod tests {
             ("cetcd settings a --heartbeat-interval 900", "ElectionTimeout", "--election-timeout"),
             ("cetcd snapshot restore a b --new c", "NewInstance.Name", "--new"),
             ("cetcd restore a b --new c --vpc x", "NewInstance.VpcId", "--vpc"),
-            ("cetcd policy create a b --keep 0", "BackupSettings.MaxBackupCount", "--keep"),
+            ("cetcd backup-policy create a b --keep 0", "BackupSettings.MaxBackupCount", "--keep"),
             ("cetcd create a --size 2 --json {}", "Size", "--size"),
         ] {
             assert_eq!(reworded(line, &format!("Size `{parameter}` x")), format!("Size `{argument}` x"), "{line}");
@@ -135,6 +192,15 @@ mod tests {
             ("cetcd api call X", "`Action` is not valid."),
         ] {
             assert_eq!(reworded(line, message), message, "{line}");
+        }
+    }
+
+    #[test]
+    fn recommended_actions_become_valid_commands() {
+        for (action, command) in COMMANDS {
+            assert_eq!(name_commands(&format!("Do it with {action}.")), format!("Do it with `cetcd {command}`."));
+            assert!(cetcd_api::find(action).is_some(), "{action}");
+            Arguments::command().try_get_matches_from(format!("cetcd {command}").split(' ')).unwrap();
         }
     }
 

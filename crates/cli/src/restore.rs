@@ -1,4 +1,4 @@
-//! `cetcd snapshot restore`: one instance from a named snapshot or from its newest good one, or all lost instances.
+//! `cetcd snapshot restore`: one instance from a snapshot or from its archive, or all lost instances.
 
 mod all;
 
@@ -17,7 +17,7 @@ use super::{
     ca_files::CaFiles,
     change,
     client::{Client, Error, filter},
-    names,
+    moment, names,
     output::{Format, inform, say},
     password,
     snapshot::{backup_overview, show},
@@ -32,13 +32,19 @@ pub struct Restore {
     #[arg(required_unless_present = "all")]
     id: Option<String>,
     /// Name of the snapshot. Use --latest instead for the newest one
-    #[arg(required_unless_present_any = ["latest", "all"])]
+    #[arg(required_unless_present_any = ["latest", "all", "moment"], conflicts_with = "moment")]
     name: Option<String>,
-    /// Use the newest good snapshot, or the next older one if it turns out to be damaged or missing
-    #[arg(long, conflicts_with = "name")]
+    /// Use the newest good snapshot, or the next older one if it turns out to be damaged or missing. If the instance
+    /// is down and its archive is newer, use the archive
+    #[arg(long, conflicts_with_all = ["name", "moment"])]
     latest: bool,
+    #[command(flatten)]
+    point: moment::Moment,
+    /// Timeline of the archive, from `cetcd archive status` [default: the one that served at the time, or the newest]
+    #[arg(long, requires = "moment", conflicts_with_all = ["name", "latest", "all"])]
+    timeline: Option<String>,
     /// Restore every instance whose members have all lost their data, in all regions. Implies --latest
-    #[arg(long, conflicts_with_all = ["id", "name", "new"])]
+    #[arg(long, conflicts_with_all = ["id", "name", "new", "moment"])]
     all: bool,
     /// Restore into a new instance with this name
     #[arg(long, value_name = "NAME", value_parser = super::arguments::trimmed)]
@@ -102,22 +108,30 @@ pub fn run(global: &Global, wanted: &Restore) -> Result<()> {
         super::confirm::name_reuse(there, name, None)?;
     }
     let mut tried = Vec::new();
-    if wanted.latest
-        && let Some(name) = scan(&here, id)?
-    {
+    let found = if wanted.latest { scan(&here, id)? } else { Found::default() };
+    let point = wanted.point.request(wanted.timeline.clone()).or_else(|| found.archive_until.map(|_| moment::latest()));
+    if let Some(name) = found.unregistered.filter(|_| point.is_none()) {
         bail!(
             "the dry run cannot check this restore: the newest snapshot of {id}, {name}, is in backup storage but is not \
              registered yet. Without --dry-run, the command registers and restores it"
         );
     }
     loop {
-        let name = wanted.name.clone().map_or_else(|| newest_good(&here, id, &tried), Ok)?;
-        if wanted.latest {
-            inform!("{id}: the newest good snapshot is {name}");
+        let mut name = wanted.name.clone();
+        if wanted.latest && point.is_none() {
+            let newest = name.insert(newest_good(&here, id, &tried)?);
+            inform!("{id}: the newest good snapshot is {newest}");
+            super::attach::warn_about_lost_history(&here, id);
         }
         let before = if wanted.new.is_none() { change::Before::of(&here, id)? } else { change::Before::default() };
-        let restored =
-            here.call(&request(wanted, id, &name, client_ca.clone(), root_password.clone()))?.instance_id.clone();
+        let reply = here.call(&RestoreEtcdSnapshotRequest {
+            point_in_time: point.clone(),
+            ..request(wanted, id, name.clone(), client_ca.clone(), root_password.clone())
+        })?;
+        let (restored, name) = (reply.instance_id.clone(), name.unwrap_or_else(|| reply.snapshot_name.clone()));
+        if let Some(time) = &reply.restored_time {
+            inform!("{id}: restoring the archive as of {time}. It will be kept as the snapshot {name}");
+        }
         let outcome = change::wait_with_bar(there, &restored, &wanted.wait, &before, &stored::bar(0), |bar| {
             if let Some(transfer) = &backup_overview(there, &restored)?.restoring {
                 show(bar, transfer.transferred_bytes, transfer.expected_bytes);
@@ -126,11 +140,17 @@ pub fn run(global: &Global, wanted: &Restore) -> Result<()> {
         });
         match outcome {
             Ok(()) if global.output == Format::Table => return say!("{restored}"),
+            Err(error) if wanted.latest && point.is_some() => {
+                inform!("{}", snapshot_hint(id));
+                return Err(error);
+            }
             Err(error) if wanted.latest && has_gone_bad(&here, id, &name) => {
                 inform!("{error:#}\n{id}: trying an older snapshot");
                 if wanted.new.is_some() {
                     // This command created it a moment ago, and it never got any data.
-                    there.confirmed().call(&DeleteEtcdInstanceRequest { instance_id: restored, discard_data: None })?;
+                    there
+                        .confirmed()
+                        .call(&DeleteEtcdInstanceRequest { instance_id: restored, ..Default::default() })?;
                 }
                 tried.push(name);
             }
@@ -164,7 +184,7 @@ fn require_login(client: &Client, id: &str) -> Result<()> {
 fn request(
     wanted: &Restore,
     id: &str,
-    name: &str,
+    snapshot_name: Option<String>,
     client_ca: Option<EtcdCaInput>,
     root_password: Option<String>,
 ) -> RestoreEtcdSnapshotRequest {
@@ -184,16 +204,32 @@ fn request(
     let skip_backup = new_instance.is_none().then_some(wanted.skip_backup);
     RestoreEtcdSnapshotRequest {
         instance_id: id.into(),
-        snapshot_name: name.into(),
+        snapshot_name,
+        point_in_time: None,
         new_instance,
         skip_backup,
         root_password,
     }
 }
 
+/// Backups that are newer than the registered snapshots.
+#[derive(Default)]
+struct Found {
+    unregistered: Option<String>,
+    archive_until: Option<String>,
+}
+
+/// A snapshot has fewer writes than the archive, so only the user may fall back to one.
+fn snapshot_hint(id: &str) -> String {
+    let id = quote(id);
+    format!(
+        "If the archive is unusable, choose a name from `cetcd snapshot list {id}` and run `cetcd snapshot restore {id} NAME`"
+    )
+}
+
 /// Registers snapshots that are newer than the service's records, so that the newest one is not overlooked. A dry run
 /// registers nothing, and returns the name of such a snapshot instead.
-fn scan(client: &Client, id: &str) -> Result<Option<String>> {
+fn scan(client: &Client, id: &str) -> Result<Found> {
     let is_dry_run = client.is_dry_run();
     match client.without_dry_run().call(&ScanEtcdBackupsRequest { instance_id: id.into(), list_only: Some(is_dry_run) })
     {
@@ -201,17 +237,21 @@ fn scan(client: &Client, id: &str) -> Result<Option<String>> {
             for reason in &answer.unreadable {
                 inform!("warning: {id} may have newer snapshots in a bucket that cannot be listed: {reason}");
             }
-            Ok(answer.newest.clone().filter(|_| is_dry_run))
+            Ok(Found {
+                unregistered: answer.newest.clone().filter(|_| is_dry_run),
+                archive_until: answer.archive_until.clone(),
+            })
         }
         Err(error) => match error.downcast_ref() {
             // A deleted instance gets no new snapshots.
-            Some(Error::Refused { code, .. }) if code == "ResourceNotFound" => Ok(None),
+            Some(Error::Refused { code, .. }) if code == "ResourceNotFound" => Ok(Found::default()),
             _ => Err(error),
         },
     }
 }
 
-fn is_good(backup: &EtcdBackup) -> bool {
+/// Whether the record shows no reason why the backup could not be restored.
+pub fn is_good(backup: &EtcdBackup) -> bool {
     backup.state == "done" && backup.proof_state != "failed"
 }
 

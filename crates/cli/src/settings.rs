@@ -1,11 +1,20 @@
 //! `cetcd settings`: what members run with, and changing it.
 
 use anyhow::Result;
-use cetcd_api::actions::{DescribeEtcdConfigurationRequest, ModifyEtcdSettingsRequest};
+use cetcd_api::{
+    actions::{
+        DescribeEtcdConfigurationRequest, ModifyEtcdAttributeRequest, ModifyEtcdConfigurationRequest,
+        ModifyEtcdSettingsRequest,
+    },
+    structures::{EtcdAutoCompactionSettings, InstanceConfig},
+    values::AutoCompactionMode,
+};
+use clap::error::ErrorKind;
 
 use super::{
     change::{Wait, change},
     client::Client,
+    confirm, duration,
     output::{Format, print, text},
 };
 
@@ -14,6 +23,27 @@ use super::{
 pub struct Settings {
     /// Name or ID of the instance
     id: String,
+    /// New name
+    #[arg(long, value_parser = super::arguments::trimmed)]
+    name: Option<String>,
+    /// New description
+    #[arg(long)]
+    description: Option<String>,
+    /// Subnet to move the members to (repeatable)
+    #[arg(long = "subnet")]
+    subnets: Vec<String>,
+    /// Whether deleting the instance also deletes its backups
+    #[arg(long, value_parser = ["on", "off"])]
+    delete_backups: Option<String>,
+    /// CPU cores per member
+    #[arg(long, requires = "memory")]
+    cpu: Option<u64>,
+    /// Memory per member in GiB
+    #[arg(long, requires = "cpu", value_name = "GIB")]
+    memory: Option<u64>,
+    /// How much key history etcd keeps: a duration such as 2h or 7d, a number of revisions, or `all`
+    #[arg(long, value_name = "RETENTION")]
+    keep_history: Option<String>,
     /// Disk size per member in GB. It cannot be reduced. The database quota is half the disk size, up to 8 GiB
     #[arg(long, value_name = "GB")]
     disk_size: Option<u64>,
@@ -33,10 +63,10 @@ pub struct Settings {
     #[arg(long, value_name = "COUNT")]
     snapshot_count: Option<u64>,
     /// Interval between leader heartbeats in milliseconds
-    #[arg(long, value_name = "MS")]
+    #[arg(long, value_name = "MS", value_parser = crate::duration::millis)]
     heartbeat_interval: Option<u64>,
     /// Time in milliseconds without a heartbeat before the members elect a new leader
-    #[arg(long, value_name = "MS")]
+    #[arg(long, value_name = "MS", value_parser = crate::duration::millis)]
     election_timeout: Option<u64>,
     /// Keep the remaining TTL of long leases across restarts and leader changes
     #[arg(long, value_parser = ["on", "off"])]
@@ -56,8 +86,76 @@ pub struct Settings {
     wait: Wait,
 }
 
-/// Changes what is named, waits, and prints what is in force.
-pub fn run(client: &Client, settings: &Settings, format: Format) -> Result<()> {
+/// Checks every change, then makes them one after another. Returns false if no change was named.
+fn apply(client: &Client, settings: &Settings) -> Result<bool> {
+    let id = &settings.id;
+    let (attributes, resources, tuning) = (attributes(settings), resources(client, settings)?, tuning(settings)?);
+    let count = usize::from(attributes.is_some()) + usize::from(resources.is_some()) + usize::from(tuning.is_some());
+    if count > 1 || settings.name.is_some() {
+        attributes.iter().try_for_each(|request| client.check(request))?;
+        resources.iter().try_for_each(|request| client.check(request))?;
+        tuning.iter().try_for_each(|request| client.check(request))?;
+    }
+    if let Some(name) = &settings.name {
+        confirm::name_reuse(client, name, Some(id))?;
+    }
+    // An instance takes one change at a time, so --no-wait applies only to the last.
+    let until_done = Wait::at_most(settings.wait.timeout);
+    let wait = |is_last: bool| if is_last { &settings.wait } else { &until_done };
+    attributes.iter().try_for_each(|request| change(client, id, request, wait(count == 1)))?;
+    resources.iter().try_for_each(|request| change(client, id, request, wait(tuning.is_none())))?;
+    tuning.iter().try_for_each(|request| change(client, id, request, &settings.wait))?;
+    Ok(count > 0)
+}
+
+fn attributes(settings: &Settings) -> Option<ModifyEtcdAttributeRequest> {
+    let Settings { id, name, description, subnets, delete_backups, .. } = settings;
+    (name.is_some() || description.is_some() || !subnets.is_empty() || delete_backups.is_some()).then(|| {
+        ModifyEtcdAttributeRequest {
+            instance_id: id.into(),
+            name: name.clone(),
+            enable_delete_cos: delete_backups.as_ref().map(|state| state == "on"),
+            description: description.clone(),
+            subnet_ids: (!subnets.is_empty()).then(|| subnets.clone()),
+            ..Default::default()
+        }
+    })
+}
+
+fn resources(client: &Client, settings: &Settings) -> Result<Option<ModifyEtcdConfigurationRequest>> {
+    let id = &settings.id;
+    let instance_config = match settings.cpu.zip(settings.memory) {
+        Some((cpu, mem)) => {
+            let size = client.call(&DescribeEtcdConfigurationRequest { instance_id: id.into() })?.size;
+            Some(InstanceConfig { cpu, mem, size })
+        }
+        None => None,
+    };
+    let auto_compaction_settings = settings.keep_history.as_deref().map(compaction);
+    Ok((instance_config.is_some() || auto_compaction_settings.is_some()).then(|| ModifyEtcdConfigurationRequest {
+        instance_id: id.into(),
+        instance_config,
+        auto_compaction_settings,
+        ..Default::default()
+    }))
+}
+
+fn compaction(retention: &str) -> EtcdAutoCompactionSettings {
+    let is_count = retention.parse::<u64>().is_ok();
+    // etcd knows no days or weeks. Other spellings are kept, because a new one would restart the members.
+    let long = duration::seconds(retention).ok().filter(|_| retention.contains(['d', 'D', 'w', 'W']));
+    EtcdAutoCompactionSettings {
+        auto_compaction_mode: if is_count { AutoCompactionMode::Revision } else { AutoCompactionMode::Periodic },
+        auto_compaction_retention: match long {
+            Some(seconds) if seconds.is_multiple_of(3600) => format!("{}h", seconds / 3600),
+            Some(seconds) => format!("{seconds}s"),
+            None if cetcd_text::keyword(retention) == "all" => String::new(),
+            None => retention.to_owned(),
+        },
+    }
+}
+
+fn tuning(settings: &Settings) -> Result<Option<ModifyEtcdSettingsRequest>> {
     let id = &settings.id;
     let request = ModifyEtcdSettingsRequest {
         instance_id: id.into(),
@@ -75,9 +173,22 @@ pub fn run(client: &Client, settings: &Settings, format: Format) -> Result<()> {
         auto_upgrade: settings.auto_upgrade.as_deref().map(|name| serde_json::from_value(name.into())).transpose()?,
     };
     let unchanged = ModifyEtcdSettingsRequest { instance_id: id.into(), ..Default::default() };
-    if request != unchanged {
-        change(client, id, &request, &settings.wait)?;
+    Ok((request != unchanged).then_some(request))
+}
+
+/// `cetcd modify`, which needs a change and does not print the settings.
+pub fn modify(client: &Client, settings: &Settings) -> Result<()> {
+    if !apply(client, settings)? {
+        let message = "an option to change is required. `cetcd settings --help` lists them\n";
+        clap::Error::raw(ErrorKind::MissingRequiredArgument, message).exit();
     }
+    Ok(())
+}
+
+/// Changes what is named, waits, and prints what is in force.
+pub fn run(client: &Client, settings: &Settings, format: Format) -> Result<()> {
+    let id = &settings.id;
+    apply(client, settings)?;
     let answer = client.call(&DescribeEtcdConfigurationRequest { instance_id: id.into() })?;
     // The table also shows settings that only a newer server knows.
     let fields =

@@ -2,13 +2,12 @@
 
 use anyhow::Result;
 use cetcd_api::{
-    actions::{CreateEtcdSilence, CreateEtcdSilenceRequest, DeleteEtcdSilenceRequest, DescribeEtcdSilencesRequest},
+    actions::{CreateEtcdSilenceRequest, DeleteEtcdSilenceRequest, DescribeEtcdSilencesRequest},
     structures::EtcdSilence,
 };
-use cetcd_client::{Document, Reply};
+use cetcd_client::Reply;
 use cetcd_core::shell::quote;
 use clap::Subcommand;
-use jiff::SignedDuration;
 
 use super::{
     client::Client,
@@ -22,9 +21,9 @@ pub enum Silence {
     Add {
         /// Name or ID of the instance
         id: String,
-        /// Duration of the silence, such as 30m or 2h (at most 720h)
-        #[arg(long = "for", value_name = "TIME")]
-        time: SignedDuration,
+        /// Duration of the silence, such as 30m, 2h or 7d (at most 30d)
+        #[arg(long = "for", value_name = "DURATION", value_parser = crate::duration::seconds)]
+        time: u64,
         /// Reason for the silence, shown to other operators
         #[arg(long)]
         note: String,
@@ -55,12 +54,10 @@ pub fn run(client: &Client, command: &Silence, format: Format) -> Result<()> {
                 instance_id: id.into(),
                 note: note.clone(),
                 condition: condition.clone(),
-                ..Default::default()
+                seconds: *time,
             };
-            let mut request = Document::<CreateEtcdSilence>::new(cetcd_client::parameters(&request)?);
-            // The field's type cannot represent a negative duration, which the service refuses with the accepted range.
-            request.set(|f| f.seconds, time.as_secs());
             client.call(&request)?;
+            let time = jiff::SignedDuration::from_secs(i64::try_from(*time)?);
             inform!("Silenced {id} for {time:#}. To end the silence early, run `cetcd silence end {}`.", quote(id));
         }
         Silence::List { id } => {

@@ -1,12 +1,14 @@
 //! `cetcd snapshot`: taking, listing, restoring and removing backups; and, on the host of the service, reading them.
 
+mod diff;
+
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, bail};
 use cetcd_api::{
     actions::{
         CreateEtcdSnapshotRequest, DeleteEtcdSnapshotRequest, DescribeEtcdBackupsRequest, DescribeEtcdBackupsResponse,
-        ShareEtcdSnapshotRequest, VerifyEtcdSnapshotRequest,
+        DescribeEtcdDeletedInstancesRequest, ShareEtcdSnapshotRequest, VerifyEtcdSnapshotRequest,
     },
     structures::EtcdBackup,
 };
@@ -17,9 +19,11 @@ use indicatif::ProgressBar;
 
 use super::{
     Global,
-    client::{Client, filter},
+    change::transferred,
+    client::{Client, filter, unless_refused},
     import, names,
     output::{Format, cell, cells, inform, print, print_all, size},
+    progress::Progress,
     relocate, restore, stored,
 };
 
@@ -30,9 +34,11 @@ pub enum Snapshots {
     Create(Create),
     /// List the snapshots of an instance, newest first. Also works for deleted instances
     List {
-        /// Name or ID of the instance
-        id: String,
+        /// Name or ID of the instance [default: all instances, including deleted ones]
+        id: Option<String>,
     },
+    /// List the keys that were added, changed and removed between two snapshots
+    Diff(diff::Diff),
     /// Delete a snapshot
     Delete {
         /// Name or ID of the instance
@@ -55,26 +61,34 @@ pub enum Snapshots {
     },
     /// Restore a snapshot in place or into a new instance, and wait until it is done
     Restore(restore::Restore),
-    /// Create an instance from a snapshot or data directory of another etcd cluster
+    /// Same as `cetcd import`
+    #[command(hide = true)]
     Import(import::Import),
-    /// Run a restore test: restore a snapshot into a temporary member and verify its data
-    Prove {
-        /// Name or ID of the instance
-        id: String,
-        /// Name of the snapshot
-        name: String,
-        /// Seconds to wait before timing out
-        #[arg(long, default_value_t = 600)]
-        timeout: u64,
-    },
+    /// Run a restore test: restore a snapshot into a temporary member and check its data
+    Test(Test),
+    /// Same as `test`
+    #[command(hide = true)]
+    Prove(Test),
     /// Save a snapshot as a decrypted file that etcdutl can restore (run on the server)
     Download(stored::Download),
-    /// Read a whole snapshot and verify its integrity (run on the server)
+    /// Verify the checksums of a stored snapshot, without restoring it (run on the server)
     Verify(stored::Verify),
     /// Re-register snapshots found in backup storage, for example after the store was lost (run on the server)
     Adopt(stored::Adopt),
     /// Move snapshots from earlier locations to backup.url: copy, verify, then switch (run on the server)
     Move(relocate::Move),
+}
+
+/// Runs a restore test.
+#[derive(Debug, clap::Args)]
+pub struct Test {
+    /// Name or ID of the instance
+    id: String,
+    /// Name of the snapshot
+    name: String,
+    /// How long to wait, such as 90s or 1h
+    #[arg(long, default_value = "10m", value_name = "DURATION", value_parser = crate::duration::seconds)]
+    timeout: u64,
 }
 
 /// Takes a snapshot.
@@ -90,8 +104,8 @@ pub struct Create {
     /// Return as soon as the request is accepted
     #[arg(long)]
     no_wait: bool,
-    /// Seconds to wait. The snapshot continues after a timeout
-    #[arg(long, default_value_t = 600)]
+    /// How long to wait. The snapshot continues after a timeout
+    #[arg(long, default_value = "10m", value_name = "DURATION", value_parser = crate::duration::seconds)]
     timeout: u64,
 }
 
@@ -108,7 +122,7 @@ pub fn run(global: &Global, command: &Snapshots) -> Result<()> {
     };
     match command {
         Snapshots::Create(create) => take(&Client::open(global)?, create, format),
-        Snapshots::List { id } => list(&open(id)?, id, format),
+        Snapshots::List { id } => list(&Client::open(global)?, id.as_deref(), format),
         Snapshots::Delete { id, name, record_only } => {
             let record_only = record_only.then_some(true);
             open(id)?.call(&DeleteEtcdSnapshotRequest {
@@ -131,14 +145,29 @@ pub fn run(global: &Global, command: &Snapshots) -> Result<()> {
             }
             Ok(())
         }
+        Snapshots::Diff(wanted) => diff::run(&Client::open(global)?, wanted, format),
         Snapshots::Restore(wanted) => restore::run(global, wanted),
         Snapshots::Import(wanted) => import::run(global, wanted),
-        Snapshots::Prove { id, name, timeout } => prove(&open(id)?, id, name, *timeout, format),
+        Snapshots::Test(test) | Snapshots::Prove(test) => {
+            restore_test(&open(&test.id)?, &test.id, &test.name, test.timeout, format)
+        }
         Snapshots::Download(download) => stored::download(global, download),
         Snapshots::Verify(verify) => stored::verify(global, verify),
         Snapshots::Adopt(adopt) => stored::adopt(global, adopt),
         Snapshots::Move(wanted) => relocate::run(global, wanted),
     }
+}
+
+/// `cetcd backup`: takes a snapshot. `cetcd backup list` lists them, unless an instance is named `list`.
+pub fn backup(global: &Global, create: &Create) -> Result<()> {
+    let client = Client::open(global)?;
+    if create.id == "list" {
+        if names::existing(&client, &create.id)?.is_empty() {
+            return list(&client, create.name.as_deref(), global.output);
+        }
+        inform!("Backing up the instance named list. To list snapshots, run `cetcd snapshot list`.");
+    }
+    take(&client, create, global.output)
 }
 
 /// The policies, running restore and storage state of an instance, with at most one of its backups.
@@ -147,7 +176,7 @@ pub fn backup_overview(client: &Client, id: &str) -> Result<Reply<DescribeEtcdBa
 }
 
 /// The one backup of that name.
-fn one(client: &Client, id: &str, name: &str) -> Result<Reply<EtcdBackup>> {
+pub fn one(client: &Client, id: &str, name: &str) -> Result<Reply<EtcdBackup>> {
     let request =
         DescribeEtcdBackupsRequest { instance_id: id.into(), filters: filter("name", &[name]), ..Default::default() };
     match client.call(&request)?.items(|f| f.backups).into_iter().next() {
@@ -170,22 +199,14 @@ fn take(client: &Client, create: &Create, format: Format) -> Result<()> {
     if create.no_wait {
         return Ok(());
     }
-    let mut said = String::new();
-    let bar = stored::bar(0);
+    let mut progress = Progress::default();
     loop {
         let backup = one(client, id, name)?;
         let (state, message) = (&backup.state, &backup.failed_msg);
-        let line = if message.is_empty() { state.clone() } else { format!("{state}: {message}") };
-        if line != said {
-            bar.suspend(|| inform!("  {line}"));
-            said = line;
-        }
-        if let Some(bytes) = backup.transferred_bytes {
-            show(&bar, bytes, backup.expected_bytes);
-        }
+        progress.show_with(state, &transferred(backup.transferred_bytes.unwrap_or(0), backup.expected_bytes));
+        progress.report(message);
         match state.as_str() {
             "done" => {
-                bar.finish_and_clear();
                 let millis = u64::try_from(began.elapsed().as_millis())?.max(1);
                 let bytes = backup.size.unwrap_or_default();
                 let [total, rate] = [bytes, bytes.saturating_mul(1000) / millis].map(size);
@@ -216,27 +237,51 @@ pub fn show(bar: &ProgressBar, bytes: u64, expected: Option<u64>) {
     bar.set_position(bytes);
 }
 
-fn list(client: &Client, id: &str, format: Format) -> Result<()> {
-    let all = client.list(&DescribeEtcdBackupsRequest { instance_id: id.into(), ..Default::default() })?;
-    let headings = ["name", "state", "origin", "taken", "revision", "size", "stored", "restore test", "location", ""];
-    print_all(format, &all, headings, |backup| {
-        let [name, state, origin, taken, revision] = cells!(backup; name, state, origin, started_at, revision);
-        let [full, stored] = [backup.size, backup.stored_size].map(|bytes| bytes.map(size).unwrap_or_default());
-        let [test, location] = cells!(backup; proof_state, location);
-        let notes = cells!(backup; storage_msg, failed_msg, proof_msg, proof_blocked_msg);
-        let note = notes.into_iter().find(|note| !note.is_empty()).unwrap_or_default();
-        [name, state, origin, taken, revision, full, stored, test, location, note]
-    })
+const HEADINGS: [&str; 10] =
+    ["name", "state", "origin", "taken", "revision", "size", "stored", "restore test", "location", ""];
+
+fn row(backup: &Reply<EtcdBackup>) -> [String; 10] {
+    let [name, state, origin, taken, revision] = cells!(backup; name, state, origin, started_at, revision);
+    let [full, stored] = [backup.size, backup.stored_size].map(|bytes| bytes.map(size).unwrap_or_default());
+    let [test, location] = cells!(backup; proof_state, location);
+    let notes = cells!(backup; storage_msg, failed_msg, proof_msg, proof_blocked_msg);
+    let note = notes.into_iter().find(|note| !note.is_empty()).unwrap_or_default();
+    [name, state, origin, taken, revision, full, stored, test, location, note]
 }
 
-fn prove(client: &Client, id: &str, name: &str, timeout: u64, format: Format) -> Result<()> {
+fn list(client: &Client, id: Option<&str>, format: Format) -> Result<()> {
+    let backups = |id: &str| client.list(&DescribeEtcdBackupsRequest { instance_id: id.into(), ..Default::default() });
+    if let Some(id) = id {
+        names::include_deleted(client, id)?;
+        return print_all(format, &backups(id)?, HEADINGS, row);
+    }
+    let mut owners: Vec<_> =
+        names::instances(client)?.iter().map(|one| (one.instance_id.clone(), one.name.clone())).collect();
+    for one in unless_refused(client.list(&DescribeEtcdDeletedInstancesRequest::default()))?.unwrap_or_default() {
+        owners.push((one.instance_id.clone(), format!("{} (deleted)", cell!(one.name))));
+    }
+    let (mut data, mut rows) = (Vec::new(), Vec::new());
+    for (id, name) in owners {
+        for backup in backups(&id)? {
+            rows.push([id.clone(), name.clone()].into_iter().chain(row(&backup)).collect());
+            let mut with_id = backup.json().clone();
+            with_id[names::INSTANCE_ID] = id.as_str().into();
+            data.push(with_id);
+        }
+    }
+    let headings: Vec<&str> = ["id", "instance"].into_iter().chain(HEADINGS).collect();
+    print(format, &serde_json::Value::Array(data), &headings, rows)
+}
+
+fn restore_test(client: &Client, id: &str, name: &str, timeout: u64, format: Format) -> Result<()> {
     client.call(&VerifyEtcdSnapshotRequest { instance_id: id.into(), snapshot_name: name.into() })?;
     let storage = backup_overview(client, id)?.storage_msg.clone();
     if !storage.is_empty() {
         inform!("warning: the backup storage probe failed: {storage}");
     }
-    let began = Instant::now();
+    let (began, mut progress) = (Instant::now(), Progress::default());
     loop {
+        progress.show("Waiting for the restore test");
         let backup = one(client, id, name)?;
         let (trouble, blocked) = (&backup.storage_msg, &backup.proof_blocked_msg);
         if backup.state == "missing" {

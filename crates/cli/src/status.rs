@@ -24,7 +24,8 @@ use super::{
     client::Client,
     members::print_members,
     names::instances,
-    output::{Format, cells, inform, print, print_data, say},
+    output::{Format, cells, inform, print, print_data, say, wrapped},
+    progress::Progress,
     titles,
 };
 
@@ -43,8 +44,8 @@ pub struct Wait {
     /// State to wait for
     #[arg(long = "for", value_enum, default_value_t = State::Healthy)]
     state: State,
-    /// Seconds to wait before timing out
-    #[arg(long, default_value_t = 600)]
+    /// How long to wait, such as 90s or 1h
+    #[arg(long, default_value = "10m", value_name = "DURATION", value_parser = crate::duration::seconds)]
     timeout: u64,
 }
 
@@ -70,6 +71,11 @@ const SEVERITIES: [&str; 4] = ["critical", "warning", "info", ""];
 
 /// Of so many instances the cause and the next command stand below the table.
 const MOST_EXPLAINED: usize = 10;
+
+const QUORUM: &str = "Quorum";
+
+/// How long a problem lasts before a wait prints its cause. Shorter ones are a normal part of a change.
+const EXPLAIN_AFTER: Duration = Duration::from_secs(3);
 
 /// Prints how they are.
 pub fn run(client: &Client, status: &Status, format: Format) -> Result<()> {
@@ -142,11 +148,16 @@ fn one(client: &Client, id: &str, format: Format) -> Result<()> {
         return print_data(format, &all);
     }
     let [name, id, state, version] = cells!(instance; name, instance_id, status, version);
-    say!("{name} ({id}) is {state}, {}\n", marked(&instance, &version))?;
+    say!("{name} ({id}) is {state}, {}", marked(&instance, &version))?;
+    let is_outage = print_outage(&health)?;
+    say!("")?;
     print_members(&members, format)?;
-    say!("\n{}", last_backup(&backups.backups))?;
+    paragraph(&last_backup(&backups.backups))?;
     if let Some(migration) = super::migrate::summary(client, &id) {
         say!("\n{migration}")?;
+    }
+    if is_outage {
+        return print_other_problems(&health);
     }
     let failed = last_change(client, &id)?.filter(|task| task.life_state == "failed");
     if let Some(task) = &failed {
@@ -164,22 +175,60 @@ fn last_change(client: &Client, id: &str) -> Result<Option<Reply<EtcdTaskInfo>>>
 
 /// Prints what is being done, what is wrong and what to do about it. Answers whether nothing is wrong.
 pub fn print_health(id: &str, health: &DescribeEtcdHealthResponse, statuses: &[&str]) -> Result<bool> {
+    if print_outage(health)? {
+        return print_other_problems(health).map(|()| false);
+    }
     if let Some(hibernated) = super::hibernate::describe(id, health) {
         say!("\n{hibernated}")?;
     }
     for host in health.shared_hosts.iter().flatten() {
-        say!("\n{}", host.summary)?;
+        paragraph(&host.summary)?;
     }
     if let Some(EtcdActivity { purpose, reason, since, waiting, .. }) = &health.activity {
         let state = if *waiting { "Waiting" } else { "In progress" };
-        say!("\n{state} since {since}: {purpose}\n  Reason: {reason}")?;
+        paragraph(&format!("{state} since {since}: {purpose}\n  Reason: {reason}"))?;
     }
-    let broken: Vec<_> = health.conditions.iter().flatten().filter(|condition| !condition.holds).collect();
+    let broken = problems(health);
     for condition in &broken {
         let EtcdCondition { since, reason, advice, .. } = condition;
-        say!("\n{} (since {since})\n  Cause: {reason}\n  Next: {advice}", titles::of_problem(condition, statuses))?;
+        paragraph(&format!(
+            "{} (since {since})\n  Cause: {reason}\n  Next: {advice}",
+            titles::of_problem(condition, statuses)
+        ))?;
     }
     Ok(broken.is_empty() && health.healthy)
+}
+
+/// The failing conditions that have a cause of their own, the main one first.
+fn problems(health: &DescribeEtcdHealthResponse) -> Vec<&EtcdCondition> {
+    let mut all: Vec<_> =
+        health.conditions.iter().flatten().filter(|one| !one.holds && one.caused_by.is_none()).collect();
+    let main = health.main_condition.as_deref().unwrap_or(QUORUM);
+    all.sort_by_key(|one| one.kind != main);
+    all
+}
+
+/// If quorum is lost, prints the cause and one next step, and returns true.
+fn print_outage(health: &DescribeEtcdHealthResponse) -> Result<bool> {
+    let all = problems(health);
+    let Some(main) = all.first().filter(|_| all.iter().any(|one| one.kind == QUORUM)) else { return Ok(false) };
+    let EtcdCondition { since, reason, advice, .. } = main;
+    paragraph(&format!("{} (since {since})\n  Cause: {reason}\n  Next: {advice}", titles::of_problem(main, &[])))?;
+    Ok(true)
+}
+
+/// Lists the problems beside an outage. Their advice would compete with its next step.
+fn print_other_problems(health: &DescribeEtcdHealthResponse) -> Result<()> {
+    // These two notices have no bearing on an outage.
+    let mut others = problems(health)
+        .into_iter()
+        .skip(1)
+        .filter(|one| !["VersionSupported", "ResourcesLimited"].contains(&one.kind.as_str()));
+    others.try_for_each(|one| paragraph(&format!("Also: {}\n  {}", titles::of_problem(one, &[]), one.reason)))
+}
+
+fn paragraph(text: &str) -> Result<()> {
+    say!("\n{}", wrapped(text, &console::Term::stdout()))
 }
 
 fn last_backup(backups: &[EtcdBackup]) -> String {
@@ -197,16 +246,32 @@ fn last_backup(backups: &[EtcdBackup]) -> String {
 }
 
 /// The time of a backup's data. A late backup was scheduled for an earlier time.
-fn taken_at(backup: &EtcdBackup) -> &str {
+pub fn taken_at(backup: &EtcdBackup) -> &str {
     backup.started_at.as_ref().unwrap_or(&backup.requested_at)
 }
 
-/// Waits, and says at the end what kept it where that was in vain.
+/// Waits, and says what it is waiting for.
 pub fn wait(client: &Client, wait: &Wait) -> Result<()> {
-    let began = Instant::now();
+    let (began, mut progress) = (Instant::now(), Progress::default());
+    let goal = match wait.state {
+        State::Running => "run",
+        State::Healthy => "be healthy",
+        State::Hibernated => "hibernate",
+        State::Idle | State::Task => "finish its task",
+    };
+    let (mut last, mut unexplained_since) = (String::new(), None::<Instant>);
     loop {
-        let missing = missing(client, wait)?;
-        let Some(missing) = missing else { return Ok(()) };
+        let Some(Obstacle { summary, condition }) = obstacle(client, wait)? else { return Ok(()) };
+        progress.show(&format!("Waiting for {} to {goal}: {summary}", wait.id));
+        if summary != last {
+            (last, unexplained_since) = (summary.clone(), Some(Instant::now()));
+        }
+        if let Some(EtcdCondition { reason, advice, .. }) = &condition
+            && unexplained_since.take_if(|since| since.elapsed() > EXPLAIN_AFTER).is_some()
+        {
+            inform!("{}", wrapped(&format!("  Cause: {reason}\n  Next: {advice}"), &console::Term::stderr()));
+        }
+        let missing = condition.map_or(summary, |condition| condition.reason);
         if began.elapsed() > Duration::from_secs(wait.timeout) {
             bail!(
                 "{} did not reach the requested state within {} s: {missing}. See `cetcd status {}` for details",
@@ -219,23 +284,34 @@ pub fn wait(client: &Client, wait: &Wait) -> Result<()> {
     }
 }
 
-/// What is not as it is waited for; `None` where all is.
-fn missing(client: &Client, wait: &Wait) -> Result<Option<String>> {
+/// The reason why a wait continues.
+struct Obstacle {
+    summary: String,
+    condition: Option<EtcdCondition>,
+}
+
+impl From<String> for Obstacle {
+    fn from(summary: String) -> Self {
+        Self { summary, condition: None }
+    }
+}
+
+fn obstacle(client: &Client, wait: &Wait) -> Result<Option<Obstacle>> {
     match wait.state {
         State::Running | State::Hibernated => {
             let wanted = if wait.state == State::Running { "running" } else { "hibernated" };
             let status = client.instance(&wait.id)?.status.clone();
-            Ok((status != wanted).then(|| format!("its status is {status}")))
+            Ok((status != wanted).then(|| format!("its status is {status}").into()))
         }
         State::Healthy => {
             let health = client.call(&DescribeEtcdHealthRequest { instance_id: wait.id.clone() })?;
-            let broken = health.conditions.iter().flatten().find(|condition| !condition.holds);
-            let reason = || match (broken, &health.hibernation) {
-                (Some(condition), _) => condition.reason.clone(),
+            let broken = problems(&health).first().copied();
+            let summary = match (broken, &health.hibernation) {
+                (Some(condition), _) => titles::of_problem(condition, &[]),
                 (None, Some(state)) => format!("it is {state}"),
                 (None, None) => "its health has not been checked yet".to_owned(),
             };
-            Ok((!health.healthy).then(reason))
+            Ok((!health.healthy).then(|| Obstacle { summary, condition: broken.cloned() }))
         }
         State::Task => match last_change(client, &client.instance(&wait.id)?.instance_id)? {
             Some(task) if task.life_state == "failed" => {
@@ -251,6 +327,6 @@ fn missing(client: &Client, wait: &Wait) -> Result<Option<String>> {
     }
 }
 
-fn in_progress(task: &EtcdTaskInfo) -> String {
-    format!("task \"{}\" is in progress", titles::of_task(task))
+fn in_progress(task: &EtcdTaskInfo) -> Obstacle {
+    format!("task \"{}\" is in progress", titles::of_task(task)).into()
 }

@@ -7,16 +7,12 @@ use std::{
 
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 
-/// What a numeric argument accepts, by a part of its name as clap prints it (`--timeout <TIMEOUT>`).
-const NUMBERS: [(&str, &str); 9] = [
+/// What a numeric argument accepts, by a part of its name as clap prints it (`--size <SIZE>`).
+const NUMBERS: [(&str, &str); 5] = [
     ("<SIZE>", "1, 3, 5, 7 or 9"),
-    ("--timeout ", "a whole number of seconds, such as 600"),
-    ("<SECONDS>", "a whole number of seconds, such as 3600"),
-    ("<MS>", "a whole number of milliseconds, such as 1000"),
     ("<BYTES>", "a whole number of bytes, such as 1572864"),
     ("--disk-size ", "a whole number of GB, such as 20"),
     ("<GIB>", "a whole number of GiB, such as 4"),
-    ("<DAYS>", "a whole number of days, such as 30"),
     ("<MONTHS>", "a whole number of months, such as 12"),
 ];
 
@@ -56,8 +52,6 @@ fn accepted(argument: &str, cause: &(dyn Error + 'static)) -> Option<String> {
     let form = if let Some(error) = cause.downcast_ref::<ParseIntError>() {
         let is_too_large = *error.kind() == IntErrorKind::PosOverflow;
         number.unwrap_or(if is_too_large { "a smaller whole number" } else { "a whole number without a sign or unit" })
-    } else if cause.is::<jiff::Error>() {
-        "a duration in hours, minutes or seconds, such as 30m or 24h"
     } else if cause.is::<std::net::AddrParseError>() && text.contains("socket") {
         "an IP address and a port, such as 127.0.0.1:8379 or [::1]:8379"
     } else if cause.is::<std::net::AddrParseError>() {
@@ -80,14 +74,14 @@ mod tests {
     #[test]
     fn refused_values_name_the_accepted_form() {
         for (line, form) in [
-            ("cetcd silence add a --note n --for 1d", "a duration in hours, minutes or seconds, such as 30m or 24h"),
+            ("cetcd silence add a --note n --for 1y", "a duration in whole seconds, such as 90s, 24h or 7d"),
             ("cetcd create a --size two", "1, 3, 5, 7 or 9"),
             ("cetcd resize a two", "1, 3, 5, 7 or 9"),
             ("cetcd create a --disk-size 20G", "a whole number of GB, such as 20"),
-            ("cetcd wait a --timeout 5m", "a whole number of seconds, such as 600"),
+            ("cetcd wait a --timeout soon", "a duration in whole seconds"),
             ("cetcd renew a --months=-1", "a whole number of months, such as 12"),
-            ("cetcd policy create a b --keep=-1", "a whole number without a sign or unit"),
-            ("cetcd policy create a b --keep 99999999999999999999", "a smaller whole number"),
+            ("cetcd backup-policy create a b --keep=-1", "a whole number without a sign or unit"),
+            ("cetcd backup-policy create a b --keep 99999999999999999999", "a smaller whole number"),
             ("cetcd logs a --tail 0", "a whole number from 1 to 1000"),
             ("cetcd events a --limit many", "a whole number from 1 to 100"),
             ("cetcd account sources 1 --allow 10.0.0.0/33", "a network in CIDR notation"),

@@ -56,7 +56,7 @@ impl KeyRange {
     }
 
     /// Returns the options that select this range, starting at `from`.
-    fn options(&self) -> GetOptions {
+    pub(crate) fn options(&self) -> GetOptions {
         let options = GetOptions::new().with_limit(i64::from(self.limit));
         // Repeating a long key as the end of its range could exceed etcd's limit for requests.
         let options = if self.to == Self::behind(&self.from) { options } else { options.with_range(self.to.clone()) };
@@ -202,7 +202,7 @@ impl Session {
         Ok(())
     }
 
-    async fn get(&self, key: &[u8], options: GetOptions, max_bytes: usize) -> Result<GetResponse, Failure> {
+    pub async fn get(&self, key: &[u8], options: GetOptions, max_bytes: usize) -> Result<GetResponse, Failure> {
         let get = || async {
             self.client.kv_client().max_decoding_message_size(max_bytes).get(key, Some(options.clone())).await
         };
@@ -210,7 +210,7 @@ impl Session {
     }
 }
 
-fn found(pair: KeyValue) -> FoundKey {
+pub(crate) fn found(pair: KeyValue) -> FoundKey {
     let (version, create, modified, lease) =
         (pair.version(), pair.create_revision(), pair.mod_revision(), pair.lease());
     let (key, value) = pair.into_key_value();

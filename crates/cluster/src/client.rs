@@ -112,7 +112,7 @@ impl ClusterClient {
     async fn connect_as(&self, target: &Target, used_for: Use, name: &str) -> Result<Client, String> {
         let mut options =
             ConnectOptions::new().with_connect_timeout(self.options.timeout).with_tcp_keepalive(TCP_KEEPALIVE);
-        if used_for == Use::Probes {
+        if used_for == Use::Probes && target.external.is_none() {
             options = options.with_timeout(self.options.timeout);
         }
         if let Some(tls) = tls_options(target, name)? {
@@ -157,7 +157,11 @@ impl ClusterClient {
         if !session.may_log_in() {
             return Err(unwell(target, failure));
         }
-        let client = match self.in_time(target, session.log_in_as_user()).await? {
+        let login = match target.external {
+            Some(_) => session.log_in_patiently(&client).await,
+            None => self.in_time(target, session.log_in_as_user()).await?,
+        };
+        let client = match login {
             Ok(()) => client,
             Err(failure) if failure.kind == Kind::Learner && target.external.is_none() => {
                 Box::pin(self.let_in_by_another(target)).await?

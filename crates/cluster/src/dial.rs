@@ -2,13 +2,14 @@
 
 use std::{io, time::Duration};
 
+use cetcd_pki::tls::etcd_verifier;
 use etcd_client::BalancedChannelBuilder;
 use hyper_util::rt::TokioIo;
 use tokio::{
     net::TcpStream,
     sync::mpsc::{self, Sender},
 };
-use tonic::transport::{Channel, Endpoint, Error, Uri, channel::Change};
+use tonic::transport::{Channel, ClientTlsConfig, Endpoint, Error, Identity, Uri, channel::Change};
 
 use crate::{
     Target,
@@ -46,6 +47,14 @@ pub(crate) fn endpoint(target: &Target, connect_timeout: Duration) -> Result<End
         .map_err(|error| error.to_string())?
         .connect_timeout(connect_timeout)
         .tcp_keepalive(Some(TCP_KEEPALIVE));
+    if let Some(credentials) = target.tls()?.filter(|_| target.external.is_some()) {
+        let mut tls = ClientTlsConfig::new().domain_name(target.address().host());
+        if let Some(client) = &credentials.client {
+            tls = tls.identity(Identity::from_pem(&client.cert, &client.key));
+        }
+        let verifier = etcd_verifier(credentials.ca.as_bytes()).map_err(|_| UNREADABLE_CREDENTIALS.to_owned())?;
+        return endpoint.tls_config_with_verifier(tls, verifier).map_err(|_| UNREADABLE_CREDENTIALS.to_owned());
+    }
     match tls_options(target, &target.address().host())? {
         Some(tls) => endpoint.tls_config(tls).map_err(|_| UNREADABLE_CREDENTIALS.to_owned()),
         None => Ok(endpoint),

@@ -50,6 +50,22 @@ pub enum Error {
         /// The member.
         id: u64,
     },
+    /// NOSPACE was not disarmed, because the next write would raise it again.
+    #[error(
+        "NOSPACE was not disarmed, because the database of {address} still has {bytes} bytes and its quota is {quota}. Delete \
+         keys, compact and defragment first"
+    )]
+    StillFull {
+        /// The member's client address.
+        address: Address,
+        /// The size of its database.
+        bytes: u64,
+        /// Its quota in bytes.
+        quota: u64,
+    },
+    /// An alarm is active although it was disarmed.
+    #[error("etcd raised the alarm again at once, so its cause remains")]
+    AlarmReturned,
     /// The learner lags behind the leader, or did not start yet.
     #[error("member {id:x} is not in sync with the leader yet")]
     NotInSync {

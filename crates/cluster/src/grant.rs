@@ -111,13 +111,31 @@ impl Compactor {
 }
 
 impl Disarmer {
-    /// Disarms the alarm on every member that has raised it.
-    pub async fn disarm(&self, through: &[Target]) -> Result<()> {
-        let through = slice::from_ref(self.0.first_of(through).await?.0);
+    /// Disarms the alarm on every member that has raised it, and checks that it is gone.
+    pub async fn disarm(&self, members: &[Target]) -> Result<()> {
+        let through = slice::from_ref(self.0.first_of(members).await?.0);
+        if self.1 == AlarmKind::NoSpace {
+            for member in members {
+                self.require_room(member).await?;
+            }
+        }
         for alarm in self.0.admin.alarms(through).await?.iter().filter(|alarm| alarm.kind == self.1) {
             self.0.admin.disarm(through, alarm).await?;
         }
-        Ok(())
+        let is_raised = self.0.admin.alarms(through).await?.iter().any(|alarm| alarm.kind == self.1);
+        if is_raised { Err(Error::AlarmReturned) } else { Ok(()) }
+    }
+
+    /// Passes if the member's size or quota is unknown.
+    async fn require_room(&self, member: &Target) -> Result<()> {
+        let quota = self.0.admin.metrics(member).await.ok().and_then(|text| crate::external::quota(&text));
+        let bytes = self.0.admin.status(member).await.ok().map(|status| status.database_bytes);
+        match bytes.zip(quota) {
+            Some((bytes, quota)) if bytes >= quota => {
+                Err(Error::StillFull { address: member.address().clone(), bytes, quota })
+            }
+            _ => Ok(()),
+        }
     }
 }
 

@@ -20,7 +20,7 @@ use crate::{
     Target,
     answers::{Failure, Kind},
     dial,
-    messages::Call,
+    messages::{Call, ListUsers},
     session::{Session, TokenHolder},
     target::ConnectionKey,
 };
@@ -115,6 +115,20 @@ impl Session {
         let login = BorrowedLogin { connection: &connection, client: &self.client };
         let call = || connection.call(message.clone());
         self.while_healthy(Box::pin(self.ask_with(&login, LARGE_TIMEOUT, call))).await
+    }
+
+    /// Sends a read with an invalid token over a new connection. Returns false if there is no response within `limit`.
+    pub async fn rejects_token(&self, token: &'static str, limit: Duration) -> Result<bool, Failure> {
+        let address = self.target.address();
+        let connection = Connections::default().get(&self.target, self.read_timeout);
+        let connection = connection.map_err(|reason| Failure::unresponsive(address, reason))?;
+        *connection.token() = Some(AsciiMetadataValue::from_static(token));
+        let Ok(reply) = tokio::time::timeout(limit, connection.call(ListUsers {})).await else { return Ok(false) };
+        match reply.map_err(|error| Failure::new(address, &error)) {
+            Err(failure) if failure.kind == Kind::NotRoot => Ok(true),
+            Err(failure) => Err(failure),
+            Ok(_) => Err(Failure::unresponsive(address, "it accepted an invalid token".to_owned())),
+        }
     }
 
     /// Waits for a call that may be slow. If it is, the member must pass a health check: a member that is down must not

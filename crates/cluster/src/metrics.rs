@@ -7,7 +7,7 @@ use std::{
 
 use bytes::Bytes;
 use cetcd_core::{InstanceId, certificates::Validity};
-use cetcd_pki::tls::{Presents, anonymous_client};
+use cetcd_pki::tls::{Presents, anonymous_client, etcd_verifier};
 use http::{Request, StatusCode, header};
 use http_body_util::{BodyExt, Empty, LengthLimitError, Limited};
 use hyper_util::rt::TokioIo;
@@ -70,15 +70,20 @@ impl Connectors {
 
 /// GET /metrics, over a connection of its own: a kept one would take more memory than its handshake takes time.
 pub async fn get(target: &Target, connectors: &Connectors) -> Result<String, Unread> {
+    get_path(target, connectors, "/metrics").await
+}
+
+/// The same for another page of the client port.
+pub async fn get_path(target: &Target, connectors: &Connectors, path: &str) -> Result<String, Unread> {
     let credentials = target.tls()?;
     let stream = dial(target).await.map_err(|error| error.to_string())?;
     match credentials {
-        None => exchange(stream, target.address(), "/metrics").await,
+        None => exchange(stream, target.address(), path).await,
         Some(credentials) => {
             let connector = TlsConnector::from(connectors.of(&target.instance, credentials)?);
             let name = ServerName::try_from(target.address().host()).map_err(|error| error.to_string())?;
             let stream = connector.connect(name, stream).await.map_err(|error| innermost(&error))?;
-            exchange(stream, target.address(), "/metrics").await
+            exchange(stream, target.address(), path).await
         }
     }
 }
@@ -146,6 +151,7 @@ pub fn tls(credentials: &ClientCredentials) -> Result<ClientConfig, String> {
     // What the parsers say may quote the PEM.
     let unreadable = |_| "cannot read the control plane's certificate, key or CA for this member".to_owned();
     let mut config = config.map_err(unreadable)?;
+    config.dangerous().set_certificate_verifier(etcd_verifier(authorities).map_err(unreadable)?);
     config.resumption = rustls::client::Resumption::in_memory_sessions(SESSIONS);
     Ok(config)
 }

@@ -17,8 +17,10 @@ use cetcd_core::{
     InstanceId,
     certificates::Validity,
     divergence::{Position, UserCopy},
+    external::fingerprint::Reading,
     member::MemberCertificates,
     observed::Serving,
+    v2::V2Data,
 };
 use cetcd_etcd::SnapshotInfo;
 use futures::future::join_all;
@@ -169,6 +171,18 @@ impl ClusterReader for ClusterClient {
     async fn server_certificate(&self, target: &Target) -> Result<Option<Validity>> {
         let read = tokio::time::timeout(self.options.timeout, metrics::server_certificate(target)).await;
         read.unwrap_or_else(|_| Err(too_slow(self.options.timeout))).map_err(|reason| not_serving(target, reason))
+    }
+
+    async fn tokens(&self, target: &Target) -> Result<crate::Tokens> {
+        Box::pin(self.at(target, |session| async move { session.tokens().await })).await
+    }
+
+    async fn v2_data(&self, target: &Target) -> Option<V2Data> {
+        tokio::time::timeout(self.options.timeout, crate::v2::read(target, &self.connectors)).await.ok()?
+    }
+
+    async fn history(&self, target: &Target, cluster_id: u64, revisions: &[i64]) -> Result<Option<Reading>> {
+        self.at(target, |member| async move { Box::pin(member.history(cluster_id, revisions)).await }).await.map(Some)
     }
 
     async fn check_peer(&self, target: &Target) -> Result<()> {

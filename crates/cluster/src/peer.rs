@@ -43,12 +43,17 @@ pub async fn serves_peers(peer: SocketAddr, certificates: &MemberCertificates, l
 /// Requests `/version` at a peer URL. etcd closes the connection after the handshake if it rejects the certificate, so
 /// only a response proves that it was accepted.
 pub async fn check(target: &Target) -> Result<(), String> {
-    let credentials = target.tls()?.ok_or_else(|| "its peer URL does not use https".to_owned())?;
-    let name = ServerName::try_from(target.address().host()).map_err(|error| error.to_string())?;
     let stream = dial(target).await.map_err(|error| error.to_string())?;
-    let connector = TlsConnector::from(Arc::new(tls(credentials)?));
-    let stream = connector.connect(name, stream).await.map_err(|error| innermost(&error))?;
-    match exchange(stream, target.address(), "/version").await {
+    let response = match target.tls()? {
+        None => exchange(stream, target.address(), "/version").await,
+        Some(credentials) => {
+            let name = ServerName::try_from(target.address().host()).map_err(|error| error.to_string())?;
+            let connector = TlsConnector::from(Arc::new(tls(credentials)?));
+            let stream = connector.connect(name, stream).await.map_err(|error| innermost(&error))?;
+            exchange(stream, target.address(), "/version").await
+        }
+    };
+    match response {
         Ok(_) => Ok(()),
         Err(Unread::TooLarge) => Err("its response is too large".to_owned()),
         Err(Unread::Failed(reason)) => Err(reason),

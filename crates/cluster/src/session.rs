@@ -13,12 +13,15 @@ use std::{
 use async_trait::async_trait;
 use etcd_client::{AlarmAction, AlarmOptions, AlarmType, Client, CompactionOptions, GetOptions, MemberAddOptions};
 
+use tokio::time::timeout_at;
 use zeroize::Zeroizing;
 
 use crate::{
     Alarm, AlarmKind, ClusterMember, Error, KvHash, Login, MemberStatus, Result, Target,
     answers::{Failure, Kind},
+    client::too_slow,
     large,
+    login::{Backoff, LOGIN_TIMEOUT},
 };
 
 /// etcd gives up on a proposal after 7 s at its defaults, and then says so.
@@ -49,13 +52,14 @@ struct Known {
     all: Vec<Zeroizing<String>>,
     /// When none of them was right.
     refused_at: Option<Instant>,
+    backoff: Backoff,
 }
 
 impl Passwords {
     /// To be tried in this order.
     pub fn new(all: &[&str]) -> Self {
         let all = all.iter().map(|password| Zeroizing::new((*password).to_owned())).collect();
-        Self(Arc::new(Mutex::new(Known { all, refused_at: None })))
+        Self(Arc::new(Mutex::new(Known { all, ..Known::default() })))
     }
 
     fn known(&self) -> MutexGuard<'_, Known> {
@@ -162,21 +166,40 @@ impl Session {
         T: Send,
         Answer: Future<Output = Result<T, etcd_client::Error>> + Send,
     {
-        let address = self.target.address();
-        let asked = async {
-            let failure = match call().await {
-                Ok(answer) => return Ok(answer),
-                Err(error) => Failure::of_request(&self.target, &error),
-            };
-            match (failure.kind, self.passwords.any()) {
-                (Kind::NotRoot | Kind::OldToken, true) => self.get_token(holder).await?,
-                (Kind::OldToken, false) => {}
-                _ => return Err(failure),
-            }
-            call().await.map_err(|error| Failure::of_request(&self.target, &error))
+        let timed_out = |_| Failure::unresponsive(self.target.address(), too_slow(limit));
+        let mut deadline = tokio::time::Instant::now() + limit;
+        let failure = match timeout_at(deadline, call()).await.map_err(timed_out)? {
+            Ok(answer) => return Ok(answer),
+            Err(error) => Failure::of_request(&self.target, &error),
         };
-        let too_slow = || format!("no response within {} ms", limit.as_millis());
-        tokio::time::timeout(limit, asked).await.unwrap_or_else(|_| Err(Failure::unresponsive(address, too_slow())))
+        match (failure.kind, self.passwords.any()) {
+            (Kind::NotRoot | Kind::OldToken, true) if self.target.external.is_some() => {
+                Box::pin(self.log_in_patiently(holder)).await?;
+                deadline = tokio::time::Instant::now() + limit;
+            }
+            (Kind::NotRoot | Kind::OldToken, true) => {
+                timeout_at(deadline, self.get_token(holder)).await.map_err(timed_out)??;
+            }
+            (Kind::OldToken, false) => {}
+            _ => return Err(failure),
+        }
+        let answer = timeout_at(deadline, call()).await.map_err(timed_out)?;
+        answer.map_err(|error| Failure::of_request(&self.target, &error))
+    }
+
+    /// Logs in at an external member, with a timeout of its own and with backoff.
+    pub async fn log_in_patiently(&self, holder: &dyn TokenHolder) -> Result<(), Failure> {
+        let (address, began) = (self.target.address(), Instant::now());
+        let timed_out =
+            || Failure::unresponsive(address, "the login timed out, and is retried with backoff".to_owned());
+        if self.passwords.known().backoff.is_pausing(address) {
+            return Err(timed_out());
+        }
+        let result = tokio::time::timeout(LOGIN_TIMEOUT, self.get_token(holder)).await;
+        let result = result.unwrap_or_else(|_| Err(timed_out()));
+        let is_unanswered = result.as_ref().is_err_and(|failure| failure.kind == Kind::Unresponsive);
+        self.passwords.known().backoff.note(address, is_unanswered && began.elapsed() > self.read_timeout);
+        result
     }
 
     /// Whether there is a password to log in with, that was not just refused.

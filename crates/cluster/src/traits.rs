@@ -11,8 +11,10 @@ use cetcd_core::{
     InstanceId,
     certificates::Validity,
     divergence::{Position, UserCopy},
+    external::fingerprint::Reading,
     member::MemberCertificates,
     observed::Serving,
+    v2::V2Data,
 };
 
 use crate::{
@@ -46,6 +48,22 @@ pub trait ClusterReader: Send + Sync + 'static {
 
     /// The validity of the member's server certificate, from a new handshake. `None` without TLS.
     async fn server_certificate(&self, _target: &Target) -> Result<Option<Validity>, Error> {
+        Ok(None)
+    }
+
+    /// The kind of token that an external member issues.
+    async fn tokens(&self, _target: &Target) -> Result<crate::Tokens, Error> {
+        Err(Error::NoMemberToAsk)
+    }
+
+    /// Asks the member's v2 API whether it has data. `None` if that API is off or does not respond.
+    async fn v2_data(&self, _target: &Target) -> Option<V2Data> {
+        None
+    }
+
+    /// Reads what identifies the history of the cluster `cluster_id`, including the writes at `revisions`. Needs a quorum.
+    /// `None` from a reader whose clusters have no keys.
+    async fn history(&self, _target: &Target, _cluster_id: u64, _revisions: &[i64]) -> Result<Option<Reading>, Error> {
         Ok(None)
     }
 

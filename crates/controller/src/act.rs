@@ -129,6 +129,7 @@ pub(crate) async fn act(world: &World, subject: &Subject<'_>, action: &Action) -
             Ok(objects()?.apply(Layout { instance, status, members: &subject.observed.members }).await?)
         }
         Action::RequestEmergencyBackup => objects::request_backup(world, subject).await,
+        Action::AssignResources { ordinal } => objects::assign_resources(world, subject, *ordinal).await,
         Action::RecordAddresses { addresses } => objects::record_addresses(world, subject, addresses).await,
         Action::InstallVersion
         | Action::AgeLog
@@ -255,7 +256,9 @@ pub(crate) async fn start_members(world: &World, subject: &Subject<'_>, ordinals
     for (index, spec) in specs.iter().enumerate() {
         let ended = world.members.changes();
         match start_member(world, spec).await {
-            Ok(()) if index + 1 < specs.len() => until_it_serves_peers(world, spec, ended).await,
+            Ok(()) if specs[index + 1..].iter().any(|later| !later.skip_corruption_check) => {
+                until_it_serves_peers(world, spec, ended).await
+            }
             Ok(()) => {}
             Err(error) => failed = Some(error),
         }
@@ -312,7 +315,8 @@ fn member_spec(world: &World, subject: &Subject<'_>, ordinal: u32, start: Start)
         peer: record.peer,
         advertised: advertised_urls(instance, status, record),
         start,
-        skip_corruption_check: start == Start::Existing && planned_stop::is_recent(record, world.clock.now()),
+        skip_corruption_check: start == Start::Existing
+            && (planned_stop::is_recent(record, world.clock.now()) || restore::will_compare_members(subject)),
         initial_cluster,
         token: status.cluster_token.clone(),
         certificates: member_certificates(subject, ordinal)?,

@@ -12,6 +12,7 @@ mod metrics;
 mod moving;
 mod pace;
 mod probing;
+mod rebuild;
 mod slots;
 mod stored;
 mod take;
@@ -21,8 +22,9 @@ use std::{collections::BTreeSet, path::PathBuf};
 use async_trait::async_trait;
 use cetcd_cluster::{Login, Target};
 use cetcd_core::{
-    EtcdVersion, InstanceId,
-    backup::{Contents, Finding, Outline, RestoreTestReport, Snapshot},
+    EtcdVersion, Instance, InstanceId,
+    backup::{Contents, Finding, Moment, Outline, RestoreTestReport, Snapshot},
+    instance::Restore,
 };
 use cetcd_runtime::Software;
 use jiff::Timestamp;
@@ -30,6 +32,7 @@ use jiff::Timestamp;
 pub use controller::{BackupController, BackupOutcome};
 pub use metrics::BackupMetrics;
 pub use probing::StorageProbe;
+pub use rebuild::Rebuild;
 pub use slots::{BackendGuard, Slots};
 pub use stored::{Fence, Moved, StorageDependencies, StoredBackups, StoredUpload};
 pub(crate) use take::{Cluster, take_now};
@@ -71,6 +74,17 @@ pub trait Backups: Send + Sync + 'static {
     /// Brings the snapshot to where `restore` takes it from, and refuses one that is not what was stored, to the bit.
     /// Nothing of any member is touched.
     async fn fetch(&self, snapshot: &Snapshot, restore: &str) -> Result<(), BackupError>;
+
+    /// Builds and stores the snapshot of `moment` for a restore into `instance`, and leaves it where `fetch` would.
+    async fn rebuild(
+        &self,
+        _instance: &Instance,
+        _restore: &Restore,
+        _moment: &Moment,
+        _software: &dyn Software,
+    ) -> Result<Snapshot, BackupError> {
+        Err(BackupError { reason: "this backup storage has no archives".to_owned(), cause: Cause::Refused })
+    }
 
     /// The plain snapshot that `fetch` brought for this restore, to be made data of. Where it is gone it is brought again,
     /// and refused as `fetch` does.

@@ -4,10 +4,11 @@
 //! `ClusterAdmin` and no runtime: [`ExternalWorld`] offers neither.
 
 pub(crate) mod backups;
+mod comparison;
 mod job;
 mod record;
 pub(crate) mod revision;
-mod survey;
+pub(crate) mod survey;
 mod world;
 
 use std::sync::Arc;
@@ -25,6 +26,7 @@ use cetcd_core::{
     reason::Fact,
     starts::FailedStarts,
     status::Defragmenting,
+    v2::V2Data,
 };
 use cetcd_store::{records::Record, view::View};
 
@@ -36,7 +38,7 @@ use crate::{
 };
 
 /// Observes one external cluster, and carries out its owner's requests.
-pub(crate) struct ExternalReconciler {
+pub struct ExternalReconciler {
     world: ExternalWorld,
     metrics: Metrics,
     id: InstanceId,
@@ -46,6 +48,8 @@ pub(crate) struct ExternalReconciler {
     view: Arc<View>,
     /// The result of the last observation, which may be ahead of the stored history.
     history: History,
+    /// When the history was last compared, and whether that succeeded. `None` after an outage.
+    compared: Option<(jiff::Timestamp, bool)>,
     events: UnrecordedEvents,
     failure: Failure,
     hold: SnapshotHold,
@@ -61,6 +65,7 @@ struct Seen {
 }
 
 impl ExternalReconciler {
+    /// A reconciler of the instance `id`.
     pub fn new(world: Arc<World>, metrics: Metrics, id: InstanceId, view: Arc<View>) -> Self {
         Self {
             reading: Reading::new(Arc::clone(&world.store), id.clone()).with_view(Arc::clone(&view)),
@@ -70,6 +75,7 @@ impl ExternalReconciler {
             overlay: StatusOverlay::in_view(Arc::clone(&view)),
             view,
             history: History::default(),
+            compared: None,
             surveyor: Surveyor::default(),
             events: UnrecordedEvents::default(),
             failure: Failure::default(),
@@ -78,7 +84,7 @@ impl ExternalReconciler {
         }
     }
 
-    pub fn id(&self) -> &InstanceId {
+    pub(crate) fn id(&self) -> &InstanceId {
         &self.id
     }
 
@@ -133,6 +139,7 @@ impl ExternalReconciler {
         let cluster = clusters.targets.external(&instance.value).await?;
         let previous = stored.of_attached(attachment).cloned().unwrap_or_default();
         self.surveyor.expire(instance.revision, self.world.now());
+        self.surveyor.note_snapshot(self.view.snapshots_of(&self.id).iter().map(|one| one.requested_at).max());
         let survey = self.surveyor.survey(clusters.reader.as_ref(), &cluster, attachment, &previous).await;
         let now = self.world.now();
 
@@ -154,9 +161,12 @@ impl ExternalReconciler {
         {
             self.history.saw(revision, &instance.value, &snapshots);
         }
+        self.compare_history(&instance.value, &snapshots, &serving).await;
         status.history.update(&self.history, now);
         status.report_history(self.history.loss(), now);
 
+        let lacks_v2 = external.version().is_some_and(|version| version.at_least(3, 6));
+        status.report_v2_data(if lacks_v2 { Some(V2Data::Absent) } else { survey.details.v2_data }, now);
         status.external = Some(external);
         status.defragmenting = status.defragmenting.filter(|running| running.continues(&observed, now));
         let no_starts = FailedStarts::default();

@@ -43,7 +43,7 @@ pub use certificate_cache::CertificateCache;
 pub use certificates::{Facts, Issue, Names, PkiIssuer, Request};
 pub use driver::{Controller, Options};
 pub use error::{Error, Result};
-pub use external::ExternalSupport;
+pub use external::{ExternalReconciler, ExternalSupport};
 pub use metrics::{Metrics, TaskMetrics};
 pub use reconcile::{Reconciled, Reconciler};
 pub use refresh::Refreshes;

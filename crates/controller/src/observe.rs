@@ -7,6 +7,7 @@ mod revisions;
 mod source;
 mod split;
 mod users;
+mod v2;
 
 use std::{collections::BTreeMap, iter, sync::Arc};
 
@@ -56,6 +57,7 @@ pub(crate) struct Memory {
     gave_way: u8,
     /// The history of a migration's source, which may be ahead of the stored one.
     history: History,
+    surveyor: crate::external::survey::Surveyor,
     /// What was last seen of auth.
     auth: Option<SeenAuth>,
     /// Whose data members have, by their disks.
@@ -65,6 +67,7 @@ pub(crate) struct Memory {
     /// `None` for an observer that does not compare the members.
     revisions: Option<Revisions>,
     users: Users,
+    v2: v2::V2Check,
 }
 
 struct SeenAuth {
@@ -127,7 +130,12 @@ pub(crate) async fn observe(
         .as_ref()
         .is_some_and(|c| status.members.iter().all(|member| c.prints.contains_key(&member.ordinal)));
     let mut through = through(instance, status, &members, certificates.as_deref());
-    let (mut source, mut of_source) = Box::pin(source::observe(world, instance, status, &members)).await;
+    // Only the reconciler needs the source's details.
+    if memory.revisions.is_some() && instance.spec.requests.migration.is_some() {
+        memory.surveyor.expire(0, world.clock.now());
+    }
+    let (mut source, mut of_source) =
+        Box::pin(source::observe(world, instance, status, &members, &mut memory.surveyor)).await;
     through.extend_from_slice(&of_source);
     let mut cluster = ends.unless_one_comes(observe_cluster(world, instance, &through)).await?;
     // After the member list was read, so that a source that is wiped in between is noticed.
@@ -204,6 +212,7 @@ pub(crate) async fn observe(
         Box::pin(last.observe(world, instance, status, &parties, &mut observed)).await;
         let users = Box::pin(memory.users.observe(world, instance, status, &observed, certificates.as_deref())).await;
         observed.users = users;
+        observed.source.v2_data = memory.v2.observe(world, instance, status, &observed.members).await;
     }
     Ok(observed)
 }
@@ -446,9 +455,12 @@ async fn observe_survivors(
                 index: found.index,
                 revision: found.revision,
                 peers: found.peers,
+                log_end: found.log_end,
             });
         };
         let known = world.reader.known_members(&target).await.unwrap_or_default();
+        let needs_log = status.objects.readdressed;
+        let on_disk = if needs_log { world.members.examine(&instance.id, member.ordinal).await.ok() } else { None };
         Some(SurvivorState {
             ordinal: member.ordinal,
             cluster_id: said.cluster_id,
@@ -459,6 +471,7 @@ async fn observe_survivors(
             index: said.raft_index,
             revision: said.revision,
             peers: known.into_iter().map(peer).collect(),
+            log_end: on_disk.and_then(|found| found.log_end),
         })
     });
     join_all(survivor_states).await.into_iter().flatten().collect()

@@ -7,7 +7,7 @@ use cetcd_core::{
     instance::Internet,
     internet::PublicAddress,
     member_ports::MemberPorts,
-    migration::{Exposed, Migration},
+    migration::{Exposed, Migration, PlainPort},
     slots::{free_ordinals, slots},
     status::MemberRecord,
 };
@@ -45,12 +45,19 @@ pub(crate) async fn place(world: &World, instance: &Instance, status: &Status, r
             run.version = replaced.run.version.clone();
         }
         let mut record = MemberRecord::placed(ordinal, subnet.to_owned(), zone, run, [found.client, found.peer]);
-        if let Some(address) = Migration::with_source(instance, status).and_then(|open| open.peer_address) {
+        if let Some(open) = Migration::with_source(instance, status)
+            && let Some(address) = open.peer_address
+        {
             let listen =
                 world.endpoints.place_public(&Internet { allowed: vec![address.into()] }, &taken).await?.listen;
-            taken.insert(listen);
-            reserved.push(listen);
-            record.exposed = Some(Exposed { listen, advertised: SocketAddr::new(address, listen.port()) });
+            let mut exposed = Exposed { listen, advertised: SocketAddr::new(address, listen.port()), plain: None };
+            if !open.options.plain_peers.is_empty() {
+                let behind = world.members.place(&instance.id, ordinal, subnet, &taken).await?;
+                exposed.plain = Some(PlainPort { member: behind.peer, relay: behind.client });
+            }
+            taken.extend(exposed.addresses());
+            reserved.extend(exposed.addresses());
+            record.exposed = Some(exposed);
         }
         next.members.push(record);
         if world.objects.is_some() {

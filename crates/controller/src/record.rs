@@ -186,6 +186,7 @@ fn next_status(findings: &Findings<'_>, changing: Option<TaskKind>) -> Status {
     if next.quorum.recovery().is_none() {
         next.quorum = recovery::assess(&next, observed, now).into();
     }
+    next.report_v2_data(observed.source.v2_data, now);
     migration::note(&mut next, &findings.inputs, &decision.step);
     if findings.inputs.pause().is_some() {
         next.restart_timeouts();
@@ -203,6 +204,10 @@ fn next_status(findings: &Findings<'_>, changing: Option<TaskKind>) -> Status {
     let inputs = Inputs { status: &next, ..findings.inputs };
     let lease_grade = health::lease_grade(&inputs);
     let (found, outdated) = (health::conditions(&inputs), health::outdated(&inputs));
+    if status.migration.is_some() {
+        // The source's warning may have lowered it.
+        condition::grade(&mut next.conditions, ConditionKind::MembersObserved, None);
+    }
     for (kind, holds, reason) in found {
         condition::set(&mut next.conditions, kind, holds, reason, now);
     }
@@ -223,6 +228,7 @@ fn next_status(findings: &Findings<'_>, changing: Option<TaskKind>) -> Status {
     condition::grade(&mut next.conditions, ConditionKind::QuotaLeft, grade);
     condition::grade(&mut next.conditions, ConditionKind::LeaseRuns, lease_grade);
     condition::set(&mut next.conditions, ConditionKind::Reconciled, failure.is_empty(), failure.clone(), now);
+    migration::warnings::report(&mut next, status, now);
     hibernation::set_conditions(&mut next, observed, now);
     // A task ends with the record of an instance that has converged.
     let changing = changing.filter(|_| decision.step != Step::Converged);

@@ -116,6 +116,11 @@ pub enum Action {
         /// Which.
         ordinal: u32,
     },
+    /// Record the desired CPU and memory for a member whose pod cannot start.
+    AssignResources {
+        /// Which.
+        ordinal: u32,
+    },
     /// Record that a member fills no place any more, so that it is replaced.
     RetireMember {
         /// Which.
@@ -338,6 +343,7 @@ impl Action {
             Self::MoveClients { .. } => "move_clients",
             Self::AbandonUpgrade { .. } => "abandon_upgrade",
             Self::DropMember { .. } => "drop_member",
+            Self::AssignResources { .. } => "assign_resources",
             Self::RetireMember { .. } => "retire_member",
             Self::AbandonMember { .. } => "abandon_member",
             Self::ApplyObjects => "apply_objects",

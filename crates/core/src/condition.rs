@@ -97,6 +97,21 @@ pub fn worst(conditions: &[Condition]) -> Option<&Condition> {
     broken.max_by_key(|condition| (condition.severity(), condition.stops_serving(), Reverse(condition.kind)))
 }
 
+/// The lost quorum that `condition` merely follows from, if any.
+pub fn cause_of<'a>(condition: &Condition, all: &'a [Condition]) -> Option<&'a Condition> {
+    use ConditionKind::{
+        BackupsRecent, LeaderStable, MembersHealthy, MetricsRead, MonitoringServed, PeersNear, Quorum,
+    };
+    let lost = all.iter().find(|one| one.kind == Quorum && !one.holds)?;
+    let follows = match condition.kind {
+        MembersHealthy | MetricsRead | MonitoringServed => true,
+        // One that began earlier has a cause of its own.
+        BackupsRecent | LeaderStable | PeersNear => condition.since >= lost.since,
+        _ => false,
+    };
+    (follows && !condition.holds).then_some(lost)
+}
+
 /// An advice with the instance in its commands, so that they can be pasted.
 pub fn for_instance(advice: &str, id: &InstanceId) -> String {
     advice.replace(" ID", &format!(" {id}"))

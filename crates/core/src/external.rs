@@ -1,6 +1,7 @@
 //! External clusters: those that cetcd monitors and backs up, but does not run. See `docs/design/external-clusters.md`.
 
 pub mod advice;
+pub mod fingerprint;
 pub mod health;
 pub mod history;
 pub mod network;
@@ -14,6 +15,9 @@ use crate::{EtcdVersion, Status, certificates::Validity, network::OnKubernetes, 
 
 /// The `VpcId` of every external cluster. The published API has no other field that could mark one.
 pub const VPC_ID: &str = "(external)";
+
+/// The name of the snapshot that is taken when a cluster is attached.
+pub const FIRST_SNAPSHOT: &str = "attached";
 
 /// How lists and pages mark an external cluster.
 pub const LABEL: &str = "external, not self-healing";

@@ -51,6 +51,9 @@ pub struct Restore {
     pub object: Option<String>,
     /// Whether what is replaced is not backed up first.
     pub skip_backup: bool,
+    /// Set if the restore first builds the snapshot from the source's archive.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub moment: Option<Box<crate::backup::Moment>>,
 }
 
 /// What a member's process is started with, as far as it follows from what is wanted. A member that runs with

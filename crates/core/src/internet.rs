@@ -74,7 +74,7 @@ pub fn advertised_urls(instance: &Instance, status: &Status, member: &MemberReco
         Some(public) => public.member_port(member.ordinal).map(|port| public.host_with(port)),
         None => member_ports::private_address(status, member.ordinal).map(|address| address.to_string()),
     };
-    own.filter(|_| instance.spec.hosting.is_process() && !status.member_ports.blocked)
+    own.filter(|_| !status.member_ports.blocked)
         .map_or_else(|| shared_urls(instance, status, member), |address| vec![url(member, &address)])
 }
 

@@ -63,6 +63,7 @@ mod testing;
 pub mod tuning;
 pub mod upgrade;
 pub mod usage;
+pub mod v2;
 pub mod version;
 pub mod window;
 

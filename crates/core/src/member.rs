@@ -49,14 +49,21 @@ pub enum Start {
     Existing,
     /// Continues with its own data as the only member, whatever members there were: with `--force-new-cluster`.
     Forced,
+    /// Like `Forced`, but fails unless its whole log can be kept. Only for a runtime that reports the end of the log.
+    ForcedWithWholeLog,
 }
 
 impl Start {
+    /// Whether etcd gets `--force-new-cluster`.
+    pub fn is_forced(self) -> bool {
+        matches!(self, Self::Forced | Self::ForcedWithWholeLog)
+    }
+
     /// The word of etcd's flag.
     pub fn as_str(self) -> &'static str {
         match self {
             Self::New => "new",
-            Self::Join | Self::Existing | Self::Forced => "existing",
+            Self::Join | Self::Existing | Self::Forced | Self::ForcedWithWholeLog => "existing",
         }
     }
 }
@@ -94,6 +101,26 @@ pub struct MemberCertificates {
     /// The revoked certificates of clients, a CRL in DER. It never has no bytes where clients are asked for certificates: etcd
     /// would refuse every client.
     pub revoked: Vec<u8>,
+    /// The key for JWT tokens. Without one, the member uses simple tokens.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub jwt: Option<JwtKey>,
+}
+
+/// How members sign JWT tokens.
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct JwtKey {
+    /// etcd's `sign-method`.
+    pub method: String,
+    /// A private key in PEM, or an HMAC secret.
+    pub key: String,
+    /// The lifetime of a token.
+    pub ttl_minutes: i64,
+}
+
+impl fmt::Debug for JwtKey {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("JwtKey(redacted)")
+    }
 }
 
 /// A CRL that names no certificate, in DER. etcd looks only for serial numbers in it, so that it need not be of the CA.
@@ -127,6 +154,11 @@ pub struct MemberPaths {
 }
 
 impl MemberPaths {
+    /// The file of [`MemberCertificates::jwt`].
+    pub fn jwt_key(&self) -> PathBuf {
+        self.peer_cert.with_file_name("jwt.key")
+    }
+
     /// The file of [`MemberCertificates::peer_client`].
     pub fn peer_client_cert(&self) -> PathBuf {
         self.peer_cert.with_file_name("peer-client.crt")
@@ -134,9 +166,10 @@ impl MemberPaths {
 }
 
 impl MemberSpec {
-    /// The address in its peer URL.
+    /// The address at which its peer certificate is served and valid.
     pub fn advertised_peer(&self) -> SocketAddr {
-        self.migration.and_then(|migrating| migrating.exposed).map_or(self.peer, |exposed| exposed.advertised)
+        let exposed = self.migration.and_then(|migrating| migrating.exposed);
+        exposed.filter(|exposed| exposed.plain.is_none()).map_or(self.peer, |exposed| exposed.advertised)
     }
 
     /// The member's name.
@@ -146,7 +179,7 @@ impl MemberSpec {
 
     /// What it is started with, in the one line that a runtime keeps beside its process.
     pub fn line(&self) -> String {
-        if self.start == Start::Forced { self.run.forced_line() } else { self.run.line() }
+        if self.start.is_forced() { self.run.forced_line() } else { self.run.line() }
     }
 }
 

@@ -4,12 +4,17 @@ use std::net::SocketAddr;
 
 use serde::{Deserialize, Serialize};
 
-use crate::{Instance, Status, membership, observed::Observed, plan::serves, slots::slots, status::MemberRecord};
+use crate::{
+    Instance, Status, membership, migration::PeerRelay, observed::Observed, plan::serves, slots::slots,
+    status::MemberRecord,
+};
 
 /// An endpoint on etcd's registered port has its IP address to itself.
 const CLIENT_PORT: u16 = 2379;
 /// The private port of ordinal 0. The ports of all ordinals stay below the default range of public ports.
 const FIRST_PORT: u16 = 23700;
+/// Ordinals on Kubernetes only grow, and the endpoint slices of a Service have at most 100 ports.
+const MOST_PORTS: u32 = 90;
 
 /// The recorded state of an instance's member ports.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
@@ -41,7 +46,7 @@ impl MemberPorts {
 }
 
 /// How the endpoint serves one ordinal. Lists of these are indexed by ordinal.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MemberRoute {
     /// The port on the private address.
     pub private: Option<u16>,
@@ -49,6 +54,9 @@ pub struct MemberRoute {
     pub public: Option<u16>,
     /// The voter with this ordinal. Without one, the ports lead to any healthy member.
     pub member: Option<SocketAddr>,
+    /// The relay to its plain peer port, during a migration.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub peer: Option<PeerRelay>,
 }
 
 /// One observation of an endpoint's member ports. The default is that of a runtime without them.
@@ -69,13 +77,13 @@ impl ObservedPorts {
 
 /// The private address that leads to `ordinal`.
 pub(crate) fn private_address(status: &Status, ordinal: u32) -> Option<SocketAddr> {
-    let endpoint = status.endpoint.filter(|endpoint| endpoint.port() == CLIENT_PORT)?;
+    let endpoint = status.endpoint.filter(|endpoint| endpoint.port() == CLIENT_PORT && ordinal < MOST_PORTS)?;
     Some(SocketAddr::new(endpoint.ip(), FIRST_PORT.checked_add(u16::try_from(ordinal).ok()?)?))
 }
 
 /// The member routes of an endpoint that forwards to `backends`. An endpoint without backends is closed on every port.
 pub fn routes(instance: &Instance, status: &Status, observed: &Observed, backends: &[SocketAddr]) -> Vec<MemberRoute> {
-    if !instance.spec.hosting.is_process() {
+    if !instance.spec.hosting.is_hosted() {
         return Vec::new();
     }
     let keeps_port = |record: &&MemberRecord| {
@@ -86,8 +94,14 @@ pub fn routes(instance: &Instance, status: &Status, observed: &Observed, backend
         private: private_address(status, ordinal).map(|address| address.port()),
         public: status.public.as_ref().and_then(|public| public.member_port(ordinal)),
         member: status.member(ordinal).filter(keeps_port).map(|record| record.client),
+        peer: instance
+            .spec
+            .requests
+            .migration
+            .as_ref()
+            .and_then(|open| open.options.relay(status.member(ordinal)?.exposed?)),
     };
-    (0..MemberPorts::of(status).count).map(route).collect()
+    (0..MemberPorts::of(status).count.min(MOST_PORTS)).map(route).collect()
 }
 
 /// Whether the endpoint already follows [`routes`].

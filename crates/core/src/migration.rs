@@ -1,20 +1,28 @@
 //! The migration of an attached cluster, the *source*, to members that cetcd hosts. See `docs/design/migration.md`.
 
 mod census;
+mod findings;
 pub(crate) mod health;
+mod options;
 mod split;
+pub mod warnings;
 
-use std::net::{IpAddr, SocketAddr};
+use std::net::IpAddr;
 
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
-pub use self::{census::Census, split::was_removed};
+pub use self::{
+    census::Census,
+    findings::{Findings, Outage},
+    options::{Exposed, Options, PeerRelay, PlainPort},
+    split::was_removed,
+};
 use crate::{
     Instance, Status,
     action::Action,
     condition::ConditionKind,
-    external::{Attachment, VPC_ID, history::History},
+    external::{Attachment, VPC_ID, history::History, survey::Survey},
     instance::{ClusterSpec, DEFAULT_SIZE, Hosting},
     plan::{Inputs, Step},
     recovery::QuorumState,
@@ -34,6 +42,9 @@ pub struct Migration {
     pub goal: Goal,
     /// The address at which the source reaches members that run as processes. `None` if it reaches their own addresses.
     pub peer_address: Option<IpAddr>,
+    /// The settings that only some sources need.
+    #[serde(default)]
+    pub options: Options,
 }
 
 /// The end that a migration works towards.
@@ -72,6 +83,9 @@ pub struct MigrationStatus {
     /// Since when a forced abort or a deletion cannot remove the next hosted member from the cluster.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub blocked_since: Option<Timestamp>,
+    /// Empty once the two sides have separated.
+    #[serde(default)]
+    pub findings: Findings,
 }
 
 /// The progress of a migration.
@@ -105,15 +119,6 @@ pub struct SourceMember {
     pub removed: bool,
 }
 
-/// A second peer address of a member, for a source on other machines.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Exposed {
-    /// The address that the member binds.
-    pub listen: SocketAddr,
-    /// The address in its peer URL.
-    pub advertised: SocketAddr,
-}
-
 /// How a member is started during a migration.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MigratingMember {
@@ -130,10 +135,18 @@ pub struct ObservedSource {
     pub down: Vec<u64>,
     /// The error of a failed health check.
     pub error: Option<String>,
-    /// The IDs of the hosted learners that every serving member has connected to.
+    /// The IDs of the hosted members that every serving member has connected to.
     pub reaches: Vec<u64>,
+    /// The IDs of the hosted members that are recorded as learners, but whose log shows that they vote.
+    pub voting: Vec<u64>,
+    /// Whether the first attempts at [`Findings::rescue`] are still pending.
+    pub awaits_rescue: bool,
+    /// The health checks and details from which the source's warnings follow.
+    pub survey: Option<Survey>,
     /// The source's history, including this observation.
     pub history: Option<History>,
+    /// The v2 data in a hosted member's files, also after the finish. `None` if that is unknown.
+    pub v2_data: Option<crate::v2::V2Data>,
     /// The next value of [`MigrationStatus::forgotten`], or `None` if it is unknown.
     pub forgotten: Option<Vec<u32>>,
 }
@@ -251,6 +264,7 @@ impl Migration {
             | Action::AbandonMember { .. }
             | Action::DropMember { .. }
             | Action::ApplyObjects
+            | Action::AssignResources { .. }
             | Action::RequestEmergencyBackup
             | Action::RecordAddresses { .. }
             | Action::ServeEndpoint { .. }
@@ -285,7 +299,12 @@ impl Migration {
             next_ordinal: status.next_ordinal,
             next_event: status.next_event,
             history: status.history.clone(),
-            migration: migration.map(|progress| MigrationStatus { stage: Stage::Aborted, abandoned, ..progress }),
+            migration: migration.map(|progress| MigrationStatus {
+                stage: Stage::Aborted,
+                abandoned,
+                findings: Findings::default(),
+                ..progress
+            }),
             ..Status::default()
         };
         (external, status)
@@ -319,6 +338,7 @@ pub fn begun(instance: &Instance, status: &Status) -> Option<Status> {
         withdrawn: Vec::new(),
         forgotten: Vec::new(),
         blocked_since: None,
+        findings: Findings::default(),
     };
     Some(Status {
         cluster_id: Some(migration.source.cluster_id),
@@ -338,7 +358,13 @@ pub fn note(next: &mut Status, inputs: &Inputs<'_>, step: &Step) {
     if let Some(seen) = &observed.source.history {
         next.history.update(seen, now);
     }
-    next.report_history(observed.source.loss(status), now);
+    let census = Census::of(inputs);
+    let is_restored = census.as_ref().is_some_and(Census::suspects_restore);
+    next.history.diverged |= is_restored;
+    next.report_history(if is_restored { next.history.loss() } else { observed.source.loss(status) }, now);
+    for identity in next.members.iter_mut().filter_map(|record| record.identity.as_mut()) {
+        identity.learner &= !observed.source.voting.contains(&identity.member_id);
+    }
     // Hosted members that are cut off from a serving source have nothing to recover.
     let is_recoverable = migration.goal == Goal::Finish && observed.source.serving.is_empty();
     if !is_recoverable && next.quorum.recovery().is_none() {
@@ -356,7 +382,7 @@ pub fn note(next: &mut Status, inputs: &Inputs<'_>, step: &Step) {
     let is_next =
         |own: u64| matches!(step, Step::Act(Action::Migrate(MigrationStep::Withdraw { id, .. })) if *id == own);
     progress.withdrawn = hosted.filter(|id| is_next(*id) || progress.withdrawn.contains(id)).collect();
-    let census = Census::of(inputs);
+    progress.findings.note(inputs, migration, step);
     let is_forced = migration.goal == Goal::Abandon || instance.spec.requests.deleting;
     let is_blocked = is_forced && !census.as_ref().is_some_and(Census::can_withdraw);
     progress.blocked_since = is_blocked.then(|| progress.blocked_since.map_or(now, |since| since.min(now)));

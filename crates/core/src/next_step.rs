@@ -6,7 +6,7 @@ use crate::{
     Instance, InstanceId, Status, Task,
     cancel::spec_without,
     clock::is_over,
-    condition::{self, ConditionKind},
+    condition::ConditionKind,
     migration::Migration,
     plan::restore::{awaits_backup, would_back_up},
     reason::Fact,
@@ -167,7 +167,8 @@ impl Situation<'_> {
         // The owner has already chosen a snapshot, which need not be the newest.
         let waiting = status.restore_under_way(instance).filter(|_| awaits_backup(instance, status));
         let chosen = waiting.map(|restore| &restore.snapshot).filter(|name| snapshots.contains(&name.as_str()));
-        if snapshots.is_empty() {
+        let may_have_archive = instance.spec.meta.archive_days.is_some() && status.cluster_id.is_some();
+        if snapshots.is_empty() && !may_have_archive {
             NextStep::Delete
         } else if chosen.is_some() || would_back_up(instance, status) {
             NextStep::RestoreWithoutBackup { snapshot: chosen.cloned() }
@@ -197,7 +198,19 @@ impl NextStep {
     pub fn answers(&self, kind: ConditionKind) -> bool {
         let is_about_cluster = kind.is_about_serving() || kind == ConditionKind::Reconciled;
         match self {
-            Self::ReadMigration => is_about_cluster || kind == ConditionKind::HistoryKept,
+            Self::ReadMigration => {
+                is_about_cluster
+                    || kind.is_vital()
+                    || matches!(
+                        kind,
+                        ConditionKind::HistoryKept
+                            | ConditionKind::QuotaLeft
+                            | ConditionKind::Fragmentation
+                            | ConditionKind::CertificatesFresh
+                            | ConditionKind::ClientCertificatesValid
+                            | ConditionKind::VersionSupported
+                    )
+            }
             Self::SupplyPassword
             | Self::AdmitPod
             | Self::Restore
@@ -242,7 +255,10 @@ impl NextStep {
     /// The command with its explanation, in English and in Chinese.
     pub fn advice(&self, id: &InstanceId) -> [String; 2] {
         let texts = match self {
-            Self::Recover => return ConditionKind::Quorum.advice().map(|text| condition::for_instance(text, id)),
+            Self::Recover => [
+                "If the members that are down cannot be brought back, run COMMAND (RecoverEtcdInstance with DryRun). It shows which data a forced recovery would keep, and changes nothing until you add `--yes`.",
+                "若故障成员无法恢复，请执行 COMMAND（即 RecoverEtcdInstance 的 DryRun）。它会显示强制恢复将保留哪些数据，加上 `--yes` 之后才会正式执行。",
+            ],
             Self::Wait => [
                 "A restore or a forced recovery is in progress. Follow it with COMMAND. If it keeps failing, fix the cause or restore another snapshot, which replaces it.",
                 "正在从快照恢复或强制恢复，可用 COMMAND 查看进度。若持续失败，请排除原因，或恢复其他快照以取代它。",
@@ -292,8 +308,8 @@ impl NextStep {
                 "没有成员能够提供实例的数据，因此无法在恢复快照之前备份。若成员无法恢复运行，请执行 COMMAND 跳过备份直接恢复。该快照之后的写入将会丢失。",
             ],
             Self::Restore => [
-                "No member can serve the instance's data. Run COMMAND to restore the newest good snapshot. Writes made after that snapshot are lost.",
-                "没有成员能够提供实例的数据。请执行 COMMAND 恢复最新的可用快照。该快照之后的写入将会丢失。",
+                "No member can serve the instance's data. Run COMMAND to restore the newest good snapshot, or the archive if it is newer. Later writes are lost.",
+                "没有成员能够提供实例的数据。请执行 COMMAND 恢复最新的可用快照；若归档更新，则恢复归档。此后的写入将会丢失。",
             ],
             Self::Unprotect => [
                 "The instance cannot run and has no usable snapshot. If you cannot fix the cause, turn off deletion protection with COMMAND, then delete the instance.",

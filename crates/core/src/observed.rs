@@ -18,6 +18,7 @@ use crate::{
     objects::ObservedObjects,
     presence::{Doubt, Presence},
     quarantine::QuarantineFolder,
+    recovery::LogEnd,
 };
 
 /// One observation of an instance.
@@ -109,6 +110,12 @@ pub struct PodDrift {
     pub refused_member: Option<u32>,
     /// A member with outdated pod settings. A trial pod has shown that the new settings work.
     pub replaceable: Option<u32>,
+    /// A member that shares its node with another. A trial pod has shown that an emptier node can take it.
+    pub crowded: Option<u32>,
+    /// A member whose pod cannot start with its recorded resources, and may start with the desired ones.
+    pub misfit: Option<u32>,
+    /// A member whose node has not given its pod the desired resources.
+    pub unresized: Option<u32>,
 }
 
 /// The hash of a member's keys.
@@ -169,6 +176,8 @@ pub struct SurvivorState {
     pub revision: i64,
     /// The members as it knows them; empty where it did not tell.
     pub peers: Vec<Peer>,
+    /// The last entry in its WAL, if that was read.
+    pub log_end: Option<LogEnd>,
 }
 
 /// What a member's data says of it, read without its process. The running process may know more.
@@ -184,6 +193,9 @@ pub struct MemberData {
     pub revision: i64,
     /// The members as it knows them, by rising ID.
     pub peers: Vec<Peer>,
+    /// The last entry in its WAL. Absent if the runtime cannot commit the log up to there.
+    #[serde(default)]
+    pub log_end: Option<LogEnd>,
 }
 
 impl MemberData {

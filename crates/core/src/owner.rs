@@ -66,6 +66,7 @@ fields! {
     Ca = "tls.caSecret",
     Hibernate = "hibernate",
     MaintenanceWindow = "maintenanceWindow",
+    Archive = "archive",
     BackupInterval = "backup.intervalSeconds",
     KeepLast = "backup.keepLast",
     KeepHourly = "backup.keepHourly",
@@ -77,7 +78,8 @@ impl Field {
     /// The fields that every resource has, because they are required or have a default.
     pub const ALWAYS: [Self; 3] = [Self::Version, Self::Size, Self::DiskSize];
 
-    fn differs(self, one: &Spec, other: &Spec) -> bool {
+    /// Whether two desired states differ in this field.
+    pub fn differs(self, one: &Spec, other: &Spec) -> bool {
         let (a, b) = (&one.cluster, &other.cluster);
         let (tuning_a, tuning_b) = (a.tuning.in_full(), b.tuning.in_full());
         match self {
@@ -98,6 +100,7 @@ impl Field {
             // API users may still end the overlap of a rotation, and skip the backup of a hibernation.
             Self::Ca => one.requests.credentials.rotations != other.requests.credentials.rotations,
             Self::Hibernate => a.hibernate.is_some() != b.hibernate.is_some(),
+            Self::Archive => one.meta.archive_days != other.meta.archive_days,
             Self::MaintenanceWindow => one.meta.window != other.meta.window,
             Self::BackupInterval | Self::KeepLast | Self::KeepHourly | Self::KeepDaily | Self::KeepWeekly => false,
         }

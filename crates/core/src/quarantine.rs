@@ -148,7 +148,7 @@ mod tests {
 
     #[test]
     fn what_a_recovery_by_force_quarantined_stays_until_a_person_removes_it() {
-        let survivor = Survivor { ordinal: 0, index: 1, revision: 1, complete_until: None, led: false };
+        let survivor = Survivor { ordinal: 0, index: 1, revision: 1, complete_until: None, led: false, log_end: None };
         let mut status = testing::status(3);
         status.quorum = QuorumState::Recovering(Recovery { from: survivor.clone(), began_at: at(0), forced_at: None });
         let mut seen = observed(&["a"]);

@@ -142,6 +142,18 @@ pub struct Survivor {
     /// Whether it knows of a leader: then there is a quorum after all, or was a moment ago.
     #[serde(default)]
     pub led: bool,
+    /// The last entry in its WAL. It is set on all survivors or on none: see [`QuorumLoss::keeps_every_write`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub log_end: Option<LogEnd>,
+}
+
+/// The position of a log's last entry, ordered as Raft orders candidates in an election.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct LogEnd {
+    /// The entry's term.
+    pub term: u64,
+    /// The entry's index.
+    pub index: u64,
 }
 
 /// A recovery by force that goes on. Written before anything is touched.
@@ -191,9 +203,16 @@ impl QuorumLoss {
         self.listed && self.strangers > 0 && self.survivors.len() == 1 && self.voters == self.strangers + 1
     }
 
+    /// Whether the logs of a majority were compared. The newest of them has every acknowledged write.
+    pub fn keeps_every_write(&self) -> bool {
+        self.listed
+            && self.survivors.len() >= quorum(self.voters)
+            && self.survivors.iter().all(|survivor| survivor.log_end.is_some())
+    }
+
     /// The member that a recovery goes on with: the one that knows of most.
     pub fn choice(&self) -> Option<&Survivor> {
-        self.survivors.iter().max_by_key(|s| (s.index, s.revision, std::cmp::Reverse(s.ordinal)))
+        self.survivors.iter().max_by_key(|s| (s.log_end, s.index, s.revision, std::cmp::Reverse(s.ordinal)))
     }
 
     /// What is lost and what a recovery would keep.
@@ -239,6 +258,9 @@ impl Survivor {
     /// What continuing with it keeps, and what may be lost.
     pub fn bound(&self) -> Reason {
         let Self { ordinal, revision, index, .. } = *self;
+        if let Some(end) = self.log_end {
+            return Fact::KeepsWholeLog { ordinal, index: end.index }.into();
+        }
         let complete = match self.complete_until {
             Some(at) => Fact::CompleteUntil { at },
             None => Fact::LastWritesMayBeMissing,

@@ -73,6 +73,9 @@ pub struct Status {
     /// The revisions of an attached cluster, also during its migration.
     #[serde(default, skip_serializing_if = "History::is_empty")]
     pub history: History,
+    /// The result of the last check for v2 data. Only attached and migrated clusters are checked.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub v2_data: Option<crate::v2::V2Data>,
     /// The latest migration from an attached cluster.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub migration: Option<MigrationStatus>,
@@ -398,7 +401,7 @@ impl MemberRecord {
 
     /// Where its peers are to reach it.
     pub fn peer_url(&self) -> String {
-        format!("https://{}", self.exposed.map_or(self.peer, |exposed| exposed.advertised))
+        self.exposed.map_or_else(|| self.own_peer_url(), |exposed| exposed.url())
     }
 
     /// Its peer URL outside a migration.
@@ -408,7 +411,7 @@ impl MemberRecord {
 
     /// The addresses that are reserved for it.
     pub fn addresses(&self) -> impl Iterator<Item = SocketAddr> + use<> {
-        [self.client, self.peer].into_iter().chain(self.exposed.map(|exposed| exposed.listen))
+        [self.client, self.peer].into_iter().chain(self.exposed.into_iter().flat_map(Exposed::addresses))
     }
 
     /// Whether that is the only one of `urls`: what the cluster's list should say of it.
@@ -419,7 +422,7 @@ impl MemberRecord {
     /// Whether that is `url`.
     pub fn is_at(&self, url: &str) -> bool {
         let address: Option<SocketAddr> = url.strip_prefix("https://").and_then(|address| address.parse().ok());
-        address == Some(self.peer) || self.exposed.is_some_and(|exposed| address == Some(exposed.advertised))
+        address == Some(self.peer) || self.exposed.is_some_and(|exposed| url == exposed.url())
     }
 }
 

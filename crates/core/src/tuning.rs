@@ -21,6 +21,9 @@ pub struct Tuning {
     /// Whether the remaining TTL of long leases survives restarts and leader changes.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub lease_checkpoints: Option<bool>,
+    /// Whether etcd 3.6 ignores v2 data instead of refusing to start.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub discards_v2_data: Option<bool>,
 }
 
 /// etcd's defaults, but for the number of entries: there it is the default of 3.6 for every version, which takes a tenth of
@@ -32,6 +35,7 @@ const DEFAULTS: Tuning = Tuning {
     heartbeat_interval: Some(100),
     election_timeout: Some(1000),
     lease_checkpoints: Some(true),
+    discards_v2_data: None,
 };
 
 /// etcd refuses to start where a member stands for election after fewer heartbeats.
@@ -54,6 +58,7 @@ impl Tuning {
             heartbeat_interval: self.heartbeat_interval.or(other.heartbeat_interval),
             election_timeout: self.election_timeout.or(other.election_timeout),
             lease_checkpoints: self.lease_checkpoints.or(other.lease_checkpoints),
+            discards_v2_data: self.discards_v2_data.or(other.discards_v2_data),
         }
     }
 

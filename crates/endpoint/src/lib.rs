@@ -9,6 +9,7 @@
 //!                            └──────► status.json
 //! ```
 
+pub mod clients;
 pub mod files;
 
 mod admission;
@@ -52,6 +53,8 @@ pub struct Options {
     pub max_connections: usize,
     /// How often the routes are read and the counters written when nothing else makes it so.
     pub refresh: Duration,
+    /// Whether traffic is counted by source address. The benchmark turns this off to measure its cost.
+    pub counts_clients: bool,
 }
 
 impl Options {
@@ -67,6 +70,7 @@ impl Options {
             half_closed_idle: Duration::from_secs(60),
             max_connections: 4096,
             refresh: Duration::from_secs(3),
+            counts_clients: true,
         }
     }
 }

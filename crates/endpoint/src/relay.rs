@@ -20,6 +20,7 @@ use tokio::{
 };
 
 use crate::{
+    clients::Bytes,
     gate::{Gate, Passage},
     places::Usage,
 };
@@ -37,12 +38,12 @@ thread_local! {
 /// (half-close). A connection with one side ended and `half_closed_idle` without a byte ends too. While the gate
 /// is shut, nothing more is read from the client; what was read before is passed on, and so is every answer. `usage` is
 /// informed of how much has passed.
-pub async fn relay(
+pub(crate) async fn relay(
     client: &mut TcpStream,
     backend: &mut TcpStream,
     gate: &Gate,
-    bytes_in: &AtomicU64,
-    bytes_out: &AtomicU64,
+    total: &Bytes,
+    source: Option<&Bytes>,
     half_closed_idle: Duration,
     mut usage: Usage<'_>,
 ) -> io::Result<()> {
@@ -51,6 +52,8 @@ pub async fn relay(
     let mut inwards = Direction::new(client_read, backend_write, Some(gate.passage()));
     let mut outwards = Direction::new(backend_read, client_write, None);
     let mut idle: Option<Pin<Box<Sleep>>> = None;
+    let bytes_in = Count { total: &total.inwards, source: source.map(|source| &source.inwards) };
+    let bytes_out = Count { total: &total.outwards, source: source.map(|source| &source.outwards) };
     poll_fn(|context| {
         let before = (inwards.passed, outwards.passed);
         let inwards_ended = inwards.poll(context, bytes_in)?.is_ready();
@@ -77,6 +80,13 @@ pub async fn relay(
     .await
 }
 
+/// The counters of one direction: the instance's, and that of the client's address.
+#[derive(Clone, Copy)]
+struct Count<'a> {
+    total: &'a AtomicU64,
+    source: Option<&'a AtomicU64>,
+}
+
 struct Direction<'a> {
     from: ReadHalf<'a>,
     to: WriteHalf<'a>,
@@ -100,7 +110,7 @@ impl<'a> Direction<'a> {
         Self { from, to, pending: Vec::new(), written: 0, passed: 0, stage: Stage::Passing, passage }
     }
 
-    fn poll(&mut self, context: &mut Context<'_>, count: &AtomicU64) -> Poll<io::Result<()>> {
+    fn poll(&mut self, context: &mut Context<'_>, count: Count<'_>) -> Poll<io::Result<()>> {
         loop {
             if self.written < self.pending.len() {
                 let n = ready!(Pin::new(&mut self.to).poll_write(context, &self.pending[self.written..]))?;
@@ -130,7 +140,7 @@ impl<'a> Direction<'a> {
         }
     }
 
-    fn pass(&mut self, context: &mut Context<'_>, count: &AtomicU64) -> Poll<io::Result<()>> {
+    fn pass(&mut self, context: &mut Context<'_>, count: Count<'_>) -> Poll<io::Result<()>> {
         SCRATCH.with_borrow_mut(|scratch| {
             let mut buffer = ReadBuf::new(scratch);
             ready!(Pin::new(&mut self.from).poll_read(context, &mut buffer))?;
@@ -141,7 +151,10 @@ impl<'a> Direction<'a> {
             }
             let length = bytes.len() as u64;
             self.passed += length;
-            count.fetch_add(length, Ordering::Relaxed);
+            count.total.fetch_add(length, Ordering::Relaxed);
+            if let Some(source) = count.source {
+                source.fetch_add(length, Ordering::Relaxed);
+            }
             let written = match Pin::new(&mut self.to).poll_write(context, bytes) {
                 Poll::Ready(written) => written?,
                 // The waker is registered by this very call; the rest is written when it is called.

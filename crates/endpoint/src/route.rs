@@ -24,6 +24,7 @@ use crate::{
     Options,
     admission::Admission,
     backends::{Backend, Backends, Farewell},
+    clients::{Bytes, Clients},
     descriptors::Shortage,
     files::{PublicStatus, Route, RouteStatus},
     gate::Gate,
@@ -102,6 +103,7 @@ struct Shared {
     revocations: watch::Sender<u64>,
     connections: TaskTracker,
     counters: Counters,
+    clients: Arc<Clients>,
 }
 
 #[derive(Default)]
@@ -109,8 +111,7 @@ struct Counters {
     accepted: AtomicU64,
     refused: AtomicU64,
     failed: AtomicU64,
-    bytes_in: AtomicU64,
-    bytes_out: AtomicU64,
+    bytes: Bytes,
 }
 
 impl Shared {
@@ -138,7 +139,7 @@ impl Pausable for Shared {
     }
 
     fn answered(&self) -> u64 {
-        self.counters.bytes_out.load(Ordering::Relaxed)
+        self.counters.bytes.outwards.load(Ordering::Relaxed)
     }
 
     fn farewell(&self, member: SocketAddr) -> Farewell {
@@ -168,6 +169,7 @@ impl RouteServer {
             revocations: watch::Sender::new(route.revocations),
             connections: TaskTracker::new(),
             counters: Counters::default(),
+            clients: Arc::new(Clients::new(std::time::Instant::now())),
         });
         Self {
             route,
@@ -241,6 +243,10 @@ impl RouteServer {
         self.error = Some(reason);
     }
 
+    pub(crate) fn clients(&self) -> &Arc<Clients> {
+        &self.shared.clients
+    }
+
     /// Whether it listens where it should.
     pub fn serving(&self) -> bool {
         self.listener.as_ref().is_some_and(|listener| listener.listens_at(self.route.listen))
@@ -277,8 +283,8 @@ impl RouteServer {
             accepted: counters.accepted.load(Ordering::Relaxed),
             refused: counters.refused.load(Ordering::Relaxed),
             failed: counters.failed.load(Ordering::Relaxed),
-            bytes_in: counters.bytes_in.load(Ordering::Relaxed),
-            bytes_out: counters.bytes_out.load(Ordering::Relaxed),
+            bytes_in: counters.bytes.inwards.load(Ordering::Relaxed),
+            bytes_out: counters.bytes.outwards.load(Ordering::Relaxed),
         }
     }
 
@@ -482,12 +488,14 @@ async fn pass_on(
         };
         candidate.succeeded();
         sockets::tune_for_member(&backend);
-        let counters = &shared.counters;
+        let local = backend.local_addr().ok().filter(|_| shared.options.counts_clients);
+        let tracked = local.map(|local| shared.clients.track(peer.ip().to_canonical(), local, address));
+        let source = tracked.as_ref().map(|tracked| &*tracked.bytes);
         let (idle, place) = (shared.options.half_closed_idle, usage.place());
         let usage = usage.counted_in(&counted.answered);
         tokio::select! {
             biased;
-            ended = relay(client, &mut backend, &shared.gate, &counters.bytes_in, &counters.bytes_out, idle, usage) => {
+            ended = relay(client, &mut backend, &shared.gate, &shared.counters.bytes, source, idle, usage) => {
                 if let Err(error) = ended {
                     debug!(instance = shared.instance, %peer, %address, "connection ended: {error}");
                 }

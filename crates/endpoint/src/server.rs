@@ -17,7 +17,7 @@ use tokio_util::task::TaskTracker;
 use tracing::{info, warn};
 
 use crate::{
-    Error, Options,
+    Error, Options, clients,
     files::{self, Limits, Route, Status},
     route::RouteServer,
     sockets,
@@ -43,11 +43,13 @@ pub async fn run(options: Options, shutdown: impl Future<Output = ()>) -> Result
     let mut server =
         Server { options, routes: BTreeMap::new(), closing: TaskTracker::new(), news: Arc::default(), written: None };
     let news = Arc::clone(&server.news);
+    let queries = clients::listen(&dir).inspect_err(|error| warn!("clients cannot be listed: {error}")).ok();
     let mut shutdown = pin!(shutdown);
     info!(dir = %dir.display(), "the endpoint process is serving");
     loop {
         server.follow().await;
         server.report().await;
+        server.routes.values().for_each(|route| route.clients().sample(std::time::Instant::now()));
         let again = if server.routes.values().all(RouteServer::serving) { server.options.refresh } else { RETRY };
         tokio::select! {
             () = &mut shutdown => break,
@@ -55,6 +57,11 @@ pub async fn run(options: Options, shutdown: impl Future<Output = ()>) -> Result
                 warn!("cannot watch {}: {error}; polling it every {again:?}", routes.display());
                 tokio::time::sleep(again).await;
             },
+            query = clients::accept(queries.as_ref()) => {
+                let all = server.routes.iter().map(|(instance, route)| (instance.clone(), Arc::clone(route.clients())));
+                // The process that asked reports a failure.
+                tokio::spawn(clients::respond(query, all.collect()));
+            }
             () = news.notified() => {}
             () = tokio::time::sleep(again) => {}
         }

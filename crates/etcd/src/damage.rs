@@ -4,21 +4,15 @@
 //! because etcd repairs them when it starts.
 
 use std::{
-    fs::{self, File},
+    fs::File,
     io::{self, BufReader, ErrorKind, Read},
-    path::{Path, PathBuf},
+    path::Path,
 };
 
-use crate::{
-    bolt, crc,
-    offline::{LARGEST_FRAME, METADATA, frame_lengths, number, payload},
-    pages,
-};
+use cetcd_wal::{Reader, Record};
 
-/// The record type that carries the checksum over from the previous WAL file.
-const CHECKSUM: u64 = 4;
-/// The unit in which a disk writes atomically.
-const SECTOR: u64 = 512;
+use crate::{bolt, pages};
+
 const READ_BYTES: usize = 1 << 20;
 
 /// Describes the first damage found in the data directory `data`. Blocks.
@@ -27,7 +21,7 @@ const READ_BYTES: usize = 1 << 20;
 pub fn find(data: &Path, cancelled: &dyn Fn() -> bool) -> io::Result<Option<String>> {
     let proceed = || if cancelled() { Err(io::Error::other("the check was cancelled")) } else { Ok(()) };
     let member = data.join("member");
-    let logs = wal_files(&member.join("wal"))?;
+    let logs = cetcd_wal::files(&member.join("wal"))?;
     for (position, path) in logs.iter().enumerate().rev() {
         if let Some(damage) = check_wal(path, position + 1 == logs.len(), &proceed)? {
             return Ok(Some(format!("the WAL file {} {damage}", path.file_name().unwrap_or_default().display())));
@@ -70,82 +64,37 @@ fn read_database(file: &mut File, proceed: &dyn Fn() -> io::Result<()>) -> io::R
     }
 }
 
-/// The WAL files, oldest first.
-fn wal_files(dir: &Path) -> io::Result<Vec<PathBuf>> {
-    let entries = match fs::read_dir(dir) {
-        Err(error) if error.kind() == ErrorKind::NotFound => return Ok(Vec::new()),
-        listed => listed?,
-    };
-    let mut paths = entries.map(|entry| Ok(entry?.path())).collect::<io::Result<Vec<_>>>()?;
-    paths.retain(|path| path.extension().is_some_and(|extension| extension == "wal"));
-    paths.sort();
-    Ok(paths)
-}
-
 /// Verifies the checksum of each record. Only the newest file may end in a torn write.
 fn check_wal(path: &Path, is_newest: bool, proceed: &dyn Fn() -> io::Result<()>) -> io::Result<Option<String>> {
-    let file = File::open(path)?;
-    let length = file.metadata()?.len();
-    let mut log = BufReader::new(file);
-    let (mut offset, mut checksum, mut has_header) = (0, crc::EMPTY, false);
-    let mut record = Vec::new();
-    while offset + 8 <= length {
+    let mut log = Reader::new(BufReader::new(File::open(path)?));
+    let mut has_header = false;
+    loop {
         proceed()?;
-        let mut field = [0; 8];
-        log.read_exact(&mut field)?;
-        let (size, padding) = frame_lengths(field);
-        // The file is preallocated, so zeros follow the last record.
-        if size == 0 {
-            break;
+        match log.read() {
+            Ok(Some(record)) => has_header |= matches!(record, Record::Metadata(_)),
+            Ok(None) if is_newest || !log.is_torn() => break,
+            Err(cetcd_wal::Error::Io(error)) => return Err(error),
+            Ok(None) | Err(_) => return Ok(Some(format!("has a corrupt record at offset {}", log.offset()))),
         }
-        let corrupt = || Ok(Some(format!("has a corrupt record at offset {offset}")));
-        if size > LARGEST_FRAME {
-            return corrupt();
-        }
-        if offset + 8 + size + padding > length {
-            if is_newest {
-                break;
-            }
-            return corrupt();
-        }
-        record.clear();
-        log.by_ref().take(size + padding).read_to_end(&mut record)?;
-        let message = usize::try_from(size).ok().and_then(|size| record.get(..size));
-        match message.and_then(|message| verify(message, checksum)) {
-            Some((kind, next)) => (checksum, has_header) = (next, has_header || kind == METADATA),
-            None if is_newest && is_torn(&record, offset + 8) => break,
-            None => return corrupt(),
-        }
-        offset += 8 + size + padding;
     }
     // etcd writes the header before it gives the file its name.
     Ok((!has_header).then(|| "is empty".to_owned()))
 }
 
-/// Returns the record's type and the running checksum after it, or `None` if the record is corrupt.
-fn verify(message: &[u8], checksum: u32) -> Option<(u64, u32)> {
-    let (kind, stored) = (number(message, 1).ok()?, u32::try_from(number(message, 2).ok()?).ok()?);
-    (kind == CHECKSUM || crc::append(checksum, payload(message)) == stored).then_some((kind, stored))
-}
-
-/// Whether the record that starts at `offset` covers a sector that was never written. etcd applies the same test.
-fn is_torn(record: &[u8], offset: u64) -> bool {
-    let bytes = |count| usize::try_from(count).unwrap_or(usize::MAX);
-    let (first, rest) = record.split_at(bytes(SECTOR - offset % SECTOR).min(record.len()));
-    std::iter::once(first).chain(rest.chunks(bytes(SECTOR))).any(|sector| sector.iter().all(|byte| *byte == 0))
-}
-
 #[cfg(test)]
 mod tests {
     #![allow(clippy::unwrap_used)]
+    use std::fs;
+
     use super::*;
-    use crate::testing::Database;
+    use crate::{crc, testing::Database};
 
     /// A header and two entries, followed by preallocated space. Each record takes 128 bytes.
     fn wal() -> Vec<u8> {
         let (mut bytes, mut checksum) = (Vec::new(), crc::EMPTY);
         for kind in [1, 2, 2] {
-            let data = [kind; 110];
+            let mut data = [kind; 110];
+            data[..2].copy_from_slice(&[0x22, 108]);
             checksum = crc::append(checksum, &data);
             bytes.extend(120_u64.to_le_bytes());
             bytes.extend([0x08, kind, 0x10]);

@@ -7,7 +7,7 @@ use std::net::SocketAddr;
 
 use cetcd_core::{
     EtcdVersion,
-    member::{METRICS_PORT, METRICS_SOCKET, MemberPaths, MemberSpec, Start},
+    member::{METRICS_PORT, METRICS_SOCKET, MemberPaths, MemberSpec},
 };
 
 /// Counts the releases that start members otherwise than the one before, with the same desired state. One that changes a flag
@@ -43,10 +43,10 @@ fn listening_at([clients, peers]: [SocketAddr; 2], metrics: &str, spec: &MemberS
 
     let advertised =
         if spec.advertised.is_empty() { url(spec.run.security.https, spec.client) } else { spec.advertised.join(",") };
-    let peer = url(true, spec.advertised_peer());
     let exposed = spec.migration.and_then(|migrating| migrating.exposed);
-    let listeners = std::iter::once(peers).chain(exposed.map(|exposed| exposed.listen));
-    let listeners: Vec<String> = listeners.map(|address| url(true, address)).collect();
+    let peer = exposed.map_or_else(|| url(true, spec.peer), |exposed| exposed.url());
+    let listeners: Vec<String> =
+        std::iter::once(url(true, peers)).chain(exposed.map(|exposed| exposed.listen_url())).collect();
     flags.set("listen-client-urls", url(spec.run.security.https, clients));
     flags.set("advertise-client-urls", advertised);
     flags.set("listen-peer-urls", listeners.join(","));
@@ -54,7 +54,7 @@ fn listening_at([clients, peers]: [SocketAddr; 2], metrics: &str, spec: &MemberS
     flags.set("initial-cluster", &spec.initial_cluster);
     flags.set("initial-cluster-token", &spec.token);
     flags.set("initial-cluster-state", spec.start.as_str());
-    if spec.start == Start::Forced {
+    if spec.start.is_forced() {
         flags.set("force-new-cluster", true);
     }
 
@@ -83,6 +83,10 @@ fn listening_at([clients, peers]: [SocketAddr; 2], metrics: &str, spec: &MemberS
         skip_peer_address_check(&mut flags, &spec.run.version);
     }
 
+    if let Some(jwt) = &spec.certificates.jwt {
+        let (key, method, minutes) = (paths.jwt_key(), &jwt.method, jwt.ttl_minutes);
+        flags.set("auth-token", format!("jwt,priv-key={},sign-method={method},ttl={minutes}m", key.display()));
+    }
     if let Some(compaction) = &spec.run.auto_compaction {
         flags.set("auto-compaction-mode", compaction.mode.as_str());
         flags.set("auto-compaction-retention", &compaction.retention);
@@ -116,6 +120,9 @@ fn for_version(flags: &mut Flags, spec: &MemberSpec) {
     if (version.major, version.minor) == (3, 4) {
         // The default of 3.5: a member that was cut off does not depose a healthy leader on its return.
         flags.set("pre-vote", true);
+    }
+    if run.tuning.discards_v2_data == Some(true) && version.minor == 6 && *version >= cetcd_core::v2::FIRST_TO_DISCARD {
+        flags.set("v2-deprecation", "write-only-skip-check");
     }
     let checkpoints_leases = run.tuning.checkpoints_leases(version) && !is_migrating;
     if version.at_least(3, 6) {
@@ -171,6 +178,8 @@ mod tests {
         tuning::Tuning,
     };
 
+    use cetcd_core::member::Start;
+
     use super::*;
 
     fn spec(version: &str) -> MemberSpec {
@@ -223,8 +232,11 @@ mod tests {
     #[test]
     fn migrating_member_listens_twice_and_starts_no_cluster_wide_work() {
         use cetcd_core::migration::{Exposed, MigratingMember};
-        let exposed =
-            Exposed { listen: "0.0.0.0:32000".parse().unwrap(), advertised: "10.0.0.5:32000".parse().unwrap() };
+        let exposed = Exposed {
+            listen: "0.0.0.0:32000".parse().unwrap(),
+            advertised: "10.0.0.5:32000".parse().unwrap(),
+            plain: None,
+        };
         for version in ["v3.4.40", "v3.5.30", "v3.6.5"] {
             let mut spec = MemberSpec { migration: Some(MigratingMember { exposed: Some(exposed) }), ..spec(version) };
             spec.certificates.peer_client = "certificate".to_owned();

@@ -1,9 +1,12 @@
 //! Finds out what takes the space in an etcd database, in bounded memory. See `docs/design/keyspace-analysis.md`.
 
+mod continuity;
+mod diff;
 mod file;
 mod kubernetes;
 mod names;
 mod report;
+mod revisions;
 mod tally;
 #[cfg(test)]
 mod tests;
@@ -18,16 +21,19 @@ use std::{
     sync::atomic::{AtomicBool, AtomicU64, Ordering},
 };
 
+use self::{continuity::Continuity, kubernetes::Roots, tally::Tally, tree::Tree};
 pub use self::{
+    diff::{Change, Diff, DiffPage, diff},
     file::open,
-    names::unescape,
+    names::{escape, group, unescape},
     report::{Growth, Kind, Report, Row, Table},
+    revisions::{Revision, revisions},
     tally::Usage,
 };
-use self::{kubernetes::Roots, tally::Tally, tree::Tree};
+use cetcd_wal::proto::{Value, fields, number};
+
 use crate::{
     bolt::page::{array, broken},
-    offline::{Value, fields, number},
     snapshot_file::Error,
 };
 
@@ -81,6 +87,7 @@ impl Control {
 pub struct Analysis {
     summary: Summary,
     counts: Counts,
+    continuity: Continuity,
     roots: Roots,
     /// The granted TTL of each lease in `counts.leases`.
     lease_seconds: HashMap<Vec<u8>, i64>,
@@ -108,6 +115,29 @@ pub fn analyze(file: &File, options: &Options, control: &Control) -> Result<Anal
     analyze_within(file, options, control, MAX_FINGERPRINTS)
 }
 
+/// The result of reading every key of an imported database.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub struct Census {
+    /// The keys that exist.
+    pub keys: u64,
+    /// The highest revision after the last compaction that the database lacks.
+    pub missing_revision: Option<i64>,
+}
+
+/// Counts the keys, and refuses a torn copy of a database. A snapshot with a checksum is a true copy, so its gaps are the
+/// source's own and are only reported. Blocks.
+pub fn census(file: &File, had_checksum: bool) -> Result<Census, Error> {
+    let analysis = analyze(file, &Options { depth: 1, ..Options::default() }, &Control::default());
+    let Analysis { summary, continuity, .. } = analysis.map_err(|error| error.of_copy(had_checksum))?;
+    if continuity.is_disordered {
+        return Err(Error::Damaged("its revisions are out of order".to_owned()).of_copy(had_checksum));
+    }
+    match continuity.missing_after(summary.compact_revision) {
+        Some(revision) if !had_checksum => Err(Error::Torn(format!("its revisions have a gap at {revision}"))),
+        missing_revision => Ok(Census { keys: summary.usage.keys, missing_revision }),
+    }
+}
+
 fn analyze_within(file: &File, options: &Options, control: &Control, fingerprints: usize) -> Result<Analysis, Error> {
     let (mut roots, mut partitions, mut knows_roots) = (Roots::default(), 1, false);
     loop {
@@ -120,6 +150,7 @@ fn analyze_within(file: &File, options: &Options, control: &Control, fingerprint
             fingerprints,
             counts: Counts::default(),
             revision: 1,
+            continuity: Continuity::default(),
         };
         let mut tree = Tree::open(file, control)?;
         let buckets = tree.buckets().map_err(failure)?;
@@ -133,7 +164,13 @@ fn analyze_within(file: &File, options: &Options, control: &Control, fingerprint
             Ok(()) if !knows_roots && scan.found_roots != roots => (roots, knows_roots) = (scan.found_roots, true),
             Ok(()) => {
                 let summary = Summary { revision: scan.revision, usage: scan.counts.total, ..Summary::default() };
-                let mut analysis = Analysis { summary, counts: scan.counts, roots, lease_seconds: HashMap::new() };
+                let mut analysis = Analysis {
+                    summary,
+                    counts: scan.counts,
+                    continuity: scan.continuity,
+                    roots,
+                    lease_seconds: HashMap::new(),
+                };
                 for (name, bucket) in buckets.iter().filter(|(name, _)| *name != b"key") {
                     tree.walk(bucket, &mut |key, value| analysis.note(name, key, value)).map_err(failure)?;
                 }
@@ -206,6 +243,7 @@ struct Scan<'a> {
     fingerprints: usize,
     counts: Counts,
     revision: i64,
+    continuity: Continuity,
 }
 
 impl Scan<'_> {
@@ -217,7 +255,11 @@ impl Scan<'_> {
             // Revisions come newest first, so a revision is old if its key is in this set.
             let mut superseded = HashSet::new();
             tree.walk(keys, &mut |revision, message| {
-                self.revision = self.revision.max(i64::from_be_bytes(array(revision, 0)?));
+                let main = i64::from_be_bytes(array(revision, 0)?);
+                self.revision = self.revision.max(main);
+                if partition == 0 {
+                    self.continuity.add(main, i64::from_be_bytes(array(revision, 9)?), message.is_empty());
+                }
                 let entry = Entry::parse(message)?;
                 self.found_roots.detect(entry.key, entry.value);
                 // A restore with a revision bump writes an entry without a key.

@@ -9,10 +9,14 @@ pub mod damage;
 mod error;
 pub mod flags;
 pub mod keyspace;
+pub mod log_tail;
 pub mod offline;
 mod pages;
 mod path;
+pub mod peer_log;
+pub mod raft_files;
 pub mod raft_index;
+pub mod replay;
 mod snapshot;
 pub mod snapshot_file;
 #[cfg(feature = "testing")]

@@ -93,8 +93,13 @@ pub fn overwrite(file: &File, bucket: &str, key: &[u8], value: &[u8]) -> io::Res
     if old.len() == value.len() { file.write_all_at(value, at) } else { Err(broken()) }
 }
 
-/// Empties a bucket that fits in one page, by setting that page's count to zero. Returns whether anything was written.
+/// Empties a bucket, by making its root an empty leaf. Returns whether anything was written.
 pub fn clear(file: &File, bucket: &str) -> io::Result<bool> {
+    truncate(file, bucket, 0)
+}
+
+/// Keeps the first `count` entries of a bucket. Unless that is none, the bucket must fit in one page.
+pub fn truncate(file: &File, bucket: &str, count: u16) -> io::Result<bool> {
     let length = file.metadata()?.len();
     let Meta { page_size, root, .. } = newest_meta(file, length)?;
     let mut database = Database { file, page_size, pages_left: 2 * length / page_size, length };
@@ -108,10 +113,13 @@ pub fn clear(file: &File, bucket: &str) -> io::Result<bool> {
     };
     let mut header = [0; PAGE_HEADER];
     file.read_exact_at(&mut header, page)?;
-    if u16_at(&header, 8)? != LEAF || u16_at(&header, 10)? == 0 {
+    if u16_at(&header, 8)? != LEAF && count > 0 {
+        return Err(broken());
+    }
+    if u16_at(&header, 10)? <= count {
         return Ok(false);
     }
-    file.write_all_at(&[0; 2], page + 10).map(|()| true)
+    file.write_all_at(&[LEAF.to_le_bytes(), count.to_le_bytes()].concat(), page + 8).map(|()| true)
 }
 
 /// The file offset and the bytes of a key's value in the tree below `root`.

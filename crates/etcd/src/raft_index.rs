@@ -14,16 +14,12 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use crate::{
-    crc,
-    offline::{Value, fields, frame, number},
-    pages,
+use cetcd_wal::{
+    Reader, Record, Writer,
+    proto::{self, Value, fields, number, put_field},
 };
 
-/// Types of WAL records.
-const ENTRY: u64 = 2;
-const HARD_STATE: u64 = 3;
-const SNAPSHOT: u64 = 5;
+use crate::{crc, pages};
 
 /// Sets the Raft index of a data directory that the restore tool has just written and no member has opened.
 ///
@@ -52,40 +48,23 @@ fn files(dir: &Path, extension: &str) -> io::Result<Vec<PathBuf>> {
 /// Overwrites the file in place, which keeps the space that the tool preallocated.
 fn rewrite_wal(path: &Path, index: u64) -> io::Result<()> {
     let file = File::options().read(true).write(true).open(path)?;
-    let mut frames = BufReader::new(&file);
-    let (mut written, mut checksum) = (Vec::new(), crc::EMPTY);
-    while let Some((kind, data)) = frame(&mut frames)? {
-        let data = match kind {
+    let (mut log, mut writer) = (Reader::new(BufReader::new(&file)), Writer::new(Vec::new())?);
+    while let Some(mut record) = log.read()? {
+        match &mut record {
             // They add the members, which the snapshot already lists.
-            ENTRY => continue,
-            HARD_STATE => with_field(&data, 3, &Value::Number(index))?,
+            Record::Entry(_) => continue,
+            Record::State(state) => state.commit = index,
             // Every WAL begins with an empty snapshot at index 0.
-            SNAPSHOT if number(&data, 1)? > 0 => with_field(&data, 1, &Value::Number(index))?,
-            _ => data,
-        };
-        checksum = crc::append(checksum, &data);
-        put_frame(&mut written, kind, checksum, &data);
+            Record::Metadata(_) | Record::Snapshot { index: 0, .. } => {}
+            Record::Snapshot { index: taken_at, .. } => *taken_at = index,
+        }
+        writer.write(&record)?;
     }
-    let former_end = usize::try_from(io::Seek::stream_position(&mut frames)?).map_err(|_| unexpected("WAL"))?;
+    let former_end = usize::try_from(log.offset()).map_err(|_| unexpected("WAL"))?;
+    let mut written = writer.into_inner();
     written.resize(written.len().max(former_end), 0);
     file.write_all_at(&written, 0)?;
     file.sync_all()
-}
-
-/// A frame is a length, the record, and padding to a multiple of eight bytes.
-fn put_frame(to: &mut Vec<u8>, kind: u64, checksum: u32, data: &[u8]) {
-    let mut record = Vec::new();
-    put_field(&mut record, 1, &Value::Number(kind));
-    put_field(&mut record, 2, &Value::Number(checksum.into()));
-    if !data.is_empty() {
-        put_field(&mut record, 3, &Value::Bytes(data));
-    }
-    let length = record.len();
-    record.resize(length.next_multiple_of(8), 0);
-    let padding = (record.len() - length) as u64;
-    let marker = if padding == 0 { 0 } else { (0x80 | padding) << 56 };
-    to.extend((length as u64 | marker).to_le_bytes());
-    to.extend(record);
 }
 
 /// The file holds a checksum (field 1) and a snapshot (2), whose metadata (2) has the index (2) and the term (3).
@@ -104,11 +83,7 @@ fn rewrite_snapshot(path: &Path, index: u64) -> io::Result<()> {
 }
 
 fn bytes(message: &[u8], wanted: u64) -> io::Result<&[u8]> {
-    let found = fields(message).find_map(|field| match field {
-        Ok((field, Value::Bytes(bytes))) if field == wanted => Some(bytes),
-        _ => None,
-    });
-    found.ok_or_else(|| unexpected("Raft snapshot"))
+    proto::bytes(message, wanted).ok_or_else(|| unexpected("Raft snapshot"))
 }
 
 /// The protobuf message with one field's value replaced.
@@ -120,28 +95,6 @@ fn with_field(message: &[u8], wanted: u64, replacement: &Value<'_>) -> io::Resul
         put_field(&mut changed, field, if field == wanted { replacement } else { &value });
     }
     if was_found { Ok(changed) } else { Err(unexpected("Raft state")) }
-}
-
-fn put_field(to: &mut Vec<u8>, field: u64, value: &Value<'_>) {
-    match value {
-        Value::Number(number) => {
-            put_varint(to, field << 3);
-            put_varint(to, *number);
-        }
-        Value::Bytes(bytes) => {
-            put_varint(to, field << 3 | 2);
-            put_varint(to, bytes.len() as u64);
-            to.extend_from_slice(bytes);
-        }
-    }
-}
-
-fn put_varint(to: &mut Vec<u8>, mut number: u64) {
-    while number >= 0x80 {
-        to.push(number.to_le_bytes()[0] | 0x80);
-        number >>= 7;
-    }
-    to.push(number.to_le_bytes()[0]);
 }
 
 fn unexpected(what: &str) -> io::Error {

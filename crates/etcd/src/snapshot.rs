@@ -125,7 +125,7 @@ impl SnapshotCheck {
     }
 
     /// Completes a database that came without a hash, and returns that hash.
-    pub(crate) fn append_hash(&mut self) -> [u8; HASH_BYTES] {
+    pub fn append_hash(&mut self) -> [u8; HASH_BYTES] {
         let mut whole = self.hash.clone();
         whole.update(&self.last);
         let mut hash = [0; HASH_BYTES];

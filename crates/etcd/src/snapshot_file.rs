@@ -4,6 +4,8 @@
 //! save` would have written: a database followed by its SHA-256.
 
 mod containers;
+mod directory;
+mod sparse;
 #[cfg(test)]
 mod tests;
 
@@ -11,13 +13,17 @@ use std::{
     cell::{Cell, RefCell},
     collections::BTreeSet,
     io::{self, ErrorKind, Read},
-    path::{Path, PathBuf},
+    path::Path,
 };
 
+use cetcd_wal::proto::number;
+
+pub use self::directory::{Packed, database_in};
 use crate::{
     SnapshotCheck, SnapshotInfo,
     bolt::page::{self, MAGIC, PAGE_HEADER},
-    offline::number,
+    keyspace::Census,
+    raft_files::{RaftFiles, index_in_name},
     snapshot::{HASH_BYTES, PAGE, SmallBuckets},
 };
 
@@ -31,6 +37,13 @@ const PART_BYTES: usize = 256 << 10;
 const MIN_PAGE_BYTES: usize = 4096;
 /// How much [`check_start`] unpacks while it looks for the database.
 const PEEK_BYTES: u64 = 1 << 20;
+/// How much may follow the last page of a database. etcd grows the file by 16 MiB at a time.
+const MAX_PADDING_BYTES: u64 = 48 << 20;
+/// The limit for xz's dictionary and zstd's window, as a power of two. It covers every compression level of both.
+const WINDOW_LOG: u32 = 27;
+/// Limits for the names in [`Summary::left_out`].
+const MAX_NAMES: usize = 20;
+const MAX_NAME_CHARS: usize = 200;
 
 /// The sizes that a file must not exceed.
 #[derive(Debug, Clone, Copy)]
@@ -51,7 +64,7 @@ pub trait Sink {
 }
 
 /// A verified snapshot.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Summary {
     /// The size, checksums and revision of the unpacked snapshot.
     pub info: SnapshotInfo,
@@ -63,6 +76,23 @@ pub struct Summary {
     pub auth_enabled: bool,
     /// The kinds of the alarms that were active, such as `NOSPACE`.
     pub alarms: BTreeSet<&'static str>,
+    /// The WAL and `.snap` files in the archive.
+    pub raft: RaftFiles,
+    /// The names of the first other files in the archive.
+    pub left_out: Vec<String>,
+    /// The number of all other files.
+    pub left_out_count: usize,
+    /// Set by a caller that has run [`census`](crate::keyspace::census) on the unpacked snapshot.
+    pub census: Option<Census>,
+}
+
+impl Summary {
+    /// By how many entries the WAL is ahead of the database, if any of them changes data.
+    pub fn wal_lead(&self) -> Option<u64> {
+        // Before 3.5, the database records only the index of its last write to a key.
+        let last = if self.version >= Some((3, 5)) { self.raft.last_change } else { self.raft.last_key_write };
+        (last > self.info.consistent_index).then(|| self.raft.last_index - self.info.consistent_index)
+    }
 }
 
 /// Why a file cannot be used.
@@ -72,7 +102,7 @@ pub enum Error {
     #[error("the file is empty")]
     Empty,
     /// The file has none of the known forms.
-    #[error("the file is not an etcd snapshot, an etcd database, or a gzip, zip or tar file that contains one")]
+    #[error("the file is not an etcd snapshot, an etcd database, or a compressed file or archive that contains one")]
     Foreign,
     /// A bbolt database that another program wrote.
     #[error("the file is a bbolt database, but not one of etcd")]
@@ -92,6 +122,12 @@ pub enum Error {
     /// A checksum or a structure is wrong.
     #[error("the file is damaged: {0}")]
     Damaged(String),
+    /// A database without a checksum is inconsistent.
+    #[error("the file is damaged: {0}. It was probably copied while etcd was writing")]
+    Torn(String),
+    /// Far more follows the database than etcd leaves there.
+    #[error("the file continues far beyond the {0} bytes that its header states")]
+    Padded(u64),
     /// The database exceeds [`Limits::database_bytes`].
     #[error("the database is larger than the limit of {0} bytes")]
     DatabaseTooLarge(u64),
@@ -107,15 +143,18 @@ pub enum Error {
 }
 
 impl Error {
+    /// Names the likely cause of damage in a database that is not a snapshot.
+    pub(crate) fn of_copy(self, had_checksum: bool) -> Self {
+        match self {
+            Self::Damaged(reason) if !had_checksum => Self::Torn(reason),
+            error => error,
+        }
+    }
+
     /// Classifies an error of a decoder.
     fn unpacking(error: io::Error) -> Self {
         if error.kind() == ErrorKind::UnexpectedEof { Self::Truncated } else { Self::Damaged(error.to_string()) }
     }
-}
-
-/// Returns the database file of a data directory, or of its `member` or `member/snap` folder.
-pub fn database_in(directory: &Path) -> Option<PathBuf> {
-    ["member/snap/db", "snap/db", "db"].iter().map(|below| directory.join(below)).find(|path| path.is_file())
 }
 
 /// Reads `input` to its end and gives the snapshot in it to `sink`. Blocks.
@@ -158,17 +197,34 @@ pub fn check_start(start: &[u8], size: Option<u64>, limits: Limits) -> Result<()
 
 fn unpack(mut input: impl Read, size: Option<u64>, limits: Limits, sink: &mut dyn Sink) -> Result<Summary, Error> {
     let meter = Meter { limit: limits.file_bytes, read: Default::default(), failure: RefCell::default() };
-    let mut search = Search { meter: &meter, limits, size, sink, found: None, is_in_archive: false };
+    let mut search = Search {
+        meter: &meter,
+        limits,
+        size,
+        sink,
+        found: None,
+        is_in_archive: false,
+        is_too_deep: false,
+        raft: RaftFiles::default(),
+        left_out: Vec::new(),
+        left_out_count: 0,
+    };
     let visited = search.visit(&mut input, 0);
     // Decoders report a failure below them as their own.
     meter.failure.take().map_or(visited, Err)?;
-    search.found.ok_or(Error::NoDatabase)
+    let Search { found, is_too_deep, raft, left_out, left_out_count, .. } = search;
+    let found = found.ok_or(if is_too_deep {
+        Error::Unsupported("more than three nested archives")
+    } else {
+        Error::NoDatabase
+    })?;
+    Ok(Summary { raft, left_out, left_out_count, ..found })
 }
 
 /// Counts the bytes at each depth of nesting, and keeps the failure that is not the file's content.
 struct Meter {
     limit: u64,
-    read: [Cell<u64>; MAX_NESTING + 1],
+    read: [Cell<u64>; MAX_NESTING + 2],
     failure: RefCell<Option<Error>>,
 }
 
@@ -206,15 +262,21 @@ struct Search<'a> {
     found: Option<Summary>,
     /// Files of other kinds are skipped in an archive, and refused outside one.
     is_in_archive: bool,
+    /// Whether something was skipped for its depth.
+    is_too_deep: bool,
+    raft: RaftFiles,
+    left_out: Vec<String>,
+    left_out_count: usize,
 }
 
 impl Search<'_> {
     /// Reads one layer to its end, so that the checksums of the layers around it are verified too.
     fn visit(&mut self, input: &mut dyn Read, depth: usize) -> Result<(), Error> {
-        if depth > MAX_NESTING {
-            return Err(Error::Unsupported("more than three nested archives"));
-        }
         let mut input = Metered { input, meter: self.meter, depth };
+        if depth > MAX_NESTING {
+            self.is_too_deep = true;
+            return skip(&mut input);
+        }
         let start = read_up_to(&mut input, SIGNATURE_BYTES)?;
         let has = |at: usize, signature: &[u8]| start.get(at..).is_some_and(|rest| rest.starts_with(signature));
         let mut whole = start.as_slice().chain(input);
@@ -228,25 +290,55 @@ impl Search<'_> {
         } else if has(257, b"ustar") {
             self.is_in_archive = true;
             containers::tar(&mut whole, &mut |path, entry| self.entry(path, entry, depth + 1))?;
+        } else if has(0, b"\x28\xb5\x2f\xfd") || has(0, b"\x50\x2a\x4d\x18") {
+            // pzstd begins with a skippable frame.
+            let mut decoder = zstd::Decoder::new(&mut whole).map_err(Error::unpacking)?;
+            decoder.window_log_max(WINDOW_LOG).map_err(Error::unpacking)?;
+            self.visit(&mut decoder, depth + 1)?;
+        } else if has(0, b"\xfd7zXZ\0") {
+            let mut decoder = lzma_rust2::XzReader::new_mem_limit(&mut whole, true, 1 << (WINDOW_LOG - 10));
+            self.visit(&mut decoder, depth + 1)?;
+        } else if is_zlib(&start) {
+            self.visit(&mut flate2::read::ZlibDecoder::new(&mut whole), depth + 1)?;
         } else if !self.is_in_archive {
-            let known: [(&[u8], _); 3] = [(b"\x28\xb5\x2f\xfd", "zstd"), (b"\xfd7zXZ", "xz"), (b"BZh", "bzip2")];
-            return Err(match known.iter().find(|(signature, _)| has(0, signature)) {
-                Some((_, name)) => Error::Unsupported(name),
-                None if start.is_empty() => Error::Empty,
-                None => Error::Foreign,
+            return Err(match start.as_slice() {
+                [] => Error::Empty,
+                [b'B', b'Z', b'h', ..] => Error::Unsupported("bzip2"),
+                _ => Error::Foreign,
             });
         }
         skip(&mut whole)
     }
 
     fn entry(&mut self, path: &[u8], entry: &mut dyn Read, depth: usize) -> Result<(), Error> {
-        let mut names = path.rsplit(|byte| *byte == b'/');
-        // Beside `snap/db`, a member may have a database that it received or began to defragment.
-        let is_leftover = names.next() != Some(b"db") && names.next() == Some(b"snap");
-        if is_leftover && depth <= MAX_NESTING {
-            return skip(&mut Metered { input: entry, meter: self.meter, depth });
+        let name = String::from_utf8_lossy(path);
+        let (path, listed) = (Path::new(&*name), self.left_out_count);
+        let mut content = Metered { input: &mut *entry, meter: self.meter, depth };
+        let is_used = if index_in_name(path, ".wal").is_some() {
+            let read = self.raft.add_wal(&mut content);
+            skip(&mut content)?;
+            read.is_ok()
+        } else if let Some(index) = index_in_name(path, ".snap") {
+            let read = self.raft.add_snapshot(index, &mut content);
+            skip(&mut content)?;
+            read.is_ok()
+        } else if is_leftover(path) {
+            skip(&mut content)?;
+            false
+        } else {
+            let had_database = self.found.is_some();
+            self.visit(entry, depth)?;
+            !had_database && self.found.is_some()
+        };
+        // etcd preallocates its next WAL file under one of these names.
+        let is_empty = name.ends_with('/') || path.ends_with("wal/0.tmp") || path.ends_with("wal/1.tmp");
+        if !is_used && !is_empty {
+            // A nested archive is listed instead of its files.
+            self.left_out.truncate(listed);
+            self.left_out.extend((listed < MAX_NAMES).then(|| name.chars().take(MAX_NAME_CHARS).collect::<String>()));
+            self.left_out_count = listed + 1;
         }
-        self.visit(entry, depth)
+        Ok(())
     }
 
     fn database(&mut self, input: &mut dyn Read, size: Option<u64>) -> Result<(), Error> {
@@ -260,6 +352,10 @@ impl Search<'_> {
         if is_too_large(stated.max(size.unwrap_or(0))) {
             return Err(Error::DatabaseTooLarge(limit));
         }
+        let is_padded = |bytes: u64| bytes > stated.saturating_add(MAX_PADDING_BYTES);
+        if size.is_some_and(is_padded) {
+            return Err(Error::Padded(stated));
+        }
         if size.is_some_and(is_truncated) {
             return Err(Error::Truncated);
         }
@@ -269,6 +365,9 @@ impl Search<'_> {
             check.update(&part);
             if is_too_large(check.bytes()) {
                 return Err(Error::DatabaseTooLarge(limit));
+            }
+            if is_padded(check.bytes()) {
+                return Err(Error::Padded(stated));
             }
             self.sink.write(part).map_err(Error::Output)?;
             part = read_up_to(input, PART_BYTES as u64)?;
@@ -281,12 +380,29 @@ impl Search<'_> {
             self.sink.write(check.append_hash().to_vec()).map_err(Error::Output)?;
         }
         let (info, small) = check.finish_with_buckets().map_err(|error| match error.kind() {
-            ErrorKind::InvalidData => Error::Damaged(error.to_string()),
+            ErrorKind::InvalidData => Error::Damaged(error.to_string()).of_copy(had_checksum),
             _ => Error::Output(error),
         })?;
         self.found = Some(summarize(info, &small, had_checksum)?);
         Ok(())
     }
+}
+
+/// Beside `snap/db`, a member may have a database that it received or began to defragment.
+fn is_leftover(path: &Path) -> bool {
+    let (Some(folder), Some(name)) = (path.parent(), path.file_name().and_then(|name| name.to_str())) else {
+        return false;
+    };
+    let is_received = name.strip_suffix(".snap.db").is_some_and(|index| index.len() == 16);
+    let is_temporary = name.starts_with("db.") || name.starts_with("tmp");
+    name != "db" && (folder.ends_with("member/snap") || (folder.ends_with("snap") && (is_received || is_temporary)))
+}
+
+/// zlib's header has only two bytes, which other files can begin with too. So the start must also decompress.
+fn is_zlib(start: &[u8]) -> bool {
+    let mut first = [0; 512];
+    matches!(start, [0x78, 0x01 | 0x5e | 0x9c | 0xda, ..])
+        && flate2::read::ZlibDecoder::new(start).read_exact(&mut first).is_ok()
 }
 
 /// Reads the two meta pages. Returns them, and the size of the database that the newer one states.
@@ -330,6 +446,7 @@ fn summarize(info: SnapshotInfo, small: &SmallBuckets, had_checksum: bool) -> Re
         alarms,
         had_checksum,
         info,
+        ..Summary::default()
     })
 }
 

@@ -29,12 +29,12 @@ pub(crate) fn raw_host(parts: &Parts) -> &str {
     }
 }
 
-/// The one action whose requests may come unsigned: the token of an identity provider in them says who asks.
-const LOGIN: &str = "AssumeRoleWithWebIdentity";
+/// The actions whose requests may be unsigned, because a token in the request identifies the caller.
+const LOGINS: [&str; 2] = ["AssumeRoleWithWebIdentity", "RedeemSignInCode"];
 
 /// Whether a request is to be let through without a signature.
 pub(crate) fn is_login(parts: &Parts, common: &Common<'_>) -> bool {
-    common.action == LOGIN && header(parts, AUTHORIZATION).trim().eq_ignore_ascii_case("SKIP")
+    LOGINS.contains(&&*common.action) && header(parts, AUTHORIZATION).trim().eq_ignore_ascii_case("SKIP")
 }
 
 /// Checks a request's signature and everything that goes with it: form, time, scope, key, signature, token. `now` is

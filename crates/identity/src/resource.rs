@@ -2,7 +2,10 @@
 
 use std::fmt;
 
-use cetcd_api::{Action as _, ActionInfo, Product, Target, actions::GetFederationToken};
+use cetcd_api::{
+    Action as _, ActionInfo, Product, Target,
+    actions::{CreateSignInCode, GetFederationToken},
+};
 
 use crate::pattern::Pattern;
 use crate::{Error, Inventory};
@@ -27,9 +30,9 @@ pub(crate) fn has_no_resource(action: &ActionInfo) -> bool {
 /// Returns true if `action` needs no allow, but an explicit deny on the whole service refuses it.
 ///
 /// The other actions about the caller cannot be denied. `GetCallerIdentity` grants nothing, and a caller of
-/// `AssumeRoleWithWebIdentity` has no policies yet.
+/// `AssumeRoleWithWebIdentity` or `RedeemSignInCode` has no policies yet.
 pub fn is_allowed_unless_denied(action: &ActionInfo) -> bool {
-    action.name == GetFederationToken::INFO.name
+    [CreateSignInCode::INFO.name, GetFederationToken::INFO.name].contains(&action.name)
 }
 
 /// What an action is done to.

@@ -1,6 +1,6 @@
 //! Reads the metrics of an external cluster's members.
 
-use cetcd_cluster::{Clusters, external::member_of};
+use cetcd_cluster::{Clusters, external::member_of, external_metrics};
 use cetcd_core::{Instance, Status};
 
 /// Makes one request on behalf of the member `ordinal`. Returns the metrics and the ordinal of the member that they are from.
@@ -18,7 +18,7 @@ pub(crate) async fn read(
     let is_shared = |url: &&String| external.members.iter().all(|member| member.url.as_ref() != Some(url));
     let url = member.url.as_ref().or_else(|| external.serving.iter().find(is_shared))?;
     let target = clusters.targets.external(instance).await.ok()?.target(url)?;
-    let text = clusters.reader.metrics(&target).await;
+    let text = external_metrics::read(clusters.reader.as_ref(), &target, &[]).await;
     let text = text.inspect_err(|reason| tracing::debug!(instance = %instance.id, url, %reason, "no metrics")).ok()?;
     let from = match member_of(&text) {
         // Another member's own URL is read anyway, and two readings at once would distort its rates.

@@ -16,7 +16,15 @@ use crate::{Monitor, judge};
 /// Returns the condition of the API's certificate at a given time.
 pub(crate) type ApiCertificateCheck = Box<dyn Fn(Timestamp) -> Option<Condition> + Send + Sync>;
 
+/// Returns the conditions of an instance's WAL archive at a given time.
+pub(crate) type ArchiveCheck = Box<dyn Fn(&Instance, Timestamp) -> Vec<Condition> + Send + Sync>;
+
 impl Monitor {
+    /// Adds the conditions of WAL archives. Only the first call has an effect.
+    pub fn watch_archives(&self, check: impl Fn(&Instance, Timestamp) -> Vec<Condition> + Send + Sync + 'static) {
+        self.archives.get_or_init(|| Box::new(check));
+    }
+
     /// Adds the condition of the API's certificate to every instance. Only the first call has an effect.
     pub fn watch_api_certificate(&self, check: impl Fn(Timestamp) -> Option<Condition> + Send + Sync + 'static) {
         self.api_certificate.get_or_init(|| Box::new(check));
@@ -53,6 +61,7 @@ impl Monitor {
             let (policies, snapshots) = (view.policies_of(id), view.snapshots_of(id));
             conditions.extend(backup::health::conditions(instance, &policies, &snapshots, now));
             conditions.push(backup::health::storage(instance, &policies, &view.backup_storage()));
+            conditions.extend(self.archives.get().into_iter().flat_map(|check| check(instance, now)));
             hibernation::excuse(&mut conditions, &status, now);
         }
         conditions

@@ -17,6 +17,7 @@ mod judge;
 mod metric;
 mod saved;
 mod saving;
+mod source;
 mod text;
 mod watch;
 

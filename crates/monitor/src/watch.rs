@@ -9,7 +9,12 @@ use std::{
 
 use cetcd_cluster::Clusters;
 use cetcd_core::{
-    Clock, Instance, InstanceId, Status, condition::Condition, disk::LowWatermark, epoch::Leadership, reason::Fact,
+    Clock, Instance, InstanceId, Status,
+    condition::Condition,
+    disk::LowWatermark,
+    epoch::Leadership,
+    migration::{Migration, warnings},
+    reason::Fact,
     status::Phase,
 };
 use cetcd_driver::{Driver, Next, Task};
@@ -29,6 +34,7 @@ use crate::{
     metric::Metric,
     saved,
     saving::Saving,
+    source::{self, WatchedSource},
     text::Reading,
 };
 
@@ -92,6 +98,7 @@ pub struct Monitor {
     leadership: OnceLock<Arc<dyn Leadership>>,
     disks: Mutex<Vec<Disk>>,
     pub(crate) api_certificate: OnceLock<crate::health::ApiCertificateCheck>,
+    pub(crate) archives: OnceLock<crate::health::ArchiveCheck>,
 }
 
 /// What is remembered of an instance.
@@ -102,6 +109,7 @@ struct Watched {
     calm_since: Option<Timestamp>,
     members: BTreeMap<u32, History>,
     conditions: Vec<Condition>,
+    source: Option<Box<WatchedSource>>,
 }
 
 impl Monitor {
@@ -118,6 +126,7 @@ impl Monitor {
             leadership: OnceLock::new(),
             disks: Mutex::default(),
             api_certificate: OnceLock::new(),
+            archives: OnceLock::new(),
         })
     }
 
@@ -212,14 +221,26 @@ impl Monitor {
             let count = u32::try_from(readings.len()).unwrap_or(u32::MAX);
             let begun = tokio::time::Instant::now();
             stream::iter(readings).buffer_unordered(self.options.at_once).collect::<()>().await;
+            let mut sources = Vec::new();
+            for (instance, status) in some {
+                sources.push(source::read(&self.clusters, instance, status));
+            }
+            let sources = futures::future::join_all(sources).await;
             if round > self.options.every {
                 tokio::time::sleep_until(begun + SHORTEST_GAP * count).await;
             }
             let now = self.clock.now();
             let mut watched = self.watched();
-            for (instance, status) in some {
+            for ((instance, status), pages) in some.iter().zip(sources) {
+                let is_migrating = Migration::with_source(instance, status).is_some();
                 let instance = watched.entry(instance.id.clone()).or_default();
-                instance.judge(status, round, now);
+                match pages {
+                    Some(pages) => {
+                        instance.source.get_or_insert_default().add(&pages, self.options.kept_of(round), round, now)
+                    }
+                    None => instance.source = None,
+                }
+                instance.judge(status, is_migrating, round, now);
                 judge_disks(&disks, self.options.low_disk, now, &mut instance.conditions);
             }
         }
@@ -280,7 +301,13 @@ impl Monitor {
 
     /// What is true of an instance as far as its metrics tell; nothing before it was watched.
     pub fn conditions(&self, id: &InstanceId) -> Vec<Condition> {
-        self.watched().get(id).map(|instance| instance.conditions.clone()).unwrap_or_default()
+        let watched = self.watched();
+        let Some(instance) = watched.get(id) else { return Vec::new() };
+        let mut all = instance.conditions.clone();
+        if let Some(source) = &instance.source {
+            warnings::merge(&mut all, &source.conditions);
+        }
+        all
     }
 
     /// The file systems that instances live on, as they were last seen.
@@ -322,17 +349,17 @@ impl Task for Scraping {
 }
 
 impl Watched {
-    fn judge(&mut self, status: &Status, round: Duration, now: Timestamp) {
+    fn judge(&mut self, status: &Status, is_migrating: bool, round: Duration, now: Timestamp) {
         // What began in the future began before the clock was set back.
         let begun = |since: Option<Timestamp>| since.map_or(now, |since| since.min(now));
         let since = begun(self.since);
         self.since = Some(since);
         self.calm_since = (status.phase == Phase::Running).then(|| begun(self.calm_since));
         self.members.retain(|ordinal, _| status.has_member(*ordinal));
-        // Missing metrics are no fault if the member has no URL of its own.
+        // Missing metrics are no fault if the member has no URL of its own, or may not have joined a migration.
         let is_judged = |(ordinal, history): &(u32, Option<&History>)| {
             let is_shared = status.external_members().iter().any(|one| one.ordinal == *ordinal && one.url.is_none());
-            !is_shared || history.is_some_and(|history| was_read_within(history, round * 3, now))
+            !(is_shared || is_migrating) || history.is_some_and(|history| was_read_within(history, round * 3, now))
         };
         let members = ordinals(status).map(|ordinal| (ordinal, self.members.get(&ordinal))).filter(is_judged);
         judge(members, since, self.calm_since, (round, now), &mut self.conditions);

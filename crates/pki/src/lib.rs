@@ -15,6 +15,7 @@ mod constraints;
 mod der;
 mod error;
 mod inspect;
+pub mod jwt;
 mod names;
 pub mod tls;
 mod user_ca;

@@ -2,6 +2,7 @@
 
 mod files;
 mod listener;
+mod pinned;
 
 use std::sync::Arc;
 
@@ -14,6 +15,7 @@ use rustls::{
 
 pub use files::{Contents, FileError, Files};
 pub use listener::serve;
+pub use pinned::etcd_verifier;
 pub use rustls::pki_types::CertificateDer;
 
 /// What one side presents and trusts, PEM. It is never quoted in an error.

@@ -28,6 +28,7 @@ impl WorkloadPrograms for Programs {
                 let GrafanaProgram { binary, home } = self.grafana.as_ref()?;
                 (binary, grafana::arguments(binary, home, &config))
             }
+            Workload::Archiver(_) => return None,
             Workload::MetricsProxy => {
                 let dir = ["--dir".to_owned(), config.display().to_string()];
                 (&self.proxy.program, self.proxy.arguments.iter().cloned().chain(dir).collect())
@@ -40,6 +41,7 @@ impl WorkloadPrograms for Programs {
         let binary = match kind {
             WorkloadKind::Prometheus => self.prometheus.as_ref()?,
             WorkloadKind::Grafana => &self.grafana.as_ref()?.binary,
+            WorkloadKind::Archiver => return None,
             // The subcommand identifies the proxy, because the next release's binary may have another name.
             WorkloadKind::MetricsProxy => return self.proxy.arguments.first().cloned(),
         };

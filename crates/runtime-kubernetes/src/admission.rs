@@ -116,8 +116,8 @@ impl Runtime {
         let of_members = self.instance().spec.cluster.resources.map_or(1, |resources| resources.memory_gib);
         let memory = format!("{of_members}Gi");
         // A restore test opens a database as large as a member's, and a trial stands in for a member.
-        let is_like_member =
-            object.label(ROLE) == MEMBER || ["test", TRIAL].iter().any(|job| object.name() == name(&self.id, job));
+        let is_like_member = object.label(ROLE) == MEMBER
+            || ["test", "replay", TRIAL].iter().any(|job| object.name() == name(&self.id, job));
         for alternative in alternatives(object, if is_like_member { ("1", &memory) } else { ("500m", "256Mi") }) {
             if !refusal(&outcome).is_some_and(Refusal::is_about_resources) {
                 break;

@@ -21,7 +21,7 @@ use tokio::sync::{broadcast, watch};
 
 use crate::{
     failed, lock,
-    object::{INSTANCE, Kind, Object, Present},
+    object::{INSTANCE, Kind, Nodes, Object, Present},
 };
 
 /// How many changes are kept for a receiver.
@@ -46,7 +46,7 @@ struct Tables {
     instances: BTreeMap<(String, InstanceId), Present>,
     /// What was never listed, by namespace, and why: not seen is not absent.
     unlisted: BTreeMap<(String, Kind), String>,
-    cordoned: BTreeSet<String>,
+    nodes: Nodes,
     /// The namespaces that could be read. `None` if one does not exist.
     namespaces: BTreeMap<String, Option<Object>>,
 }
@@ -82,7 +82,12 @@ impl Cache {
 
     /// Whether a pod is being evicted, or will be soon.
     pub fn is_drained(&self, pod: &Object) -> bool {
-        pod.is_terminating() || pod.node().is_some_and(|node| lock(&self.tables).cordoned.contains(node))
+        pod.is_terminating()
+            || pod.node().is_some_and(|node| self.nodes().get(node).is_some_and(|node| node.is_cordoned()))
+    }
+
+    pub fn nodes(&self) -> Nodes {
+        Arc::clone(&lock(&self.tables).nodes)
     }
 
     /// Waits until `holds`, for `longest` at the most.
@@ -121,8 +126,7 @@ impl Cache {
     /// Follows one kind in one namespace; nodes have none. Never returns.
     pub async fn follow(self: Arc<Self>, api: Api<DynamicObject>, namespace: String, kind: Kind) {
         let config = watcher::Config::default();
-        let config =
-            if kind == Kind::Node { config.fields("spec.unschedulable=true") } else { config.labels(INSTANCE) };
+        let config = if kind == Kind::Node { config } else { config.labels(INSTANCE) };
         let watch = || watcher::watcher(api.clone(), config.clone()).boxed();
         let (mut events, mut listed, mut is_failing) = (watch(), Vec::new(), false);
         while let Some(event) = events.next().await {
@@ -186,7 +190,9 @@ impl Tables {
     fn set(&mut self, object: Object, is_there: bool) -> Vec<InstanceId> {
         let name = object.name().to_owned();
         if object.kind() == Kind::Node {
-            let is_news = if is_there { self.cordoned.insert(name.clone()) } else { self.cordoned.remove(&name) };
+            let (is_cordoned, nodes) = (is_there && object.is_cordoned(), Arc::make_mut(&mut self.nodes));
+            let former = if is_there { nodes.insert(name.clone(), Arc::new(object)) } else { nodes.remove(&name) };
+            let is_news = is_cordoned != former.is_some_and(|node| node.is_cordoned());
             let is_on_it = |present: &Present| is_news && present.all(Kind::Pod).any(|pod| pod.node() == Some(&name));
             return self
                 .instances
@@ -218,7 +224,7 @@ impl Tables {
 
     fn replace(&mut self, namespace: &str, kind: Kind, listed: Vec<Object>) -> Vec<InstanceId> {
         if kind == Kind::Node {
-            self.cordoned.clear();
+            self.nodes = Nodes::default();
         }
         self.instances.retain(|(of, _), present| {
             present.0.retain(|(other, _), _| of != namespace || *other != kind);

@@ -1,8 +1,11 @@
 //! From what the objects of an instance are and should be to the changes between. No I/O.
 
 mod asleep;
+mod owned;
 mod pod_settings;
+mod resources;
 mod safeguards;
+mod spread;
 #[cfg(test)]
 mod tests;
 
@@ -17,12 +20,12 @@ use k8s_openapi::{
     api::core::v1::{Container, PersistentVolumeClaim, Pod, PodSpec, ResourceRequirements},
     apimachinery::pkg::apis::meta::v1::OwnerReference,
 };
-use serde_json::{Value, json};
+use serde_json::Value;
 
-pub use self::safeguards::with_any_address;
+pub use self::{owned::with_foreign_ports, safeguards::with_any_address};
 use crate::{
-    manifests::{MEMBER, Manifests, PROXY, SIZE, name, storage},
-    object::{AGENT_IMAGE, DATA, IMAGE, Kind, NO_DATA, Object, QUARANTINED, QUARANTINED_AT, SERVING, VALIDITY},
+    manifests::{MEMBER, Manifests, PROXY, SIZE, has_member_port, name, storage},
+    object::{AGENT_IMAGE, DATA, IMAGE, Kind, NO_DATA, Nodes, Object, QUARANTINED, QUARANTINED_AT, SERVING, VALIDITY},
 };
 
 /// Pods in front of an instance with `endpoint = "proxy"`.
@@ -86,25 +89,6 @@ impl fmt::Display for Change {
     }
 }
 
-/// Whether `found` has all of `wanted`. Kubernetes adds defaults, and people add labels.
-fn has_all(found: &Value, wanted: &Value) -> bool {
-    match (found, wanted) {
-        (_, Value::Object(wanted)) => wanted.iter().all(|(name, wanted)| has_all(&found[name], wanted)),
-        (Value::Array(found), Value::Array(wanted)) => {
-            found.len() == wanted.len() && found.iter().zip(wanted).all(|(found, wanted)| has_all(found, wanted))
-        }
-        _ => found == wanted,
-    }
-}
-
-fn is_up_to_date(found: &Object, wanted: &Object) -> bool {
-    let has_same_rules = match (found, wanted) {
-        (Object::NetworkPolicy(found), Object::NetworkPolicy(wanted)) => found.spec == wanted.spec,
-        _ => true,
-    };
-    has_same_rules && has_all(&json!(found), &json!(wanted))
-}
-
 /// A patch of a member's container.
 pub fn container_patch(fields: Container) -> Object {
     let containers = vec![Container { name: MEMBER.to_owned(), ..fields }];
@@ -123,6 +107,8 @@ pub struct Heard {
     pub answering: BTreeSet<String>,
     /// The proxies that new connections should go to; `None` where that is not known.
     pub proxies: Option<BTreeSet<String>>,
+    /// The nodes that members may be spread to.
+    pub nodes: Nodes,
 }
 
 impl Manifests<'_> {
@@ -158,7 +144,7 @@ impl Manifests<'_> {
         }
         let public = self.public(instance, self.present.route().and_then(|route| route.public).as_ref());
         if status.public.is_some() {
-            all.extend(self.found(&public).and_then(|found| release_node_ports(found, &public)));
+            all.extend(self.found(&public).and_then(|found| owned::release_node_ports(found, &public)));
             all.extend(self.keep(public));
         } else if instance.spec.cluster.internet.is_none() {
             all.extend(self.remove(&public));
@@ -212,8 +198,10 @@ impl Manifests<'_> {
 
     /// Applies an object unless it is so.
     pub fn keep(&self, wanted: Object) -> Option<Change> {
-        let is_so = self.found(&wanted).is_some_and(|found| is_up_to_date(found, &wanted));
-        (!is_so).then_some(Change { verb: Verb::Apply, object: wanted })
+        match self.found(&wanted) {
+            Some(found) => owned::repair(found, wanted),
+            None => Some(Change { verb: Verb::Apply, object: wanted }),
+        }
     }
 
     /// Gives a pod's agent a certificate, and another when half of its life has passed.
@@ -305,14 +293,6 @@ impl Manifests<'_> {
     }
 }
 
-/// Kubernetes keeps a Service's node ports when their allocation is turned off.
-fn release_node_ports(found: &Object, wanted: &Object) -> Option<Change> {
-    let (has, wants) = (json!(found), json!(wanted));
-    let allocates = &wants["spec"]["allocateLoadBalancerNodePorts"];
-    let patch = json!({ "spec": { "allocateLoadBalancerNodePorts": false, "ports": wants["spec"]["ports"] } });
-    (*allocates == false && has["spec"]["ports"][0]["nodePort"].is_number()).then(|| Verb::Merge(patch).of(found))
-}
-
 /// A member restarts with its old resources if a quota or a limit range refuses the new ones.
 fn retry_resize(found: &Object, wanted: &Object) -> Option<Change> {
     let resources = wanted.pod_spec()?.containers.first()?.resources.as_ref()?;
@@ -359,7 +339,7 @@ fn with_image(found: &Object, wanted: &Object) -> Option<Change> {
 /// Changes the pod of a member that does not run: in place where that can be done, so that it keeps its node.
 fn updated(found: &Object, wanted: &Object, answers: bool) -> Option<Change> {
     let differs = |annotation| found.annotation(annotation) != wanted.annotation(annotation);
-    if differs(AGENT_IMAGE) && (answers || found.phase() == "Pending") {
+    if (differs(AGENT_IMAGE) || !has_member_port(found)) && (answers || found.phase() == "Pending") {
         return Some(Verb::Delete.of(found));
     }
     if let Some(change) = with_image(found, wanted) {

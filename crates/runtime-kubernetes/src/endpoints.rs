@@ -13,7 +13,7 @@ use cetcd_core::{
     InstanceId, instance::Internet, internet::PublicAddress, member_ports::ObservedPorts, network::EndpointKind,
     observed::ObservedPublic,
 };
-use cetcd_runtime::{EndpointSpec, EndpointView, Endpoints, Error, Placement, Traffic};
+use cetcd_runtime::{EndpointSpec, EndpointView, Endpoints, Error, Placement, Traffic, clients};
 use futures::future::join_all;
 use serde_json::json;
 use tokio::{
@@ -78,7 +78,9 @@ impl Runtime {
         let manifests = self.manifests(&present);
         let public = manifests.public(&self.instance(), route.and_then(|route| route.public).as_ref());
         let public = present.get(Kind::Service, public.name()).and_then(|_| manifests.keep(public));
-        for change in public.into_iter().chain(manifests.routing(&self.heard(&present))) {
+        let address = present.get(Kind::Service, self.id.as_str()).and_then(Object::cluster_ip);
+        let ports = address.and_then(|address| manifests.keep(manifests.endpoint(Some(address))));
+        for change in public.into_iter().chain(manifests.routing(&self.heard(&present))).chain(ports) {
             self.make(&change).await?;
         }
         Ok(())
@@ -116,7 +118,12 @@ impl Endpoints for Runtime {
         if self.on.endpoint == EndpointKind::Proxy {
             self.agent(&name(&self.id, "proxy-0")).or_else(|_| self.agent(&name(&self.id, "proxy-1")))?;
         }
-        self.route(Some(Route { backends: spec.backends.clone(), public: spec.public.clone() })).await?;
+        self.route(Some(Route {
+            backends: spec.backends.clone(),
+            public: spec.public.clone(),
+            members: spec.members.clone(),
+        }))
+        .await?;
         if spec.backends.is_empty() {
             self.until_propagated().await;
         }
@@ -183,6 +190,11 @@ impl Endpoints for Runtime {
             ObservedPublic { route, serving, error }
         });
         let views = || proxies.iter().flatten();
+        let mut routes = views().filter_map(|view| view.member_ports.routes.clone());
+        let member_ports = ObservedPorts {
+            routes: Some(routes.find(|routes| *routes != route.members).unwrap_or(route.members)),
+            blocked: views().filter_map(|view| view.member_ports.blocked).max(),
+        };
         Ok(Some(EndpointView {
             listen: (address.unwrap_or(Ipv4Addr::UNSPECIFIED.into()), CLIENT_PORT).into(),
             serving: trouble.is_none(),
@@ -194,8 +206,27 @@ impl Endpoints for Runtime {
             public,
             revocations: views().filter_map(|view| view.revocations).min(),
             denied: 0,
-            member_ports: ObservedPorts::default(),
+            member_ports,
         }))
+    }
+
+    async fn clients(&self, instance: &InstanceId, part: clients::Part) -> Result<Option<clients::Report>, Error> {
+        if self.on.endpoint != EndpointKind::Proxy {
+            return Ok(None);
+        }
+        let pods: Vec<String> = self.present()?.pods(PROXY).map(|pod| pod.name().to_owned()).collect();
+        let mut all = clients::Report::default();
+        for pod in pods {
+            let report = async { self.agent(&pod).ok()?.clients(instance, part).await.ok()? }.await;
+            match report {
+                Some(report) => {
+                    all.clients.extend(report.clients);
+                    all.links.extend(report.links);
+                }
+                None => all.missing.push(pod),
+            }
+        }
+        Ok(Some(all))
     }
 
     /// A Service counts nothing.

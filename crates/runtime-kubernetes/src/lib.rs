@@ -7,7 +7,8 @@
 //! Pod, claim, Service, Secret …-3    member 3: an agent in the unmodified image of etcd
 //! Pod, Secret …-proxy-0 and -1       with `endpoint = "proxy"`
 //! Pod, Secret …-test, …-pull         for a restore test, and to see that an image runs
-//! Pod, Secret …-trial                to see that changed pod settings work
+//! Pod, Secret …-replay               to replay the archive
+//! Pod, Secret …-trial                to see that changed pod settings work, or that a node is free
 //! ```
 //!
 //! Kubernetes runs agents, and agents run members: what a pod's status says is evidence for people, and decides nothing.

@@ -1,5 +1,6 @@
 //! What the objects of an instance should be. No I/O.
 
+mod member_ports;
 mod pods;
 mod profile;
 
@@ -31,6 +32,7 @@ use k8s_openapi::{
 };
 
 pub use self::{
+    member_ports::has_member_port,
     pods::{TRIAL, TRIAL_FOR, amounts},
     profile::{PROFILE, Profile, RELOCATE},
 };
@@ -153,7 +155,8 @@ impl Manifests<'_> {
     }
 
     pub fn endpoint(&self, address: Option<IpAddr>) -> Object {
-        self.service(self.id.as_str(), Labels::new(), self.for_clients(), address)
+        let spec = ServiceSpec { ports: Some(self.endpoint_ports(self.on.endpoint)), ..self.for_clients() };
+        self.service(self.id.as_str(), Labels::new(), spec, address)
     }
 
     /// Without a route it selects no pod: no source ranges would mean every network.
@@ -201,7 +204,7 @@ impl Manifests<'_> {
         budget
     }
 
-    /// Includes Kubernetes' defaults, because its `spec` is compared whole: a rule without sources admits everyone.
+    /// Includes Kubernetes' defaults, because its rules are compared whole: a rule without sources admits everyone.
     pub fn network_policy(&self, instance: &Instance) -> Object {
         let is_public = instance.spec.cluster.internet.is_some();
         let namespace = |name: &String| NetworkPolicyPeer {
@@ -228,8 +231,11 @@ impl Manifests<'_> {
         let mut ingress = vec![
             rule(PEER_PORT, instance.spec.requests.migration.is_none().then_some(peers)),
             rule(AGENT_PORT, control.clone().map(|control| vec![control])),
-            rule(CLIENT_PORT, clients),
+            rule(CLIENT_PORT, clients.clone()),
         ];
+        if self.on.endpoint == EndpointKind::Proxy {
+            ingress.extend(self.member_routes().iter().filter_map(|route| Some(rule(route.private?, clients.clone()))));
+        }
         ingress
             .extend(self.options.metrics_namespace.iter().map(|name| rule(METRICS_PORT, Some(vec![namespace(name)]))));
         // Without a namespace for metrics, an attached Prometheus runs beside the control plane.

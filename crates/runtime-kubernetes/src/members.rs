@@ -12,6 +12,7 @@ use cetcd_core::{
     presence::Doubt,
     quarantine::QuarantineFolder,
     release::Site,
+    v2::V2Data,
 };
 use cetcd_runtime::{Error, MemberView, Members, MembersView, NewData, Placement, PlainSnapshot, Stop};
 use futures::future::join_all;
@@ -33,12 +34,6 @@ const RESTORED_POD_WITHIN: Duration = Duration::from_secs(30);
 fn quarantined_name(claim: &Object) -> Option<String> {
     (claim.label(DATA) == QUARANTINED && !claim.is_terminating())
         .then(|| format!("{}-claim-{}", claim.label(QUARANTINED_AT), claim.name()))
-}
-
-/// Why a pod does not have the resources that it was given.
-fn not_resized(pod: &Object) -> Option<String> {
-    let pending = pod.pod_condition("PodResizePending")?;
-    Some(format!("its pod cannot be resized: {}", pending.message.as_deref().unwrap_or_default()))
 }
 
 impl Runtime {
@@ -66,7 +61,7 @@ impl Runtime {
                 self.memory().unreachable.remove(&ordinal);
                 for (member, pod) in view.members.iter_mut().zip(present.get(Kind::Pod, &name)) {
                     member.outdated |= pod.annotation(AGENT_IMAGE) != self.shared.options.agent_image;
-                    member.unlimited = not_resized(pod);
+                    member.unlimited = pod.resize_trouble();
                     member.node = pod.node().map(str::to_owned);
                 }
                 return view;
@@ -136,6 +131,10 @@ impl Members for Runtime {
     async fn remove(&self, id: &InstanceId, ordinal: u32) -> Result<(), Error> {
         self.member(ordinal)?.remove(id, ordinal).await?;
         self.mark(ordinal, &[(DATA, NO_DATA)]).await
+    }
+
+    async fn v2_data(&self, instance: &InstanceId, ordinal: u32) -> Result<V2Data, Error> {
+        self.member(ordinal)?.v2_data(instance, ordinal).await
     }
 
     async fn examine(&self, id: &InstanceId, ordinal: u32) -> Result<MemberData, Error> {

@@ -27,6 +27,8 @@ pub enum Bug {
     OverlooksDeletedClaims,
     /// The anchor owns the pods.
     AnchorOwnsPods,
+    /// A recovery after a change of addresses keeps only the entries that are known to be committed.
+    DropsLogTail,
 }
 
 /// What cetcd knows of the data on a claim.
@@ -67,6 +69,11 @@ impl Model {
             model.create(namespace);
         }
         model
+    }
+
+    /// Whether this bug was planted.
+    pub fn has_bug(&self, bug: Bug) -> bool {
+        self.bug == Some(bug)
     }
 
     /// The changes that cetcd wants to make, as text.
@@ -209,7 +216,7 @@ impl Model {
 
     fn changes(&self, layout: Layout<'_>, now: Timestamp) -> Vec<Change> {
         let answering = self.present.all(Kind::Pod).map(|pod| pod.name().to_owned()).collect();
-        self.manifests(&self.seen()).changes(layout, &Heard { answering, proxies: None }, now)
+        self.manifests(&self.seen()).changes(layout, &Heard { answering, ..Heard::default() }, now)
     }
 
     fn create(&mut self, mut object: Object) {

@@ -6,7 +6,10 @@ use std::{
     sync::Arc,
 };
 
-use cetcd_core::internet::{PublicAddress, PublicRoute, network};
+use cetcd_core::{
+    internet::{PublicAddress, PublicRoute, network},
+    member_ports::MemberRoute,
+};
 use cetcd_runtime::Error;
 use k8s_openapi::api::{
     core::v1::{
@@ -145,8 +148,10 @@ impl Object {
     /// Decodes an object from the API server, without the parts that are large or secret and never read.
     pub fn read(kind: Kind, mut sent: DynamicObject) -> Result<Self, Error> {
         sent.metadata.managed_fields = None;
-        if matches!(kind, Kind::Secret | Kind::Namespace | Kind::Node) {
+        if matches!(kind, Kind::Secret | Kind::Namespace) {
             sent.data = json!({});
+        } else if kind == Kind::Node {
+            (sent.data, sent.metadata.annotations) = (json!({ "spec": sent.data["spec"] }), None);
         }
         let doing = format!("read {kind:?} {}", sent.metadata.name.as_deref().unwrap_or_default());
         Self::decode(kind, json!(sent)).map_err(|error| failed(doing, error))
@@ -252,6 +257,20 @@ impl Object {
         self.pod_spec()?.node_name.as_deref()
     }
 
+    /// Of a node.
+    pub fn is_cordoned(&self) -> bool {
+        matches!(self, Self::Node(node) if node.spec.as_ref().is_some_and(|spec| spec.unschedulable == Some(true)))
+    }
+
+    /// Why the kubelet has not given a pod the resources in its specification.
+    pub fn resize_trouble(&self) -> Option<String> {
+        let failed = self.pod_condition("PodResizeInProgress").filter(|one| one.reason.as_deref() == Some("Error"));
+        let condition =
+            self.pod_condition("PodResizePending").into_iter().chain(failed).find(|one| one.status == "True")?;
+        let [reason, message] = [&condition.reason, &condition.message].map(|text| text.as_deref().unwrap_or_default());
+        Some(format!("its pod cannot be resized: {message} ({reason})"))
+    }
+
     pub fn pod_condition(&self, kind: &str) -> Option<&PodCondition> {
         self.pod_status()?.conditions.as_ref()?.iter().find(|condition| condition.type_ == kind)
     }
@@ -283,7 +302,12 @@ impl Object {
 pub struct Route {
     pub backends: Vec<SocketAddr>,
     pub public: Option<PublicRoute>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub members: Vec<MemberRoute>,
 }
+
+/// The nodes by name. Empty if cetcd may not read them.
+pub type Nodes = Arc<BTreeMap<String, Arc<Object>>>;
 
 /// The objects of one instance at one moment.
 #[derive(Debug, Clone, Default)]
@@ -339,7 +363,11 @@ impl Present {
             let allowed = ranges.iter().filter_map(|range| network(range)).collect();
             Some(PublicRoute { listen: service.public_address()?.listen, allowed })
         });
-        (!serving.is_empty()).then(|| Route { backends: serving.iter().filter_map(address).collect(), public })
+        (!serving.is_empty()).then(|| Route {
+            backends: serving.iter().filter_map(address).collect(),
+            public,
+            members: Vec::new(),
+        })
     }
 
     pub fn insert(&mut self, object: Object) {

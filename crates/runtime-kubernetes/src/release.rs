@@ -2,12 +2,13 @@
 
 use std::path::PathBuf;
 
-use cetcd_core::{Status, member::MemberSpec, release::PodSite, status::MemberRecord};
+use cetcd_core::{Status, member::MemberSpec, network::EndpointKind, release::PodSite, status::MemberRecord};
 use cetcd_runtime::Error;
 use k8s_openapi::api::core::v1::{SecretVolumeSource, Volume, VolumeMount};
 use serde_json::json;
 
 use crate::{
+    changes::with_foreign_ports,
     failed,
     manifests::{JOB, MEMBER, PROXY, name},
     object::{INSTANCE, Kind, ORDINAL, Object, Present, ROLE, SERVING, texts},
@@ -93,7 +94,12 @@ impl Runtime {
         for kind in Kind::OF_INSTANCES {
             for object in cluster.list(kind, &self.on.namespace, &selector).await? {
                 if selects_proxies(&object) {
-                    cluster.patch(&object, None, json!({ "spec": { "selector": { ROLE: MEMBER } } })).await?;
+                    let mut spec = json!({ "selector": { ROLE: MEMBER } });
+                    if object.name() == self.id.as_str() {
+                        let ports = self.manifests(&self.present()?).endpoint_ports(EndpointKind::Service);
+                        spec["ports"] = json!(with_foreign_ports(&ports, &object));
+                    }
+                    cluster.patch(&object, None, json!({ "spec": spec })).await?;
                 }
                 let is_auxiliary = match kind {
                     Kind::Pod | Kind::Secret => [PROXY, JOB].contains(&object.label(ROLE)),

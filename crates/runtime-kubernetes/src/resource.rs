@@ -1,16 +1,20 @@
 //! The custom resources `EtcdInstance` and `EtcdBackup`. They are translated to API requests, and the responses become their
 //! status. They have no logic of their own about clusters.
 //!
-//! `requests` and `status` are pure. `instance`, `connection`, `events` and `backup` do the I/O for one resource.
+//! `requests`, `advice` and `status` are pure. The other modules do the I/O for one resource.
 
+mod advice;
 mod backup;
+mod ca;
 mod client;
 mod connection;
+mod deletion;
 mod events;
 mod instance;
 mod requests;
 mod schema;
 mod status;
+mod takeover;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -20,11 +24,13 @@ use std::{
 
 use async_trait::async_trait;
 use cetcd_core::{
-    EtcdVersion, Instance, InstanceId,
+    EtcdVersion, Instance, InstanceId, Status,
     backup::{Policy, Snapshot},
+    next_step::NextStep,
     owner::{Owner, namespace_of},
 };
 use cetcd_driver::{Driver, Next, Task};
+use jiff::Timestamp;
 use kube::api::DynamicObject;
 use serde_json::Value;
 use tokio::{sync::Notify, time::Instant};
@@ -32,6 +38,7 @@ use tokio_util::sync::CancellationToken;
 
 use self::{
     client::{Client, RequestError},
+    requests::Request,
     schema::{EtcdBackup, EtcdInstance, Kind},
 };
 use crate::Kubernetes;
@@ -64,7 +71,10 @@ pub enum Error {
     )]
     NotServed(String),
     /// The resource names a network that it may not use.
-    #[error("`vpcId` does not match any network that this namespace may use. Available: {0}.")]
+    #[error(
+        "`vpcId` does not match any network that this namespace may use. Available: {0}. The field cannot be edited, so \
+         delete this resource and apply a corrected one."
+    )]
     NoNetwork(String),
     /// An object that cetcd did not create has the name of the connection Secret or of the Service.
     #[error("The {kind} {name} has another owner and was not changed. Delete it, or give this resource another name.")]
@@ -84,7 +94,9 @@ pub enum Error {
     #[error("The names of the Service are added to the server certificate when the instance is running.")]
     NamesPending,
     /// The resource refers to something that does not exist.
-    #[error("`spec.{field}` refers to {missing}, which does not exist in this namespace.")]
+    #[error(
+        "`spec.{field}` refers to {missing}, which does not exist in this namespace. Create it, or change the field."
+    )]
     Missing {
         /// The field that has the reference.
         field: &'static str,
@@ -95,11 +107,56 @@ pub enum Error {
     #[error("The EtcdBackup {0} has not completed. The instance is created when it has.")]
     BackupIncomplete(String),
     /// The resource took over an instance whose volumes have another storage class.
-    #[error("`storageClass` differs from that of the existing instance, and cannot be changed.")]
+    #[error(
+        "`spec.storageClass` differs from that of the existing instance, which has data. Set `spec.deletionPolicy: Retain`, \
+         delete this resource, and apply it without `storageClass`. For other volumes, apply a resource with another name \
+         and `spec.bootstrap`."
+    )]
     StorageClassDiffers,
     /// The members went back to their former version.
-    #[error("The upgrade to {0} failed. See `cetcd tasks` for the reason.")]
-    UpgradeFailed(EtcdVersion),
+    #[error("The upgrade to {wanted} failed. Set `spec.version` back to {running}, or to another version.")]
+    UpgradeFailed {
+        /// The version in the resource.
+        wanted: EtcdVersion,
+        /// The version that the members run.
+        running: String,
+    },
+    /// A refusal, with the edit that resolves it.
+    #[error("{cause} {advice}")]
+    Advised {
+        /// The refusal.
+        cause: Box<Error>,
+        /// Whole sentences.
+        advice: String,
+    },
+}
+
+impl Error {
+    fn advise(self, advice: impl Into<String>) -> Self {
+        Self::Advised { cause: Box::new(self), advice: advice.into() }
+    }
+
+    /// Whether the instance's state forbids the request.
+    fn is_denial(&self) -> bool {
+        match self {
+            Self::Api(error) => error.code() == cetcd_api::Code::OperationDenied,
+            Self::Advised { cause, .. } => cause.is_denial(),
+            _ => false,
+        }
+    }
+}
+
+/// How far the controller has got with an instance.
+#[derive(Default)]
+pub struct Progress {
+    /// The recorded status.
+    pub status: Arc<Status>,
+    /// The open task that changes the instance.
+    pub task: Option<Arc<cetcd_core::Task>>,
+    /// The step that API users are advised to take.
+    pub next_step: Option<NextStep>,
+    /// The name of the newest good snapshot.
+    pub newest_snapshot: Option<String>,
 }
 
 /// The service, as resources use it. `owner` is an `EtcdInstance`'s `namespace/name`.
@@ -117,8 +174,8 @@ pub trait Api: Send + Sync {
     /// Whether `password` is the one that the instance's root user should have.
     async fn is_root_password(&self, instance: &Instance, password: &str) -> Result<bool, Error>;
 
-    /// Whether a task is changing the instance.
-    fn is_changing(&self, id: &InstanceId) -> bool;
+    /// The instance's status and open task.
+    fn progress(&self, instance: &Instance, now: Timestamp) -> Progress;
 
     /// The instance's default backup policy.
     fn default_policy(&self, id: &InstanceId) -> Option<Arc<Policy>>;
@@ -209,6 +266,10 @@ impl Resources {
             let owner = instance.spec.meta.owner.as_ref().filter(|owner| !owner.released);
             if let Some(owner) = owner.filter(|owner| listing.lacks(&owner.name)) {
                 let released = self.api.set_owner(instance, Owner { released: true, ..owner.clone() }).await;
+                if released.is_ok() {
+                    events::publish_retention(&self.client, &owner.name, &instance.id, self.kubernetes.0.clock.now())
+                        .await;
+                }
                 failures.extend(released.err().map(|error| format!("cannot release {}: {error}", instance.id)));
             }
         }
@@ -283,16 +344,20 @@ impl<'a> Round<'a> {
         all.filter(move |one: &&Instance| one.spec.meta.owner.as_ref().is_some_and(|known| known.name == owner))
     }
 
-    /// Sends a change after a dry run of it. A change that is refused in every round would otherwise flood the logs.
-    async fn change(self, owner: &str, action: &str, parameters: Value) -> Result<(), Error> {
-        let mut checked = parameters.clone();
-        checked["DryRun"] = true.into();
-        self.api.call(owner, action, checked).await?;
-        self.api.call(owner, action, parameters).await.map(drop)
+    fn now(self) -> Timestamp {
+        self.kubernetes.0.clock.now()
     }
-}
 
-/// The text of a field in a response, or an empty string.
-fn text(field: &Value) -> &str {
-    field.as_str().unwrap_or_default()
+    /// Fails if the request would be refused.
+    async fn check(self, owner: &str, request: &Request) -> Result<(), Error> {
+        let mut parameters = request.parameters.clone();
+        parameters[cetcd_api::DRY_RUN.name] = true.into();
+        self.api.call(owner, request.action, parameters).await.map(drop)
+    }
+
+    /// Sends a change after a dry run of it. A change that is refused in every round would otherwise flood the logs.
+    async fn change(self, owner: &str, request: Request) -> Result<(), Error> {
+        self.check(owner, &request).await?;
+        self.api.call(owner, request.action, request.parameters).await.map(drop)
+    }
 }

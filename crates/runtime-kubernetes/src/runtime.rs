@@ -13,7 +13,7 @@ use cetcd_core::{
     EtcdVersion, Instance, InstanceId,
     network::OnKubernetes,
     objects::{Expansion, ObservedObjects},
-    observed::Drift,
+    observed::{Drift, PodDrift},
 };
 use cetcd_runtime::{Error, Layout, Objects, Placement, Software};
 use jiff::Timestamp;
@@ -27,13 +27,19 @@ use crate::{
     changes::{Change, Heard, Verb, container_patch, with_any_address},
     failed, lock,
     manifests::{CLIENT_PORT, MEMBER, Manifests, PEER_PORT, SIZE, name},
-    object::{DATA, Kind, Object, Present, QUARANTINED, QUARANTINED_AT, texts},
+    object::{DATA, Kind, Nodes, Object, Present, QUARANTINED, QUARANTINED_AT, texts},
 };
 
 /// Before the same change is made again.
 const AGAIN: Duration = Duration::from_secs(3);
 /// Before an expansion that Kubernetes refused is tried again.
 const EXPAND_AGAIN: Duration = Duration::from_secs(30);
+/// Before members are spread again, after Kubernetes refused the trial pod.
+const SPREAD_AGAIN: Duration = Duration::from_secs(600);
+/// How long a kubelet is given to report that it cannot resize a pod. The member may be back sooner.
+const RESIZE_VERDICT: Duration = Duration::from_secs(4);
+/// After so many applies in a row, something else is changing the object back.
+const FUTILE_APPLIES: u32 = 3;
 /// Between two questions to a pod that starts.
 const POLL_EVERY: Duration = Duration::from_millis(100);
 
@@ -53,6 +59,12 @@ pub struct Memory {
     agents: BTreeMap<String, (IpAddr, Arc<Remote>)>,
     /// When each change was last made, and what became of it.
     tried: BTreeMap<String, (Instant, Option<Error>)>,
+    /// The member whose pod was last resized, and when.
+    resized: Option<(u32, Instant)>,
+    /// How often each object that still differs was applied.
+    applied: BTreeMap<String, u32>,
+    /// When Kubernetes last refused the trial pod for spreading members.
+    spread_refused_at: Option<Instant>,
     /// The expansion that Kubernetes last refused.
     refusal: Option<RefusedExpansion>,
     /// The Services whose recorded address was unavailable at the last attempt.
@@ -65,6 +77,8 @@ pub struct Memory {
     pub proxies: Option<BTreeSet<String>>,
     /// When a label of the route was last changed.
     pub routed_at: Option<Instant>,
+    /// Held during a replay, because all replays of an instance use the same pod name.
+    pub replaying: Arc<tokio::sync::Mutex<()>>,
 }
 
 struct RefusedExpansion {
@@ -140,7 +154,9 @@ impl Runtime {
     pub fn heard(&self, present: &Present) -> Heard {
         let answering =
             present.all(Kind::Pod).map(Object::name).filter(|pod| self.agent(pod).is_ok()).map(str::to_owned).collect();
-        Heard { answering, proxies: self.memory().proxies.clone() }
+        let may_spread = self.memory().spread_refused_at.is_none_or(|at| at.elapsed() >= SPREAD_AGAIN);
+        let nodes = if may_spread { self.shared.cluster.cache.nodes() } else { Nodes::default() };
+        Heard { answering, proxies: self.memory().proxies.clone(), nodes }
     }
 
     pub async fn ensure_anchor(&self, present: &mut Present) -> Result<(), Error> {
@@ -199,6 +215,7 @@ impl Runtime {
                     tracing::info!(instance = %self.id, %error, "recreating the pod with its new resources");
                     return cluster.delete(object, false).await;
                 }
+                self.memory().resized = object.ordinal().map(|ordinal| (ordinal, Instant::now()));
                 cluster
                     .patch_metadata(
                         object,
@@ -285,25 +302,42 @@ impl Memory {
 
 #[async_trait]
 impl Objects for Runtime {
+    fn workloads(&self, ordinal: u32) -> Result<Arc<dyn cetcd_runtime::Workloads>, Error> {
+        let agent = self.agent(&name(&self.id, ordinal))?;
+        Ok(agent)
+    }
+
     fn drift(&self, layout: Layout<'_>) -> Option<Drift> {
         if *self.instance() != *layout.instance {
             *lock(&self.instance) = Arc::new(layout.instance.clone());
         }
         let (planned, present) = (self.changes_for(layout).ok()?, self.present().ok()?);
         let changes: Vec<String> = planned.iter().map(Change::to_string).collect();
-        let (replacement, mut pods) =
-            self.manifests(&present).replacement(layout, &self.heard(&present)).unwrap_or_default();
+        let (manifests, heard) = (self.manifests(&present), self.heard(&present));
+        let (replacement, mut pods) = manifests.replacement(layout, &heard).unwrap_or_default();
+        pods.crowded = manifests.crowded_member(layout, &heard);
         let mut memory = self.memory();
         if layout.status.is_asleep() {
             // Members without pods are not on unreachable nodes.
             memory.unreachable.clear();
         }
         memory.tried.retain(|change, _| changes.contains(change));
+        memory.applied.retain(|change, _| changes.contains(change));
         let refusal = memory.tried.values().find_map(|(_, error)| error.as_ref());
-        let objects =
+        let mut objects =
             if changes.is_empty() { replacement } else { refusal.map_or_else(|| changes.join(", "), Error::to_string) };
         if let Some((error, member)) = memory.refusal(&planned) {
             (pods.trouble, pods.refused_member) = (Some(error.to_string()), member);
+        }
+        pods.unresized = memory.resized.filter(|(_, at)| at.elapsed() < RESIZE_VERDICT).map(|(ordinal, _)| ordinal);
+        manifests.check_resources(layout, &heard, &mut pods);
+        if let Some((change, _)) = memory.applied.iter().find(|(_, times)| **times >= FUTILE_APPLIES) {
+            pods.trouble.get_or_insert(format!(
+                "cannot {change}: a webhook or another controller keeps changing fields that cetcd owns. Exempt the objects with the label cetcd/instance from it"
+            ));
+        }
+        if objects.is_empty() && pods != PodDrift::default() {
+            objects = pods.trouble.clone().unwrap_or_else(|| "the pods of members".to_owned());
         }
         let is_due = changes.iter().any(|change| memory.is_due(change));
         (!objects.is_empty()).then_some(Drift { objects, is_due, pods })
@@ -348,7 +382,17 @@ impl Objects for Runtime {
             match &checked {
                 Ok(Some(_)) if is_expansion(&change) => {}
                 Err(error) if is_expansion(&change) => outcomes.push((change.to_string(), Some(error.clone()))),
-                _ => outcomes.push((change.to_string(), self.make_safely(&change, layout).await.err())),
+                _ => {
+                    let mut error = self.make_safely(&change, layout).await.err();
+                    if error.is_none() && change.verb == Verb::Apply {
+                        *self.memory().applied.entry(change.to_string()).or_default() += 1;
+                    }
+                    if let Some(error) = error.take_if(|_| change.is_optional()) {
+                        tracing::warn!(instance = %self.id, %error, "cannot try to move a member to a free node");
+                        self.memory().spread_refused_at = Some(Instant::now());
+                    }
+                    outcomes.push((change.to_string(), error));
+                }
             }
         }
         let failure = outcomes.iter().find_map(|(_, error)| error.clone());

@@ -7,7 +7,7 @@ use async_trait::async_trait;
 use cetcd_agent::Remote;
 use cetcd_core::{
     EtcdVersion,
-    backup::{RestoreFindings, RestoreTest},
+    backup::{Replay, Replayed, RestoreFindings, RestoreTest},
 };
 use cetcd_runtime::{Error, Software};
 
@@ -103,6 +103,13 @@ impl Software for Runtime {
 
     async fn raises_revisions(&self, version: &EtcdVersion) -> Result<bool, Error> {
         self.any_member()?.raises_revisions(version).await
+    }
+
+    async fn replay(&self, file: &Path, job: &Replay) -> Result<Replayed, Error> {
+        let replaying = Arc::clone(&self.memory().replaying);
+        let _alone = replaying.lock().await;
+        let _job = Job(Arc::clone(&self.shared), self.job("replay", &job.version, false).await?);
+        self.agent_with(&name(&self.id, "replay"), &job.version, TEST_WITHIN).await?.replay(file, job).await
     }
 
     async fn test_restore(&self, file: &Path, test: &RestoreTest) -> Result<RestoreFindings, Error> {

@@ -18,6 +18,9 @@ use cetcd_runtime::{Error, Placement};
 const CLIENT_PORT: u16 = 2379;
 const PEER_PORT: u16 = 2380;
 
+/// The client and peer ports on a host where another etcd listens on all addresses.
+const SPARE_PORTS: [u16; 2] = [12379, 12380];
+
 /// Blocks that are drawn from. Low ones are where people and distributions put their own.
 pub(super) const FIRST_BLOCK: u8 = 16;
 pub(super) const LAST_BLOCK: u8 = 250;
@@ -150,22 +153,23 @@ impl Addresses {
 fn in_range(block: u8, range: u8, taken: &BTreeSet<SocketAddr>, full: impl Fn() -> Error) -> Result<Placement, Error> {
     let taken: HashSet<IpAddr> = taken.iter().map(SocketAddr::ip).collect();
     let mut refused = None;
-    for host in 1..=254 {
+    let candidates =
+        [[CLIENT_PORT, PEER_PORT], SPARE_PORTS].into_iter().flat_map(|ports| (1..=254).map(move |host| (host, ports)));
+    for (host, ports) in candidates {
         let ip = Ipv4Addr::new(127, block, range, host);
         if taken.contains(&ip.into()) {
             continue;
         }
-        let client = SocketAddr::from((ip, CLIENT_PORT));
-        let peer = SocketAddr::from((ip, PEER_PORT));
+        let [client, peer] = ports.map(|port| SocketAddr::from((ip, port)));
         match TcpListener::bind(client).and_then(|_held| TcpListener::bind(peer)) {
             Ok(_) => return Ok(Placement { client, peer }),
-            Err(error) => refused = Some((ip, error)),
+            Err(error) => refused = Some((client, peer, error)),
         }
     }
     // Something that listens on these ports of every address looks like a full subnet and is not.
     Err(match refused {
-        Some((ip, error)) => {
-            Error::io(format!("find a free address (last tried: {ip} with ports {CLIENT_PORT} and {PEER_PORT})"))(error)
+        Some((client, peer, error)) => {
+            Error::io(format!("find a free address (last tried: {client} and {peer})"))(error)
         }
         None => full(),
     })

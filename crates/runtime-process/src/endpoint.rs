@@ -28,7 +28,7 @@ use super::{
     files,
     heartbeat::{self, Heartbeat, Rhythm},
     member::blocking,
-    member_ports,
+    member_ports, peer_relays,
     supervised::Supervised,
 };
 use cetcd_runtime::{EndpointSpec, EndpointView, Error};
@@ -186,6 +186,10 @@ impl Endpoint {
             let _changing = self.changing.lock().await;
             route.revocations = self.route(&spec.instance).await?.map_or(0, |present| present.revocations);
             self.write(&spec.instance, &route).await?;
+            let (dir, of, members) = (self.dir(), spec.instance.clone(), spec.members.clone());
+            blocking(move || peer_relays::write(&dir, &of, &members))
+                .await
+                .map_err(Error::io("write the peer relays"))?;
             self.start().await?;
         }
         let mut last = None;
@@ -193,7 +197,10 @@ impl Endpoint {
             loop {
                 let (status, ports) = self.reported(&spec.instance, &route).await;
                 let applied = status.as_ref().is_some_and(|status| status.serving && same(status, &route));
-                if applied && ports.is_some() && self.trouble().is_none() {
+                if applied
+                    && ports.is_some_and(|ports| ports.routes.as_ref() == Some(&spec.members))
+                    && self.trouble().is_none()
+                {
                     return;
                 }
                 last = status;
@@ -290,9 +297,13 @@ impl Endpoint {
         let path = shared::route_path(&self.dir(), instance.as_str());
         let failed = Error::io(format!("remove {}", path.display()));
         let (dir, of) = (self.dir(), instance.clone());
-        blocking(move || member_ports::remove_separate(&dir, &of).and_then(|()| files::remove(&path)))
-            .await
-            .map_err(failed)?;
+        blocking(move || {
+            member_ports::remove_separate(&dir, &of)
+                .and_then(|()| peer_relays::write(&dir, &of, &[]))
+                .and_then(|()| files::remove(&path))
+        })
+        .await
+        .map_err(failed)?;
         if self.routes().await?.is_empty() {
             self.process.stop(self.grace).await?;
             let dir = self.dir();
@@ -390,7 +401,7 @@ impl Endpoint {
         self.process.log()
     }
 
-    fn dir(&self) -> PathBuf {
+    pub fn dir(&self) -> PathBuf {
         self.process.dir().to_owned()
     }
 

@@ -2,6 +2,7 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
+    io,
     net::SocketAddr,
     sync::{Arc, Weak},
     time::Duration,
@@ -15,7 +16,7 @@ use tokio::sync::broadcast;
 use super::{
     CommandLine, Options, addresses::Addresses, changes::Changes, endpoint::Endpoint, logs, member::blocking, spawn,
 };
-use cetcd_runtime::{EndpointSpec, EndpointView, Endpoints, Error, Placement, Traffic};
+use cetcd_runtime::{EndpointSpec, EndpointView, Endpoints, Error, Placement, Traffic, clients};
 
 /// Serves all endpoints of this machine by one process.
 pub struct ProcessEndpoints {
@@ -83,6 +84,19 @@ impl Endpoints for ProcessEndpoints {
 
     async fn observe(&self, instance: &InstanceId) -> Result<Option<EndpointView>, Error> {
         self.endpoint.view(instance).await
+    }
+
+    async fn clients(&self, instance: &InstanceId, part: clients::Part) -> Result<Option<clients::Report>, Error> {
+        let report = clients::ask(&self.endpoint.dir(), instance.as_str(), part).await;
+        let report = report.map_err(|error| match (error.kind(), self.endpoint.running_status()) {
+            (io::ErrorKind::NotFound | io::ErrorKind::ConnectionRefused, Some(status)) => io::Error::other(format!(
+                "it does not count clients, usually because an earlier release started it. After `kill {}` on its host, \
+                 cetcd restarts it, which interrupts the clients of all instances for some seconds",
+                status.pid
+            )),
+            _ => error,
+        });
+        report.map(Some).map_err(Error::io("ask the endpoint process"))
     }
 
     fn traffic(&self) -> BTreeMap<InstanceId, Traffic> {

@@ -10,6 +10,7 @@ use cetcd_core::{
     EtcdVersion, InstanceId,
     member::{MemberPaths, MemberSpec},
     observed::MemberData,
+    v2::V2Data,
 };
 
 use cetcd_runtime::{CommandLine, NewData, PlainSnapshot};
@@ -46,8 +47,18 @@ pub trait Launcher: Send + Sync + 'static {
         ""
     }
 
+    /// Looks for data of etcd's v2 API in a data directory. Blocks.
+    fn v2_data(&self, _data: &Path) -> io::Result<V2Data> {
+        Err(io::ErrorKind::Unsupported.into())
+    }
+
     /// Reads the data directory of a member that does not run, or to which nothing is written. Blocks.
     fn examine(&self, _data: &Path) -> io::Result<MemberData> {
+        Err(io::ErrorKind::Unsupported.into())
+    }
+
+    /// Marks the whole log of a stopped member as committed. Blocks.
+    fn commit_log(&self, _data: &Path) -> io::Result<()> {
         Err(io::ErrorKind::Unsupported.into())
     }
 

@@ -36,6 +36,7 @@ mod logs;
 mod member;
 mod member_ports;
 mod members;
+mod peer_relays;
 mod quarantine;
 mod record;
 mod release;

@@ -66,7 +66,7 @@ pub struct Member {
 /// What a start needs beside the specification.
 pub struct Tools<'a> {
     /// Makes the command line.
-    pub launcher: &'a dyn Launcher,
+    pub launcher: &'a Arc<dyn Launcher>,
     /// Makes the session.
     pub session_wrapper: Option<&'a CommandLine>,
     /// Enforces limits.
@@ -124,7 +124,7 @@ impl Member {
     /// Writes its files and sees to it that its process runs. The caller holds `gone`.
     pub async fn ensure(&self, spec: &MemberSpec, tools: &Tools<'_>) -> Result<(), Error> {
         let paths = paths(self.dir());
-        if matches!(spec.start, Start::Existing | Start::Forced) && self.process.pid().is_none() {
+        if (spec.start == Start::Existing || spec.start.is_forced()) && self.process.pid().is_none() {
             let data = data(&paths.data);
             match blocking(move || Ok(files::presence(&data)))
                 .await
@@ -133,6 +133,18 @@ impl Member {
                 Presence::Present => {}
                 Presence::Absent => return Err(Error::NoData { member: self.name.clone() }),
                 Presence::Unknown(doubt) => return Err(Error::Unreadable { member: self.name.clone(), doubt }),
+            }
+            // After a crash, the database can be ahead of the commit index at which a forced start cuts the log.
+            if spec.start.is_forced() {
+                let (launcher, data) = (Arc::clone(tools.launcher), paths.data.clone());
+                let failed = Error::io(format!("commit the log of {}", self.name));
+                match blocking(move || launcher.commit_log(&data)).await {
+                    Err(error) if spec.start == Start::ForcedWithWholeLog => return Err(failed(error)),
+                    Err(error) => {
+                        warn!(member = self.name, %error, "keeping only the log entries that are known to be committed")
+                    }
+                    Ok(()) => {}
+                }
             }
         }
         let (dir, to_write, certificates) = (self.dir().to_owned(), paths.clone(), spec.certificates.clone());
@@ -143,6 +155,9 @@ impl Member {
             files::private_dir(&to_write.data)?;
             put_or_remove(&to_write.ca, certificates.ca.as_bytes())?;
             put_or_remove(&to_write.peer_ca, certificates.peer_ca.as_bytes())?;
+            if let Some(jwt) = &certificates.jwt {
+                files::put(&to_write.jwt_key(), jwt.key.as_bytes())?;
+            }
             put_shown(&to_write, &certificates)
         };
         blocking(write).await.map_err(Error::io(format!(

@@ -11,7 +11,7 @@ use cetcd_core::{
 };
 use cetcd_endpoint::files::{self as shared, Member, ORDINAL_SEPARATOR, Public, Route, RouteStatus, Status};
 
-use super::files;
+use super::{files, peer_relays};
 
 /// Converts routes to the form in a route file.
 pub fn for_file(routes: &[MemberRoute]) -> Vec<Member> {
@@ -33,8 +33,12 @@ pub fn observe(instance: &InstanceId, route: &Route, status: &Status) -> Option<
         }
         blocked
     };
-    let routes =
-        route.members.iter().map(|one| MemberRoute { private: one.private, public: one.public, member: one.backend });
+    let routes = route.members.iter().enumerate().map(|(ordinal, one)| MemberRoute {
+        private: one.private,
+        public: one.public,
+        member: one.backend,
+        peer: peer_relays::observe(instance, ordinal, status),
+    });
     Some(ObservedPorts { routes: Some(routes.collect()), blocked: Some(blocked) })
 }
 

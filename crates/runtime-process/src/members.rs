@@ -15,6 +15,7 @@ use cetcd_core::{
     member::{LogPage, LogRange, MemberCertificates, MemberSpec},
     observed::MemberData,
     release::Site,
+    v2::V2Data,
 };
 use tokio::sync::broadcast;
 
@@ -131,7 +132,7 @@ impl Members for ProcessMembers {
 
     async fn ensure(&self, spec: &MemberSpec) -> Result<(), Error> {
         let tools = Tools {
-            launcher: self.launcher.as_ref(),
+            launcher: &self.launcher,
             session_wrapper: self.options.session_wrapper.as_ref(),
             cgroups: self.options.enforces_limits.then_some(&self.cgroups),
             default_resources: self.options.default_resources,
@@ -180,6 +181,13 @@ impl Members for ProcessMembers {
         *gone = true;
         self.members().remove(&(instance.clone(), ordinal));
         Ok(())
+    }
+
+    async fn v2_data(&self, instance: &InstanceId, ordinal: u32) -> Result<V2Data, Error> {
+        let data = member::paths(&self.members_dir().join(instance.as_str()).join(ordinal.to_string())).data;
+        let failed = Error::io(format!("read {}", data.display()));
+        let launcher = Arc::clone(&self.launcher);
+        blocking(move || launcher.v2_data(&data)).await.map_err(failed)
     }
 
     async fn examine(&self, instance: &InstanceId, ordinal: u32) -> Result<MemberData, Error> {

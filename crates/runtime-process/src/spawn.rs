@@ -56,8 +56,17 @@ pub fn spawn(start: &Start<'_>) -> io::Result<Child> {
         command
     };
     command.args(&start.command.arguments).env_clear().envs(environment(start, std::env::var_os));
+    if start.command.arguments.first().is_some_and(|first| first == cetcd_runtime::ARCHIVER) {
+        command.envs(std::env::vars_os().filter(|(name, _)| name.to_str().is_some_and(is_for_storage)));
+    }
     command.current_dir(start.dir).stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log);
     command.spawn()
+}
+
+/// Whether a variable affects access to backup storage. Only an archiver inherits these.
+fn is_for_storage(name: &str) -> bool {
+    ["HOME", "HTTP_PROXY", "HTTPS_PROXY", "ALL_PROXY", "NO_PROXY"].iter().any(|own| own.eq_ignore_ascii_case(name))
+        || ["AWS_", "SSL_CERT_"].iter().any(|prefix| name.starts_with(prefix))
 }
 
 /// All variables of the child. `ours` reads one of this process.

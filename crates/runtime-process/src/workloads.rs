@@ -4,6 +4,7 @@
 //! root/{prometheus}/            process.json log/ config/ data/
 //! root/{prometheus}/grafana/    the same
 //! root/proxy/metrics-proxy/     process.json log/ config/
+//! root/{instance}/archiver/     process.json log/ config/ spool/ report.json
 //! ```
 //!
 //! These paths must not change. A process is adopted by its directory, and an earlier release may have started it.
@@ -23,8 +24,8 @@ use cetcd_core::{
     plan::back_off,
 };
 use cetcd_runtime::{
-    CONFIG_DIR, CommandLine, Error, OnChange, WorkloadId, WorkloadKind, WorkloadPrograms, WorkloadSpec, WorkloadView,
-    Workloads,
+    ARCHIVER, CONFIG_DIR, CommandLine, Error, OnChange, REPORT_FILE, WorkloadId, WorkloadKind, WorkloadPrograms,
+    WorkloadSpec, WorkloadView, Workloads,
 };
 use rustix::process::Signal;
 use tokio::sync::watch;
@@ -147,6 +148,7 @@ impl ProcessWorkloads {
             "prometheus" => WorkloadKind::Prometheus,
             "grafana" => WorkloadKind::Grafana,
             "metrics-proxy" => WorkloadKind::MetricsProxy,
+            ARCHIVER => WorkloadKind::Archiver,
             _ => return String::new(),
         };
         self.options.programs.process_name(kind).unwrap_or_default()
@@ -183,7 +185,9 @@ impl Workloads for ProcessWorkloads {
 
     async fn observe(&self, id: &WorkloadId) -> Result<WorkloadView, Error> {
         let dir = self.options.root.join(name_of(id));
-        let mut view = WorkloadView { process: Process::Absent, dir, last_output: String::new() };
+        let file = dir.join(REPORT_FILE);
+        let report = blocking(move || std::fs::read_to_string(file)).await.unwrap_or_default();
+        let mut view = WorkloadView { process: Process::Absent, dir, last_output: String::new(), report };
         let Some(process) = self.existing(id) else { return Ok(view) };
         view.process = process.observed();
         if matches!(view.process, Process::Exited { .. }) {
@@ -200,7 +204,11 @@ impl Workloads for ProcessWorkloads {
 
     async fn remove(&self, id: &WorkloadId) -> Result<(), Error> {
         let _changing = self.changing.lock().await;
-        let tree = if *id == WorkloadId::MetricsProxy { PROXY_DIR.to_owned() } else { name_of(id) };
+        let tree = match id {
+            WorkloadId::MetricsProxy => PROXY_DIR.to_owned(),
+            WorkloadId::Archiver(instance) => instance.to_string(),
+            _ => name_of(id),
+        };
         let is_inside = |name: &str| Path::new(name).starts_with(&tree);
         // The reverse order stops a Grafana before its Prometheus.
         let inside: Vec<_> =
@@ -225,6 +233,7 @@ fn name_of(id: &WorkloadId) -> String {
     match id {
         WorkloadId::Prometheus(id) => id.to_string(),
         WorkloadId::Grafana(id) => format!("{id}/grafana"),
+        WorkloadId::Archiver(id) => format!("{id}/{ARCHIVER}"),
         WorkloadId::MetricsProxy => format!("{PROXY_DIR}/metrics-proxy"),
     }
 }

@@ -17,7 +17,7 @@ use cetcd_core::{
 use serde::{Deserialize, Serialize};
 use tokio::sync::broadcast;
 
-use crate::{Error, Placement};
+use crate::{Error, Placement, clients};
 
 /// Lets clients in, and passes them on to members.
 ///
@@ -60,6 +60,11 @@ pub trait Endpoints: Send + Sync + 'static {
     /// What went through each endpoint, as of a few seconds ago; those that tell nothing are left out. At once: it is asked
     /// for by whatever reads the service's metrics.
     fn traffic(&self) -> BTreeMap<InstanceId, Traffic>;
+
+    /// Reports the clients of an instance. Returns `None` if they reach the members without a proxy.
+    async fn clients(&self, _instance: &InstanceId, _part: clients::Part) -> Result<Option<clients::Report>, Error> {
+        Ok(None)
+    }
 
     /// The instances whose endpoint ended or hangs from now on: the sign to observe them again. A receiver that falls behind
     /// has to observe all.

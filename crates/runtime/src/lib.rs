@@ -22,6 +22,8 @@ use cetcd_core::InstanceId;
 use serde::{Deserialize, Serialize};
 use tokio::sync::broadcast::{Receiver, error::RecvError};
 
+pub use cetcd_endpoint::clients;
+
 pub use self::{
     endpoints::{EndpointSpec, EndpointView, Endpoints, Traffic},
     error::{Error, SystemError},
@@ -30,8 +32,8 @@ pub use self::{
     orchestrator::{Layout, Objects, Orchestrated, Orchestrator},
     software::Software,
     workloads::{
-        CONFIG_DIR, CommandLine, Files, OnChange, Workload, WorkloadId, WorkloadKind, WorkloadPrograms, WorkloadSpec,
-        WorkloadView, Workloads,
+        ARCHIVER, CONFIG_DIR, CommandLine, Files, OnChange, REPORT_FILE, Workload, WorkloadId, WorkloadKind,
+        WorkloadPrograms, WorkloadSpec, WorkloadView, Workloads,
     },
 };
 

@@ -13,6 +13,7 @@ use cetcd_core::{
     presence::{Doubt, Presence},
     quarantine::QuarantineFolder,
     release::Site,
+    v2::V2Data,
 };
 use serde::{Deserialize, Serialize};
 use tokio::sync::broadcast;
@@ -54,6 +55,11 @@ pub trait Members: Send + Sync + 'static {
 
     /// Removes all that the member left: data, certificates, logs, limits. Refused while its process runs.
     async fn remove(&self, instance: &InstanceId, ordinal: u32) -> Result<(), Error>;
+
+    /// Looks for data of etcd's v2 API in the member's files. The member may be running.
+    async fn v2_data(&self, _instance: &InstanceId, _ordinal: u32) -> Result<V2Data, Error> {
+        Err(Error::io("look for v2 data")(std::io::ErrorKind::Unsupported.into()))
+    }
 
     /// Reads what the member's data says of it, without its process: for one that does not answer.
     async fn examine(&self, instance: &InstanceId, ordinal: u32) -> Result<MemberData, Error>;

@@ -10,7 +10,7 @@ use cetcd_core::{
 };
 use tokio::sync::broadcast;
 
-use crate::{Endpoints, Error, Members, Software};
+use crate::{Endpoints, Error, Members, Software, Workloads};
 
 /// Runs some of a service's instances.
 pub trait Orchestrator: Send + Sync + 'static {
@@ -52,6 +52,11 @@ pub trait Objects: Send + Sync + 'static {
 
     /// Reports deleted claims, changed addresses and the size of volumes. Does no I/O.
     fn observe(&self, layout: Layout<'_>) -> ObservedObjects;
+
+    /// The workloads in a member's pod. Fails while its agent cannot be reached.
+    fn workloads(&self, _ordinal: u32) -> Result<Arc<dyn Workloads>, Error> {
+        Err(Error::NoWorkloads)
+    }
 
     /// The members that are about to be evicted. Does no I/O.
     fn draining(&self) -> Vec<u32>;

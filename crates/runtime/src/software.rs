@@ -5,7 +5,7 @@ use std::path::Path;
 use async_trait::async_trait;
 use cetcd_core::{
     EtcdVersion,
-    backup::{RestoreFindings, RestoreTest},
+    backup::{Replay, Replayed, RestoreFindings, RestoreTest},
 };
 
 use crate::Error;
@@ -27,4 +27,10 @@ pub trait Software: Send + Sync + 'static {
     /// member of the instance is touched. The file may be used up. A snapshot that does not restore is a finding; an error
     /// means that no test was made. Dropping the call ends the test.
     async fn test_restore(&self, file: &Path, test: &RestoreTest) -> Result<RestoreFindings, Error>;
+
+    /// Replaces `file`, a database followed by Raft entries, with the database after those entries. Like a restore test,
+    /// it touches no member and stops when the call is dropped. Only point-in-time recovery needs it.
+    async fn replay(&self, _file: &Path, _job: &Replay) -> Result<Replayed, Error> {
+        Err(Error::Software { reason: "this runtime cannot replay an archive".to_owned(), retryable: false })
+    }
 }

@@ -8,7 +8,7 @@ use std::{
 };
 
 use async_trait::async_trait;
-use cetcd_core::{PrometheusId, observed::Process};
+use cetcd_core::{InstanceId, PrometheusId, observed::Process};
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 
@@ -16,6 +16,12 @@ use crate::Error;
 
 /// The subdirectory of a workload's directory that contains [`WorkloadSpec::files`].
 pub const CONFIG_DIR: &str = "config";
+
+/// The file in a workload's directory in which it may report its progress.
+pub const REPORT_FILE: &str = "report.json";
+
+/// The subcommand that runs an archiver.
+pub const ARCHIVER: &str = "archiver";
 
 /// File contents by relative path.
 pub type Files = BTreeMap<PathBuf, Vec<u8>>;
@@ -71,6 +77,8 @@ pub enum WorkloadKind {
     Prometheus,
     /// A Grafana server.
     Grafana,
+    /// The process that copies a WAL to backup storage.
+    Archiver,
     /// The proxy through which a Prometheus scrapes members.
     MetricsProxy,
 }
@@ -85,6 +93,8 @@ pub enum WorkloadId {
     Grafana(PrometheusId),
     /// The host's only metrics proxy.
     MetricsProxy,
+    /// An instance's archiver.
+    Archiver(InstanceId),
 }
 
 impl WorkloadId {
@@ -99,6 +109,7 @@ impl fmt::Display for WorkloadId {
         match self {
             Self::Prometheus(id) => write!(f, "{id}"),
             Self::Grafana(id) => write!(f, "{id}/grafana"),
+            Self::Archiver(id) => write!(f, "{id}/{ARCHIVER}"),
             Self::MetricsProxy => f.write_str("metrics-proxy"),
         }
     }
@@ -121,6 +132,8 @@ pub enum Workload {
     Grafana(PrometheusId),
     /// The host's only metrics proxy.
     MetricsProxy,
+    /// An instance's archiver.
+    Archiver(InstanceId),
 }
 
 impl Workload {
@@ -129,6 +142,7 @@ impl Workload {
         match self {
             Self::Prometheus { id, .. } => WorkloadId::Prometheus(id.clone()),
             Self::Grafana(id) => WorkloadId::Grafana(id.clone()),
+            Self::Archiver(id) => WorkloadId::Archiver(id.clone()),
             Self::MetricsProxy => WorkloadId::MetricsProxy,
         }
     }
@@ -179,6 +193,9 @@ pub struct WorkloadView {
     pub dir: PathBuf,
     /// The last line of its log if it has exited, and otherwise empty.
     pub last_output: String,
+    /// The contents of its [`REPORT_FILE`]. Empty if that cannot be read.
+    #[serde(default)]
+    pub report: String,
 }
 
 #[cfg(test)]

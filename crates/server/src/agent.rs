@@ -21,6 +21,7 @@ use cetcd_runtime_process::{
 };
 
 use crate::{
+    archives::WithArchiver,
     launcher::HostSoftware,
     serve::options::{self, endpoint_command, runtime_options},
     settings::Settings,
@@ -47,7 +48,7 @@ async fn pod_workloads(root: &Path) -> Result<Arc<ProcessWorkloads>> {
     let members = process::members_dir(root);
     let members = members.to_str().context("the path of the data directory must be valid UTF-8")?;
     let proxy = options::own_command(&["metrics-proxy", "--members", members])?;
-    let programs = Arc::new(Programs { prometheus: None, grafana: None, proxy });
+    let programs = Arc::new(WithArchiver::new(root, Some(Programs { prometheus: None, grafana: None, proxy }))?);
     Ok(ProcessWorkloads::open(WorkloadOptions::new(root.join("workloads"), programs)).await?)
 }
 

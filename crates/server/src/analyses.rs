@@ -9,7 +9,7 @@ use anyhow::{Context, Result};
 use cetcd_backup::Progress;
 use cetcd_controller::backups::StoredBackups;
 use cetcd_core::backup::Snapshot;
-use cetcd_etcd::keyspace::{self, Analysis, Control, Options, Report};
+use cetcd_etcd::keyspace::{self, Analysis, Control, Diff, DiffPage, Options, Report};
 use cetcd_service::{AnalysisRequest, AnalysisState};
 use tokio::{
     sync::{Notify, Semaphore, watch},
@@ -97,7 +97,7 @@ impl Analyses {
         };
         if let Some(result) = result {
             job.state.send_replace(match result {
-                Ok(report) => AnalysisState::Done(Arc::new(report)),
+                Ok(state) => state,
                 Err(error) => {
                     AnalysisState::Failed(format!("{error:#}").replace("; the operation will be retried", ""))
                 }
@@ -114,10 +114,14 @@ impl Analyses {
         }
     }
 
-    async fn report(&self, job: &Job) -> Result<Report> {
+    async fn report(&self, job: &Job) -> Result<AnalysisState> {
         let _turn = self.turn.acquire().await?;
         job.state.send_replace(AnalysisState::Running(0));
         let request = &job.request;
+        if let Some((since, after)) = request.since.as_ref().zip(request.diff_after.clone()) {
+            let page = DiffPage { prefix: request.options.prefix.clone(), after, limit: request.rows };
+            return Ok(AnalysisState::Compared(Arc::new(self.compare(job, since, page).await?)));
+        }
         let now = self.analyze(&request.snapshot, &request.options, &job.steps[0]).await?;
         let earlier = match &request.since {
             Some(since) => {
@@ -127,18 +131,20 @@ impl Analyses {
             None => None,
         };
         let rows = request.rows;
-        Ok(tokio::task::spawn_blocking(move || Report::new(&now, earlier.as_ref(), rows)).await?)
+        let report = tokio::task::spawn_blocking(move || Report::new(&now, earlier.as_ref(), rows)).await?;
+        Ok(AnalysisState::Done(Arc::new(report)))
+    }
+
+    async fn compare(&self, job: &Job, since: &Snapshot, page: DiffPage) -> Result<Diff> {
+        let [step, earlier] = &job.steps;
+        let first = self.backups.open_plain(since, &earlier.download).await;
+        let first = first.with_context(|| format!("cannot read the snapshot {}", since.name))?;
+        let second = self.backups.open_plain(&job.request.snapshot, &step.download).await?;
+        let (control, _cancel) = (Arc::clone(&step.scan), CancelOnDrop(&step.scan));
+        Ok(tokio::task::spawn_blocking(move || keyspace::diff([&first, &second], &page, &control)).await??)
     }
 
     async fn analyze(&self, snapshot: &Snapshot, options: &Options, step: &Step) -> Result<Analysis> {
-        /// Stops the blocking scan if this future is dropped, also at shutdown.
-        struct CancelOnDrop<'a>(&'a Control);
-        impl Drop for CancelOnDrop<'_> {
-            fn drop(&mut self) {
-                self.0.cancel();
-            }
-        }
-
         let file = self.backups.open_plain(snapshot, &step.download).await?;
         let (options, control, _cancel) = (options.clone(), Arc::clone(&step.scan), CancelOnDrop(&step.scan));
         let scan = move || (keyspace::analyze(&file, &options, &control), file);
@@ -146,6 +152,15 @@ impl Analyses {
         // Freeing a large file takes time, so the result does not wait for it.
         tokio::task::spawn_blocking(move || drop(file));
         Ok(analysis?)
+    }
+}
+
+/// Stops a blocking scan if its future is dropped, also at shutdown.
+struct CancelOnDrop<'a>(&'a Control);
+
+impl Drop for CancelOnDrop<'_> {
+    fn drop(&mut self) {
+        self.0.cancel();
     }
 }
 
@@ -164,11 +179,18 @@ impl Job {
 }
 
 fn is_finished(state: &AnalysisState) -> bool {
-    matches!(state, AnalysisState::Done(_) | AnalysisState::Failed(_))
+    matches!(state, AnalysisState::Done(_) | AnalysisState::Compared(_) | AnalysisState::Failed(_))
 }
 
 /// Names snapshots by their objects, because a snapshot's name can be reused.
-fn identity(request: &AnalysisRequest) -> (&str, &str, Option<&str>, &Options, usize) {
+fn identity(request: &AnalysisRequest) -> (&str, &str, Option<&str>, &Options, usize, Option<&[u8]>) {
     let since = request.since.as_ref().map(|since| since.object.as_str());
-    (request.snapshot.instance.as_str(), &request.snapshot.object, since, &request.options, request.rows)
+    (
+        request.snapshot.instance.as_str(),
+        &request.snapshot.object,
+        since,
+        &request.options,
+        request.rows,
+        request.diff_after.as_deref(),
+    )
 }

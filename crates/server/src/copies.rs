@@ -40,7 +40,7 @@ use crate::{
 const AUDIT_ORIGIN_FILE: &str = "audit.origin";
 
 /// Changes to these records are not worth an upload of their own.
-const MINOR: [&str; 4] = [records::EVENTS, records::ALERTS, usage::USAGE, "auth/used/"];
+const MINOR: [&str; 5] = [cetcd_archive::record::PREFIX, records::EVENTS, records::ALERTS, usage::USAGE, "auth/used/"];
 /// How long the start waits for storage that does not answer.
 const START_WITHIN: Duration = Duration::from_secs(3);
 /// How long the shutdown waits for the last upload.
@@ -268,6 +268,10 @@ async fn digests(store: &dyn Store) -> Result<Digests> {
         entry.lease.is_none() && ![guard::MARK, generation::KEY].contains(&entry.key.as_str())
     };
     for entry in all.entries.iter().filter(is_record) {
+        // A recovered store needs an archive's location. A listing gives the rest of its record.
+        if let Some(timeline) = cetcd_archive::record::timeline_in(entry) {
+            timeline.hash(&mut major);
+        }
         let is_minor = MINOR.iter().any(|prefix| entry.key.starts_with(prefix));
         (&entry.key, entry.mod_revision).hash(if is_minor { &mut minor } else { &mut major });
     }

@@ -7,7 +7,10 @@ use std::{
 
 use async_trait::async_trait;
 use cetcd_cluster::{Address, Error, Result, external::Gate};
-use cetcd_core::external::network::{Allowed, Forbidden, listeners_for};
+use cetcd_core::{
+    InstanceId,
+    external::network::{Allowed, Forbidden, listeners_for},
+};
 use cetcd_service::accounts::ROOT_ACCOUNT;
 use cetcd_store::{Store, records};
 use ipnet::IpNet;
@@ -55,12 +58,21 @@ impl NetworkGate {
         self.api.get_or_init(|| address);
     }
 
+    /// The addresses of a released instance stay reserved, but its members no longer belong to the service.
+    async fn is_in_use(&self, address: SocketAddr) -> cetcd_store::Result<bool> {
+        let Some(reserved) = self.store.get(&records::address_key(&address)).await? else { return Ok(false) };
+        match std::str::from_utf8(&reserved.value).ok().and_then(InstanceId::parse) {
+            Some(id) => Ok(self.store.get(&records::instance_key(&id)).await?.is_some()),
+            None => Ok(true),
+        }
+    }
+
     async fn is_own_listener(&self, address: SocketAddr) -> cetcd_store::Result<bool> {
         // Only an address of this host can be bound. Binding sends nothing.
         let is_local = UdpSocket::bind((address.ip().to_canonical(), 0)).is_ok();
         for listener in listeners_for(address, is_local) {
             let is_fixed = self.api.get() == Some(&listener) || self.agent == Some(listener);
-            if is_fixed || self.store.get(&records::address_key(&listener)).await?.is_some() {
+            if is_fixed || self.is_in_use(listener).await? {
                 return Ok(true);
             }
         }
@@ -117,6 +129,9 @@ mod tests {
         let store = Arc::new(MemoryStore::default());
         let member = "127.77.1.1:2379".parse().unwrap();
         store.txn(Txn::new().put(records::address_key(&member), "etcd-abcd1234")).await.unwrap();
+        let instance = records::instance_key(&InstanceId::parse("etcd-abcd1234").unwrap());
+        let released = records::address_key(&"127.0.0.1:2379".parse().unwrap());
+        store.txn(Txn::new().put(instance, "{}").put(released, "etcd-gone1234")).await.unwrap();
         let gate = NetworkGate::new(None, store, Some("192.0.2.7:2382".parse().unwrap()));
         gate.protect_api("0.0.0.0:8379".parse().unwrap());
         let gate = gate.protecting_store(vec!["192.0.2.8:2379".to_owned()]);

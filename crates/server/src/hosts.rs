@@ -11,8 +11,9 @@ use cetcd_core::{
     release::Site,
 };
 use cetcd_monitor::{Disk, Disks};
+use cetcd_runtime::clients::{Part, Report};
 use cetcd_runtime_process::{Place, measure};
-use cetcd_service::{LogError, MemberLogs, MemberSites, SiteError};
+use cetcd_service::{EndpointClients, LogError, MemberLogs, MemberSites, SiteError};
 
 /// How long an observation of file systems may take.
 const DISKS_TIMEOUT: Duration = Duration::from_secs(2);
@@ -52,5 +53,13 @@ impl MemberSites for Hosts {
     async fn site(&self, instance: &Instance, member: &MemberSpec, subnet_id: &str) -> Result<Site, SiteError> {
         let world = self.world.of(instance).ok_or(SiteError::NoRuntime)?;
         world.members.site(member, subnet_id).await.map_err(|error| SiteError::Runtime(error.into()))
+    }
+}
+
+#[async_trait]
+impl EndpointClients for Hosts {
+    async fn report(&self, instance: &Instance, part: Part) -> Result<Option<Report>, LogError> {
+        let world = self.world.of(instance).ok_or(LogError::NoRuntime)?;
+        world.endpoints.clients(&instance.id, part).await.map_err(|error| LogError::Runtime(error.into()))
     }
 }

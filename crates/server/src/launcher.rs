@@ -10,9 +10,10 @@ use async_trait::async_trait;
 use cetcd_backup::{RestoreTester, RestoreTool, RestoredMember, jobs};
 use cetcd_core::{
     EtcdVersion, InstanceId,
-    backup::{RestoreFindings, RestoreTest},
+    backup::{Replay, Replayed, RestoreFindings, RestoreTest},
     member::{MemberPaths, MemberSpec},
     observed::MemberData,
+    v2::V2Data,
 };
 use cetcd_etcd::{Binaries, flags, offline, versions::Installer};
 use cetcd_runtime::{Error, PlainSnapshot, Software};
@@ -77,6 +78,12 @@ impl Software for HostSoftware {
         tester.test(file, test, jiff::Timestamp::now()).await.map_err(of_tool)
     }
 
+    async fn replay(&self, file: &Path, job: &Replay) -> Result<Replayed, Error> {
+        let tester =
+            RestoreTester { work_dir: self.restore_tests.clone(), binaries: self.binaries(&job.version).await? };
+        tester.replay(file, job).await.map_err(of_tool)
+    }
+
     async fn raises_revisions(&self, version: &EtcdVersion) -> Result<bool, Error> {
         Ok(self.restore_tool(version).await?.bumps())
     }
@@ -98,8 +105,16 @@ impl Launcher for HostSoftware {
         "etcd"
     }
 
+    fn v2_data(&self, data: &Path) -> io::Result<V2Data> {
+        cetcd_etcd::raft_files::v2_data(data)
+    }
+
     fn examine(&self, data: &Path) -> io::Result<MemberData> {
         offline::read(data)
+    }
+
+    fn commit_log(&self, data: &Path) -> io::Result<()> {
+        cetcd_etcd::log_tail::commit(data)
     }
 
     fn find_damage(&self, data: &Path, cancelled: &dyn Fn() -> bool) -> io::Result<Option<String>> {

@@ -50,6 +50,7 @@ use self::options::{endpoint_command, gateway_options, own_command, runtime_opti
 use self::{assembly::Runtime, leader::Leader};
 use crate::{
     advisories,
+    archives::Archives,
     audit_copy::AuditCopy,
     copies::Copies,
     disks,
@@ -152,11 +153,28 @@ pub async fn serve(settings: Settings, reload: Arc<Notify>, stop: CancellationTo
     registry.register_collector(Box::new(metrics::Store { trouble: state.trouble() }));
     let alert_metrics = AlertMetrics::default();
     alert_metrics.register(&mut registry);
+    let (store, view) = (Arc::clone(&base.store), Arc::clone(&base.view));
+    let archives = Archives::open(&base.settings, &base.dir, world.clone(), store, view, Arc::clone(&backups)).await?;
+    archives.report(&monitor, &mut registry);
     let probe = storage_probe(&base, &backups);
     let imports = imports(&base, &backups, &world.leadership)?;
+    let histories = crate::history::Histories::new(crate::history::Sources {
+        world: world.clone(),
+        view: Arc::clone(&base.view),
+        backups: Arc::clone(&backups),
+        client: Arc::clone(&base.admin),
+        sealer: base.sealer.clone(),
+        data_dir: base.dir.clone(),
+        max_bytes: u64::from(base.settings.limits.history_mib.max(16)) << 20,
+        stop: stop.clone(),
+    });
+    let clients: Arc<dyn cetcd_service::EndpointClients> = Arc::clone(&hosts) as _;
     let sites: Arc<dyn cetcd_service::MemberSites> = Arc::clone(&hosts) as _;
-    let service = service(&base, (world.clusters(), hosts), Arc::new(ForHandlers::new(backups)), &monitor, &accounts)?;
-    let service = Service { sites: Some(sites), ..service };
+    let for_handlers = Arc::new(ForHandlers::new(backups, Arc::clone(&archives)));
+    let service = service(&base, (world.clusters(), hosts), for_handlers, &monitor, &accounts)?;
+    let service = Service { sites: Some(sites), clients: Some(clients), ..service };
+    let past = Arc::new(crate::history::past::Pasts::new(histories.clone()));
+    let service = Service { past: Some(past), history: Some(Arc::new(histories.clone())), ..service };
     let streams = EventStreams::new(Arc::clone(&base.view), Arc::clone(&service.tickets), stop.clone());
     let (store, view) = (base.fenced(), Arc::clone(&base.view));
     let meter = Meter::new(store, view, Arc::clone(&base.clock), base.settings.charging.usage_months, &mut registry);
@@ -205,6 +223,7 @@ pub async fn serve(settings: Settings, reload: Arc<Notify>, stop: CancellationTo
         metrics: controller_metrics,
         meter,
         probe,
+        archives: Arc::clone(&archives),
         prometheus,
         #[cfg(feature = "kubernetes")]
         resources,
@@ -232,12 +251,16 @@ pub async fn serve(settings: Settings, reload: Arc<Notify>, stop: CancellationTo
     }
     background.spawn(imports.sweep(gateway.clone(), stop.clone()));
     background.spawn(supervisor::warn_of_kill_mode());
+    if base.settings.console.keys != Some(cetcd_service::KeyAccess::Off) {
+        background.spawn(histories.run());
+    }
     if let Some(copy) = audit_copy(&base.settings, &base.dir) {
         background.spawn(copy.run(stop.clone()));
     }
     // A Prometheus that watches instances verifies the API, too.
     let renewed = move || reached().map(|now| drop(publish.send_replace(now)));
     background.spawn(tls::keep_current(presented, renewed, reload, stop.clone()));
+    background.spawn(archives.follow(stop.clone()));
     background.spawn(monitor.run(stop.clone()));
     background.spawn(guarded(follow_view, stop.clone()));
     let mut trouble = state.trouble();
@@ -451,10 +474,13 @@ fn service(
         clusters,
         writer: Arc::clone(&base.admin) as _,
         logs,
+        clients: None,
         sites: None,
         storage,
+        history: None,
         buckets: settings.backup.buckets()?,
-        key_access: settings.console.keys,
+        past: None,
+        key_access: settings.console.key_access(&settings.offline_actions),
         audit: gateway_options(settings, &base.dir).audit,
         monitor: Arc::clone(monitor),
         alertmanager: (settings.alerts.alertmanager.clone())

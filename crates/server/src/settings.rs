@@ -208,6 +208,7 @@ fn check(settings: &Settings) -> Result<()> {
     settings.audit.check()?;
     settings.identity.logins()?;
     settings.backup.buckets()?;
+    settings.backup.check_archive()?;
     settings.charging.charges()?;
     settings.console.path()?;
     settings.maintenance.window()?;

@@ -16,7 +16,13 @@ use cetcd_service::{AnalysisRequest, AnalysisState, BackupStorage, Transferred, 
 use cetcd_store::{Store, seal::Sealer};
 use secrecy::ExposeSecret;
 
-use crate::{analyses::Analyses, settings::Settings, system::SystemEntropy, verifications::Verifications};
+use crate::{
+    analyses::Analyses,
+    archives::{Archives, ForRequests},
+    settings::Settings,
+    system::SystemEntropy,
+    verifications::Verifications,
+};
 
 /// Where snapshots are while they are restored or tested, in the data directory.
 pub const WORK_DIR: &str = "backup-work";
@@ -74,12 +80,12 @@ pub fn backups(
 }
 
 /// Backup storage as the API's handlers read it.
-pub struct ForHandlers(Arc<StoredBackups>, Arc<Analyses>, Verifications);
+pub struct ForHandlers(Arc<StoredBackups>, Arc<Analyses>, Verifications, ForRequests);
 
 impl ForHandlers {
     /// Reads from `backups`.
-    pub fn new(backups: Arc<StoredBackups>) -> Self {
-        Self(Arc::clone(&backups), Analyses::new(backups), Verifications::default())
+    pub(crate) fn new(backups: Arc<StoredBackups>, archives: Arc<Archives>) -> Self {
+        Self(Arc::clone(&backups), Analyses::new(backups), Verifications::default(), ForRequests(archives))
     }
 }
 
@@ -91,6 +97,10 @@ impl BackupStorage for ForHandlers {
         bucket: Option<&str>,
     ) -> Result<Vec<Snapshot>, cetcd_service::Unlisted> {
         self.0.stored(instance, bucket).await.map_err(|error| cetcd_service::Unlisted(error.into()))
+    }
+
+    fn archives(&self) -> Option<&dyn cetcd_service::Archives> {
+        Some(&self.3)
     }
 
     async fn locate(&self, snapshot: &Snapshot) -> Finding {

@@ -16,31 +16,31 @@ use tokio::{
 const KEPT: Duration = Duration::from_secs(300);
 const AT_ONCE: usize = 2;
 
-type Verdict = Result<(), Unverified>;
-type Job = watch::Receiver<Option<(Instant, Verdict)>>;
+type Verdict<T> = Result<T, Unverified>;
+type Job<T> = watch::Receiver<Option<(Instant, Verdict<T>)>>;
 
 /// The verifications of this process, by the name of the object.
-pub struct Verifications {
-    jobs: Mutex<BTreeMap<String, Job>>,
+pub struct Verifications<T = ()> {
+    jobs: Mutex<BTreeMap<String, Job<T>>>,
     turns: Arc<Semaphore>,
 }
 
-impl Default for Verifications {
+impl<T> Default for Verifications<T> {
     fn default() -> Self {
         Self { jobs: Mutex::default(), turns: Arc::new(Semaphore::new(AT_ONCE)) }
     }
 }
 
-impl Verifications {
+impl<T: Clone + Send + Sync + 'static> Verifications<T> {
     /// Runs `read`, or joins the verification that an earlier call began. A result is not reused once it was returned.
-    pub async fn run(&self, object: &str, read: impl Future<Output = Verdict> + Send + 'static) -> Verdict {
+    pub async fn run(&self, object: &str, read: impl Future<Output = Verdict<T>> + Send + 'static) -> Verdict<T> {
         let mut job = self.find_or_start(object, read);
         let finished = job.wait_for(Option::is_some).await.ok().and_then(|finished| finished.clone());
         self.jobs.lock().unwrap_or_else(PoisonError::into_inner).remove(object);
         finished.map_or_else(|| Err(Unverified("the read was interrupted".to_owned())), |(_, verdict)| verdict)
     }
 
-    fn find_or_start(&self, object: &str, read: impl Future<Output = Verdict> + Send + 'static) -> Job {
+    fn find_or_start(&self, object: &str, read: impl Future<Output = Verdict<T>> + Send + 'static) -> Job<T> {
         let mut jobs = self.jobs.lock().unwrap_or_else(PoisonError::into_inner);
         jobs.retain(|_, job| job.borrow().as_ref().is_none_or(|(at, _)| at.elapsed() < KEPT));
         let job = jobs.entry(object.to_owned()).or_insert_with(|| {

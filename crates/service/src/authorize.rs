@@ -196,9 +196,17 @@ impl Context {
 
     /// Whether the caller may call `action` on `resource`, including the effects that every request of it has.
     pub(crate) fn may_call(&self, action: &'static ActionInfo, resource: &Resource) -> bool {
-        let access = Access(self.access.0.clone().map(|limited| Limited { action, ..limited }));
-        let caller = Self { access, ..self.clone() };
+        let caller = self.calling(action);
         caller.may(resource) && caller.always_lacking(resource).is_none()
+    }
+
+    /// Requires that a request for `action`, which names no resource, would reach its handler.
+    pub(crate) fn require_admitted(&self, action: &'static ActionInfo) -> Result<(), Error> {
+        admit(&self.calling(action), &())
+    }
+
+    fn calling(&self, action: &'static ActionInfo) -> Self {
+        Self { access: Access(self.access.0.clone().map(|limited| Limited { action, ..limited })), ..self.clone() }
     }
 
     /// Requires the permissions that `effect` takes on `resource`. The request's action must declare the effect.

@@ -80,7 +80,7 @@ pub enum Error {
     #[error("the first account is used by the server itself and cannot be disabled; disable its key pairs instead")]
     FirstAccount,
     /// There is no such key pair.
-    #[error("the key pair `{secret_id}` does not exist; list the key pairs with `cetcd key list`")]
+    #[error("the key pair `{secret_id}` does not exist; list the key pairs with `cetcd account key list`")]
     NoSuchKey {
         /// The SecretId.
         secret_id: String,

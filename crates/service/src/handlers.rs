@@ -3,6 +3,7 @@
 //! A resource of another account or region is reported as not found, and so is a malformed ID.
 
 pub(crate) mod access;
+pub(crate) mod archive;
 pub(crate) mod audit;
 pub(crate) mod backups;
 pub(crate) mod billing;

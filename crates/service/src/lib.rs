@@ -40,6 +40,7 @@ pub use dispatch::{Admit, BoxedHandler, Dispatch, Handler, Outcome, Screen, rout
 pub use dry_run::RequestStore;
 pub use error::Error;
 pub use handlers::{
+    archive::Archives,
     backups::buckets::AllowedBuckets,
     backups::import::{
         IMPORT_PATH, ImportPermit, TicketHolder,
@@ -49,13 +50,16 @@ pub use handlers::{
     },
     backups::storage::{BackupStorage, Transferred, Unlisted, Unverified},
     billing::usage::{Charging, Prices},
+    data::history::{Indexing, KeyHistory},
     data::keys::KeyAccess,
     data::keyspace::{AnalysisRequest, AnalysisState, keyspace_of, keyspace_options},
+    data::undo::{PastKeys, PastRequest, PastState},
     instances::release::{
         MemberSites, SiteError,
         snapshot::{RELEASE_SNAPSHOT_PATH, SnapshotPermit},
     },
     monitoring::{
+        clients::EndpointClients,
         discovery::{Discovery, StoredTargets},
         prometheus::PrometheusCatalogue,
     },

@@ -13,13 +13,11 @@ pub trait MemberLogs: Send + Sync + 'static {
     async fn read(&self, instance: &Instance, ordinal: u32, range: LogRange) -> Result<LogPage, LogError>;
 }
 
-/// Why a member's log cannot be read.
+/// Why a member's log or an endpoint's report cannot be read.
 #[derive(Debug, thiserror::Error)]
 pub enum LogError {
     /// This control plane does not have the instance's runtime.
-    #[error(
-        "cannot read the member's log, because the instance's Kubernetes namespace is not in the `networks` setting"
-    )]
+    #[error("the instance's Kubernetes namespace is not in the `networks` setting")]
     NoRuntime,
     /// The runtime failed.
     #[error(transparent)]

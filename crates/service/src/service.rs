@@ -64,14 +64,20 @@ pub struct Service {
     pub writer: Arc<dyn DataWriter>,
     /// Reads the logs of members.
     pub logs: Arc<dyn MemberLogs>,
+    /// Asks endpoints about their clients.
+    pub clients: Option<Arc<dyn crate::EndpointClients>>,
     /// Describes where members run. Without it, no instance can be released.
     pub sites: Option<Arc<dyn MemberSites>>,
     /// Where backups are.
     pub storage: Arc<dyn BackupStorage>,
+    /// Knows who changed which key.
+    pub history: Option<Arc<dyn crate::KeyHistory>>,
     /// The buckets that accounts may store backups in.
     pub buckets: AllowedBuckets,
-    /// What may be done with keys of instances through the API.
-    pub key_access: KeyAccess,
+    /// What may be done with keys of instances through the API. `None` allows only root users.
+    pub key_access: Option<KeyAccess>,
+    /// Reads earlier keys, and writes them back.
+    pub past: Option<Arc<dyn crate::PastKeys>>,
     /// Where the audit log is, which is also read from; `None` where none is written.
     pub audit: Option<AuditOptions>,
     /// What members' metrics said over the last two hours.

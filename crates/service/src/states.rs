@@ -75,7 +75,7 @@ impl Subject<'_> {
         let holds = |case| match case {
             Case::HibernationOpen => self.task.is_some_and(|task| task.kind == TaskKind::HibernateInstance),
             Case::MigrationOpen => self.instance.spec.requests.migration.is_some(),
-            Case::SourceLostData => self.status.has_lost_history(),
+            Case::SourceLostData => self.status.can_undo_finish(),
             Case::RestoreChecked => self.status.restore_under_way(self.instance).is_none(),
             _ => applies(case),
         };

@@ -342,10 +342,11 @@ impl Audit {
     fn check_forgotten(&mut self, instance: &Instance, host: &Host) {
         let id = &instance.id;
         let mut found = Vec::new();
-        if !instance.spec.requests.deleting {
+        let is_released = host.released.contains(id);
+        if !instance.spec.requests.deleting && !is_released {
             found.push(format!("{id} is forgotten although nobody deleted it"));
         }
-        if host.has(id) {
+        if host.has(id) && !is_released && instance.spec.hosting.is_hosted() {
             found.push(format!("{id} is forgotten while something of it is left on the machine"));
         }
         if self.status.contains_key(id) || self.others.values().any(|owner| owner == id) {
@@ -354,14 +355,14 @@ impl Audit {
         found.extend(
             self.addresses
                 .iter()
-                .filter(|(_, owner)| *owner == id)
+                .filter(|(_, owner)| *owner == id && !is_released)
                 .map(|(address, _)| format!("{id} is forgotten and still holds {address}")),
         );
         let tasks = self.tasks.values().filter(|task| task.instance == *id);
         found.extend(
             tasks
                 .filter(|task| match task.kind {
-                    TaskKind::DeleteInstance => task.state != TaskState::Done,
+                    TaskKind::DeleteInstance | TaskKind::ReleaseInstance => task.state != TaskState::Done,
                     _ => task.state == TaskState::Process,
                 })
                 .map(|task| format!("{id} is forgotten and its {} is {}", task.kind.as_str(), task.state.as_str())),

@@ -165,7 +165,8 @@ impl Client {
         let (instance_id, snapshot_name) = (id.to_string(), name.to_owned());
         let request = api::RestoreEtcdSnapshotRequest {
             instance_id,
-            snapshot_name,
+            snapshot_name: Some(snapshot_name),
+            point_in_time: None,
             new_instance: None,
             skip_backup: Some(true),
             root_password: None,
@@ -186,11 +187,18 @@ impl Client {
 
     /// Deletes an instance. One that is already gone is no error.
     pub async fn delete(&self, id: &InstanceId) -> Result<(), Error> {
-        let request = api::DeleteEtcdInstanceRequest { instance_id: id.to_string(), discard_data: None };
+        let request = api::DeleteEtcdInstanceRequest { instance_id: id.to_string(), ..Default::default() };
         match self.send::<api::DeleteEtcdInstance>(request).await {
             Err(error) if error.code() == Code::ResourceNotFound => Ok(()),
             done => done,
         }
+    }
+
+    /// Gets the files of a release, and confirms them.
+    pub(crate) async fn release(&self, id: &InstanceId) -> Result<(), Error> {
+        let request = |checksum| api::ReleaseEtcdInstanceRequest { instance_id: id.to_string(), checksum };
+        let files = self.call::<api::ReleaseEtcdInstance>(request(None)).await?;
+        self.send::<api::ReleaseEtcdInstance>(request(files.checksum)).await
     }
 
     /// Asks for a snapshot.
@@ -252,7 +260,11 @@ impl Client {
                     self.0.sim.state().audit.instances.get(id).map(|instance| instance.spec.cluster.version.clone());
                 let [.., newest] = VERSIONS;
                 let next = VERSIONS.into_iter().find(|version| Some(version) > from.as_ref()).unwrap_or(newest);
-                let request = api::UpgradeEtcdInstanceRequest { instance_id, etcd_version: next.to_string() };
+                let request = api::UpgradeEtcdInstanceRequest {
+                    instance_id,
+                    etcd_version: next.to_string(),
+                    ..Default::default()
+                };
                 self.send::<api::UpgradeEtcdInstance>(request).await
             }
             Change::Configure(memory_gib, size) => {
@@ -315,14 +327,19 @@ impl Client {
             Change::Wake => self.send::<api::WakeEtcdInstance>(api::WakeEtcdInstanceRequest { instance_id }).await,
             Change::FinishMigration | Change::ForceFinish => {
                 let force = Some(matches!(change, Change::ForceFinish));
-                self.send::<api::FinishEtcdMigration>(api::FinishEtcdMigrationRequest { instance_id, force }).await
+                self.send::<api::FinishEtcdMigration>(api::FinishEtcdMigrationRequest {
+                    instance_id,
+                    force,
+                    ..Default::default()
+                })
+                .await
             }
             Change::AbortMigration | Change::ForceAbort => {
                 let force = Some(matches!(change, Change::ForceAbort));
                 self.send::<api::AbortEtcdMigration>(api::AbortEtcdMigrationRequest { instance_id, force }).await
             }
             Change::Recover => {
-                let request = api::RecoverEtcdInstanceRequest { instance_id, dry_run: Some(false) };
+                let request = api::RecoverEtcdInstanceRequest { instance_id, dry_run: Some(false), skip_archive: None };
                 self.send::<api::RecoverEtcdInstance>(request).await
             }
             Change::Protect(true) => {
@@ -372,7 +389,8 @@ impl Client {
         let (instance_id, snapshot_name) = (id.to_string(), name.to_owned());
         let request = api::RestoreEtcdSnapshotRequest {
             instance_id,
-            snapshot_name,
+            snapshot_name: Some(snapshot_name),
+            point_in_time: None,
             new_instance,
             skip_backup: None,
             root_password: None,

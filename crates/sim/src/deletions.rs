@@ -14,7 +14,13 @@ use std::{
 use async_trait::async_trait;
 use cetcd_controller::World;
 use cetcd_core::{
-    InstanceId, instance::Security, objects::ObservedObjects, observed::Drift, operation::OperationKind, quorum::quorum,
+    InstanceId,
+    instance::Security,
+    member::{MemberSpec, Start},
+    objects::ObservedObjects,
+    observed::Drift,
+    operation::OperationKind,
+    quorum::quorum,
 };
 use cetcd_runtime::{Error, Layout, Objects};
 pub use cetcd_runtime_kubernetes::model::Bug;
@@ -63,6 +69,20 @@ enum Actor {
 }
 
 impl State {
+    /// A forced start drops the entries beyond the commit index on disk. These scenarios assume the worst: that index lacks
+    /// the last acknowledged write.
+    pub(crate) fn drop_log_tail(&mut self, spec: &MemberSpec) {
+        let Some(model) = &self.host.kubernetes else { return };
+        if spec.start == Start::ForcedWithWholeLog && !model.has_bug(Bug::DropsLogTail) {
+            return;
+        }
+        let acknowledged = self.host.clusters.get(&spec.instance).map_or(0, |cluster| cluster.acknowledged);
+        let member = self.host.members.get_mut(&(spec.instance.clone(), spec.ordinal));
+        if let Some(data) = member.and_then(|member| member.data.as_mut()) {
+            data.index = data.index.min(acknowledged.saturating_sub(1));
+        }
+    }
+
     /// Changes the objects, and lets processes and data follow.
     fn change_objects<T: Default>(&mut self, id: &InstanceId, actor: Actor, change: impl FnOnce(&mut Model) -> T) -> T {
         let Some(before) = self.host.kubernetes.clone() else { return T::default() };

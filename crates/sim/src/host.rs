@@ -74,6 +74,10 @@ pub(crate) struct Host {
     pub divergence: Option<crate::divergence::Model>,
     /// The source of a migration, after it was wiped or restored.
     pub rebuilt: Option<crate::migration::rebuilt::Rebuilt>,
+    /// The last write that an attached cluster kept when it was wiped or rolled back.
+    pub rewound_to: Option<i64>,
+    /// The instances whose members are marked as released.
+    pub released: BTreeSet<InstanceId>,
     pub violations: Vec<String>,
     /// Nothing is due before; 0 where that is not known.
     pub quiet_until: i64,
@@ -454,7 +458,9 @@ impl Host {
                     member.differs |= lacking.contains(&listed.id);
                 }
                 // No member to ask, or none knows it, or it is known to have had more: it ends.
-                (Start::Join | Start::Existing | Start::Forced, _, _) => member.end(now, set_by),
+                (Start::Join | Start::Existing | Start::Forced | Start::ForcedWithWholeLog, _, _) => {
+                    member.end(now, set_by)
+                }
             }
         }
         if let Some(cluster) = cluster {

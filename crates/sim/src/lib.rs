@@ -41,6 +41,7 @@ pub mod migration;
 mod misfortune;
 mod nodes;
 mod older;
+mod reconciler;
 pub mod replicas;
 mod rng;
 mod safety_backup;
@@ -53,6 +54,7 @@ mod snapshot;
 pub mod storage;
 mod tasks;
 mod trace;
+pub mod unmanaged;
 pub mod upkeep;
 
 pub use by_hand::Edit;

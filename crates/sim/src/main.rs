@@ -2,6 +2,7 @@
 //! `--services A..B`; with failing backup storage, `--storage A..B`; with expiry and patching, `--upkeep A..B`;
 //! with a user who follows the suggested commands, `--dead-ends A..B`;
 //! with jobs that hang and full disks, `--jobs A..B`; with deleted Kubernetes objects, `--deletions A..B`;
+//! with attached and released clusters, `--unmanaged A..B`;
 //! with migrations of attached clusters, `--migrations A..B`; with members that lack a write, `--divergence A..B`.
 
 use std::{fmt::Debug, io::Write, ops::Range, process::ExitCode};
@@ -12,10 +13,10 @@ use cetcd_sim::{
     deletions, divergence, jobs, migration, replicas,
     scenario::{self, Options},
     services::{self, Without},
-    storage, upkeep,
+    storage, unmanaged, upkeep,
 };
 
-const USAGE: &str = "usage: cetcd-sim --seed N [--trace] | --seeds A..B | --replicas A..B | --services A..B | --storage A..B | --upkeep A..B | --dead-ends A..B | --jobs A..B | --deletions A..B | --migrations A..B | --divergence A..B";
+const USAGE: &str = "usage: cetcd-sim --seed N [--trace] | --seeds A..B | --replicas A..B | --services A..B | --storage A..B | --upkeep A..B | --dead-ends A..B | --jobs A..B | --deletions A..B | --unmanaged A..B | --migrations A..B | --divergence A..B";
 
 fn main() -> ExitCode {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
@@ -34,6 +35,7 @@ fn main() -> ExitCode {
                 return run_seeds(seeds, "failing storage", |seed, counts| storage::run(seed, Flaw::None, counts));
             }
             "--migrations" => return run_seeds(seeds, "migrations and cut links", migration::run),
+            "--unmanaged" => return run_seeds(seeds, "attached and released clusters", unmanaged::run),
             "--upkeep" => return run_seeds(seeds, "expiry and patching", upkeep::run),
             "--divergence" => {
                 return run_seeds(seeds, "diverging members", |seed, counts| divergence::run(seed, Flaw::None, counts));

@@ -15,7 +15,7 @@ use cetcd_core::{
     external::{Attachment, ExternalMember, ExternalStatus},
     instance::{Security, Spec},
     member::{KeyPair, MemberCertificates, MemberSpec, Start},
-    migration::{Goal, Migration, Stage},
+    migration::{Goal, Migration, Options, Stage},
 };
 use cetcd_service::accounts::ROOT_ACCOUNT;
 use cetcd_store::{
@@ -78,7 +78,7 @@ impl Host {
     }
 }
 
-fn address(number: u8, port: u16) -> SocketAddr {
+pub(crate) fn address(number: u8, port: u16) -> SocketAddr {
     SocketAddr::from(([192, 0, 2, number + 1], port))
 }
 
@@ -87,7 +87,7 @@ fn text(error: impl ToString) -> String {
 }
 
 /// Starts a source of `size` members with peer certificates of `ca`, and waits until it serves.
-fn start_source(sim: &Sim, id: &InstanceId, size: u8, ca: &KeyPair) -> Result<(), String> {
+pub(crate) fn start_source(sim: &Sim, id: &InstanceId, size: u8, ca: &KeyPair) -> Result<(), String> {
     let peers: Vec<String> =
         (0..size).map(|number| format!("node-{number}=https://{}", address(number, 2380))).collect();
     let mut run = Spec::new(VERSIONS[1].clone()).run_config(0);
@@ -156,11 +156,20 @@ fn begin(seed: u64) -> Result<Scenario, String> {
     "subnet-abcd1234".clone_into(&mut spec.cluster.service_subnet_id);
     spec.cluster.subnet_ids = vec!["subnet-abcd1234".to_owned()];
     let peer_address = Some([192, 0, 2, 100].into());
-    spec.requests.migration = Some(Box::new(Migration { generation: 2, source, goal: Goal::Join, peer_address }));
+    spec.requests.migration = Some(Box::new(Migration {
+        generation: 2,
+        source,
+        goal: Goal::Join,
+        peer_address,
+        options: Options::default(),
+    }));
     let (account, region, created_at) = (ROOT_ACCOUNT.to_owned(), REGION.to_owned(), world.clock.now());
     let instance = Instance { id: id.clone(), account, region, created_at, generation: 2, spec };
-    let credentials =
-        PeerCredentials { ca: ca.cert.clone(), identity: PeerIdentity::Authority { signer: ca, chain: String::new() } };
+    let credentials = PeerCredentials {
+        ca: ca.cert.clone(),
+        identity: PeerIdentity::Authority { signer: ca, chain: String::new() },
+        jwt: None,
+    };
     let txn = Txn::new()
         .then(records::put_instance(&instance))
         .then(records::put_status(&id, &status))
@@ -200,7 +209,7 @@ fn cut(scenario: &Scenario, cuts_source: bool) {
 }
 
 /// Runs in bad weather for up to `longest` milliseconds, then crashes the control plane.
-fn stop_anywhere(
+pub(crate) fn stop_anywhere(
     scenario: &mut Scenario,
     longest: u64,
     check: impl Fn(&State, &InstanceId) -> Result<(), String>,

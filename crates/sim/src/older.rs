@@ -77,7 +77,7 @@ impl Sim {
             let has_data = state.host.of(id).any(|(_, member)| member.has_data());
             let was_deleted =
                 before.instances.get(id).is_none_or(|instance| instance.spec.requests.deleting && !has_data);
-            if was_deleted {
+            if was_deleted && !state.host.released.contains(id) {
                 // What it held is not needed.
                 state.host.clusters.remove(id);
                 state.host.formed.remove(id);

@@ -9,7 +9,7 @@ use std::{
 };
 
 use cetcd_controller::{
-    CertificateCache, Metrics, Reconciled, Reconciler, Result, World,
+    CertificateCache, Metrics, Reconciled, Result, World,
     backups::{BackupController, BackupOutcome},
 };
 use cetcd_core::{
@@ -19,6 +19,7 @@ use cetcd_core::{
 
 use crate::{
     Client, Flaw, Sim,
+    reconciler::AnyReconciler,
     sim::State,
     tasks::{Spawner, Task},
 };
@@ -85,8 +86,8 @@ impl Driver {
 }
 
 enum Stage {
-    Idle { reconciler: Box<Reconciler>, wake: i64 },
-    Busy(Task<(Box<Reconciler>, Result<Reconciled>)>),
+    Idle { reconciler: AnyReconciler, wake: i64 },
+    Busy(Task<(AnyReconciler, Result<Reconciled>)>),
 }
 
 /// Whether a snapshot is there, tested, or failed. None is taken of an instance that is gone or does not serve, nor of one
@@ -284,11 +285,11 @@ impl Schedule {
                 BackingUp { stage: BackupStage::Idle { controller, wake: state.now }, last: None }
             });
         }
-        for id in state.audit.instances.keys() {
+        for (id, instance) in &state.audit.instances {
             let wanted = state.audit.wanted.get(id).copied().unwrap_or_default();
             let driver = self.drivers.entry(id.clone()).or_insert_with(|| {
-                let reconciler = Reconciler::new(self.world.clone(), self.metrics.clone(), id.clone());
-                let idle = Stage::Idle { reconciler: Box::new(reconciler), wake: state.now };
+                let reconciler = AnyReconciler::new(&self.sim, self.world.clone(), self.metrics.clone(), instance);
+                let idle = Stage::Idle { reconciler, wake: state.now };
                 Driver { stage: idle, pause: SHORTEST_PAUSE, wanted, last: None, stale: false }
             });
             if driver.wanted != wanted {

@@ -2,7 +2,10 @@
 
 use std::{collections::BTreeMap, fmt};
 
-use cetcd_core::{InstanceId, member::KeyPair};
+use cetcd_core::{
+    InstanceId,
+    member::{JwtKey, KeyPair},
+};
 use serde::{Deserialize, Serialize};
 use zeroize::Zeroizing;
 
@@ -15,6 +18,9 @@ pub struct PeerCredentials {
     pub ca: String,
     /// How hosted members get a certificate that the source trusts.
     pub identity: PeerIdentity,
+    /// The hosted members' key for JWT tokens. It is copied to their certificates, where it outlasts the migration.
+    #[serde(default)]
+    pub jwt: Option<JwtKey>,
 }
 
 /// The origin of the peer certificates that hosted members present during a migration.
@@ -30,6 +36,8 @@ pub enum PeerIdentity {
     },
     /// All members present this certificate.
     Certificate(KeyPair),
+    /// The source uses plain HTTP, and asks for none.
+    Plain,
 }
 
 impl fmt::Debug for PeerCredentials {

@@ -20,7 +20,7 @@
 //! | `/prometheus-status/{prom}` | [`PrometheusStatus`]; of those too that run elsewhere | the controller |
 //! | `/prometheus-secrets/{prom}` | [`PrometheusSecrets`], sealed | the API |
 //! | `/metrics-proxy` | [`MetricsProxy`](crate::metrics_proxy::MetricsProxy), sealed | the controller |
-//! | `auth/accounts/{account}`, `auth/users/{account}/{user}` | an account, a user with the IDs of its key pairs | `cetcd key` and the first start |
+//! | `auth/accounts/{account}`, `auth/users/{account}/{user}` | an account, a user with the IDs of its key pairs | `cetcd account key` and the first start |
 //! | `auth/keys/{secret_id}` | a key pair of the API, its secret key sealed | the same |
 //! | `seal/canary` | a known text, sealed: which master key the store has | [`crate::state`] |
 //! | `/usage/{month}/{account}/{id}` | [`UsageRecord`](cetcd_core::usage::UsageRecord), see [`crate::usage`] | the meter |
@@ -233,6 +233,9 @@ pub struct InstanceCertificates {
     /// The source's peer CA and the certificates from it, during a migration.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub source: Option<crate::migration::SourceTrust>,
+    /// The members' key for JWT tokens, if the instance was migrated from a source that used them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub jwt: Option<cetcd_core::member::JwtKey>,
     /// What a newer release wrote beside them, which survives our rewriting.
     #[serde(flatten)]
     pub unknown: Unknown,
@@ -267,6 +270,7 @@ impl InstanceCertificates {
             downloaded: None,
             user_cas: Vec::new(),
             source: None,
+            jwt: None,
             unknown: Unknown::new(),
         }
     }
@@ -300,6 +304,7 @@ impl InstanceCertificates {
         Some(MemberCertificates {
             ca: self.trusted(),
             peer_ca: self.peers_trusted(),
+            jwt: self.jwt.clone(),
             server,
             peer: for_source.map_or(&pairs.peer, |pair| &pair.peer).clone(),
             peer_client: for_source.map(|pair| pair.peer_client.clone()).unwrap_or_default(),

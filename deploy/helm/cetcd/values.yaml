@@ -52,6 +52,7 @@ createNamespaces: true
 replaceAfter: 5m
 # Let cetcd list and watch nodes. It can then transfer leadership when a node is cordoned. Otherwise, leadership moves only
 # when the pod is evicted. The same ClusterRole lets it see that a network's namespace is gone.
+# Members that share a node are moved to a free one only with this.
 readNodes: true
 # Manage instances from EtcdInstance and EtcdBackup resources.
 customResources: true

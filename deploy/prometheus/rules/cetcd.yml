@@ -78,6 +78,22 @@ groups:
           summary: "Backups failed {{ $value | humanize }} times in the last hour."
           description: "Run `cetcd status` to find the affected instances. Check that the backup storage is reachable and has space."
           runbook: "docs/runbooks.md#cetcdbackupsfail"
+      - alert: CetcdArchiveBehind
+        expr: cetcd_archive_lag_seconds > 90
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "New writes of {{ $labels.instance }} are not being archived."
+          description: "A restore would lose them. Run `cetcd archive status {{ $labels.instance }}` to see the cause, which is usually the backup storage."
+          runbook: "docs/runbooks.md#cetcdarchivebehind"
+      - alert: CetcdArchiveIncomplete
+        expr: cetcd_instance_condition{condition="ArchiveIntact"} == 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "The WAL archive of {{ $labels.instance }} has a gap or another fault."
+          description: "Run `cetcd archive status {{ $labels.instance }}` to see the fault and the periods that can be restored. A gap is reported until it expires."
+          runbook: "docs/runbooks.md#cetcdarchiveincomplete"
       - alert: CetcdCertificateEnds
         expr: cetcd:certificate_left:seconds < 604800
         for: 1h

@@ -74,7 +74,7 @@ groups:
         labels: { severity: info }
         annotations:
           summary: "{{ $labels.member }} has used {{ $value | humanizePercentage }} of its database quota."
-          description: "Delete keys that you no longer need, and check that automatic compaction is enabled."
+          description: "Delete keys that you no longer need, and check that automatic compaction is enabled. `cetcd top {{ $labels.instance }} --keys` shows who writes the most."
           runbook: "docs/runbooks.md#etcdquotaat65"
       - alert: EtcdQuotaAt75
         expr: etcd:quota_used:ratio >= 0.75
@@ -82,7 +82,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.member }} has used {{ $value | humanizePercentage }} of its database quota."
-          description: "Delete keys that you no longer need, and check that automatic compaction is enabled. To raise the quota, up to 8 GiB, run `cetcd settings {{ $labels.instance }} --disk-size GB`."
+          description: "Delete keys that you no longer need, and check that automatic compaction is enabled. To raise the quota, up to 8 GiB, run `cetcd settings {{ $labels.instance }} --disk-size GB`. `cetcd top {{ $labels.instance }} --keys` shows who writes the most."
           runbook: "docs/runbooks.md#etcdquotaat75"
       - alert: EtcdQuotaAt85
         expr: etcd:quota_used:ratio >= 0.85
@@ -90,7 +90,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "{{ $labels.member }} has used {{ $value | humanizePercentage }} of its database quota."
-          description: "Writes fail when the quota is reached. Delete keys now, or raise the quota with `cetcd settings {{ $labels.instance }} --disk-size GB`. The maximum quota is 8 GiB."
+          description: "Writes fail when the quota is reached. Delete keys now, or raise the quota with `cetcd settings {{ $labels.instance }} --disk-size GB`. The maximum quota is 8 GiB. `cetcd top {{ $labels.instance }} --keys` shows who writes the most."
           runbook: "docs/runbooks.md#etcdquotaat85"
       - alert: EtcdSlowFsync
         expr: etcd:wal_fsync_seconds:p99 > 0.5
@@ -98,7 +98,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "The p99 WAL fsync latency of {{ $labels.member }} is {{ $value | humanizeDuration }}."
-          description: "etcd recommends less than 10 ms. Use a faster disk, or move other workloads off this disk."
+          description: "etcd recommends less than 10 ms. Use a faster disk, or move other workloads off this disk. `cetcd slow {{ $labels.instance }}` shows the slow requests and their clients."
           runbook: "docs/runbooks.md#etcdslowfsync"
       - alert: EtcdSlowCommit
         expr: etcd:backend_commit_seconds:p99 > 0.25
@@ -106,7 +106,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "The p99 backend commit latency of {{ $labels.member }} is {{ $value | humanizeDuration }}."
-          description: "etcd recommends less than 25 ms. Use a faster disk, or move other workloads off this disk."
+          description: "etcd recommends less than 25 ms. Use a faster disk, or move other workloads off this disk. `cetcd slow {{ $labels.instance }}` shows the slow requests and their clients."
           runbook: "docs/runbooks.md#etcdslowcommit"
       - alert: EtcdPeersFar
         expr: etcd:peer_round_trip_seconds:p99 > 0.15

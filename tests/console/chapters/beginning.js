@@ -1,4 +1,4 @@
-// The first visit, and a cluster made with the wizard.
+// The first visit, and a cluster made with the form.
 'use strict';
 
 const assert = require('node:assert/strict');
@@ -31,52 +31,49 @@ chapter('signing in leads to where one wanted to go, and says so where nothing i
   await page.keyboard.press('Enter');
   await page.getByRole('heading', { name: 'Instance etcd-abcd1234 not found' }).waitFor();
   await page.getByRole('link', { name: 'Back to instances' }).click();
-  await page.getByRole('heading', { name: 'No instances in this region yet' }).waitFor();
+  await page.getByRole('heading', { name: 'No instances yet' }).waitFor();
   await isSound(page, 'the empty list');
 });
 
-chapter('the wizard makes a cluster and shows its five steps', async ({ page }) => {
+chapter('the form makes a cluster and shows its five steps', async ({ page }) => {
   await page.getByRole('link', { name: 'Create instance' }).first().click();
   await page.getByLabel('Name').waitFor();
-  await page.getByRole('button', { name: 'Next' }).click();
+  await page.getByRole('button', { name: 'Create', exact: true }).click();
   await page.getByText('This field is required').waitFor();
   await page.getByLabel('Name').fill('x'.repeat(61));
   await page.getByText('Enter at most 60 characters').waitFor();
-  await isSound(page, 'the wizard with a mistake');
+  await isSound(page, 'the form with a mistake');
   await page.getByLabel('Name').fill(NAME);
-  await page.getByLabel('Version').selectOption(process.env.CETCD_TEST_ETCD_VERSION);
   await picture(page, 'create');
-  await page.getByRole('button', { name: 'Next' }).click();
+  await page.getByText('Advanced', { exact: true }).click();
+  await page.getByLabel('Version').selectOption(process.env.CETCD_TEST_ETCD_VERSION);
   for (const subnet of ['subnet-abcd1234', 'subnet-abcd2345', 'subnet-abcd3456']) {
     assert.ok(await page.getByLabel(subnet, { exact: false }).last().isChecked(), subnet);
   }
-  await page.getByRole('button', { name: 'Next' }).click();
   await page.getByLabel('History to keep', { exact: true }).fill('1 hour');
   await page.getByText('Enter a number above 0, or a duration').waitFor();
   await page.getByLabel('History to keep', { exact: true }).fill('1h');
   await page.getByLabel('Prometheus', { exact: true }).selectOption('new');
   await page.getByLabel('Metrics retention (days)').fill('3651');
   await page.getByText('Enter a whole number from 1 to 3650').waitFor();
-  assert.equal(await page.getByText('This field is required').count(), 0, 'nobody has been asked for a password yet');
-  await page.getByRole('button', { name: 'Next' }).click();
+  // A mistake in the closed section opens it.
+  await page.getByText('Advanced', { exact: true }).click();
+  await page.getByRole('button', { name: 'Create', exact: true }).click();
   await page.getByText('This field is required').waitFor(); // the password
-  await isSound(page, 'the wizard with a new Prometheus');
+  await isSound(page, 'the form with a new Prometheus');
   await page.getByLabel('Metrics retention (days)').fill('3');
   await page.getByLabel('Grafana password').fill('correct horse');
   await page.getByText('This server runs no Grafana').waitFor();
-  await page.getByRole('button', { name: 'Next' }).click();
-  await page.getByText('tolerates 1 down').waitFor();
-  await page.getByText('New, with 3-day retention').waitFor();
-  assert.ok(!(await page.locator('main').innerHTML()).includes('correct horse'), 'the password is shown');
-  await isSound(page, 'the review');
+  await page.getByText('Show this request as code').click();
+  await page.getByText('"DataRetention": 3').waitFor();
+  assert.ok(!(await page.locator('main').innerText()).includes('correct horse'), 'the password is shown');
+  await isSound(page, 'the request as code');
   await page.getByRole('button', { name: 'Create', exact: true }).click();
   if (!PROMETHEUS) {
     // The server has no binary to run: the page says what the API says of it, and goes on without.
     await page.getByRole('alert').getByText('the server has no Prometheus binary').waitFor();
     await page.getByRole('alert').getByText('UnsupportedOperation').waitFor();
-    await page.getByRole('button', { name: 'Options' }).click();
     await page.getByLabel('Prometheus', { exact: true }).selectOption('none');
-    await page.getByRole('button', { name: 'Next' }).click();
     await page.getByRole('button', { name: 'Create', exact: true }).click();
   }
   await page.waitForURL(/\/instances\/etcd-[a-z0-9]{8}$/);
@@ -108,13 +105,13 @@ chapter('the Prometheus that was made with it reads all of its members', async (
   await page.keyboard.press('Escape');
 }, absent);
 
-chapter('the wizard offers it to the next instance', async ({ page, id }) => {
+chapter('the form offers it to the next instance', async ({ page, id }) => {
   const made = await setting('Prometheus').locator('[data-value]').innerText();
   await page.goto(`${ORIGIN}/instances/new`);
   await page.getByLabel('Name').fill('another');
-  for (let step = 0; step < 2; step++) await page.getByRole('button', { name: 'Next' }).click();
+  await page.getByText('Advanced', { exact: true }).click();
   await page.getByLabel('Prometheus', { exact: true }).selectOption(made);
-  await page.getByRole('button', { name: 'Next' }).click();
-  await page.getByRole('definition').getByText(made).waitFor();
+  await page.getByText('Show this request as code').click();
+  await page.getByRole('tabpanel').getByText(made).waitFor();
   await page.goto(`${ORIGIN}/instances/${id}`);
 }, absent);

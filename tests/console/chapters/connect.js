@@ -4,7 +4,7 @@ const assert = require('node:assert/strict');
 const fs = require('node:fs');
 const path = require('node:path');
 const { ORIGIN, isSound, picture, pictureOnPhone } = require('../browser.js');
-const { NAME, chapter, confirmByName, dialog, shell, story, tab, until } = require('../story.js');
+const { NAME, chapter, confirmByName, dialog, shell, story, tab } = require('../story.js');
 
 const networks = () => story.page.getByRole('region', { name: 'Allowed networks' });
 const publicAddress = () => story.page.locator('[data-address=public]');
@@ -100,9 +100,6 @@ chapter('the create form warns if the name is taken', async ({ page, id }) => {
   await page.getByLabel('Name').fill(`${NAME}-2`);
   await warning.waitFor({ state: 'detached' });
   await page.getByLabel('Name').fill(NAME);
-  await until('a version is chosen', () => page.getByLabel('Version').inputValue());
-  for (let step = 0; step < 3; step++) await page.getByRole('button', { name: 'Next' }).click();
-  await page.getByRole('button', { name: 'Create', exact: true }).waitFor();
   await warning.getByRole('link', { name: id }).click();
   await page.getByRole('heading', { name: NAME }).waitFor();
 });

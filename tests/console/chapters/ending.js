@@ -19,7 +19,7 @@ chapter('a deletion needs the name, and the cluster is gone', async ({ page, id 
   await picture(page, 'delete');
   await page.getByLabel(`Type ${NAME} to confirm`).fill(NAME);
   await confirm.click();
-  await page.getByRole('heading', { name: 'No instances in this region yet' }).waitFor();
+  await page.getByRole('heading', { name: 'No instances yet' }).waitFor();
   assert.equal(memberProcess(`${id}-etcd-0`), undefined);
 });
 
@@ -40,7 +40,7 @@ chapter('a snapshot file is imported, and another file is refused', async ({ pag
   await page.getByRole('region', { name: 'Danger zone' }).getByRole('button', { name: 'Delete instance' }).click();
   await page.getByLabel('Type moved to confirm').fill('moved');
   await page.getByTestId('confirm').click();
-  await page.getByRole('heading', { name: 'No instances in this region yet' }).waitFor();
+  await page.getByRole('heading', { name: 'No instances yet' }).waitFor();
 });
 
 chapter('signing out forgets the key', async ({ page }) => {

@@ -46,7 +46,7 @@ chapter('it is all there in Chinese, in the dark and on a phone', async ({ id })
   }
   await phone.goto(`${ORIGIN}/instances/new`);
   await phone.getByLabel('名称').fill('订单');
-  for (let step = 0; step < 2; step++) await phone.getByRole('button', { name: '下一步' }).click();
+  await phone.getByText('高级设置').click();
   await phone.getByLabel('Prometheus 监控').selectOption('new');
   await phone.getByLabel('数据保留天数').fill('0');
   await isSound(phone, 'the choice of a Prometheus in Chinese, dark, 390 pixels');

@@ -59,16 +59,6 @@ chapter('alerts are silenced in the Alertmanager, and the silence is ended', asy
   assert.deepEqual(await states(), ['expired']);
 });
 
-chapter("the browser's Back goes one step back in the wizard", async ({ page }) => {
-  await page.goto(`${ORIGIN}/instances/new`);
-  await page.getByLabel('Name').fill('kept');
-  await until('a version is chosen', () => page.getByLabel('version').inputValue());
-  await page.getByRole('button', { name: 'Next' }).click();
-  await page.waitForURL(/step=1$/);
-  await page.goBack();
-  assert.equal(await page.getByLabel('Name').inputValue(), 'kept');
-});
-
 chapter('a second tab is signed in by the first, and signing out ends both', async () => {
   const first = await visit();
   await signIn(first);

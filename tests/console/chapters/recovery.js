@@ -18,6 +18,9 @@ chapter('a lost quorum is recovered from through the dialog, which tells first w
   await banner.getByRole('button', { name: 'Force recovery' }).waitFor();
   await page.locator('[data-condition=Quorum] .advice code').first().waitFor();
   assert.doesNotMatch(await page.locator('main').innerText(), /`/);
+  await members().getByText('Data lost').nth(1).waitFor();
+  await page.locator(`[data-member=${survivor}]`).getByText('Up, no quorum').waitFor();
+  assert.equal(await page.locator('.condition-bad').first().getAttribute('data-condition'), 'Quorum');
   await isSound(page, 'the outage');
   await picture(page, 'outage');
   await pictureOnPhone(page, 'outage-phone');

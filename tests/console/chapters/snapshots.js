@@ -19,7 +19,7 @@ chapter('a snapshot is taken, and passes its restore test', async ({ page }) => 
   const row = snapshot('before-the-change');
   await row.locator('[data-status=done]').waitFor();
   await row.and(page.locator('[data-proof=passed]')).waitFor();
-  await row.getByRole('button', { name: 'Verify' }).click();
+  await row.getByRole('button', { name: 'Test restore' }).click();
   await page.getByTestId('confirm').click();
   await dialog().waitFor({ state: 'detached' });
   await row.getByRole('button', { name: 'before-the-change' }).click();

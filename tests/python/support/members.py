@@ -34,9 +34,9 @@ def member_processes(server, instance):
 
 
 def client_url(process):
-    """The member's own URL. A pod listens on all addresses, and advertises its Service first."""
+    """The member's own URL. A pod listens on all addresses, and its peer URL has the address of its Service."""
     listen = process.flag("listen-client-urls")
-    urls = (process.flag("advertise-client-urls") if "//0.0.0.0:" in listen else listen).split(",")
+    urls = (process.flag("initial-advertise-peer-urls").replace(":2380", ":2379") if "//0.0.0.0:" in listen else listen).split(",")
     return next(url for url in urls if url.startswith("https://"))
 
 

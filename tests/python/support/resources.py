@@ -28,9 +28,24 @@ class Resources(Kubectl):
             ]
 
         try:
-            return until(f"{type_} of {name} is {reason}", found, patience)[0]["message"]
+            return until(f"{type_} of {name} is {reason}", found, patience, 0.5)[0]["message"]
         except AssertionError as error:
             raise AssertionError(f"{error}: {self.status(name, kind)}") from None
+
+    def edit(self, name, **spec):
+        self.patch("etcdinstance", name, {"spec": spec})
+
+    def advice(self, name, words, patience=60):
+        """Waits until the resource is not ready and its message has `words`, and returns that message."""
+
+        def found():
+            ready = self.status(name).get("conditions", [{}])[0]
+            return ready.get("status") == "False" and words in ready["message"] and ready["message"]
+
+        try:
+            return until(f"{name} names {words}", found, patience, 1)
+        except AssertionError as error:
+            raise AssertionError(f"{error}: {self.status(name)}") from None
 
     def instance_id(self, name):
         return until(f"{name} has an instance", lambda: self.status(name).get("instanceId"), 60)

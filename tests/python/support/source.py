@@ -43,11 +43,11 @@ class Pki:
     def _openssl(self, command):
         subprocess.run(["openssl", *command.split()], cwd=self.folder, check=True, capture_output=True)
 
-    def issue(self, name):
+    def issue(self, name, subject=None):
         """Writes NAME.crt and NAME.key, valid for a year. A name that ends in `client` gets a client certificate."""
         usage = "clientAuth" if name.endswith("client") else f"serverAuth,clientAuth\nsubjectAltName={self.names}"
         (self.folder / "extensions").write_text(f"keyUsage=digitalSignature,keyEncipherment\nextendedKeyUsage={usage}\n")
-        self._openssl(f"req -newkey rsa:2048 -nodes -subj /CN=kube-etcd-{name} -keyout {name}.key -out request")
+        self._openssl(f"req -newkey rsa:2048 -nodes -subj {subject or '/CN=kube-etcd-' + name} -keyout {name}.key -out request")
         self._openssl(f"x509 -req -in request -CA ca.crt -CAkey ca.key -CAcreateserial -days 365 -extfile extensions -out {name}.crt")
 
     def flags(self, name="healthcheck-client"):

@@ -2,7 +2,6 @@
 
 export const common = {
   // Common
-  'common.back': 'Back',
   'common.cancel': 'Cancel',
   'common.close': 'Close',
   'common.copied': 'Copied',
@@ -25,6 +24,7 @@ export const common = {
   'nav.skip': 'Skip to content',
   'nav.tasks': 'Tasks',
   'nav.users': 'Users',
+  'nav.otherRegion': 'Missing an instance?',
   'theme.dark': 'Dark',
   'theme.label': 'Theme: {now}. Click to change',
   'theme.light': 'Light',
@@ -37,14 +37,14 @@ export const common = {
   'signIn.intro': 'The console signs each API request in your browser. Your secret key is never sent to the server.',
   'signIn.keep': 'Stay signed in until the last tab is closed',
   'signIn.orKey': 'Or use a key pair:',
-  'signIn.refused': 'The server no longer accepts your key. Sign in again.',
+  'signIn.refused': 'Your sign-in has expired, or the server no longer accepts your key. Sign in again.',
   'signIn.submit': 'Sign in',
   'signIn.title': 'Sign in to cetcd',
-  'signIn.where':
-    "The key pair and region are in credentials.env in the server's data directory. To create another pair, run cetcd key create.",
+  'signIn.where': "The first key pair is in credentials.env in the server's data directory.",
 
   // Errors and what to do
   'signIn.with': 'Sign in with {name}',
+  'signIn.link': 'Run `cetcd console` to get a link that signs you in, or sign in below.',
   'error.away':
     'Cannot reach the cetcd server. Clusters keep serving, but they are not repaired while the server is down. Run cetcd doctor on the server. This page may be out of date and will keep retrying.',
   'error.noPage': 'Page not found',

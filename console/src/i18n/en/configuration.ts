@@ -72,7 +72,6 @@ export const configuration = {
   'watching.by': 'Monitored by',
   'watching.hint': "Prometheus stores the members' metrics and evaluates alert rules.",
   'watching.new': 'Create a new Prometheus',
-  'watching.newFor': 'New, with {days}-day retention',
   'watching.noGrafana': 'This server runs no Grafana. The API requires a user and password, but they are only stored.',
   'watching.none': 'None',
   'watching.password': 'Grafana password',

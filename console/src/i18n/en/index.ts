@@ -1,13 +1,16 @@
 // English, a file for each topic. The Chinese files have the same keys: their types are made from these.
 
 import { api } from './api'
+import { archive } from './archive'
 import { common } from './common'
 import { configuration } from './configuration'
 import { connect } from './connect'
 import { external } from './external'
+import { history } from './history'
 import { instance } from './instance'
 import { instances } from './instances'
 import { keys } from './keys'
+import { load } from './load'
 import { migration } from './migration'
 import { operations } from './operations'
 import { outage } from './outage'
@@ -33,5 +36,8 @@ export const en = {
   ...release,
   ...api,
   ...users,
+  ...archive,
+  ...history,
+  ...load,
   ...words,
 }

@@ -7,8 +7,7 @@ export const instance = {
   'instance.connect': 'Connect',
   'instance.events': 'Events',
   'instance.gone': 'Instance {id} not found',
-  'instance.goneHint':
-    'The instance may have been deleted, or it may be in another region. You can switch regions at the top of the page.',
+  'instance.goneHint': 'The instance may be in another region. If it was deleted, the list of instances offers its remaining backups.',
   'instance.keys': 'Keys',
   'instance.overview': 'Overview',
   'instance.snapshots': 'Snapshots',

@@ -55,4 +55,17 @@ export const migration = {
   'migration.title': 'Migration to hosted members',
   'migration.voter': 'Voter',
   'migration.warned': 'The preflight check passed. Read these warnings before you start.',
+  'migration.plain': "The source's members use plain HTTP between them",
+  'migration.plainHint': 'Peer traffic is neither encrypted nor authenticated until the migration is finished.',
+  'migration.peerNetworks': 'Other addresses of the source',
+  'migration.peerNetworksHint':
+    'The addresses or networks that its members connect from, besides those in their peer URLs.',
+  'migration.quotaHint': "Needed if the source's metrics cannot be read.",
+  'migration.metricsUrls': 'Metrics URLs',
+  'migration.metricsUrlsHint':
+    'Needed if the source serves metrics on neither its client port nor port 2381 or 2382. Separate them with commas.',
+  'migration.jwtKey': 'JWT signing key (PEM)',
+  'migration.jwtKeyHint': "With the source's key, tokens are valid on both sides. The hosted members keep it.",
+  'migration.noLearner': 'Leave no learner waiting (for k3s, RKE2 and kubeadm join)',
+  'migration.discardV2': 'Accept the loss of the v2 data, which no backup contains',
 }

@@ -3,7 +3,6 @@
 import type { common as en } from '../en/common'
 
 export const common: Record<keyof typeof en, string> = {
-  'common.back': '上一步',
   'common.cancel': '取消',
   'common.close': '关闭',
   'common.copied': '已复制',
@@ -26,6 +25,7 @@ export const common: Record<keyof typeof en, string> = {
   'nav.skip': '跳到正文',
   'nav.tasks': '任务',
   'nav.users': '用户',
+  'nav.otherRegion': '找不到实例？',
   'theme.dark': '深色',
   'theme.label': '主题：{now}，点击切换',
   'theme.light': '浅色',
@@ -36,12 +36,13 @@ export const common: Record<keyof typeof en, string> = {
   'signIn.intro': '控制台在浏览器中对每个 API 请求签名。您的 SecretKey 不会发送到服务器。',
   'signIn.keep': '在关闭所有标签页之前保持登录',
   'signIn.orKey': '或使用密钥对：',
-  'signIn.refused': '服务器不再接受您的密钥。请重新登录。',
+  'signIn.refused': '登录已过期，或服务器不再接受您的密钥。请重新登录。',
   'signIn.submit': '登录',
   'signIn.title': '登录 cetcd',
-  'signIn.where': '密钥对和地域位于服务器数据目录的 credentials.env 中。如需新建密钥对，请执行 cetcd key create。',
+  'signIn.where': '第一个密钥对位于服务器数据目录的 credentials.env 中。',
 
   'signIn.with': '使用 {name} 登录',
+  'signIn.link': '执行 `cetcd console` 可获取直接登录的链接，也可以在下方登录。',
   'error.away': '无法连接 cetcd 服务器。集群仍在提供服务，但服务器停止期间不会自动修复。请在服务器上执行 cetcd doctor。本页内容可能已过时，页面会持续重试。',
   'error.noPage': '页面不存在',
   'error.unexpected': '页面发生意外错误',

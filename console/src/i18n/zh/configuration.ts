@@ -70,7 +70,6 @@ export const configuration: Record<keyof typeof en, string> = {
   'watching.by': '使用的 Prometheus',
   'watching.hint': 'Prometheus 保存成员的指标并评估告警规则。',
   'watching.new': '新建 Prometheus',
-  'watching.newFor': '新建，数据保留 {days} 天',
   'watching.noGrafana': '此服务未运行 Grafana。API 要求填写用户名和密码，但它们仅被保存，不会使用。',
   'watching.none': '无',
   'watching.password': 'Grafana 密码',

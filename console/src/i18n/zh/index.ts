@@ -2,13 +2,16 @@
 
 import type { Table } from '..'
 import { api } from './api'
+import { archive } from './archive'
 import { common } from './common'
 import { configuration } from './configuration'
 import { connect } from './connect'
 import { external } from './external'
+import { history } from './history'
 import { instance } from './instance'
 import { instances } from './instances'
 import { keys } from './keys'
+import { load } from './load'
 import { migration } from './migration'
 import { operations } from './operations'
 import { outage } from './outage'
@@ -34,5 +37,8 @@ export const zh: Table = {
   ...release,
   ...api,
   ...users,
+  ...archive,
+  ...history,
+  ...load,
   ...words,
 }

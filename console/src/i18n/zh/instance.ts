@@ -8,7 +8,7 @@ export const instance: Record<keyof typeof en, string> = {
   'instance.connect': '连接',
   'instance.events': '事件',
   'instance.gone': '未找到实例 {id}',
-  'instance.goneHint': '该实例可能已被删除，或位于其他地域。可在页面顶部切换地域。',
+  'instance.goneHint': '该实例可能在其他地域。如果已被删除，可在实例列表中找到其保留的备份。',
   'instance.keys': '键',
   'instance.overview': '概览',
   'instance.snapshots': '快照',

@@ -1,6 +1,7 @@
 // The instance's usage and cost, and the renewal of a prepaid period.
 
 import { useState } from 'react'
+import { useFeature } from '../../api/features'
 import { useRead } from '../../api/queries'
 import { useHasAction } from '../../api/schema'
 import { useT } from '../../i18n'
@@ -15,7 +16,8 @@ export function Charge({ instance: { InstanceId: id } }: State) {
   const isKnown = useHasAction('DescribeEtcdUsage')
   const charge = useRead('DescribeEtcdCharge', { InstanceId: id }, { enabled: isKnown }).data
   const usage = useRead('DescribeEtcdUsage', { InstanceIds: [id], Limit: 1 }, { enabled: isKnown }).data
-  if (!charge) return null
+  const hasBilling = useFeature('Billing')
+  if (!charge || !(hasBilling || charge.ExpiresAt)) return null
   const total = usage?.Total
   const cost =
     total?.Cost !== null && total?.Cost !== undefined

@@ -11,6 +11,7 @@ import { Alert } from '../../ui/Notice'
 import { Select } from '../../ui/Select'
 import { numberOf } from '../../ui/useForm'
 import { SIZES } from '../create/request'
+import { DiscardV2 } from '../external/DiscardV2'
 import { SubnetChoice } from '../SubnetChoice'
 import { type Config, Editor, Setting, type State } from './Setting'
 
@@ -84,24 +85,28 @@ export function Version({ instance: { Version: version } }: State) {
 function VersionEditor({ version, targets }: { version: string; targets: string[] }) {
   const t = useT()
   const [chosen, choose] = useState(targets[0] ?? '')
+  const [discardsV2, setDiscardsV2] = useState(false)
   return (
     <Editor
       action="UpgradeEtcdInstance"
-      request={{ EtcdVersion: chosen }}
+      request={{ EtcdVersion: chosen, DiscardV2Data: discardsV2 }}
       hint={t('upgrade.hint')}
       submit={t('upgrade.submit')}
     >
       {() => (
-        <Field label={t('upgrade.to', { version })}>
-          {(control) => (
-            <Select
-              {...control}
-              value={chosen}
-              onChange={choose}
-              choices={targets.map((value) => ({ value, label: value }))}
-            />
-          )}
-        </Field>
+        <>
+          <Field label={t('upgrade.to', { version })}>
+            {(control) => (
+              <Select
+                {...control}
+                value={chosen}
+                onChange={choose}
+                choices={targets.map((value) => ({ value, label: value }))}
+              />
+            )}
+          </Field>
+          <DiscardV2 checked={discardsV2} onChange={setDiscardsV2} />
+        </>
       )}
     </Editor>
   )

@@ -2,16 +2,19 @@
 
 import type { CreateEtcdInstanceRequest, EtcdCaInput } from '../../api/types'
 import { given, numberOf } from '../../ui/useForm'
+import { parseNetworks } from '../connect/networks'
 import { NONE, toMonitorSettings, UNWATCHED, type Watch } from '../prometheus'
 
 export const SIZES = [1, 3, 5, 7, 9]
 
-/** What the wizard's fields hold: texts as typed. */
+/** What the form's fields hold: texts as typed. */
 export interface Draft {
   name: string
   description: string
   version: string
   size: number
+  /** The networks that may connect, or `undefined` for no public address. */
+  networks: string | undefined
   vpc: string
   serviceSubnet: string
   subnets: string[]
@@ -34,6 +37,7 @@ export const EMPTY: Draft = {
   description: '',
   version: '',
   size: 3,
+  networks: undefined,
   vpc: '',
   serviceSubnet: '',
   subnets: [],
@@ -76,26 +80,13 @@ export function toRequest(draft: Draft): CreateEtcdInstanceRequest {
     Size: draft.size,
     ...given({ Description: draft.description, DiskSize: numberOf(draft.diskSize) }),
     ...given({ ClientCa: draft.https && draft.ca ? given({ ...draft.ca }) : undefined }),
+    ...(draft.networks === undefined ? {} : { AllowedNetworks: parseNetworks(draft.networks) }),
     AdvancedSettings: advanced,
     DeletionProtection: draft.protection,
   } as CreateEtcdInstanceRequest
 }
 
-/** The paths that each step of the wizard asks for. */
-export const STEPS = [
-  { key: 'cluster', paths: ['Name', 'Description', 'EtcdVersion', 'Size'] },
-  { key: 'network', paths: ['VpcId', 'ServiceSubnetId', 'SubnetIds', 'AdvancedSettings.CustomDomains', 'AdvancedSettings.CustomIPs'] },
-  { key: 'options', paths: ['AdvancedSettings', 'ClientCa', 'DiskSize', 'DeletionProtection'] },
-  { key: 'review', paths: [] },
-] as const
-
-/** The step that asks for `path`: the one with the longest path that leads to it. */
-export function stepOf(path: string): number {
-  let best = { step: 0, length: -1 }
-  STEPS.forEach((step, index) => {
-    for (const known of step.paths)
-      if ((path === known || path.startsWith(`${known}.`)) && known.length > best.length)
-        best = { step: index, length: known.length }
-  })
-  return best.step
+/** Whether the field for a path of the request is under "Advanced". */
+export function isAdvanced(path: string): boolean {
+  return !/^(Name|Size|AllowedNetworks)\b/.test(path)
 }

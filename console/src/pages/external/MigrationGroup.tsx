@@ -1,16 +1,19 @@
 // The part of the Configuration tab that starts, shows, finishes and aborts a migration.
 
 import { useState } from 'react'
-import { useHealth } from '../../api/queries'
+import { CALM, useRead } from '../../api/queries'
 import { useT } from '../../i18n'
 import { Field } from '../../ui/Field'
 import { Input } from '../../ui/Input'
 import { Prose } from '../../ui/Prose'
+import { Failure } from '../../ui/States'
 import { Table } from '../../ui/Table'
 import { Checkbox } from '../../ui/td'
+import { Warnings } from '../../ui/Warnings'
 import { Editor, Setting, SettingGroup } from '../configuration/Setting'
 import { useShownInstance } from '../instance/context'
 import { Reason } from '../Reason'
+import { DiscardV2 } from './DiscardV2'
 import { isExternal } from './external'
 import { isOpen } from './migration'
 import { StartMigration } from './StartMigration'
@@ -20,12 +23,9 @@ export function MigrationGroup() {
   const t = useT()
   const instance = useShownInstance()
   const migration = useMigration(instance.InstanceId)
-  const conditions = useHealth(instance.InstanceId).data?.Conditions
-  const hasLostData = conditions?.some((one) => one.Type === 'HistoryKept' && !one.Holds)
   const canStart = isExternal(instance)
   if (!migration || (migration.State === 'none' && !canStart)) return null
   const { State, Members, NextSteps } = migration
-  const canEnd = isOpen(State) && (State !== 'finishing' || hasLostData)
   return (
     <SettingGroup title={t('migration.title')}>
       <Setting
@@ -60,7 +60,7 @@ export function MigrationGroup() {
           ]}
         />
       )}
-      {canEnd && (
+      {isOpen(State) && (
         <>
           <Setting
             title={t('migration.finish')}
@@ -96,20 +96,34 @@ export function MigrationGroup() {
 
 function EndEditor({ action, hint, force, submit }: { action: string; hint: string; force: string; submit: string }) {
   const t = useT()
-  const { Name } = useShownInstance()
+  const { Name, InstanceId } = useShownInstance()
+  const finishes = action === 'FinishEtcdMigration'
+  const clients = useRead(
+    'DescribeEtcdMigration',
+    { InstanceId, CountClients: true },
+    { enabled: finishes, interval: CALM },
+  )
+  const [discardsV2, setDiscardsV2] = useState(false)
   const [isForced, setForced] = useState(false)
   const [typed, setTyped] = useState('')
   return (
     <Editor
       action={action}
-      request={{ Force: isForced }}
+      request={{ Force: isForced, ...(discardsV2 ? { DiscardV2Data: true } : {}) }}
       hint={hint}
       submit={submit}
       danger
-      disabled={typed.trim() !== Name}
+      disabled={typed.trim() !== Name || clients.isLoading}
     >
       {() => (
         <>
+          {finishes && (
+            <>
+              {clients.error && <Failure error={clients.error} />}
+              <Warnings texts={clients.data?.Warnings} />
+              <DiscardV2 checked={discardsV2} onChange={setDiscardsV2} />
+            </>
+          )}
           <Field label={t('confirm.type', { name: Name })}>
             {(control) => (
               <Input {...control} value={typed} onChange={setTyped} autoComplete="off" spellCheck={false} />

@@ -6,11 +6,11 @@ import { useT } from '../../i18n'
 import { Field } from '../../ui/Field'
 import { Input, Textarea } from '../../ui/Input'
 import { Alert, showInDialog } from '../../ui/Notice'
-import { Prose } from '../../ui/Prose'
 import { Select } from '../../ui/Select'
 import { Failure } from '../../ui/States'
 import { Button, Checkbox } from '../../ui/td'
 import { type Form, focusFirstProblem } from '../../ui/useForm'
+import { Warnings } from '../../ui/Warnings'
 import { Editor } from '../configuration/Setting'
 import { useShownInstance } from '../instance/context'
 import { NO_START, type Start, startParameters } from './migration'
@@ -51,7 +51,7 @@ export function StartMigration() {
   const result = checked?.start === start ? checked : undefined
   const hasCertificate = start.certificate.trim() !== ''
   const request = startParameters(start)
-  const bind = (field: Exclude<keyof Start, 'sharesCa'>) => ({
+  const bind = (field: Exclude<keyof Start, 'sharesCa' | 'plainPeers' | 'noWaitingLearner'>) => ({
     value: start[field],
     onChange: (text: string) => setStart({ ...start, [field]: text }),
   })
@@ -86,31 +86,63 @@ export function StartMigration() {
     >
       {(form) => (
         <>
-          {PEM_FIELDS.map(({ field, path, label, hint }) => (
-            <Field key={field} label={t(label)} hint={t(hint)} problem={form.problem(path)} required={field === 'ca'}>
-              {(control) => <Textarea {...control} {...bind(field)} rows={2} className="mono" spellCheck={false} />}
-            </Field>
-          ))}
-          <Field
-            label={t(hasCertificate ? 'migration.peerKey' : 'migration.caKey')}
-            hint={t(start.sharesCa && !hasCertificate ? 'migration.keyKept' : 'migration.keyDeleted')}
-            problem={form.problem('PeerCredentials.Key')}
-            required
-          >
-            {(control) => (
-              <Textarea {...control} {...bind('key')} rows={2} className="mono" spellCheck={false} autoComplete="off" />
-            )}
-          </Field>
-          {!hasCertificate && (
-            <Checkbox checked={start.sharesCa} onChange={(sharesCa: boolean) => setStart({ ...start, sharesCa })}>
-              {t('migration.clientCa')}
-            </Checkbox>
+          <Checkbox checked={start.plainPeers} onChange={(plainPeers: boolean) => setStart({ ...start, plainPeers })}>
+            {t('migration.plain')}
+          </Checkbox>
+          {start.plainPeers ? (
+            <>
+              <Alert theme="warning" message={t('migration.plainHint')} />
+              <Field
+                label={t('migration.peerNetworks')}
+                hint={t('migration.peerNetworksHint')}
+                problem={form.problem('PeerAllowedCidrs')}
+              >
+                {(control) => <Input {...control} {...bind('peerNetworks')} />}
+              </Field>
+            </>
+          ) : (
+            <>
+              {PEM_FIELDS.map(({ field, path, label, hint }) => (
+                <Field
+                  key={field}
+                  label={t(label)}
+                  hint={t(hint)}
+                  problem={form.problem(path)}
+                  required={field === 'ca'}
+                >
+                  {(control) => <Textarea {...control} {...bind(field)} rows={2} className="mono" spellCheck={false} />}
+                </Field>
+              ))}
+              <Field
+                label={t(hasCertificate ? 'migration.peerKey' : 'migration.caKey')}
+                hint={t(start.sharesCa && !hasCertificate ? 'migration.keyKept' : 'migration.keyDeleted')}
+                problem={form.problem('PeerCredentials.Key')}
+                required
+              >
+                {(control) => (
+                  <Textarea
+                    {...control}
+                    {...bind('key')}
+                    rows={2}
+                    className="mono"
+                    spellCheck={false}
+                    autoComplete="off"
+                  />
+                )}
+              </Field>
+              {!hasCertificate && (
+                <Checkbox checked={start.sharesCa} onChange={(sharesCa: boolean) => setStart({ ...start, sharesCa })}>
+                  {t('migration.clientCa')}
+                </Checkbox>
+              )}
+            </>
           )}
           <div className="row">
             <Field
               label={t('migration.peerAddress')}
               hint={t('migration.peerAddressHint')}
               problem={form.problem('PeerAddress')}
+              required={start.plainPeers}
             >
               {(control) => <Input {...control} {...bind('address')} />}
             </Field>
@@ -132,6 +164,43 @@ export function StartMigration() {
               </Field>
             ))}
           </div>
+          <details>
+            <summary>{t('create.advanced')}</summary>
+            <div className="stack">
+              <Field
+                label="--quota-backend-bytes"
+                hint={t('migration.quotaHint')}
+                problem={form.problem('SourceQuotaBytes')}
+              >
+                {(control) => <Input {...control} {...bind('quota')} />}
+              </Field>
+              <Field
+                label={t('migration.metricsUrls')}
+                hint={t('migration.metricsUrlsHint')}
+                problem={form.problem('MetricsUrls')}
+              >
+                {(control) => <Input {...control} {...bind('metricsUrls')} />}
+              </Field>
+              <Field label={t('migration.jwtKey')} hint={t('migration.jwtKeyHint')} problem={form.problem('JwtKey')}>
+                {(control) => (
+                  <Textarea
+                    {...control}
+                    {...bind('jwtKey')}
+                    rows={2}
+                    className="mono"
+                    spellCheck={false}
+                    autoComplete="off"
+                  />
+                )}
+              </Field>
+              <Checkbox
+                checked={start.noWaitingLearner}
+                onChange={(noWaitingLearner: boolean) => setStart({ ...start, noWaitingLearner })}
+              >
+                {t('migration.noLearner')}
+              </Checkbox>
+            </div>
+          </details>
           {result?.error !== undefined && <Failure error={result.error} />}
           {result?.warnings && (
             <div className="stack" role="status" ref={showInDialog}>
@@ -139,9 +208,7 @@ export function StartMigration() {
                 theme="success"
                 message={t(result.warnings.length > 0 ? 'migration.warned' : 'migration.checked')}
               />
-              {result.warnings.map((warning) => (
-                <Alert key={warning} theme="warning" message={<Prose text={warning} />} />
-              ))}
+              <Warnings texts={result.warnings} />
             </div>
           )}
         </>

@@ -1,6 +1,7 @@
 // The states of a migration, and the parameters of the form that starts one.
 
 import { given, numberOf } from '../../ui/useForm'
+import { parseNetworks } from '../connect/networks'
 import { pem } from './external'
 
 /** Whether hosted members may share the cluster with the source. Most settings cannot be changed then. */
@@ -18,7 +19,13 @@ export interface Start {
   heartbeat: string
   election: string
   size: string
+  quota: string
+  peerNetworks: string
+  metricsUrls: string
+  jwtKey: string
   sharesCa: boolean
+  plainPeers: boolean
+  noWaitingLearner: boolean
 }
 
 /** The limits start empty, because the owner has to look them up. */
@@ -32,13 +39,27 @@ export const NO_START: Start = {
   heartbeat: '',
   election: '',
   size: '3',
+  quota: '',
+  peerNetworks: '',
+  metricsUrls: '',
+  jwtKey: '',
   sharesCa: false,
+  plainPeers: false,
+  noWaitingLearner: false,
 }
 
 export function startParameters(start: Start): Record<string, unknown> {
   const [ca, certificate, key] = [pem(start.ca), pem(start.certificate), pem(start.key)]
+  const list = (text: string) => (text.trim() ? parseNetworks(text) : undefined)
   return given({
-    PeerCredentials: given({ Ca: ca, Certificate: certificate, Key: key }),
+    ...(start.plainPeers
+      ? { PlainPeers: true, PeerAllowedCidrs: list(start.peerNetworks) }
+      : { PeerCredentials: given({ Ca: ca, Certificate: certificate, Key: key }) }),
+    SourceQuotaBytes: numberOf(start.quota),
+    MetricsUrls: list(start.metricsUrls),
+    JwtKey: pem(start.jwtKey),
+    // Without the parameter, the server detects the sources that need it.
+    NoWaitingLearner: start.noWaitingLearner || undefined,
     PeerAddress: start.address.trim(),
     MaxRequestBytes: numberOf(start.maxRequestBytes),
     MaxTxnOps: numberOf(start.maxTxnOps),
@@ -47,6 +68,8 @@ export function startParameters(start: Start): Record<string, unknown> {
     Size: numberOf(start.size),
     // With a certificate, the key is not the CA's.
     ClientCa:
-      start.sharesCa && certificate === '' && ca !== '' && key !== '' ? { Certificate: ca, Key: key } : undefined,
+      start.sharesCa && !start.plainPeers && certificate === '' && ca !== '' && key !== ''
+        ? { Certificate: ca, Key: key }
+        : undefined,
   })
 }

@@ -1,6 +1,7 @@
 // The current state of an instance's settings, in groups. Each setting is edited in a dialog.
 
 import { useState } from 'react'
+import { useFeature } from '../../api/features'
 import { useConfiguration } from '../../api/queries'
 import { useT } from '../../i18n'
 import { Alert } from '../../ui/Notice'
@@ -32,6 +33,7 @@ export function Configuration() {
 function HostedConfiguration() {
   const t = useT()
   const instance = useShownInstance()
+  const hasNetworks = useFeature('CustomNetworks')
   const read = useConfiguration(instance.InstanceId)
   const migration = useMigration(instance.InstanceId)
   // A migration that finishes while the user watches stays at the top, because it lists the next steps.
@@ -52,7 +54,7 @@ function HostedConfiguration() {
         <Version {...state} />
         <Machines {...state} />
         <Disk {...state} />
-        <Subnets {...state} />
+        {hasNetworks && <Subnets {...state} />}
       </SettingGroup>
       <SettingGroup title={t('configuration.security')}>
         <Transport {...state} />

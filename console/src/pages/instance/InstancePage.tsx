@@ -21,9 +21,12 @@ export function InstancePage() {
   if (instance.isPending) return <Waiting />
   if (shown === null) {
     return (
-      <Empty title={t('instance.gone', { id })} action={<Link to="/instances">{t('instances.back')}</Link>}>
-        {t('instance.goneHint')}
-      </Empty>
+      <>
+        <FailedTask key={id} id={id} />
+        <Empty title={t('instance.gone', { id })} action={<Link to="/instances">{t('instances.back')}</Link>}>
+          {t('instance.goneHint')}
+        </Empty>
+      </>
     )
   }
   if (!shown) return <Failure error={instance.error} retry={() => void instance.refetch()} />
@@ -63,6 +66,11 @@ export function InstancePage() {
         <Link to="/instances/$id/metrics" params={{ id }} search={{}}>
           {t('instance.metrics')}
         </Link>
+        {isHosted && (
+          <Link to="/instances/$id/load" params={{ id }}>
+            {t('load.title')}
+          </Link>
+        )}
         <Link to="/instances/$id/configuration" params={{ id }}>
           {t('instance.configuration')}
         </Link>

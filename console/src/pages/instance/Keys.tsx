@@ -1,26 +1,27 @@
 // Keys and leases. Whether they can be read, and whether changed, is the server's setting.
 
-import { useInfiniteQuery, useQueryClient } from '@tanstack/react-query'
-import { Link, useNavigate, useSearch } from '@tanstack/react-router'
+import { useQueryClient } from '@tanstack/react-query'
+import { useNavigate, useSearch } from '@tanstack/react-router'
 import { useEffect, useState } from 'react'
-import { ApiError, call } from '../../api/client'
+import { ApiError } from '../../api/client'
 import { useRead } from '../../api/queries'
 import type { EtcdKey } from '../../api/types'
 import { useT } from '../../i18n'
-import { useSession } from '../../session'
 import { Code, Copyable } from '../../ui/Copy'
 import { Input } from '../../ui/Input'
 import { Alert } from '../../ui/Notice'
+import { Prose } from '../../ui/Prose'
 import { Empty, Failure, Waiting } from '../../ui/States'
 import { Tabs } from '../../ui/Tabs'
 import { Button } from '../../ui/td'
+import { History } from '../history/History'
 import { DeleteKey, EditKey } from '../keys/dialogs'
+import { KeyTree, useLevel } from '../keys/KeyTree'
 import { Leases } from '../keys/Leases'
-import { shown } from '../keys/value'
+import { shown, visible } from '../keys/value'
 import { bytes } from '../snapshots/backups'
 import { useShownInstance } from './context'
 
-const PAGE = 50
 /** Milliseconds without a letter before a prefix is looked for. */
 const REST = 300
 
@@ -28,7 +29,6 @@ export function Keys() {
   const t = useT()
   const { InstanceId: id } = useShownInstance()
   const queries = useQueryClient()
-  const session = useSession()
   const { prefix = '', key } = useSearch({ from: '/shell/instances/$id/keys' })
   const navigate = useNavigate({ from: '/instances/$id/keys' })
   const [typed, setTyped] = useState(prefix)
@@ -38,24 +38,12 @@ export function Keys() {
     const timer = setTimeout(() => void navigate({ search: typed ? { prefix: typed } : {}, replace: true }), REST)
     return () => clearTimeout(timer)
   }, [typed, prefix, navigate])
-  const found = useInfiniteQuery({
-    queryKey: [session?.region, 'keys', id, prefix],
-    queryFn: ({ pageParam, signal }) =>
-      call(
-        'DescribeEtcdKeys',
-        { InstanceId: id, Limit: PAGE, ...(prefix ? { Prefix: prefix } : {}), ...(pageParam ? { After: pageParam } : {}) },
-        signal,
-      ),
-    initialPageParam: '',
-    getNextPageParam: (page) => page.Next ?? undefined,
-    enabled: session !== undefined,
-  })
+  const found = useLevel(id, prefix)
   const first = found.data?.pages[0]
   if (found.error instanceof ApiError && found.error.code === 'UnauthorizedOperation')
-    return <Empty title={t('keys.off')}>{t('keys.offHint')}</Empty>
+    return <Empty title={t('keys.off')}><Prose text={found.error.message} /></Empty>
   if (found.error instanceof ApiError && found.error.isUnsupported)
     return <Empty title={t('keys.unsupported')}>{t('keys.unsupportedHint')}</Empty>
-  const keys = found.data?.pages.flatMap((page) => page.Keys ?? []) ?? []
   return (
     <div className={key ? 'keys keys-chosen' : 'keys'}>
       <section className="card stack" aria-labelledby="keys">
@@ -85,39 +73,24 @@ export function Keys() {
           </Button>
         </div>
         {found.isPending && <Waiting />}
-        {found.error && <Failure error={found.error} retry={() => void found.refetch()} />}
-        {first && keys.length === 0 && (
+        {!first && found.error && <Failure error={found.error} retry={() => void found.refetch()} />}
+        {first?.Count === 0 && (
           <Empty title={t(prefix ? 'keys.noMatch' : 'keys.none')}>{t(prefix ? 'keys.noMatchHint' : 'keys.noneHint')}</Empty>
         )}
-        <ul className="key-list">
-          {keys.map((one) => (
-            <li key={one.Encoded}>
-              <Link
-                to="/instances/$id/keys"
-                params={{ id }}
-                search={{ ...(prefix ? { prefix } : {}), key: one.Encoded }}
-                className={one.Encoded === key ? 'mono active' : 'mono'}
-                data-key={one.Key}
-              >
-                {one.Key}
-              </Link>
-              <span className="quiet small">{one.ModRevision}</span>
-            </li>
-          ))}
-        </ul>
-        {found.hasNextPage && (
-          <div className="pages">
-            <Button variant="outline" size="small" loading={found.isFetchingNextPage} onClick={() => void found.fetchNextPage()}>
-              {t('keys.more')}
-            </Button>
-          </div>
-        )}
+        {first && <KeyTree key={prefix} id={id} prefix={prefix} selected={key} />}
       </section>
       <section className="card stack" aria-labelledby="value">
         {key ? <Value key={key} id={id} encoded={key} /> : <Empty title={t('keys.choose')}>{t('keys.chooseHint')}</Empty>}
       </section>
+      <History prefix={prefix} selected={key} writable={first?.Writable === true} />
       {first && <Leases id={id} writable={first.Writable} />}
-      {adding && <EditKey id={id} onClose={() => setAdding(false)} />}
+      {adding && (
+        <EditKey
+          id={id}
+          onSaved={(saved) => void navigate({ search: (search) => ({ ...search, key: saved }) })}
+          onClose={() => setAdding(false)}
+        />
+      )}
     </div>
   )
 }
@@ -133,7 +106,7 @@ function Value({ id, encoded }: { id: string; encoded: string }) {
   return (
     <>
       <h2 id="value" className="mono wrap">
-        {found.Key}
+        {visible(found.Key)}
       </h2>
       <Facts found={found} kind={t(`keys.kind.${kind}`)} />
       {read.data.Writable && <Changes id={id} found={found} />}

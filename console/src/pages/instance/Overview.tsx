@@ -1,3 +1,4 @@
+import { useFeature } from '../../api/features'
 import { useCreation, useHealth, useInternet, useTasks } from '../../api/queries'
 import type { Etcd, EtcdActivity, EtcdCondition } from '../../api/types'
 import { useT } from '../../i18n'
@@ -20,6 +21,7 @@ import { UnderWay } from './UnderWay'
 export function Overview() {
   const t = useT()
   const instance = useShownInstance()
+  const hasNetworks = useFeature('CustomNetworks')
   const internet = useInternet(instance.InstanceId).data
   const addresses = addressesOf(instance.Endpoint, internet?.Open ? internet.Endpoint : null, location.hostname)
   return (
@@ -40,7 +42,7 @@ export function Overview() {
             <dd>{instance.Version}</dd>
             <dt>{t('column.members')}</dt>
             <dd>{instance.Members?.length ?? 0}</dd>
-            {!isExternal(instance) && (
+            {hasNetworks && !isExternal(instance) && (
               <>
                 <dt>{t('column.vpc')}</dt>
                 <dd className="mono">{instance.VpcId}</dd>
@@ -60,7 +62,7 @@ export function Overview() {
       <div className="stack">
         <Progress instance={instance} />
         <section className="card" aria-labelledby="topology">
-          <h2 id="topology">{t('topology.title')}</h2>
+          <h2 id="topology">{t(hasNetworks ? 'topology.title' : 'column.members')}</h2>
           <Topology instance={instance} />
         </section>
         <ChiefCharts id={instance.InstanceId} />
@@ -95,7 +97,9 @@ function Health({ id }: { id: string }) {
   // After a failed refresh the last answer is out of date.
   const current = health.error ? undefined : health.data
   const conditions = current?.Conditions ?? []
-  const bad = conditions.filter((condition) => !condition.Holds)
+  const bad = conditions
+    .filter((condition) => !condition.Holds && !condition.CausedBy)
+    .sort((a, b) => Number(b.Type === current?.MainCondition) - Number(a.Type === current?.MainCondition))
   const good = conditions.filter((condition) => condition.Holds)
   return (
     <section className="card" aria-labelledby="health" data-healthy={current?.Healthy}>

@@ -1,21 +1,27 @@
 // Going on without a quorum: the server says what would be lost before anything is typed.
 
-import { useChange, useRead } from '../../api/queries'
+import { useState } from 'react'
+import { useArchive, useChange, useRead } from '../../api/queries'
 import { useT } from '../../i18n'
 import { Confirm } from '../../ui/Confirm'
 import { Alert } from '../../ui/Notice'
 import { Prose } from '../../ui/Prose'
 import { Failure, Waiting } from '../../ui/States'
 import { Table } from '../../ui/Table'
-import { Time } from '../../ui/Time'
+import { Checkbox } from '../../ui/td'
+import { ExactTime, Time } from '../../ui/Time'
 import { reasonLines } from '../health'
+import { LastBackup } from '../snapshots/LastBackup'
 import { useShownInstance } from './context'
 
 export function Recover({ id, onClose }: { id: string; onClose: () => void }) {
   const t = useT()
   const { Name: name } = useShownInstance()
   const change = useChange()
-  const report = useRead('RecoverEtcdInstance', { InstanceId: id, DryRun: true }, { interval: 3000 })
+  const hasArchive = Boolean(useArchive(id).data?.Earliest)
+  const [skipsArchive, setSkipsArchive] = useState(false)
+  const request = { InstanceId: id, SkipArchive: skipsArchive }
+  const report = useRead('RecoverEtcdInstance', { ...request, DryRun: true }, { interval: 3000 })
   const survivors = report.data?.Survivors ?? []
   const kept = survivors.find((survivor) => survivor.Chosen)
   return (
@@ -26,12 +32,23 @@ export function Recover({ id, onClose }: { id: string; onClose: () => void }) {
       danger
       disabled={report.data?.Recoverable !== true}
       onClose={onClose}
-      onConfirm={() => change('RecoverEtcdInstance', { InstanceId: id })}
+      onConfirm={() => change('RecoverEtcdInstance', request)}
     >
       <p>{t('recover.hint')}</p>
       <Alert theme="warning" message={t('recover.lost')} />
+      <LastBackup id={id} />
       {report.isPending && <Waiting />}
       {report.error && !report.data && <Failure error={report.error} />}
+      {report.data?.ArchiveUntil && (
+        <p className="strong">
+          {t('archive.recovers')} <ExactTime at={report.data.ArchiveUntil} />
+        </p>
+      )}
+      {(hasArchive || skipsArchive || report.error) && (
+        <Checkbox checked={skipsArchive} onChange={setSkipsArchive}>
+          {t('archive.skip')}
+        </Checkbox>
+      )}
       {kept && (
         <>
           <p className="strong">{t('recover.kept', { member: kept.Member })}</p>

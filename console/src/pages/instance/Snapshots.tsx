@@ -5,8 +5,11 @@ import { useT } from '../../i18n'
 import { Empty, Failure, Waiting } from '../../ui/States'
 import { Button } from '../../ui/td'
 import { Time } from '../../ui/Time'
+import { Archive } from '../archive/Archive'
+import { isExternal } from '../external/external'
 import { bytes, digest, takenAt, useBackups, type Policy, type Snapshot } from '../snapshots/backups'
-import { CreateSnapshot, DeletePolicy, DeleteSnapshot, EditPolicy, EditRetention, RestoreSnapshot, VerifySnapshot } from '../snapshots/dialogs'
+import { CreateSnapshot, DeletePolicy, DeleteSnapshot, EditPolicy, EditRetention, VerifySnapshot } from '../snapshots/dialogs'
+import { Restore } from '../snapshots/Restore'
 import { ShareSnapshot } from '../snapshots/ShareSnapshot'
 import { PolicyTable, SnapshotTable, type SnapshotActions } from '../snapshots/tables'
 import { useShownInstance } from './context'
@@ -46,6 +49,7 @@ export function Snapshots() {
   return (
     <div className="stack">
       {snapshots.some((snapshot) => snapshot.State !== undefined) && <Glance snapshots={snapshots} policies={policies} />}
+      {!isExternal(instance) && <Archive />}
       <section className="card" aria-labelledby="snapshots">
         <div className="heading">
           <h2 id="snapshots">{t('snapshots.title')}</h2>
@@ -83,7 +87,15 @@ export function Snapshots() {
       {doing?.what === 'editPolicy' && <EditPolicy id={id} policy={doing.policy} onClose={close} />}
       {doing?.what === 'retention' && <EditRetention id={id} policy={doing.policy} onClose={close} />}
       {doing?.what === 'deletePolicy' && <DeletePolicy id={id} policy={doing.policy} onClose={close} />}
-      {doing?.what === 'restore' && <RestoreSnapshot instance={instance} snapshot={doing.snapshot} onClose={close} />}
+      {doing?.what === 'restore' && (
+        <Restore
+          title={t('snapshots.restoreTitle', { name: doing.snapshot.Name })}
+          instance={instance}
+          source={{ SnapshotName: doing.snapshot.Name }}
+          canReplace={!isExternal(instance)}
+          onClose={close}
+        />
+      )}
       {doing?.what === 'verify' && <VerifySnapshot id={id} snapshot={doing.snapshot} onClose={close} />}
       {doing?.what === 'share' && <ShareSnapshot id={id} snapshot={doing.snapshot} onClose={close} />}
       {doing?.what === 'delete' && <DeleteSnapshot id={id} snapshot={doing.snapshot} onClose={close} />}

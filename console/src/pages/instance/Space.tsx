@@ -7,6 +7,7 @@ import type { DescribeEtcdKeyspaceRequest, DescribeEtcdKeyspaceResponse } from '
 import { useT } from '../../i18n'
 import { Field } from '../../ui/Field'
 import { Input } from '../../ui/Input'
+import { Prose } from '../../ui/Prose'
 import { Select } from '../../ui/Select'
 import { Empty, Failure, Waiting } from '../../ui/States'
 import { Button } from '../../ui/td'
@@ -77,7 +78,11 @@ function SpaceOf({ id }: { id: string }) {
   }
 
   if (error instanceof ApiError && error.code === 'UnauthorizedOperation')
-    return <Empty title={t('keys.off')}>{t('keys.offHint')}</Empty>
+    return (
+      <Empty title={t('keys.off')}>
+        <Prose text={error.message} />
+      </Empty>
+    )
   const analysis = answer?.Analysis
   return (
     <div className="stack">

@@ -1,5 +1,6 @@
 // Members by zone: what would be lost if a zone were, which leads, and which is behind.
 
+import { useFeature } from '../../api/features'
 import { useHealth, useRead } from '../../api/queries'
 import { useHasAction } from '../../api/schema'
 import type { Etcd, EtcdMember, EtcdMemberState } from '../../api/types'
@@ -8,13 +9,14 @@ import { Status } from '../../ui/Status'
 import { useOpenMigration } from '../external/useMigration'
 import { isUnobserved } from '../health'
 import { bytes } from '../snapshots/backups'
-import { byZone, quorum, responding, role } from './quorum'
+import { byZone, quorum, responding, role, shownStatus } from './quorum'
 
 /** Milliseconds between two looks at what members say of themselves. */
 const EVERY = 3000
 
 export function Topology({ instance }: { instance: Etcd }) {
   const t = useT()
+  const hasZones = useFeature('CustomNetworks')
   const hasDetails = useHasAction('DescribeEtcdMembers')
   const { data } = useRead(
     'DescribeEtcdMembers',
@@ -38,6 +40,15 @@ export function Topology({ instance }: { instance: Etcd }) {
   const summary = isUnobserved(members)
     ? t('topology.unknown')
     : t(spare < 0 ? 'topology.noQuorum' : 'topology.quorum', { voters, quorum: quorum(voters), running, spare })
+  const lacksQuorum = health?.Conditions?.some(({ Type, Holds }) => Type === 'Quorum' && !Holds) ?? false
+  const list = (listed: EtcdMember[]) => (
+    <ul className="members">
+      {listed.map((member) => {
+        const status = shownStatus(member, data?.Members?.find(({ Name }) => Name === member.Name), lacksQuorum)
+        return <Member key={member.Name} member={member} status={status} state={states.get(member.Name)} />
+      })}
+    </ul>
+  )
   return (
     <>
       <p className="quiet">
@@ -47,31 +58,29 @@ export function Topology({ instance }: { instance: Etcd }) {
         <p key={host.Node ?? ''}>{host.Summary}</p>
       ))}
       <div className="zones">
-        {byZone(members).map(([zone, inZone]) => (
-          <section key={zone} className="zone" aria-label={zone}>
-            <h3>{zone || t('topology.noZone')}</h3>
-            <ul>
-              {inZone.map((member) => (
-                <Member key={member.Name} member={member} state={states.get(member.Name)} />
-              ))}
-            </ul>
-          </section>
-        ))}
+        {hasZones
+          ? byZone(members).map(([zone, inZone]) => (
+              <section key={zone} className="zone" aria-label={zone}>
+                <h3>{zone || t('topology.noZone')}</h3>
+                {list(inZone)}
+              </section>
+            ))
+          : list(members)}
       </div>
     </>
   )
 }
 
-function Member({ member, state }: { member: EtcdMember; state: EtcdMemberState | undefined }) {
+function Member({ member, status, state }: { member: EtcdMember; status: string; state: EtcdMemberState | undefined }) {
   const t = useT()
   const is = role(member, state)
   const lag = state?.Lag ?? undefined
   return (
-    <li className="member" data-member={member.Name} data-status={member.Status} data-role={is}>
+    <li className="member" data-member={member.Name} data-status={status} data-role={is}>
       <div className="mono small">{member.Name}</div>
       {state?.EtcdName && <div className="quiet mono small">{state.EtcdName}</div>}
       <div className="inline">
-        <Status of="member" value={member.Status} />
+        <Status of="member" value={status} />
         <span className={is === 'Leader' ? 'pill pill-leader' : 'pill'}>{t.word('role', is)}</span>
       </div>
       <div className="quiet small">

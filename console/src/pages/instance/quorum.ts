@@ -26,3 +26,9 @@ export function responding(members: EtcdMember[], states: Map<string, Pick<EtcdM
     return Status === 'Running' || (Status === 'Unhealthy' && (reported === 'Voter' || reported === 'Leader'))
   }).length
 }
+
+/** Refines the API's status, which calls a member without data `Stopped` and the survivor of a lost quorum `Unhealthy`. */
+export function shownStatus(member: EtcdMember, state: EtcdMemberState | undefined, lacksQuorum: boolean): string {
+  if (state?.DataLost && member.Status !== 'Running') return 'DataLost'
+  return lacksQuorum && member.Status === 'Unhealthy' && state?.Role ? 'NoQuorum' : member.Status
+}

@@ -18,17 +18,18 @@ interface Props {
   onClose: () => void
 }
 
-export function EditKey({ id, seen, onClose }: Props) {
+export function EditKey({ id, seen, onSaved, onClose }: Props & { onSaved?: (key: string) => void }) {
   const t = useT()
   const { text, isBase64 } = editable(seen?.Value ?? '', seen?.ValueEncoding ?? 'utf-8')
   const [name, setName] = useState('')
   const [value, setValue] = useState(text)
-  const form = useForm('SetEtcdKey', {
+  const request = {
     InstanceId: id,
     Key: seen?.Encoded ?? (name ? encoded(name) : undefined),
     Content: isBase64 ? value.trim() : encoded(value),
     ModRevision: seen?.ModRevision ?? 0,
-  })
+  }
+  const form = useForm('SetEtcdKey', request, () => request.Key && onSaved?.(request.Key))
   return (
     <FormDialog title={seen?.Key ?? t('keys.new')} form={form} submit={t('keys.save')} onClose={onClose}>
       {!seen && (

@@ -71,3 +71,29 @@ export function editable(value: string, encoding: string): { text: string; isBas
   if (encoding === 'base64') return { text: value, isBase64: true }
   return value.includes('\r') ? { text: encoded(value), isBase64: true } : { text: value, isBase64: false }
 }
+
+/** A base64 key as text. Returns an empty text for invalid base64, which an edited address can contain. */
+export function decoded(key: string): string {
+  try {
+    return new TextDecoder('utf-8', { ignoreBOM: true }).decode(bytesOf(key, 'base64'))
+  } catch {
+    return ''
+  }
+}
+
+/** Escapes the characters that are invisible or reorder text, so that one key cannot pass for another. */
+export function visible(text: string): string {
+  return text.replace(/[\p{Cc}\p{Cf}]/gu, (letter) => `\\u{${letter.codePointAt(0)?.toString(16)}}`)
+}
+
+/** A base64 key as the history and undo actions take it: a backslash is doubled, and other bytes may be `\xNN`. */
+export function escaped(key: string): string {
+  const text = decoded(key)
+  if (!/[\p{Cc}\p{Cf}\ufffd]/u.test(text)) return text.replaceAll('\\', '\\\\')
+  return escapeBytes(atob(key))
+}
+
+/** Writes a backslash and every byte outside printable ASCII as `\xNN`. Each character of `bytes` is one byte. */
+export function escapeBytes(bytes: string): string {
+  return bytes.replace(/[^ -[\]-~]/g, (byte) => `\\x${byte.charCodeAt(0).toString(16).padStart(2, '0')}`)
+}

@@ -15,7 +15,7 @@ import { numberOf, useForm } from '../../ui/useForm'
 import { DeleteInstance } from '../DeleteInstance'
 import { useShownInstance } from '../instance/context'
 import { Recover } from '../instance/Recover'
-import { bytes, takenAt, useBackups } from '../snapshots/backups'
+import { bytes, choiceOf, useBackups } from '../snapshots/backups'
 import { type Change, restorable } from './fix'
 
 interface Props {
@@ -132,10 +132,7 @@ function Restore({ suggested, skipBackup, onClose }: Props & { suggested: string
   const { InstanceId: id, Name: name } = useShownInstance()
   const change = useChange()
   const backups = useBackups(id)
-  const choices = restorable(backups.data?.snapshots ?? []).map((one) => {
-    const at = takenAt(one)
-    return { value: one.Name, label: at ? `${new Date(at).toLocaleString(t.language)} · ${one.Name}` : one.Name }
-  })
+  const choices = restorable(backups.data?.snapshots ?? []).map((one) => choiceOf(one, t.language))
   // The suggested snapshot may be older than the page of snapshots that is loaded.
   if (suggested && !choices.some(({ value }) => value === suggested))
     choices.push({ value: suggested, label: suggested })

@@ -41,7 +41,7 @@ const FIXES: [RegExp, (match: RegExpExecArray) => Fix][] = [
   [/^cetcd events \S+$/, view('events')],
   [/^cetcd tasks \S+$/, view('tasks')],
   [/^cetcd top \S+$/, view('metrics')],
-  [/^cetcd snapshot list \S+$/, view('snapshots')],
+  [/^cetcd (snapshot list|archive status) \S+$/, view('snapshots')],
   [/^cetcd (upgrade \S+|migrate status \S+|prometheus list)$/, view('configuration')],
 ]
 

@@ -17,6 +17,7 @@ import { Select } from '../../ui/Select'
 import { Failure } from '../../ui/States'
 import { Button } from '../../ui/td'
 import { given } from '../../ui/useForm'
+import { visible } from '../keys/value'
 import { bytes } from './backups'
 
 const SIZES = ['1', '3', '5', '7', '9'].map((size) => ({ value: size, label: size }))
@@ -133,7 +134,12 @@ export function ImportSnapshot({ onClose }: { onClose: () => void }) {
 
 function Imported({ id, imported, onClose }: { id: string; imported: EtcdImport; onClose: () => void }) {
   const t = useT()
-  const facts = { size: bytes(imported.Size), revision: String(imported.Revision), version: imported.EtcdVersion }
+  const facts = {
+    keys: imported.Keys ?? '–',
+    size: bytes(imported.Size),
+    revision: String(imported.Revision),
+    version: imported.EtcdVersion,
+  }
   return (
     <Dialog
       title={t('import.title')}
@@ -146,6 +152,15 @@ function Imported({ id, imported, onClose }: { id: string; imported: EtcdImport;
     >
       <div className="stack">
         <Alert theme="success" role="status" message={t('import.done', facts)} />
+        {imported.FilesLeftOutCount ? (
+          <Alert
+            theme="warning"
+            message={t('import.leftOut', {
+              count: imported.FilesLeftOutCount,
+              files: visible(imported.FilesLeftOut?.join(', ') ?? ''),
+            })}
+          />
+        ) : null}
         {imported.Warnings.map(({ Code, Message }) => (
           <Alert key={Code} theme="warning" message={<Prose text={Message} />} />
         ))}

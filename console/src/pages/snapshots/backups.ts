@@ -26,6 +26,7 @@ export interface Backups {
   snapshots: Snapshot[]
   policies: Policy[]
   total: number
+  deletedWithInstance?: boolean
 }
 
 /** How many snapshots are shown. */
@@ -51,6 +52,7 @@ async function detailed(request: object, signal: AbortSignal): Promise<Backups> 
     snapshots: answer['Backups'] as Snapshot[],
     policies: answer['Policies'] as Policy[],
     total: answer['TotalCount'] as number,
+    deletedWithInstance: answer['DeletedWithInstance'] === true,
   }
 }
 
@@ -74,6 +76,12 @@ export function useBackups(id: string) {
 /** The time of a snapshot's data. A late backup was scheduled for an earlier time. */
 export function takenAt(snapshot: Snapshot): string | undefined {
   return snapshot.StartedAt ?? snapshot.RequestedAt
+}
+
+/** A snapshot as an option of a select. */
+export function choiceOf(snapshot: Snapshot, language: string): { value: string; label: string } {
+  const at = takenAt(snapshot)
+  return { value: snapshot.Name, label: at ? `${new Date(at).toLocaleString(language)} · ${snapshot.Name}` : snapshot.Name }
 }
 
 /** What matters of all snapshots at a glance. */

@@ -1,28 +1,23 @@
-import { useNavigate } from '@tanstack/react-router'
 import { useState } from 'react'
 import { useChange } from '../../api/queries'
-import type { Etcd, EtcdCaInput } from '../../api/types'
 import { useT } from '../../i18n'
 import { Confirm } from '../../ui/Confirm'
 import { Field } from '../../ui/Field'
 import { FormDialog } from '../../ui/FormDialog'
-import { Select } from '../../ui/Select'
 import { Alert } from '../../ui/Notice'
 import { Input } from '../../ui/Input'
 import { given, numberOf, useForm } from '../../ui/useForm'
-import { isComplete } from '../ca'
-import { OwnCa } from '../OwnCa'
-import { isExternal } from '../external/external'
 import type { Policy, Snapshot } from './backups'
+import { LastBackup } from './LastBackup'
 
 interface Props {
   id: string
   onClose: () => void
 }
 
-/** A name that says when: `manual-20261123-1000`. */
-function proposedName(prefix: string): string {
-  return `${prefix}-${new Date().toISOString().slice(0, 16).replaceAll(/[-:]/g, '').replace('T', '-')}`
+/** A name that says when: `manual-20261123-100000`. */
+export function proposedName(prefix: string): string {
+  return `${prefix}-${new Date().toISOString().slice(0, 19).replaceAll(/[-:]/g, '').replace('T', '-')}`
 }
 
 export function CreateSnapshot({ id, onClose }: Props) {
@@ -151,6 +146,7 @@ export function DeleteSnapshot({ id, snapshot, onClose }: Props & { snapshot: Sn
       onConfirm={() => change('DeleteEtcdSnapshot', { InstanceId: id, SnapshotName: snapshot.Name })}
     >
       <Alert theme="warning" message={t('snapshots.lost')} />
+      <LastBackup id={id} except={snapshot.Name} />
     </Confirm>
   )
 }
@@ -166,66 +162,6 @@ export function VerifySnapshot({ id, snapshot, onClose }: Props & { snapshot: Sn
       onConfirm={() => change('VerifyEtcdSnapshot', { InstanceId: id, SnapshotName: snapshot.Name })}
     >
       <p>{t('snapshots.verifyHint')}</p>
-    </Confirm>
-  )
-}
-
-interface RestoreProps {
-  instance: Etcd
-  snapshot: Snapshot
-  onClose: () => void
-}
-
-/** Into a new instance, or in place, which replaces what is there and so is confirmed by name. */
-export function RestoreSnapshot({ instance, snapshot, onClose }: RestoreProps) {
-  const t = useT()
-  const change = useChange()
-  const navigate = useNavigate()
-  const [where, setWhere] = useState('new')
-  const [name, setName] = useState(`${instance.Name}-restored`.slice(0, 60))
-  const [ca, setCa] = useState<EtcdCaInput>()
-  const inPlace = where === 'place'
-  return (
-    <Confirm
-      key={where}
-      title={t('snapshots.restoreTitle', { name: snapshot.Name })}
-      {...(inPlace ? { name: instance.Name } : {})}
-      action={t('snapshots.restore')}
-      danger={inPlace}
-      disabled={!inPlace && ca !== undefined && !isComplete(ca)}
-      onClose={onClose}
-      onConfirm={async () => {
-        const answer = await change('RestoreEtcdSnapshot', {
-          InstanceId: instance.InstanceId,
-          SnapshotName: snapshot.Name,
-          ...(inPlace ? {} : { NewInstance: { Name: name.trim(), ...given({ ClientCa: ca }) } }),
-        })
-        await navigate({ to: '/instances/$id', params: { id: String(answer['InstanceId'] ?? instance.InstanceId) } })
-      }}
-    >
-      <Field label={t('snapshots.where')}>
-        {(control) => (
-          <Select
-            {...control}
-            value={where}
-            onChange={setWhere}
-            choices={[
-              { value: 'new', label: t('snapshots.whereNew') },
-              ...(isExternal(instance) ? [] : [{ value: 'place', label: t('snapshots.wherePlace', { name: instance.Name }) }]),
-            ]}
-          />
-        )}
-      </Field>
-      {inPlace ? (
-        <Alert theme="warning" message={t('snapshots.replaced')} />
-      ) : (
-        <>
-          <Field label={t('snapshots.newName')}>
-            {(control) => <Input {...control} value={name} onChange={setName} />}
-          </Field>
-          <OwnCa value={ca} onChange={setCa} />
-        </>
-      )}
     </Confirm>
   )
 }

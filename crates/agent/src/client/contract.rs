@@ -11,17 +11,18 @@ use std::{
 use async_trait::async_trait;
 use cetcd_core::{
     EtcdVersion, InstanceId,
-    backup::{RestoreFindings, RestoreTest},
+    backup::{Replay, Replayed, RestoreFindings, RestoreTest},
     disk::Disk,
     instance::Internet,
     internet::PublicAddress,
     member::{LogPage, LogRange, MemberCertificates, MemberSpec},
     observed::MemberData,
     release::Site,
+    v2::V2Data,
 };
 use cetcd_runtime::{
     EndpointSpec, EndpointView, Endpoints, Error, Members, MembersView, NewData, Placement, PlainSnapshot, Software,
-    Stop, Traffic,
+    Stop, Traffic, clients,
 };
 use tokio::sync::broadcast;
 
@@ -61,6 +62,10 @@ impl Members for Remote {
 
     async fn remove(&self, instance: &InstanceId, ordinal: u32) -> Result<(), Error> {
         self.call(Call::Remove { instance: instance.clone(), ordinal }).await
+    }
+
+    async fn v2_data(&self, instance: &InstanceId, ordinal: u32) -> Result<V2Data, Error> {
+        self.call(Call::V2Data { instance: instance.clone(), ordinal }).await
     }
 
     async fn examine(&self, instance: &InstanceId, ordinal: u32) -> Result<MemberData, Error> {
@@ -143,6 +148,10 @@ impl Software for Remote {
         self.send_snapshot(TEST, RESTORE_TEST, test, file).await
     }
 
+    async fn replay(&self, file: &Path, job: &Replay) -> Result<Replayed, Error> {
+        self.exchange_database(file, job).await
+    }
+
     async fn raises_revisions(&self, version: &EtcdVersion) -> Result<bool, Error> {
         self.call(Call::RaisesRevisions(version.clone())).await
     }
@@ -181,6 +190,10 @@ impl Endpoints for Remote {
     async fn observe(&self, instance: &InstanceId) -> Result<Option<EndpointView>, Error> {
         self.observed.lock().unwrap_or_else(PoisonError::into_inner).insert(instance.clone());
         self.call(Call::ObserveEndpoint { instance: instance.clone() }).await
+    }
+
+    async fn clients(&self, instance: &InstanceId, part: clients::Part) -> Result<Option<clients::Report>, Error> {
+        self.call(Call::Clients { instance: instance.clone(), part }).await
     }
 
     fn traffic(&self) -> BTreeMap<InstanceId, Traffic> {

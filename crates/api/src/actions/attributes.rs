@@ -64,7 +64,7 @@ action! {
     /// Changes the configuration of an instance. Omitted parameters are not changed.
     changes ModifyEtcdConfiguration in "etcd" {
         access: Write on Instance("InstanceId"),
-        states: SETTINGS and [Deleting] if RecordsOnly and [Busy] if ResolvesTask,
+        states: SETTINGS and [Deleting] if RecordsOnly and [Busy, Waking] if ResolvesTask,
         effects: [
             SCHEDULES_EXPIRY by ["ChargeType", "PrepaidConfig"],
             SETS_GRAFANA_PASSWORD by ["MonitorSettings.PrometheusCreationParam"],

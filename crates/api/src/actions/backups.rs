@@ -1,7 +1,7 @@
 //! Backups beyond the published document: details, removal, retention, proof, restore.
 
 use crate::structures::{
-    EtcdBackup, EtcdBackupPolicy, EtcdDeletedInstance, EtcdRestoreTarget, EtcdRestoreTransfer, Filter,
+    EtcdBackup, EtcdBackupPolicy, EtcdDeletedInstance, EtcdPointInTime, EtcdRestoreTarget, EtcdRestoreTransfer, Filter,
 };
 
 action! {
@@ -34,9 +34,11 @@ action! {
             "Restoring" restoring: Option<EtcdRestoreTransfer>;
             /// Why the storage for the instance's new backups failed its last probe; empty if it passed.
             "StorageMsg" storage_msg: String => example("");
+            /// Whether deleting the instance also deletes its backups (EnableDeleteCos). Null for a deleted instance.
+            "DeletedWithInstance" deleted_with_instance: Option<bool> => example("false");
         }
         example_request: r#"{"InstanceId":"etcd-abcd1234"}"#,
-        example_response: r#"{"Response":{"Backups":[{"Name":"test","State":"done","Origin":"manual","Policy":null,"Version":"v3.5.16","Revision":4711,"Keys":1200,"Size":1048576,"StoredSize":204800,"Sha256":"","TransferredBytes":null,"ExpectedBytes":null,"RequestedAt":"2026-11-23T10:00:00Z","StartedAt":"2026-11-23T10:00:00Z","EndedAt":"2026-11-23T10:00:02Z","SharedWith":[],"Attempts":1,"FailedMsg":"","ProofState":"passed","ProvedAt":"2026-11-23T10:00:09Z","ProofMillis":4200,"ProofMsg":"","Location":"s3://backups/cetcd","StorageMsg":"","ProofBlockedMsg":""}],"TotalCount":1,"Policies":[],"Restoring":null,"StorageMsg":"","RequestId":"51abd77d-f503-41e7-ab28-010083e02a78"}}"#,
+        example_response: r#"{"Response":{"Backups":[{"Name":"test","State":"done","Origin":"manual","Policy":null,"Version":"v3.5.16","Revision":4711,"Keys":1200,"Size":1048576,"StoredSize":204800,"Sha256":"","TransferredBytes":null,"ExpectedBytes":null,"RequestedAt":"2026-11-23T10:00:00Z","StartedAt":"2026-11-23T10:00:00Z","EndedAt":"2026-11-23T10:00:02Z","SharedWith":[],"Attempts":1,"FailedMsg":"","ProofState":"passed","ProvedAt":"2026-11-23T10:00:09Z","ProofMillis":4200,"ProofMsg":"","Location":"s3://backups/cetcd","StorageMsg":"","ProofBlockedMsg":""}],"TotalCount":1,"Policies":[],"Restoring":null,"StorageMsg":"","DeletedWithInstance":false,"RequestId":"51abd77d-f503-41e7-ab28-010083e02a78"}}"#,
     }
 }
 
@@ -85,9 +87,11 @@ action! {
             "Registered" registered: Vec<String> => example("[\"test\"]");
             /// The error for each bucket that could not be listed. If no bucket can be listed, the request fails.
             "Unreadable" unreadable: Vec<String> => example("[]");
+            /// The end of the archive, if the instance is not serving and the archive is newer than every good snapshot.
+            "ArchiveUntil" archive_until: Option<String> => example("2026-11-29T20:15:00Z");
         }
         example_request: r#"{"InstanceId":"etcd-abcd1234"}"#,
-        example_response: r#"{"Response":{"Newest":"test","Registered":["test"],"Unreadable":[],"RequestId":"51abd77d-f503-41e7-ab28-010083e02a78"}}"#,
+        example_response: r#"{"Response":{"Newest":"test","Registered":["test"],"Unreadable":[],"ArchiveUntil":null,"RequestId":"51abd77d-f503-41e7-ab28-010083e02a78"}}"#,
     }
 }
 
@@ -197,17 +201,21 @@ action! {
             and [Hibernating, Hibernated] if HibernationOpen,
         effects: [
             COPIES_DATA by ["NewInstance"], CREATES_INSTANCE by ["NewInstance"], CHOOSES_CA by ["NewInstance.ClientCa"],
+            READS_KEY_NAMES by ["PointInTime.BeforeDeleteOf"],
         ],
         extension: true,
         errors: [
             InternalErrorUnexpectedInternal, InvalidParameterParam, LimitExceededQuotaEtcdLimit, OperationDenied,
-            ResourceInUse, ResourceNotFound,
+            ResourceInUse, ResourceNotFound, ResourceUnavailable,
         ],
         request: RestoreEtcdSnapshotRequest {
             /// ID of the instance that the snapshot was taken from.
             "InstanceId" instance_id: String => example("etcd-abcd1234");
-            /// Name of the snapshot, 1 to 128 characters.
-            "SnapshotName" snapshot_name: String => length(1, 128), example("test");
+            /// Name of the snapshot, 1 to 128 characters. Required unless PointInTime is set.
+            "SnapshotName" snapshot_name: Option<String> => length(1, 128), example("test");
+            /// A moment in the instance's archive to restore instead. The restore first builds a snapshot of that moment,
+            /// which is kept until you delete it.
+            "PointInTime" point_in_time: Option<EtcdPointInTime>;
             /// The new instance to create from the snapshot. If omitted, the snapshot is restored in place, which only
             /// the owner of the instance may do.
             "NewInstance" new_instance: Option<EtcdRestoreTarget>;
@@ -222,9 +230,13 @@ action! {
         response: RestoreEtcdSnapshotResponse {
             /// ID of the instance being restored: the original instance or the new one.
             "InstanceId" instance_id: String => example("etcd-abcd1234");
+            /// Name of the snapshot that is restored.
+            "SnapshotName" snapshot_name: String => example("test");
+            /// With PointInTime: when the archiver observed the state that is restored.
+            "RestoredTime" restored_time: Option<String> => example("2026-11-29T20:14:59.8Z");
         }
         example_request: r#"{"InstanceId":"etcd-abcd1234","SnapshotName":"test"}"#,
-        example_response: r#"{"Response":{"InstanceId":"etcd-abcd1234","RequestId":"51abd77d-f503-41e7-ab28-010083e02a78"}}"#,
+        example_response: r#"{"Response":{"InstanceId":"etcd-abcd1234","SnapshotName":"test","RestoredTime":null,"RequestId":"51abd77d-f503-41e7-ab28-010083e02a78"}}"#,
     }
 }
 

@@ -41,9 +41,11 @@ action! {
         response: AttachEtcdClusterResponse {
             /// ID of the new instance.
             "InstanceId" instance_id: String => example("etcd-abcd1234");
+            /// The endpoints that were stored although they failed the health check, each with its error.
+            "FailedEndpoints" failed_endpoints: Option<Vec<String>> => example("[\"https://192.0.2.2:2379: Connection refused\"]");
         }
         example_request: r#"{"Name":"legacy","Endpoints":["https://192.0.2.1:2379"],"CaCert":"-----BEGIN CERTIFICATE-----","User":"root","Password":"correct horse"}"#,
-        example_response: r#"{"Response":{"InstanceId":"etcd-abcd1234","RequestId":"51abd77d-f503-41e7-ab28-010083e02a78"}}"#,
+        example_response: r#"{"Response":{"InstanceId":"etcd-abcd1234","FailedEndpoints":[],"RequestId":"51abd77d-f503-41e7-ab28-010083e02a78"}}"#,
     }
 }
 
@@ -76,9 +78,12 @@ action! {
             /// Retention then replaces the earlier cluster's scheduled snapshots with the new one's. Default: false.
             "AcceptNewCluster" accept_new_cluster: Option<bool> => example("false");
         }
-        response: ModifyEtcdAttachmentResponse {}
+        response: ModifyEtcdAttachmentResponse {
+            /// The endpoints that were stored although they failed the health check, each with its error.
+            "FailedEndpoints" failed_endpoints: Option<Vec<String>> => example("[\"https://192.0.2.2:2379: Connection refused\"]");
+        }
         example_request: r#"{"InstanceId":"etcd-abcd1234","User":"root","Password":"correct horse"}"#,
-        example_response: r#"{"Response":{"RequestId":"51abd77d-f503-41e7-ab28-010083e02a78"}}"#,
+        example_response: r#"{"Response":{"FailedEndpoints":[],"RequestId":"51abd77d-f503-41e7-ab28-010083e02a78"}}"#,
     }
 }
 

@@ -18,7 +18,7 @@ action! {
             "Members" members: Option<Vec<EtcdMemberState>>;
         }
         example_request: r#"{"InstanceId":"etcd-abcd1234"}"#,
-        example_response: r#"{"Response":{"Members":[{"Name":"etcd-abcd1234-etcd-0","Zone":"ap-guangzhou-1","Status":"Running","Endpoint":"https://127.74.1.1:2379","Role":"Leader","Version":"v3.5.16","RaftTerm":2,"RaftIndex":1042,"Lag":0,"Revision":1001,"DatabaseSize":20480,"DatabaseInUse":16384}],"RequestId":"84d7d7eb-ba89-45fa-b1ee-9d45698ed2b2"}}"#,
+        example_response: r#"{"Response":{"Members":[{"Name":"etcd-abcd1234-etcd-0","Zone":"ap-guangzhou-1","Status":"Running","Endpoint":"https://127.74.1.1:2379","Role":"Leader","Version":"v3.5.16","RaftTerm":2,"RaftIndex":1042,"Lag":0,"Revision":1001,"DatabaseSize":20480,"DatabaseInUse":16384,"DataLost":false}],"RequestId":"84d7d7eb-ba89-45fa-b1ee-9d45698ed2b2"}}"#,
     }
 }
 

@@ -133,6 +133,9 @@ action! {
             /// Version to upgrade to, at most 32 characters. Must be listed by DescribeEtcdAvailableVersions.
             "EtcdVersion" etcd_version: String => aliases(&["EtcVersion", "EtdVersion"]), length(1, 32),
                 example("v3.5.2");
+            /// Whether an upgrade to 3.6 may delete the v2 data that a migration brought. Default: false. This parameter
+            /// is a cetcd extension.
+            "DiscardV2Data" discard_v2_data: Option<bool> => example("false");
         }
         response: UpgradeEtcdInstanceResponse {}
         example_request: r#"{"InstanceId":"etcd-abcd1234","EtcdVersion":"v3.5.2"}"#,
@@ -147,9 +150,12 @@ action! {
         access: Destroy on Instance("InstanceId"),
         // Before the finish of a migration, this could cost the source its quorum or split the cluster in two.
         states: RECORDS except [Migrating, Releasing],
-        effects: [DELETES_BACKUPS by ["InstanceId"]],
+        effects: [DELETES_BACKUPS by ["InstanceId"], TAKES_SNAPSHOT by ["FinalSnapshotName"]],
         extension: true,
-        errors: [InternalErrorUnexpectedInternal, OperationDenied, ResourceNotFound, ResourceUnavailable],
+        errors: [
+            FailedOperationResourceExistAlready, InternalErrorUnexpectedInternal, OperationDenied, ResourceNotFound,
+            ResourceUnavailable,
+        ],
         request: DeleteEtcdInstanceRequest {
             /// ID of the instance.
             "InstanceId" instance_id: String => example("etcd-abcd1234");
@@ -158,6 +164,10 @@ action! {
             /// `ResourceUnavailable` and can be repeated.
             /// An instance whose migration is still finishing also needs this, because the source can lose its quorum.
             "DiscardData" discard_data: Option<bool> => example("false");
+            /// Takes a snapshot with this new name, verifies it, and only then deletes the instance. Writes made after
+            /// the snapshot starts are not in it. While it is in progress, the request fails with `ResourceUnavailable`:
+            /// repeat it with the same name. If the snapshot fails, nothing is deleted. Default: no snapshot.
+            "FinalSnapshotName" final_snapshot_name: Option<String> => length(1, 128), example("final");
         }
         response: DeleteEtcdInstanceResponse {}
         example_request: r#"{"InstanceId":"etcd-abcd1234"}"#,
@@ -183,6 +193,8 @@ action! {
             "Healthy" healthy: bool => example("true");
             /// The health conditions.
             "Conditions" conditions: Option<Vec<EtcdCondition>>;
+            /// Type of the failing condition to deal with first. Null if none fails.
+            "MainCondition" main_condition: Option<String> => example("Quorum");
             /// What cetcd is doing or waiting for, if that takes more than a moment. Null if the instance is in its
             /// desired state.
             "Activity" activity: Option<EtcdActivity>;
@@ -203,7 +215,7 @@ action! {
             "FinalBackupComplete" final_backup_complete: Option<bool> => example("true");
         }
         example_request: r#"{"InstanceId":"etcd-abcd1234"}"#,
-        example_response: r#"{"Response":{"Healthy":true,"Conditions":[{"Type":"MembersHealthy","Holds":true,"Reason":"","Since":"2026-11-23T10:00:00Z","Advice":""}],"Activity":null,"StaleSince":null,"DataLost":false,"SharedHosts":[],"Hibernation":null,"FinalBackup":null,"FinalBackupComplete":null,"RequestId":"51abd77d-f503-41e7-ab28-010083e02a78"}}"#,
+        example_response: r#"{"Response":{"Healthy":true,"Conditions":[{"Type":"MembersHealthy","Holds":true,"Reason":"","Since":"2026-11-23T10:00:00Z","Advice":"","CausedBy":null}],"MainCondition":null,"Activity":null,"StaleSince":null,"DataLost":false,"SharedHosts":[],"Hibernation":null,"FinalBackup":null,"FinalBackupComplete":null,"RequestId":"51abd77d-f503-41e7-ab28-010083e02a78"}}"#,
     }
 }
 
@@ -229,7 +241,7 @@ action! {
 action! {
     /// Recovers an instance that has lost quorum by restarting the cluster from the surviving member with the newest
     /// data. Writes acknowledged after that member's CompleteUntil time may be lost. The data of all other members is
-    /// quarantined.
+    /// quarantined. If the instance's archive has newer writes than that member, the archive is restored in place instead.
     changes RecoverEtcdInstance in "etcd" {
         access: Destroy on Instance("InstanceId"),
         // Before the finish of a migration, this could cost the source its quorum or split the cluster in two.
@@ -244,6 +256,8 @@ action! {
             "InstanceId" instance_id: String => example("etcd-abcd1234");
             /// Returns the recovery plan without changing anything.
             "DryRun" dry_run: Option<bool> => example("true");
+            /// Recovers from the surviving member even if the archive is newer or cannot be read.
+            "SkipArchive" skip_archive: Option<bool> => example("false");
         }
         response: RecoverEtcdInstanceResponse {
             /// Whether the instance has lost quorum and has a surviving member to recover from.
@@ -253,8 +267,10 @@ action! {
             "Reason" reason: String => example("writes have failed since 2026-11-23T10:00:07Z, with 1 of 3 voting members reachable");
             /// The surviving members.
             "Survivors" survivors: Option<Vec<EtcdSurvivor>>;
+            /// Set if the recovery restores the archive, which has the writes up to this time. No survivor is chosen then.
+            "ArchiveUntil" archive_until: Option<String> => example("2026-11-23T10:00:06Z");
         }
         example_request: r#"{"InstanceId":"etcd-abcd1234","DryRun":true}"#,
-        example_response: r#"{"Response":{"Recoverable":true,"Reason":"writes have failed since 2026-11-23T10:00:07Z, with 1 of 3 voting members reachable","Survivors":[{"Member":"etcd-abcd1234-etcd-0","LogIndex":1042,"Revision":980,"CompleteUntil":"2026-11-23T10:00:00Z","Chosen":true}],"RequestId":"51abd77d-f503-41e7-ab28-010083e02a78"}}"#,
+        example_response: r#"{"Response":{"Recoverable":true,"Reason":"writes have failed since 2026-11-23T10:00:07Z, with 1 of 3 voting members reachable","Survivors":[{"Member":"etcd-abcd1234-etcd-0","LogIndex":1042,"Revision":980,"CompleteUntil":"2026-11-23T10:00:00Z","Chosen":true}],"ArchiveUntil":null,"RequestId":"51abd77d-f503-41e7-ab28-010083e02a78"}}"#,
     }
 }

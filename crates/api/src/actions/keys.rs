@@ -4,7 +4,7 @@ use crate::structures::{EtcdKey, EtcdLease};
 
 action! {
     /// Lists the keys of an instance in key order, one page at a time and without values, or returns a single key with
-    /// its value. Requires the server setting `console.keys` to be `read` or `write`.
+    /// its value. Requires the server setting `console.keys` to allow reading.
     reads DescribeEtcdKeys in "etcd" {
         access: Secret on Instance("InstanceId"),
         states: MEMBERS,
@@ -19,6 +19,9 @@ action! {
             "InstanceId" instance_id: String => example("etcd-abcd1234");
             /// Returns only keys with this prefix, at most 1024 characters. Default: all keys.
             "Prefix" prefix: Option<String> => length(0, 1024), example("/registry/");
+            /// Groups the keys that contain this text after Prefix, and returns each group once in Prefixes. At most 16
+            /// characters. A page may then have fewer than Limit entries without being the last.
+            "Delimiter" delimiter: Option<String> => length(0, 16), example("/");
             /// To get the next page, pass the Next value of the previous response.
             "After" after: Option<String> => length(0, 2_200_000), example("L2E=");
             /// A base64-encoded key. Returns only this key, with its value.
@@ -29,13 +32,15 @@ action! {
         response: DescribeEtcdKeysResponse {
             /// The keys.
             "Keys" keys: Option<Vec<EtcdKey>>;
+            /// The groups of keys, each up to and including Delimiter. Null without Delimiter.
+            "Prefixes" prefixes: Option<Vec<String>>;
             /// Number of matching keys on this and all later pages.
             "Count" count: u64 => example("1");
             /// Value to pass as After to get the next page. Null on the last page.
             "Next" next: Option<String> => example("L2E=");
             /// The revision at which the keys were read.
             "Revision" revision: u64 => example("1001");
-            /// Whether the server allows keys to be changed, that is, whether `console.keys` is `write`.
+            /// Whether the server setting `console.keys` lets the caller change keys.
             "Writable" writable: bool => example("false");
         }
         example_request: r#"{"InstanceId":"etcd-abcd1234","Prefix":"/","Limit":10}"#,
@@ -45,7 +50,7 @@ action! {
 
 action! {
     /// Writes a key if it has not changed since you read it. The key keeps its lease. Requires the server setting
-    /// `console.keys` to be `write`.
+    /// `console.keys` to allow writing.
     changes SetEtcdKey in "etcd" {
         access: Secret on Instance("InstanceId"),
         states: KEY_WRITE,
@@ -72,7 +77,7 @@ action! {
 }
 
 action! {
-    /// Deletes a key if it has not changed since you read it. Requires the server setting `console.keys` to be `write`.
+    /// Deletes a key if it has not changed since you read it. Requires the server setting `console.keys` to allow writing.
     changes DeleteEtcdKey in "etcd" {
         access: Secret on Instance("InstanceId"),
         states: KEY_WRITE,
@@ -98,7 +103,7 @@ action! {
 
 action! {
     /// Lists the leases of an instance, sorted by ID, with the keys attached to each. Requires the server setting
-    /// `console.keys` to be `read` or `write`.
+    /// `console.keys` to allow reading.
     reads DescribeEtcdLeases in "etcd" {
         access: Secret on Instance("InstanceId"),
         states: MEMBERS,
@@ -126,7 +131,7 @@ action! {
 
 action! {
     /// Revokes a lease and deletes all keys attached to it. Succeeds if the lease has already expired. Requires the
-    /// server setting `console.keys` to be `write`.
+    /// server setting `console.keys` to allow writing.
     changes RevokeEtcdLease in "etcd" {
         access: Secret on Instance("InstanceId"),
         states: KEY_WRITE,

@@ -6,7 +6,7 @@ action! {
     /// Starts to migrate an attached cluster, the source, to members that cetcd hosts. A preflight check runs first, and
     /// nothing is changed if it fails. The hosted members then join the source as learners, and as many are promoted as
     /// leaves the source the voting majority. Both sides serve the same data until FinishEtcdMigration or
-    /// AbortEtcdMigration. The source needs etcd 3.4 or later and TLS between its members.
+    /// AbortEtcdMigration. The source needs etcd 3.4 or later.
     changes StartEtcdMigration in "etcd" {
         access: Secret on Instance("InstanceId"),
         states: NONE and [External],
@@ -19,8 +19,24 @@ action! {
         request: StartEtcdMigrationRequest {
             /// ID of the attached instance. The hosted instance keeps it.
             "InstanceId" instance_id: String => example("etcd-abcd1234");
-            /// The credentials for the source's peer network.
-            "PeerCredentials" peer_credentials: EtcdPeerCredentials;
+            /// The credentials for the source's peer network. Required unless PlainPeers is true.
+            "PeerCredentials" peer_credentials: Option<EtcdPeerCredentials>;
+            /// Whether to join a source whose members use plain HTTP between them. Peer traffic is then neither encrypted
+            /// nor authenticated until the finish. Needs PeerAddress. Not available on Kubernetes. Default: false.
+            "PlainPeers" plain_peers: Option<bool> => example("false");
+            /// With PlainPeers: the addresses or networks that the source connects from, besides those in its peer URLs.
+            "PeerAllowedCidrs" peer_allowed_cidrs: Option<Vec<String>> => items(0, 32), length(1, 64), example("[\"10.42.0.0/16\"]");
+            /// The private key with which the source signs JWT tokens, in PEM. Tokens are then valid on both sides. The
+            /// hosted members keep it. Default: a new key if the source uses JWT.
+            "JwtKey" jwt_key: Option<String> => length(0, 65536), multiline(), sensitive(), example("-----BEGIN PRIVATE KEY-----\n");
+            /// The URLs at which the source's members serve metrics, if their client ports do not. Default: ports 2381 and
+            /// 2382 of members whose client port is 2379.
+            "MetricsUrls" metrics_urls: Option<Vec<String>> => items(0, 16), length(1, 300), example("[\"http://192.0.2.1:2381\"]");
+            /// The source's `--quota-backend-bytes`. Required if its metrics cannot be read or show no quota.
+            "SourceQuotaBytes" source_quota_bytes: Option<u64> => range(1, 1_099_511_627_776), example("2147483648");
+            /// Whether the hosted member that would wait as a learner joins only during the finish. Default: true if the
+            /// source's client ports serve no metrics, as with k3s and RKE2, which promote every learner.
+            "NoWaitingLearner" no_waiting_learner: Option<bool> => example("false");
             /// An IP address of the cetcd server that the source's members can connect to. Each hosted member listens
             /// there on one of `internet.ports` until the migration ends. Required for members that run as processes,
             /// unless the source is on loopback. Not used on Kubernetes.
@@ -39,8 +55,8 @@ action! {
             "VpcId" vpc_id: Option<String> => length(1, 64), example("vpc-abcd1234");
             /// Subnets of the hosted members. The endpoint is in the first. Default: all subnets of the VPC.
             "SubnetIds" subnet_ids: Option<Vec<String>> => items(0, 9), length(1, 64), example("[\"subnet-abcd1234\"]");
-            /// etcd version of the hosted members, in the source's minor version. Default: the newest such version that
-            /// is installed, or else the newest that is offered.
+            /// etcd version of the hosted members, in the source's minor version. Default: the source's own version if
+            /// authentication is on and that version is offered. Otherwise the newest that is installed, or else the newest that is offered.
             "EtcdVersion" etcd_version: Option<String> => length(1, 32), example("v3.5.16");
             /// Disk size of each hosted member in GB. Half of it, up to 8 GiB, is the backend quota, which must be at
             /// least the source's. Default: 20.
@@ -78,17 +94,24 @@ action! {
             /// Whether to finish although the migration is not ready, such as when a member of the source is lost.
             /// Default: false.
             "Force" force: Option<bool> => example("false");
+            /// Whether to finish although the source has v2 data, which hosted members do not serve. Default: false.
+            "DiscardV2Data" discard_v2_data: Option<bool> => example("false");
+            /// Whether to refuse if the source has open watch or lease streams, or if they cannot be counted. Default: false.
+            "RefuseIfClients" refuse_if_clients: Option<bool> => example("false");
         }
-        response: FinishEtcdMigrationResponse {}
+        response: FinishEtcdMigrationResponse {
+            /// The clients that were still connected to the source, in the language of the request.
+            "Warnings" warnings: Option<Vec<String>> => example("[\"Clients are still connected.\"]");
+        }
         example_request: r#"{"InstanceId":"etcd-abcd1234"}"#,
-        example_response: r#"{"Response":{"RequestId":"51abd77d-f503-41e7-ab28-010083e02a78"}}"#,
+        example_response: r#"{"Response":{"Warnings":[],"RequestId":"51abd77d-f503-41e7-ab28-010083e02a78"}}"#,
     }
 }
 
 action! {
     /// Removes the hosted members from the cluster and deletes them, with the instance's endpoint and certificates. The
     /// source keeps every write, and the instance is external again. Clients that use the hosted endpoint lose their
-    /// connection. This is refused after FinishEtcdMigration, unless it is forced and the source has lost data.
+    /// connection. This is refused after FinishEtcdMigration, unless it is forced and the finish cannot continue.
     changes AbortEtcdMigration in "etcd" {
         access: Destroy on Instance("InstanceId"),
         states: CHANGE except [Hosted, Deleting] and [Migrating]
@@ -121,6 +144,8 @@ action! {
         request: DescribeEtcdMigrationRequest {
             /// ID of the instance.
             "InstanceId" instance_id: String => example("etcd-abcd1234");
+            /// Whether to read the source's metrics and return Warnings. Default: false.
+            "CountClients" count_clients: Option<bool> => example("false");
         }
         response: DescribeEtcdMigrationResponse {
             /// The state. `ready` means that both sides are healthy and the migration can be finished. A member that goes
@@ -133,8 +158,10 @@ action! {
             "Members" members: Vec<EtcdMigrationMember>;
             /// The steps that the owner can or must take now, in the language of the request.
             "NextSteps" next_steps: Vec<String> => example("[\"Move the clients.\"]");
+            /// With CountClients: one entry for each member of the source that has clients or cannot be checked.
+            "Warnings" warnings: Option<Vec<String>> => example("[\"Clients are still connected.\"]");
         }
         example_request: r#"{"InstanceId":"etcd-abcd1234"}"#,
-        example_response: r#"{"Response":{"State":"none","Reason":"","Members":[],"NextSteps":[],"RequestId":"51abd77d-f503-41e7-ab28-010083e02a78"}}"#,
+        example_response: r#"{"Response":{"State":"none","Reason":"","Members":[],"NextSteps":[],"Warnings":[],"RequestId":"51abd77d-f503-41e7-ab28-010083e02a78"}}"#,
     }
 }

@@ -164,3 +164,22 @@ structure! {
         "ClientCa" client_ca: Option<EtcdCaInput>;
     }
 }
+
+structure! {
+    /// A moment in an instance's archive. Set exactly one of Time, Latest, Index, Revision and BeforeDeleteOf.
+    in EtcdPointInTime {
+        /// A time in RFC 3339 form, with `Z` or an offset. Selects the last state that the archiver observed at or before it.
+        "Time" time: Option<String> => length(1, 64), example("2026-11-29T20:15:00Z");
+        /// Selects the newest state in the archive.
+        "Latest" latest: Option<bool> => example("true");
+        /// Selects the state after the Raft entry with this index.
+        "Index" index: Option<u64> => example("1042");
+        /// Selects the state in which this revision was created.
+        "Revision" revision: Option<i64> => example("980");
+        /// Selects the revision before the last deletion of this key, 1 to 4096 characters. Needs the permission to read keys.
+        "BeforeDeleteOf" before_delete_of: Option<String> => length(1, 4096), example("/config/a");
+        /// The timeline, as DescribeEtcdArchive lists it. Default: for a time, the one that was serving then, otherwise the
+        /// newest.
+        "Timeline" timeline: Option<String> => length(1, 64), example("1-k2x9ab");
+    }
+}

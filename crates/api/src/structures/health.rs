@@ -29,6 +29,8 @@ structure! {
         "Since" since: String => example("2026-11-23T10:00:00Z");
         /// How to fix the problem, in the language of the request. Empty if the condition is met.
         "Advice" advice: String => example("");
+        /// Type of another failing condition, if this one merely follows from it. Otherwise null.
+        "CausedBy" caused_by: Option<String> => example("Quorum");
     }
 }
 

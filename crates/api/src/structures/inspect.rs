@@ -33,6 +33,9 @@ structure! {
         "DatabaseSize" database_size: Option<u64> => example("20480");
         /// Bytes of the database that are in use. etcd versions before 3.4 do not report this.
         "DatabaseInUse" database_in_use: Option<u64> => example("16384");
+        /// True if the member is confirmed to have lost its data. Null for an external cluster, or if the status is out
+        /// of date.
+        "DataLost" data_lost: Option<bool> => example("false");
     }
 }
 

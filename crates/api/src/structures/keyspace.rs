@@ -87,3 +87,13 @@ structure! {
         "Growth" growth: Option<EtcdSpaceGrowth>;
     }
 }
+
+structure! {
+    /// A key that differs between two snapshots. This structure is a cetcd extension.
+    out EtcdKeyDifference {
+        /// The key. Bytes that are not visible text are written as `\xNN`, and a key over 512 bytes is cut.
+        "Key" key: String => example("/a");
+        /// How the key differs. `changed` means that its value differs.
+        "Change" change: String => values(&["added", "changed", "removed"]), example("added");
+    }
+}

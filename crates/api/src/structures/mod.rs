@@ -1,11 +1,15 @@
 //! The structures of the API, each declared once: the document's 19, and ours in `health`, `backup`, `etcd_users`, `inspect`,
 //! `prometheus` and `query`; those of CAM in `identity`.
 
+mod archive;
 mod backup;
 mod billing;
+mod busy;
 mod ca;
+mod clients;
 mod etcd_users;
 mod health;
+mod history;
 mod identity;
 mod import;
 mod inspect;
@@ -16,17 +20,25 @@ mod prometheus;
 mod query;
 mod release;
 mod settings;
+mod slow;
 mod snapshot;
 mod task;
+mod undo;
 
-pub use backup::{EtcdBackup, EtcdBackupPolicy, EtcdDeletedInstance, EtcdRestoreTarget, EtcdRestoreTransfer};
+pub use archive::EtcdArchiveSpan;
+pub use backup::{
+    EtcdBackup, EtcdBackupPolicy, EtcdDeletedInstance, EtcdPointInTime, EtcdRestoreTarget, EtcdRestoreTransfer,
+};
 pub use billing::{ChargePrepaidConfig, EtcdUsage, InstanceConfig};
+pub use busy::EtcdWriteLoad;
 pub use ca::{EtcdCa, EtcdCaInput};
+pub use clients::EtcdClient;
 pub use etcd_users::{EtcdPermission, EtcdRole, EtcdUser};
 pub use health::{
     EtcdActivity, EtcdCondition, EtcdEvent, EtcdHealthSummary, EtcdMetricSeries, EtcdSharedHost, EtcdSilence,
     EtcdSurvivor,
 };
+pub use history::{EtcdHistoryCoverage, EtcdKeyChange, EtcdValue};
 pub use identity::{
     AccessKey, AccessKeyDetail, AttachEntityOfPolicy, AttachPolicyInfo, AttachedPolicyOfRole, Credentials,
     GroupIdOfUidInfo, GroupInfo, GroupMemberInfo, PolicyProblem, RemainingAccess, RoleInfo, SecretIdLastUsed,
@@ -35,7 +47,7 @@ pub use identity::{
 pub use import::{EtcdImport, EtcdImportWarning};
 pub use inspect::{EtcdAuditDropped, EtcdAuditRecord, EtcdKey, EtcdLease, EtcdMemberState, EtcdTaskStep};
 pub use instance::{Etcd, EtcdCertificate, EtcdCredential, EtcdMember, RPCMethod};
-pub use keyspace::{EtcdKeyspace, EtcdSpace, EtcdSpaceGrowth, EtcdSpaceRow, EtcdSpaceTable};
+pub use keyspace::{EtcdKeyDifference, EtcdKeyspace, EtcdSpace, EtcdSpaceGrowth, EtcdSpaceRow, EtcdSpaceTable};
 pub use migration::{EtcdMigrationMember, EtcdPeerCredentials};
 pub use prometheus::{EtcdPrometheus, EtcdPrometheusWatched};
 pub use query::{EtcdSubnet, Filter, RegionInstance, VersionInstance};
@@ -44,5 +56,7 @@ pub use settings::{
     EtcdAdvancedSettings, EtcdAutoCompactionSettings, EtcdMonitorSettings, EtcdSecuritySettings,
     PrometheusCreationParam,
 };
+pub use slow::{EtcdSlowClient, EtcdSlowGroup};
 pub use snapshot::{EtcdBackupSettings, EtcdSnapshot, EtcdSnapshotPolicy};
 pub use task::{EtcdTaskInfo, TaskStepInfo};
+pub use undo::EtcdKeyUndo;

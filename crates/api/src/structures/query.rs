@@ -20,8 +20,8 @@ structure! {
         "RegionId" region_id: Option<i64> => example("1");
         /// Status of the region.
         "Status" status: Option<String> => example("ALL");
-        /// The optional features of the region, as a JSON object of booleans in a string: Grafana, Kubernetes,
-        /// Prometheus, PublicAddress, ReadKeys, Silences and WriteKeys.
+        /// The optional features of the region, as a JSON object of booleans in a string: Billing, CustomNetworks,
+        /// CustomRegions, Grafana, Kubernetes, Prometheus, PublicAddress, ReadKeys, Silences and WriteKeys.
         "FeatureGates" feature_gates: Option<String> => example("ALL");
         /// Short code of the region.
         "Alias" alias: Option<String> => example("gz");

@@ -39,8 +39,8 @@ structure! {
         /// `period` is an alias of `periodic`.
         "AutoCompactionMode" auto_compaction_mode: AutoCompactionMode => nullable(true), example("periodic");
         /// How much history to keep. In periodic mode, a duration such as 5m or 2h (a plain number means hours). In
-        /// revision mode, a number of revisions.
-        "AutoCompactionRetention" auto_compaction_retention: String => nullable(true), length(1, 32),
+        /// revision mode, a number of revisions. An empty string turns automatic compaction off.
+        "AutoCompactionRetention" auto_compaction_retention: String => nullable(true), length(0, 32),
             format(Format::Retention), example("5m");
     }
 }

@@ -68,6 +68,7 @@ const EXTENSION_PARAMETERS: [(&str, &str); 5] = [
     ("CreateEtcdInstance", "ClientCa"),
     ("CreateEtcdInstance", "PodSettings"),
     ("CreateEtcdInstance", "StorageClass"),
+    ("UpgradeEtcdInstance", "DiscardV2Data"),
     ("DescribeEtcdCredentials", "Temporary"),
 ];
 
@@ -404,7 +405,9 @@ fn every_field_that_names_a_password_key_or_ticket_is_a_secret() {
         actions().iter().flat_map(|info| info.request.iter().chain(info.response).map(move |field| (info.name, field)));
     for (place, field) in of_structures.chain(of_actions) {
         // What etcd keeps a value under is called a key as well.
-        let private_key = field.name == "Key" && !place.contains("EtcdKey") && place != "EtcdPermission";
+        let private_key = field.name == "Key"
+            && !place.contains("EtcdKey")
+            && !["EtcdPermission", "DescribeEtcdHistory", "DescribeEtcdUndo"].contains(&place);
         // `NeedResetPassword` is a flag.
         let password = field.name.contains("Password") && field.name != "NeedResetPassword";
         let secret = ["SecretKey", "SecretAccessKey", "Token", "TmpSecretKey", "WebIdentityToken"]

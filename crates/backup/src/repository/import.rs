@@ -77,8 +77,15 @@ impl Repository {
         let Upload { mut chunks, size, limits, plain, local_members } = upload;
         let started_at = self.clock.now();
         let writing_plain = || Error::io("write the imported snapshot");
-        let file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(&plain).map_err(writing_plain())?;
+        let file = OpenOptions::new()
+            .read(true)
+            .write(true)
+            .create_new(true)
+            .mode(0o600)
+            .open(&plain)
+            .map_err(writing_plain())?;
         let allocated = file.try_clone().map_err(writing_plain())?;
+        let written_copy = file.try_clone().map_err(writing_plain())?;
         let mut object = self.store.create(&Part::Data.of(instance, id)).await?;
 
         let (to_unpack, queue) = mpsc::channel(CHUNKS);
@@ -131,7 +138,11 @@ impl Repository {
             })?;
             Ok(Received { summary, compressed_bytes, stored_bytes, started_at })
         };
-        match outcome() {
+        let outcome = match outcome() {
+            Ok(received) => with_census(received, written_copy).await,
+            failed => failed,
+        };
+        match outcome {
             Ok(received) => Ok(object.finish().await.map(|()| received)?),
             Err(error) => {
                 object.abort().await;
@@ -165,6 +176,17 @@ impl Repository {
         self.store.sweep(&format!("{instance}/"), Timestamp::MAX).await?;
         self.delete(instance, id).await
     }
+}
+
+/// Reads the keys in the order of their revisions, which the stream of pages does not allow.
+async fn with_census(mut received: Received, plain: File) -> Result<Received, ImportError> {
+    let had_checksum = received.summary.had_checksum;
+    let counting = Pace::Background.run("import-census", move || cetcd_etcd::keyspace::census(&plain, had_checksum))?;
+    received.summary.census = Some(counting.await.map_err(gone)?.map_err(|error| match error {
+        snapshot_file::Error::Input(error) => ImportError::Storage(Error::io("read the imported snapshot")(error)),
+        error => ImportError::File(error),
+    })?);
+    Ok(received)
 }
 
 /// Reads the chunks that the asynchronous side receives.

@@ -187,6 +187,7 @@ fn issue(now: Timestamp) -> Result<(MemberCertificates, ClientCredentials), cetc
         server: pair(authority.issue_server(&request)?),
         peer: pair(authority.issue_peer(&request)?),
         peer_client: String::new(),
+        jwt: None,
         revoked: Vec::new(),
     };
     let client = pair(authority.issue_client("root", now, LIFE)?);

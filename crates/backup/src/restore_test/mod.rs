@@ -2,6 +2,7 @@
 
 mod job;
 mod member;
+mod replay;
 
 use std::{
     path::{Path, PathBuf},

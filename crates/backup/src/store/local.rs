@@ -14,7 +14,7 @@ use futures::{StreamExt, stream::BoxStream};
 use jiff::Timestamp;
 use tempfile::NamedTempFile;
 
-use super::{MOST_LISTED, ObjectInfo, ObjectStore, ObjectWriter, checked};
+use super::{ObjectInfo, ObjectStore, ObjectWriter, checked, is_listed, most_listed};
 use crate::{Error, Result};
 
 /// What the name of an unfinished file begins with. No object's does.
@@ -107,12 +107,13 @@ impl ObjectStore for LocalStore {
         let root = self.root.clone();
         let folder = if prefix.is_empty() { root.clone() } else { self.path(prefix.trim_end_matches('/'))? };
         let doing = format!("list {}", folder.display());
+        let (most, prefix) = (most_listed(prefix), prefix.to_owned());
         let listed = blocking(doing.clone(), move || {
             let mut found = Vec::new();
             walk(&folder, &mut |path, metadata| {
                 let Ok(name) = path.strip_prefix(&root) else { return Ok(()) };
                 // What has another name was not put there by us.
-                let Some(name) = name.to_str().filter(|name| checked(name).is_ok()) else { return Ok(()) };
+                let Some(name) = name.to_str().filter(|name| is_listed(&prefix, name)) else { return Ok(()) };
                 found.push(info(name.to_owned(), metadata)?);
                 Ok(())
             })?;
@@ -120,8 +121,8 @@ impl ObjectStore for LocalStore {
             Ok(found)
         })
         .await?;
-        if listed.len() > MOST_LISTED {
-            return Err(Error::Refused { doing, reason: format!("it contains more than {MOST_LISTED} objects") });
+        if listed.len() > most {
+            return Err(Error::Refused { doing, reason: format!("it contains more than {most} objects") });
         }
         Ok(listed)
     }

@@ -1,8 +1,10 @@
 //! Object storage, as little of it as backups need.
 
 mod classify;
+mod grant;
 mod http;
 mod local;
+mod prefixed;
 mod probe;
 mod remote;
 mod uploads;
@@ -14,7 +16,9 @@ use bytes::Bytes;
 use futures::stream::BoxStream;
 use jiff::Timestamp;
 
+pub use grant::{GrantedUploads, UploadGrant};
 pub use local::LocalStore;
+pub(crate) use prefixed::Prefixed;
 pub use probe::{ProbeFailure, probe};
 pub use remote::RemoteStore;
 pub use uploads::wait_for_aborts;
@@ -107,8 +111,19 @@ pub fn open_with(location: &Location, credentials: Option<&Credentials>) -> Resu
     })
 }
 
-/// The most that a listing may hold. An instance keeps at most some thousand snapshots.
-pub(crate) const MOST_LISTED: usize = 100_000;
+/// The prefix of all WAL archives. A listing of the whole storage leaves them out.
+pub const ARCHIVES: &str = "archive/";
+
+/// The most objects in a listing. An instance keeps at most some thousand snapshots, but an archive gains about 115,000
+/// segments a day while no service merges them.
+pub(crate) fn most_listed(prefix: &str) -> usize {
+    if prefix.starts_with(ARCHIVES) { 10_000_000 } else { 100_000 }
+}
+
+/// Whether a listing of `prefix` includes an object under it.
+pub(crate) fn is_listed(prefix: &str, name: &str) -> bool {
+    checked(name).is_ok() && !(prefix.is_empty() && name.starts_with(ARCHIVES))
+}
 
 /// Whether text may name an object: no implementation has to think about what else it could mean.
 pub(crate) fn checked(name: &str) -> Result<&str> {

@@ -13,9 +13,10 @@ use opendal::{
 };
 
 use super::{
-    Credentials, MOST_LISTED, ObjectInfo, ObjectStore, ObjectWriter, checked,
+    Credentials, ObjectInfo, ObjectStore, ObjectWriter, checked,
     classify::{classify, is_not_found},
     http::Transport,
+    is_listed, most_listed,
     uploads::{Signing, Uploads, spawn_abort},
 };
 use crate::{Error, Result, location::Bucket};
@@ -33,7 +34,7 @@ const PIECE: usize = 8 << 20;
 #[derive(Debug, Clone)]
 pub struct RemoteStore {
     operator: Operator,
-    uploads: Uploads,
+    pub(super) uploads: Uploads,
 }
 
 impl RemoteStore {
@@ -158,14 +159,14 @@ impl ObjectStore for RemoteStore {
         let doing = format!("list {folder}");
         let explain = |error: opendal::Error| classify(&doing, &error);
         let mut entries = self.operator.lister_with(&folder).recursive(true).await.map_err(explain)?;
-        let mut found = Vec::new();
+        let (mut found, most) = (Vec::new(), most_listed(prefix));
         while let Some(entry) = entries.try_next().await.map_err(explain)? {
             // What has another name was not put there by us.
-            if entry.metadata().is_file() && checked(entry.path()).is_ok() {
+            if entry.metadata().is_file() && is_listed(prefix, entry.path()) {
                 found.push(info(entry.path().to_owned(), entry.metadata(), &doing)?);
             }
-            if found.len() > MOST_LISTED {
-                return Err(Error::Refused { doing, reason: format!("it contains more than {MOST_LISTED} objects") });
+            if found.len() > most {
+                return Err(Error::Refused { doing, reason: format!("it contains more than {most} objects") });
             }
         }
         found.sort_by(|a, b| a.name.cmp(&b.name));

@@ -109,9 +109,9 @@ struct Upload {
 
 #[derive(Default, Deserialize)]
 #[serde(default, rename_all = "PascalCase")]
-struct ErrorBody {
-    code: String,
-    message: String,
+pub(super) struct ErrorBody {
+    pub code: String,
+    pub message: String,
 }
 
 impl Uploads {
@@ -141,7 +141,7 @@ impl Uploads {
     }
 
     /// The bucket's URL, cut from a presigned URL so that it follows opendal's rules for endpoints and addressing styles.
-    async fn bucket_url(&self, root_segments: usize, doing: &str) -> Result<String> {
+    pub async fn bucket_url(&self, root_segments: usize, doing: &str) -> Result<String> {
         let presigned = self.operator.presign_stat("x", LIMIT).await.map_err(|error| classify(doing, &error))?;
         let url = presigned.uri().to_string();
         let object = url.split('?').next().unwrap_or_default();
@@ -196,6 +196,6 @@ impl Uploads {
     }
 }
 
-fn unavailable(doing: &str, error: &dyn std::fmt::Display) -> Error {
+pub(super) fn unavailable(doing: &str, error: &dyn std::fmt::Display) -> Error {
     Error::Unavailable { doing: doing.to_owned(), reason: error.to_string() }
 }

@@ -42,7 +42,7 @@ pub async fn fill(instance: &Instance, bytes: u64) -> Result<f64> {
 }
 
 /// The value of a key: drawn from its number, so that each run has the same.
-fn value(number: u64) -> Vec<u8> {
+pub fn value(number: u64) -> Vec<u8> {
     let mut drawn = Drawn(number);
     let (team, node) = (drawn.next() % 50, drawn.next() % 300);
     let address = drawn.next().to_be_bytes();

@@ -63,8 +63,8 @@ pub enum Roles {
         /// Session name to record in the audit log
         #[arg(long, default_value = "cetcd")]
         session: String,
-        /// Lifetime of the credentials in seconds
-        #[arg(long, value_name = "SECONDS")]
+        /// Lifetime of the credentials, such as 30m or 12h
+        #[arg(long, value_name = "DURATION", value_parser = crate::duration::seconds)]
         duration: Option<u64>,
     },
 }

@@ -48,7 +48,7 @@ pub fn assign(documents: &[Desired], instances: &[&Etcd]) -> Result<Vec<Option<u
                 let Etcd { instance_id: id, name: actual, .. } = instances[index];
                 return refuse(format!(
                     "{id} is named {actual}, not {name}. Remove `InstanceId` to describe another instance, or rename \
-                     this one with `cetcd modify {id} --name NAME`"
+                     this one with `cetcd settings {id} --name NAME`"
                 ));
             }
             (Some(&index), _) | (None, &[index]) => Some(index),
@@ -57,7 +57,7 @@ pub fn assign(documents: &[Desired], instances: &[&Etcd]) -> Result<Vec<Option<u
                 let ids: Vec<_> = several.iter().map(|&index| instances[index].instance_id.as_str()).collect();
                 return refuse(format!(
                     "several instances are named {name}: {}. Add `InstanceId` to the document, or rename one with \
-                     `cetcd modify ID --name NAME`",
+                     `cetcd settings ID --name NAME`",
                     ids.join(", ")
                 ));
             }

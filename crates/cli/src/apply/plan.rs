@@ -79,7 +79,7 @@ const FIELDS: [(&[&str], Changed); 24] = [
 
 /// Fields that count at the creation only, and the command that changes each later.
 pub const AT_CREATION: [(&[&str], &str); 5] = [
-    (&[CREATE.advanced_settings.name, ADVANCED.backup_settings.name], "cetcd policy"),
+    (&[CREATE.advanced_settings.name, ADVANCED.backup_settings.name], "cetcd backup-policy"),
     (&[CREATE.advanced_settings.name, ADVANCED.monitor_settings.name], "cetcd prometheus"),
     (&[CREATE.charge_prepaid.name], "cetcd renew"),
     (&[CREATE.allowed_networks.name], "cetcd internet enable"),

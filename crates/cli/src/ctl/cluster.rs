@@ -45,12 +45,12 @@ fn without_flag(arguments: &[OsString]) -> Option<Vec<OsString>> {
 
 fn member_urls(client: &Client, instance: &Etcd, endpoint: &str) -> Result<Vec<String>> {
     let private = instance.endpoint.as_deref().unwrap_or_default();
-    anyhow::ensure!(is_loopback(private), "members on Kubernetes also advertise their shared Service");
     if endpoint == private
         && let Some(urls) = direct_urls(client, instance)
     {
         return Ok(urls);
     }
+    anyhow::ensure!(is_loopback(private), "members on Kubernetes can be told apart only at their own Services");
     let (scheme, host) = endpoint.split_once("://").context("the endpoint is not a URL")?;
     let mut addresses = host.to_socket_addrs().with_context(|| format!("cannot resolve {host}"))?;
     let address = addresses

@@ -27,7 +27,7 @@ use cetcd_store::records;
 use serde::Serialize;
 use tokio_util::sync::CancellationToken;
 
-use super::{has_gone_bad, newest_good, scan};
+use super::{has_gone_bad, newest_good, scan, snapshot_hint};
 use crate::{
     Global,
     change::{Wait, tasks, trouble},
@@ -202,21 +202,18 @@ impl Target {
     fn restore(&self, wait: &Wait, tried: &mut Vec<String>) -> Result<(Outcome, String)> {
         let (client, id) = (self.client.as_ref(), self.id.as_str());
         loop {
+            let mut archive_until = None;
             let (task, requested) = match self.need(wait)? {
                 Need::Nothing(why) => return Ok((Outcome::Skipped, why.to_owned())),
                 Need::Patience(task) => (*task, None),
                 Need::Restore => {
-                    if let Some(name) = scan(client, id)? {
+                    let found = scan(client, id)?;
+                    archive_until = found.archive_until;
+                    if let Some(name) = found.unregistered.filter(|_| archive_until.is_none()) {
                         tried.push(name);
                         return Ok((Outcome::WouldRestore, "found in backup storage, not registered yet".to_owned()));
                     }
-                    let name = newest_good(client, id, tried)?;
-                    tried.push(name.clone());
-                    client.call(&RestoreEtcdSnapshotRequest {
-                        instance_id: id.into(),
-                        snapshot_name: name.clone(),
-                        ..Default::default()
-                    })?;
+                    let name = self.request(archive_until.is_some(), tried)?;
                     inform!("{}: restoring {name}", self.name);
                     (self.last_restore()?.context("the service accepted the restore but lists no task")?, Some(name))
                 }
@@ -228,11 +225,30 @@ impl Target {
                 inform!("{}: restored", self.name);
                 let unusable = tried.split_last().map(|(_, earlier)| earlier.join(", ")).filter(|all| !all.is_empty());
                 let detail = unusable.map(|all| format!("newer snapshots are unusable: {all}"));
-                return Ok((Outcome::Restored, detail.unwrap_or_default()));
+                return Ok((
+                    Outcome::Restored,
+                    detail.or(archive_until.map(|time| format!("from the archive, up to {time}"))).unwrap_or_default(),
+                ));
             };
+            ensure!(archive_until.is_none(), "{failure} {}", snapshot_hint(id));
             ensure!(requested.is_none_or(|name| has_gone_bad(client, id, &name)), failure);
             inform!("{}: {failure}", self.name);
         }
+    }
+
+    /// Requests a restore, and returns the name of its snapshot.
+    fn request(&self, from_archive: bool, tried: &mut Vec<String>) -> Result<String> {
+        let request = RestoreEtcdSnapshotRequest { instance_id: self.id.clone(), ..Default::default() };
+        if from_archive {
+            let request = RestoreEtcdSnapshotRequest { point_in_time: Some(crate::moment::latest()), ..request };
+            let name = self.client.call(&request)?.snapshot_name.clone();
+            tried.push(name.clone());
+            return Ok(name);
+        }
+        let name = newest_good(&self.client, &self.id, tried)?;
+        tried.push(name.clone());
+        self.client.call(&RestoreEtcdSnapshotRequest { snapshot_name: Some(name.clone()), ..request })?;
+        Ok(name)
     }
 
     /// Waits until the service knows whether any member has data. An error if some data may be left without a quorum.

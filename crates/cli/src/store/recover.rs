@@ -279,7 +279,7 @@ impl Recovery {
         state.close().await?;
         inform!(
             "Kept the current store. Its lost changes were not recovered, so deleted or disabled credentials may \
-             work again. Check `cetcd key list` and `cetcd access user list`."
+             work again. Check `cetcd account key list` and `cetcd access user list`."
         );
         report(&self.dir, Some(self.storage.as_ref())).await
     }

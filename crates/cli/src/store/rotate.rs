@@ -44,7 +44,7 @@ pub struct RotateKey {
 const AFTER_A_LEAK: &str = "\
 If the old key leaked, assume that its holder has read every copy of the store and every backup made so far. These secrets did \
 not change, so replace them too:
-  API keys                  cetcd key create, then cetcd key delete
+  API keys                  cetcd account key create, then cetcd account key delete
   each instance's CA        cetcd credentials rotate NAME
   etcd passwords            cetcd auth password NAME
   backup storage keys       at the storage provider

@@ -60,6 +60,7 @@ impl Credentials {
         Self {
             certificates: MemberCertificates {
                 peer_client: String::new(),
+                jwt: None,
                 ca: authority.cert_pem().to_owned(),
                 peer_ca: authority.cert_pem().to_owned(),
                 server: pair(authority.issue_server(&request()).unwrap()),

@@ -9,7 +9,7 @@ use cetcd_cluster::{
 use cetcd_core::{
     Status,
     external::history::History,
-    migration::{MigrationStep, Stage},
+    migration::{Exposed, Findings, MigrationStep, Stage},
     reason::Reason,
 };
 use cetcd_store::{
@@ -94,7 +94,7 @@ fn recording(
 fn at_stage(subject: &Subject<'_>, stage: Stage) -> Status {
     let mut status = subject.status.value.clone();
     if let Some(progress) = &mut status.migration {
-        progress.stage = stage;
+        (progress.stage, progress.findings) = (stage, Findings::default());
     }
     status
 }
@@ -121,7 +121,8 @@ async fn complete(world: &World, subject: &Subject<'_>) -> Result<()> {
     let mut instance = subject.instance.value.clone();
     instance.spec.requests.migration = None;
     let mut status = at_stage(subject, Stage::Finished);
-    let exposed: Vec<_> = status.members.iter_mut().filter_map(|record| Some(record.exposed.take()?.listen)).collect();
+    let exposed: Vec<_> =
+        status.members.iter_mut().filter_map(|record| record.exposed.take()).flat_map(Exposed::addresses).collect();
     // Members read their CAs only at start. Two, because an odd number means that a rotation is in progress.
     status.rotation.trust += 2;
     let mut txn = recording(world, subject, &status, |all| all.source = None)?.then(records::put_instance(&instance));

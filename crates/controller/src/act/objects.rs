@@ -22,6 +22,10 @@ pub(super) async fn request_backup(world: &World, subject: &Subject<'_>) -> Resu
     };
     let mut status = subject.status.value.clone();
     let for_namespace = subject.observed.objects.deleted_namespace.is_some();
+    let is_rescue = status.has_lost_history();
+    if let Some(progress) = status.migration.as_mut().filter(|_| is_rescue) {
+        progress.findings.rescue = Some(name.clone());
+    }
     status.objects.emergency = Some(Emergency { snapshot: name, for_namespace });
     let txn = subject
         .unless_changed()
@@ -59,4 +63,14 @@ pub(super) async fn record_addresses(world: &World, subject: &Subject<'_>, addre
         txn = txn.put(key.clone(), id.as_str().as_bytes().to_vec());
     }
     settled(world.store.txn(txn).await?.succeeded, "the addresses")
+}
+
+/// Changes only the member's record. Its pod is then recreated, because it differs.
+pub(super) async fn assign_resources(world: &World, subject: &Subject<'_>, ordinal: u32) -> Result<()> {
+    let (instance, mut status) = (&subject.instance.value, subject.status.value.clone());
+    for record in status.members.iter_mut().filter(|record| record.ordinal == ordinal) {
+        record.run.resources = instance.spec.cluster.resources;
+    }
+    let txn = subject.unless_changed().then(records::put_status(&instance.id, &status));
+    settled(world.store.txn(txn).await?.succeeded, "the desired state")
 }

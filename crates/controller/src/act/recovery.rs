@@ -56,7 +56,8 @@ pub(super) async fn force(world: &World, subject: &Subject<'_>, ordinal: u32) ->
         recovery.forced_at = Some(world.clock.now());
     }
     write_status(world, subject, &status).await?;
-    start_members(world, subject, &[ordinal], Start::Forced).await
+    let keeps_log = status.quorum.recovery().is_some_and(|recovery| recovery.from.log_end.is_some());
+    start_members(world, subject, &[ordinal], if keeps_log { Start::ForcedWithWholeLog } else { Start::Forced }).await
 }
 
 /// Records that the member serves alone, or that it need not.

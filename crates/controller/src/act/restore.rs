@@ -3,15 +3,18 @@
 use std::collections::BTreeSet;
 
 use cetcd_backup::restore::DEFAULT_BUMP;
+use cetcd_cluster::KvHash;
 use cetcd_core::{
     Instance,
     backup::{Outline, RestoreTestReport, Snapshot, SnapshotState},
     instance::Restore,
-    plan::restore::{left_behind, next_try, serving_restored},
+    observed::Process,
+    plan::restore::{is_first_import, left_behind, next_try, serving_restored},
     reason::{Fact, Reason},
     status::{Halt, Preparation, Replaced, RestoreState, Restored, Restoring, Status},
     task::TaskKind,
 };
+use cetcd_runtime::Stop;
 use cetcd_store::{
     Compare, Txn,
     records::{self, Record},
@@ -166,15 +169,16 @@ pub(super) async fn begin(world: &World, subject: &Subject<'_>) -> Result<()> {
     release_replaced(world, subject).await?;
     let is_there = |known: &Snapshot| known.state == SnapshotState::Done && !known.deleting;
     let known = recorded(world, restore).await?.filter(|known| is_there(&known.value));
-    let Some(Record { value: mut snapshot, revision }) = known else {
+    // The snapshot of a moment is built by the next step.
+    if known.is_none() && restore.moment.is_none() {
         let reason = format!("the snapshot {} of {} was deleted", restore.snapshot, restore.source);
         return refuse(world, subject, restore, &BackupError { reason, cause: Cause::Missing }).await;
-    };
+    }
     let id = &subject.instance.value.id;
     let mut status = subject.status.value.clone();
     let restoring = Restoring {
         id: restore.id.clone(),
-        snapshot: Some(Box::new(snapshot.clone())),
+        snapshot: known.as_ref().map(|known| Box::new(known.value.clone())),
         above: highest_seen(world, subject, restore).await?,
         raft_index: Restoring::first_raft_index(world.clock.now(), highest_raft_index(world, subject).await),
         // A new one, so that members of the old cluster and of the new never take each other for their own.
@@ -185,12 +189,37 @@ pub(super) async fn begin(world: &World, subject: &Subject<'_>) -> Result<()> {
         again: None,
     };
     status.restore = RestoreState::UnderWay(superseding::continuing(subject, restoring, world.clock.now()));
-    snapshot.hold_for(&restore.id, world.clock.now());
-    let txn = Txn::new()
+    write_holding(world, subject, &status, known).await
+}
+
+/// Records the snapshot that was built for the restore, and keeps it from being removed.
+pub(super) async fn note_rebuilt(
+    world: &World,
+    subject: &Subject<'_>,
+    status: &Status,
+    built: &Snapshot,
+) -> Result<()> {
+    // A scan of the storage may have registered it already.
+    let known = recorded(world, wanted(subject)?).await?;
+    write_holding(world, subject, status, known.or_else(|| Some(Record { value: built.clone(), revision: 0 }))).await
+}
+
+async fn write_holding(
+    world: &World,
+    subject: &Subject<'_>,
+    status: &Status,
+    held: Option<Record<Snapshot>>,
+) -> Result<()> {
+    let (id, restore) = (&subject.instance.value.id, wanted(subject)?);
+    let mut txn = Txn::new()
         .when(Compare::mod_revision(records::status_key(id), subject.status.revision))
-        .when(Compare::mod_revision(records::snapshot_key(&restore.source, &restore.snapshot), revision))
-        .then(records::put_status(id, &status))
-        .then(records::put_snapshot(&snapshot));
+        .then(records::put_status(id, status));
+    if let Some(Record { value: mut snapshot, revision }) = held {
+        snapshot.hold_for(&restore.id, world.clock.now());
+        txn = txn
+            .when(Compare::mod_revision(records::snapshot_key(&restore.source, &restore.snapshot), revision))
+            .then(records::put_snapshot(&snapshot));
+    }
     settled(world.store.txn(txn).await?.succeeded, "the status")
 }
 
@@ -217,8 +246,33 @@ pub(super) async fn refuse(world: &World, subject: &Subject<'_>, restore: &Resto
     settled(world.store.txn(txn).await?.succeeded, "the status")
 }
 
-/// Fails a restore that cannot take its safety backup. The instance keeps its data.
+/// Fails an import whose file etcd cannot use, and deletes the instance with its snapshot.
+///
+/// After a recovery of the store, such a record may belong to an instance that has served since. An instance that shows any
+/// sign of that is only halted.
+pub(super) async fn discard_import(world: &World, subject: &Subject<'_>, error: String) -> Result<()> {
+    let (restore, mut instance) = (wanted(subject)?, subject.instance.value.clone());
+    let (begun, members) = (begun(subject)?, &subject.observed.members);
+    let is_untouched = instance.generation == 1
+        && !instance.spec.meta.deletion_protection
+        && world.clock.now().duration_since(instance.created_at) < jiff::SignedDuration::from_hours(1)
+        && members.iter().all(|member| member.data.is_absent() || begun.has_made(member.restored.as_deref()));
+    if !is_untouched || records::snapshots(world.store.as_ref(), &instance.id).await?.len() > 1 {
+        return refuse(world, subject, restore, &BackupError { reason: error, cause: Cause::Refused }).await;
+    }
+    tracing::error!(instance = %instance.id, error, "an imported file cannot be restored; deleting its instance");
+    (instance.spec.requests.deleting, instance.spec.meta.delete_backups) = (true, true);
+    instance.generation += 1;
+    let txn = ending(world, subject, restore, None, &Fact::ImportDiscarded { error }.into()).await?;
+    let txn = release(world, restore, txn.then(records::put_instance(&instance)), |_| {}).await?;
+    settled(world.store.txn(txn).await?.succeeded, "the instance")
+}
+
+/// Fails a restore that cannot take its safety backup, and keeps the instance's data. Also fails an import that crashes etcd.
 pub(super) async fn fail(world: &World, subject: &Subject<'_>, reason: &Reason) -> Result<()> {
+    if is_first_import(&subject.instance.value, &subject.status.value) {
+        return discard_import(world, subject, reason.to_string()).await;
+    }
     let restore = wanted(subject)?;
     let txn = ending(world, subject, restore, None, reason).await?;
     let txn = release(world, restore, txn, |_| {}).await?;
@@ -261,6 +315,33 @@ pub(super) async fn latch(world: &World, subject: &Subject<'_>, cluster_id: u64)
     write_status(world, subject, &status).await
 }
 
+/// Whether [`check`] will compare a member that starts now. etcd's initial corruption check would compute the same hashes
+/// several times more while clients wait.
+pub(super) fn will_compare_members(subject: &Subject<'_>) -> bool {
+    begun(subject).is_ok_and(|begun| begun.committed)
+}
+
+/// Hashes the restored members that were still starting at the last observation. A member that does not respond is
+/// stopped, so that its next start has etcd's initial corruption check instead.
+async fn hash_late_members(
+    world: &World,
+    subject: &Subject<'_>,
+    serving: &[u32],
+    revision: i64,
+) -> Result<Vec<KvHash>> {
+    let (begun, mut hashes) = (begun(subject)?, Vec::new());
+    for member in subject.observed.members.iter().filter(|member| !serving.contains(&member.ordinal)) {
+        if member.process != Process::Running || !begun.has_made(member.restored.as_deref()) {
+            continue;
+        }
+        match world.admin.hash_kv(&subject.target(member.ordinal)?, revision).await {
+            Ok(hash) => hashes.push(hash),
+            Err(_) => world.members.stop(&subject.instance.value.id, member.ordinal, Stop::AtOnce).await?,
+        }
+    }
+    Ok(hashes)
+}
+
 /// The members that serve are a majority. Each must have at least the snapshot's revision, and all of them the same keys at one revision. That must be
 /// above all that clients have seen: a watch would miss what follows.
 pub(super) async fn check(world: &World, subject: &Subject<'_>) -> Result<()> {
@@ -280,7 +361,8 @@ pub(super) async fn check(world: &World, subject: &Subject<'_>) -> Result<()> {
     }
     // Hashing takes a second for each GB while clients wait. So members hash in parallel, and a single member does not hash.
     let compared: &[_] = if targets.len() > 1 { &targets } else { &[] };
-    let hashes = try_join_all(compared.iter().map(|target| world.admin.hash_kv(target, lowest))).await?;
+    let mut hashes = try_join_all(compared.iter().map(|target| world.admin.hash_kv(target, lowest))).await?;
+    hashes.extend(hash_late_members(world, subject, &serving, lowest).await?);
     let hashes: Vec<_> = hashes.iter().map(|hash| (hash.compact_revision, hash.hash)).collect();
     let may_begin = next_try(begun(subject)?) <= world.clock.now();
     if may_begin && hashes.windows(2).any(|pair| pair[0].0 == pair[1].0 && pair[0].1 != pair[1].1) {

@@ -3,9 +3,10 @@
 use cetcd_backup::restore::DEFAULT_BUMP;
 use cetcd_core::{
     Status,
-    backup::Origin,
+    backup::{Origin, Snapshot},
     clock::is_over,
     observed::{ObservedMember, Process},
+    plan::restore::is_first_import,
     recovery::QuorumState,
     status::{Founder, Preparation, RestoreState, Restoring},
 };
@@ -18,7 +19,10 @@ use super::{
     Subject,
     maintenance::snapshot_for_change,
     required,
-    restore::{beginning, begun, highest_raft_index, highest_seen, refuse, release_replaced, snapshot, wanted},
+    restore::{
+        beginning, begun, discard_import, highest_raft_index, highest_seen, note_rebuilt, refuse, release_replaced,
+        snapshot, wanted,
+    },
     settled, write_status,
 };
 use crate::{
@@ -39,12 +43,18 @@ const LEAD: u64 = DEFAULT_BUMP / 2;
 /// A finished step of the preparation.
 pub(crate) enum Done {
     Fetched,
+    Rebuilt(Box<Snapshot>),
     BackedUp,
     Staged { founders: Vec<Founder>, ordinals: Vec<u32> },
 }
 
 pub(super) async fn fetch(world: &World, subject: &Subject<'_>) -> Result<Done> {
-    world.backups.fetch(&snapshot(world, subject).await?, &wanted(subject)?.id).await?;
+    let restore = wanted(subject)?;
+    if let (Some(moment), None) = (&restore.moment, &begun(subject)?.snapshot) {
+        let built = world.backups.rebuild(&subject.instance.value, restore, moment, world.software.as_ref()).await?;
+        return Ok(Done::Rebuilt(Box::new(built)));
+    }
+    world.backups.fetch(&snapshot(world, subject).await?, &restore.id).await?;
     Ok(Done::Fetched)
 }
 
@@ -91,6 +101,7 @@ pub(super) async fn note_success(world: &World, subject: &Subject<'_>, done: &Do
     let status = changed(subject, |begun| {
         match done {
             Done::Fetched => begun.preparation.fetched = true,
+            Done::Rebuilt(built) => (begun.snapshot, begun.preparation.fetched) = (Some(built.clone()), true),
             Done::BackedUp => begun.preparation.backed_up = true,
             Done::Staged { founders, ordinals } => {
                 begun.preparation.staged = [begun.staged_for(founders), ordinals].concat();
@@ -99,7 +110,10 @@ pub(super) async fn note_success(world: &World, subject: &Subject<'_>, done: &Do
         }
         (begun.preparation.failures, begun.preparation.failing_since) = (0, None);
     })?;
-    write_status(world, subject, &status).await
+    match done {
+        Done::Rebuilt(built) => note_rebuilt(world, subject, &status, built).await,
+        _ => write_status(world, subject, &status).await,
+    }
 }
 
 /// Records a failed download or staging. Fails the restore if retrying will not help and no data has been replaced.
@@ -111,14 +125,22 @@ pub(super) async fn note_failure(world: &World, subject: &Subject<'_>, error: &E
     let now = world.clock.now();
     let failures = begun.preparation.failures.saturating_add(1);
     let since = begun.preparation.failing_since.unwrap_or(now);
+    let is_import = is_first_import(&subject.instance.value, &subject.status.value)
+        && matches!(error, Error::Runtime(cetcd_runtime::Error::NoSpace { .. } | cetcd_runtime::Error::Data { .. }));
     let gives_up = match error {
         Error::Backup(error) if error.cause != Cause::Passing => return refuse(world, subject, restore, error).await,
         // A new instance has no data to continue with, so it keeps trying.
-        _ if subject.status.value.cluster_id.is_none() => return Ok(()),
+        _ if subject.status.value.cluster_id.is_none() && !is_import => return Ok(()),
         Error::Runtime(cetcd_runtime::Error::NoSpace { .. }) => true,
         Error::Runtime(cetcd_runtime::Error::Data { .. }) => failures >= ATTEMPTS && is_over(since, TOOL_PATIENCE, now),
         _ => failures >= ATTEMPTS && is_over(since, PATIENCE, now),
     };
+    if gives_up
+        && is_import
+        && let Error::Runtime(cetcd_runtime::Error::Data { reason, .. }) = error
+    {
+        return discard_import(world, subject, reason.clone()).await;
+    }
     if gives_up {
         return refuse(world, subject, restore, &BackupError { reason: error.to_string(), cause: Cause::Refused })
             .await;

@@ -1,7 +1,9 @@
 //! Backups in object storage, as [`cetcd_backup`] keeps them, each instance's under a key of its own.
 
+mod archive;
 mod import;
 mod keys;
+mod moment;
 mod places;
 mod search;
 
@@ -15,8 +17,9 @@ use async_trait::async_trait;
 use cetcd_backup::{About, Location, Manifest, ObjectStore, Progress, SnapshotId, jobs, store::Credentials};
 use cetcd_cluster::ClusterReader;
 use cetcd_core::{
-    Clock, Entropy, InstanceId,
-    backup::{Contents, Finding, Origin, RestoreTestReport, Snapshot, SnapshotState, is_bucket_name, location},
+    Clock, Entropy, Instance, InstanceId,
+    backup::{Contents, Finding, Moment, Origin, RestoreTestReport, Snapshot, SnapshotState, is_bucket_name, location},
+    instance::Restore,
 };
 use cetcd_runtime::Software;
 use cetcd_store::{Store, seal::Sealer};
@@ -287,6 +290,8 @@ impl Backups for StoredBackups {
                 deleting: false,
                 held_for: BTreeMap::new(),
                 raised_to: 0,
+                final_for: None,
+                fingerprint: None,
                 location: None,
                 trouble: None,
                 test_error: String::new(),
@@ -396,6 +401,16 @@ impl Backups for StoredBackups {
         }
         // Its name says that it is all of what was sealed.
         tokio::fs::rename(&unfinished, &plain).await.map_err(|error| unwritable(&plain, &error))
+    }
+
+    async fn rebuild(
+        &self,
+        instance: &Instance,
+        restore: &Restore,
+        moment: &Moment,
+        software: &dyn Software,
+    ) -> Result<Snapshot, BackupError> {
+        self.snapshot_of(instance, restore, moment, software).await
     }
 
     async fn fetched(&self, snapshot: &Snapshot, restore: &str) -> Result<PathBuf, BackupError> {

@@ -44,11 +44,23 @@ pub(crate) async fn take_now(
         return Err(Error::Conflict { what: format!("the snapshot {}", snapshot.name) });
     }
     let since = world.clock.now();
-    // During a migration, the source is backed up for as long as no hosted member serves.
-    let source = match source(cluster) {
-        Some(hosted) => Some(hosted),
-        None => external::backups::source(&world.clusters(), cluster).await,
-    };
+    // During a migration, the source is backed up if no hosted member serves or if they lack some of its writes.
+    let lacks_writes = !cluster.status.difference_from_source().is_empty() && !cluster.status.has_lost_history();
+    let mut source = source(cluster).filter(|_| !lacks_writes);
+    if source.is_none() {
+        source = external::backups::source(&world.clusters(), cluster).await;
+    }
+    // A scheduled snapshot of a member that is cut off would hide that the newest writes are not backed up.
+    if source.is_none()
+        && snapshot.policy().is_none()
+        && let Some(open) = &cluster.instance.value.spec.requests.migration
+    {
+        source = external::backups::newest_hosted(&world.clusters(), cluster, open.source.cluster_id).await;
+    }
+    let serving = source.clone();
+    if source.is_none() {
+        source = external::backups::survivor(world, cluster).await;
+    }
     let taken = match source {
         Some(source) => match log_in(world, &snapshot, &source.target).await? {
             Ok(login) => world.backups.take(&snapshot, &Source { login, ..source }).await,
@@ -65,6 +77,8 @@ pub(crate) async fn take_now(
         ),
         Err(error) => tracing::warn!(instance = %id, snapshot = snapshot.name, %error, "cannot take a snapshot"),
     }
+    snapshot.fingerprint =
+        external::backups::fingerprint(world, cluster, serving.as_ref().filter(|_| taken.is_ok())).await;
     let recorded = settle(world, &snapshot, taken.as_ref()).await?;
     match taken {
         Ok(_) => Ok(recorded),
@@ -150,6 +164,7 @@ async fn settle(world: &World, tried: &Snapshot, outcome: Result<&Taken, &Backup
                 snapshot.started_at = earlier_start.or(snapshot.started_at);
                 snapshot.succeed(contents.clone(), now);
                 snapshot.location = Some(location.clone());
+                snapshot.fingerprint = tried.fingerprint.clone().filter(|_| earlier_start.is_none());
             }
             // A user is waiting for this one. Scheduled snapshots are retried, in case the storage is fixed meanwhile.
             Err(error) if error.cause == Cause::Denied && snapshot.origin == Origin::Manual => {

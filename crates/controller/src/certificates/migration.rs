@@ -22,9 +22,11 @@ pub(crate) async fn add_source_trust(
     let credentials = migration::get(world.store.as_ref(), &world.sealer, &instance.id).await?;
     let credentials = required(credentials, "the record with the source's peer credentials")?;
     let (issuer, now) = (world.issuer.as_ref(), world.clock.now());
+    all.jwt = credentials.jwt;
     let mut trust = SourceTrust { ca: credentials.ca, ..SourceTrust::default() };
     for member in &status.members {
         let pair = match &credentials.identity {
+            PeerIdentity::Plain => continue,
             PeerIdentity::Certificate(pair) => SourcePair { peer: pair.clone(), peer_client: String::new() },
             PeerIdentity::Authority { signer, chain } => {
                 // With the member's own key, the certificates can be exchanged while it runs.

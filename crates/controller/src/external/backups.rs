@@ -4,12 +4,14 @@ use cetcd_cluster::Clusters;
 use cetcd_core::{
     Instance, Status,
     backup::{Outline, Snapshot},
-    external::reader_of,
+    external::{fingerprint::Fingerprint, reader_of},
 };
+use cetcd_store::records;
 use futures::future::join_all;
 
 use super::ExternalSupport;
 use crate::{
+    World,
     backups::{Cluster, Source},
     observe::target,
 };
@@ -43,8 +45,8 @@ pub(crate) async fn source(clusters: &Clusters, seen: &Cluster<'_>) -> Option<So
     })
 }
 
-/// Chooses the hosted member with the highest revision, after the source has lost data. A snapshot needs no quorum.
-async fn newest_hosted(clusters: &Clusters, seen: &Cluster<'_>, cluster_id: u64) -> Option<Source> {
+/// Chooses the hosted member with the highest revision, if the source is down or has lost data. A snapshot needs no quorum.
+pub(crate) async fn newest_hosted(clusters: &Clusters, seen: &Cluster<'_>, cluster_id: u64) -> Option<Source> {
     let instance = &seen.instance.value;
     let asked = seen.status.members.iter().map(|record| async move {
         let target = target(instance, record.client, seen.certificates)?;
@@ -56,6 +58,47 @@ async fn newest_hosted(clusters: &Clusters, seen: &Cluster<'_>, cluster_id: u64)
         join_all(asked).await.into_iter().flatten().max_by_key(|(.., member)| member.revision)?;
     let outline = Outline::of(&instance.spec);
     Some(Source { target, login: None, cluster_id, version, database_bytes: member.database_bytes, outline })
+}
+
+/// Chooses the attached cluster's member with the highest revision, for a cluster without quorum. A member that lacks writes
+/// of an earlier snapshot is not used, because its snapshot would count as the latest.
+pub(crate) async fn survivor(world: &World, seen: &Cluster<'_>) -> Option<Source> {
+    let (instance, status) = (&seen.instance.value, seen.status);
+    let attachment = instance.spec.attachment()?;
+    let members = status.of_attached(attachment).map(|external| external.members.as_slice()).unwrap_or_default();
+    let urls: Vec<&String> =
+        members.iter().filter_map(|member| member.url.as_ref()).chain(&attachment.endpoints).collect();
+    let targets = world.clusters().targets.external(instance).await.ok()?.targets(urls);
+    let statuses = join_all(targets.iter().map(|target| world.reader.status(target))).await;
+    let snapshots = records::snapshots(world.store.as_ref(), &instance.id).await.ok()?;
+    let snapshots: Vec<&Snapshot> = snapshots.iter().map(|record| &record.value).collect();
+    let least = status.history.backed_up_revision(instance, &snapshots);
+    let (target, member) = targets
+        .into_iter()
+        .zip(statuses)
+        .filter_map(|(target, member)| Some((target, member.ok()?)))
+        .filter(|(_, member)| member.cluster_id == attachment.cluster_id && member.revision >= least)
+        .filter(|(_, member)| !member.errors.iter().any(|error| error.contains("CORRUPT")))
+        .max_by_key(|(_, member)| (member.revision, !member.learner))?;
+    Some(Source {
+        target,
+        login: None,
+        cluster_id: member.cluster_id,
+        version: member.version.parse().unwrap_or_else(|_| status.version(&instance.spec).clone()),
+        database_bytes: member.database_bytes,
+        outline: Outline::of(&instance.spec),
+    })
+}
+
+/// Identifies the history that a snapshot of an attached cluster belongs to.
+pub(crate) async fn fingerprint(
+    world: &World,
+    seen: &Cluster<'_>,
+    source: Option<&Source>,
+) -> Option<Box<Fingerprint>> {
+    let source = source.filter(|_| !seen.instance.value.spec.hosting.is_hosted())?;
+    let reading = world.reader.history(&source.target, source.cluster_id, &[]).await.ok()??;
+    Some(Box::new(reading.fingerprint()))
 }
 
 /// Returns the snapshot with the version that its restore test runs. An external cluster may run a version that this

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use cetcd_cluster::{
     AlarmKind, ClientUrl, ClusterMember, ClusterReader, Error, MemberStatus, Target,
     external::{ExternalCluster, quota},
+    external_metrics,
 };
 use cetcd_core::{
     clock::is_over,
@@ -12,6 +13,7 @@ use cetcd_core::{
         Attachment, ExternalStatus,
         survey::{Alarms, Contact, Details, ListedMember, Reply, Survey},
     },
+    migration::Migration,
 };
 use futures::future::join_all;
 use jiff::{SignedDuration, Timestamp};
@@ -26,11 +28,12 @@ const LONGEST_NAME: usize = 128;
 
 /// Remembers what is not read at every observation.
 #[derive(Default)]
-pub(super) struct Surveyor {
+pub(crate) struct Surveyor {
     /// The revision of the instance's record that the rest belongs to.
     revision: u64,
     expired_at: Option<Timestamp>,
     are_details_current: bool,
+    newest_snapshot: Option<Timestamp>,
     details: Details,
     /// Advertised URLs that were tried since `expired_at`.
     tried: BTreeSet<String>,
@@ -46,6 +49,12 @@ impl Surveyor {
             (self.expired_at, self.are_details_current) = (Some(now), false);
             self.tried.clear();
         }
+    }
+
+    /// Makes the next survey read the details again if there is a new snapshot, because it lacks any v2 data.
+    pub fn note_snapshot(&mut self, newest: Option<Timestamp>) {
+        self.are_details_current &= newest == self.newest_snapshot;
+        self.newest_snapshot = newest;
     }
 
     pub async fn survey(
@@ -76,23 +85,49 @@ impl Surveyor {
             survey.contacts.extend(more.into_iter().map(|checked| checked.contact));
 
             if !self.are_details_current {
-                self.read_details(reader, cluster, &survey).await;
+                self.read_details(reader, cluster, &survey, &[]).await;
             }
         }
         Survey { details: self.details.clone(), ..survey }
     }
 
+    /// Surveys the source of a migration. It does not follow the member list, which includes the hosted members.
+    pub async fn survey_source(
+        &mut self,
+        reader: &dyn ClusterReader,
+        cluster: &ExternalCluster,
+        migration: &Migration,
+        targets: &[Target],
+    ) -> Survey {
+        let checked = join_all(targets.iter().map(|target| check(reader, &migration.source, target.clone()))).await;
+        let survey = Survey { contacts: checked.into_iter().map(|one| one.contact).collect(), ..Survey::default() };
+        let is_due = self.expired_at.is_some() && !self.are_details_current;
+        if is_due && survey.contacts.iter().any(|contact| contact.member_id().is_some()) {
+            self.read_details(reader, cluster, &survey, &migration.options.metrics_urls).await;
+        }
+        let quota_bytes = self.details.quota_bytes.or(migration.options.quota_bytes);
+        Survey { details: Details { quota_bytes, ..self.details.clone() }, ..survey }
+    }
+
     /// A detail that cannot be read keeps its last value.
-    async fn read_details(&mut self, reader: &dyn ClusterReader, cluster: &ExternalCluster, survey: &Survey) {
+    async fn read_details(
+        &mut self,
+        reader: &dyn ClusterReader,
+        cluster: &ExternalCluster,
+        survey: &Survey,
+        metrics_urls: &[String],
+    ) {
         let responding = survey.contacts.iter().filter(|contact| contact.member_id().is_some());
         let targets = cluster.targets(responding.map(|contact| &contact.url));
         let password = async { Some(reader.is_password(targets.get(..1)?, cluster.login()?).await) };
         let (metrics, certificates, password) = futures::join!(
-            join_all(targets.iter().map(|target| reader.metrics(target))),
+            join_all(targets.iter().map(|target| external_metrics::read(reader, target, metrics_urls))),
             join_all(targets.iter().map(|target| reader.server_certificate(target))),
             password,
         );
+        let v2 = join_all(targets.iter().map(|target| reader.v2_data(target))).await;
         let details = &mut self.details;
+        details.v2_data = v2.into_iter().flatten().next();
         details.quota_bytes = metrics.iter().flatten().filter_map(|text| quota(text)).min().or(details.quota_bytes);
         details.certificates.retain(|(url, _)| survey.at(url).is_some());
         for (target, validity) in targets.iter().zip(certificates) {

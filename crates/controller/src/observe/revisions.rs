@@ -39,7 +39,7 @@ pub(super) fn parties(
             .then_some((party, target(instance, record.client, certificates)?))
     });
     let mut all: Vec<_> = hosted.collect();
-    if all.iter().any(|(party, _)| party.learner) {
+    if !all.is_empty() {
         all.extend(observed.source.serving.iter().map(|contact| Party { id: contact.id, learner: false }).zip(source));
     }
     all
@@ -64,6 +64,7 @@ impl Revisions {
             !record.identity.is_some_and(|known| peers.iter().any(|peer| peer.id == known.member_id && !peer.learner))
         });
         let is_awaited = is_joining
+            || !observed.source.serving.is_empty()
             || observed.corrupt
             || !status.differences.is_empty()
             || !slots(instance, status).surplus.is_empty();

@@ -54,6 +54,9 @@ pub struct Snapshot {
     pub trouble: Option<Trouble>,
     /// What it holds, once it is there.
     pub contents: Option<Contents>,
+    /// For an attached cluster, its history just after the snapshot.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub fingerprint: Option<Box<crate::external::fingerprint::Fingerprint>>,
     /// How it was last verified.
     #[serde(rename = "drill")]
     pub restore_test: Option<RestoreTestReport>,
@@ -84,6 +87,9 @@ pub struct Snapshot {
     /// outlives its instance.
     #[serde(default)]
     pub raised_to: i64,
+    /// The generation of the instance, if a request to delete it asked for this snapshot.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub final_for: Option<u64>,
 }
 
 /// A removal that the storage refused.
@@ -219,6 +225,7 @@ impl Snapshot {
             test_error: String::new(),
             record_only: false,
             contents: None,
+            fingerprint: None,
             restore_test: None,
             test_wanted: false,
             refusal: None,
@@ -227,6 +234,7 @@ impl Snapshot {
             deleting: false,
             held_for: BTreeMap::new(),
             raised_to: 0,
+            final_for: None,
         }
     }
 

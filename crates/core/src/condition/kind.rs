@@ -60,8 +60,8 @@ conditions! {
     ClusterAccessible {
         Critical, alert: "EtcdClusterInaccessible", next: "cetcd status ID",
         trouble: "cetcd cannot access the external cluster" / "cetcd 无法访问外部集群",
-        advice: "The cluster may still be serving its clients, but it is neither monitored nor backed up. Check its members and the network. If its addresses or credentials have changed, run `cetcd attach ID --update` with the new ones. If the cluster was rebuilt, add `--accept-new-cluster`."
-            / "集群可能仍在为客户端提供服务，但已无法监控和备份。请检查其成员和网络。若地址或凭证已变更，请使用新的地址或凭证执行 `cetcd attach ID --update`。若集群已重建，请加上 `--accept-new-cluster`。",
+        advice: "The cluster may still be serving its clients, but it is neither monitored nor backed up. Check its members and the network. If its addresses or credentials have changed, run `cetcd attach ID --update` with all its credentials and any new endpoints. If the cluster was rebuilt, add `--accept-new-cluster`."
+            / "集群可能仍在为客户端提供服务，但已无法监控和备份。请检查其成员和网络。若地址或凭证已变更，请带上全部凭证和新的地址执行 `cetcd attach ID --update`。若集群已重建，请加上 `--accept-new-cluster`。",
     }
     /// An attached cluster still has the writes that it had.
     HistoryKept {
@@ -74,8 +74,8 @@ conditions! {
     MembersHealthy {
         Warning, alert: "EtcdMemberDown", next: "cetcd logs ID",
         trouble: "a member is down" / "有成员不可用",
-        advice: "A member that exits is restarted automatically, and one that lost its data is replaced. If the member stays down, read its log with `cetcd logs ID MEMBER`."
-            / "已退出的成员会自动重启，丢失数据的成员会被替换。若没有恢复，请用 `cetcd logs ID MEMBER` 查看该成员的日志。",
+        advice: "A member that exits is restarted automatically. One that lost its data is replaced if the others have quorum. If the member stays down, read its log with `cetcd logs ID MEMBER`."
+            / "已退出的成员会自动重启，丢失数据的成员会在其余成员满足法定人数时被替换。若没有恢复，请用 `cetcd logs ID MEMBER` 查看该成员的日志。",
     }
     /// More than half of the voters serve.
     Quorum {
@@ -207,8 +207,8 @@ conditions! {
     QuotaLeft {
         Warning, alert: "EtcdQuotaNearlyUsed", next: "cetcd settings ID --disk-size GB",
         trouble: "the database is close to its quota" / "后端用量接近配额",
-        advice: "Writes are rejected once the quota is reached. `cetcd analyze ID` shows what takes the space. Delete keys and let automatic compaction run, or raise the quota with `cetcd settings ID --disk-size GB`."
-            / "配额用尽后将无法写入。`cetcd analyze ID` 可显示空间被什么占用。请删除部分键并等待自动压缩，或用 `cetcd settings ID --disk-size GB` 提高配额。",
+        advice: "Writes are rejected once the quota is reached. `cetcd analyze ID` shows what takes the space, and `cetcd top ID --keys` who writes it. Delete keys and let automatic compaction run, or raise the quota with `cetcd settings ID --disk-size GB`."
+            / "配额用尽后将无法写入。`cetcd analyze ID` 可显示空间被什么占用，`cetcd top ID --keys` 可显示是谁在写入。请删除部分键并等待自动压缩，或用 `cetcd settings ID --disk-size GB` 提高配额。",
     }
     /// Little of the backends is free pages.
     Fragmentation {
@@ -228,8 +228,8 @@ conditions! {
     DiskFast {
         Warning, alert: "EtcdDiskSlow", next: "cetcd top ID",
         trouble: "disk latency is high" / "磁盘过慢",
-        advice: "Use a faster disk, or move other write-heavy workloads off this one. etcd needs a 99th percentile write latency of 10 ms or less."
-            / "请为成员更换更快的磁盘，或移走同一磁盘上的其他写入：etcd 要求 99% 的写入在 10 ms 内完成。",
+        advice: "Use a faster disk, or move other write-heavy workloads off this one. etcd needs a 99th percentile write latency of 10 ms or less. `cetcd slow ID` and `cetcd top ID --clients` show who loads the cluster."
+            / "请为成员更换更快的磁盘，或移走同一磁盘上的其他写入：etcd 要求 99% 的写入在 10 ms 内完成。`cetcd slow ID` 和 `cetcd top ID --clients` 可显示负载来自谁。",
     }
     /// Members reach each other in the time that etcd needs.
     PeersNear {
@@ -272,6 +272,20 @@ conditions! {
         trouble: "the backup storage is failing" / "备份存储不可用",
         advice: "The service could not list, write, read or delete a test object. Fix the cause shown in the reason. Check that the storage is reachable, that the bucket exists, and that `backup.url` and its credentials are correct. The condition clears at the next successful probe."
             / "服务无法列出、写入、读取或删除测试对象。请根据所示原因处理：确认存储可以访问、存储桶存在，且 `backup.url` 及其凭据正确。下次探测成功后，该状况会自动解除。",
+    }
+    /// New writes reach the WAL archive.
+    ArchiveCurrent {
+        Warning, alert: "EtcdArchiveBehind", next: "cetcd archive status ID",
+        trouble: "new writes are not being archived" / "新的写入未被归档",
+        advice: "Clients are not affected, but a restore would lose the writes that are not archived. Fix the cause shown in the reason, which is usually the backup storage. The archiver then catches up by itself."
+            / "客户端不受影响，但恢复时会丢失尚未归档的写入。请根据所示原因处理，通常是备份存储的问题。之后归档进程会自动追上。",
+    }
+    /// The WAL archive has no gap, damage or conflict.
+    ArchiveIntact {
+        Warning, alert: "EtcdArchiveIncomplete", next: "cetcd archive status ID",
+        trouble: "the WAL archive has a gap or another fault" / "WAL 归档存在缺口或其他问题",
+        advice: "`cetcd archive status ID` lists the periods that can be restored. After a gap, cetcd takes a new base by itself. Check that no lifecycle rule deletes objects under `archive/` and that no second service uses this storage, then run `cetcd archive verify ID`."
+            / "`cetcd archive status ID` 会列出可恢复的时段。出现缺口后，cetcd 会自动创建新的基础快照。请确认没有生命周期规则删除 `archive/` 下的对象，也没有第二个服务使用该存储，然后执行 `cetcd archive verify ID`。",
     }
     /// Every stored snapshot was found at the last check.
     BackupsPresent {
@@ -321,6 +335,13 @@ conditions! {
         trouble: "the etcd version needs an upgrade" / "etcd 版本需要升级",
         advice: "Run `cetcd upgrade ID` to move to the newest version that the instance can upgrade to. Before an upgrade from 3.5 to 3.6, etcd recommends 3.5.32 or later. To apply patch releases automatically, run `cetcd settings ID --auto-upgrade patch`."
             / "执行 `cetcd upgrade ID` 可升级到可用的最新版本；`cetcd settings ID --auto-upgrade patch` 可让实例自动升级补丁版本。从 3.5 升级到 3.6 之前，etcd 建议先升级到 3.5.32 或更高版本。",
+    }
+    /// The cluster has no data in etcd's v2 store.
+    V2DataAbsent {
+        Warning, alert: "EtcdV2DataPresent", next: "cetcd status ID",
+        trouble: "the cluster has v2 data, which is not backed up" / "集群中有未被备份的 v2 数据",
+        advice: "Hosted members do not serve the v2 API. Before a migration's finish, move the clients to the v3 API and delete the v2 keys through the source. After it, the upgrade to etcd 3.6 deletes them: run `cetcd upgrade ID --discard-v2-data`."
+            / "托管成员不提供 v2 API。迁移完成之前，请将客户端切换到 v3 API，并通过源集群删除 v2 键。迁移完成之后，升级到 etcd 3.6 会删除它们：请执行 `cetcd upgrade ID --discard-v2-data`。",
     }
     /// A prepaid instance is paid for longer than a week, or renews itself.
     LeaseRuns {

@@ -110,6 +110,7 @@ pub fn of_action(
         | Action::DropMember { .. }
         | Action::AbandonMember { .. }
         | Action::ApplyObjects
+        | Action::AssignResources { .. }
         | Action::RequestEmergencyBackup
         | Action::TakeUpgradeSnapshot
         | Action::FinishJob { .. }

@@ -25,12 +25,12 @@ impl ConditionKind {
                 "cetcd 不会重启外部集群的成员。请在该成员所在的主机上排查，并检查该主机与 cetcd 服务器之间的网络。",
             ],
             Self::Quorum => [
-                "cetcd does not repair an external cluster. Bring back a majority of the members on their own hosts. If they are lost for good, run `cetcd snapshot restore ID --latest --new NAME` to restore the newest good snapshot into a hosted instance.",
-                "cetcd 不会修复外部集群。请在各自的主机上恢复过半成员。若它们已彻底丢失，可执行 `cetcd snapshot restore ID --latest --new NAME`，将最新的可用快照恢复到新的托管实例。",
+                "cetcd does not repair an external cluster. Bring back a majority of the members on their own hosts. If they are lost for good, save a survivor's data with `cetcd snapshot create ID survivor`. Then run `cetcd snapshot restore ID --latest --new NAME` to restore the newest good snapshot into a hosted instance.",
+                "cetcd 不会修复外部集群。请在各自的主机上恢复过半成员。若它们已彻底丢失，请先用 `cetcd snapshot create ID survivor` 保存幸存成员的数据，再执行 `cetcd snapshot restore ID --latest --new NAME`，将最新的可用快照恢复到新的托管实例。",
             ],
             Self::MembersObserved => [
-                "cetcd cannot tell whether a member is healthy unless it can connect to that member. To check every member, run `cetcd attach ID --update` with one URL for each in `--endpoints`. Backups need only one reachable member.",
-                "只有能直接连接某个成员时，cetcd 才能判断它是否健康。如需检查所有成员，请执行 `cetcd attach ID --update`，并在 `--endpoints` 中为每个成员提供一个 URL。备份只需要一个可连接的成员。",
+                "cetcd cannot tell whether a member is healthy unless it can connect to that member. To check every member, run `cetcd attach ID --update` with all credentials, and with one URL for each member in `--endpoints`. Backups need only one reachable member.",
+                "只有能直接连接某个成员时，cetcd 才能判断它是否健康。如需检查所有成员，请带上全部凭证执行 `cetcd attach ID --update`，并在 `--endpoints` 中为每个成员提供一个 URL。备份只需要一个可连接的成员。",
             ],
             Self::SpaceLeft => [
                 "Delete keys, or raise `--quota-backend-bytes` on the members. Then run `cetcd compact ID`, `cetcd defrag ID` and `cetcd disarm ID NOSPACE`, in that order.",
@@ -55,6 +55,10 @@ impl ConditionKind {
             Self::ClientCertificatesValid => [
                 "Health checks and backups stop when the certificate expires. Renew it, then run `cetcd attach ID --update` with the new files.",
                 "证书过期后，健康检查和备份将会停止。请续期证书，然后使用新文件执行 `cetcd attach ID --update`。",
+            ],
+            Self::V2DataAbsent => [
+                "Backups of the v3 keys continue. List the v2 keys with `ETCDCTL_API=2 etcdctl ls --recursive`. Move their clients to the v3 API, then delete the keys and their directories. Until then, back them up with `ETCDCTL_API=2 etcdctl backup` on a member's host.",
+                "v3 键仍会继续备份。可用 `ETCDCTL_API=2 etcdctl ls --recursive` 列出 v2 键。请将相关客户端切换到 v3 API，再删除这些键及其目录。在此之前，请在成员主机上用 `ETCDCTL_API=2 etcdctl backup` 备份它们。",
             ],
             Self::VersionSupported => [
                 "cetcd does not upgrade an external cluster. Upgrade it with the tool that runs it.",

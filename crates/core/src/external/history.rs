@@ -1,9 +1,10 @@
 //! Whether an attached cluster still has the writes that it had. A wiped or restored cluster keeps its ID, so only its
-//! revision shows the loss. See `docs/design/external-clusters.md#a-revision-that-falls`.
+//! revision or its fingerprint shows the loss. See `docs/design/external-clusters.md#a-revision-that-falls`.
 
 use jiff::{SignedDuration, Timestamp};
 use serde::{Deserialize, Serialize};
 
+use super::fingerprint::{Fingerprint, Reading};
 use crate::{
     Instance, Status,
     backup::Snapshot,
@@ -23,14 +24,23 @@ pub struct History {
     pub highest: i64,
     /// The fall that the owner has not accepted yet. It stays when new writes raise the revision again.
     pub fall: Option<Fall>,
+    /// Whether the source of a migration has stopped matching the hosted voters, and the owner has not accepted that.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub diverged: bool,
     stored_at: Option<Timestamp>,
     /// The value of `Requests::rebuilds_accepted` that this history began with.
     accepted: u64,
     /// Snapshots up to this time belong to an earlier history.
     began_at: Option<Timestamp>,
+    /// The cluster at the last comparison.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    fingerprint: Option<Box<Fingerprint>>,
+    /// The time of the newest snapshot at that comparison.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    compared_snapshot: Option<Timestamp>,
 }
 
-/// A linearizable read at a lower revision than an earlier one.
+/// A linearizable read at a lower revision than an earlier one, or with another history.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Fall {
     from: i64,
@@ -60,7 +70,7 @@ impl History {
         Self {
             highest: backed_up.fold(self.highest.max(last.highest), i64::max),
             fall: self.fall.as_ref().or(last.fall.as_ref()).cloned(),
-            ..*self
+            ..self.clone()
         }
     }
 
@@ -75,18 +85,75 @@ impl History {
         self.highest = self.highest.max(revision);
     }
 
+    /// The revision of the last comparison, or 0.
+    pub fn compared_revision(&self) -> i64 {
+        self.fingerprint.as_ref().map_or(0, |fingerprint| fingerprint.revision)
+    }
+
+    /// Whether a snapshot was taken since the last comparison. It may be of another history than the earlier ones.
+    pub fn awaits_comparison(&self, instance: &Instance, snapshots: &[&Snapshot]) -> bool {
+        !self.to_compare(instance, snapshots).is_empty()
+            && self.own(instance, snapshots).iter().any(|(_, snapshot)| self.is_new(snapshot))
+    }
+
+    /// The revisions whose writes [`compare`](Self::compare) needs.
+    pub fn revisions_to_compare(&self, instance: &Instance, snapshots: &[&Snapshot]) -> Vec<i64> {
+        self.to_compare(instance, snapshots).iter().map(|fingerprint| fingerprint.revision).collect()
+    }
+
+    /// Adds a reading that was made after all of `snapshots`.
+    pub fn compare(&mut self, reading: &Reading, instance: &Instance, snapshots: &[&Snapshot]) {
+        let lost = self.to_compare(instance, snapshots).into_iter().filter(|earlier| reading.contradicts(earlier));
+        let own = self.own(instance, snapshots).into_iter().map(|(_, snapshot)| snapshot);
+        if let Some(from) = lost.map(|earlier| earlier.revision).max() {
+            let is_older = |snapshot: &&Snapshot| {
+                !self.is_new(snapshot) || snapshot.fingerprint.as_ref().is_some_and(|own| reading.contradicts(own))
+            };
+            let last = own.filter(is_older).filter(|one| one.is_good()).max_by_key(|one| one.taken_at());
+            self.fall = Some(Fall { from, to: reading.revision, snapshot: last.map(|one| one.name.clone()) });
+        } else {
+            self.compared_snapshot = own.map(Snapshot::taken_at).max();
+            self.fingerprint = Some(Box::new(reading.fingerprint()));
+        }
+    }
+
+    /// The revision counts too, because the clock may have been set back.
+    fn is_new(&self, snapshot: &Snapshot) -> bool {
+        Some(snapshot.taken_at()) > self.compared_snapshot
+            || snapshot.fingerprint.as_ref().is_some_and(|own| own.revision > self.compared_revision())
+    }
+
+    fn to_compare<'a>(&'a self, instance: &Instance, snapshots: &[&'a Snapshot]) -> Vec<&'a Fingerprint> {
+        let new = self.own(instance, snapshots).into_iter().filter(|(_, snapshot)| self.is_new(snapshot));
+        new.filter_map(|(_, snapshot)| snapshot.fingerprint.as_deref()).chain(self.fingerprint.as_deref()).collect()
+    }
+
+    /// The highest revision in a good snapshot of this history, or 0.
+    pub fn backed_up_revision(&self, instance: &Instance, snapshots: &[&Snapshot]) -> i64 {
+        let good = self.own(instance, snapshots).into_iter().filter(|(_, snapshot)| snapshot.is_good());
+        good.map(|(revision, _)| revision).max().unwrap_or(0)
+    }
+
     /// Replaces the stored history with `seen`, unless the revision has only risen a little since a recent write.
     pub fn update(&mut self, seen: &Self, now: Timestamp) {
         let is_due = self.stored_at.is_none_or(|at| is_over(at, STORE_EVERY, now)) || seen.highest / 2 >= self.highest;
-        if seen.accepted != self.accepted || seen.fall != self.fall || (is_due && seen.highest > self.highest) {
+        let was_compared = seen.fingerprint != self.fingerprint || seen.compared_snapshot != self.compared_snapshot;
+        if was_compared
+            || seen.accepted != self.accepted
+            || seen.fall != self.fall
+            || (is_due && seen.highest > self.highest)
+        {
             *self = Self { stored_at: Some(now), ..seen.clone() };
         }
     }
 
     /// Describes the fall. Empty if there is none.
     pub fn loss(&self) -> Reason {
-        let Some(Fall { from, to, snapshot }) = self.fall.clone() else { return Reason::default() };
-        Reason::from(Fact::RevisionFell { from, to }).and(snapshot.map(|name| Fact::SnapshotBeforeFall { name }))
+        let Some(Fall { from, to, snapshot }) = self.fall.clone() else {
+            return self.diverged.then_some(Fact::SourceDiverged).into();
+        };
+        let fact = if to < from { Fact::RevisionFell { from, to } } else { Fact::HistoryReplaced { revision: from } };
+        Reason::from(fact).and(snapshot.map(|name| Fact::SnapshotBeforeFall { name }))
     }
 
     /// The stored snapshots of this history, with their revisions.
@@ -119,7 +186,9 @@ pub fn holds_retention(instance: &Instance, status: &Status, snapshots: &[Snapsh
     let own = status.history.own(instance, &snapshots.iter().collect::<Vec<_>>());
     let newest = own.iter().max_by_key(|(_, snapshot)| snapshot.taken_at());
     let has_fallen = newest.is_some_and(|(newest, _)| own.iter().any(|(revision, _)| revision > newest));
-    has_fallen || status.history.fall.is_some() || status.has_lost_history()
+    let is_unchecked = !instance.spec.hosting.is_hosted()
+        && status.history.awaits_comparison(instance, &snapshots.iter().collect::<Vec<_>>());
+    has_fallen || is_unchecked || status.history.fall.is_some() || status.has_lost_history()
 }
 
 #[cfg(test)]
@@ -171,6 +240,20 @@ mod tests {
         }
         let last = History { highest: 130, ..History::default() };
         assert_eq!(stored.resumed(&last, &instance, &[], at(61)).highest, 130);
+    }
+
+    #[test]
+    fn snapshot_of_a_replaced_history_never_releases_retention() {
+        let (instance, all) = (attached(), [taken("p", 100), taken("p", 200)]);
+        let reading = |revision, lead| Reading { revision, index_lead: Some((lead, lead)), ..Reading::default() };
+        for (lead, is_lost) in [(5, false), (4, true)] {
+            let mut status = Status::default();
+            status.history.compare(&reading(7, 5), &instance, &[&all[0]]);
+            assert!(!holds_retention(&instance, &status, &all[..1]) && holds_retention(&instance, &status, &all));
+            status.history.compare(&reading(9, lead), &instance, &[&all[0], &all[1]]);
+            assert_eq!(holds_retention(&instance, &status, &all), is_lost);
+            assert_eq!(status.history.fall.and_then(|fall| fall.snapshot), is_lost.then(|| all[0].name.clone()));
+        }
     }
 
     #[test]

@@ -82,6 +82,8 @@ pub struct Details {
     pub certificates: Vec<(String, Validity)>,
     /// Whether etcd rejected the password. Older versions pass health checks without a login, but refuse snapshots.
     pub is_password_wrong: bool,
+    /// The cluster's v2 data, or `None` if no member serves the v2 API.
+    pub v2_data: Option<crate::v2::V2Data>,
 }
 
 impl Contact {

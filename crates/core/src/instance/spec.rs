@@ -64,6 +64,9 @@ pub struct Meta {
     /// Whether new patch versions are installed automatically.
     #[serde(default)]
     pub auto_patch: bool,
+    /// The number of days that the WAL archive keeps. `None` if the archive is off.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub archive_days: Option<u32>,
     /// The custom resource that created the instance.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub owner: Option<Owner>,

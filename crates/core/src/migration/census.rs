@@ -1,5 +1,6 @@
 //! The cluster's member list, split into the source's members and the hosted ones.
 
+use super::{Goal, Migration};
 use crate::{
     membership,
     observed::{ObservedMember, Peer},
@@ -11,7 +12,7 @@ use crate::{
 /// Both sides of a cluster that is being migrated.
 #[derive(Debug)]
 pub struct Census<'a> {
-    inputs: Inputs<'a>,
+    pub(super) inputs: Inputs<'a>,
     /// The members that cetcd does not run.
     pub source: Vec<&'a Peer>,
     /// The hosted members that the cluster lists.
@@ -47,7 +48,39 @@ impl<'a> Census<'a> {
 
     /// Whether another hosted member should join. The last one to join stays a learner if its vote would make a tie.
     pub fn lacks_members(&self) -> bool {
-        self.hosted.len() < self.source_voters().min(usize::from(self.inputs.instance.spec.cluster.size))
+        let room = self.source_voters().saturating_sub(usize::from(self.omits_learner()));
+        self.hosted.len() < room.min(usize::from(self.inputs.instance.spec.cluster.size))
+    }
+
+    /// Whether no learner may wait for the finish. One still joins briefly if nothing else would test the network.
+    fn omits_learner(&self) -> bool {
+        let open = Migration::with_source(self.inputs.instance, self.inputs.status);
+        open.filter(|open| open.goal != Goal::Finish).is_some_and(|open| {
+            self.promoted_by_source().is_some() || (open.options.no_waiting_learner && self.is_proven())
+        })
+    }
+
+    /// Whether the source alone has a quorum.
+    pub fn source_has_majority(&self) -> bool {
+        self.source_voters() > self.hosted_voters()
+    }
+
+    /// The hosted member that has to leave until the finish, because its vote makes or would make a tie.
+    pub fn surplus(&self) -> Option<(&'a MemberRecord, &'a Peer)> {
+        let tie = self.promoted_by_source().filter(|_| !self.source_has_majority()).map(|(id, _)| id);
+        let voter = self.hosted.iter().copied().find(|(_, peer)| Some(peer.id) == tie);
+        voter.or_else(|| self.learner().filter(|_| self.omits_learner() && !self.source_keeps_majority()))
+    }
+
+    /// The hosted member that somebody else promoted before the source had connected to it.
+    pub fn unreached_voter(&self) -> Option<&'a MemberRecord> {
+        let (id, _) = self.promoted_by_source().filter(|(id, _)| !self.is_reached(*id))?;
+        self.hosted.iter().find(|(_, peer)| peer.id == id).map(|(record, _)| *record)
+    }
+
+    /// Whether a NOSPACE or CORRUPT alarm is raised.
+    pub fn has_alarm(&self) -> bool {
+        self.inputs.observed.corrupt || !self.inputs.observed.out_of_space.is_empty()
     }
 
     /// Whether the source alone would still have a quorum after one more promotion.
@@ -128,6 +161,12 @@ impl<'a> Census<'a> {
             && self.unfit_source_member().is_none()
             && self.hosted_down().is_empty()
             && !self.lacks_members()
+            && !self.has_alarm()
+            && self.source_has_majority()
+            && self.surplus().is_none()
+            && self.unreached_voter().is_none()
+            && self.difference(true).is_none()
+            && (self.is_proven() || self.promoted_by_source().is_none())
             && self.learner().is_none_or(|(_, peer)| is_waiting(peer))
     }
 }

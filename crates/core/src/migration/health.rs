@@ -25,6 +25,7 @@ pub(crate) fn adjust(inputs: &Inputs<'_>, mut found: Vec<Found>) -> Vec<Found> {
     let hosted: Reason = hosted.flat_map(|member| why_down(status, member, cluster_id).into_facts()).collect();
     let down = hosted.and(why_source_is_down(status, observed));
 
+    let difference = status.difference_from_source();
     found.retain(|(kind, ..)| *kind != ConditionKind::EndpointServing || observed.endpoint.routed);
     for (kind, holds, reason) in &mut found {
         (*holds, *reason) = match kind {
@@ -32,6 +33,7 @@ pub(crate) fn adjust(inputs: &Inputs<'_>, mut found: Vec<Found>) -> Vec<Found> {
             ConditionKind::Quorum if !has_quorum && status.has_lost_history() => (false, Fact::SourceIsSplit.into()),
             ConditionKind::Quorum if !has_quorum => (false, Fact::MigrationHasNoQuorum.into()),
             ConditionKind::Quorum | ConditionKind::MembersKnown => (true, Reason::default()),
+            ConditionKind::DataConsistent if *holds => (difference.is_empty(), difference.clone()),
             _ => continue,
         };
     }

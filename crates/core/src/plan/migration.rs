@@ -9,6 +9,7 @@ use super::{
 };
 use crate::{
     certificates::OnDisk,
+    clock::is_over,
     member_ports,
     membership::is_doubtful_voter,
     migration::{Census, Goal, Migration, MigrationStep, health::why_source_is_down},
@@ -17,6 +18,9 @@ use crate::{
 /// How long a forced abort or a deletion waits for a quorum that can remove the hosted members. It covers an election and
 /// the restart of a member.
 const FORCE_AFTER: SignedDuration = SignedDuration::from_secs(15);
+
+/// How long a member that was promoted into a tie may stay, if no other member has tested the network.
+const TIE_FOR: SignedDuration = SignedDuration::from_secs(10);
 
 fn step(step: MigrationStep, because: impl Into<Reason>) -> Plan {
     Action::Migrate(step).because(because)
@@ -33,6 +37,7 @@ pub(super) fn run(inputs: &Inputs<'_>) -> Option<Plan> {
     let may_recover = finishes && inputs.instance.spec.requests.recovery_asked > inputs.status.observed_generation;
     let plan = certificates::renew(inputs)
         .or_else(|| recovery::go_on(inputs))
+        .or_else(|| fence(inputs))
         .or_else(|| restart::dead_members(inputs))
         .or_else(|| may_recover.then(|| recovery::begin(inputs)).flatten())
         .or_else(|| unresponsive::restart(inputs))
@@ -47,17 +52,46 @@ pub(super) fn run(inputs: &Inputs<'_>) -> Option<Plan> {
     }))
 }
 
-/// Waits for the owner to choose a side, because the source has lost data.
+/// Waits for the owner to choose a side, because the source has lost data. After an outage, waits until that is known.
 fn hold(inputs: &Inputs<'_>) -> Option<Plan> {
-    let loss = inputs.observed.source.loss(inputs.status);
+    let census = Census::of(inputs);
+    let suspicion = census.and_then(|census| {
+        let is_unchecked = census.follows_outage() && census.is_uncompared();
+        census.suspects_restore().then_some(Fact::SourceDiverged).or(is_unchecked.then_some(Fact::SidesNotCompared))
+    });
+    let loss = inputs.observed.source.loss(inputs.status).and(suspicion);
     let is_held = !loss.is_empty() && goal(inputs)?.distrusts_source(&inputs.observed.members);
     is_held.then(|| wait(inputs, loss))
+}
+
+/// Backs up and stops the hosted voters beside a rebuilt source. etcd votes even for a candidate that it does not list, so
+/// one of them could win the source's next election and overwrite its new writes.
+fn fence(inputs: &Inputs<'_>) -> Option<Plan> {
+    let Inputs { status, observed, .. } = *inputs;
+    let loss = observed.source.loss(status);
+    let is_split = !loss.is_empty() && observed.membership.is_none() && !status.history.diverged;
+    if !is_split || !matches!(goal(inputs)?, Goal::Join | Goal::Abort) || !status.can_continue_hosted() {
+        return None;
+    }
+    let voters = inputs.observed_members().filter(|(record, member)| {
+        member.process == Process::Running && record.identity.is_some_and(|own| !own.learner)
+    });
+    let ordinals: Vec<u32> = voters.map(|(record, _)| record.ordinal).collect();
+    let because = loss.and(Fact::VotersAreFenced);
+    Some(if ordinals.is_empty() || observed.source.awaits_rescue {
+        Plan::wait(None, because)
+    } else if status.migration.as_ref()?.findings.rescue.is_none() {
+        Action::RequestEmergencyBackup.because(because)
+    } else {
+        Action::StopMembers { ordinals }.because(because)
+    })
 }
 
 /// Routes clients to the hosted voters. The endpoint opens with the first learner, so that its address can be given out.
 fn serve(inputs: &Inputs<'_>) -> Option<Plan> {
     let seen = &inputs.observed.endpoint;
-    if !seen.routed && !inputs.observed_members().any(|(_, member)| member.serving().is_some()) {
+    if !seen.routed && !relays_peers(inputs) && !inputs.observed_members().any(|(_, member)| member.serving().is_some())
+    {
         return None;
     }
     let mut backends = serving_clients(inputs.status, inputs.observed, inputs.cluster_id());
@@ -72,6 +106,21 @@ fn serve(inputs: &Inputs<'_>) -> Option<Plan> {
         && member_ports::are_routed(inputs.instance, inputs.status, inputs.observed, &backends);
     let because = if seen.serving { Fact::EndpointOutdated } else { Fact::EndpointClosed };
     (!seen.serving || !is_current).then(|| Action::ServeEndpoint { backends, public }.because(because))
+}
+
+/// Whether peers connect through the endpoint process.
+fn relays_peers(inputs: &Inputs<'_>) -> bool {
+    inputs.status.members.iter().any(|record| record.exposed.is_some_and(|exposed| exposed.plain.is_some()))
+}
+
+/// Closes the endpoint to clients. The peers' relays stay until the hosted members have left the cluster.
+fn close_endpoint(inputs: &Inputs<'_>) -> Option<Action> {
+    let seen = &inputs.observed.endpoint;
+    if !relays_peers(inputs) {
+        return seen.routed.then_some(Action::RemoveEndpoint);
+    }
+    let is_open = !seen.backends.is_empty() || seen.public.is_some();
+    is_open.then(|| Action::ServeEndpoint { backends: Vec::new(), public: None })
 }
 
 fn without_list(inputs: &Inputs<'_>) -> Plan {
@@ -96,7 +145,11 @@ fn join(inputs: &Inputs<'_>, census: &Census<'_>) -> Plan {
     if census.source_voters() == 0 {
         return source_is_gone(inputs);
     }
-    if let Some(plan) = tend(inputs, census, false) {
+    let (repair, waiting) = match tend(inputs, census, false) {
+        Some(plan) if matches!(plan.step, Step::Act(_)) => (Some(plan), None),
+        waiting => (None, waiting),
+    };
+    if let Some(plan) = repair.or_else(|| shed(inputs, census)).or_else(|| hand_back(inputs, census)).or(waiting) {
         return plan;
     }
     if let Some(peer) = census.unfit_source_member() {
@@ -119,8 +172,8 @@ fn join(inputs: &Inputs<'_>, census: &Census<'_>) -> Plan {
         let converged = || Plan { step: Step::Converged, because: Reason::default() };
         return internet::settle(inputs).unwrap_or_else(converged);
     }
-    if inputs.observed.corrupt || !inputs.observed.out_of_space.is_empty() {
-        return wait(inputs, Fact::SourceHasAlarm);
+    if let Some(obstacle) = obstacle(inputs, census) {
+        return wait(inputs, obstacle);
     }
     let next = match census.learner() {
         Some((record, peer)) => promote(inputs, census, record, peer, census.source_keeps_majority()),
@@ -129,10 +182,47 @@ fn join(inputs: &Inputs<'_>, census: &Census<'_>) -> Plan {
     next.unwrap_or_else(|| wait(inputs, Fact::AwaitsRoomToJoin))
 }
 
+/// Why no further member joins, although both sides are up.
+fn obstacle(inputs: &Inputs<'_>, census: &Census<'_>) -> Option<Fact> {
+    if census.has_alarm() {
+        Some(Fact::SourceHasAlarm)
+    } else if let Some(difference) = census.difference(true) {
+        Some(difference)
+    } else if let Some(record) = census.unreached_voter() {
+        Some(Fact::SourceHasNotConnected { ordinal: record.ordinal, url: record.peer_url() })
+    } else if !census.source_has_majority() {
+        Some(Fact::SourceLacksMajority { id: inputs.instance.id.to_string() })
+    } else {
+        (census.hosted.is_empty() && !census.lacks_members()).then_some(Fact::JoinUntested)
+    }
+}
+
+/// Removes the hosted member that must not be in the cluster before the finish.
+fn shed(inputs: &Inputs<'_>, census: &Census<'_>) -> Option<Plan> {
+    let (record, peer) = census.surplus()?;
+    let because = Fact::WouldMakeTie { ordinal: record.ordinal };
+    let is_recent = census.promoted_by_source().is_some_and(|(_, at)| !is_over(at, TIE_FOR, inputs.now));
+    if is_recent && !census.is_proven() {
+        return Some(wait(inputs, because));
+    }
+    withdraw(inputs, census, record, peer, because.into())
+}
+
+/// Only the leader compacts automatically, and only the source's members have the owner's flags for that.
+fn hand_back(inputs: &Inputs<'_>, census: &Census<'_>) -> Option<Plan> {
+    let leads = |record: &MemberRecord| inputs.observed.member(record.ordinal).is_some_and(ObservedMember::leads);
+    let from = census.hosted.iter().find(|(record, _)| leads(record))?.1.id;
+    let to = inputs.observed.source.serving.first()?.id;
+    Some(step(MigrationStep::MoveLeader { from, to }, Fact::HostedMemberLeads))
+}
+
 /// Promotes the last learner, takes over leadership and removes the source's members.
 fn finish(inputs: &Inputs<'_>, census: &Census<'_>) -> Plan {
     if census.source.is_empty() {
         return step(MigrationStep::Separate, Fact::SourceIsRemoved);
+    }
+    if let Some(difference) = census.difference(false).filter(|_| !inputs.observed.source.serving.is_empty()) {
+        return wait(inputs, difference);
     }
     let remove = |peer: &Peer| {
         step(MigrationStep::RemoveSource { id: peer.id }, Fact::SourceIsReplaced { name: name_of(inputs, peer) })
@@ -154,6 +244,10 @@ fn finish(inputs: &Inputs<'_>, census: &Census<'_>) -> Plan {
         let ordinals: Vec<u32> = census.hosted.iter().map(|(record, _)| record.ordinal).collect();
         return wait(inputs, Reason::from(Fact::AwaitsHostedVoters).and(inputs.why_down(&ordinals)));
     };
+    // The source's last member has its last copy. Waiting earlier would prolong the tie.
+    if census.source.len() == 1 && census.is_uncompared() {
+        return wait(inputs, Fact::SidesNotCompared);
+    }
     if let Some(leader) = inputs.observed.source.serving.iter().find(|contact| contact.leads) {
         return step(MigrationStep::MoveLeader { from: leader.id, to: successor.member_id }, Fact::SourceLeads);
     }
@@ -194,9 +288,12 @@ fn listed(
         let is_hopeless = corrupt::is_hopeless(inputs, record, member);
         (is_hopeless && member.bad_data.is_some()) || (finishes && (is_hopeless || is_cut_off))
     };
+    // A member's log shows its vote only after it has applied the promotion.
+    let is_applying = runs && member.and_then(ObservedMember::serving).is_none_or(|serving| serving.learner);
+    let may_vote = is_applying || inputs.observed.source.voting.contains(&peer.id);
     let because: Reason = if !record.is_only_at(&peer.urls) {
         super::edited(record, peer).into()
-    } else if is_doubtful_voter(inputs.status, record, peer) {
+    } else if is_doubtful_voter(inputs.status, record, peer) && !may_vote {
         Fact::VoteUnconfirmed { ordinal }.into()
     } else if peer.started && lacks_data && (!runs || census.responds(record)) {
         Fact::JoinsWithoutData { ordinal }.into()
@@ -263,7 +360,7 @@ fn promote(
 /// Removes the hosted members, and makes the instance external again.
 pub(super) fn abort(inputs: &Inputs<'_>) -> Option<Plan> {
     let goal = goal(inputs).filter(|goal| matches!(goal, Goal::Abort | Goal::Abandon))?;
-    if let Some(hold) = hold(inputs) {
+    if let Some(hold) = fence(inputs).or_else(|| hold(inputs)) {
         return Some(hold);
     }
     let census = Census::of(inputs);
@@ -291,8 +388,8 @@ pub(super) fn abort(inputs: &Inputs<'_>) -> Option<Plan> {
         repair.unwrap_or_else(|| wait(inputs, because.and(source).and(advice)))
     };
     let Some(census) = census else { return Some(blocked(Fact::MembersNotListed.into())) };
-    if inputs.observed.endpoint.routed {
-        return Some(Action::RemoveEndpoint.because(Fact::MigrationIsAborted));
+    if let Some(close) = close_endpoint(inputs) {
+        return Some(close.because(Fact::MigrationIsAborted));
     }
     let next = match census.next_to_withdraw() {
         Some((record, peer)) => withdraw(inputs, &census, record, peer, Fact::MigrationIsAborted.into())
@@ -313,8 +410,8 @@ pub(super) fn leave(inputs: &Inputs<'_>, because: Fact) -> Option<Plan> {
     if inputs.status.members.is_empty() || census.as_ref().is_some_and(|census| census.source_voters() == 0) {
         return None;
     }
-    if inputs.observed.endpoint.routed {
-        return Some(Action::RemoveEndpoint.because(because));
+    if let Some(close) = close_endpoint(inputs) {
+        return Some(close.because(because));
     }
     let Some(census) = census.filter(Census::can_withdraw) else {
         let until = progress.blocked_since.unwrap_or(inputs.now).checked_add(FORCE_AFTER).ok()?;

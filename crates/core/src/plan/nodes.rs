@@ -40,6 +40,26 @@ pub(super) fn replace_outdated(inputs: &Inputs<'_>) -> Option<Plan> {
     (!is_replacing).then(|| Action::RetireMember { ordinal }.because(Fact::PodSettingsChanged { ordinal }))
 }
 
+/// Retires a member that shares its node. It serves until its successor has joined.
+pub(super) fn spread(inputs: &Inputs<'_>) -> Option<Plan> {
+    let ordinal = inputs.observed.drift.as_ref()?.pods.crowded?;
+    let is_replacing = inputs.status.members.iter().any(|record| record.retired);
+    (!is_replacing).then(|| Action::RetireMember { ordinal }.because(Fact::SharesNode { ordinal }))
+}
+
+/// A rolling restart waits for every member, so it would never reach one whose pod cannot start.
+pub(super) fn assign_resources(inputs: &Inputs<'_>) -> Option<Plan> {
+    let ordinal = inputs.observed.drift.as_ref()?.pods.misfit?;
+    Some(Action::AssignResources { ordinal }.because(Fact::PodCannotStart { ordinal }))
+}
+
+/// Why the other members keep their resources: a pod with resources that no node has would not survive its deletion.
+pub(super) fn stalled_resize(inputs: &Inputs<'_>) -> Option<Fact> {
+    let ordinal = inputs.observed.drift.as_ref()?.pods.unresized?;
+    let wanted = inputs.instance.spec.cluster.resources;
+    inputs.status.members.iter().any(|record| record.run.resources != wanted).then_some(Fact::PodNotResized { ordinal })
+}
+
 /// Transfers leadership away from a member that is about to be evicted.
 pub(super) fn vacate(inputs: &Inputs<'_>) -> Option<Plan> {
     let stays = |ordinal: u32| !inputs.observed.draining.contains(&ordinal);

@@ -41,9 +41,15 @@ pub(super) fn certify_addresses(inputs: &Inputs<'_>) -> Option<Plan> {
 }
 
 /// Whether quorum is lost only because every voter got a new address. Peer URLs cannot be changed without a quorum, so a
-/// recovery is the only way out. All voters are compared, so it keeps every write that any of them knows to be committed.
+/// recovery is the only way out.
 pub(super) fn is_scattered(inputs: &Inputs<'_>, loss: &QuorumLoss) -> bool {
     inputs.status.objects.readdressed && loss.survivors.len() == loss.voters && loss.misplaced.len() == loss.voters
+}
+
+/// Whether a recovery after a change of addresses could drop a write that a majority may still have on disk.
+pub(super) fn risks_log_tail(inputs: &Inputs<'_>, loss: &QuorumLoss) -> bool {
+    let has_majority = loss.voters.saturating_sub(loss.lost.len()) >= super::quorum(loss.voters);
+    inputs.status.objects.readdressed && has_majority && !loss.keeps_every_write()
 }
 
 /// Retires members whose claim was deleted. Healthy ones go one at a time, so that a move needs room for only one more pod.

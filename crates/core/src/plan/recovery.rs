@@ -95,6 +95,9 @@ pub(super) fn begin(inputs: &Inputs<'_>) -> Option<Plan> {
     if !(asked || inputs.policies.automatic_recovery || loss.costs_nothing() || objects::is_scattered(inputs, &loss)) {
         return None;
     }
+    if !asked && objects::risks_log_tail(inputs, &loss) {
+        return None;
+    }
     if !(asked || loss.is_final()) || loss.survivors.iter().any(|survivor| survivor.led) {
         return None;
     }
@@ -107,6 +110,8 @@ pub(super) fn begin(inputs: &Inputs<'_>) -> Option<Plan> {
     let choice = loss.choice()?;
     let waited = match loss.unresponsive.len() {
         _ if loss.costs_nothing() && !asked => STRANGER_GRACE,
+        // Gives the service time to request a restore instead, if the archive is newer than the survivors.
+        0 if !asked && inputs.instance.spec.meta.archive_days.is_some() => TIMEOUT,
         0 => GRACE,
         _ => TIMEOUT,
     };

@@ -131,6 +131,12 @@ fn replace(inputs: &Inputs<'_>, wanted: &Restore, begun: &Restoring) -> Plan {
     if let Some(wait) = await_majority(inputs).or_else(|| await_known_data(inputs).filter(|_| !has_majority)) {
         return wait;
     }
+    // Restoring the same file again would not help.
+    let crashing = crash_looping(inputs);
+    if is_first_import(inputs.instance, status) && crashing.len() == status.members.len() {
+        let reason = inputs.why_down(&crashing);
+        return Action::FailRestore { reason: reason.clone() }.because(reason);
+    }
     // The majority may need a member that crashes with the version of an unfinished upgrade.
     if let Some(plan) = rollback::undo(inputs) {
         return plan;
@@ -219,6 +225,13 @@ pub fn note(status: &mut Status, observed: &Observed) {
         is_behind && status.member(*ordinal).is_some()
     });
     status.restored = Some(restored);
+}
+
+/// Whether the instance is being created from an uploaded file, and has never served.
+pub fn is_first_import(instance: &Instance, status: &Status) -> bool {
+    let snapshot = status.restore.under_way().and_then(|begun| begun.snapshot.as_ref());
+    status.cluster_id.is_none()
+        && snapshot.is_some_and(|one| one.origin == crate::backup::Origin::Import && one.instance == instance.id)
 }
 
 fn has_old_cluster(status: &Status, begun: &Restoring) -> bool {

@@ -1,7 +1,7 @@
 //! Rolling a change of what members are started with through the cluster: followers first, the leader last,
 //! each back and serving before the next.
 
-use super::{Action, Fact, Inputs, MemberRecord, ObservedMember, Plan, restart};
+use super::{Action, Fact, Inputs, MemberRecord, ObservedMember, Plan, nodes, restart};
 use crate::{
     EtcdVersion,
     divergence::loses_passwords,
@@ -48,7 +48,7 @@ pub(super) fn roll(inputs: &Inputs<'_>) -> Option<Plan> {
         return Some(secure(&wanted));
     }
     // Two voters cannot spare one: first their number changes, if it is to.
-    if !inputs.can_spare_one() {
+    if !inputs.can_spare_one() || nodes::stalled_resize(inputs).is_some() {
         return None;
     }
     if let Some(next) = next(inputs) {
@@ -110,7 +110,7 @@ pub(super) fn renew_failing(inputs: &Inputs<'_>) -> Option<Plan> {
 pub(super) fn unfinished(inputs: &Inputs<'_>) -> Option<Plan> {
     let wanted = Wanted::of(inputs);
     let (record, _) = inputs.serving().into_iter().find(|(r, m)| is_pending(inputs, r, m, &wanted))?;
-    let because = [why(inputs, record, &wanted), Fact::NoneCanBeSpared];
+    let because = [why(inputs, record, &wanted), nodes::stalled_resize(inputs).unwrap_or(Fact::NoneCanBeSpared)];
     Some(Plan::wait(None, because.into_iter().collect::<super::Reason>()))
 }
 
@@ -121,6 +121,7 @@ pub(super) fn next<'a>(inputs: &Inputs<'a>) -> Option<&'a MemberRecord> {
     let serving = inputs.serving();
     let ready = serving.len() == inputs.status.members.len()
         && inputs.can_spare_one()
+        && nodes::stalled_resize(inputs).is_none()
         && inputs.observed.installed
         && (!upgrades(inputs, &wanted) || inputs.status.is_secured(&inputs.instance.spec));
     let mut pending = serving.into_iter().filter(|(r, m)| is_pending(inputs, r, m, &wanted));

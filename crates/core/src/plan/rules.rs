@@ -151,6 +151,13 @@ pub const RULES: &[Rule] = &[
         objects::follow_addresses,
     ),
     rule(
+        "assign-resources",
+        Hosted,
+        "Giving the desired CPU and memory to a member whose pod cannot start.",
+        "为 Pod 无法启动的成员分配期望的 CPU 和内存。",
+        nodes::assign_resources,
+    ),
+    rule(
         "abort-migration",
         Hosted,
         "Aborting the migration: removing the hosted members from the source cluster, which is then external again.",
@@ -552,6 +559,13 @@ pub const RULES: &[Rule] = &[
         "Replacing a member whose pod settings cannot be changed in place.",
         "替换 Pod 设置无法原地修改的成员。",
         nodes::replace_outdated,
+    ),
+    rule(
+        "spread-members",
+        Hosted,
+        "Moving a member that shares its node with another member to a free node.",
+        "将与其他成员位于同一节点的成员迁移到空闲节点。",
+        nodes::spread,
     ),
     rule(
         "await-objects",

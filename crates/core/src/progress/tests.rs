@@ -237,7 +237,8 @@ fn each_member_that_is_not_well_is_named_with_its_reason() {
 fn lost_quorum_states_the_problem_the_cause_and_the_possible_loss() {
     let mut seen = well();
     seen.2.members[1] = member(1, Process::Absent, Health::NotAsked);
-    let survivor = Survivor { ordinal: 0, index: 20, revision: 11, complete_until: Some(at(59)), led: false };
+    let survivor =
+        Survivor { ordinal: 0, index: 20, revision: 11, complete_until: Some(at(59)), led: false, log_end: None };
     let mut loss = QuorumLoss {
         since: at(60),
         joined_at: None,

@@ -213,6 +213,12 @@ facts! {
         "member {ordinal} cannot start until Kubernetes admits its pod and its claim" / "在 Kubernetes 接受成员 {ordinal} 的 Pod 和 PVC 之前，该成员无法启动",
     PodSettingsChanged { ordinal: u32 }
         "the pod settings of member {ordinal} have changed" / "成员 {ordinal} 的 Pod 设置已变更",
+    PodCannotStart { ordinal: u32 }
+        "the pod of member {ordinal} cannot start with its former CPU and memory" / "成员 {ordinal} 的 Pod 无法以原有的 CPU 和内存启动",
+    PodNotResized { ordinal: u32 }
+        "the pod of member {ordinal} has not got its new CPU and memory" / "成员 {ordinal} 的 Pod 尚未获得新的 CPU 和内存",
+    SharesNode { ordinal: u32 }
+        "member {ordinal} shares its node with another member, and another node is free" / "成员 {ordinal} 与其他成员位于同一节点，且已有空闲节点",
     NodeIsDrained { ordinal: u32 }
         "the node of member {ordinal} is cordoned, or its pod is being evicted" / "成员 {ordinal} 所在节点已被封锁，或其 Pod 正被驱逐",
 
@@ -396,6 +402,9 @@ facts! {
     Keeps { ordinal: u32, revision: i64, index: u64 }
         "member {ordinal} has all data up to revision {revision} (log index {index})"
         / "成员 {ordinal} 保留修订版本 {revision}（日志索引 {index}）之前的全部数据",
+    KeepsWholeLog { ordinal: u32, index: u64 }
+        "member {ordinal} has the newest log of a majority (up to index {index}), which includes every acknowledged write"
+        / "成员 {ordinal} 的日志在多数成员中最新（至索引 {index}），包含所有已确认的写入",
     CompleteUntil { at: Timestamp }
         "writes acknowledged before {at} survive a forced recovery, but later writes may be lost"
         / "{at} 之前确认的写入在强制恢复后仍会保留，此后的写入可能丢失",
@@ -523,6 +532,23 @@ facts! {
     KeptUntil { path: String, until: Timestamp }
         "the quarantined data in {path} is kept until {until}" / "隔离数据 {path} 保留至 {until}",
 
+    // The WAL archive.
+    ArchiveBehind { seconds: i64 as Seconds } "the archive is {seconds} behind" / "归档落后 {seconds}",
+    ArchiverFailing { seconds: i64 as Seconds, error: String }
+        "the archive is {seconds} behind: {error}" / "归档落后 {seconds}：{error}",
+    ArchiveNeedsBase { error: String } "no base can be taken for the archive: {error}" / "无法为归档创建基础快照：{error}",
+    ArchiveEmpty "the archive has no intact base" / "归档中没有完好的基础快照",
+    ArchiveGap { from: Timestamp, to: Timestamp } "the archive has a gap from {from} to {to}" / "归档在 {from} 至 {to} 之间存在缺口",
+    ArchiveHasSecondWriter { timeline: String }
+        "another service is writing timeline {timeline} of this archive" / "另一个服务正在写入此归档的时间线 {timeline}",
+    ArchiveForked { timeline: String }
+        "two members or archivers have different entries in timeline {timeline}" / "两个成员或归档进程在时间线 {timeline} 中的条目不一致",
+    ArchiveDamaged { count: usize, object: String }
+        "damaged archive objects: {count}; the first is {object}" / "{count} 个归档对象已损坏，第一个是 {object}",
+    ArchiveUnlisted { error: String } "an earlier location cannot be listed: {error}" / "无法列出先前的存储位置：{error}",
+    ArchiveUpkeepFailed { error: String } "the archive's maintenance failed: {error}" / "归档维护失败：{error}",
+    ArchiveTestFailed { error: String } "the archive failed its restore test: {error}" / "归档未通过恢复测试：{error}",
+
     // Backups.
     NoPolicyTakesBackups "the instance has no active backup policy" / "实例没有生效的备份策略",
     BackupAge { name: String, seconds: i64 as Seconds, policy: String, interval: i64 as Seconds }
@@ -585,6 +611,13 @@ facts! {
     RevisionFell { from: i64, to: i64 }
         "the cluster's revision fell from {from} to {to}, so it was wiped or restored from older data"
         / "集群的版本号从 {from} 降到了 {to}，说明它被清空或从较旧的数据恢复过",
+    HistoryReplaced { revision: i64 }
+        "the cluster no longer has the history that it had at revision {revision}, so it was wiped or restored"
+        / "集群已不再具有版本号 {revision} 时的历史，说明它被清空或恢复过",
+    HasV2Data "etcd's snapshots do not contain the keys of the v2 API" / "etcd 的快照不包含 v2 API 的键",
+    ImportDiscarded { error: String }
+        "etcd cannot use the imported file: {error}. The new instance and its snapshot are deleted. Import another copy, preferably from `etcdctl snapshot save`"
+        / "etcd 无法使用导入的文件：{error}。新实例及其快照会被删除。请导入其他副本，最好由 `etcdctl snapshot save` 生成",
     SnapshotBeforeFall { name: String } "the last snapshot from before the loss is {name}" / "丢失之前的最后一个快照是 {name}",
 
     // Migration.
@@ -611,6 +644,32 @@ facts! {
     SourceIsSplit
         "the source no longer shares its history with the hosted members, whose data is kept"
         / "源集群与托管成员的历史已不一致，托管成员的数据会被保留",
+    SourceDiverged
+        "the source and the hosted voters have different revisions at the same raft index. A source that was restored from a snapshot may have applied writes twice"
+        / "源集群与托管的投票成员在相同 raft 索引处的修订版本不同。从快照恢复的源集群可能重复应用了部分写入",
+    SidesDiffer { ordinals: Vec<u32> }
+        "the revision of the hosted {ordinals} differs from the source's at the same raft index"
+        / "托管的{ordinals} 在相同 raft 索引处的修订版本与源集群不同",
+    VotersAreFenced
+        "cetcd stops the hosted voters and keeps their data, because they could overwrite the source's new writes"
+        / "托管的投票成员可能覆盖源集群的新写入，因此 cetcd 会停止它们并保留其数据",
+    SidesNotCompared "the revisions of the two sides could not be compared yet" / "暂时未能比较双方的修订版本",
+    InSource { because: Reason } "in the source cluster, {because}" / "源集群：{because}",
+    HostedMemberLeads
+        "a hosted member is the leader, which suspends the source's automatic compaction"
+        / "Leader 是托管成员，源集群的自动压缩因此暂停",
+    WouldMakeTie { ordinal: u32 }
+        "member {ordinal} leaves until the finish, because a promotion costs the source its majority"
+        / "成员 {ordinal} 被提升会使源集群失去多数，因此它暂时退出，到完成迁移时再加入",
+    JoinUntested
+        "the source promoted the hosted member before its connections and revision were checked, so it was removed. Check the firewalls and the etcd versions, then abort and start again"
+        / "源集群在连接和修订版本检查通过之前就提升了托管成员，该成员已被移除。请检查防火墙和 etcd 版本，然后中止迁移并重新开始",
+    SourceLacksMajority { id: String }
+        "the source no longer has a majority of the votes. Run `cetcd migrate finish {id} --force`, or abort the migration"
+        / "源集群已不再拥有多数投票。请执行 `cetcd migrate finish {id} --force`，或中止迁移",
+    OnlyLearnerIsLeft { id: String }
+        "the source is down, and etcd cannot restart a cluster from a learner. `cetcd migrate status {id}` shows how to copy the data to a new instance"
+        / "源集群已停止服务，而 etcd 无法从 learner 重建集群。可用 `cetcd migrate status {id}` 查看如何将数据复制到新实例",
     SourceLeads "the leader is a member of the source" / "Leader 仍是源集群的成员",
     SourceIsReplaced { name: String }
         "the migration is finishing, and the source's member {name} is still in the cluster"

@@ -52,6 +52,7 @@ pub fn assess(status: &Status, observed: &Observed, now: Timestamp) -> Option<Qu
                     revision: survivor_state.revision,
                     complete_until: record.served_at,
                     led: survivor_state.led,
+                    log_end: survivor_state.log_end,
                 });
             }
             // A process that goes on without its directory has its vote until it ends.
@@ -70,6 +71,11 @@ pub fn assess(status: &Status, observed: &Observed, now: Timestamp) -> Option<Qu
         loss.voters += 1;
         loss.strangers += usize::from(!peer.started);
         loss.lost.push(LostVoter::Unrecorded(peer.urls.join(", ")));
+    }
+    if !(status.objects.readdressed && loss.keeps_every_write()) {
+        for survivor in &mut loss.survivors {
+            survivor.log_end = None;
+        }
     }
     if let Some(before) = status.quorum.loss() {
         let answered = |ordinal: u32| before.survivors.iter().any(|survivor| survivor.ordinal == ordinal);

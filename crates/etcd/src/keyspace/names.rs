@@ -23,7 +23,7 @@ pub(super) fn bounded(key: &[u8]) -> Cow<'_, [u8]> {
 }
 
 /// The prefix under which a key is counted. The key's last segment is never part of it.
-pub(super) fn group<'a>(key: &'a [u8], options: &Options) -> &'a [u8] {
+pub fn group<'a>(key: &'a [u8], options: &Options) -> &'a [u8] {
     let key = &key[..key.len().min(MAX_NAME_BYTES)];
     let (mut end, mut segments) = (options.prefix.len().min(key.len()), 0);
     while segments < options.depth
@@ -36,7 +36,7 @@ pub(super) fn group<'a>(key: &'a [u8], options: &Options) -> &'a [u8] {
 }
 
 /// Makes a name safe to print. Bytes that are not visible text become `\xNN`, and a backslash is doubled.
-pub(super) fn escape(name: &[u8]) -> String {
+pub fn escape(name: &[u8]) -> String {
     let mut text = String::new();
     let hex = |text: &mut String, bytes: &[u8]| {
         for byte in bytes {

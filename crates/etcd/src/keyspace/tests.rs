@@ -189,3 +189,26 @@ fn long_and_deep_keys_give_short_distinct_rows() {
     assert_eq!(rows(&report, Kind::LargestKeys), [(cut.as_str(), 100_002); 2]);
     assert_eq!(rows(&report, Kind::Prefixes), [("/".repeat(512).as_str(), 200_004)]);
 }
+
+#[test]
+fn diff_compares_newest_values_in_any_partitions_and_pages() {
+    let first = puts([("same", "1"), ("back", "1"), ("edit", "1"), ("gone", ""), ("also gone", "1")]);
+    let second = puts([("same", "1"), ("back", "2"), ("back", "1"), ("edit", "1"), ("edit", "2"), ("new", "")]);
+    let expected = [
+        (r"also\x20gone", Change::Removed),
+        ("edit", Change::Changed),
+        ("gone", Change::Removed),
+        ("new", Change::Added),
+    ];
+    for (max_keys, limit) in [(100, 100), (3, 1), (3, 4)] {
+        let (mut page, mut listed) = (DiffPage { limit, ..DiffPage::default() }, Vec::new());
+        loop {
+            let found = diff::diff_within([&first, &second], &page, &Control::default(), max_keys).unwrap();
+            assert_eq!(found.count(Change::Removed), 2);
+            listed.extend(found.keys());
+            let Some(next) = found.next() else { break };
+            page.after = next.to_vec();
+        }
+        assert_eq!(listed, expected.map(|(key, change)| (key.to_owned(), change)));
+    }
+}

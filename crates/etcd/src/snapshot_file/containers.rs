@@ -7,7 +7,7 @@ use std::{
 
 use flate2::{CrcReader, bufread::DeflateDecoder};
 
-use super::{Error, read_up_to, skip};
+use super::{Error, read_up_to, skip, sparse::Map};
 use crate::bolt::page::{u16_at, u32_at, u64_at};
 
 /// Takes an entry's path and content, and reads the content to its end.
@@ -48,9 +48,17 @@ pub(super) fn tar(input: &mut dyn Read, visit: Visit<'_>) -> Result<(), Error> {
     let mut archive = tar::Archive::new(Rationed { input, left: &left, has_ended: &has_ended });
     for entry in archive.entries().map_err(failed)? {
         let mut entry = entry.map_err(failed)?;
+        let kind = entry.header().entry_type();
+        if kind.is_dir() || kind.is_pax_global_extensions() || kind.is_pax_local_extensions() {
+            left.set(TAR_HEADER_BYTES);
+            continue;
+        }
         let path = entry.path_bytes().into_owned();
         left.set(u64::MAX);
-        visit(&path, &mut entry)?;
+        match Map::read(&mut entry).map_err(failed)? {
+            Some(mut map) => visit(&map.name.take().unwrap_or(path), &mut map.expand(&mut entry))?,
+            None => visit(&path, &mut entry)?,
+        }
         left.set(TAR_HEADER_BYTES);
     }
     // A complete archive ends with a block of zeros, which is read before the end of the input.

@@ -126,7 +126,7 @@ fn changed_bytes_are_refused_or_harmless() {
     }
     let mut db = database().file();
     db[5 * 4096..6 * 4096].fill(0);
-    assert!(matches!(unpacked(&db), Err(Error::Damaged(_))));
+    assert!(matches!(unpacked(&db), Err(Error::Torn(_))));
 }
 
 #[test]
@@ -134,7 +134,7 @@ fn foreign_files_are_named() {
     let snapshot = database().snapshot();
     assert!(matches!(unpacked(b""), Err(Error::Empty)));
     assert!(matches!(unpacked(&gzip(b"apiVersion: v1")), Err(Error::Foreign)));
-    assert!(matches!(unpacked(b"\xfd7zXZ\0"), Err(Error::Unsupported("xz"))));
+    assert!(matches!(unpacked(b"BZh9"), Err(Error::Unsupported("bzip2"))));
     assert!(matches!(unpacked(&Database::default().file()), Err(Error::NotEtcd)));
     assert!(matches!(unpacked(&tar(&[("notes", b"text")])), Err(Error::NoDatabase)));
     assert!(matches!(unpacked(&zip(&[("a", &snapshot), ("b", &snapshot)])), Err(Error::SeveralDatabases)));

@@ -7,7 +7,7 @@ use cetcd_runtime::Layout;
 use jiff::{SignedDuration, Timestamp};
 use serde_json::{Map, Value, json};
 
-use super::{Change, Heard, PROXIES, Verb, has_ended};
+use super::{Change, Heard, PROXIES, Verb, has_ended, spread::AVOIDS};
 use crate::{
     manifests::{Manifests, PROFILE, PROXY, Profile, RELOCATE, SIZE, TRIAL, TRIAL_FOR, name},
     object::{AGENT_IMAGE, IMAGE, Kind, Object},
@@ -68,7 +68,7 @@ fn track_placement(claim: &Object, pod: &Object, desired: &Profile, now: Timesta
 }
 
 impl Manifests<'_> {
-    fn live_pod(&self, name: &str) -> Option<&Object> {
+    pub(super) fn live_pod(&self, name: &str) -> Option<&Object> {
         self.present.get(Kind::Pod, name).filter(|pod| !pod.is_terminating() && !has_ended(pod))
     }
 
@@ -93,7 +93,7 @@ impl Manifests<'_> {
             }
         }
         all.extend(self.of_proxy_settings(layout, heard));
-        all.extend(self.of_trial(layout, now));
+        all.extend(self.of_trial(layout, heard, now));
         all
     }
 
@@ -129,16 +129,16 @@ impl Manifests<'_> {
     }
 
     /// The existing trial pod, if it is the same as `wanted`.
-    fn current_trial(&self, wanted: &Object) -> Option<&Object> {
-        let compared = [PROFILE, TRIAL_FOR, SIZE, IMAGE, AGENT_IMAGE];
+    pub(super) fn current_trial(&self, wanted: &Object) -> Option<&Object> {
+        let compared = [PROFILE, TRIAL_FOR, AVOIDS, SIZE, IMAGE, AGENT_IMAGE];
         self.live_pod(wanted.name())
             .filter(|found| compared.iter().all(|key| found.annotation(key) == wanted.annotation(key)))
     }
 
-    fn of_trial(&self, layout: Layout<'_>, now: Timestamp) -> Vec<Change> {
+    fn of_trial(&self, layout: Layout<'_>, heard: &Heard, now: Timestamp) -> Vec<Change> {
         let found = self.present.get(Kind::Pod, &name(self.id, TRIAL));
         let wanted = self.outdated_member(layout).map(|record| self.trial(layout.instance, record));
-        match (found, wanted) {
+        match (found, wanted.or_else(|| self.spread_trial(layout, heard))) {
             (None, None) => Vec::new(),
             (None, Some(pod)) => self.certify(&pod, now).into_iter().chain([Verb::Create.of(&pod)]).collect(),
             (Some(_), Some(pod)) if self.current_trial(&pod).is_some() => Vec::from_iter(self.certify(&pod, now)),
@@ -155,7 +155,7 @@ impl Manifests<'_> {
         let trouble = trial.filter(is_stuck).map(|pod| {
             format!("the new pod settings do not work in a trial, so the members keep the old ones: {}", pod.story())
         });
-        let drift = PodDrift { trouble, refused_member: None, replaceable: runs.then_some(record.ordinal) };
+        let drift = PodDrift { trouble, replaceable: runs.then_some(record.ordinal), ..PodDrift::default() };
         Some((format!("the pod settings of member {}", record.ordinal), drift))
     }
 }

@@ -7,6 +7,7 @@ use cetcd_core::{
     observed::ObservedMember,
     pods::PodSettings,
 };
+use serde_json::json;
 
 use super::*;
 use crate::{

@@ -13,7 +13,10 @@ use k8s_openapi::{
 };
 use serde_json::json;
 
-use super::{AGENT_PORT, CLIENT_PORT, JOB, MEMBER, Manifests, PROXY, Profile, SIZE, matching, name, number};
+use super::{
+    AGENT_PORT, CLIENT_PORT, JOB, MEMBER, Manifests, PROXY, Profile, SIZE, matching, member_ports::port_name, name,
+    number,
+};
 use crate::object::{AGENT_IMAGE, IMAGE, Kind, ORDINAL, Object, texts};
 
 const ZONE: &str = "topology.kubernetes.io/zone";
@@ -114,7 +117,11 @@ impl Manifests<'_> {
         let path = Some("/health?serializable=true&exclude=NOSPACE&exclude=CORRUPT".to_owned());
         let container = Container {
             resources: Some(resources(record.run.resources)),
-            ports: Some(vec![port("client", CLIENT_PORT), port("metrics", METRICS_PORT)]),
+            ports: Some(vec![
+                port("client", CLIENT_PORT),
+                port("metrics", METRICS_PORT),
+                port(&port_name(record.ordinal), CLIENT_PORT),
+            ]),
             readiness_probe: Some(Probe {
                 http_get: Some(HTTPGetAction { path, port: number(METRICS_PORT), ..Default::default() }),
                 period_seconds: Some(1),

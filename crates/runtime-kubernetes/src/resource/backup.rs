@@ -11,7 +11,7 @@ use serde_json::json;
 
 use super::{
     Error, Round, events,
-    requests::Source,
+    requests::{self, Source},
     schema::{BackupPhase, BackupStatus, EtcdBackup},
     status::{self, Conditions, NOT_SERVED, READY},
 };
@@ -76,7 +76,7 @@ async fn request(round: Round<'_>, resource: &EtcdBackup) -> Result<Source, Erro
     let id = &round.instances_of(&owner).next().ok_or_else(missing)?.id;
     let snapshot: String = name_prefix(resource).chars().chain(resource.uid().chars().take(UID_LENGTH)).collect();
     if round.api.snapshot(namespace, id, &snapshot).is_none() {
-        round.change(&owner, "CreateEtcdSnapshot", json!({ "InstanceId": id, "SnapshotName": snapshot })).await?;
+        round.change(&owner, requests::snapshot(id, &snapshot)).await?;
     }
     round.client.patch_metadata(resource, json!({ "annotations": { SNAPSHOT: format!("{id}/{snapshot}") } })).await?;
     Ok(Source { instance_id: id.to_string(), snapshot })

@@ -2,13 +2,13 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
+use cetcd_api::actions::DescribeEtcdCredentialsRequest;
 use cetcd_core::{Instance, InstanceId};
 use k8s_openapi::{
     ByteString,
     api::core::v1::{Secret, Service, ServicePort, ServiceSpec},
     apimachinery::pkg::apis::meta::v1::{ObjectMeta, OwnerReference},
 };
-use serde_json::json;
 use tokio::time::Instant;
 
 use super::{
@@ -16,7 +16,6 @@ use super::{
     client::Builtin,
     instance::Reconciler,
     schema::{EtcdInstance, Kind},
-    text,
 };
 use crate::{manifests::CLIENT_PORT, object::texts};
 
@@ -75,14 +74,14 @@ impl Reconciler<'_> {
     /// instance has served.
     pub async fn keep_secret(self, instance: &Instance, has_served: bool, memory: &mut Memory) -> Result<(), Error> {
         // The Secret follows every renewal, so it says nothing about the copies that users have.
-        let parameters = json!({ "InstanceId": instance.id, "Temporary": true });
-        let response = self.call("DescribeEtcdCredentials", parameters).await?;
-        let (pair, endpoint) = (&response["Credentials"][0], format!("https://{}:{CLIENT_PORT}", host(instance)));
+        let request = DescribeEtcdCredentialsRequest { instance_id: instance.id.to_string(), temporary: Some(true) };
+        let pair = self.read(&request).await?.credentials.into_iter().flatten().next();
+        let (files, endpoint) = (pair.clone().unwrap_or_default(), format!("https://{}:{CLIENT_PORT}", host(instance)));
         let data = texts([
             ("endpoint", &endpoint),
-            ("ca.crt", text(&pair["CACert"])),
-            ("tls.crt", text(&pair["Cert"])),
-            ("tls.key", text(&pair["Key"])),
+            ("ca.crt", &files.ca_cert.unwrap_or_default()),
+            ("tls.crt", &files.cert.unwrap_or_default()),
+            ("tls.key", &files.key.unwrap_or_default()),
         ]);
         if memory.secret.as_ref().is_some_and(|(at, written)| at.elapsed() < RECHECK && *written == data) {
             return Ok(());
@@ -96,7 +95,7 @@ impl Reconciler<'_> {
         if found.as_ref().is_some_and(is_foreign) {
             return Err(Error::Foreign { kind: "Secret", name });
         }
-        if !has_served || pair.is_null() {
+        if !has_served || pair.is_none() {
             return Ok(());
         }
         let is_same = |found: &Secret| data.iter().all(|(key, value)| entry(found, key) == Some(value));

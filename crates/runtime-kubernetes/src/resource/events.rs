@@ -2,20 +2,21 @@
 
 use std::{collections::BTreeSet, time::Duration};
 
-use cetcd_core::{Instance, event::EventKind};
+use cetcd_api::{actions::DescribeEtcdEventsRequest, structures::EtcdEvent};
+use cetcd_core::{Instance, InstanceId, event::EventKind};
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::{
     api::core::v1::{Event, EventSource, ObjectReference},
     apimachinery::pkg::apis::meta::v1::{Condition, ObjectMeta, Time},
 };
-use serde_json::{Value, json};
 use tokio::time::Instant;
 
 use super::{
     Round,
+    client::Client,
     instance::Reconciler,
-    schema::{Resource, Spec},
-    status, text,
+    schema::{Kind, Resource, Spec},
+    status,
 };
 
 /// How often an instance's events are read.
@@ -52,15 +53,20 @@ struct Notice<'a> {
 
 /// Returns whether the Event exists now.
 async fn publish<S: Spec>(round: Round<'_>, resource: &Resource<S>, notice: Notice<'_>) -> bool {
-    let kind = S::KIND.resource();
+    publish_about(round.client, S::KIND, &resource.metadata, notice).await
+}
+
+async fn publish_about(client: &Client, kind: Kind, about: &ObjectMeta, notice: Notice<'_>) -> bool {
+    let kind = kind.resource();
+    let name = about.uid.as_ref().map_or_else(|| notice.id.to_owned(), |uid| format!("{uid}.{}", notice.id));
     let event = Event {
-        metadata: ObjectMeta { name: Some(format!("{}.{}", resource.uid(), notice.id)), ..Default::default() },
+        metadata: ObjectMeta { name: Some(name), ..Default::default() },
         involved_object: ObjectReference {
             api_version: Some(kind.api_version),
             kind: Some(kind.kind),
-            namespace: resource.metadata.namespace.clone(),
-            name: resource.metadata.name.clone(),
-            uid: resource.metadata.uid.clone(),
+            namespace: about.namespace.clone(),
+            name: about.name.clone(),
+            uid: about.uid.clone(),
             ..Default::default()
         },
         type_: Some(if notice.is_warning { "Warning" } else { "Normal" }.to_owned()),
@@ -72,7 +78,7 @@ async fn publish<S: Spec>(round: Round<'_>, resource: &Resource<S>, notice: Noti
         count: Some(1),
         ..Default::default()
     };
-    match round.client.create(resource.namespace(), &event).await {
+    match client.create(about.namespace.as_deref().unwrap_or_default(), &event).await {
         Err(error) if !error.is_conflict() => {
             tracing::debug!(%error, "cannot publish a Kubernetes Event");
             false
@@ -102,8 +108,43 @@ pub async fn publish_readiness<S: Spec>(
     publish(round, resource, Notice { id, at, is_warning, reason: &ready.reason, message }).await;
 }
 
-fn is_important(event: &Value) -> bool {
-    event["Level"] != "info" || IMPORTANT.iter().any(|kind| event["Type"] == kind.as_str())
+/// Publishes the changes of the conditions that do not count for `Ready`.
+pub async fn publish_notes<S: Spec>(
+    round: Round<'_>,
+    resource: &Resource<S>,
+    before: &[Condition],
+    after: &[Condition],
+) {
+    for note in after.iter().filter(|one| status::NOTES.contains(&one.type_.as_str())) {
+        let is_warning = note.status == "False";
+        let is_news = match before.iter().find(|known| known.type_ == note.type_) {
+            Some(known) => known.reason != note.reason,
+            None => is_warning || note.type_ == status::DELETION_POLICY,
+        };
+        if is_news {
+            let at = round.now();
+            let id = &format!("{}-{}", note.type_.to_lowercase(), at.as_millisecond());
+            publish(round, resource, Notice { id, at, is_warning, reason: &note.reason, message: &note.message }).await;
+        }
+    }
+}
+
+/// Publishes that the resource `namespace/name` is gone and its instance is not.
+pub async fn publish_retention(client: &Client, owner: &str, instance: &InstanceId, at: Timestamp) {
+    let Some((namespace, name)) = owner.split_once('/') else { return };
+    let about = ObjectMeta { namespace: Some(namespace.to_owned()), name: Some(name.to_owned()), ..Default::default() };
+    let message = &format!(
+        "The instance {instance} is retained, because `deletionPolicy: Delete` was not in effect when its resource was \
+         deleted. To delete it, apply the resource with that policy, wait for the condition {}, and delete it again.",
+        status::DELETION_POLICY
+    );
+    let id = &format!("{instance}.retained-{}", at.as_millisecond());
+    let notice = Notice { id, at, is_warning: true, reason: "InstanceRetained", message };
+    publish_about(client, Kind::EtcdInstance, &about, notice).await;
+}
+
+fn is_important(event: &EtcdEvent) -> bool {
+    event.level != "info" || IMPORTANT.iter().any(|kind| event.kind == kind.as_str())
 }
 
 impl Reconciler<'_> {
@@ -113,20 +154,20 @@ impl Reconciler<'_> {
             return;
         }
         memory.read_at = Some(Instant::now());
-        let parameters = json!({ "InstanceId": instance.id, "Limit": 100 });
+        let request =
+            DescribeEtcdEventsRequest { instance_id: instance.id.to_string(), limit: Some(100), ..Default::default() };
         // The service logs why its store cannot be read.
-        let Ok(response) = self.call("DescribeEtcdEvents", parameters).await else { return };
+        let Ok(response) = self.read(&request).await else { return };
         let (now, earlier) = (self.round.kubernetes.0.clock.now(), std::mem::take(&mut memory.published));
         let mut is_failing = false;
-        for event in response["Events"].as_array().into_iter().flatten().rev().filter(|event| is_important(event)) {
-            let at = text(&event["Time"]).parse::<Timestamp>().ok();
+        for event in response.events.iter().flatten().rev().filter(|event| is_important(event)) {
+            let at = event.time.parse::<Timestamp>().ok();
             let Some(at) = at.filter(|at| now.duration_since(*at) < RECENT) else { continue };
-            let id = text(&event["EventId"]);
+            let id = event.event_id.as_str();
             if !earlier.contains(id) {
-                let (summary, cause) = (text(&event["Message"]), text(&event["Reason"]));
+                let (summary, cause) = (event.message.as_str(), &event.reason);
                 let message = &if cause.is_empty() { summary.to_owned() } else { format!("{summary} ({cause})") };
-                let notice =
-                    Notice { id, at, is_warning: event["Level"] != "info", reason: text(&event["Type"]), message };
+                let notice = Notice { id, at, is_warning: event.level != "info", reason: &event.kind, message };
                 // After one failure the others wait for the next time, because each could take a whole timeout.
                 is_failing = is_failing || !publish(self.round, self.resource, notice).await;
                 if is_failing {

@@ -2,23 +2,28 @@
 
 use std::time::Duration;
 
-use cetcd_api::Code;
-use cetcd_core::{Instance, owner::Owner};
-use cetcd_pki::CheckedCa;
+use cetcd_api::{
+    Action, RequestOf,
+    actions::{
+        CancelEtcdTaskRequest, DescribeEtcdHealthRequest, DescribeEtcdInstancesRequest, RecoverEtcdInstanceRequest,
+    },
+    structures::EtcdSharedHost,
+};
+use cetcd_core::{
+    Instance,
+    owner::{Field, Owner},
+};
 use k8s_openapi::{api::core::v1::Secret, apimachinery::pkg::apis::meta::v1::Time};
-use serde_json::{Value, json};
+use serde_json::json;
 use tokio::time::Instant;
 
 use super::{
-    Error, Round, backup, connection, events,
-    requests::{self, Ca, Current, Request, Source, Timing},
-    schema::{BackupPhase, Bootstrap, DeletionPolicy, EtcdInstance, InstanceStatus},
-    status::{self, NOT_SERVED, Report},
-    text,
+    Error, Progress, Round, advice, backup, ca, connection, events,
+    requests::{self, Current, Request, Source, Timing},
+    schema::{BackupPhase, Bootstrap, EtcdInstance, InstanceStatus},
+    status::{self, NOT_SERVED, Note, Report, SPREAD},
 };
 
-/// Only resources with `deletionPolicy: Delete` have it. The others can be deleted while cetcd is not running.
-const FINALIZER: &str = "cetcd.io/instance";
 /// Annotation: the ID of the resource's instance. Unlike the status, it survives a backup and restore of the resource.
 const INSTANCE_ID: &str = "cetcd.io/instance-id";
 /// The phase of a resource whose instance is not being observed.
@@ -26,15 +31,11 @@ const UNKNOWN: &str = "unknown";
 /// An unchanged status is written this often.
 const HEARTBEAT: Duration = Duration::from_secs(60);
 
-/// How often a CA that the instance already has is compared again.
-const RECHECK_CA: Duration = Duration::from_secs(10);
-
 /// What is remembered about a resource between rounds. It only saves requests.
 #[derive(Default)]
 pub struct Memory {
     status_written_at: Option<Instant>,
-    /// When the instance last had the resource's CA, and the resource's generation at that time.
-    ca_checked: Option<(Instant, Option<i64>)>,
+    ca: ca::Memory,
     pub connection: connection::Memory,
     pub events: events::Memory,
 }
@@ -49,8 +50,18 @@ fn in_phase(phase: &str) -> InstanceStatus {
     InstanceStatus { phase: phase.to_owned(), ..InstanceStatus::default() }
 }
 
-fn is_denial(error: &Error) -> bool {
-    matches!(error, Error::Api(error) if error.code() == Code::OperationDenied)
+fn spread_note(shared: &[EtcdSharedHost]) -> Note {
+    if shared.is_empty() {
+        return Note {
+            kind: SPREAD,
+            holds: true,
+            reason: "SeparateNodes",
+            message: "No members share a node.".to_owned(),
+        };
+    }
+    let summaries: Vec<&str> = shared.iter().map(|host| host.summary.as_str()).collect();
+    let message = format!("{} cetcd moves a member when it sees a free node.", summaries.join(" "));
+    Note { kind: SPREAD, holds: false, reason: "SharedNode", message }
 }
 
 impl<'a> Reconciler<'a> {
@@ -69,12 +80,16 @@ impl<'a> Reconciler<'a> {
         if !is_served {
             return self.report_unserved(known.is_some(), memory).await;
         }
-        self.set_finalizer(resource.spec.deletion_policy == DeletionPolicy::Delete).await?;
-        let report = match self.find(recorded).await {
+        let policy = self.apply_deletion_policy().await?;
+        let mut report = match self.find(recorded).await {
             Ok(Some(instance)) if instance.spec.requests.deleting && recorded.is_none() => {
                 // The instance of an earlier resource with this name. A new one is created when it is gone.
                 Report { status: in_phase("creating"), ..Report::default() }
             }
+            Ok(Some(instance)) if self.replaces(instance) => match self.discard(instance).await {
+                Ok(()) => Report { status: in_phase("creating"), ..Report::default() },
+                Err(error) => Report::refused(in_phase(UNKNOWN), error),
+            },
             Ok(Some(instance)) => self.converge(instance, memory).await?,
             Ok(None) => {
                 Report { status: in_phase("creating"), refusal: self.create().await.err(), ..Report::default() }
@@ -83,15 +98,27 @@ impl<'a> Reconciler<'a> {
                 Report::refused(InstanceStatus { phase: UNKNOWN.to_owned(), ..resource.status.clone() }, error)
             }
         };
+        report.notes.push(policy);
         self.write(report, memory).await
     }
 
-    pub async fn call(self, action: &str, parameters: Value) -> Result<Value, Error> {
-        self.round.api.call(&self.resource.key(), action, parameters).await
+    pub async fn read<A: Action>(self, request: &(impl RequestOf<A> + Sync)) -> Result<A::Response, Error> {
+        let parameters = json!(request);
+        let response = self.round.api.call(&self.resource.key(), A::INFO.name, parameters).await?;
+        serde_json::from_value(response).map_err(|_| cetcd_api::Error::internal().into())
     }
 
-    async fn send(self, request: Request) -> Result<(), Error> {
-        self.round.change(&self.resource.key(), request.action, request.parameters).await
+    pub async fn send(self, request: Request) -> Result<(), Error> {
+        self.round.change(&self.resource.key(), request).await
+    }
+
+    /// Deletes an instance that never started. A manifest that was exported from its resource still has its ID.
+    async fn discard(self, instance: &Instance) -> Result<(), Error> {
+        if self.resource.annotation(INSTANCE_ID).is_some() {
+            self.round.client.patch_metadata(self.resource, json!({ "annotations": { INSTANCE_ID: null } })).await?;
+        }
+        let deleted = self.send(requests::deletion(&instance.id, false)).await;
+        deleted.map_err(|error| error.advise("To leave that instance alone, give this resource another name."))
     }
 
     /// The instance that a resource of this name created. With an `id`, only that one.
@@ -117,12 +144,15 @@ impl<'a> Reconciler<'a> {
         self.password().await?;
         let ca = self.ca().await?;
         let source = self.resource.spec.bootstrap.as_ref().map(|bootstrap| self.source(bootstrap)).transpose()?;
-        self.send(requests::creation(self.resource, &self.round.kubernetes.0.options, source.as_ref(), ca.as_ref())?)
+        let request =
+            requests::creation(self.resource, &self.round.kubernetes.0.options, source.as_ref(), ca.as_ref())?;
+        self.send(request)
             .await
+            .map_err(|error| error.advise("No instance was created. Correct `spec`, or delete this resource."))
     }
 
     /// Resolves names only. The service checks that the snapshot belongs to this namespace.
-    fn source(self, bootstrap: &Bootstrap) -> Result<Source, Error> {
+    pub fn source(self, bootstrap: &Bootstrap) -> Result<Source, Error> {
         let (round, namespace) = (self.round, self.resource.namespace());
         if let Some(name) = &bootstrap.backup {
             let found = round.backups.iter().find(|one| one.namespace() == namespace && one.name() == name);
@@ -143,7 +173,7 @@ impl<'a> Reconciler<'a> {
     }
 
     /// Reads keys of a Secret that `field` of the resource names.
-    async fn read_secret<const N: usize>(
+    pub async fn read_secret<const N: usize>(
         self,
         field: &'static str,
         name: &str,
@@ -169,45 +199,27 @@ impl<'a> Reconciler<'a> {
         Ok((!self.round.api.is_root_password(instance, &password).await?).then_some(password))
     }
 
-    async fn ca(self) -> Result<Option<Ca>, Error> {
-        let Some(name) = &self.resource.spec.tls.ca_secret else { return Ok(None) };
-        let field = "tls.caSecret";
-        let [certificate, key, root] = self.read_secret(field, name, ["tls.crt", "tls.key", "ca.crt"]).await?;
-        let missing = |key| Error::Missing { field, missing: format!("the key {key} of the Secret {name}") };
-        let (certificate, key) =
-            (certificate.ok_or_else(|| missing("tls.crt"))?, key.ok_or_else(|| missing("tls.key"))?);
-        Ok(Some(Ca { certificate, key, root }))
-    }
-
-    /// An unusable CA counts as new, so that the API explains what is wrong with it.
-    async fn new_ca(self, instance: &Instance, memory: &mut Memory) -> Result<Option<Ca>, Error> {
-        let generation = self.resource.metadata.generation;
-        if memory.ca_checked.is_some_and(|(at, checked)| at.elapsed() < RECHECK_CA && checked == generation) {
-            return Ok(None);
-        }
-        let Some(ca) = self.ca().await? else { return Ok(None) };
-        let known = self.call("DescribeEtcdCertificates", json!({ "InstanceId": instance.id })).await?;
-        let (root, now) = (ca.root.as_deref().unwrap_or_default(), self.round.kubernetes.0.clock.now());
-        let checked = CheckedCa::read(&ca.certificate, &ca.key, root, now);
-        if checked.is_ok_and(|checked| checked.chain_fingerprint == text(&known["RequestedCaFingerprint"])) {
-            memory.ca_checked = Some((Instant::now(), generation));
-            return Ok(None);
-        }
-        Ok(Some(ca))
-    }
-
     /// The instance's phase, endpoint, version and conditions.
-    async fn observe(self, instance: &Instance) -> Result<Report, Error> {
-        let listed = self.call("DescribeEtcdInstances", json!({ "InstanceIds": [instance.id] })).await?;
-        let health = self.call("DescribeEtcdHealth", json!({ "InstanceId": instance.id })).await?;
-        let shown = &listed["Etcds"][0];
+    pub async fn observe(self, instance: &Instance) -> Result<Report, Error> {
+        let id = instance.id.to_string();
+        let listed = self
+            .read(&DescribeEtcdInstancesRequest { instance_ids: Some(vec![id.clone()]), ..Default::default() })
+            .await?;
+        let health = self.read(&DescribeEtcdHealthRequest { instance_id: id.clone() }).await?;
+        let shown = listed.etcds.into_iter().flatten().next().unwrap_or_default();
         let status = InstanceStatus {
-            instance_id: Some(instance.id.to_string()),
-            endpoint: Some(text(&shown["Endpoint"]).to_owned()),
-            version: shown["Version"].as_str().map(str::to_owned),
-            ..in_phase(text(&shown["Status"]))
+            instance_id: Some(id),
+            endpoint: Some(shown.endpoint.unwrap_or_default()),
+            version: Some(shown.version),
+            ..in_phase(&shown.status)
         };
-        Ok(Report { status, health: health["Conditions"].as_array().cloned().unwrap_or_default(), ..Report::default() })
+        Ok(Report {
+            status,
+            health: health.conditions.unwrap_or_default(),
+            waiting: health.activity.filter(|activity| activity.waiting).map(|activity| activity.reason),
+            notes: Vec::from_iter(health.shared_hosts.as_deref().map(spread_note)),
+            ..Report::default()
+        })
     }
 
     async fn converge(self, instance: &Instance, memory: &mut Memory) -> Result<Report, Error> {
@@ -222,7 +234,10 @@ impl<'a> Reconciler<'a> {
             return Ok(report);
         }
         let has_served = !["creating", "restoring"].contains(&report.status.phase.as_str());
-        self.change(instance, &mut report, memory).await;
+        let progress = round.api.progress(instance, round.now());
+        report.advice = advice::for_instance(instance, &progress, round.now());
+        report.notes.extend(self.creation_notes(instance));
+        self.change(instance, &progress, &mut report, memory).await;
         let secret = self.keep_secret(instance, has_served, &mut memory.connection).await;
         report.refusal = report.refusal.or(secret.err());
         let address = self.keep_address(instance, &mut report, &mut memory.connection).await;
@@ -254,17 +269,18 @@ impl<'a> Reconciler<'a> {
     }
 
     /// Sends the first change that the service accepts. A refused change is reported, and does not block the others.
-    async fn change(self, instance: &Instance, report: &mut Report, memory: &mut Memory) {
+    async fn change(self, instance: &Instance, progress: &Progress, report: &mut Report, memory: &mut Memory) {
         let api = self.round.api;
-        let is_idle = !api.is_changing(&instance.id) && ["running", "abnormal"].contains(&report.status.phase.as_str());
+        let is_idle = progress.task.is_none() && ["running", "abnormal"].contains(&report.status.phase.as_str());
         let new_password = self.new_password(instance).await.unwrap_or_else(|error| {
             report.refusal = Some(error);
             None
         });
-        let new_ca = self.new_ca(instance, memory).await.unwrap_or_else(|error| {
+        let ca = self.ca_step(instance, &progress.status, &mut memory.ca).await.unwrap_or_else(|error| {
             report.refusal.get_or_insert(error);
-            None
+            ca::CaStep::default()
         });
+        report.notes.extend(ca.note);
         let storage_class = &self.resource.spec.storage_class;
         if storage_class.is_some() && *storage_class != instance.spec.cluster.storage_class {
             report.refusal.get_or_insert(Error::StorageClassDiffers);
@@ -274,70 +290,46 @@ impl<'a> Reconciler<'a> {
             instance,
             policy: policy.as_deref(),
             new_password: new_password.as_deref(),
-            new_ca: new_ca.as_ref(),
+            new_ca: ca.new.as_ref(),
         };
-        let changes = requests::changes(&self.resource.spec, current);
+        let mut changes = Vec::from_iter(ca.end_overlap);
+        changes.extend(requests::changes(&self.resource.spec, current));
+        // After a failed upgrade, the instance still asks for the failed version, and a request for the running one is a no-op.
+        let has_version = progress.status.version(&instance.spec).to_string() == self.resource.spec.version;
+        changes.retain(|request| !has_version || request.field != Field::Version.path());
+        changes.extend(self.way_out(instance, progress));
         report.is_pending = !changes.is_empty();
         for request in changes.into_iter().filter(|request| is_idle || request.timing != Timing::Idle) {
-            let may_wait = !is_idle && request.timing == Timing::Early;
+            let (may_wait, field) = (!is_idle && request.timing == Timing::Early, request.field);
             match self.send(request).await {
                 Ok(()) if is_idle || report.status.phase == "hibernated" => {
                     return "updating".clone_into(&mut report.status.phase);
                 }
                 Ok(()) => return,
-                Err(error) if may_wait && is_denial(&error) => {}
-                Err(error) => report.refusal = report.refusal.take().or(Some(error)),
+                Err(error) if may_wait && error.is_denial() => {}
+                Err(error) => report.refusal = report.refusal.take().or_else(|| Some(advice::for_field(error, field))),
             }
         }
         let wanted = &instance.spec.cluster.version;
-        if is_idle && report.refusal.is_none() && report.status.version != Some(wanted.to_string()) {
-            report.refusal = Some(Error::UpgradeFailed(wanted.clone()));
+        if is_idle && report.refusal.is_none() && report.status.version.as_ref() != Some(&self.resource.spec.version) {
+            let running = report.status.version.clone().unwrap_or_default();
+            report.refusal = Some(Error::UpgradeFailed { wanted: wanted.clone(), running });
         }
     }
 
-    /// Applies the deletion policy. The finalizer stays until the instance is gone, unless it would block the deletion of the
-    /// namespace: the instance may be protected or paused, or cetcd may have lost its permissions there.
-    async fn finalize(self, instance: Option<&Instance>, memory: &mut Memory) -> Result<(), Error> {
-        let Self { round, resource } = self;
-        let Some(instance) = instance else { return self.set_finalizer(false).await };
-        if resource.spec.deletion_policy == DeletionPolicy::Retain {
-            return self.release(instance).await;
+    /// A recovery that the user has approved, or the cancellation of a stuck task that the resource no longer asks for.
+    fn way_out(self, instance: &Instance, progress: &Progress) -> Option<Request> {
+        if advice::recovery_code(progress)
+            .is_some_and(|code| self.resource.annotation(advice::RECOVER) == Some(code.as_str()))
+        {
+            return Some(Request::new(&RecoverEtcdInstanceRequest {
+                instance_id: instance.id.to_string(),
+                ..Default::default()
+            }));
         }
-        let mut refusal = None;
-        if !instance.spec.requests.deleting {
-            let parameters = json!({ "InstanceId": instance.id });
-            refusal = round.change(&resource.key(), "DeleteEtcdInstance", parameters).await.err();
-        }
-        // Any other failure may pass, and is retried.
-        let is_final = refusal.as_ref().is_none_or(is_denial);
-        if is_final && round.client.is_terminating(resource.namespace()).await.unwrap_or(false) {
-            if let Some(error) = refusal {
-                let (instance, resource) = (&instance.id, resource.key());
-                tracing::warn!(%instance, resource, %error, "keeping an instance whose resource is deleted with its namespace");
-            }
-            return self.release(instance).await;
-        }
-        self.write(Report { refusal, is_pending: true, ..self.observe(instance).await? }, memory).await
-    }
-
-    /// Leaves the instance to API users, and lets the resource go.
-    async fn release(self, instance: &Instance) -> Result<(), Error> {
-        if let Some(owner) = instance.spec.meta.owner.clone() {
-            self.round.api.set_owner(instance, Owner { released: true, ..owner }).await?;
-        }
-        self.set_finalizer(false).await
-    }
-
-    async fn set_finalizer(self, is_wanted: bool) -> Result<(), Error> {
-        let metadata = &self.resource.metadata;
-        let mut finalizers = metadata.finalizers.clone().unwrap_or_default();
-        if finalizers.iter().any(|name| name == FINALIZER) == is_wanted {
-            return Ok(());
-        }
-        finalizers.retain(|name| name != FINALIZER);
-        finalizers.extend(is_wanted.then(|| FINALIZER.to_owned()));
-        let patch = json!({ "finalizers": finalizers, "resourceVersion": metadata.resource_version });
-        Ok(self.round.client.patch_metadata(self.resource, patch).await?)
+        let task = progress.task.as_ref().filter(|task| advice::is_stuck(task, self.round.now()))?;
+        requests::withdraws(&self.resource.spec, task.before.as_deref()?, &instance.spec)
+            .then(|| Request::of("", Timing::Early, &CancelEtcdTaskRequest { task_id: task.id.clone() }))
     }
 
     fn is_reported_unserved(self) -> bool {
@@ -355,19 +347,18 @@ impl<'a> Reconciler<'a> {
     }
 
     /// Writes the status if it has changed or a heartbeat is due.
-    async fn write(self, report: Report, memory: &mut Memory) -> Result<(), Error> {
+    pub async fn write(self, report: Report, memory: &mut Memory) -> Result<(), Error> {
         let Self { round, resource } = self;
         let (before, now) = (&resource.status, round.kubernetes.0.clock.now());
         let mut status = report.into_status(resource, now);
-        // The CRD of an earlier release drops the address and the heartbeat, so neither can tell when to write.
-        let is_same = *before == InstanceStatus { address: before.address.clone(), ..status.clone() };
-        if is_same && memory.status_written_at.is_some_and(|at| at.elapsed() < HEARTBEAT) {
+        if status::is_same(before, &status) && memory.status_written_at.is_some_and(|at| at.elapsed() < HEARTBEAT) {
             return Ok(());
         }
         status.last_heartbeat_time = Some(Time(now));
         round.client.patch_status(resource, &status).await?;
         memory.status_written_at = Some(Instant::now());
         events::publish_readiness(round, resource, &before.conditions, &status.conditions).await;
+        events::publish_notes(round, resource, &before.conditions, &status.conditions).await;
         Ok(())
     }
 }

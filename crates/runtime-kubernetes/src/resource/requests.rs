@@ -5,18 +5,31 @@ mod tests;
 
 use std::collections::BTreeSet;
 
-use cetcd_api::Format;
+use cetcd_api::{
+    Action, Format, RequestOf,
+    actions::{
+        CreateEtcdInstanceRequest, CreateEtcdSnapshotPolicyRequest, CreateEtcdSnapshotRequest,
+        DeleteEtcdInstanceRequest, DisableEtcdAuthRequest, HibernateEtcdInstanceRequest, ModifyEtcdAttributeRequest,
+        ModifyEtcdConfigurationRequest, ModifyEtcdSettingsRequest, ModifyEtcdSnapshotPolicyRequest,
+        ModifyEtcdSnapshotRetentionRequest, ResizeEtcdInstanceRequest, RestoreEtcdSnapshotRequest,
+        RotateEtcdCredentialsRequest, UpgradeEtcdInstanceRequest, WakeEtcdInstanceRequest,
+    },
+    structures::{
+        EtcdAdvancedSettings, EtcdAutoCompactionSettings, EtcdBackupSettings, EtcdCaInput, EtcdRestoreTarget,
+        InstanceConfig,
+    },
+    values::AutoCompactionMode,
+};
 use cetcd_core::{
-    EtcdVersion, Instance,
+    EtcdVersion, Instance, InstanceId,
     backup::{DEFAULT_POLICY, Policy},
-    instance::BackupSettings,
+    instance::{BackupSettings, ClusterSpec, Spec},
     network::Vpc,
     owner::Field,
     pods::PodSettings,
     window::OwnWindow,
 };
-use serde::Serialize;
-use serde_json::{Map, Value, json};
+use serde_json::{Value, json};
 
 use super::{
     Error,
@@ -24,11 +37,26 @@ use super::{
 };
 use crate::Options;
 
+/// The compaction mode that keeps all history. YAML would read `off` as a boolean.
+const DISABLED: &str = "disabled";
+
 /// An API request. It has no `Debug`, because its parameters may be secret.
 pub struct Request {
     pub action: &'static str,
     pub parameters: Value,
     pub timing: Timing,
+    /// The path of the resource's field that asks for it, or an empty string.
+    pub field: &'static str,
+}
+
+impl Request {
+    pub fn new<A: Action>(request: &impl RequestOf<A>) -> Self {
+        Self::of("", Timing::Any, request)
+    }
+
+    pub fn of<A: Action>(field: &'static str, timing: Timing, request: &impl RequestOf<A>) -> Self {
+        Self { action: A::INFO.name, parameters: json!(request), timing, field }
+    }
 }
 
 /// When a request may be sent.
@@ -50,16 +78,7 @@ pub struct Current<'a> {
     /// The password in the resource's Secret, if the instance does not have it yet.
     pub new_password: Option<&'a str>,
     /// The CA in the resource's Secret, if the instance does not have it yet.
-    pub new_ca: Option<&'a Ca>,
-}
-
-/// A user's CA in PEM, in the form of the parameter `ClientCa`.
-#[derive(Serialize)]
-#[serde(rename_all = "PascalCase")]
-pub struct Ca {
-    pub certificate: String,
-    pub key: String,
-    pub root: Option<String>,
+    pub new_ca: Option<&'a EtcdCaInput>,
 }
 
 /// A snapshot to bootstrap from.
@@ -95,31 +114,96 @@ pub fn creation(
     resource: &EtcdInstance,
     options: &Options,
     source: Option<&Source>,
-    ca: Option<&Ca>,
+    ca: Option<&EtcdCaInput>,
 ) -> Result<Request, Error> {
     let (spec, vpc) = (&resource.spec, network(resource, options)?);
     let all_subnets = || vpc.subnets.iter().map(|subnet| subnet.id.clone()).collect();
     let subnets = spec.subnet_ids.clone().unwrap_or_else(all_subnets);
-    let mut parameters = json!({
-        "Name": resource.name(), "VpcId": vpc.id, "ServiceSubnetId": subnets.first(), "SubnetIds": subnets,
-        "EtcdVersion": spec.version, "Size": spec.size, "DiskSize": spec.disk_size_gb,
-        "StorageClass": spec.storage_class, "PodSettings": spec.pods.as_ref().map(Value::to_string), "ClientCa": ca,
-    });
-    let domains = service_names(resource, options).join(",");
+    let custom_domains = Some(service_names(resource, options).join(","));
+    let pod_settings = spec.pods.as_ref().map(Value::to_string);
     let Some(Source { instance_id, snapshot }) = source else {
-        parameters["AdvancedSettings"] = json!({
-            "AutoCompactionSettings": spec.compaction.as_ref().map(compaction),
-            "BackupSettings": backup_settings(&spec.backup, &BackupSettings::default()),
-            "CustomDomains": domains,
-        });
-        return Ok(Request { action: "CreateEtcdInstance", parameters, timing: Timing::Any });
+        return Ok(Request::new(&CreateEtcdInstanceRequest {
+            name: resource.name().to_owned(),
+            vpc_id: vpc.id.clone(),
+            service_subnet_id: subnets.first().cloned().unwrap_or_default(),
+            subnet_ids: subnets,
+            etcd_version: spec.version.clone(),
+            size: spec.size.unwrap_or_default(),
+            disk_size: spec.disk_size_gb,
+            storage_class: spec.storage_class.clone(),
+            pod_settings,
+            client_ca: ca.cloned(),
+            advanced_settings: Some(EtcdAdvancedSettings {
+                auto_compaction_settings: spec.compaction.as_ref().map(compaction),
+                backup_settings: Some(backup_settings(&spec.backup, &BackupSettings::default())),
+                custom_domains,
+                ..Default::default()
+            }),
+            ..Default::default()
+        }));
     };
-    parameters["CustomDomains"] = domains.into();
-    for (name, value) in tuning(spec, cetcd_core::tuning::Tuning::default()) {
-        parameters[name] = value;
-    }
-    let parameters = json!({ "InstanceId": instance_id, "SnapshotName": snapshot, "NewInstance": parameters });
-    Ok(Request { action: "RestoreEtcdSnapshot", parameters, timing: Timing::Any })
+    let target = EtcdRestoreTarget {
+        name: resource.name().to_owned(),
+        vpc_id: Some(vpc.id.clone()),
+        service_subnet_id: subnets.first().cloned(),
+        subnet_ids: Some(subnets),
+        etcd_version: Some(spec.version.clone()),
+        size: spec.size,
+        disk_size: spec.disk_size_gb,
+        storage_class: spec.storage_class.clone(),
+        pod_settings,
+        client_ca: ca.cloned(),
+        custom_domains,
+        max_request_bytes: spec.tuning.max_request_bytes,
+        max_txn_ops: spec.tuning.max_txn_ops,
+        snapshot_count: spec.tuning.snapshot_count,
+        heartbeat_interval: spec.tuning.heartbeat_interval_ms,
+        election_timeout: spec.tuning.election_timeout_ms,
+        lease_checkpoints: spec.tuning.lease_checkpoints,
+        ..Default::default()
+    };
+    Ok(Request::new(&RestoreEtcdSnapshotRequest {
+        instance_id: instance_id.clone(),
+        snapshot_name: Some(snapshot.clone()),
+        new_instance: Some(target),
+        ..Default::default()
+    }))
+}
+
+/// Whether [`creation`] would place and size the members as they are in `has`.
+pub fn creates_the_same(resource: &EtcdInstance, options: &Options, has: &ClusterSpec) -> bool {
+    let spec = &resource.spec;
+    let is_same_network = network(resource, options).is_ok_and(|vpc| {
+        vpc.id == has.vpc_id && (spec.subnet_ids.is_some() || vpc.subnets.len() == has.subnet_ids.len())
+    });
+    is_same_network
+        && spec.storage_class == has.storage_class
+        && (spec.pods.is_some() || has.pod_settings == PodSettings::default())
+        && (spec.resources.is_some() || has.resources.is_none())
+        && ![Field::Version, Field::Size, Field::DiskSize, Field::Subnets]
+            .iter()
+            .any(|field| differs(*field, spec, has))
+}
+
+pub fn snapshot(id: &InstanceId, name: &str) -> Request {
+    Request::new(&CreateEtcdSnapshotRequest {
+        instance_id: id.to_string(),
+        snapshot_name: name.to_owned(),
+        ..Default::default()
+    })
+}
+
+pub fn deletion(id: &InstanceId, discard_data: bool) -> Request {
+    let discard_data = discard_data.then_some(true);
+    Request::new(&DeleteEtcdInstanceRequest { instance_id: id.to_string(), discard_data, ..Default::default() })
+}
+
+pub fn wake(id: &InstanceId) -> Request {
+    Request::of("hibernate", Timing::Any, &WakeEtcdInstanceRequest { instance_id: id.to_string() })
+}
+
+fn settings(instance: &Instance) -> ModifyEtcdSettingsRequest {
+    ModifyEtcdSettingsRequest { instance_id: instance.id.to_string(), ..Default::default() }
 }
 
 /// The DNS names of the resource's Service. Empty if no Service may have the resource's name (RFC 1035).
@@ -138,137 +222,234 @@ pub fn add_names(instance: &Instance, names: &[String]) -> Option<Request> {
     let has = &instance.spec.cluster.custom_domains;
     let all: Vec<&str> =
         has.iter().chain(names.iter().filter(|name| !has.contains(name))).map(String::as_str).collect();
-    let parameters = json!({ "InstanceId": instance.id, "CustomDomains": all.join(",") });
-    (all.len() > has.len()).then_some(Request { action: "ModifyEtcdSettings", parameters, timing: Timing::Idle })
+    let request = ModifyEtcdSettingsRequest { custom_domains: Some(all.join(",")), ..settings(instance) };
+    (all.len() > has.len()).then(|| Request::new(&request))
+}
+
+/// Whether the resource sets a field of the cluster to another value than `has`.
+fn differs(field: Field, spec: &InstanceSpec, has: &ClusterSpec) -> bool {
+    let (wanted, tuning) = (&spec.tuning, has.tuning.in_full());
+    let is_other = |wanted: Option<u64>, has: Option<u64>| wanted.is_some() && wanted != has;
+    match field {
+        Field::Version => !spec.version.parse::<EtcdVersion>().is_ok_and(|version| version == has.version),
+        Field::Size => is_other(spec.size, Some(has.size.into())),
+        Field::DiskSize => is_other(spec.disk_size_gb, Some(has.disk_size_gb.into())),
+        Field::Subnets => spec.subnet_ids.as_ref().is_some_and(|ids| *ids != has.subnet_ids),
+        Field::Resources => spec.resources.as_ref().is_some_and(|wanted| {
+            Some((wanted.cpu, wanted.memory_gib))
+                != has.resources.map(|has| (u64::from(has.cpu), u64::from(has.memory_gib)))
+        }),
+        Field::Pods => spec
+            .pods
+            .as_ref()
+            .is_some_and(|pods| !PodSettings::parse(&pods.to_string()).is_ok_and(|pods| pods == has.pod_settings)),
+        Field::Compaction => spec.compaction.as_ref().is_some_and(|wanted| match &has.auto_compaction {
+            Some(has) => wanted.mode != has.mode.as_str() || wanted.retention != has.retention,
+            None => wanted.mode != DISABLED,
+        }),
+        Field::MaxRequestBytes => is_other(wanted.max_request_bytes, tuning.max_request_bytes),
+        Field::MaxTxnOps => is_other(wanted.max_txn_ops, tuning.max_txn_ops),
+        Field::SnapshotCount => is_other(wanted.snapshot_count, tuning.snapshot_count),
+        Field::HeartbeatInterval => is_other(wanted.heartbeat_interval_ms, tuning.heartbeat_interval),
+        Field::ElectionTimeout => is_other(wanted.election_timeout_ms, tuning.election_timeout),
+        Field::LeaseCheckpoints => {
+            wanted.lease_checkpoints.is_some() && wanted.lease_checkpoints != tuning.lease_checkpoints
+        }
+        Field::Auth => spec.auth.as_ref().is_some_and(|auth| auth.enabled != (has.auth.enabled == Some(true))),
+        Field::Hibernate => spec.hibernate.is_some_and(|wanted| wanted != has.hibernate.is_some()),
+        _ => false,
+    }
+}
+
+/// The resource's fields that a task changes. `before` is the state that cancelling the task leads back to.
+pub fn fields_of_task(before: &Spec, current: &Spec) -> Vec<Field> {
+    let owned = Field::ALWAYS.iter().chain(before.meta.owner.iter().flat_map(|owner| &owner.fields));
+    // A cancellation reverts only the cluster.
+    let after = Spec { cluster: current.cluster.clone(), ..before.clone() };
+    owned.copied().filter(|field| field.differs(before, &after)).collect()
+}
+
+/// Whether a field that the open task changes was edited again, or removed.
+pub fn withdraws(spec: &InstanceSpec, before: &Spec, current: &Spec) -> bool {
+    let set = owned_fields(spec);
+    let is_removed = |field| !set.contains(&field) && !Field::ALWAYS.contains(&field);
+    // Removing a field must not stop the members or leave authentication off.
+    let may_revert = |field| field != Field::Auth && (field != Field::Hibernate || current.cluster.hibernate.is_some());
+    fields_of_task(before, current)
+        .into_iter()
+        .any(|field| differs(field, spec, &current.cluster) || (is_removed(field) && may_revert(field)))
 }
 
 /// Every request that is still needed to bring the instance to `spec`, in the order in which to send them.
 pub fn changes(spec: &InstanceSpec, current: Current<'_>) -> Vec<Request> {
     let Current { instance, policy, new_password, new_ca } = current;
-    let has = &instance.spec.cluster;
+    let (has, id) = (&instance.spec.cluster, || instance.id.to_string());
     let mut all = Vec::new();
-    let mut add = |timing, action, mut parameters: Value| {
-        parameters["InstanceId"] = json!(instance.id);
-        all.push(Request { action, parameters, timing });
-    };
-
     if spec.hibernate == Some(false) && has.hibernate.is_some() {
-        add(Timing::Any, "WakeEtcdInstance", json!({}));
+        all.push(wake(&instance.id));
     }
     let window = instance.spec.meta.window.as_ref().map_or("", OwnWindow::as_str);
     if let Some(wanted) = spec.maintenance_window.as_ref().filter(|wanted| *wanted != window) {
-        add(Timing::Any, "ModifyEtcdSettings", json!({ "MaintenanceWindow": wanted }));
+        let request = ModifyEtcdSettingsRequest { maintenance_window: Some(wanted.clone()), ..settings(instance) };
+        all.push(Request::of("maintenanceWindow", Timing::Any, &request));
     }
-    if let Some((timing, action, mut parameters)) = schedule_change(&spec.backup, policy) {
-        parameters["SnapshotPolicyName"] = DEFAULT_POLICY.into();
-        add(timing, action, parameters);
-    }
+    all.extend(schedule_change(id(), &spec.backup, policy));
     match (spec.auth.as_ref().map(|auth| auth.enabled), has.auth.enabled == Some(true)) {
         (Some(true), is_on) if new_password.is_some() || !is_on => {
             // An open task may be waiting for the password of a root user that already exists.
             let timing = if is_on || instance.spec.may_have_root_passwords() { Timing::Early } else { Timing::Idle };
-            add(timing, "ModifyEtcdAttribute", json!({ "EnableAuth": true, "Password": new_password }));
+            let password = new_password.map(str::to_owned);
+            let request = ModifyEtcdAttributeRequest {
+                instance_id: id(),
+                enable_auth: Some(true),
+                password,
+                ..Default::default()
+            };
+            all.push(Request::of("auth", timing, &request));
         }
-        (Some(false), true) => add(Timing::Idle, "DisableEtcdAuth", json!({})),
+        (Some(false), true) => {
+            all.push(Request::of("auth", Timing::Idle, &DisableEtcdAuthRequest { instance_id: id() }))
+        }
         _ => {}
     }
     if let Some(ca) = new_ca {
+        let (client_ca, overlap_seconds) = (Some(ca.clone()), spec.tls.overlap_seconds);
+        let request =
+            RotateEtcdCredentialsRequest { instance_id: id(), client_ca, overlap_seconds, ..Default::default() };
         // No task can finish while the present CA is expired.
-        add(Timing::Early, "RotateEtcdCredentials", json!({ "ClientCa": ca }));
+        all.push(Request::of(Field::Ca.path(), Timing::Early, &request));
     }
-    let pods = spec.pods.as_ref().map(Value::to_string);
-    if let Some(pods) = pods.filter(|pods| !PodSettings::parse(pods).is_ok_and(|pods| pods == has.pod_settings)) {
-        // A task may be waiting for pods that cannot be scheduled with the present settings.
-        add(Timing::Early, "ModifyEtcdSettings", json!({ "PodSettings": pods }));
-    }
-    if let Some(ids) = spec.subnet_ids.as_ref().filter(|ids| **ids != has.subnet_ids) {
-        add(Timing::Idle, "ModifyEtcdAttribute", json!({ "SubnetIds": ids }));
-    }
-    if let Some(size) = spec.disk_size_gb.filter(|size| *size != i64::from(has.disk_size_gb)) {
-        // Going back is the way out of an expansion that is stuck. The handler decides whether that is still possible.
-        let timing = if size < i64::from(has.disk_size_gb) { Timing::Any } else { Timing::Idle };
-        add(timing, "ModifyEtcdSettings", json!({ "DiskSize": size }));
-    }
-    let mut configuration = Map::new();
-    let resources = has.resources.map(|has| (u64::from(has.cpu), u64::from(has.memory_gib)));
-    if let Some(wanted) = spec.resources.as_ref().filter(|wanted| Some((wanted.cpu, wanted.memory_gib)) != resources) {
-        let config = json!({ "Cpu": wanted.cpu, "Mem": wanted.memory_gib, "Size": has.size });
-        configuration.insert("InstanceConfig".to_owned(), config);
-    }
-    let compacts = has.auto_compaction.as_ref().map(|has| (has.mode.as_str(), has.retention.as_str()));
-    if let Some(wanted) =
-        spec.compaction.as_ref().filter(|wanted| Some((&*wanted.mode, &*wanted.retention)) != compacts)
+    all.extend(member_changes(spec, instance));
+    match (spec.archive.as_ref().map(|wanted| (wanted.enabled, wanted.retention_days)), instance.spec.meta.archive_days)
     {
-        configuration.insert("AutoCompactionSettings".to_owned(), compaction(wanted));
-    }
-    // Each of these requests restarts the members, so it carries as many settings as it can.
-    for (action, parameters) in
-        [("ModifyEtcdConfiguration", configuration), ("ModifyEtcdSettings", tuning(spec, has.tuning.in_full()))]
-    {
-        if !parameters.is_empty() {
-            add(Timing::Idle, action, parameters.into());
+        (Some((true, days)), kept) if kept.is_none() || days.or(kept) != kept => {
+            add(Timing::Any, "EnableEtcdArchive", json!({ "RetentionDays": days }));
         }
-    }
-    if let Some(size) = spec.size.filter(|size| *size != i64::from(has.size)) {
-        add(Timing::Idle, "ResizeEtcdInstance", json!({ "Size": size }));
-    }
-    if !spec.version.parse::<EtcdVersion>().is_ok_and(|version| version == has.version) {
-        add(Timing::Idle, "UpgradeEtcdInstance", json!({ "EtcdVersion": spec.version }));
+        (Some((false, _)), Some(_)) => add(Timing::Any, "DisableEtcdArchive", json!({})),
+        _ => {}
     }
     // Last, because a hibernated instance accepts no other change.
     if spec.hibernate == Some(true) && has.hibernate.is_none() {
-        add(Timing::Idle, "HibernateEtcdInstance", json!({}));
+        let request = HibernateEtcdInstanceRequest { instance_id: id(), ..Default::default() };
+        all.push(Request::of("hibernate", Timing::Idle, &request));
     }
     all
 }
 
-fn compaction(wanted: &Compaction) -> Value {
-    json!({ "AutoCompactionMode": wanted.mode, "AutoCompactionRetention": wanted.retention })
-}
-
-/// The parameters for the values that are set and differ from the present ones.
-fn differing<const N: usize>(values: [(&str, Value, Value); N]) -> Map<String, Value> {
-    let changed = values.into_iter().filter(|(_, wanted, has)| !wanted.is_null() && wanted != has);
-    changed.map(|(name, wanted, _)| (name.to_owned(), wanted)).collect()
-}
-
-fn tuning(spec: &InstanceSpec, has: cetcd_core::tuning::Tuning) -> Map<String, Value> {
+/// The requests that restart, add or replace members.
+fn member_changes(spec: &InstanceSpec, instance: &Instance) -> Vec<Request> {
+    let (has, id) = (&instance.spec.cluster, || instance.id.to_string());
+    let is_new = |field| differs(field, spec, has);
+    let mut all = Vec::new();
+    if is_new(Field::Pods) {
+        let request =
+            ModifyEtcdSettingsRequest { pod_settings: spec.pods.as_ref().map(Value::to_string), ..settings(instance) };
+        // A task may be waiting for pods that cannot be scheduled with the present settings.
+        all.push(Request::of("pods", Timing::Early, &request));
+    }
+    if is_new(Field::Subnets) {
+        let request =
+            ModifyEtcdAttributeRequest { instance_id: id(), subnet_ids: spec.subnet_ids.clone(), ..Default::default() };
+        all.push(Request::of("subnetIds", Timing::Idle, &request));
+    }
+    if is_new(Field::DiskSize) {
+        // Going back is the way out of an expansion that is stuck. The handler decides whether that is still possible.
+        let timing = if spec.disk_size_gb < Some(u64::from(has.disk_size_gb)) { Timing::Any } else { Timing::Idle };
+        let request = ModifyEtcdSettingsRequest { disk_size: spec.disk_size_gb, ..settings(instance) };
+        all.push(Request::of("diskSizeGB", timing, &request));
+    }
+    // Each of the next requests restarts the members, so it carries as many settings as it can.
+    let resources = spec.resources.as_ref().filter(|_| is_new(Field::Resources));
+    let mut request = ModifyEtcdConfigurationRequest {
+        instance_id: id(),
+        instance_config: resources.map(|wanted| InstanceConfig {
+            cpu: wanted.cpu,
+            mem: wanted.memory_gib,
+            size: has.size.into(),
+        }),
+        auto_compaction_settings: spec.compaction.as_ref().map(compaction),
+        ..Default::default()
+    };
+    if is_new(Field::Compaction) {
+        all.push(Request::of("compaction", Timing::Idle, &request));
+    }
+    if resources.is_some() {
+        // On their own, resources also correct a task that waits for a pod.
+        request.auto_compaction_settings = None;
+        all.push(Request::of("resources", Timing::Early, &request));
+    }
     let wanted = &spec.tuning;
-    differing([
-        ("MaxRequestBytes", json!(wanted.max_request_bytes), json!(has.max_request_bytes)),
-        ("MaxTxnOps", json!(wanted.max_txn_ops), json!(has.max_txn_ops)),
-        ("SnapshotCount", json!(wanted.snapshot_count), json!(has.snapshot_count)),
-        ("HeartbeatInterval", json!(wanted.heartbeat_interval_ms), json!(has.heartbeat_interval)),
-        ("ElectionTimeout", json!(wanted.election_timeout_ms), json!(has.election_timeout)),
-        ("LeaseCheckpoints", json!(wanted.lease_checkpoints), json!(has.lease_checkpoints)),
-    ])
+    let request = ModifyEtcdSettingsRequest {
+        max_request_bytes: wanted.max_request_bytes.filter(|_| is_new(Field::MaxRequestBytes)),
+        max_txn_ops: wanted.max_txn_ops.filter(|_| is_new(Field::MaxTxnOps)),
+        snapshot_count: wanted.snapshot_count.filter(|_| is_new(Field::SnapshotCount)),
+        heartbeat_interval: wanted.heartbeat_interval_ms.filter(|_| is_new(Field::HeartbeatInterval)),
+        election_timeout: wanted.election_timeout_ms.filter(|_| is_new(Field::ElectionTimeout)),
+        lease_checkpoints: wanted.lease_checkpoints.filter(|_| is_new(Field::LeaseCheckpoints)),
+        ..settings(instance)
+    };
+    if request != settings(instance) {
+        all.push(Request::of("tuning", Timing::Idle, &request));
+    }
+    if let Some(size) = spec.size.filter(|_| is_new(Field::Size)) {
+        all.push(Request::of("size", Timing::Idle, &ResizeEtcdInstanceRequest { instance_id: id(), size }));
+    }
+    if is_new(Field::Version) {
+        let request = UpgradeEtcdInstanceRequest { instance_id: id(), etcd_version: spec.version.clone() };
+        all.push(Request::of("version", Timing::Idle, &request));
+    }
+    all
+}
+
+fn compaction(wanted: &Compaction) -> EtcdAutoCompactionSettings {
+    let by_revision = wanted.mode == AutoCompactionMode::Revision.as_str();
+    EtcdAutoCompactionSettings {
+        auto_compaction_mode: if by_revision { AutoCompactionMode::Revision } else { AutoCompactionMode::Periodic },
+        auto_compaction_retention: if wanted.mode == DISABLED { String::new() } else { wanted.retention.clone() },
+    }
 }
 
 /// The API requires both values, so those that the resource omits are taken from `present`.
-fn backup_settings(wanted: &Schedule, present: &BackupSettings) -> Value {
-    json!({
-        "BackupInterval": wanted.interval_seconds.unwrap_or(present.interval_seconds),
-        "MaxBackupCount": wanted.keep_last.unwrap_or(present.max_count.into()),
-    })
+fn backup_settings(wanted: &Schedule, present: &BackupSettings) -> EtcdBackupSettings {
+    EtcdBackupSettings {
+        backup_interval: wanted.interval_seconds.unwrap_or(present.interval_seconds).cast_signed(),
+        max_backup_count: wanted.keep_last.unwrap_or(present.max_count.into()).cast_signed(),
+        ..Default::default()
+    }
 }
 
-fn schedule_change(wanted: &Schedule, policy: Option<&Policy>) -> Option<(Timing, &'static str, Value)> {
+fn schedule_change(instance_id: String, wanted: &Schedule, policy: Option<&Policy>) -> Option<Request> {
     let present = policy.map(|has| has.settings.clone()).unwrap_or_default();
-    let settings = json!({ "BackupSettings": backup_settings(wanted, &present) });
+    let (snapshot_policy_name, backup_settings) = (DEFAULT_POLICY.to_owned(), backup_settings(wanted, &present));
     let Some(has) = policy else {
         // The controller creates the policy at the end of a creation, so it is missing only once the instance is idle.
-        return (*wanted != Schedule::default()).then_some((Timing::Idle, "CreateEtcdSnapshotPolicy", settings));
+        let request = CreateEtcdSnapshotPolicyRequest {
+            instance_id,
+            snapshot_policy_name,
+            backup_settings: Some(backup_settings),
+        };
+        return (*wanted != Schedule::default()).then(|| Request::of("backup", Timing::Idle, &request));
     };
     // The tiers come first: a lower count could otherwise delete a snapshot that a new tier is meant to keep.
-    let tiers = differing([
-        ("KeepHourly", json!(wanted.keep_hourly), json!(has.tiers.hourly)),
-        ("KeepDaily", json!(wanted.keep_daily), json!(has.tiers.daily)),
-        ("KeepWeekly", json!(wanted.keep_weekly), json!(has.tiers.weekly)),
-    ]);
-    if !tiers.is_empty() {
-        return Some((Timing::Any, "ModifyEtcdSnapshotRetention", tiers.into()));
+    let [keep_hourly, keep_daily, keep_weekly] = [
+        (wanted.keep_hourly, has.tiers.hourly),
+        (wanted.keep_daily, has.tiers.daily),
+        (wanted.keep_weekly, has.tiers.weekly),
+    ]
+    .map(|(wanted, has)| wanted.filter(|wanted| *wanted != u64::from(has)));
+    if keep_hourly.or(keep_daily).or(keep_weekly).is_some() {
+        let request = ModifyEtcdSnapshotRetentionRequest {
+            instance_id,
+            snapshot_policy_name,
+            keep_hourly,
+            keep_daily,
+            keep_weekly,
+            ..Default::default()
+        };
+        return Some(Request::of("backup", Timing::Any, &request));
     }
     let is_same = wanted.interval_seconds.is_none_or(|seconds| seconds == has.settings.interval_seconds)
         && wanted.keep_last.is_none_or(|count| count == u64::from(has.settings.max_count));
-    (!is_same).then_some((Timing::Any, "ModifyEtcdSnapshotPolicy", settings))
+    let request = ModifyEtcdSnapshotPolicyRequest { instance_id, snapshot_policy_name, backup_settings };
+    (!is_same).then(|| Request::of("backup", Timing::Any, &request))
 }

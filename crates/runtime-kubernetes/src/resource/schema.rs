@@ -88,9 +88,9 @@ pub fn decode<S: Spec>(objects: Vec<DynamicObject>, failures: &mut BTreeSet<Stri
 #[serde(default, rename_all = "camelCase")]
 pub struct InstanceSpec {
     pub version: String,
-    pub size: Option<i64>,
+    pub size: Option<u64>,
     #[serde(rename = "diskSizeGB")]
-    pub disk_size_gb: Option<i64>,
+    pub disk_size_gb: Option<u64>,
     pub storage_class: Option<String>,
     pub vpc_id: Option<String>,
     pub subnet_ids: Option<Vec<String>>,
@@ -101,6 +101,7 @@ pub struct InstanceSpec {
     pub auth: Option<Auth>,
     pub tls: Tls,
     pub backup: Schedule,
+    pub archive: Option<Archive>,
     pub maintenance_window: Option<String>,
     pub bootstrap: Option<Bootstrap>,
     pub hibernate: Option<bool>,
@@ -113,6 +114,13 @@ impl Spec for InstanceSpec {
 }
 
 #[derive(Debug, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Archive {
+    pub enabled: bool,
+    pub retention_days: Option<u32>,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
 pub struct Resources {
     pub cpu: u64,
     #[serde(rename = "memoryGiB")]
@@ -121,8 +129,9 @@ pub struct Resources {
 
 #[derive(Debug, Serialize, Deserialize)]
 pub struct Compaction {
-    /// `periodic` or `revision`.
+    /// `periodic`, `revision` or `disabled`.
     pub mode: String,
+    #[serde(default)]
     pub retention: String,
 }
 
@@ -154,6 +163,7 @@ pub struct SecretKey {
 #[serde(rename_all = "camelCase")]
 pub struct Tls {
     pub ca_secret: Option<String>,
+    pub overlap_seconds: Option<u64>,
 }
 
 /// The default backup policy.

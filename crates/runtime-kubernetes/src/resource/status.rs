@@ -1,18 +1,47 @@
 //! Computes the conditions of a resource. No I/O.
 
+use cetcd_api::structures::EtcdCondition;
+use cetcd_core::condition::ConditionKind;
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
-use serde_json::Value;
 
 use super::{
     Error,
     schema::{EtcdInstance, InstanceStatus},
-    text,
 };
 
 pub const READY: &str = "Ready";
 /// The reason of `Ready` in a namespace that cetcd does not serve.
 pub const NOT_SERVED: &str = "NotServed";
+
+pub const BOOTSTRAP: &str = "BootstrapApplied";
+pub const CA: &str = "CaApplied";
+pub const DELETION_POLICY: &str = "DeletionPolicyApplied";
+pub const NETWORK: &str = "NetworkApplied";
+pub const SPREAD: &str = "MembersSpread";
+/// The types of [`Note`]s.
+pub const NOTES: [&str; 5] = [BOOTSTRAP, CA, DELETION_POLICY, NETWORK, SPREAD];
+
+/// A condition of the resource that does not count for `Ready`.
+pub struct Note {
+    pub kind: &'static str,
+    pub holds: bool,
+    pub reason: &'static str,
+    pub message: String,
+}
+
+/// Whether nothing happened between two statuses. Ages and latencies in messages wait for the next heartbeat.
+pub fn is_same(before: &InstanceStatus, after: &InstanceStatus) -> bool {
+    let compared = |status: &InstanceStatus| {
+        // The CRD of an earlier release drops the address and the heartbeat, so neither can tell when to write.
+        let mut status = InstanceStatus { address: None, last_heartbeat_time: None, ..status.clone() };
+        for condition in status.conditions.iter_mut().filter(|one| one.status == "False") {
+            condition.message.retain(|character| !character.is_ascii_digit());
+        }
+        status
+    };
+    compared(before) == compared(after)
+}
 
 /// Makes conditions that keep their transition time while their status stays the same.
 pub struct Conditions<'a> {
@@ -57,7 +86,12 @@ pub struct Report {
     /// The status without conditions.
     pub status: InstanceStatus,
     /// The instance's conditions, from DescribeEtcdHealth.
-    pub health: Vec<Value>,
+    pub health: Vec<EtcdCondition>,
+    /// What the controller is waiting for.
+    pub waiting: Option<String>,
+    /// The edit or deletion that helps if the resource is not ready.
+    pub advice: Option<String>,
+    pub notes: Vec<Note>,
     /// Why the instance does not get what the resource describes.
     pub refusal: Option<Error>,
     /// Whether a change was accepted in this round, or is still waiting.
@@ -76,26 +110,39 @@ impl Report {
     pub fn into_status(self, resource: &EtcdInstance, now: Timestamp) -> InstanceStatus {
         let generation = resource.metadata.generation;
         let conditions = Conditions { before: &resource.status.conditions, generation, now };
-        let failing = self.health.iter().filter(|one| one["Holds"] == false);
-        let trouble = failing.map(|one| text(&one["Reason"])).collect::<Vec<_>>().join("; ");
+        let mut causes: Vec<&str> =
+            self.health.iter().filter(|one| !one.holds).map(|one| one.reason.as_str()).collect();
+        if causes.is_empty() {
+            causes.extend(self.waiting.as_deref());
+        }
+        let trouble = causes.join("; ");
+        let not_ready = |reason, cause: &str| match &self.advice {
+            Some(advice) if cause.is_empty() => conditions.make(READY, false, reason, advice),
+            Some(advice) => {
+                conditions.make(READY, false, reason, &format!("{}. {advice}", cause.trim_end_matches('.')))
+            }
+            None => conditions.make(READY, false, reason, cause),
+        };
         let ready = match (&self.refusal, self.status.phase.as_str()) {
-            (Some(error), _) => conditions.make(READY, false, reason(error), &error.to_string()),
+            (Some(error), _) => not_ready(reason(error), &error.to_string()),
             (None, "running") if !self.is_pending => conditions.make(READY, true, "Running", ""),
-            (None, "hibernated") => conditions.make(READY, false, "Hibernated", "The members are stopped."),
-            (None, "abnormal" | "isolated") => conditions.make(READY, false, "Degraded", &trouble),
-            (None, _) => conditions.make(READY, false, "Progressing", &trouble),
+            (None, "hibernated") => not_ready("Hibernated", "The members are stopped."),
+            (None, "abnormal" | "isolated") => not_ready("Degraded", &trouble),
+            (None, _) => not_ready("Progressing", &trouble),
         };
         // Not part of `Ready`: a resource works without its Service, and users may have their own of that name.
         let service = self.service.map(|outcome| match outcome {
             Ok(()) => conditions.make("ServiceReady", true, "Created", ""),
             Err(error) => conditions.make("ServiceReady", false, reason(&error), &error.to_string()),
         });
-        let mirrored = self
-            .health
-            .iter()
-            .map(|one| conditions.make(text(&one["Type"]), one["Holds"] == true, "Observed", text(&one["Reason"])));
+        let notes = self.notes.iter().map(|note| conditions.make(note.kind, note.holds, note.reason, &note.message));
+        let mirrored = self.health.iter().map(|one| {
+            // Its reason is the age of the last backup, which changes all the time.
+            let is_age = one.holds && one.kind == ConditionKind::BackupsRecent.as_str();
+            conditions.make(&one.kind, one.holds, "Observed", if is_age { "" } else { &one.reason })
+        });
         InstanceStatus {
-            conditions: std::iter::once(ready).chain(service).chain(mirrored).collect(),
+            conditions: std::iter::once(ready).chain(service).chain(notes).chain(mirrored).collect(),
             observed_generation: generation,
             last_heartbeat_time: resource.status.last_heartbeat_time.clone(),
             ..self.status
@@ -122,6 +169,18 @@ mod tests {
     fn a_pending_change_is_not_ready() {
         assert_eq!(conditions_of(running())[0].status, "True");
         assert_eq!(conditions_of(Report { is_pending: true, ..running() })[0].reason, "Progressing");
+    }
+
+    #[test]
+    fn an_ageing_backup_causes_no_write() {
+        let status = |holds, age| {
+            let (kind, reason) = ("BackupsRecent".to_owned(), format!("the last backup is {age} s old"));
+            let health = vec![EtcdCondition { kind, holds, reason, ..Default::default() }];
+            InstanceStatus { conditions: conditions_of(Report { health, ..running() }), ..Default::default() }
+        };
+        assert_eq!(status(true, 9), status(true, 11));
+        assert!(is_same(&status(false, 9), &status(false, 11)));
+        assert!(!is_same(&status(true, 9), &status(false, 9)));
     }
 
     #[test]

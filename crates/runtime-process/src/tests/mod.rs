@@ -255,6 +255,7 @@ fn spec() -> MemberSpec {
         migration: None,
         certificates: MemberCertificates {
             peer_client: String::new(),
+            jwt: None,
             ca: "ca".to_owned(),
             peer_ca: "peer ca".to_owned(),
             server: pair("server"),

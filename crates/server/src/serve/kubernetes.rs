@@ -17,6 +17,7 @@ use cetcd_pki::{Authority, CA_LIFE};
 use cetcd_runtime_kubernetes::{Kubernetes, Options, resource};
 use cetcd_service::Service;
 use cetcd_store::{Compare, Txn, records};
+use jiff::Timestamp;
 use serde_json::Value;
 use tokio_util::sync::CancellationToken;
 
@@ -104,8 +105,16 @@ impl resource::Api for OwnApi {
         self.gateway.service().is_root_password(instance, password).await.map_err(Into::into)
     }
 
-    fn is_changing(&self, id: &InstanceId) -> bool {
-        self.gateway.service().changing_task(id).is_some()
+    fn progress(&self, instance: &Instance, now: Timestamp) -> resource::Progress {
+        let service = self.gateway.service();
+        let snapshots = service.view.snapshots_of(&instance.id);
+        let newest = snapshots.iter().filter(|one| one.is_good()).max_by_key(|one| one.taken_at());
+        resource::Progress {
+            status: service.view.status(&instance.id).unwrap_or_default(),
+            task: service.changing_task(&instance.id),
+            next_step: service.next_step(instance, now),
+            newest_snapshot: newest.map(|one| one.name.clone()),
+        }
     }
 
     fn default_policy(&self, id: &InstanceId) -> Option<Arc<Policy>> {

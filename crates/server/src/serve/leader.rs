@@ -8,7 +8,7 @@ use cetcd_driver::{Driver, Next, Task};
 use cetcd_gateway::Gateway;
 use cetcd_service::{
     Service,
-    upkeep::{self, Expiry, Patching},
+    upkeep::{self, ArchiveRecovery, Expiry, Patching},
 };
 use cetcd_store::{
     Store,
@@ -17,7 +17,7 @@ use cetcd_store::{
 use tokio::{sync::oneshot, time::timeout};
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
 
-use crate::{metering::Meter, settings::Settings};
+use crate::{archive_tests::ArchiveTests, archives::Archives, metering::Meter, settings::Settings};
 
 /// How long the first observation of every instance is waited for: one that cannot be observed must not keep the others from
 /// being served.
@@ -34,6 +34,7 @@ pub(super) struct Leader {
     pub metrics: Metrics,
     pub meter: Meter,
     pub probe: StorageProbe,
+    pub archives: Arc<Archives>,
     pub prometheus: PrometheusWorld,
     pub alerts: cetcd_alert::Dependencies,
     /// Where custom resources are followed.
@@ -58,6 +59,7 @@ impl Leader {
         }
         let probed = CancellationToken::new();
         work.spawn(self.probe.clone().run(probed.clone(), end.clone()));
+        work.spawn(Arc::clone(&self.archives).lead(end.clone()));
         work.spawn(self.meter.clone().run(end.clone()));
         work.spawn(self.prometheus.clone().run(end.clone()));
         #[cfg(feature = "kubernetes")]
@@ -78,6 +80,14 @@ impl Leader {
         // Only now: what was recorded before may be long over.
         let webhooks = self.settings.alerts.receivers();
         work.spawn(Deliveries::new(self.alerts.clone(), webhooks, cetcd_alert::Options::default()).run(end.clone()));
+        let (view, backups) = (Arc::clone(&self.gateway.service().view), Arc::clone(&self.probe.backups));
+        let interval = Duration::from_secs(self.settings.backup.archive_test_seconds);
+        let tests = ArchiveTests::new(self.world.clone(), view, backups, interval);
+        work.spawn(Driver::new("archive tests", move || tests.clone()).run(end.clone()));
+        if self.world.policies.automatic_recovery {
+            let recovery = ArchiveRecovery::new(self.gateway.clone(), Arc::clone(&self.world.clock));
+            work.spawn(Driver::new("archive recovery", move || recovery.clone()).run(end.clone()));
+        }
         self.upkeep(end).await;
         work.close();
         work.wait().await;

@@ -31,7 +31,7 @@ pub(super) async fn open_accounts(base: &Base, stop: &CancellationToken) -> Resu
             .filter(|key| key.user == ROOT_ACCOUNT && key.enabled)
             .find_map(|key| accounts.find(&key.secret_id));
         let Some(pair) = first else {
-            tracing::warn!("the root account has no enabled key pair; create one with `cetcd key create`");
+            tracing::warn!("the root account has no enabled key pair; create one with `cetcd account key create`");
             return Ok(accounts);
         };
         let text = format!(

@@ -1,6 +1,6 @@
 //! Backups.
 
-use anyhow::{Result, bail};
+use anyhow::{Result, bail, ensure};
 use cetcd_backup::Location;
 use cetcd_core::backup::is_bucket_name;
 use cetcd_service::AllowedBuckets;
@@ -10,7 +10,7 @@ use serde::Deserialize;
 use super::load::{list, secret};
 
 /// Backups.
-#[derive(Debug, Clone, Default, Deserialize)]
+#[derive(Debug, Clone, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Backup {
     /// Where backups go, as cetcd_backup::Location reads it: `file:///folder`, `s3://…`, `cos://…`; the
@@ -28,9 +28,46 @@ pub struct Backup {
     /// The buckets that accounts may name in `CosBucketName`, each as `ACCOUNT=BUCKET`.
     #[serde(deserialize_with = "list")]
     pub allowed_buckets: Vec<String>,
+    /// Whether new instances get a WAL archive.
+    pub archive: bool,
+    /// The time between two archive segments of a busy instance.
+    pub archive_interval_ms: u64,
+    /// The most disk space that an archiver uses while storage is unavailable.
+    pub archive_spool_mib: u64,
+    /// The longest time between two restore tests of an archive.
+    pub archive_test_seconds: u64,
+}
+
+impl Default for Backup {
+    fn default() -> Self {
+        Self {
+            url: None,
+            access_key_id: None,
+            secret_access_key: None,
+            session_token: None,
+            allowed_buckets: Vec::new(),
+            archive: false,
+            archive_interval_ms: 750,
+            archive_spool_mib: 256,
+            archive_test_seconds: 86_400,
+        }
+    }
 }
 
 impl Backup {
+    /// Checks the ranges of the archive's settings.
+    pub(super) fn check_archive(&self) -> Result<()> {
+        let (interval, spool) = (self.archive_interval_ms, self.archive_spool_mib);
+        ensure!(
+            (100..=60_000).contains(&interval),
+            "`backup.archive_interval_ms` must be 100 to 60000 (got {interval})"
+        );
+        ensure!((1..=65_536).contains(&spool), "`backup.archive_spool_mib` must be 1 to 65536 (got {spool})");
+        let test = self.archive_test_seconds;
+        ensure!((1..=2_592_000).contains(&test), "`backup.archive_test_seconds` must be 1 to 2592000 (got {test})");
+        Ok(())
+    }
+
     /// Reads `allowed_buckets`. `ACCOUNT=` alone gives the account an empty list.
     pub fn buckets(&self) -> Result<AllowedBuckets> {
         let default = match self.url.as_deref().map(Location::parse) {

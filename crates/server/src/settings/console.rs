@@ -1,6 +1,7 @@
 //! The web console.
 
 use anyhow::{Result, bail};
+use cetcd_api::{Action, actions::DescribeEtcdCredentials};
 use cetcd_service::KeyAccess;
 use serde::Deserialize;
 
@@ -11,16 +12,22 @@ pub struct Console {
     /// The path under which browsers reach it, where a proxy gives it one, such as `/etcd/`.
     pub path: String,
     /// What may be done with keys and leases of instances.
-    pub keys: KeyAccess,
+    pub keys: Option<KeyAccess>,
 }
 
 impl Default for Console {
     fn default() -> Self {
-        Self { path: "/".to_owned(), keys: KeyAccess::default() }
+        Self { path: "/".to_owned(), keys: None }
     }
 }
 
 impl Console {
+    /// Root users have access by default only because they can download credentials.
+    pub fn key_access(&self, offline_actions: &[String]) -> Option<KeyAccess> {
+        let is_offline = offline_actions.iter().any(|name| name == DescribeEtcdCredentials::INFO.name);
+        self.keys.or(is_offline.then_some(KeyAccess::Off))
+    }
+
     /// The path, with a slash at both ends.
     pub fn path(&self) -> Result<String> {
         let path = self.path.trim_matches('/');

@@ -23,6 +23,8 @@ pub struct Limits {
     pub connections: usize,
     /// Connections of clients to one instance at once.
     pub connections_per_instance: usize,
+    /// The size of each instance's history index, in MiB.
+    pub history_mib: u32,
 }
 
 impl Default for Limits {
@@ -36,6 +38,7 @@ impl Default for Limits {
             public_ports_per_account: None,
             connections: 1024,
             connections_per_instance: 4096,
+            history_mib: 1024,
         }
     }
 }

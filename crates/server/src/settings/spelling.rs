@@ -94,7 +94,10 @@ mod tests {
             ("CETCD_IDENTITY_AUDIENCE", "True"),
             ("CETCD_ALERTS_BEARER_TOKEN", "0012\r"),
         ]);
-        assert_eq!((settings.recovery.policy, settings.console.keys), (RecoveryPolicy::Automatic, KeyAccess::Write));
+        assert_eq!(
+            (settings.recovery.policy, settings.console.keys),
+            (RecoveryPolicy::Automatic, Some(KeyAccess::Write))
+        );
         assert_eq!((settings.etcd.download, settings.log.rotate_mib), (false, 7));
         assert_eq!(settings.regions, ["a", "b"]);
         assert_eq!(settings.identity.audience, "True");

@@ -43,8 +43,8 @@ fn a_person_decides_about_a_lost_quorum_unless_it_is_set_otherwise() {
 fn keys_are_no_ones_to_read_unless_that_is_set() {
     let keys =
         |vars: &[(&str, &str)]| load(None, environment(vars), Flags::default()).map(|settings| settings.console.keys);
-    assert_eq!(keys(&[]).unwrap(), KeyAccess::Off);
-    assert_eq!(keys(&[("CETCD_CONSOLE_KEYS", "read")]).unwrap(), KeyAccess::Read);
+    assert_eq!(keys(&[]).unwrap(), None);
+    assert_eq!(keys(&[("CETCD_CONSOLE_KEYS", "read")]).unwrap(), Some(KeyAccess::Read));
     assert!(keys(&[("CETCD_CONSOLE_KEYS", "all")]).is_err());
 }
 

@@ -1,14 +1,14 @@
 //! The content of a record, and the limits on its size.
 
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 
-use cetcd_api::{ActionInfo, Code, DRY_RUN, Language, Product, Target};
+use cetcd_api::{Action, ActionInfo, Code, DRY_RUN, Language, Product, Target, actions::RedeemSignInCode};
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::{OK, notice::Notice};
-use crate::{Context, Credentials, Outcome, accounts::Session};
+use crate::{Context, Credentials, KeyPair, Outcome, accounts::Session};
 
 /// The most bytes of parameters in the record of a successful request.
 const PARAMETER_BYTES: usize = 16 << 10;
@@ -103,9 +103,7 @@ impl Actor {
 
     /// The actor of the role session that `response` grants.
     fn of_granted(response: &Value, credentials: &dyn Credentials) -> Option<Self> {
-        let granted = &response["Credentials"];
-        let pair = credentials.temporary(granted["TmpSecretId"].as_str()?, granted["Token"].as_str()?)?;
-        Self::of(pair.session.as_ref()?, credentials)
+        Self::of(granted(response, credentials)?.session.as_ref()?, credentials)
     }
 }
 
@@ -127,7 +125,8 @@ impl Record {
             parameters.filter(|_| action.product == Product::Sts && failure.is_none()).and_then(role_owner);
         let is_copy = parameters.is_some_and(|parameters| parameters["NewInstance"].is_object());
         let is_creation = action.target == Target::NewInstance || is_copy;
-        let body = outcome.result.as_ref().ok().filter(|_| is_creation || role_owner.is_some());
+        let is_sign_in = action.name == RedeemSignInCode::INFO.name;
+        let body = outcome.result.as_ref().ok().filter(|_| is_creation || is_sign_in || role_owner.is_some());
         let body: Value = body.and_then(|body| serde_json::from_slice(body).ok()).unwrap_or_default();
         let actor =
             caller.actor.filter(|_| role_owner.is_none()).or_else(|| Actor::of_granted(&body["Response"], credentials));
@@ -153,6 +152,12 @@ impl Record {
             milliseconds: u64::try_from(duration.as_millis()).unwrap_or(u64::MAX),
             ..Self::default()
         };
+        // The request is unsigned, so it is recorded for the user who was signed in.
+        if is_sign_in && let Some(pair) = granted(&body["Response"], credentials) {
+            own.user_name = credentials.user_name(&pair.account, &pair.user);
+            (own.account, own.user) = (pair.account.to_string(), pair.user.to_string());
+            own.secret_id = pair.secret_id.to_string();
+        }
         if let Some(parameters) = parameters {
             own.set_parameters(parameters);
         }
@@ -209,6 +214,12 @@ impl Record {
     pub(crate) fn has_effect(&self) -> bool {
         self.outcome == OK && !self.is_dry_run()
     }
+}
+
+/// The temporary key pair in a response.
+fn granted(response: &Value, credentials: &dyn Credentials) -> Option<Arc<KeyPair>> {
+    let given = &response["Credentials"];
+    credentials.temporary(given["TmpSecretId"].as_str()?, given["Token"].as_str()?)
 }
 
 /// The account of the role that a request asks for.

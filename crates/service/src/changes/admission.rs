@@ -33,6 +33,8 @@ pub(crate) enum Intent {
     },
     /// It carries pod settings, which may correct those that the open task is waiting for.
     PodSettings,
+    /// It carries CPU and memory, which may correct those that a pod cannot get.
+    Resources,
     /// It replaces a failing task of this kind, which ends with this reason.
     Corrects(TaskKind, Fact),
     /// It aborts or finishes a migration, and replaces any open task, which ends with this reason.
@@ -85,6 +87,14 @@ fn corrects_pod_settings(task: &Task, current: &Spec, wanted: &Spec) -> bool {
     let sets_them = task.generation == 1
         || task.before.as_ref().is_some_and(|before| before.cluster.pod_settings != current.cluster.pod_settings);
     sets_them && !current.requests.deleting && expected.is_same_but_for_meta(wanted)
+}
+
+/// Whether the request changes only the resources of pods, and `task` is failing or changes them too.
+fn corrects_resources(task: &Task, current: &Spec, wanted: &Spec) -> bool {
+    let mut expected = current.clone();
+    expected.cluster.resources = wanted.cluster.resources;
+    let sets_them = task.before.as_ref().is_some_and(|before| before.cluster.resources != current.cluster.resources);
+    (sets_them || task.is_failing()) && !current.requests.deleting && expected.is_same_but_for_meta(wanted)
 }
 
 impl Service {
@@ -183,7 +193,9 @@ impl Service {
             Intent::PodSettings if corrects_pod_settings(task, &instance.spec, wanted) => {
                 return Some(Resolution::Joins);
             }
+            Intent::Resources if corrects_resources(task, &instance.spec, wanted) => return Some(Resolution::Joins),
             Intent::Change
+            | Intent::Resources
             | Intent::PodSettings
             | Intent::Password { .. }
             | Intent::Corrects(..)

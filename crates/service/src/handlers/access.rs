@@ -7,6 +7,7 @@ mod policies;
 mod remaining;
 mod review;
 mod roles;
+mod sign_in;
 mod sts;
 mod test;
 mod users;

@@ -1,9 +1,14 @@
 //! Requests that reach a live cluster: its members, keys, leases, users and roles.
 
+pub(crate) mod busy;
 pub(crate) mod clusters;
 pub(crate) mod edit;
 pub(crate) mod etcd_users;
+pub(crate) mod history;
+mod key_tree;
 pub(crate) mod keys;
 pub(crate) mod keyspace;
 pub(crate) mod members;
+pub(crate) mod names;
 pub(crate) mod rpc_methods;
+pub(crate) mod undo;

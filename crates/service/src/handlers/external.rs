@@ -2,5 +2,7 @@
 
 mod attach;
 mod check;
+mod handshake;
 pub(crate) mod members;
 pub(crate) mod scope;
+mod v2;

@@ -5,6 +5,7 @@ pub(crate) mod configuration;
 pub(crate) mod create;
 pub(crate) mod delete;
 pub(crate) mod describe;
+mod final_snapshot;
 pub(crate) mod hibernation;
 pub(crate) mod internet;
 pub(crate) mod offers;

@@ -1,10 +1,13 @@
 //! The migration of an attached cluster to hosted members. See `docs/design/migration.md`.
 
+mod clients;
 mod describe;
 mod end;
 mod peers;
+mod plain;
 mod preflight;
 mod start;
+mod tokens;
 
 use cetcd_api::{Code, Error};
 

@@ -1,5 +1,6 @@
 //! Health, events, metrics, Prometheus instances and silences.
 
+pub(crate) mod clients;
 pub(crate) mod discovery;
 pub(crate) mod events;
 pub(crate) mod health;
@@ -8,3 +9,4 @@ pub(crate) mod prometheus;
 pub(crate) mod selection;
 mod shared_hosts;
 pub(crate) mod silences;
+pub(crate) mod slow;

@@ -19,8 +19,11 @@ use super::{
 };
 
 async fn restore(bench: &Bench, id: &InstanceId) -> Result<(), Error> {
-    let request =
-        RestoreEtcdSnapshotRequest { instance_id: id.to_string(), snapshot_name: "s".to_owned(), ..Default::default() };
+    let request = RestoreEtcdSnapshotRequest {
+        instance_id: id.to_string(),
+        snapshot_name: Some("s".to_owned()),
+        ..Default::default()
+    };
     bench.ask::<RestoreEtcdSnapshot>(request).await.map(drop)
 }
 
@@ -101,7 +104,7 @@ async fn recovery_does_not_interrupt_a_restore_that_replaces_data() {
     let wanted = bench.instance(&id).await.spec.requests.restore.unwrap();
     let committed = RestoreState::UnderWay(Restoring { id: wanted.id, committed: true, ..Restoring::default() });
     bench.set_status(&id, &Status { cluster_id: Some(7), restore: committed, ..running(3) }).await;
-    let request = RecoverEtcdInstanceRequest { instance_id: id.to_string(), dry_run: Some(false) };
+    let request = RecoverEtcdInstanceRequest { instance_id: id.to_string(), dry_run: Some(false), skip_archive: None };
     let text = refusal(bench.ask::<RecoverEtcdInstance>(request).await, Code::OperationDenied);
     assert!(text.contains("cetcd snapshot restore"), "{text}");
 }

@@ -75,7 +75,7 @@ async fn what_becomes_of_the_backups_is_kept_without_a_task() {
 async fn what_is_being_deleted_keeps_its_name() {
     let bench = Bench::new().await;
     let id = bench.made().await;
-    let request = DeleteEtcdInstanceRequest { instance_id: id.to_string(), discard_data: None };
+    let request = DeleteEtcdInstanceRequest { instance_id: id.to_string(), ..Default::default() };
     bench.ask::<DeleteEtcdInstance>(request).await.unwrap();
     let request = ModifyEtcdAttributeRequest { name: Some("payments".to_owned()), ..modification(&id) };
     refusal(bench.ask::<ModifyEtcdAttribute>(request).await, Code::OperationDenied);

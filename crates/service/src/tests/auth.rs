@@ -206,7 +206,7 @@ async fn a_password_whose_request_lost_a_race_is_kept_once() {
 #[tokio::test]
 async fn what_is_being_deleted_is_given_no_password() {
     let (bench, id) = settled().await;
-    let request = DeleteEtcdInstanceRequest { instance_id: id.to_string(), discard_data: None };
+    let request = DeleteEtcdInstanceRequest { instance_id: id.to_string(), ..Default::default() };
     bench.ask::<DeleteEtcdInstance>(request).await.unwrap();
     let before = bench.everything().await;
     let answer = bench.ask::<ModifyEtcdAttribute>(auth(&id, Some(true), Some("one"))).await;

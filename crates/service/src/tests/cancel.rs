@@ -92,7 +92,11 @@ async fn a_creation_and_an_upgrade_that_has_begun_are_not_cancelled() {
         ..older
     };
     bench.write(Txn::new().then(records::put_instance(&older))).await;
-    let request = UpgradeEtcdInstanceRequest { instance_id: id.to_string(), etcd_version: "v3.5.16".to_owned() };
+    let request = UpgradeEtcdInstanceRequest {
+        instance_id: id.to_string(),
+        etcd_version: "v3.5.16".to_owned(),
+        ..Default::default()
+    };
     bench.ask::<UpgradeEtcdInstance>(request).await.unwrap();
     // Members run the new version already.
     refusal(cancel(&bench, &open_task(&bench, &id)).await, Code::OperationDenied);
@@ -153,7 +157,11 @@ async fn an_upgrade_that_follows_one_that_was_abandoned_goes_back_to_what_runs()
         member.run.version = runs.clone();
     }
     bench.set_status(&id, &Status { upgrade: UpgradeState::Abandoned(failed), ..status }).await;
-    let request = UpgradeEtcdInstanceRequest { instance_id: id.to_string(), etcd_version: "v3.5.16".to_owned() };
+    let request = UpgradeEtcdInstanceRequest {
+        instance_id: id.to_string(),
+        etcd_version: "v3.5.16".to_owned(),
+        ..Default::default()
+    };
     bench.ask::<UpgradeEtcdInstance>(request).await.unwrap();
     cancel(&bench, &open_task(&bench, &id)).await.unwrap();
     assert_eq!(bench.instance(&id).await.spec.cluster.version, runs);
@@ -179,7 +187,7 @@ async fn restore_can_be_cancelled_until_it_is_committed() {
     bench.set_status(&id, &status).await;
     super::snapshots::taken(&bench, &id, "s").await;
     let (instance_id, snapshot_name) = (id.to_string(), "s".to_owned());
-    let request = RestoreEtcdSnapshotRequest { instance_id, snapshot_name, ..Default::default() };
+    let request = RestoreEtcdSnapshotRequest { instance_id, snapshot_name: Some(snapshot_name), ..Default::default() };
     bench.ask::<RestoreEtcdSnapshot>(request).await.unwrap();
     let (task, restore) = (open_task(&bench, &id), bench.instance(&id).await.spec.requests.restore.unwrap());
     let begun = |committed| {

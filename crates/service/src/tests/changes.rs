@@ -22,7 +22,7 @@ fn resize(id: &InstanceId, size: u64) -> ResizeEtcdInstanceRequest {
 }
 
 fn upgrade(id: &InstanceId, version: &str) -> UpgradeEtcdInstanceRequest {
-    UpgradeEtcdInstanceRequest { instance_id: id.to_string(), etcd_version: version.to_owned() }
+    UpgradeEtcdInstanceRequest { instance_id: id.to_string(), etcd_version: version.to_owned(), ..Default::default() }
 }
 
 /// The only task that goes on.

@@ -17,7 +17,7 @@ use cetcd_core::{
 use super::*;
 
 async fn delete(bench: &Bench, id: &InstanceId) -> Result<(), Error> {
-    let request = DeleteEtcdInstanceRequest { instance_id: id.to_string(), discard_data: None };
+    let request = DeleteEtcdInstanceRequest { instance_id: id.to_string(), ..Default::default() };
     bench.ask_as::<DeleteEtcdInstance>(&context_at(9), request).await.map(|_| ())
 }
 

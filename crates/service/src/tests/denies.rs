@@ -28,7 +28,8 @@ async fn not_refused(action: &str, resource: &str, selected: impl Fn(&ActionInfo
 async fn deny_of_a_service_refuses_its_actions() {
     for product in cetcd_api::Product::ALL {
         let name = product.name();
-        let exempt: &[&str] = if name == "sts" { &["AssumeRoleWithWebIdentity", "GetCallerIdentity"] } else { &[] };
+        let exempt: &[&str] =
+            if name == "sts" { &["AssumeRoleWithWebIdentity", "GetCallerIdentity", "RedeemSignInCode"] } else { &[] };
         for action in ["*".to_owned(), format!("{name}:*"), format!("name/{name}:*")] {
             assert_eq!(not_refused(&action, "*", |info| info.product == *product).await, exempt, "{action}");
         }

@@ -160,7 +160,7 @@ async fn scenario(action: &str, effect: &Effect, parameter: &str) -> (World, Val
             vec![(configure, history("1h")), (configure, history("2h"))]
         }
         ("CancelEtcdTask", _) if effect == Effect::RESIZES => vec![("ResizeEtcdInstance", json!({ "Size": 5 }))],
-        ("DeleteEtcdInstance", _) => vec![(attributes, json!({ "EnableDeleteCos": true }))],
+        ("DeleteEtcdInstance", "InstanceId") => vec![(attributes, json!({ "EnableDeleteCos": true }))],
         ("DescribeEtcdPrometheusAccess", _) => vec![(configure, monitored_by(PROMETHEUS))],
         (_, "ChargeType") => vec![(configure, json!({ "ChargeType": "POSTPAID_BY_HOUR" }))],
         _ => Vec::new(),
@@ -191,6 +191,9 @@ async fn scenario(action: &str, effect: &Effect, parameter: &str) -> (World, Val
         "PeerAddress" => json!({ "PeerAddress": "192.0.2.10" }),
         "ClientCa" => json!({ "ClientCa": user_ca::input() }),
         "NewInstance.ClientCa" => json!({ "NewInstance": { "ClientCa": user_ca::input() } }),
+        // A real snapshot would wait for the controller.
+        "FinalSnapshotName" => json!({ "FinalSnapshotName": "final", "DryRun": true }),
+        "PointInTime.BeforeDeleteOf" => json!({ "PointInTime": { "BeforeDeleteOf": "/a" } }),
         "UseApi" => json!({ "UseApi": 1 }),
         "MonitorSettings" | "MonitorSettings.ExistedPrometheusInstanceId" => monitored_by(PROMETHEUS),
         "MonitorSettings.PrometheusCreationParam" => new_prometheus,
@@ -278,7 +281,11 @@ async fn effects_that_need_an_allow_match_the_access_matrix() {
                 info.name == "StartEtcdMigration"
                     && matches!(error.code(), Code::InvalidParameterValue | Code::ResourceInsufficient)
             };
-            let is_allowed = answer.as_ref().err().is_none_or(lacks_source);
+            let is_allowed =
+                answer.as_ref().err().is_none_or(|error| lacks_source(error) || error.code() == Code::DryRunOperation);
+            // History checks its permissions before it looks for the archive.
+            let lacks_archive = |error: &Error| error.message(Language::En).contains("has no WAL archive");
+            let is_allowed = is_allowed || answer.as_ref().is_err_and(lacks_archive);
             assert!(is_allowed || is_refusal(&answer), "{row:?}: {answer:?}");
             row.push(if is_allowed { word } else { "-" });
         }

@@ -207,7 +207,7 @@ async fn keys_are_refused_where_that_is_off_in_bad_form_or_where_no_member_answe
     let bad = DescribeEtcdKeysRequest { after: Some("no base64".to_owned()), ..keys_of(&id) };
     refusal(bench.ask::<DescribeEtcdKeys>(bad).await, Code::InvalidParameterValue);
     refusal(bench.ask::<DescribeEtcdKeys>(keys_of(&id)).await, Code::ResourceUnavailable);
-    bench.service.key_access = KeyAccess::Off;
+    bench.service.key_access = Some(KeyAccess::Off);
     let reason = refusal(bench.ask::<DescribeEtcdKeys>(keys_of(&id)).await, Code::UnauthorizedOperation);
     assert!(reason.contains("console.keys"), "{reason}");
 }
@@ -241,7 +241,7 @@ async fn nothing_is_written_where_keys_may_only_be_read_or_where_clients_are_kep
         (KeyAccess::Read, running(3), Code::UnauthorizedOperation),
         (KeyAccess::Write, isolated, Code::OperationDenied),
     ] {
-        bench.service.key_access = access;
+        bench.service.key_access = Some(access);
         bench.set_status(&id, &status).await;
         for action in ["SetEtcdKey", "DeleteEtcdKey", "RevokeEtcdLease"] {
             refusal(authorize::call(&bench, &context(), cetcd_api::find(action).unwrap(), &id).await, code);

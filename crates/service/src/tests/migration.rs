@@ -18,8 +18,13 @@ async fn migrating(stage: Stage) -> (Bench, InstanceId) {
     let mut instance = bench.instance(&id).await;
     let source = instance.spec.hosting.external().unwrap().clone();
     instance.spec.hosting = Hosting::Process;
-    instance.spec.requests.migration =
-        Some(Box::new(Migration { generation: 1, source, goal: Goal::Join, peer_address: None }));
+    instance.spec.requests.migration = Some(Box::new(Migration {
+        generation: 1,
+        source,
+        goal: Goal::Join,
+        peer_address: None,
+        options: migration::Options::default(),
+    }));
     let mut status = migration::begun(&instance, &bench.service.view.status(&id).unwrap()).unwrap();
     let progress = status.migration.as_mut().unwrap();
     (progress.stage, progress.reached) = (stage, vec![2]);

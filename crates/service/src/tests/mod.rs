@@ -43,6 +43,7 @@ mod rotate;
 mod rpc_methods;
 mod scope;
 mod settings;
+mod sign_in;
 mod snapshots;
 mod stale;
 mod states;
@@ -162,12 +163,15 @@ impl Bench {
             clusters: cluster.clusters(),
             writer: cluster,
             logs: Arc::clone(&clusters) as _,
+            clients: None,
             sites: Some(Arc::new(release::Sites)),
             tickets: Arc::default(),
             timer: Arc::new(TokioTimer),
             storage: Arc::new(Storage { transfers: Arc::clone(&transfers), ..Storage::default() }),
+            history: None,
             buckets: crate::AllowedBuckets::default(),
-            key_access: KeyAccess::Write,
+            past: None,
+            key_access: Some(KeyAccess::Write),
             audit: None,
             alertmanager: None,
             limits,

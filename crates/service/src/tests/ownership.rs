@@ -60,7 +60,7 @@ async fn a_resource_restores_only_snapshots_of_its_namespace() {
     let (bench, id, snapshot) = backed_up().await;
     let request = || RestoreEtcdSnapshotRequest {
         instance_id: id.to_string(),
-        snapshot_name: "s".to_owned(),
+        snapshot_name: Some("s".to_owned()),
         new_instance: Some(EtcdRestoreTarget { name: "copy".to_owned(), ..Default::default() }),
         ..Default::default()
     };

@@ -191,7 +191,7 @@ async fn what_cannot_be_the_id_of_an_instance_is_a_wrong_parameter() {
 async fn what_is_being_deleted_gets_no_policy() {
     let bench = Bench::new().await;
     let id = bench.made().await;
-    let request = DeleteEtcdInstanceRequest { instance_id: id.to_string(), discard_data: None };
+    let request = DeleteEtcdInstanceRequest { instance_id: id.to_string(), ..Default::default() };
     bench.ask::<DeleteEtcdInstance>(request).await.unwrap();
     refusal(bench.ask::<CreateEtcdSnapshotPolicy>(creation_of(&id, "p")).await, Code::OperationDenied);
 }

@@ -13,11 +13,11 @@ use cetcd_core::{
 use super::*;
 
 fn recover(id: &InstanceId, dry_run: bool) -> RecoverEtcdInstanceRequest {
-    RecoverEtcdInstanceRequest { instance_id: id.to_string(), dry_run: Some(dry_run) }
+    RecoverEtcdInstanceRequest { instance_id: id.to_string(), dry_run: Some(dry_run), skip_archive: None }
 }
 
 fn survivor(ordinal: u32, index: u64) -> Survivor {
-    Survivor { ordinal, index, revision: 5, complete_until: Some(at(3)), led: false }
+    Survivor { ordinal, index, revision: 5, complete_until: Some(at(3)), led: false, log_end: None }
 }
 
 /// An instance that lost its quorum, with those that are left.

@@ -39,7 +39,7 @@ async fn deleted(change: Option<fn(&mut Outline)>) -> (Bench, InstanceId) {
 
 fn request(id: &InstanceId, new_instance: Option<EtcdRestoreTarget>) -> RestoreEtcdSnapshotRequest {
     let (instance_id, snapshot_name) = (id.to_string(), "s".to_owned());
-    RestoreEtcdSnapshotRequest { instance_id, snapshot_name, new_instance, ..Default::default() }
+    RestoreEtcdSnapshotRequest { instance_id, snapshot_name: Some(snapshot_name), new_instance, ..Default::default() }
 }
 
 async fn restored(bench: &Bench, caller: &Context, id: &InstanceId, target: EtcdRestoreTarget) -> Spec {

@@ -209,8 +209,14 @@ async fn a_restore_reports_how_far_its_snapshot_is_brought() {
     let id = made(&bench).await;
     taken(&bench, &id, "s").await;
     let mut instance = bench.instance(&id).await;
-    let restore =
-        Restore { id: "r".to_owned(), source: id.clone(), snapshot: "s".to_owned(), object: None, skip_backup: false };
+    let restore = Restore {
+        id: "r".to_owned(),
+        source: id.clone(),
+        snapshot: "s".to_owned(),
+        object: None,
+        moment: None,
+        skip_backup: false,
+    };
     instance.spec.requests.restore = Some(restore);
     bench.write(Txn::new().then(records::put_instance(&instance))).await;
     assert!(backups(&bench, &id).await.restoring.is_none(), "nothing moves yet");
@@ -247,7 +253,7 @@ fn restore_of(id: &InstanceId) -> RestoreEtcdSnapshotRequest {
     };
     RestoreEtcdSnapshotRequest {
         instance_id: id.to_string(),
-        snapshot_name: "s".to_owned(),
+        snapshot_name: Some("s".to_owned()),
         new_instance: Some(target),
         ..Default::default()
     }

@@ -76,7 +76,13 @@ pub(super) async fn enter(World { bench, id }: &World, state: State) -> &'static
         }
         State::Migrating | State::Finishing => {
             let goal = if state == State::Finishing { Goal::Finish } else { Goal::Join };
-            let migration = Migration { generation, source: external::attachment(), goal, peer_address: None };
+            let migration = Migration {
+                generation,
+                source: external::attachment(),
+                goal,
+                peer_address: None,
+                options: cetcd_core::migration::Options::default(),
+            };
             spec.requests.migration = Some(Box::new(migration));
             status.migration = cetcd_core::migration::begun(&instance, &status).unwrap().migration;
             status.migration.as_mut().unwrap().stage = cetcd_core::migration::Stage::Ready;
@@ -105,13 +111,14 @@ pub(super) async fn enter(World { bench, id }: &World, state: State) -> &'static
         }
         State::Restoring => {
             let (source, snapshot) = (id.clone(), "test".to_owned());
-            spec.requests.restore = Some(Restore { id: "r".into(), source, snapshot, object: None, skip_backup: true });
+            spec.requests.restore =
+                Some(Restore { id: "r".into(), source, snapshot, object: None, moment: None, skip_backup: true });
             status.restore =
                 RestoreState::UnderWay(Restoring { id: "r".into(), committed: true, ..Restoring::default() });
             (Some(TaskKind::RestoreRemoteSnapshot), "restore")
         }
         State::Recovering => {
-            let from = Survivor { ordinal: 0, index: 1, revision: 1, complete_until: None, led: false };
+            let from = Survivor { ordinal: 0, index: 1, revision: 1, complete_until: None, led: false, log_end: None };
             status.quorum = QuorumState::Recovering(Recovery { from, began_at: at(0), forced_at: None });
             (None, "forced recovery")
         }

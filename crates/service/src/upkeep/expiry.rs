@@ -98,7 +98,7 @@ impl Service {
             instance = id,
             "deleting the instance because it was not renewed after its prepaid period expired; its backups are kept"
         );
-        let request = DeleteEtcdInstanceRequest { instance_id: id, discard_data: Some(true) };
+        let request = DeleteEtcdInstanceRequest { instance_id: id, discard_data: Some(true), ..Default::default() };
         self.perform::<DeleteEtcdInstance>(&context, request).await.map(drop)
     }
 }

@@ -109,7 +109,8 @@ impl Service {
             }
             Patch::Upgrade(version) => {
                 tracing::info!(instance = instance_id, %version, "upgrading the instance because AutoUpgrade is set to patch");
-                let request = UpgradeEtcdInstanceRequest { instance_id, etcd_version: version.to_string() };
+                let request =
+                    UpgradeEtcdInstanceRequest { instance_id, etcd_version: version.to_string(), ..Default::default() };
                 self.perform::<UpgradeEtcdInstance>(&context, request).await.map(drop)
             }
         }

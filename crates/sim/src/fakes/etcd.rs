@@ -12,6 +12,7 @@ use cetcd_cluster::{
 use cetcd_core::{
     EtcdVersion, InstanceId,
     divergence::{Position, UserCopy},
+    external::fingerprint::Reading,
     member::MemberCertificates,
     observed::Serving,
     quorum::quorum,
@@ -268,6 +269,11 @@ impl ClusterReader for SimEtcd {
         };
         let fault = |_: &mut State| Self::unresponsive(target, "no answer in time");
         self.0.effect(format!("metrics {}", target.address()), apply, fault).await
+    }
+
+    async fn history(&self, target: &Target, _: u64, revisions: &[i64]) -> Result<Option<Reading>> {
+        let read = |state: &mut State, target: &Target| Ok(Some(state.host.reading(&target.instance, revisions)));
+        self.ask("history of", std::slice::from_ref(target), read).await
     }
 
     async fn check_peer(&self, target: &Target) -> Result<()> {

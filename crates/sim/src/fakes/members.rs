@@ -71,7 +71,7 @@ impl Members for SimMembers {
             }
             let data = state.host.members.get(&(spec.instance.clone(), spec.ordinal)).is_some_and(Member::has_data);
             let runs = state.host.members.get(&(spec.instance.clone(), spec.ordinal)).is_some_and(Member::runs);
-            if matches!(spec.start, Start::Existing | Start::Forced) && !data && !runs {
+            if (spec.start == Start::Existing || spec.start.is_forced()) && !data && !runs {
                 return Err(Error::NoData { member: spec.name() });
             }
             state.start_member(spec);
@@ -162,7 +162,8 @@ impl Members for SimMembers {
             let cluster = state.host.clusters.get(instance).filter(|known| known.id == data.cluster);
             let peers = cluster.map(|cluster| cluster.peers.iter().map(peer).collect()).unwrap_or_default();
             let (cluster_id, member_id, index) = (data.cluster, data.id, data.index);
-            Ok(MemberData { cluster_id, member_id, index, revision: index.cast_signed(), peers })
+            let log_end = Some(cetcd_core::recovery::LogEnd { term: 0, index });
+            Ok(MemberData { cluster_id, member_id, index, revision: index.cast_signed(), peers, log_end })
         };
         self.0.effect(format!("files in the data of {name}"), apply, |_| absent()).await
     }
@@ -265,6 +266,14 @@ impl Members for SimMembers {
         self.0.effect(format!("observe {instance}"), apply, |_| refused(format!("look at {instance}"))).await
     }
 
+    async fn release(&self, instance: &InstanceId) -> Result<(), Error> {
+        let apply = |state: &mut State| {
+            state.host.released.insert(instance.clone());
+            Ok(())
+        };
+        self.0.effect(format!("hand over {instance}"), apply, |_| refused(format!("hand over {instance}"))).await
+    }
+
     async fn forget(&self, instance: &InstanceId) -> Result<(), Error> {
         let apply = |state: &mut State| {
             state.host.quarantined.remove(instance);
@@ -345,7 +354,9 @@ impl State {
             return;
         }
         let recovers = self.audit.status.get(instance).is_some_and(|status| status.quorum.recovery().is_some());
-        let recovers = recovers || self.is_misled(instance);
+        // Beside a rebuilt source, voters without a quorum serve nobody.
+        let is_fenced = self.host.rebuilt.is_some() && !self.host.has_quorum(instance, self.now);
+        let recovers = recovers || is_fenced || self.is_misled(instance);
         if !self.is_listed(instance, ordinal) || recovers {
             return;
         }
@@ -444,7 +455,7 @@ impl State {
             self.host.violations.push(format!("{name} is started though its instance is not there"));
         }
         let latched = self.is_latched(&spec.instance);
-        if spec.start == Start::Forced {
+        if spec.start.is_forced() {
             self.check_force(spec);
         }
         // One that begins with a snapshot has its data before it has a cluster.
@@ -467,10 +478,11 @@ impl State {
         // In bad weather one start in ten ends soon, as on a full disk, before or after it serves.
         let bad = matches!(self.gate.weather, Weather::Random(_)) && self.rng.chance(100);
         let end = bad.then(|| self.rng.between(1, 2000).cast_signed());
-        let forced = spec.start == Start::Forced;
+        let forced = spec.start.is_forced();
         let runs = self.host.members.get(&(spec.instance.clone(), spec.ordinal)).is_some_and(Member::runs);
         self.host.start(&spec, self.now, delay, end, latched);
         if forced && !runs {
+            self.drop_log_tail(&spec);
             let status = self.audit.status.get(&spec.instance);
             let from = status.and_then(|status| status.quorum.recovery()).map(|recovery| &recovery.from);
             let until =
@@ -535,6 +547,11 @@ impl State {
         let names = self.host.quarantined.get(instance).map(|kept| kept.keys().cloned().collect());
         let quarantine =
             QuarantineFolder { folder: "/quarantine".to_owned(), names: Some(names.unwrap_or_default()), room: None };
-        MembersView { members: members.collect(), unlisted: None, quarantine, released: false }
+        MembersView {
+            members: members.collect(),
+            unlisted: None,
+            quarantine,
+            released: self.host.released.contains(instance),
+        }
     }
 }

@@ -8,13 +8,14 @@ use cetcd_controller::{World, backups::Backups};
 use cetcd_core::{
     Instance, InstanceId,
     backup::{Finding, Snapshot, TroubleKind},
-    member::{LogPage, LogRange},
+    member::{LogPage, LogRange, MemberSpec},
+    release::{ProcessSite, Site},
 };
 use cetcd_fakes::{FakeCluster, FakeVersions, Responses, no_response};
 use cetcd_monitor::Monitor;
 use cetcd_service::{
-    Accounts, BackupStorage, Charging, KeyAccess, Limits, LogError, MemberLogs, PrometheusCatalogue, Queues,
-    RequestStore, Service, Timer, Transferred,
+    Accounts, BackupStorage, Charging, KeyAccess, Limits, LogError, MemberLogs, MemberSites, PrometheusCatalogue,
+    Queues, RequestStore, Service, SiteError, Timer, Transferred,
 };
 use cetcd_store::{Store, view::View};
 use futures::{FutureExt, future::BoxFuture};
@@ -54,10 +55,13 @@ pub(crate) fn service(sim: &Sim, world: &World) -> (Service, BoxFuture<'static, 
         clusters: cluster.clusters(),
         writer: cluster,
         logs: Arc::clone(&outside) as _,
-        sites: None,
+        clients: None,
+        sites: Some(Arc::clone(&outside) as _),
         storage: outside,
+        history: None,
         buckets: cetcd_service::AllowedBuckets::default(),
-        key_access: KeyAccess::Off,
+        past: None,
+        key_access: Some(KeyAccess::Off),
         audit: None,
         alertmanager: None,
         tickets: Arc::default(),
@@ -128,5 +132,21 @@ impl Responses for Outside {
 impl MemberLogs for Outside {
     async fn read(&self, _: &Instance, _: u32, _: LogRange) -> Result<LogPage, LogError> {
         Ok(LogPage::default())
+    }
+}
+
+#[async_trait]
+impl MemberSites for Outside {
+    async fn site(&self, _: &Instance, member: &MemberSpec, _: &str) -> Result<Site, SiteError> {
+        let (program, dir, route) = ("etcd".into(), member.name().into(), "route".into());
+        Ok(Site::Process(ProcessSite {
+            program,
+            arguments: Vec::new(),
+            dir,
+            route,
+            user: 0,
+            group: 0,
+            resources: None,
+        }))
     }
 }

@@ -31,3 +31,9 @@ fn overlooking_a_deleted_claim_is_caught() {
 fn pods_owned_by_the_anchor_are_caught() {
     assert!(is_caught(Bug::AnchorOwnsPods, "garbage collection ends member"));
 }
+
+#[test]
+#[ignore = "second tier"]
+fn a_write_lost_to_new_addresses_is_caught() {
+    assert!(is_caught(Bug::DropsLogTail, "an acknowledged write is lost"));
+}

@@ -20,5 +20,6 @@ mod scenarios;
 mod services;
 mod storage;
 mod support;
+mod unmanaged;
 mod upkeep;
 mod watched;

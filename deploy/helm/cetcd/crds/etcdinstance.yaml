@@ -78,9 +78,11 @@ spec:
                 compaction:
                   description: Automatic compaction of the key history.
                   type: object
-                  required: [mode, retention]
+                  required: [mode]
+                  x-kubernetes-validations:
+                    - {rule: "self.mode == 'disabled' || has(self.retention)", message: retention is required unless mode is disabled}
                   properties:
-                    mode: {type: string, enum: [periodic, revision]}
+                    mode: {type: string, enum: [periodic, revision, disabled]}
                     retention: {description: "A duration such as 1h, or a number of revisions in quotes.", type: string, minLength: 1, maxLength: 32}
                 tuning:
                   description: etcd's limits and timeouts. A change restarts the members one at a time.
@@ -108,7 +110,14 @@ spec:
                         key: {type: string, minLength: 1, maxLength: 253, default: password}
                 tls:
                   type: object
+                  x-kubernetes-validations:
+                    - {rule: "!has(self.overlapSeconds) || has(self.caSecret)", message: overlapSeconds needs caSecret}
                   properties:
+                    overlapSeconds:
+                      description: How long the previous CA stays trusted after a change of the CA. A lower value also shortens a running overlap.
+                      type: integer
+                      minimum: 0
+                      maximum: 2592000
                     caSecret:
                       description: A Secret in this namespace with a CA in tls.crt and tls.key. It issues the client and server certificates.
                       type: string
@@ -123,12 +132,19 @@ spec:
                     keepHourly: {type: integer, minimum: 0, maximum: 1000}
                     keepDaily: {type: integer, minimum: 0, maximum: 1000}
                     keepWeekly: {type: integer, minimum: 0, maximum: 1000}
+                archive:
+                  description: Archives every write for point-in-time recovery. The service's backup.url must be an s3:// location.
+                  type: object
+                  required: [enabled]
+                  properties:
+                    enabled: {type: boolean}
+                    retentionDays: {type: integer, minimum: 1, maximum: 365}
                 maintenanceWindow:
                   description: For example 02:00-05:00 or 02:00-05:00 Asia/Shanghai. An empty string selects the service's window.
                   type: string
                   maxLength: 64
                 bootstrap:
-                  description: The snapshot that a new instance starts from. It is ignored once the instance exists.
+                  description: The snapshot that a new instance starts from. The condition BootstrapApplied is false if the instance already existed.
                   type: object
                   x-kubernetes-validations:
                     - rule: "[has(self.backup), has(self.instance), has(self.instanceId)].exists_one(given, given)"

@@ -31,6 +31,8 @@ pub(super) struct Place {
     /// The location as snapshot records name it.
     pub name: String,
     pub objects: Arc<dyn ObjectStore>,
+    /// The same objects without the fence, for deleting many after one check.
+    pub unfenced: Arc<dyn ObjectStore>,
     pub repository: Repository,
 }
 
@@ -57,10 +59,11 @@ impl StoredBackups {
         if let Some((_, place)) = opened.iter().find(|(known, _)| *known == wanted) {
             return Ok(place.clone());
         }
-        let objects = (self.dependencies.fence)(store::open_with(location, credentials)?);
+        let unfenced = store::open_with(location, credentials)?;
+        let objects = (self.dependencies.fence)(Arc::clone(&unfenced));
         let (clock, entropy) = (Arc::clone(&self.dependencies.clock), Arc::clone(&self.dependencies.entropy));
         let repository = Repository::new(Arc::clone(&objects), clock, entropy);
-        let place = Place { name: self.name_of(location), repository, objects };
+        let place = Place { name: self.name_of(location), repository, objects, unfenced };
         opened.push((wanted, place.clone()));
         Ok(place)
     }
@@ -225,7 +228,7 @@ impl StoredBackups {
         Ok(())
     }
 
-    /// Drops the earlier locations that no snapshot is recorded in, with their credentials. Keeps all of them while any
+    /// Drops the earlier locations that no snapshot or archive is in, with their credentials. Keeps all of them while any
     /// snapshot has not been found.
     pub(in crate::backups) async fn forget_unused_locations(&self) -> Result<(), BackupError> {
         let (known, _) = self.known().await?;
@@ -242,6 +245,12 @@ impl StoredBackups {
             let name =
                 |known: &Known| in_bucket(&known.location, snapshot.bucket.as_deref()).ok().map(|at| self.name_of(&at));
             unused.retain(|known| snapshot.location.is_none() || name(known) != snapshot.location);
+        }
+        for (_, archive) in cetcd_archive::record::all(self.dependencies.store.as_ref()).await? {
+            for place in archive.locations {
+                let is_there = |at: Location| self.name_of(&at) == place.name;
+                unused.retain(|known| !in_bucket(&known.location, place.bucket.as_deref()).is_ok_and(is_there));
+            }
         }
         self.change_known(|all| all.retain(|known| !unused.contains(known))).await
     }
@@ -277,6 +286,6 @@ impl StoredBackups {
     }
 }
 
-fn in_bucket(location: &Location, bucket: Option<&str>) -> Result<Location, BackupError> {
+pub(super) fn in_bucket(location: &Location, bucket: Option<&str>) -> Result<Location, BackupError> {
     Ok(bucket.map_or_else(|| Ok(location.clone()), |bucket| location.in_bucket(bucket))?)
 }

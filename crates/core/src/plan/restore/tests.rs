@@ -83,6 +83,7 @@ impl State {
             source: instance.id.clone(),
             snapshot: "s".to_owned(),
             object: None,
+            moment: None,
             skip_backup: false,
         });
         instance

@@ -107,6 +107,7 @@ fn whatever_else_befalls_the_members_one_whose_data_cannot_be_read_is_left_alone
                 answers: true,
                 learner: false,
                 led: false,
+                log_end: None,
                 index: 9,
                 revision: 9,
                 peers: peers.clone(),

@@ -258,6 +258,7 @@ pub(super) fn none_serves(size: u8, unresponsive: &[u32], seconds: i64) -> (Inst
         answers: !unresponsive.contains(&ordinal),
         learner: false,
         led: false,
+        log_end: None,
         index: 7,
         revision: 7,
         peers: Vec::new(),

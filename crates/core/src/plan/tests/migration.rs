@@ -1,6 +1,7 @@
 //! Migrations: every order of the planner's steps, the owner's requests and up to two faults.
 
 mod model;
+mod sources;
 
 use std::collections::HashSet;
 
@@ -115,7 +116,7 @@ fn alarms_and_policies_change_nothing_while_the_source_has_members() {
     given.policies.automatic_recovery = true;
     let mut observed = model.observed();
     (observed.corrupt, observed.out_of_space, observed.revision) = (true, vec![1], Some(7));
-    assert_eq!(given.plan(&model.instance, &model.status, &observed, at(100)), Step::Converged);
+    assert_eq!(given.plan(&model.instance, &model.status, &observed, at(100)), Step::Wait { until: None });
 
     model.ask(Goal::Finish);
     model.link = Link::Down;

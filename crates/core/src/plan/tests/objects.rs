@@ -94,7 +94,9 @@ fn new_addresses_are_recorded() {
 
 #[test]
 fn readdressed_members_recover_only_if_every_voter_was_compared() {
-    for (readdressed, answering, recovers) in [(true, 3, true), (true, 2, false), (false, 3, false)] {
+    for (readdressed, answering, logs, recovers) in
+        [(true, 3, 3, true), (true, 3, 2, false), (true, 2, 2, false), (false, 3, 3, false)]
+    {
         let (instance, mut status, mut observed) = well(3);
         let peers = observed.membership.take().unwrap();
         for (record, member) in status.members.iter_mut().zip(&mut observed.members) {
@@ -108,7 +110,8 @@ fn readdressed_members_recover_only_if_every_voter_was_compared() {
             answers: true,
             learner: false,
             led: false,
-            index: 7 + u64::from(ordinal == 1),
+            log_end: (ordinal < logs).then_some(recovery::LogEnd { term: 2, index: 8 + u64::from(ordinal == 1) }),
+            index: 7 + u64::from(ordinal == 2),
             revision: 5,
             peers: peers.clone(),
         };

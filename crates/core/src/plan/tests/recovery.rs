@@ -75,7 +75,8 @@ impl State {
         instance.generation = 2;
         instance.spec.requests.recovery_asked = if self.asked { 2 } else { 0 };
         (status.cluster_id, status.observed_generation) = (Some(CLUSTER), 1);
-        let survivor = |ordinal| Survivor { ordinal, index: 7, revision: 7, complete_until: None, led: false };
+        let survivor =
+            |ordinal| Survivor { ordinal, index: 7, revision: 7, complete_until: None, led: false, log_end: None };
         status.quorum = QuorumState::Lost(QuorumLoss {
             misplaced: Vec::new(),
             strangers: 0,
@@ -148,6 +149,7 @@ impl State {
                     answers: true,
                     learner: false,
                     led: false,
+                    log_end: None,
                     index: *index,
                     revision: 1,
                     peers: peers(None),

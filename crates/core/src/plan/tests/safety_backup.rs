@@ -18,15 +18,22 @@ use crate::{
 
 type World = (Instance, Status, Observed);
 
-const SURVIVOR: Survivor = Survivor { ordinal: 0, index: 9, revision: 9, complete_until: None, led: false };
+const SURVIVOR: Survivor =
+    Survivor { ordinal: 0, index: 9, revision: 9, complete_until: None, led: false, log_end: None };
 
 /// The quorum was lost `seconds` ago, during a restore. Each letter is a member: damaged, emptied or running.
 fn outage(members: &str, seconds: i64) -> World {
     let (mut instance, mut status, mut observed) = well(u8::try_from(members.len()).unwrap());
     let (id, source) = ("restore".to_owned(), instance.id.clone());
     instance.generation = 2;
-    instance.spec.requests.restore =
-        Some(Restore { id: id.clone(), source, snapshot: "s".to_owned(), object: None, skip_backup: false });
+    instance.spec.requests.restore = Some(Restore {
+        id: id.clone(),
+        source,
+        snapshot: "s".to_owned(),
+        object: None,
+        moment: None,
+        skip_backup: false,
+    });
     let preparation = Preparation { fetched: true, has_served: true, ..Preparation::default() };
     status.restore = RestoreState::UnderWay(Restoring { id, preparation, ..Restoring::default() });
     observed.membership = None;

@@ -46,8 +46,8 @@ fn options() -> Options {
     }
 }
 
-fn ca() -> Ca {
-    Ca { certificate: "certificate".to_owned(), key: "key".to_owned(), root: None }
+fn ca() -> EtcdCaInput {
+    EtcdCaInput { certificate: "certificate".to_owned(), key: "key".to_owned(), root: None }
 }
 
 fn every_field() -> Value {
@@ -61,7 +61,7 @@ fn every_field() -> Value {
         "auth": { "enabled": true, "rootPasswordSecret": { "name": "root", "key": "password" } },
         "backup": { "intervalSeconds": 600, "keepLast": 3, "keepHourly": 1, "keepDaily": 7, "keepWeekly": 4 },
         "maintenanceWindow": "02:00-05:00", "storageClass": "fast", "pods": { "nodeSelector": { "disk": "ssd" } },
-        "tls": { "caSecret": "team-ca" }, "hibernate": true,
+        "tls": { "caSecret": "team-ca" }, "hibernate": true, "archive": { "enabled": true, "retentionDays": 3 },
     })
 }
 
@@ -92,8 +92,10 @@ fn every_field_becomes_a_valid_request() {
         ("ModifyEtcdAttribute", Timing::Idle),
         ("ModifyEtcdSettings", Timing::Idle),
         ("ModifyEtcdConfiguration", Timing::Idle),
+        ("ModifyEtcdConfiguration", Timing::Early),
         ("ModifyEtcdSettings", Timing::Idle),
         ("ResizeEtcdInstance", Timing::Idle),
+        ("EnableEtcdArchive", Timing::Any),
         ("HibernateEtcdInstance", Timing::Idle),
     ];
     assert_eq!(actions(&all), expected);
@@ -104,6 +106,7 @@ fn every_field_becomes_a_valid_request() {
 #[test]
 fn nothing_is_requested_once_every_field_matches_or_is_absent() {
     let (mut instance, mut policy) = (instance(), policy());
+    instance.spec.meta.archive_days = Some(3);
     instance.spec.meta.window = Some(OwnWindow::parse("02:00-05:00").unwrap());
     let has = &mut instance.spec.cluster;
     (has.size, has.disk_size_gb, has.subnet_ids) = (3, 30, vec!["subnet-one".to_owned()]);
@@ -199,4 +202,29 @@ fn service_names_are_added_to_those_of_api_users() {
     assert_eq!(checked(add_names(&instance, &names).unwrap()).parameters["CustomDomains"], "etcd.example.com,orders");
     instance.spec.cluster.custom_domains.push("orders".to_owned());
     assert!(add_names(&instance, &names).is_none());
+}
+
+#[test]
+fn compaction_is_turned_off_once() {
+    let (mut instance, spec) = (instance(), json!({ "compaction": { "mode": "disabled", "retention": "1h" } }));
+    instance.spec.cluster.auto_compaction =
+        Some(AutoCompaction { mode: CompactionMode::Periodic, retention: "1h".to_owned() });
+    let all = requests(spec.clone(), &instance, None, None);
+    assert_eq!(all[0].parameters["AutoCompactionSettings"]["AutoCompactionRetention"], "");
+    instance.spec.cluster.auto_compaction = None;
+    assert_eq!(actions(&requests(spec, &instance, None, None)), []);
+}
+
+#[test]
+fn only_an_edit_of_its_own_field_withdraws_a_task() {
+    let mut before = instance().spec;
+    let mut current = before.clone();
+    current.cluster.resources = Some(Resources { cpu: 2, memory_gib: 999 });
+    let is_withdrawn = |spec, before: &Spec| withdraws(&resource("shop", spec).spec, before, &current);
+    assert!(!is_withdrawn(json!({}), &before), "an API user started the task");
+    before.meta.owner =
+        Some(cetcd_core::owner::Owner { name: String::new(), released: false, fields: [Field::Resources].into() });
+    assert!(is_withdrawn(json!({}), &before));
+    assert!(is_withdrawn(json!({ "resources": { "cpu": 2, "memoryGiB": 4 } }), &before));
+    assert!(!is_withdrawn(json!({ "resources": { "cpu": 2, "memoryGiB": 999 }, "size": 5 }), &before));
 }

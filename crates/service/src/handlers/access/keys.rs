@@ -120,7 +120,7 @@ fn spare_the_root_user(context: &Context, user: &str) -> Result<(), Error> {
     }
     Err(Error::new(
         Code::OperationDenied,
-        "Only the root user can change the root user's key pairs.",
-        "主账号的密钥只能由主账号自行管理。",
+        "Only the root user can change the root user's key pairs. Sign in with one of them, not with temporary credentials or a sign-in link.",
+        "主账号的密钥只能由主账号自行管理。请使用主账号的长期密钥登录，而非临时密钥或登录链接。",
     ))
 }

@@ -230,7 +230,7 @@ impl Service {
     }
 
     /// A temporary key pair, and when it ends.
-    fn session(
+    pub(super) fn session(
         &self,
         context: &Context,
         name: String,
@@ -251,7 +251,7 @@ impl Service {
 }
 
 /// Refuses to make a temporary key pair for a temporary one, which would outlast it.
-fn require_lasting_key(context: &Context) -> Result<(), Error> {
+pub(super) fn require_lasting_key(context: &Context) -> Result<(), Error> {
     if context.access.session().is_none() {
         return Ok(());
     }

@@ -12,7 +12,8 @@ use cetcd_api::{
 };
 use cetcd_core::{
     Instance, InstanceId,
-    backup::{Outline, Snapshot, SnapshotState},
+    backup::{Origin, Outline, Snapshot, SnapshotState},
+    recovery::QuorumState,
 };
 use cetcd_store::{
     Compare, Txn,
@@ -83,7 +84,18 @@ impl Handler<ScanEtcdBackups> for Service {
                 registered.push(snapshot.name.clone());
             }
         }
-        Ok(ScanEtcdBackupsResponse { newest, registered, unreadable })
+        let mut archive_until = None;
+        // The end of a serving instance's archive is its present state, which nobody needs to restore.
+        if self.view.status(id).is_none_or(|status| status.quorum != QuorumState::Held || status.halt.is_some()) {
+            let usable =
+                stored.iter().filter(|one| one.is_good() && !matches!(one.origin, Origin::BeforeRestore { .. }));
+            let snapshots_until = usable.map(Snapshot::taken_at).max();
+            match self.archive_end(&instance).await {
+                Ok(end) => archive_until = end.map(|end| end.moment.time).filter(|end| Some(*end) > snapshots_until),
+                Err(error) => unreadable.push(error.message(context.language).to_owned()),
+            }
+        }
+        Ok(ScanEtcdBackupsResponse { newest, registered, unreadable, archive_until: archive_until.map(lookup::time) })
     }
 }
 

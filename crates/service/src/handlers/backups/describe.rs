@@ -52,10 +52,18 @@ impl Handler<DescribeEtcdBackups> for Service {
                 expected_bytes: transferred.expected,
             })
         });
+        let deleted_with_instance = instance.as_ref().map(|instance| instance.spec.meta.delete_backups);
         let health = self.view.backup_storage();
         let failure = instance.and_then(|instance| health.failure_for(&instance, &self.view.policies_of(&instance.id)));
         let storage_msg = failure.map(|failure| failure.reason.clone()).unwrap_or_default();
-        Ok(DescribeEtcdBackupsResponse { backups, total_count, policies, restoring, storage_msg })
+        Ok(DescribeEtcdBackupsResponse {
+            backups,
+            total_count,
+            policies,
+            restoring,
+            storage_msg,
+            deleted_with_instance,
+        })
     }
 }
 

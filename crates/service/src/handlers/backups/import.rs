@@ -231,6 +231,7 @@ impl Service {
             source: import.instance.clone(),
             snapshot: SNAPSHOT_NAME.to_owned(),
             object: Some(import.object.clone()),
+            moment: None,
             skip_backup: false,
         };
         let origins = Origins { version: version.clone(), bytes: summary.info.bytes, like: None };
@@ -270,6 +271,9 @@ impl Service {
             source_version: summary.version.map(|(major, minor)| format!("{major}.{minor}")),
             etcd_version: version.to_string(),
             revision: summary.info.revision,
+            keys: summary.census.map(|census| census.keys),
+            files_left_out: Some(summary.left_out.clone()),
+            files_left_out_count: Some(summary.left_out_count as u64),
             size: summary.info.bytes,
             warnings: messages::warnings(&summary, &wanted.spec, there.language),
         };
@@ -319,13 +323,7 @@ mod tests {
     use super::*;
 
     fn chosen(source: Option<(u16, u16)>, requested: bool, candidates: &[&str]) -> Option<String> {
-        let summary = Summary {
-            info: cetcd_etcd::SnapshotInfo::default(),
-            had_checksum: true,
-            version: source,
-            auth_enabled: false,
-            alarms: std::collections::BTreeSet::new(),
-        };
+        let summary = Summary { version: source, ..Summary::default() };
         let target =
             EtcdRestoreTarget { etcd_version: requested.then(|| candidates[0].to_owned()), ..Default::default() };
         let candidates: Vec<EtcdVersion> = candidates.iter().map(|text| text.parse().unwrap()).collect();

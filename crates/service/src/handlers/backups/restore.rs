@@ -64,23 +64,9 @@ impl Handler<RestoreEtcdSnapshot> for Service {
         } else if request.root_password.is_some() {
             return Err(Error::missing_parameter("NewInstance"));
         }
-        let name = &request.snapshot_name;
-        let snapshot = self.permitted(context, &source, name)?;
-        if request.new_instance.is_none() && snapshot.account != *context.account {
-            return Err(not_yours(&source, name));
-        }
-        let mut snapshot = Snapshot::clone(&snapshot);
-        if snapshot.is_stored() {
-            snapshot.note(self.find_objects(&snapshot).await, context.now);
-        }
-        let contents = restorable(&snapshot)?;
-        let restore = Restore {
-            id: self.entropy.uuid(),
-            source: source.clone(),
-            snapshot: name.clone(),
-            object: Some(snapshot.object.clone()),
-            skip_backup: request.skip_backup.unwrap_or(false),
-        };
+        let (restore, contents) = self.requested_restore(context, &source, &request).await?;
+        let (contents, snapshot_name) = (&contents, restore.snapshot.clone());
+        let restored_time = restore.moment.as_ref().map(|moment| moment.time.to_string());
         let instance_id = match &request.new_instance {
             None => {
                 self.restore_in_place(context, &source, contents, &restore).await?;
@@ -91,11 +77,46 @@ impl Handler<RestoreEtcdSnapshot> for Service {
                     .await?
             }
         };
-        Ok(RestoreEtcdSnapshotResponse { instance_id: instance_id.into() })
+        Ok(RestoreEtcdSnapshotResponse { instance_id: instance_id.into(), snapshot_name, restored_time })
     }
 }
 
 impl Service {
+    /// Checks the named snapshot or the moment.
+    async fn requested_restore(
+        &self,
+        context: &Context,
+        source: &InstanceId,
+        request: &RestoreEtcdSnapshotRequest,
+    ) -> Result<(Restore, Contents), Error> {
+        let skip_backup = request.skip_backup.unwrap_or(false);
+        let name = match (&request.snapshot_name, &request.point_in_time) {
+            (Some(name), None) => name,
+            (None, Some(wanted)) => {
+                self.visible_snapshots(context, source.as_str())?;
+                let wanted = self.resolve_deletion(context, source, wanted).await?;
+                let found = self.find_moment(source, &wanted).await?;
+                return Ok((self.restore_of(source, found.moment, skip_backup), found.estimate));
+            }
+            (Some(_), Some(_)) => return Err(Error::mutually_exclusive("SnapshotName", "PointInTime")),
+            (None, None) => return Err(Error::missing_parameter("SnapshotName")),
+        };
+        let snapshot = self.permitted(context, source, name)?;
+        if request.new_instance.is_none() && snapshot.account != *context.account {
+            return Err(not_yours(source, name));
+        }
+        let mut snapshot = Snapshot::clone(&snapshot);
+        if snapshot.is_stored() {
+            snapshot.note(self.find_objects(&snapshot).await, context.now);
+        }
+        let contents = restorable(&snapshot)?.clone();
+        let (id, object) = (self.entropy.uuid(), Some(snapshot.object));
+        Ok((
+            Restore { id, source: source.clone(), snapshot: name.clone(), object, skip_backup, moment: None },
+            contents,
+        ))
+    }
+
     /// A snapshot that the caller may restore: the account's own, or one that is shared with it.
     fn permitted(&self, context: &Context, source: &InstanceId, name: &str) -> Result<Arc<Snapshot>, Error> {
         let of = |snapshots: Vec<Arc<Snapshot>>| snapshots.into_iter().find(|snapshot| snapshot.name == name);
@@ -108,7 +129,7 @@ impl Service {
         of(own).ok_or_else(|| not_found(source, name))
     }
 
-    async fn restore_in_place(
+    pub(crate) async fn restore_in_place(
         &self,
         context: &Context,
         id: &InstanceId,
@@ -212,9 +233,10 @@ impl Service {
     ) -> Result<InstanceId, Error> {
         let there = self.destination(context, target)?;
         let like = self.original(context, &restore.source, contents);
-        let inherited =
-            || like.as_ref().map_or_else(|| self.version_for(contents), |spec| spec.cluster.version.clone());
-        let version = self.requested_version(target)?.unwrap_or_else(inherited);
+        // The original may have been upgraded too far to read the snapshot.
+        let inherited = like.as_ref().map(|spec| spec.cluster.version.clone());
+        let inherited = inherited.filter(|version| version.reads_data_of(&contents.version));
+        let version = self.requested_version(target)?.or(inherited).unwrap_or_else(|| self.version_for(contents));
         check_version(contents, &version)?;
         let source = restore.source.clone();
         let spec = self.spec_of(&there, target, Origins { version, bytes: contents.bytes, like }, Some(restore))?;

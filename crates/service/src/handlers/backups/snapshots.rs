@@ -32,6 +32,18 @@ impl Handler<CreateEtcdSnapshot> for Service {
         context: &Context,
         request: CreateEtcdSnapshotRequest,
     ) -> Result<CreateEtcdSnapshotResponse, Error> {
+        self.request_snapshot(context, &request, None).await
+    }
+}
+
+impl Service {
+    /// Records a snapshot for the controller to take. See [`Snapshot::final_for`].
+    pub(crate) async fn request_snapshot(
+        &self,
+        context: &Context,
+        request: &CreateEtcdSnapshotRequest,
+        final_for: Option<u64>,
+    ) -> Result<CreateEtcdSnapshotResponse, Error> {
         let name = &request.snapshot_name;
         self.retry(&request.instance_id, || async {
             let _alone = self.queues.enter(&request.instance_id).await;
@@ -56,6 +68,7 @@ impl Handler<CreateEtcdSnapshot> for Service {
                 task: Some(task.id.clone()),
                 user: request.user.clone().filter(|user| !user.is_empty()),
                 bucket: bucket_for_requests(instance, &self.view.policies_of(id)),
+                final_for,
                 ..wanted
             };
             let mut txn = Txn::new()

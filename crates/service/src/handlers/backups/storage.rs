@@ -17,6 +17,11 @@ pub trait BackupStorage: Send + Sync + 'static {
     /// Lists the complete snapshots of an instance in `bucket`, or in the default location.
     async fn list(&self, instance: &InstanceId, bucket: Option<&str>) -> Result<Vec<Snapshot>, Unlisted>;
 
+    /// The WAL archives, if this storage has any.
+    fn archives(&self) -> Option<&dyn crate::Archives> {
+        None
+    }
+
     /// Looks for a stored snapshot's objects.
     async fn locate(&self, snapshot: &Snapshot) -> Finding;
 
@@ -78,10 +83,10 @@ impl Service {
         Err(Error::new(
             Code::OperationDenied,
             format!(
-                "The current data cannot be backed up before the restore: {reason}. Fix the backup storage, or set SkipBackup (`--skip-backup`) to restore without that backup."
+                "The current data cannot be backed up before the restore: {reason}. Fix the backup storage, or set `SkipBackup` (`--skip-backup`) to restore without that backup."
             ),
             format!(
-                "恢复前无法备份当前数据：{reason}。请修复备份存储，或设置 SkipBackup（`--skip-backup`）跳过该备份。"
+                "恢复前无法备份当前数据：{reason}。请修复备份存储，或设置 `SkipBackup`（`--skip-backup`）跳过该备份。"
             ),
         ))
     }

@@ -50,7 +50,7 @@ impl Handler<RevokeEtcdLease> for Service {
 impl Service {
     async fn edit(&self, context: &Context, id: &str, edit: &Edit) -> Result<(), Error> {
         let instance = self.visible(context, id)?;
-        self.key_access.require(KeyAccess::Write)?;
+        self.require_key_access(context, id, KeyAccess::Write)?;
         if !self.is_as_read(&instance, edit).await? {
             return Err(written_meanwhile());
         }

@@ -3,17 +3,21 @@
 
 use base64::{Engine, prelude::BASE64_STANDARD};
 use cetcd_api::{
-    Code, Error,
+    Action, Code, Error,
     actions::{
-        DescribeEtcdKeys, DescribeEtcdKeysRequest, DescribeEtcdKeysResponse, DescribeEtcdLeases,
-        DescribeEtcdLeasesRequest, DescribeEtcdLeasesResponse,
+        DescribeEtcdCredentials, DescribeEtcdKeys, DescribeEtcdKeysRequest, DescribeEtcdKeysResponse,
+        DescribeEtcdLeases, DescribeEtcdLeasesRequest, DescribeEtcdLeasesResponse,
     },
     structures::{EtcdKey, EtcdLease},
 };
 use cetcd_cluster::browse::{FoundKey, FoundLease, KeyRange};
+use cetcd_core::InstanceId;
 use serde::Deserialize;
 
-use super::clusters::{part, unresponsive};
+use super::{
+    clusters::{part, unresponsive},
+    key_tree::Level,
+};
 use crate::{Context, Handler, Service};
 
 /// Keys a page where the request does not say.
@@ -22,11 +26,10 @@ const PAGE: u32 = 50;
 const SHOWN: usize = 64 << 10;
 
 /// What may be done with the keys and leases of instances through the API, by callers whose policies allow it.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum KeyAccess {
     /// Nothing: a user who may call the API need not be one who may read the data.
-    #[default]
     Off,
     /// They may be read.
     Read,
@@ -34,14 +37,44 @@ pub enum KeyAccess {
     Write,
 }
 
-impl KeyAccess {
-    pub(crate) fn require(self, needed: Self) -> Result<(), Error> {
+impl Service {
+    /// The access that `console.keys` gives the caller to the keys of the instance `id`. If the setting is unset, a root
+    /// user gets the access that it could get anyway by downloading the instance's credentials.
+    fn key_access_to(&self, context: &Context, id: &str) -> KeyAccess {
+        self.key_access.unwrap_or_else(|| {
+            let instance = InstanceId::parse(id).and_then(|id| self.view.instance(&id));
+            let has_credentials = instance.is_some_and(|record| {
+                let (instance, cluster) = (&record.value, &record.value.spec.cluster);
+                // No action returns the password.
+                let needs_password = cluster.auth.enabled == Some(true) && !cluster.security.client_cert_auth;
+                instance.account == *context.account && instance.spec.hosting.is_hosted() && !needs_password
+            });
+            let may_download = context.may_call(DescribeEtcdCredentials::INFO, &context.instance(id));
+            if context.user == context.account && has_credentials && may_download {
+                KeyAccess::Write
+            } else {
+                KeyAccess::Off
+            }
+        })
+    }
+
+    /// Requires that `console.keys` gives the caller this access to the keys of the instance `id`.
+    pub(crate) fn require_key_access(&self, context: &Context, id: &str, needed: KeyAccess) -> Result<(), Error> {
         let (english, chinese, value) = match needed {
-            _ if self >= needed => return Ok(()),
-            Self::Write => ("Changing", "修改", "write"),
-            Self::Read | Self::Off => ("Reading", "读取", "read"),
+            _ if self.key_access_to(context, id) >= needed => return Ok(()),
+            KeyAccess::Write => ("Changing", "修改", "write"),
+            KeyAccess::Read | KeyAccess::Off => ("Reading", "读取", "read"),
         };
         let setting = format!("`console.keys = \"{value}\"`");
+        if self.key_access.is_none() {
+            return Err(Error::new(
+                Code::UnauthorizedOperation,
+                format!(
+                    "{english} keys is limited to the root user, and to hosted instances that need no password. To allow more, set {setting} in the server settings."
+                ),
+                format!("仅主账号可以{chinese}键，且仅限无需密码的托管实例。如需放开，请在服务配置中设置 {setting}。"),
+            ));
+        }
         Err(Error::new(
             Code::UnauthorizedOperation,
             format!(
@@ -59,7 +92,8 @@ impl Handler<DescribeEtcdKeys> for Service {
         request: DescribeEtcdKeysRequest,
     ) -> Result<DescribeEtcdKeysResponse, Error> {
         let instance = self.visible(context, &request.instance_id)?;
-        self.key_access.require(KeyAccess::Read)?;
+        self.require_key_access(context, &request.instance_id, KeyAccess::Read)?;
+        let writable = self.key_access_to(context, &request.instance_id) == KeyAccess::Write;
         let with_value = request.key.as_deref().is_some_and(|key| !key.is_empty());
         let range = if let Some(key) = request.key.as_deref().filter(|key| !key.is_empty()) {
             KeyRange::one(decoded("Key", key)?)
@@ -67,6 +101,18 @@ impl Handler<DescribeEtcdKeys> for Service {
             let after = request.after.as_deref().filter(|key| !key.is_empty());
             let after = after.map(|key| decoded("After", key)).transpose()?;
             let limit = request.limit.and_then(|limit| u32::try_from(limit).ok()).unwrap_or(PAGE);
+            if let Some(delimiter) = request.delimiter.as_deref().filter(|delimiter| !delimiter.is_empty()) {
+                let level = Level { prefix: request.prefix.as_deref().unwrap_or_default(), delimiter };
+                let listing = self.list_level(&instance, &level, after, limit).await?;
+                return Ok(DescribeEtcdKeysResponse {
+                    next: listing.last.filter(|_| listing.page.more).map(|last| BASE64_STANDARD.encode(last)),
+                    keys: Some(listing.page.keys.into_iter().map(|key| shown(key, false)).collect()),
+                    prefixes: Some(listing.groups),
+                    count: listing.page.count,
+                    revision: listing.page.revision,
+                    writable,
+                });
+            }
             KeyRange::page(request.prefix.unwrap_or_default().into_bytes(), after.as_deref(), limit)
         };
         let page = self.clusters.reader.keys(&self.answering(&instance).await?, &range).await;
@@ -74,10 +120,11 @@ impl Handler<DescribeEtcdKeys> for Service {
         let next = page.keys.last().filter(|_| page.more && !with_value).map(|last| BASE64_STANDARD.encode(&last.key));
         Ok(DescribeEtcdKeysResponse {
             keys: Some(page.keys.into_iter().map(|key| shown(key, with_value)).collect()),
+            prefixes: None,
             count: page.count,
             next,
             revision: page.revision,
-            writable: self.key_access == KeyAccess::Write,
+            writable,
         })
     }
 }
@@ -89,7 +136,7 @@ impl Handler<DescribeEtcdLeases> for Service {
         request: DescribeEtcdLeasesRequest,
     ) -> Result<DescribeEtcdLeasesResponse, Error> {
         let instance = self.visible(context, &request.instance_id)?;
-        self.key_access.require(KeyAccess::Read)?;
+        self.require_key_access(context, &request.instance_id, KeyAccess::Read)?;
         let part = part(request.offset, request.limit);
         let page = self.clusters.reader.leases(&self.answering(&instance).await?, part).await;
         let page = page.map_err(|reason| unresponsive(&instance.id, &reason))?;
@@ -139,14 +186,14 @@ fn shown(found: FoundKey, with_value: bool) -> EtcdKey {
 }
 
 /// A value as an answer in JSON can hold it.
-struct Shown {
-    text: String,
-    encoding: &'static str,
-    bytes: usize,
+pub(super) struct Shown {
+    pub text: String,
+    pub encoding: &'static str,
+    pub bytes: usize,
 }
 
 impl Shown {
-    fn of(value: &[u8]) -> Self {
+    pub fn of(value: &[u8]) -> Self {
         let cut = &value[..value.len().min(SHOWN)];
         let text = match std::str::from_utf8(cut) {
             Ok(text) => Some(text),

@@ -1,14 +1,20 @@
-//! DescribeEtcdKeyspace: what takes the space in a snapshot. See `docs/design/keyspace-analysis.md`.
+//! What takes the space in a snapshot, and how two snapshots differ. See `docs/design/keyspace-analysis.md`.
 
 use std::sync::Arc;
 
 use cetcd_api::{
     Code, Effect, Error,
-    actions::{DescribeEtcdKeyspace, DescribeEtcdKeyspaceRequest, DescribeEtcdKeyspaceResponse},
-    structures::{EtcdKeyspace, EtcdSpace, EtcdSpaceGrowth, EtcdSpaceRow, EtcdSpaceTable},
+    actions::{
+        DescribeEtcdKeyspace, DescribeEtcdKeyspaceRequest, DescribeEtcdKeyspaceResponse, DescribeEtcdSnapshotDiff,
+        DescribeEtcdSnapshotDiffRequest, DescribeEtcdSnapshotDiffResponse,
+    },
+    structures::{EtcdKeyDifference, EtcdKeyspace, EtcdSpace, EtcdSpaceGrowth, EtcdSpaceRow, EtcdSpaceTable},
 };
-use cetcd_core::backup::{Snapshot, SnapshotState};
-use cetcd_etcd::keyspace::{DEFAULT_ROWS, Growth, Options, Report, Row, Table, Usage, unescape};
+use cetcd_core::{
+    InstanceId,
+    backup::{Snapshot, SnapshotState},
+};
+use cetcd_etcd::keyspace::{Change, DEFAULT_ROWS, Diff, Growth, Options, Report, Row, Table, Usage, unescape};
 
 use crate::{
     Context, Handler, KeyAccess, Service,
@@ -32,6 +38,8 @@ pub struct AnalysisRequest {
     pub options: Options,
     /// The most rows in each table.
     pub rows: usize,
+    /// If set, lists the differing keys after this position instead of measuring space.
+    pub diff_after: Option<Vec<u8>>,
 }
 
 /// The state of an analysis.
@@ -43,6 +51,8 @@ pub enum AnalysisState {
     Running(u64),
     /// The result.
     Done(Arc<Report>),
+    /// The result of a request for differing keys.
+    Compared(Arc<Diff>),
     /// Too many analyses are waiting, so this one was not started.
     Busy,
     /// The reason of the failure. The next request starts the analysis again.
@@ -58,17 +68,10 @@ impl Handler<DescribeEtcdKeyspace> for Service {
         context.require_effect(Effect::READS_KEY_NAMES, &context.instance(&request.instance_id))?;
         let snapshots = self.visible_snapshots(context, &request.instance_id)?;
         let id = well_formed(&request.instance_id)?;
-        self.key_access.require(KeyAccess::Read)?;
+        self.require_key_access(context, &request.instance_id, KeyAccess::Read)?;
         let (options, rows) = keyspace_options(&request)?;
         let named = |name: Option<&str>| {
-            let Some(name) = name.filter(|name| !name.is_empty()) else { return Ok(None) };
-            let snapshot = snapshots.iter().find(|snapshot| snapshot.name == name && !snapshot.deleting);
-            let snapshot = snapshot.ok_or_else(|| not_found(&id, name))?;
-            match &snapshot.trouble {
-                Some(trouble) if snapshot.is_missing() => Err(unusable(name, trouble)),
-                _ if snapshot.state == SnapshotState::Failed => Err(not_taken(snapshot)),
-                _ => Ok(Some(Arc::clone(snapshot))),
-            }
+            name.filter(|name| !name.is_empty()).map(|name| find(&snapshots, &id, name)).transpose()
         };
         let newest = || snapshots.iter().find(|snapshot| snapshot.is_good()).cloned();
         let snapshot =
@@ -76,7 +79,7 @@ impl Handler<DescribeEtcdKeyspace> for Service {
         let since = named(request.since_snapshot_name.as_deref())?;
         let (snapshot_name, taken_at) = (snapshot.name.clone(), time(snapshot.taken_at()));
         let state = if snapshot.is_stored() && since.as_ref().is_none_or(|since| since.is_stored()) {
-            self.storage.analyze(AnalysisRequest { snapshot, since, options, rows }).await
+            self.storage.analyze(AnalysisRequest { snapshot, since, options, rows, diff_after: None }).await
         } else {
             AnalysisState::Waiting
         };
@@ -84,10 +87,78 @@ impl Handler<DescribeEtcdKeyspace> for Service {
             AnalysisState::Waiting => ("waiting", 0, None),
             AnalysisState::Running(percent) => ("running", percent, None),
             AnalysisState::Done(report) => ("done", 100, Some(keyspace_of(&report))),
+            AnalysisState::Compared(_) => return Err(Error::internal()),
             AnalysisState::Busy => return Err(busy()),
             AnalysisState::Failed(reason) => return Err(failed(&snapshot_name, &reason)),
         };
         Ok(DescribeEtcdKeyspaceResponse { state: state.to_owned(), snapshot_name, taken_at, percent, analysis })
+    }
+}
+
+/// The default and the largest page of differing keys.
+const DIFF_PAGE: u64 = 5000;
+
+impl Handler<DescribeEtcdSnapshotDiff> for Service {
+    async fn handle(
+        &self,
+        context: &Context,
+        request: DescribeEtcdSnapshotDiffRequest,
+    ) -> Result<DescribeEtcdSnapshotDiffResponse, Error> {
+        context.require_effect(Effect::READS_KEY_NAMES, &context.instance(&request.instance_id))?;
+        let snapshots = self.visible_snapshots(context, &request.instance_id)?;
+        let id = well_formed(&request.instance_id)?;
+        self.require_key_access(context, &request.instance_id, KeyAccess::Read)?;
+        let rows = request.limit.or(Some(DIFF_PAGE));
+        let (options, rows) =
+            keyspace_options(&DescribeEtcdKeyspaceRequest { prefix: request.prefix, rows, ..Default::default() })?;
+        let after = request.after.unwrap_or_default();
+        let diff_after = Some(hex::decode(&after).map_err(|_| Error::wrong_value(&after, "After"))?);
+        let since = find(&snapshots, &id, &request.from_snapshot_name)?;
+        let snapshot = find(&snapshots, &id, &request.to_snapshot_name)?;
+        let state = if snapshot.is_stored() && since.is_stored() {
+            self.storage.analyze(AnalysisRequest { snapshot, since: Some(since), options, rows, diff_after }).await
+        } else {
+            AnalysisState::Waiting
+        };
+        let unfinished =
+            |state: &str| DescribeEtcdSnapshotDiffResponse { state: state.to_owned(), ..Default::default() };
+        match state {
+            AnalysisState::Waiting => Ok(unfinished("waiting")),
+            AnalysisState::Running(_) => Ok(unfinished("running")),
+            AnalysisState::Compared(diff) => Ok(diff_response(&diff)),
+            AnalysisState::Done(_) => Err(Error::internal()),
+            AnalysisState::Busy => Err(busy()),
+            AnalysisState::Failed(reason) => Err(failed(&request.to_snapshot_name, &reason)),
+        }
+    }
+}
+
+fn diff_response(diff: &Diff) -> DescribeEtcdSnapshotDiffResponse {
+    let word = |change| match change {
+        Change::Added => "added",
+        Change::Changed => "changed",
+        Change::Removed => "removed",
+    };
+    DescribeEtcdSnapshotDiffResponse {
+        state: "done".to_owned(),
+        keys: Some(
+            diff.keys().map(|(key, change)| EtcdKeyDifference { key, change: word(change).to_owned() }).collect(),
+        ),
+        added: Some(diff.count(Change::Added)),
+        changed: Some(diff.count(Change::Changed)),
+        removed: Some(diff.count(Change::Removed)),
+        next: diff.next().map(hex::encode),
+    }
+}
+
+/// The named snapshot, if it is stored or still being taken.
+fn find(snapshots: &[Arc<Snapshot>], id: &InstanceId, name: &str) -> Result<Arc<Snapshot>, Error> {
+    let snapshot = snapshots.iter().find(|snapshot| snapshot.name == name && !snapshot.deleting);
+    let snapshot = snapshot.ok_or_else(|| not_found(id, name))?;
+    match &snapshot.trouble {
+        Some(trouble) if snapshot.is_missing() => Err(unusable(name, trouble)),
+        _ if snapshot.state == SnapshotState::Failed => Err(not_taken(snapshot)),
+        _ => Ok(Arc::clone(snapshot)),
     }
 }
 

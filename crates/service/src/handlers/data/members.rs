@@ -7,7 +7,8 @@ use cetcd_api::{
 };
 use cetcd_cluster::MemberStatus;
 use cetcd_core::{
-    Instance,
+    Instance, Status,
+    reason::{Fact, LostVoter},
     status::{MemberPhase, MemberRecord},
 };
 use futures::future::join_all;
@@ -34,16 +35,24 @@ impl Handler<DescribeEtcdMembers> for Service {
         let all = join_all(records.iter().map(|member| self.clusters.status(&instance, member))).await;
         let furthest = all.iter().flatten().map(applied).max().unwrap_or(0);
         let is_out_of_date = self.is_out_of_date(&instance, context.now);
+        let current = status.as_deref().filter(|_| !is_out_of_date);
         let members = records.iter().zip(all).map(|(record, status)| {
             let status = status.inspect_err(|reason| {
                 tracing::debug!(member = record.ordinal, instance = %instance.id, %reason, "a member is not responding");
             });
             let is_unknown = is_out_of_date && status.is_err() && record.phase == MemberPhase::Running;
-            let member = shown(&instance, record, status.ok().as_ref(), furthest);
+            let data_lost = current.map(|current| has_lost_data(current, record.ordinal));
+let member = EtcdMemberState { data_lost, ..shown(&instance, record, status.ok().as_ref(), furthest) };
             if is_unknown { EtcdMemberState { status: UNKNOWN_MEMBER.to_owned(), ..member } } else { member }
         });
         Ok(DescribeEtcdMembersResponse { members: Some(members.collect()) })
     }
+}
+
+fn has_lost_data(status: &Status, ordinal: u32) -> bool {
+    let mut facts = status.conditions.iter().flat_map(|condition| condition.reason.facts());
+    status.quorum.loss().is_some_and(|loss| loss.lost.contains(&LostVoter::Member(ordinal)))
+        || facts.any(|fact| *fact == Fact::LostItsData { ordinal })
 }
 
 /// How far a member is in the log that all of them share.

@@ -11,7 +11,8 @@ use cetcd_api::{
 };
 use cetcd_core::{
     Instance, InstanceId,
-    external::{Attachment, VPC_ID},
+    backup::{Origin, Snapshot},
+    external::{Attachment, FIRST_SNAPSHOT, VPC_ID},
     instance::{DEFAULT_SIZE, Hosting, Spec},
     operation::OperationKind,
 };
@@ -29,6 +30,14 @@ fn attachment_of<'a>(instance: &'a Instance, action: &str) -> Result<&'a Attachm
     instance.spec.attachment().ok_or_else(|| only_for_external(&instance.id, action))
 }
 
+impl Service {
+    /// Records a snapshot for the backup controller to take. Retention never deletes it.
+    pub(crate) fn request_snapshot(&self, context: &Context, instance: &Instance, name: String) -> Op {
+        let object = Snapshot::draw_object(self.entropy.as_ref());
+        records::put_snapshot(&Snapshot::wanted(instance, name, Origin::Manual, context.now, object))
+    }
+}
+
 impl Handler<AttachEtcdCluster> for Service {
     /// There is no task: the cluster has been checked when the response is sent.
     async fn handle(
@@ -39,7 +48,7 @@ impl Handler<AttachEtcdCluster> for Service {
         let AttachEtcdClusterRequest { name, description, endpoints, ca_cert, cert, key, user, password } = request;
         self.require_quota(context).await?;
         let given = Given { endpoints, ca_cert, cert, key, user, password };
-        let Checked { attachment, secrets, version } = self.check_attachment(context, given, None).await?;
+        let Checked { attachment, secrets, version, failed } = self.check_attachment(context, given, None).await?;
         let mut spec = Spec { hosting: Hosting::External(Box::new(attachment)), ..Spec::new(version) };
         (spec.meta.name, spec.meta.description) = (name, description.unwrap_or_default());
         // The size is only the default for an instance that is restored from this one's snapshots.
@@ -61,10 +70,14 @@ impl Handler<AttachEtcdCluster> for Service {
                 .when(Compare::absent(records::instance_key(&instance.id)))
                 .then(records::put_instance(&instance))
                 .then(external::put(&self.sealer, &instance.id, &secrets))
+                .then(self.request_snapshot(context, &instance, FIRST_SNAPSHOT.to_owned()))
                 .then(Op::put(&quota_key, instance.id.as_str().to_owned()));
             Ok::<_, Error>(self.commit(txn).await?.then_some(instance.id))
         });
-        Ok(AttachEtcdClusterResponse { instance_id: attached.await?.ok_or_else(overtaken)?.into() })
+        Ok(AttachEtcdClusterResponse {
+            instance_id: attached.await?.ok_or_else(overtaken)?.into(),
+            failed_endpoints: Some(failed),
+        })
     }
 }
 
@@ -81,7 +94,8 @@ impl Handler<ModifyEtcdAttachment> for Service {
         let current = attachment_of(&known, "ModifyEtcdAttachment")?;
         let endpoints = endpoints.filter(|all| !all.is_empty()).unwrap_or_else(|| current.endpoints.clone());
         let given = Given { endpoints, ca_cert, cert, key, user, password };
-        let Checked { attachment, secrets, version } = self.check_attachment(context, given, Some(&known.id)).await?;
+        let Checked { attachment, secrets, version, failed } =
+            self.check_attachment(context, given, Some(&known.id)).await?;
         self.retry(&instance_id, || async {
             let _alone = self.queues.enter(&instance_id).await;
             let stored = self.stored(context, &instance_id).await?;
@@ -109,7 +123,7 @@ impl Handler<ModifyEtcdAttachment> for Service {
                 .when(Compare::mod_revision(records::instance_key(&instance.id), stored.revision))
                 .then(records::put_instance(&instance))
                 .then(external::put(&self.sealer, &instance.id, &secrets));
-            Ok(self.commit(txn).await?.then_some(ModifyEtcdAttachmentResponse {}))
+            Ok(self.commit(txn).await?.then(|| ModifyEtcdAttachmentResponse { failed_endpoints: Some(failed.clone()) }))
         })
         .await
     }

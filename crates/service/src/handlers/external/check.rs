@@ -26,7 +26,7 @@ use crate::{
 };
 
 /// The limit for the whole check. It is below the timeouts of the API's clients.
-const CHECK_WITHIN: Duration = Duration::from_secs(15);
+const CHECK_WITHIN: Duration = Duration::from_secs(40);
 
 /// The parameters that AttachEtcdCluster and ModifyEtcdAttachment share.
 pub(super) struct Given {
@@ -43,6 +43,8 @@ pub(super) struct Checked {
     pub attachment: Attachment,
     pub secrets: ExternalSecrets,
     pub version: EtcdVersion,
+    /// The endpoints that failed the health check, with their errors.
+    pub failed: Vec<String>,
 }
 
 fn invalid(english: impl Into<String>, chinese: impl Into<String>) -> Error {
@@ -163,7 +165,7 @@ impl Service {
         let (gate, credentials) = (Arc::clone(&self.clusters.gate), Credentials::new(ca_pem, client, login));
         let cluster = ExternalCluster::new(trial.id.clone(), &context.account, gate, credentials);
         let tried = self.within(CHECK_WITHIN, Box::pin(trial.run(context, &cluster, &endpoints))).await;
-        let (cluster_id, version, auth_enabled) = tried.ok_or_else(too_slow)??;
+        let (cluster_id, version, auth_enabled, failed) = tried.ok_or_else(too_slow)??;
 
         // Restore tests run where `cetcd create` would put an instance.
         let vpc = self.networks.0.iter().find_map(|vpc| self.networks.vpc(&context.region, &vpc.id));
@@ -171,7 +173,7 @@ impl Service {
         let user = secrets.login.as_ref().map(|(user, _)| user.clone());
         let attachment =
             Attachment { endpoints, cluster_id, auth_enabled, user, client_certificate, ca, restore_tests };
-        Ok(Checked { attachment, secrets, version })
+        Ok(Checked { attachment, secrets, version, failed })
     }
 }
 
@@ -189,13 +191,13 @@ impl Drop for Trial<'_> {
 }
 
 impl Trial<'_> {
-    /// Returns the cluster's ID, its version, and whether authentication is on.
+    /// Returns the cluster's ID, its version, whether authentication is on, and the endpoints that failed.
     async fn run(
         &self,
         context: &Context,
         cluster: &ExternalCluster,
         endpoints: &[String],
-    ) -> Result<(u64, EtcdVersion, bool), Error> {
+    ) -> Result<(u64, EtcdVersion, bool, Vec<String>), Error> {
         let (clusters, targets) = (&self.service.clusters, cluster.targets(endpoints));
         let resolved = join_all(targets.iter().map(|target| clusters.gate.resolve(&context.account, target.address())));
         if let Some(error) = resolved.await.into_iter().filter_map(Result::err).find_map(|error| forbidden(&error)) {
@@ -233,7 +235,11 @@ impl Trial<'_> {
         let auth_enabled = auth_enabled.map_err(|error| refused(&error))?;
         // Only the first part is read. Dropping the stream ends the snapshot.
         clusters.reader.snapshot(target, None).await.map_err(|error| refused(&error))?;
-        Ok((member.cluster_id, version, auth_enabled))
+        let failed = targets
+            .iter()
+            .zip(&probes)
+            .filter_map(|(at, probed)| Some(format!("{}: {}", at.url, probed.as_ref().err()?.evidence())));
+        Ok((member.cluster_id, version, auth_enabled, failed.collect()))
     }
 
     /// gRPC reports a failed TLS handshake only as a closed connection, so a plain request is used to find the cause.
@@ -279,6 +285,13 @@ fn not_serving(targets: &[Target], probes: &[Result<Serving, ClusterError>]) -> 
         probes.iter().filter_map(|probed| probed.as_ref().err()).find(|error| !error.is_retryable())
     {
         return refused(error);
+    }
+    let explained = targets
+        .iter()
+        .zip(probes)
+        .find_map(|(target, probed)| super::handshake::explain(&target.url, &probed.as_ref().err()?.evidence()));
+    if let Some(error) = explained {
+        return error;
     }
     let cause = |(target, probed): (&Target, &Result<Serving, ClusterError>)| {
         let cause = probed.as_ref().map_or_else(ClusterError::evidence, |_| "the member is a learner".to_owned());

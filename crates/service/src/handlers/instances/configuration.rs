@@ -46,6 +46,9 @@ impl Handler<ModifyEtcdConfiguration> for Service {
         let (id, kind) = (&request.instance_id, TaskKind::ModifyConfiguration);
         self.retry(id, || async {
             let mut with = ChangeOptions::default();
+            if sizing.is_some() && instance.spec.hosting.kubernetes().is_some() {
+                with.intent = Intent::Resources;
+            }
             let mut monitor = None;
             if let Some(watch) = &watch {
                 let current = self.stored(context, id).await?.value;

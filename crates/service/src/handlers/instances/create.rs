@@ -196,6 +196,7 @@ impl Service {
             },
         };
         instance.spec.requests.credentials.user_ca = wanted.client_ca.is_some();
+        instance.spec.meta.archive_days = self.default_archive_days(&instance.spec);
         self.require_runtime(None, &instance.spec)?;
         self.require_pod_parameters(None, &instance)?;
         if let Some(internet) = &instance.spec.cluster.internet {

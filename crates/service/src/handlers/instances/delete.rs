@@ -25,12 +25,34 @@ use crate::{
 };
 
 impl Handler<DeleteEtcdInstance> for Service {
-    /// Does not wait for other tasks: it ends them in the transaction that accepts the deletion, so that two tasks
-    /// are never under way together.
     async fn handle(
         &self,
         context: &Context,
         request: DeleteEtcdInstanceRequest,
+    ) -> Result<DeleteEtcdInstanceResponse, Error> {
+        if let Some(name) = &request.final_snapshot_name {
+            context.require_effect(Effect::TAKES_SNAPSHOT, &context.instance(&request.instance_id))?;
+            // No snapshot is taken for a deletion that would be refused.
+            let checked = crate::dry_run::check(Box::pin(self.begin_deletion(context, &request))).await;
+            if checked.code() != Code::DryRunOperation {
+                return Err(checked);
+            }
+            let instance = self.stored(context, &request.instance_id).await?.value;
+            if !instance.spec.requests.deleting {
+                Box::pin(self.take_final_snapshot(context, &instance, name)).await?;
+            }
+        }
+        Box::pin(self.begin_deletion(context, &request)).await
+    }
+}
+
+impl Service {
+    /// Does not wait for other tasks: it ends them in the transaction that accepts the deletion, so that two tasks
+    /// are never under way together.
+    async fn begin_deletion(
+        &self,
+        context: &Context,
+        request: &DeleteEtcdInstanceRequest,
     ) -> Result<DeleteEtcdInstanceResponse, Error> {
         self.retry(&request.instance_id, || async {
             let _alone = self.queues.enter(&request.instance_id).await;
@@ -65,9 +87,7 @@ impl Handler<DeleteEtcdInstance> for Service {
         })
         .await
     }
-}
 
-impl Service {
     /// Adds the end of the open tasks that do not change the instance, which admission leaves alone.
     pub(crate) async fn fail_snapshot_tasks(
         &self,

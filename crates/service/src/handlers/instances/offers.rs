@@ -10,7 +10,7 @@ use cetcd_api::{
     },
     structures::{EtcdSubnet, RegionInstance, VersionInstance},
 };
-use cetcd_core::EtcdVersion;
+use cetcd_core::{EtcdVersion, network::Networks};
 use serde_json::json;
 
 use crate::{Context, Handler, KeyAccess, Service};
@@ -53,14 +53,17 @@ impl Service {
     fn feature_gates(&self) -> String {
         let has_kubernetes = !self.images.is_empty();
         json!({
+            "Billing": !self.charging.prices.currency.is_empty() || self.charging.deletes_expired,
+            "CustomNetworks": *self.networks != Networks::default(),
+            "CustomRegions": self.regions != cetcd_api::REGIONS,
             "Grafana": self.prometheus.can_run && self.prometheus.grafana,
             "Kubernetes": has_kubernetes,
             "Prometheus": self.prometheus.can_run,
             // On Kubernetes, a load balancer provides the address.
             "PublicAddress": self.limits.public_ports > 0 || has_kubernetes,
-            "ReadKeys": self.key_access >= KeyAccess::Read,
+            "ReadKeys": self.key_access >= Some(KeyAccess::Read),
             "Silences": self.alertmanager.is_some(),
-            "WriteKeys": self.key_access >= KeyAccess::Write,
+            "WriteKeys": self.key_access >= Some(KeyAccess::Write),
         })
         .to_string()
     }

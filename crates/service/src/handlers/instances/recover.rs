@@ -1,5 +1,7 @@
 //! RecoverEtcdInstance: asks for a cluster without a quorum to go on with the best of its survivors.
 
+mod archive;
+
 use cetcd_api::{
     Code, Error,
     actions::{RecoverEtcdInstance, RecoverEtcdInstanceRequest, RecoverEtcdInstanceResponse},
@@ -28,6 +30,11 @@ impl Handler<RecoverEtcdInstance> for Service {
         context: &Context,
         request: RecoverEtcdInstanceRequest,
     ) -> Result<RecoverEtcdInstanceResponse, Error> {
+        if request.skip_archive != Some(true)
+            && let Some(response) = Box::pin(self.recover_from_archive(context, &request)).await?
+        {
+            return Ok(response);
+        }
         if request.dry_run == Some(true) {
             let instance = self.visible(context, &request.instance_id)?;
             let status = self.view.status(&instance.id);
@@ -71,7 +78,7 @@ impl Handler<RecoverEtcdInstance> for Service {
 
 /// What the controller last recorded of the loss, and what a recovery would do about it.
 fn shown(context: &Context, instance: &Instance, status: Option<&Status>) -> RecoverEtcdInstanceResponse {
-    let reason = context.text(&story(status));
+    let reason = context.text(&story(instance, status));
     let (recoverable, survivors, chosen): (_, &[Survivor], _) = match status.map(|status| &status.quorum) {
         None | Some(QuorumState::Held) => (false, &[], None),
         Some(QuorumState::Lost(loss)) => (loss.is_recoverable(), &loss.survivors, loss.choice()),
@@ -85,11 +92,19 @@ fn shown(context: &Context, instance: &Instance, status: Option<&Status>) -> Rec
         complete_until: survivor.complete_until.map(time),
         chosen: chosen == Some(survivor.ordinal),
     };
-    RecoverEtcdInstanceResponse { recoverable, reason, survivors: Some(survivors.iter().map(survivor).collect()) }
+    RecoverEtcdInstanceResponse {
+        recoverable,
+        reason,
+        survivors: Some(survivors.iter().map(survivor).collect()),
+        archive_until: None,
+    }
 }
 
 /// What is lost, and what a recovery would keep.
-fn story(status: Option<&Status>) -> Reason {
+fn story(instance: &Instance, status: Option<&Status>) -> Reason {
+    if status.is_some_and(Status::is_stranded) {
+        return Fact::OnlyLearnerIsLeft { id: instance.id.to_string() }.into();
+    }
     let story = status.and_then(|status| status.quorum.describe());
     story.unwrap_or_else(|| Fact::NothingToRecover.into())
 }
@@ -109,7 +124,7 @@ fn login_rejected(instance: &Instance) -> Error {
 }
 
 fn nothing_to_recover(instance: &Instance, status: Option<&Status>) -> Error {
-    let (id, reason) = (&instance.id, story(status));
+    let (id, reason) = (&instance.id, story(instance, status));
     let [en, zh] = [reason.english(), reason.chinese()];
     Error::new(
         Code::OperationDenied,

@@ -57,6 +57,7 @@ impl Handler<UpgradeEtcdInstance> for Service {
             let from =
                 from.as_ref().map_or(&instance.spec.cluster.version, |status| status.version(&instance.spec)).clone();
             upgrade::check(&from, &version).map_err(|refusal| refused(refusal, &from, &version))?;
+            self.settle_v2_data(instance, &version, request.discard_v2_data == Some(true))?;
             instance.spec.cluster.version = version.clone();
             instance.spec.requests.upgrades += 1;
             Ok(())

@@ -135,6 +135,7 @@ macro_rules! read {
             custom_domains: $from.custom_domains.as_deref().map(parameters::domains),
             custom_ips: $from.custom_ips.as_deref().map(addresses).transpose()?,
             tuning: Tuning {
+                discards_v2_data: None,
                 max_request_bytes: $from.max_request_bytes,
                 max_txn_ops: $from.max_txn_ops,
                 snapshot_count: $from.snapshot_count,

@@ -7,6 +7,7 @@ use cetcd_api::{
 };
 use cetcd_core::{
     Instance, Status,
+    condition::ConditionKind,
     migration::{Goal, MigrationStatus, SourceMember, Stage},
     status::{MemberPhase, MemberRecord},
 };
@@ -67,11 +68,14 @@ impl Handler<DescribeEtcdMigration> for Service {
         let mut members = Vec::new();
         if let Some(progress) = progress {
             members.extend(progress.source.iter().map(of_source));
-            members.extend(status.members.iter().map(|record| of_hosted(&instance, record)));
+            members.extend(status.members.iter().map(|record| of_hosted(&instance, progress, record)));
         }
         let activity = status.activity.as_ref().filter(|_| open.is_some());
         let steps = progress.map(|progress| next_steps(state, &instance, &status, progress)).unwrap_or_default();
+        let clients =
+            if request.count_clients == Some(true) { self.source_clients(&instance).await } else { Vec::new() };
         Ok(DescribeEtcdMigrationResponse {
+            warnings: Some(clients.into_iter().map(|texts| context.language.of(texts)).collect()),
             state: state.as_str().to_owned(),
             reason: activity.map(|activity| context.text(&activity.reason)).unwrap_or_default(),
             members,
@@ -90,12 +94,17 @@ fn of_source(member: &SourceMember) -> EtcdMigrationMember {
     }
 }
 
-fn of_hosted(instance: &Instance, record: &MemberRecord) -> EtcdMigrationMember {
-    let role = record.identity.map_or("pending", |identity| if identity.learner { "learner" } else { "voter" });
+fn has_left(progress: &MigrationStatus, id: u64) -> bool {
+    progress.withdrawn.contains(&id) && !progress.reached.contains(&id)
+}
+
+fn of_hosted(instance: &Instance, progress: &MigrationStatus, record: &MemberRecord) -> EtcdMigrationMember {
+    let identity = record.identity.filter(|own| !has_left(progress, own.member_id));
+    let role = identity.map_or("pending", |identity| if identity.learner { "learner" } else { "voter" });
     EtcdMigrationMember {
         name: instance.id.member_name(record.ordinal),
         side: "hosted".to_owned(),
-        member_id: record.identity.map(|identity| format!("{:x}", identity.member_id)).unwrap_or_default(),
+        member_id: identity.map(|identity| format!("{:x}", identity.member_id)).unwrap_or_default(),
         role: role.to_owned(),
         peer_url: record.peer_url(),
     }
@@ -105,9 +114,18 @@ fn of_hosted(instance: &Instance, record: &MemberRecord) -> EtcdMigrationMember 
 fn next_steps(state: State, instance: &Instance, status: &Status, progress: &MigrationStatus) -> Vec<[String; 2]> {
     let id = &instance.id;
     if status.has_lost_history() && instance.spec.requests.migration.is_some() {
-        return after_loss(state, instance, status);
+        return after_loss(state, instance, status, progress);
     }
-    let mut steps = Vec::new();
+    if status.is_source_down() && !(state == State::Finishing && status.can_continue_hosted()) {
+        return without_source(state, instance, status, progress);
+    }
+    let mut steps = if matches!(state, State::Joining | State::Ready) { upkeep(instance, status) } else { Vec::new() };
+    if state == State::Finishing && !progress.findings.differing.is_empty() {
+        steps.push([
+            format!("If the hosted members keep differing from the source, run `cetcd migrate abort {id} --force`, which deletes them."),
+            format!("若托管成员始终与源集群不一致，请执行 `cetcd migrate abort {id} --force` 删除它们。"),
+        ]);
+    }
     if state == State::Ready {
         let endpoint = endpoint(instance, status).unwrap_or_default();
         steps.push(if status.members.iter().any(|record| record.phase == MemberPhase::Running) {
@@ -150,9 +168,9 @@ fn next_steps(state: State, instance: &Instance, status: &Status, progress: &Mig
     }
     if state == State::Finished && instance.spec.cluster.auto_compaction.is_none() {
         steps.push([
-            "If the source used automatic compaction, turn it on with `cetcd modify --keep-history`. It is not carried over."
+            "If the source used automatic compaction, turn it on with `cetcd settings --keep-history`. It is not carried over."
                 .to_owned(),
-            "若源集群开启了自动压缩，请用 `cetcd modify --keep-history` 重新开启。该设置不会随迁移保留。".to_owned(),
+            "若源集群开启了自动压缩，请用 `cetcd settings --keep-history` 重新开启。该设置不会随迁移保留。".to_owned(),
         ]);
     }
     for member in &progress.abandoned {
@@ -164,8 +182,46 @@ fn next_steps(state: State, instance: &Instance, status: &Status, progress: &Mig
     steps
 }
 
-/// The owner's choices after the source has lost data.
-fn after_loss(state: State, instance: &Instance, status: &Status) -> Vec<[String; 2]> {
+/// The advice for conditions whose usual commands are refused during a migration.
+fn upkeep(instance: &Instance, status: &Status) -> Vec<[String; 2]> {
+    let id = &instance.id;
+    let fails = |kinds: &[ConditionKind]| status.conditions.iter().any(|one| !one.holds && kinds.contains(&one.kind));
+    let mut steps = Vec::new();
+    if fails(&[ConditionKind::SpaceLeft, ConditionKind::QuotaLeft, ConditionKind::Fragmentation]) {
+        steps.push([
+            "To free space, run `etcdctl compact REVISION`, then `etcdctl defrag` on each full member, then `etcdctl alarm disarm`.".to_owned(),
+            "如需释放空间，请先执行 `etcdctl compact REVISION`，再对每个已满的成员执行 `etcdctl defrag`，最后执行 `etcdctl alarm disarm`。".to_owned(),
+        ]);
+    }
+    if fails(&[ConditionKind::CertificatesFresh, ConditionKind::ClientCertificatesValid]) {
+        steps.push([
+            format!("Renew the certificates that `cetcd status {id}` names. Give cetcd a new one for the source with `cetcd attach {id} --update`."),
+            format!("请续期 `cetcd status {id}` 列出的证书。cetcd 访问源集群所用的证书可通过 `cetcd attach {id} --update` 更换。"),
+        ]);
+    }
+    if fails(&[ConditionKind::VersionSupported]) {
+        steps.push(["Upgrade etcd after the migration has ended.", "请在迁移结束后升级 etcd。"].map(str::to_owned));
+    }
+    steps
+}
+
+/// The owner's choices while no voter of either side serves.
+fn without_source(state: State, instance: &Instance, status: &Status, progress: &MigrationStatus) -> Vec<[String; 2]> {
+    let id = &instance.id;
+    let mut steps = vec![[
+        "The migration continues when the source is back with its data. Do not restore the source from a snapshot while hosted members run. The other steps are for a source that is lost for good.",
+        "源集群带着原有数据恢复后，迁移会继续。托管成员运行期间，请不要从快照恢复源集群。其余步骤适用于源集群已彻底丢失的情况。",
+    ].map(str::to_owned)];
+    steps.extend(rescue(state, instance, status, progress));
+    steps.push([
+        format!("To delete the hosted members and their data, run `cetcd migrate abort {id} --force`."),
+        format!("如需删除托管成员及其数据，请执行 `cetcd migrate abort {id} --force`。"),
+    ]);
+    steps
+}
+
+/// The ways to keep the hosted members' data.
+fn rescue(state: State, instance: &Instance, status: &Status, progress: &MigrationStatus) -> Vec<[String; 2]> {
     let id = &instance.id;
     let mut steps = Vec::new();
     if status.can_continue_hosted() {
@@ -182,7 +238,10 @@ fn after_loss(state: State, instance: &Instance, status: &Status) -> Vec<[String
             format!("若完成迁移时不满足法定人数，请停止源集群的成员，再执行 `cetcd recover {id}`。"),
         ]);
     }
-    if let Some(MemberRecord { ordinal, .. }) = status.members.iter().find(|record| record.identity.is_some()) {
+    let has_data = |record: &&MemberRecord| {
+        record.identity.is_some_and(|own| status.has_lost_history() || !has_left(progress, own.member_id))
+    };
+    if let Some(MemberRecord { ordinal, .. }) = status.members.iter().find(has_data) {
         let [place, place_zh] = if instance.spec.hosting.kubernetes().is_some() {
             let pod = id.member_name(*ordinal);
             [format!("a copy of the data directory in the pod {pod}"), format!("Pod {pod} 中数据目录的副本")]
@@ -190,11 +249,30 @@ fn after_loss(state: State, instance: &Instance, status: &Status) -> Vec<[String
             let path = format!("runtime/members/{id}/{ordinal}/data");
             [format!("{path} in the server's data directory"), format!("服务器数据目录下的 {path}")]
         };
+        if let Some(name) = &progress.findings.rescue {
+            steps.push([
+                format!("To copy the hosted data to a new instance, run `cetcd snapshot restore {id} {name} --new rescued`. If that snapshot has failed, use `cetcd import` with {place}."),
+                format!("如需将托管成员的数据复制到新实例，请执行 `cetcd snapshot restore {id} {name} --new rescued`。若该快照失败，请用 `cetcd import` 导入：{place_zh}。"),
+            ]);
+            return steps;
+        }
         steps.push([
-            format!("To copy the hosted data to a new instance, run `cetcd snapshot create {id} rescued`, then `cetcd snapshot restore {id} rescued --new rescued`. If no member can provide a snapshot, use `cetcd snapshot import` with {place}."),
-            format!("如需将托管成员的数据复制到新实例，请执行 `cetcd snapshot create {id} rescued`，再执行 `cetcd snapshot restore {id} rescued --new rescued`。若没有成员能提供快照，请用 `cetcd snapshot import` 导入：{place_zh}。"),
+            format!("To copy the hosted data to a new instance, run `cetcd snapshot create {id} rescued`, then `cetcd snapshot restore {id} rescued --new rescued`. If no member can provide a snapshot, use `cetcd import` with {place}."),
+            format!("如需将托管成员的数据复制到新实例，请执行 `cetcd snapshot create {id} rescued`，再执行 `cetcd snapshot restore {id} rescued --new rescued`。若没有成员能提供快照，请用 `cetcd import` 导入：{place_zh}。"),
+        ]);
+    } else {
+        steps.push([
+            format!("No hosted member has data. Choose a backup from `cetcd snapshot list {id}`, and restore it with `--new`."),
+            format!("托管成员都没有数据。请从 `cetcd snapshot list {id}` 中选择备份，并用 `--new` 恢复。"),
         ]);
     }
+    steps
+}
+
+/// The owner's choices after the source has lost data.
+fn after_loss(state: State, instance: &Instance, status: &Status, progress: &MigrationStatus) -> Vec<[String; 2]> {
+    let id = &instance.id;
+    let mut steps = rescue(state, instance, status, progress);
     steps.push([
         format!("If the source has its original data directories back, run `cetcd attach {id} --update --accept-new-cluster` with its credentials."),
         format!("若源集群已找回原来的数据目录，请带上凭证执行 `cetcd attach {id} --update --accept-new-cluster`。"),

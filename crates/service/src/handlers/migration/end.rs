@@ -8,9 +8,9 @@ use cetcd_api::{
     },
 };
 use cetcd_core::{
-    Instance, InstanceId,
+    Instance, InstanceId, Status,
     migration::{Goal, MigrationStatus, Stage},
-    reason::Fact,
+    reason::{Fact, Reason},
     task::TaskKind,
 };
 
@@ -27,7 +27,12 @@ impl Handler<FinishEtcdMigration> for Service {
         context: &Context,
         request: FinishEtcdMigrationRequest,
     ) -> Result<FinishEtcdMigrationResponse, Error> {
+        if request.discard_v2_data != Some(true) {
+            self.require_no_v2_data(context, &request.instance_id).await?;
+        }
         let is_forced = request.force == Some(true);
+        let known = self.visible(context, &request.instance_id)?;
+        let clients = self.source_clients(&known).await;
         let change = |instance: &mut Instance| {
             let (id, status) = (&instance.id, self.view.status(&instance.id));
             let Some(migration) = &mut instance.spec.requests.migration else {
@@ -35,8 +40,15 @@ impl Handler<FinishEtcdMigration> for Service {
             };
             let progress = status.as_deref().and_then(|status| migration.progress(status));
             let stage = progress.map(|progress| progress.stage);
+            // Without the source's copy, the hosted one is the best that is left.
+            let with_source = status.as_deref().filter(|status| !status.has_lost_history() && !status.is_source_down());
+            let difference = with_source.map(Status::difference_from_source).unwrap_or_default();
             match migration.goal {
                 Goal::Finish => {}
+                _ if !difference.is_empty() => return Err(differs(id, &difference)),
+                _ if request.refuse_if_clients == Some(true) && !clients.is_empty() => {
+                    return Err(has_clients(&clients));
+                }
                 Goal::Join if stage == Some(Stage::Ready) => {}
                 Goal::Join | Goal::Abort | Goal::Abandon if !is_forced => return Err(not_ready(id)),
                 Goal::Join | Goal::Abort | Goal::Abandon if progress.is_some_and(can_finish) => {}
@@ -46,7 +58,9 @@ impl Handler<FinishEtcdMigration> for Service {
             Ok(())
         };
         self.end_migration(context, &request.instance_id, TaskKind::FinishMigration, is_forced, change).await?;
-        Ok(FinishEtcdMigrationResponse {})
+        Ok(FinishEtcdMigrationResponse {
+            warnings: Some(clients.into_iter().map(|texts| context.language.of(texts)).collect()),
+        })
     }
 }
 
@@ -61,9 +75,8 @@ impl Handler<AbortEtcdMigration> for Service {
             let Some(migration) = &mut instance.spec.requests.migration else {
                 return self.require_ended(id, Stage::Aborted);
             };
-            // A finish cannot continue from a learner alone.
             let can_undo_finish =
-                request.force == Some(true) && self.view.status(id).is_some_and(|status| status.has_lost_history());
+                request.force == Some(true) && self.view.status(id).is_some_and(|status| status.can_undo_finish());
             migration.goal = match migration.goal {
                 Goal::Finish if !can_undo_finish => return Err(too_late(id)),
                 Goal::Join | Goal::Abort if request.force != Some(true) => Goal::Abort,
@@ -115,6 +128,27 @@ impl Service {
 /// out the abort.
 fn can_finish(progress: &MigrationStatus) -> bool {
     !progress.reached.is_empty() || progress.source.iter().all(|member| member.removed)
+}
+
+fn differs(id: &InstanceId, difference: &Reason) -> Error {
+    let [english, chinese] = [difference.english(), difference.chinese()];
+    denied(
+        format!(
+            "Finishing the migration of the instance `{id}` could lose acknowledged writes: {english}. Run `cetcd migrate abort {id}`, and start again with the source's etcd version."
+        ),
+        format!(
+            "完成实例 `{id}` 的迁移可能丢失已确认的写入：{chinese}。请执行 `cetcd migrate abort {id}`，再使用源集群的 etcd 版本重新开始。"
+        ),
+    )
+}
+
+fn has_clients(clients: &[[String; 2]]) -> Error {
+    let [english, chinese] = [0, 1]
+        .map(|language: usize| clients.iter().map(|texts| texts[language].as_str()).collect::<Vec<_>>().join(" "));
+    denied(
+        format!("The migration was not finished. {english} Move the clients, or leave out `RefuseIfClients`."),
+        format!("未完成迁移。{chinese}请先切换客户端，或不要使用 `RefuseIfClients`。"),
+    )
 }
 
 fn protected(id: &InstanceId) -> Error {

@@ -18,7 +18,7 @@ const SHORTEST_LIFE: SignedDuration = SignedDuration::from_hours(24);
 pub(super) struct Peers {
     pub credentials: PeerCredentials,
     /// When the supplied certificate or CA expires.
-    pub until: Timestamp,
+    pub until: Option<Timestamp>,
 }
 
 /// Returns only the certificates of a PEM text. etcd refuses a CA file that contains anything else.
@@ -34,8 +34,12 @@ fn unusable(error: impl std::fmt::Display) -> Error {
 }
 
 impl Peers {
-    /// `address` is the one that a supplied certificate must be valid for.
-    pub fn read(given: &EtcdPeerCredentials, address: Option<IpAddr>, now: Timestamp) -> Result<Self, Error> {
+    /// `address` is the one that a supplied certificate must be valid for. Plain peers have no credentials.
+    pub fn read(given: Option<&EtcdPeerCredentials>, address: Option<IpAddr>, now: Timestamp) -> Result<Self, Error> {
+        let Some(given) = given else {
+            let credentials = PeerCredentials { ca: String::new(), identity: PeerIdentity::Plain, jwt: None };
+            return Ok(Self { credentials, until: None });
+        };
         let ca = certificates(&given.ca);
         inspect(&ca).map_err(|_| {
             invalid("`PeerCredentials.Ca` contains no PEM certificate.", "`PeerCredentials.Ca` 中没有 PEM 格式的证书。")
@@ -51,7 +55,7 @@ impl Peers {
                 format!("`PeerCredentials` 的有效期截至 {until}，剩余有效期须至少为一天。"),
             ));
         }
-        Ok(Self { credentials: PeerCredentials { ca, identity }, until })
+        Ok(Self { credentials: PeerCredentials { ca, identity, jwt: None }, until: Some(until) })
     }
 
     /// A certificate like the one with which a hosted member will connect to the source.
@@ -61,9 +65,10 @@ impl Peers {
         version: &EtcdVersion,
         address: Option<IpAddr>,
         now: Timestamp,
-    ) -> Result<KeyPair, Error> {
+    ) -> Result<Option<KeyPair>, Error> {
         let (signer, chain) = match &self.credentials.identity {
-            PeerIdentity::Certificate(pair) => return Ok(pair.clone()),
+            PeerIdentity::Certificate(pair) => return Ok(Some(pair.clone())),
+            PeerIdentity::Plain => return Ok(None),
             PeerIdentity::Authority { signer, chain } => (signer, chain),
         };
         let authority = Authority::from_pem(&signer.cert, &signer.key).map_err(unusable)?;
@@ -75,7 +80,7 @@ impl Peers {
         if version.at_least(3, 5) {
             leaf = authority.issue_client(name.as_str(), now, life).map_err(unusable)?;
         }
-        Ok(KeyPair { cert: format!("{}{chain}", leaf.cert_pem), key: leaf.key_pem.to_string() })
+        Ok(Some(KeyPair { cert: format!("{}{chain}", leaf.cert_pem), key: leaf.key_pem.to_string() }))
     }
 }
 

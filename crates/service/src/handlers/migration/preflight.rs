@@ -4,10 +4,11 @@ use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use cetcd_api::Error;
 use cetcd_cluster::{
-    ClientUrl, ClusterMember, Scheme,
+    ClientUrl, ClusterMember, Target, Tokens,
     external::{Credentials, ExternalCluster, quota},
+    external_metrics,
 };
-use cetcd_core::{EtcdVersion, Instance, external::Attachment, instance::Spec, member::KeyPair};
+use cetcd_core::{EtcdVersion, Instance, external::Attachment, instance::Spec, member::KeyPair, migration::Options};
 use futures::future::join_all;
 use jiff::Timestamp;
 
@@ -15,7 +16,7 @@ use super::unfit;
 use crate::{Service, handlers::lookup::time};
 
 /// The limit for each of the two checks that contact the source. Together they stay below the timeouts of API clients.
-const CHECK_WITHIN: Duration = Duration::from_secs(10);
+const CHECK_WITHIN: Duration = Duration::from_secs(25);
 /// The most members of a source, as for an attached cluster.
 const MOST_MEMBERS: usize = 16;
 
@@ -24,23 +25,27 @@ pub(super) struct Source {
     pub members: Vec<ClusterMember>,
     /// The version of its oldest member. All members have the same minor version.
     pub version: EtcdVersion,
+    pub versions: BTreeSet<EtcdVersion>,
     /// The largest backend quota of its members.
     pub quota_bytes: u64,
-    peer_urls: Vec<ClientUrl>,
+    /// Whether its client ports serve only gRPC, as those of k3s and RKE2 do.
+    pub has_separate_http: bool,
+    pub tokens: Tokens,
+    pub peer_urls: Vec<ClientUrl>,
 }
 
 fn is_loopback(url: &ClientUrl) -> bool {
     url.address.socket().map_or_else(|| url.address.host() == "localhost", |socket| socket.ip().is_loopback())
 }
 
-fn use_import(english: &str, chinese: &str) -> Error {
+pub(super) fn use_import(english: &str, chinese: &str) -> Error {
     unfit(
-        format!("{english} Move the data with `cetcd snapshot import` or `cetcd snapshot restore --new` instead."),
-        format!("{chinese}请改用 `cetcd snapshot import` 或 `cetcd snapshot restore --new` 迁移数据。"),
+        format!("{english} Alternatively, move the data with `cetcd import` or `cetcd snapshot restore --new`."),
+        format!("{chinese}也可以改用 `cetcd import` 或 `cetcd snapshot restore --new` 迁移数据。"),
     )
 }
 
-fn unchecked(error: impl std::fmt::Display) -> Error {
+pub(super) fn unchecked(error: impl std::fmt::Display) -> Error {
     unfit(format!("The source could not be checked: {error}."), format!("无法完成对源集群的检查：{error}。"))
 }
 
@@ -50,12 +55,12 @@ fn too_slow() -> Error {
 
 fn peer_url(member: &ClusterMember, text: &str) -> Result<ClientUrl, Error> {
     let (name, url) = (&member.name, text.parse::<ClientUrl>().ok());
-    url.filter(|url| url.scheme == Scheme::Https).ok_or_else(|| {
+    url.ok_or_else(|| {
         use_import(
             &format!(
-                "The source's member {name} has the peer URL {text}, but hosted members require TLS between peers."
+                "The source's member {name} has the peer URL {text}, but hosted members need an http or https URL with a port."
             ),
-            &format!("源集群的成员 {name} 的 peer URL 是 {text}，而托管成员要求成员之间使用 TLS。"),
+            &format!("源集群的成员 {name} 的 peer URL 是 {text}，而托管成员需要带端口的 http 或 https URL。"),
         )
     })
 }
@@ -82,11 +87,23 @@ fn common_version(versions: &BTreeSet<EtcdVersion>) -> Result<EtcdVersion, Error
 
 impl Service {
     /// Reads the source's members, version and quota.
-    pub(super) async fn read_source(&self, instance: &Instance, attachment: &Attachment) -> Result<Source, Error> {
-        self.within(CHECK_WITHIN, Box::pin(self.survey_source(instance, attachment))).await.ok_or_else(too_slow)?
+    pub(super) async fn read_source(
+        &self,
+        instance: &Instance,
+        attachment: &Attachment,
+        options: &Options,
+    ) -> Result<Source, Error> {
+        self.within(CHECK_WITHIN, Box::pin(self.survey_source(instance, attachment, options)))
+            .await
+            .ok_or_else(too_slow)?
     }
 
-    async fn survey_source(&self, instance: &Instance, attachment: &Attachment) -> Result<Source, Error> {
+    async fn survey_source(
+        &self,
+        instance: &Instance,
+        attachment: &Attachment,
+        options: &Options,
+    ) -> Result<Source, Error> {
         let reader = &self.clusters.reader;
         let cluster = self.clusters.targets.external(instance).await.map_err(unchecked)?;
         let known = self.view.status(&instance.id).and_then(|status| status.external.clone()).unwrap_or_default();
@@ -140,13 +157,50 @@ impl Service {
                 peer_urls.push(peer_url(member, text)?);
             }
         }
-        let mut quota_bytes: u64 = 0;
-        for metrics in join_all(through.iter().map(|target| reader.metrics(target))).await {
-            let found = quota(&metrics.map_err(unchecked)?);
-            quota_bytes =
-                quota_bytes.max(found.ok_or_else(|| unchecked("its metrics do not include the backend quota"))?);
+        let (mut quota_bytes, mut has_separate_http) = (0_u64, true);
+        for found in join_all(through.iter().map(|target| self.read_quota(target, options))).await {
+            let (bytes, is_on_client_port) = found?;
+            quota_bytes = quota_bytes.max(bytes);
+            has_separate_http &= !is_on_client_port;
         }
-        Ok(Source { members, version, quota_bytes, peer_urls })
+        let first = through.first().ok_or_else(|| unchecked("it has no endpoint"))?;
+        let tokens = reader.tokens(first).await.map_err(unchecked)?;
+        Ok(Source { members, version, versions, quota_bytes, has_separate_http, tokens, peer_urls })
+    }
+
+    /// Returns a member's quota, and whether its client port serves metrics.
+    async fn read_quota(&self, member: &Target, options: &Options) -> Result<(u64, bool), Error> {
+        let (reader, url) = (self.clusters.reader.as_ref(), &member.url);
+        let mut metrics = reader.metrics(member).await.ok();
+        let is_on_client_port = metrics.is_some();
+        if !is_on_client_port {
+            metrics = external_metrics::elsewhere(reader, member, &options.metrics_urls).await;
+        }
+        match metrics.as_deref().and_then(quota).or(options.quota_bytes) {
+            _ if metrics.is_none() && !options.metrics_urls.is_empty() => Err(unfit(
+                format!(
+                    "None of `MetricsUrls` returned the metrics of the member at {url}. Give one URL for each member, and check that the cetcd server may connect to it."
+                ),
+                format!(
+                    "`MetricsUrls` 中没有地址返回 {url} 处成员的指标。请为每个成员提供一个 URL，并确认 cetcd 服务器可以连接。"
+                ),
+            )),
+            Some(bytes) => Ok((bytes, is_on_client_port)),
+            None if metrics.is_some() => Err(unfit(
+                format!(
+                    "{url} reports no backend quota, but hosted members have one. Set `SourceQuotaBytes` to the largest size that the database may reach."
+                ),
+                format!("{url} 没有后端配额，而托管成员有配额。请将 `SourceQuotaBytes` 设为数据库可能达到的最大大小。"),
+            )),
+            None => Err(unfit(
+                format!(
+                    "{url} is healthy, but its metrics were not found, so its backend quota is unknown. Give `MetricsUrls`, or give the quota with `SourceQuotaBytes` (etcd's default is 2147483648)."
+                ),
+                format!(
+                    "{url} 运行正常，但找不到它的指标，因此无法得知其后端配额。请提供 `MetricsUrls`，或通过 `SourceQuotaBytes` 给出配额（etcd 默认为 2147483648）。"
+                ),
+            )),
+        }
     }
 
     /// Connects to every peer URL of the source as a hosted member will, through the gate for external addresses.
@@ -155,9 +209,10 @@ impl Service {
         instance: &Instance,
         source: &Source,
         ca: &str,
-        certificate: KeyPair,
+        certificate: Option<KeyPair>,
     ) -> Result<(), Error> {
-        let credentials = Credentials::new(Some(ca.to_owned()), Some(certificate), None);
+        let has_tls = certificate.is_some();
+        let credentials = Credentials::new(has_tls.then(|| ca.to_owned()), certificate, None);
         let gate = Arc::clone(&self.clusters.gate);
         let peers = ExternalCluster::new(instance.id.clone(), &instance.account, gate, credentials);
         let urls: Vec<String> = source.peer_urls.iter().map(ToString::to_string).collect();
@@ -169,12 +224,20 @@ impl Service {
             return Ok(());
         };
         let (url, cause) = (&target.url, error.evidence());
+        if !has_tls {
+            return Err(unfit(
+                format!(
+                    "cetcd cannot connect to the source's peer URL {url} ({cause}). Check the name, the route and the firewall."
+                ),
+                format!("cetcd 无法连接源集群的 peer URL {url}（{cause}）。请检查域名、路由和防火墙。"),
+            ));
+        }
         Err(unfit(
             format!(
-                "cetcd cannot connect to the source's peer URL {url} ({cause}). Check the route and the firewall, that `PeerCredentials` are of the source's peer CA, and that the source accepts the certificate's name and address. A source with `--peer-auto-tls` has no peer CA: use `cetcd snapshot import` instead."
+                "cetcd cannot connect to the source's peer URL {url} ({cause}). Check the route and the firewall, that `PeerCredentials` are of the source's peer CA, and that the source accepts the certificate's name and address. A source with `--peer-auto-tls` has no peer CA: switch its peer URLs to http as the migration guide describes, or use `cetcd import`."
             ),
             format!(
-                "cetcd 无法连接源集群的 peer URL {url}（{cause}）。请检查路由和防火墙、`PeerCredentials` 是否属于源集群的 peer CA，以及源集群是否接受证书中的名称和地址。使用 `--peer-auto-tls` 的源集群没有 peer CA，请改用 `cetcd snapshot import`。"
+                "cetcd 无法连接源集群的 peer URL {url}（{cause}）。请检查路由和防火墙、`PeerCredentials` 是否属于源集群的 peer CA，以及源集群是否接受证书中的名称和地址。使用 `--peer-auto-tls` 的源集群没有 peer CA，请按迁移指南将其 peer URL 改为 http，或改用 `cetcd import`。"
             ),
         ))
     }
@@ -229,7 +292,7 @@ impl Source {
     }
 
     /// The risks of migrating to `spec`, each in English and in Chinese. `until` is when the peer credentials expire.
-    pub fn warnings(&self, spec: &Spec, attachment: &Attachment, until: Timestamp) -> Vec<[String; 2]> {
+    pub fn warnings(&self, spec: &Spec, options: &Options, until: Option<Timestamp>) -> Vec<[String; 2]> {
         let fixed = |texts: [&str; 2]| texts.map(str::to_owned);
         let mut warnings = vec![fixed([
             "etcd changes one voter at a time, so the finish passes through a tie. If the link between the two sides fails then, writes stop until it returns. No acknowledged write is lost.",
@@ -242,7 +305,18 @@ impl Source {
                 format!("源集群分布在 {machines} 个地址上，而所有托管成员都在同一台机器上。完成迁移后，这台机器故障将导致集群不可用；完成之前，这台机器与源集群的一个成员同时故障也可能导致集群不可用。"),
             ]);
         }
-        if self.members.len() == 1 {
+        if !options.no_waiting_learner && self.members.len() <= usize::from(spec.cluster.size) {
+            warnings.push(fixed([
+                "One hosted member waits as a learner until the finish. etcd allows only one learner, so `kubeadm join` and other tools cannot add members until then. --no-waiting-learner (NoWaitingLearner) avoids that.",
+                "有一个托管成员会以 learner 身份等待到完成迁移。etcd 只允许一个 learner，因此在此之前 `kubeadm join` 等工具无法添加成员。可用 --no-waiting-learner（NoWaitingLearner）避免。",
+            ]));
+        }
+        if self.members.len() == 1 && options.no_waiting_learner {
+            warnings.push(fixed([
+                "The source has one member, so a hosted member joins only briefly as a test, and again during the finish. Clients have to move during the finish.",
+                "源集群只有一个成员，因此托管成员只会短暂加入以作测试，到完成迁移时再次加入。客户端必须在完成迁移的过程中切换。",
+            ]));
+        } else if self.members.len() == 1 {
             warnings.push(fixed([
                 "The source has one member, so the hosted member stays a learner and serves no clients before the finish. Clients have to move during the finish.",
                 "源集群只有一个成员，因此托管成员在完成迁移之前一直是 learner，不为客户端提供服务。客户端必须在完成迁移的过程中切换。",
@@ -258,17 +332,42 @@ impl Source {
             "Clients of the source that sync the member list will receive the hosted members' URLs, which they may be unable to reach or trust. Turn syncing off in those clients first.",
             "会同步成员列表的源集群客户端将得到托管成员的 URL，而它们可能无法访问或不信任这些地址。请先在这些客户端中关闭同步。",
         ]));
-        if attachment.auth_enabled {
-            warnings.push(fixed([
-                "Authentication is on. Users and roles carry over, but the source's JWT tokens are not valid on the hosted members, so clients have to log in again.",
-                "源集群已开启认证。用户和角色会保留，但源集群的 JWT 令牌在托管成员上无效，客户端需要重新登录。",
-            ]));
+        warnings.extend(self.patch_warning(&spec.cluster.version));
+        if !options.plain_peers.is_empty() {
+            warnings.push(super::plain::warning(&options.plain_peers));
         }
-        let until = time(until);
-        warnings.push([
-            format!("Finish or abort the migration before {until}, when the peer credentials expire."),
-            format!("peer 凭证将于 {until} 过期，请在此之前完成或中止迁移。"),
-        ]);
+        if let Some(until) = until.map(time) {
+            warnings.push([
+                format!("Finish or abort the migration before {until}, when the peer credentials expire."),
+                format!("peer 凭证将于 {until} 过期，请在此之前完成或中止迁移。"),
+            ]);
+        }
         warnings
+    }
+
+    /// Whether authentication is on.
+    pub fn has_auth(&self) -> bool {
+        !matches!(self.tokens, Tokens::Unused)
+    }
+
+    fn patch_warning(&self, hosted: &EtcdVersion) -> Option<[String; 2]> {
+        let other = self.versions.iter().rfind(|own| *own > hosted || (self.has_auth() && *own != hosted))?;
+        let [age, age_zh] = if other > hosted { ["an older", "较旧"] } else { ["a newer", "较新"] };
+        let [risk, risk_zh] = if self.has_auth() {
+            [
+                "Authentication is on and patches check permissions differently, so one side can drop transactions that the other acknowledged. The finish is then refused.",
+                "源集群已开启认证，而各补丁版本的权限检查不同，一方可能丢弃另一方已确认的事务。届时将无法完成迁移。",
+            ]
+        } else {
+            ["They lack the fixes of the later patch.", "托管成员缺少后续补丁版本的修复。"]
+        };
+        Some([
+            format!(
+                "The source runs etcd {other}, but the hosted members use {hosted}, {age} patch. {risk} To avoid that, install {other} on the cetcd server and choose it with --version (EtcdVersion)."
+            ),
+            format!(
+                "源集群运行 etcd {other}，而托管成员使用{age_zh}的补丁版本 {hosted}。{risk_zh}如需避免，请在 cetcd 服务器上安装 {other}，并用 --version（EtcdVersion）选择它。"
+            ),
+        ])
     }
 }

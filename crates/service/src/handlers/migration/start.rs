@@ -6,17 +6,18 @@ use cetcd_api::{
     Effect, Error,
     actions::{StartEtcdMigration, StartEtcdMigrationRequest, StartEtcdMigrationResponse},
 };
+use cetcd_cluster::ClientUrl;
 use cetcd_core::{
     EtcdVersion, Instance, InstanceId, Task,
     external::network::Allowed,
     instance::{ClusterSpec, DEFAULT_DISK_SIZE_GB, DEFAULT_SIZE, Spec},
-    migration::{Goal, Migration},
+    migration::{Goal, Migration, Options},
     task::TaskKind,
     tuning::Tuning,
 };
 use cetcd_store::{Compare, migration, records, user_ca};
 
-use super::{denied, invalid, peers::Peers, preflight::Source, unfit};
+use super::{denied, invalid, peers::Peers, plain, preflight::Source, tokens, unfit};
 use crate::{
     Context, Handler, Service,
     changes::admission::Intent,
@@ -46,10 +47,21 @@ impl Handler<StartEtcdMigration> for Service {
         let peer_address = self.peer_address(request.peer_address.as_deref(), in_pods)?;
         let ports = peer_address.map_or(0, |_| usize::from(wanted.spec.cluster.size));
         self.require_peer_ports(&known, ports)?;
-        let peers = Peers::read(&request.peer_credentials, peer_address, context.now)?;
+        let networks = plain::requested_networks(&request)?;
+        let mut options = Options {
+            metrics_urls: metrics_urls(&request)?,
+            quota_bytes: request.source_quota_bytes,
+            ..Options::default()
+        };
+        let mut peers = Peers::read(request.peer_credentials.as_ref(), peer_address, context.now)?;
         let client_ca = request.client_ca.as_ref().map(|ca| self.requested_ca(context, ca, "ClientCa")).transpose()?;
 
-        let source = self.read_source(&known, attachment).await?;
+        let source = self.read_source(&known, attachment, &options).await?;
+        let is_plain = request.plain_peers == Some(true);
+        plain::require_scheme(&source, is_plain, in_pods)?;
+        options.no_waiting_learner = request.no_waiting_learner.unwrap_or(source.has_separate_http);
+        let jwt_key = request.jwt_key.as_deref().filter(|key| !key.is_empty());
+        peers.credentials.jwt = self.jwt_key(&source.tokens, jwt_key, context.now)?;
         let version = self.joining_version(&source, request.etcd_version.as_deref(), in_pods)?;
         wanted.spec.cluster.version = version.clone();
         wanted.spec.requests.credentials.user_ca = client_ca.is_some();
@@ -61,11 +73,16 @@ impl Handler<StartEtcdMigration> for Service {
         if !in_pods && !source.is_on_loopback() && peer_address.is_none_or(|address| address.is_loopback()) {
             return Err(needs_peer_address());
         }
+        let about_v2 = self.v2_warning(context, &known).await;
         let trial = peers.trial(id, &version, peer_address, context.now)?;
         self.greet_peers(&known, &source, &peers.credentials.ca, trial).await?;
+        if is_plain {
+            options.plain_peers = self.peer_networks(&known.account, &source, peer_address, networks).await?;
+        }
 
-        let warnings = source.warnings(&wanted.spec, attachment, peers.until);
-        let warnings = warnings.into_iter().map(|texts| context.language.of(texts)).collect();
+        let mut warnings = source.warnings(&wanted.spec, &options, peers.until);
+        warnings.extend(tokens::warning(&source.tokens, jwt_key.is_some()));
+        let warnings = warnings.into_iter().map(|texts| context.language.of(texts)).chain(about_v2).collect();
         let response = StartEtcdMigrationResponse { etcd_version: version.to_string(), warnings };
         if request.check_only == Some(true) {
             return Ok(response);
@@ -83,11 +100,21 @@ impl Handler<StartEtcdMigration> for Service {
             let generation = current.value.generation + 1;
             let mut instance = Instance { generation, ..wanted.clone() };
             instance.spec.meta = current.value.spec.meta.clone();
-            let open = Migration { generation, source: attachment.clone(), goal: Goal::Join, peer_address };
+            let mut open = Migration {
+                generation,
+                source: attachment.clone(),
+                goal: Goal::Join,
+                peer_address,
+                options: options.clone(),
+            };
+            open.source.auth_enabled = source.has_auth();
             instance.spec.requests.migration = Some(Box::new(open));
             let (_, txn) = self.admit(context, *gate, &instance.spec)?;
             let task = Task::accepted(self.entropy.uuid(), TaskKind::StartMigration, &instance, context.now);
+            let snapshot = format!("migration-{generation}-{}", context.now.strftime("%Y%m%dT%H%M%SZ"));
             let mut txn = txn
+                .when(Compare::absent(records::snapshot_key(id, &snapshot)))
+                .then(self.request_snapshot(context, &instance, snapshot))
                 .when(Compare::absent(records::task_key(&task)))
                 .then(records::put_instance(&instance))
                 .then(records::put_task(&task))
@@ -166,7 +193,8 @@ impl Service {
         Ok(Some(address.to_canonical()))
     }
 
-    /// The requested version, or the newest of the source's minor version. An installed one is preferred.
+    /// The requested version, or the newest of the source's minor version. An installed one is preferred, but with
+    /// authentication on, the source's own patch comes first.
     fn joining_version(&self, source: &Source, given: Option<&str>, in_pods: bool) -> Result<EtcdVersion, Error> {
         let (installed, offered) = if in_pods {
             (Vec::new(), self.images.clone())
@@ -176,8 +204,8 @@ impl Service {
         let (major, minor) = (source.version.major, source.version.minor);
         if in_pods && !source.version.at_least(3, 5) {
             return Err(unfit(
-                "A migration to Kubernetes needs etcd 3.5 or later, because older members cannot pass the source's check of their pod addresses. Upgrade the source, or use `cetcd snapshot import`.",
-                "迁移到 Kubernetes 需要 etcd 3.5 或更高版本，因为更早版本的成员无法通过源集群对其 Pod 地址的检查。请升级源集群，或改用 `cetcd snapshot import`。",
+                "A migration to Kubernetes needs etcd 3.5 or later, because older members cannot pass the source's check of their pod addresses. Upgrade the source, or use `cetcd import`.",
+                "迁移到 Kubernetes 需要 etcd 3.5 或更高版本，因为更早版本的成员无法通过源集群对其 Pod 地址的检查。请升级源集群，或改用 `cetcd import`。",
             ));
         }
         let candidates = match given {
@@ -185,13 +213,27 @@ impl Service {
             None => offered,
         };
         let fitting = candidates.into_iter().filter(|version| (version.major, version.minor) == (major, minor));
-        fitting.max_by_key(|version| (installed.contains(version), version.clone())).ok_or_else(|| {
+        let is_needed = |version: &EtcdVersion| source.has_auth() && source.versions.contains(version);
+        fitting.max_by_key(|version| (is_needed(version), installed.contains(version), version.clone())).ok_or_else(|| {
             unfit(
                 format!("The source runs etcd {major}.{minor}, and hosted members must join with the same minor version. Choose or install one of it (see `cetcd versions`), and upgrade after the migration."),
                 format!("源集群运行的是 etcd {major}.{minor}，托管成员必须以相同的次版本加入。请选择或安装该次版本（见 `cetcd versions`），迁移完成后再升级。"),
             )
         })
     }
+}
+
+fn metrics_urls(request: &StartEtcdMigrationRequest) -> Result<Vec<String>, Error> {
+    let read = |text: &String| {
+        let url = text.strip_suffix("/metrics").unwrap_or(text).parse::<ClientUrl>();
+        url.map(|url| url.to_string()).map_err(|error| {
+            invalid(
+                format!("`MetricsUrls` must be URLs such as http://192.0.2.1:2381: {error}."),
+                format!("`MetricsUrls` 必须是形如 http://192.0.2.1:2381 的 URL：{error}。"),
+            )
+        })
+    };
+    request.metrics_urls.iter().flatten().map(read).collect()
 }
 
 fn require_effects(context: &Context, id: &InstanceId, request: &StartEtcdMigrationRequest) -> Result<(), Error> {

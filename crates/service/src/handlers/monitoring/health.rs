@@ -39,8 +39,12 @@ impl Handler<DescribeEtcdHealth> for Service {
             hibernation: self.hibernation_state(&instance),
             final_backup_complete: backup.as_ref().map(|backup| backup.is_complete),
             final_backup: backup.map(|backup| backup.snapshot.name.clone()),
+            main_condition: condition::worst(&conditions).map(|worst| worst.kind.as_str().to_owned()),
             conditions: Some(
-                conditions.iter().map(|condition| shown(context, &instance, condition, step.as_ref())).collect(),
+                conditions
+                    .iter()
+                    .map(|condition| shown(context, &instance, condition, &conditions, step.as_ref()))
+                    .collect(),
             ),
             activity: self.view.status(&instance.id).and_then(|status| Some(doing(context, status.activity.as_ref()?))),
             stale_since: self.stale_since(&instance).map(time),
@@ -114,7 +118,7 @@ impl Service {
     }
 
     /// Returns `None` if the status is out of date: a destructive command must not be suggested on old evidence.
-    fn next_step(&self, instance: &Instance, now: Timestamp) -> Option<NextStep> {
+    pub fn next_step(&self, instance: &Instance, now: Timestamp) -> Option<NextStep> {
         let status = self.view.status(&instance.id).filter(|_| self.stale_since(instance).is_none())?;
         let (task, snapshots) = (self.changing_task(&instance.id), self.view.snapshots_of(&instance.id));
         let usable = snapshots.iter().filter(|one| one.is_restorable_with(&instance.spec.cluster.version));
@@ -148,15 +152,24 @@ fn doing(context: &Context, activity: &Activity) -> EtcdActivity {
     }
 }
 
-fn shown(context: &Context, instance: &Instance, condition: &Condition, step: Option<&NextStep>) -> EtcdCondition {
+fn shown(
+    context: &Context,
+    instance: &Instance,
+    condition: &Condition,
+    all: &[Condition],
+    step: Option<&NextStep>,
+) -> EtcdCondition {
     let is_external = !instance.spec.hosting.is_hosted();
-    let advice = match step.filter(|step| step.answers(condition.kind)) {
+    let cause = condition::cause_of(condition, all);
+    let kind = cause.unwrap_or(condition).kind;
+    let advice = match step.filter(|step| step.answers(kind)) {
         Some(step) => context.language.of(step.advice(&instance.id)),
-        None => condition::for_instance(context.language.of(condition.kind.advice_for(is_external)), &instance.id),
+        None => condition::for_instance(context.language.of(kind.advice_for(is_external)), &instance.id),
     };
     EtcdCondition {
         kind: condition.kind.as_str().to_owned(),
         holds: condition.holds,
+        caused_by: cause.map(|cause| cause.kind.as_str().to_owned()),
         reason: context.text(&condition.reason),
         since: time(condition.since),
         advice: if condition.holds { String::new() } else { advice },

@@ -130,6 +130,7 @@ fn rule(state: &State, plan: &Step) -> Result<(), &'static str> {
         Action::RetireMember { .. }
         | Action::AbandonMember { .. }
         | Action::ApplyObjects
+        | Action::AssignResources { .. }
         | Action::RequestEmergencyBackup
         | Action::RecordAddresses { .. } => must(false, "it has an orchestrator"),
         Action::DropMember { ordinal } => {

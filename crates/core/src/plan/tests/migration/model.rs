@@ -1,10 +1,11 @@
 //! A cluster with a source and hosted members. It does whatever the planner decides, and panics if that is unsafe.
 
-use std::{collections::BTreeMap, net::SocketAddr};
+use std::{cmp::Ordering, collections::BTreeMap, net::SocketAddr};
 
 use crate::{
     Instance, Status,
     action::Action,
+    divergence::{Comparison, Party},
     external::{Attachment, ExternalMember, ExternalStatus},
     membership,
     migration::{self, Exposed, Goal, Migration, MigrationStep, ObservedSource, SourceContact},
@@ -49,8 +50,10 @@ pub struct Model {
     source_size: usize,
     peers: Vec<Peer>,
     hosted: BTreeMap<u32, Hosted>,
-    leader: u64,
-    next_id: u64,
+    pub leader: u64,
+    pub next_id: u64,
+    /// The members that the source has promoted.
+    supervised: Vec<u64>,
     faults_left: u8,
 }
 
@@ -64,7 +67,10 @@ fn client_url(id: u64) -> String {
 
 fn record(ordinal: u8) -> MemberRecord {
     let address = SocketAddr::from(([192, 0, 2, 10], 32_000 + u16::from(ordinal)));
-    MemberRecord { exposed: Some(Exposed { listen: address, advertised: address }), ..testing::member(ordinal) }
+    MemberRecord {
+        exposed: Some(Exposed { listen: address, advertised: address, plain: None }),
+        ..testing::member(ordinal)
+    }
 }
 
 impl Model {
@@ -80,7 +86,13 @@ impl Model {
             restore_tests: None,
         };
         let mut instance = testing::instance(size);
-        let open = Migration { generation: 1, source: attachment, goal: Goal::Join, peer_address: None };
+        let open = Migration {
+            generation: 1,
+            source: attachment,
+            goal: Goal::Join,
+            peer_address: None,
+            options: migration::Options::default(),
+        };
         instance.spec.requests.migration = Some(Box::new(open));
         let external = |id: u64| ExternalMember {
             ordinal: u32::try_from(id).unwrap(),
@@ -107,6 +119,7 @@ impl Model {
             peers,
             hosted: BTreeMap::new(),
             leader: 1,
+            supervised: Vec::new(),
             next_id: FIRST_HOSTED_ID,
             faults_left: 2,
         }
@@ -202,7 +215,8 @@ impl Model {
             self.voters().filter(|id| is_source(*id)).partition(|id| self.link != Link::Down && self.serves(*id));
         let is_reached = |peer: &&Peer| peer.learner && self.is_up(peer.id) && self.link == Link::Up && !up.is_empty();
         ObservedSource {
-            reaches: self.peers.iter().filter(is_reached).map(|peer| peer.id).collect(),
+            reaches: self.peers.iter().filter(is_reached).map(|peer| peer.id).chain(self.supervised.clone()).collect(),
+            voting: self.supervised.clone(),
             serving: up.iter().map(|&id| SourceContact { url: client_url(id), id, leads: self.leader == id }).collect(),
             error: (!down.is_empty()).then(|| "timed out".to_owned()),
             down,
@@ -213,12 +227,16 @@ impl Model {
     pub fn observed(&self) -> Observed {
         let source = self.observe_source();
         let is_listed = !source.serving.is_empty() || self.voters().any(|id| !is_source(id) && self.serves(id));
+        let party = |id| Party { id, learner: false };
+        let matching = |id: &u64| Comparison { parties: [party(*id), party(1)], order: Some(Ordering::Equal) };
+        let mut comparisons = crate::testing::matching_learners(&self.peers);
+        comparisons.extend(self.supervised.iter().map(matching));
         Observed {
             credentials: true,
             installed: true,
             members: self.status.members.iter().map(|record| self.observe_member(record)).collect(),
             membership: is_listed.then(|| self.peers.clone()),
-            comparisons: crate::testing::matching_learners(&self.peers),
+            comparisons,
             endpoint: ObservedEndpoint {
                 serving: self.backends.is_some(),
                 routed: self.backends.is_some(),
@@ -253,7 +271,7 @@ impl Model {
             self.elect();
             let is_forced = self.is_blocked();
             assert!(is_forced || !had_quorum || self.has_quorum(), "{action:?} costs the quorum in {before}");
-            if self.goal() != Goal::Finish {
+            if self.goal() != Goal::Finish && self.supervised.is_empty() {
                 let source = self.voters().filter(|id| is_source(*id)).count();
                 let is_majority = source >= quorum(self.voters().count());
                 assert!(source == self.source_size && is_majority, "{action:?} weakens the source in {before}");
@@ -353,6 +371,14 @@ impl Model {
     fn note_vote(&mut self, ordinal: u32, is_confirmed: bool) {
         let record = self.status.members.iter_mut().find(|record| record.ordinal == ordinal).unwrap();
         record.identity.as_mut().unwrap().learner = !is_confirmed;
+    }
+
+    /// Promotes the running learner, as the supervisor of k3s does.
+    pub fn supervise(&mut self) {
+        if let Some(peer) = self.peers.iter_mut().find(|peer| peer.learner && peer.started) {
+            peer.learner = false;
+            self.supervised.push(peer.id);
+        }
     }
 
     /// Checks a migration that has ended or converged.

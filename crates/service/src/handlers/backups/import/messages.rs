@@ -40,8 +40,10 @@ pub(super) fn file(error: &FileError) -> Error {
     match error {
         FileError::Empty => refused(format!("The file is empty. {create}"), format!("文件为空。{create_zh}")),
         FileError::Foreign => refused(
-            format!("The file is not an etcd snapshot, or a gzip, zip or tar file that contains one. {create}"),
-            format!("该文件既不是 etcd 快照，也不是包含快照的 gzip、zip 或 tar 文件。{create_zh}"),
+            format!(
+                "The file is not an etcd snapshot, or a gzip, zlib, zstd, xz, zip or tar file that contains one. {create}"
+            ),
+            format!("该文件既不是 etcd 快照，也不是包含快照的 gzip、zlib、zstd、xz、zip 或 tar 文件。{create_zh}"),
         ),
         FileError::NotEtcd => refused(
             format!("The file is a bbolt database, but not one of etcd. {create}"),
@@ -63,6 +65,18 @@ pub(super) fn file(error: &FileError) -> Error {
         FileError::Damaged(reason) => {
             refused(format!("The file is damaged: {reason}. {again}"), format!("文件已损坏：{reason}。{again_zh}"))
         }
+        FileError::Torn(reason) => refused(
+            format!(
+                "The file is damaged: {reason}. This happens if a database was copied while etcd was writing. Stop etcd and copy it again, or use `etcdctl snapshot save`."
+            ),
+            format!(
+                "文件已损坏：{reason}。在 etcd 写入期间复制数据库会导致此问题。请停止 etcd 后重新复制，或使用 `etcdctl snapshot save`。"
+            ),
+        ),
+        FileError::Padded(bytes) => refused(
+            format!("The file continues far beyond the {bytes} bytes that the database's header states. {again}"),
+            format!("文件的长度远超数据库头部声明的 {bytes} 字节。{again_zh}"),
+        ),
         FileError::DatabaseTooLarge(LARGEST_QUOTA) => refused(
             "The database is larger than the limit of 8 GiB. Compact and defragment the source, then take a new snapshot.",
             "数据库超过 8 GiB 的上限。请先对源集群进行压缩和碎片整理，再重新创建快照。",
@@ -174,8 +188,42 @@ pub(super) fn warnings(summary: &Summary, spec: &Spec, language: Language) -> Ve
     if !summary.had_checksum {
         warn(
             "MayLackLastWrites",
-            "The file is a copy of a member's database. It may lack the last writes, because the WAL is not replayed, and it has no checksum. If the source still runs, prefer `etcdctl snapshot save`.",
-            "该文件是成员数据库的副本：由于不会重放 WAL，它可能缺少最后的写入，并且没有校验和。如果源集群仍在运行，建议使用 `etcdctl snapshot save`。",
+            "The file is a copy of a member's database. It may lack the last writes, because the WAL is not replayed, and it has no checksum. If etcd was running during the copy, old keys may be missing too, so compare the number of keys. If the source still runs, prefer `etcdctl snapshot save`.",
+            "该文件是成员数据库的副本：由于不会重放 WAL，它可能缺少最后的写入，并且没有校验和。如果复制时 etcd 正在运行，较早的键也可能丢失，请核对键的数量。如果源集群仍在运行，建议使用 `etcdctl snapshot save`。",
+        );
+    }
+    if let Some(entries) = summary.wal_lead() {
+        let start = "etcd --data-dir COPY --force-new-cluster";
+        warn(
+            "WalAhead",
+            &format!(
+                "The WAL is {entries} entries ahead of the database, and their writes were not imported. To keep them, run `{start}` on a copy of the data directory, and import a snapshot of that etcd instead."
+            ),
+            &format!(
+                "WAL 比数据库多 {entries} 个条目，其中的写入未被导入。若要保留它们，请对数据目录的副本运行 `{start}`，并改为导入该 etcd 的快照。"
+            ),
+        );
+    }
+    if summary.raft.has_v2_data() {
+        warn(
+            "V2DataLeftOut",
+            "The source has v2 keys or users, which are left out. Hosted instances do not serve the v2 API. Keep the source until its clients have moved to the v3 API.",
+            "源集群中的 v2 键或用户未被导入，托管实例不提供 v2 API。请保留源集群，直到其客户端切换到 v3 API。",
+        );
+    } else if summary.census.is_some_and(|census| census.keys == 0) {
+        warn(
+            "NoKeys",
+            "The file has no keys. If the source's clients use the v2 API, its v2 keys are left out, because no snapshot or database file contains them.",
+            "文件中没有任何键。如果源集群的客户端使用 v2 API，其 v2 键不会被导入，因为快照和数据库文件都不包含它们。",
+        );
+    }
+    if let Some(revision) = summary.census.and_then(|census| census.missing_revision) {
+        warn(
+            "RevisionGap",
+            &format!(
+                "The snapshot matches its checksum, but lacks revision {revision}. The source itself may have lost keys."
+            ),
+            &format!("快照与其校验和一致，但缺少版本号 {revision}。源集群本身可能已丢失部分键。"),
         );
     }
     if !summary.alarms.is_empty() {

@@ -133,6 +133,9 @@ impl Files {
     /// The files have the same names as in a member's own `tls` directory.
     fn add_tls(&mut self, member: &MemberSpec) {
         let all = &member.certificates;
+        if let Some(jwt) = &all.jwt {
+            self.add(format!("{}/tls/jwt.key", member.name()), jwt.key.as_str());
+        }
         for (file, content) in [
             ("ca.crt", all.ca.as_bytes()),
             ("peer-ca.crt", all.peer_ca.as_bytes()),

@@ -23,17 +23,11 @@ pub(super) fn member(spec: &MemberSpec, site: &ProcessSite) -> Takeover {
     }
     let text = unit(&format!("etcd member {name}"), &conditions, &settings, site, &site.arguments);
 
-    let (scheme, credentials) = if spec.run.security.https {
-        ("https", " --cacert client/ca.crt --cert client/client.crt --key client/client.key")
-    } else {
-        ("http", "")
-    };
-    let etcdctl = word(&site.program.with_file_name("etcdctl"));
     let restart = vec![
         // The brackets keep the pattern from matching a shell or sudo that runs this command.
         format!("pkill -f '[-]-name={name} '"),
         format!("systemctl enable --now {name}"),
-        format!("ETCDCTL_API=3 {etcdctl} --endpoints {scheme}://{}{credentials} endpoint health", spec.client),
+        health_check(spec, site),
     ];
     let install = ["server.crt", "peer.crt"].map(|file| {
         let [staged, target] = [format!("{file}.new"), file.to_owned()].map(|to| word(&site.dir.join("tls").join(to)));
@@ -45,6 +39,18 @@ pub(super) fn member(spec: &MemberSpec, site: &ProcessSite) -> Takeover {
         restart,
         install: install.into(),
     }
+}
+
+/// Without a client certificate, etcdctl would need root's password. `/health` needs no login.
+fn health_check(spec: &MemberSpec, site: &ProcessSite) -> String {
+    let (security, address) = (spec.run.security, spec.client);
+    if security.https && security.client_cert_auth {
+        let etcdctl = word(&site.program.with_file_name("etcdctl"));
+        let credentials = "--cacert client/ca.crt --cert client/client.crt --key client/client.key";
+        return format!("ETCDCTL_API=3 {etcdctl} --endpoints https://{address} {credentials} endpoint health");
+    }
+    let (scheme, ca) = if security.https { ("https", " --cacert client/ca.crt") } else { ("http", "") };
+    format!("curl -fsS --noproxy '*' --max-time 5 --retry 3 --retry-connrefused{ca} '{scheme}://{address}/health'")
 }
 
 /// The paths and texts of the units that serve the instance's addresses with etcd's own TCP proxy.

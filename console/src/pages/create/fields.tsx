@@ -1,18 +1,21 @@
-// The wizard's steps: fields only; what is right is known by the schema.
+// The fields of the form that creates an instance. The server's schema validates them.
 
+import { useFeature } from '../../api/features'
 import type { EtcdSubnet } from '../../api/types'
 import type { Problem } from '../../api/validate'
 import { useT } from '../../i18n'
 import { Field } from '../../ui/Field'
-import { Select } from '../../ui/Select'
-import { Alert } from '../../ui/Notice'
 import { Input, Textarea } from '../../ui/Input'
+import { Alert } from '../../ui/Notice'
+import { Prose } from '../../ui/Prose'
+import { Select } from '../../ui/Select'
 import { Checkbox } from '../../ui/td'
+import { allowsEveryone, parseNetworks } from '../connect/networks'
 import { OwnCa } from '../OwnCa'
 import { PrometheusChoice } from '../PrometheusChoice'
 import { SubnetChoice } from '../SubnetChoice'
 import { DuplicateName } from './DuplicateName'
-import { SIZES, type Draft } from './request'
+import { type Draft, SIZES } from './request'
 
 interface Props {
   draft: Draft
@@ -25,57 +28,94 @@ interface Offered {
   installed: boolean
 }
 
-export function ClusterStep({ draft, set, problem, offered }: Props & { offered: Offered[] }) {
+export function BasicFields({ draft, set, problem }: Props) {
   const t = useT()
+  const hasNetworks = useFeature('CustomNetworks')
+  const canOpen = useFeature('PublicAddress')
   return (
     <>
       <Field label={t('form.name')} hint={t('create.nameHint')} problem={problem('Name')} required>
         {(control) => <Input {...control} value={draft.name} onChange={(name) => set({ name })} autoFocus />}
       </Field>
       <DuplicateName name={draft.name} />
-      <div className="row">
-        <Field label={t('column.version')} hint={t('create.versionHint')} problem={problem('EtcdVersion')} required>
+      <Field label={t('form.size')} hint={t('create.sizeHint')} problem={problem('Size')} required>
+        {(control) => (
+          <Select
+            {...control}
+            value={String(draft.size)}
+            onChange={(size) => set({ size: Number(size) })}
+            choices={SIZES.map((size) => ({
+              value: String(size),
+              label: t('create.survives', { size, lost: Math.floor((size - 1) / 2) }),
+            }))}
+          />
+        )}
+      </Field>
+      <Field label={t('create.who')} hint={draft.https && draft.clientCertAuth && t('create.whoHint')}>
+        {(control) => (
+          <Select
+            {...control}
+            value={draft.networks === undefined ? 'private' : 'networks'}
+            onChange={(who) => set({ networks: who === 'private' ? undefined : '' })}
+            choices={[
+              { value: 'private', label: t(hasNetworks ? 'create.whoVpc' : 'create.whoLocal') },
+              { value: 'networks', label: t('create.whoNetworks'), disabled: !canOpen },
+            ]}
+          />
+        )}
+      </Field>
+      {draft.networks !== undefined && (
+        <Field
+          label={t('networks.title')}
+          hint={<Prose text={t('networks.hint')} />}
+          problem={problem('AllowedNetworks')}
+          required
+        >
           {(control) => (
-            <Select
+            <Textarea
               {...control}
-              value={draft.version}
-              onChange={(version) => set({ version })}
-              choices={offered.map(({ version, installed }) => ({
-                value: version,
-                label: installed ? version : t('create.downloaded', { version }),
-              }))}
+              value={draft.networks ?? ''}
+              onChange={(networks) => set({ networks })}
+              rows={2}
+              spellCheck={false}
             />
           )}
         </Field>
-        <Field label={t('form.size')} hint={t('create.sizeHint')} problem={problem('Size')} required>
-          {(control) => (
-            <Select
-              {...control}
-              value={String(draft.size)}
-              onChange={(size) => set({ size: Number(size) })}
-              choices={SIZES.map((size) => ({
-                value: String(size),
-                label: t('create.survives', { size, lost: Math.floor((size - 1) / 2) }),
-              }))}
-            />
-          )}
-        </Field>
-      </div>
+      )}
+      {allowsEveryone(parseNetworks(draft.networks ?? '')) && (
+        <Alert theme="warning" role="status" message={t('networks.everyone')} />
+      )}
+    </>
+  )
+}
+
+export function ClusterFields({ draft, set, problem, offered }: Props & { offered: Offered[] }) {
+  const t = useT()
+  return (
+    <>
+      <Field label={t('column.version')} hint={t('create.versionHint')} problem={problem('EtcdVersion')} required>
+        {(control) => (
+          <Select
+            {...control}
+            value={draft.version}
+            onChange={(version) => set({ version })}
+            choices={offered.map(({ version, installed }) => ({
+              value: version,
+              label: installed ? version : t('create.downloaded', { version }),
+            }))}
+          />
+        )}
+      </Field>
       <Field label={t('form.description')} problem={problem('Description')}>
         {(control) => (
-          <Textarea
-            {...control}
-            value={draft.description}
-            onChange={(description) => set({ description })}
-            rows={2}
-          />
+          <Textarea {...control} value={draft.description} onChange={(description) => set({ description })} rows={2} />
         )}
       </Field>
     </>
   )
 }
 
-export function NetworkStep({ draft, set, problem, subnets }: Props & { subnets: EtcdSubnet[] }) {
+export function NetworkFields({ draft, set, problem, subnets }: Props & { subnets: EtcdSubnet[] }) {
   const t = useT()
   const vpcs = [...new Set(subnets.map((subnet) => subnet.VpcId))]
   const inVpc = subnets.filter((subnet) => subnet.VpcId === draft.vpc)
@@ -130,32 +170,11 @@ export function NetworkStep({ draft, set, problem, subnets }: Props & { subnets:
         onChange={(chosen) => set({ subnets: chosen })}
         problem={problem('SubnetIds')}
       />
-      <div className="row">
-        <Field
-          label={t('form.domains')}
-          hint={t('create.domainsHint')}
-          problem={problem('AdvancedSettings.CustomDomains')}
-        >
-          {(control) => (
-            <Input
-              {...control}
-              value={draft.domains}
-              onChange={(domains) => set({ domains })}
-              placeholder="*.example.com"
-            />
-          )}
-        </Field>
-        <Field label={t('form.ips')} hint={t('create.ipsHint')} problem={problem('AdvancedSettings.CustomIPs')}>
-          {(control) => (
-            <Input {...control} value={draft.ips} onChange={(ips) => set({ ips })} placeholder="192.0.2.1" />
-          )}
-        </Field>
-      </div>
     </>
   )
 }
 
-export function OptionsStep({ draft, set, problem }: Props) {
+export function OptionFields({ draft, set, problem }: Props) {
   const t = useT()
   const backup = 'AdvancedSettings.BackupSettings'
   return (
@@ -177,6 +196,27 @@ export function OptionsStep({ draft, set, problem }: Props) {
       </div>
       {!draft.https && <Alert theme="warning" message={t('create.plainHint')} />}
       {draft.https && <OwnCa value={draft.ca} onChange={(ca) => set({ ca })} problem={problem} />}
+      <div className="row">
+        <Field
+          label={t('form.domains')}
+          hint={t('create.domainsHint')}
+          problem={problem('AdvancedSettings.CustomDomains')}
+        >
+          {(control) => (
+            <Input
+              {...control}
+              value={draft.domains}
+              onChange={(domains) => set({ domains })}
+              placeholder="*.example.com"
+            />
+          )}
+        </Field>
+        <Field label={t('form.ips')} hint={t('create.ipsHint')} problem={problem('AdvancedSettings.CustomIPs')}>
+          {(control) => (
+            <Input {...control} value={draft.ips} onChange={(ips) => set({ ips })} placeholder="192.0.2.1" />
+          )}
+        </Field>
+      </div>
       <div className="row">
         <Field label={t('compaction.mode')}>
           {(control) => (
@@ -206,7 +246,11 @@ export function OptionsStep({ draft, set, problem }: Props) {
         </Field>
       </div>
       <div className="row">
-        <Field label={t('form.backupInterval')} hint={t('create.backupHint')} problem={problem(`${backup}.BackupInterval`)}>
+        <Field
+          label={t('form.backupInterval')}
+          hint={t('create.backupHint')}
+          problem={problem(`${backup}.BackupInterval`)}
+        >
           {(control) => (
             <Input
               {...control}
@@ -227,13 +271,7 @@ export function OptionsStep({ draft, set, problem }: Props) {
           )}
         </Field>
         <Field label={t('form.diskSize')} hint={t('create.diskHint')} problem={problem('DiskSize')}>
-          {(control) => (
-            <Input
-              {...control}
-              value={draft.diskSize}
-              onChange={(diskSize) => set({ diskSize })}
-            />
-          )}
+          {(control) => <Input {...control} value={draft.diskSize} onChange={(diskSize) => set({ diskSize })} />}
         </Field>
       </div>
       <PrometheusChoice

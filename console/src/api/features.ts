@@ -1,0 +1,10 @@
+import { useRead } from './queries'
+
+type Feature = 'Billing' | 'CustomNetworks' | 'CustomRegions' | 'PublicAddress'
+
+/** Whether the server has a feature configured. A user who may not ask is shown every feature. */
+export function useFeature(feature: Feature): boolean {
+  const { data, errorUpdateCount } = useRead('DescribeEtcdRegions', {}, { staleTime: Number.POSITIVE_INFINITY })
+  const gates = data?.Regions?.[0]?.FeatureGates
+  return gates ? JSON.parse(gates)[feature] !== false : errorUpdateCount > 0
+}

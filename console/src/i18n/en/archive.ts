@@ -1,0 +1,42 @@
+// The WAL archive and point-in-time recovery.
+
+export const archive = {
+  'archive.title': 'Point-in-time recovery',
+  'archive.hint':
+    'The WAL archive copies every write to backup storage. With it, you can restore any moment, see who changed a key, and undo changes.',
+  'archive.enable': 'Turn on archiving',
+  'archive.disable': 'Turn off archiving',
+  'archive.disableHint': 'New writes will not be archived. Earlier moments stay restorable until their retention ends.',
+  'archive.retention': 'Change days to keep',
+  'archive.days': 'Days to keep',
+  'archive.cost':
+    'A busy instance uploads more than once a second by default. Object storage may charge for each request.',
+  'archive.shortens': 'Older moments will be deleted from the archive. This cannot be undone.',
+  'archive.restore': 'Restore a moment',
+  'archive.window': 'Archived period:',
+  'archive.spans': 'Restorable',
+  'archive.gaps': 'Gaps (not restorable)',
+  'archive.revisions': 'revisions {first} to {last}',
+  'archive.spool': 'Waiting for upload',
+  'archive.verify': 'Verify archive',
+  'archive.verifying': 'Downloading and checking every object in the archive…',
+  'archive.verified': 'Intact segments: {segments}. Intact bases: {bases}. Problems: {problems}.',
+  'archive.recovers':
+    'The WAL archive is newer than the survivors and will be restored instead. It has the writes until:',
+  'archive.skip': 'Ignore the WAL archive, even if it has newer writes',
+  'archive.needed': 'This needs the WAL archive, which records changes from the time you turn it on.',
+  'archiver.disabled': 'Off',
+  'archiver.starting': 'Starting',
+  'archiver.archiving': 'Archiving',
+  'archiver.failing': 'Failing',
+  'archiver.idle': 'Idle',
+  'moment.label': 'Go back to',
+  'moment.zone': 'Time zone: {zone}.',
+  'moment.kind.Time': 'A time',
+  'moment.kind.Revision': 'A revision',
+  'moment.kind.Latest': 'The latest archived write',
+  'moment.kind.BeforeDeleteOf': 'Before a key was deleted',
+  'moment.field.Time': 'Time',
+  'moment.field.Revision': 'Revision',
+  'moment.field.BeforeDeleteOf': 'Deleted key',
+}

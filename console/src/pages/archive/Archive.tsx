@@ -1,0 +1,99 @@
+// The state of an instance's WAL archive, and its controls.
+
+import { useState } from 'react'
+import { useArchive } from '../../api/queries'
+import type { DescribeEtcdArchiveResponse, EtcdArchiveSpan } from '../../api/types'
+import { useT } from '../../i18n'
+import { Prose } from '../../ui/Prose'
+import { Failure } from '../../ui/States'
+import { Status } from '../../ui/Status'
+import { ExactTime, Time } from '../../ui/Time'
+import { Button } from '../../ui/td'
+import { Warnings } from '../../ui/Warnings'
+import { useShownInstance } from '../instance/context'
+import { bytes } from '../snapshots/backups'
+import { DisableArchive, EnableArchive, VerifyArchive } from './dialogs'
+import { RestoreMoment } from './RestoreMoment'
+
+export function Archive() {
+  const t = useT()
+  const instance = useShownInstance()
+  const id = instance.InstanceId
+  const read = useArchive(id)
+  const [doing, setDoing] = useState<'enable' | 'disable' | 'verify' | 'restore'>()
+  const close = () => setDoing(undefined)
+  // After a failed refresh the last answer is out of date.
+  const archive = read.error ? undefined : read.data
+  const isOn = archive?.State !== 'disabled'
+  const button = (what: typeof doing, text: string) => (
+    <Button size="small" variant="outline" onClick={() => setDoing(what)}>
+      {text}
+    </Button>
+  )
+  return (
+    <section className="card stack" aria-labelledby="archive">
+      <div className="bar">
+        <h2 id="archive">{t('archive.title')}</h2>
+        {archive && <Status of="archiver" value={archive.State} />}
+      </div>
+      {read.error && <Failure error={read.error} retry={() => void read.refetch()} />}
+      {archive && (
+        <>
+          {!isOn && <p className="quiet">{t('archive.hint')}</p>}
+          <Warnings texts={[archive.Message].filter(Boolean)} />
+          {archive.Earliest && <Facts archive={archive} />}
+          <div className="inline">
+            {archive.Earliest && button('restore', t('archive.restore'))}
+            {archive.Earliest && button('verify', t('archive.verify'))}
+            {button('enable', t(isOn ? 'archive.retention' : 'archive.enable'))}
+            {isOn && button('disable', t('archive.disable'))}
+          </div>
+        </>
+      )}
+      {doing === 'enable' && read.data && <EnableArchive id={id} archive={read.data} onClose={close} />}
+      {doing === 'disable' && <DisableArchive id={id} onClose={close} />}
+      {doing === 'verify' && <VerifyArchive id={id} onClose={close} />}
+      {doing === 'restore' && <RestoreMoment instance={instance} canReplace onClose={close} />}
+    </section>
+  )
+}
+
+function Facts({ archive }: { archive: DescribeEtcdArchiveResponse }) {
+  const t = useT()
+  const periods = (spans: EtcdArchiveSpan[]) =>
+    spans.map((span) => (
+      <div key={`${span.Timeline}/${span.FirstIndex}`}>
+        <ExactTime at={span.From} /> – <ExactTime at={span.To} />{' '}
+        <span className="quiet small">
+          {t('archive.revisions', { first: span.FirstRevision, last: span.LastRevision })}
+        </span>
+      </div>
+    ))
+  return (
+    <dl className="facts">
+      <dt>{t('archive.spans')}</dt>
+      <dd>{periods(archive.Spans)}</dd>
+      {archive.Gaps.length > 0 && (
+        <>
+          <dt>{t('archive.gaps')}</dt>
+          <dd className="problem">{periods(archive.Gaps)}</dd>
+        </>
+      )}
+      <dt>{t('archive.days')}</dt>
+      <dd>{archive.RetentionDays}</dd>
+      <dt>{t('snapshots.stored')}</dt>
+      <dd>{bytes(archive.Bytes)}</dd>
+      <dt>{t('archive.spool')}</dt>
+      <dd>{bytes(archive.SpoolBytes)}</dd>
+      <dt>{t('snapshots.proved')}</dt>
+      <dd>
+        {archive.TestedAt ? <Time at={archive.TestedAt} /> : t('snapshots.noneYet')}
+        {archive.TestError && (
+          <div className="problem">
+            <Prose text={archive.TestError} />
+          </div>
+        )}
+      </dd>
+    </dl>
+  )
+}

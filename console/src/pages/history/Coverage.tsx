@@ -1,0 +1,42 @@
+// What the archive knows about the changes of keys.
+
+import { Link } from '@tanstack/react-router'
+import type { ReactNode } from 'react'
+import { useArchive } from '../../api/queries'
+import type { EtcdHistoryCoverage } from '../../api/types'
+import { useT } from '../../i18n'
+import { Alert } from '../../ui/Notice'
+import { Waiting } from '../../ui/States'
+import { ExactTime } from '../../ui/Time'
+import { Warnings } from '../../ui/Warnings'
+
+/** Shows `children` unless the instance is known to have no archive. */
+export function WithArchive({ id, children }: { id: string; children: ReactNode }) {
+  const t = useT()
+  const { data, isFetched } = useArchive(id)
+  if (!isFetched) return <Waiting />
+  if (data?.State !== 'disabled' || data.Earliest) return children
+  return (
+    <div>
+      <p className="quiet">{t('archive.needed')}</p>
+      <Link to="/instances/$id/snapshots" params={{ id }}>
+        {t('archive.enable')}
+      </Link>
+    </div>
+  )
+}
+
+export function Coverage({ coverage }: { coverage: EtcdHistoryCoverage }) {
+  const t = useT()
+  return (
+    <>
+      {coverage.Indexing && <Alert theme="info" role="status" message={t('history.indexing')} />}
+      <Warnings texts={coverage.Warnings} />
+      {coverage.Earliest && coverage.Latest && (
+        <p className="quiet small">
+          {t('history.covers')} <ExactTime at={coverage.Earliest} /> – <ExactTime at={coverage.Latest} />
+        </p>
+      )}
+    </>
+  )
+}

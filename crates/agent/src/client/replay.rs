@@ -1,0 +1,39 @@
+//! A replay by the agent, which gets a database with entries and sends the result back.
+
+use std::{io, path::Path};
+
+use cetcd_core::backup::{Replay, Replayed};
+use cetcd_runtime::Error;
+use http_body_util::BodyExt;
+use tokio::{fs::File, io::AsyncWriteExt};
+
+use super::{MAKING, Remote};
+use crate::protocol::{REPLAY, REPLAY_JOB, REPLAYED};
+
+impl Remote {
+    pub(super) async fn exchange_database(&self, path: &Path, job: &Replay) -> Result<Replayed, Error> {
+        let failed = |error: io::Error| Error::Io { doing: format!("write {}", path.display()), source: error.into() };
+        let exchange = async {
+            let request = self.upload(REPLAY, REPLAY_JOB, job, path).await?;
+            let response = self.ask(Ok(request)).await?;
+            let Some(header) = response.headers().get(REPLAYED).cloned() else { return self.decode(response).await };
+            let replayed: Replayed =
+                serde_json::from_slice(header.as_bytes()).map_err(|error| self.unreachable(error))?;
+            let mut file = File::options().write(true).truncate(true).open(path).await.map_err(failed)?;
+            cetcd_host::files::require_room(path.parent().unwrap_or(path), replayed.bytes)
+                .map_err(Error::of_space_check)?;
+            let (mut body, mut received) = (response.into_body(), 0);
+            while let Some(frame) = body.frame().await {
+                let data = frame.map_err(|error| self.unreachable(error))?.into_data().unwrap_or_default();
+                received += data.len() as u64;
+                file.write_all(&data).await.map_err(failed)?;
+            }
+            file.flush().await.map_err(failed)?;
+            if received != replayed.bytes {
+                return Err(self.unreachable(format!("it sent {received} of {} bytes", replayed.bytes)));
+            }
+            Ok(replayed)
+        };
+        self.while_alive(MAKING, exchange).await
+    }
+}

@@ -1,0 +1,48 @@
+//! The changes of keys.
+
+use crate::structures::{EtcdHistoryCoverage, EtcdKeyChange};
+
+action! {
+    /// Lists who wrote or deleted a key or the keys of a prefix, newest first. It needs the WAL archive, and waits up to 5
+    /// seconds for new changes to be indexed. The server setting `console.keys` must allow reading keys.
+    reads DescribeEtcdHistory in "etcd" {
+        access: Secret on Instance("InstanceId"),
+        states: RECORDS except [External],
+        effects: [READS_KEY_NAMES by ["InstanceId"]],
+        extension: true,
+        errors: [
+            InternalErrorUnexpectedInternal, InvalidParameterValue, OperationDenied, ResourceNotFound,
+            ResourceUnavailable, UnauthorizedOperation,
+        ],
+        request: DescribeEtcdHistoryRequest {
+            /// ID of the instance.
+            "InstanceId" instance_id: String => example("etcd-abcd1234");
+            /// One key. Write any byte as `\xNN`, and a backslash as `\\`.
+            "Key" key: Option<String> => length(0, 16_384), example("/config/a");
+            /// A prefix in place of Key, written in the same way. Default: all keys.
+            "Prefix" prefix: Option<String> => length(0, 16_384), example("/config/");
+            /// Start of the period (RFC 3339).
+            "From" from: Option<String> => length(0, 64), example("2026-01-01T03:00:00Z");
+            /// End of the period (RFC 3339).
+            "To" to: Option<String> => length(0, 64), example("2026-01-01T04:00:00Z");
+            /// Returns only deletions. Default: false.
+            "OnlyDeletions" only_deletions: Option<bool> => example("false");
+            /// Also returns the first 64 KiB of each value. Default: false.
+            "WithValues" with_values: Option<bool> => example("false");
+            /// Maximum number of changes to return, 1 to 1000. A page of large values has fewer. Default: 50.
+            "Limit" limit: Option<u64> => range(1, 1000), example("50");
+            /// To get the next page, pass the Next value of the previous response.
+            "After" after: Option<String> => length(0, 128), example("1-k2x9ab/1001/0");
+        }
+        response: DescribeEtcdHistoryResponse {
+            /// The changes.
+            "Changes" changes: Vec<EtcdKeyChange>;
+            /// Value to pass as After to get the next page. Null on the last page.
+            "Next" next: Option<String> => example("1-k2x9ab/1001/0");
+            /// The period whose changes are known.
+            "Coverage" coverage: EtcdHistoryCoverage;
+        }
+        example_request: r#"{"InstanceId":"etcd-abcd1234","Prefix":"/config/"}"#,
+        example_response: r#"{"Response":{"Changes":[],"Next":null,"Coverage":{"Indexing":true,"Earliest":null,"Latest":null,"Warnings":[]},"RequestId":"84d7d7eb-ba89-45fa-b1ee-9d45698ed2b2"}}"#,
+    }
+}

@@ -1,0 +1,65 @@
+//! The changes of keys.
+
+structure! {
+    /// A write or a deletion of one key. This structure is a cetcd extension.
+    out EtcdKeyChange {
+        /// When the archiver first saw the change, RFC 3339 in UTC.
+        "Time" time: String => example("2026-01-01T03:00:00.250Z");
+        /// Its last observation before the change. That is usually 250 ms earlier, but more if the archiver was down.
+        "NotBefore" not_before: String => example("2026-01-01T03:00:00.000Z");
+        /// The timeline in the archive.
+        "Timeline" timeline: String => example("1-k2x9ab");
+        /// The Raft index of the request. Null if several requests may have made the change.
+        "Index" index: Option<u64> => example("1042");
+        /// The revision. All changes of one request have the same.
+        "Revision" revision: u64 => example("1001");
+        /// Whether the key was written or deleted.
+        "Operation" operation: String => values(&["put", "delete"]), example("delete");
+        /// A `request` for this key, the deletion of a `range`, an expired or revoked `lease`, or the branch of a
+        /// transaction that ran. `txn` means that both branches have this effect.
+        "Cause" cause: String => values(&["request", "range", "lease", "txn-success", "txn-failure", "txn", "unknown"]),
+            example("range");
+        /// The key. Bytes that are not visible text are written as `\xNN`. It is cut after 512 bytes.
+        "Key" key: String => example("/config/a");
+        /// The exact key, base64-encoded.
+        "Encoded" encoded: String => example("L2NvbmZpZy9h");
+        /// The etcd user, written as in Key. Null if the log names none, as without authentication or for an expired lease.
+        "User" user: Option<String> => example("alice");
+        /// If several users sent equivalent requests at once, their names, and User is null. An empty name is no user.
+        "PossibleUsers" possible_users: Vec<String> => example("[]");
+        /// The key's lease, in hexadecimal.
+        "LeaseId" lease_id: Option<String> => example("694d7c1e");
+        /// The new value. Null for a deletion.
+        "Value" value: Option<EtcdValue>;
+        /// The previous value. Null if the key was created.
+        "Previous" previous: Option<EtcdValue>;
+    }
+}
+
+structure! {
+    /// The value of a key. This structure is a cetcd extension.
+    out EtcdValue {
+        /// Size of the whole value in bytes.
+        "Size" size: u64 => example("2");
+        /// The value or its start. Null if values were not requested, or this one is no longer in the index.
+        "Content" content: Option<String> => example("on");
+        /// The encoding of Content: `utf-8` or `base64`.
+        "Encoding" encoding: Option<String> => example("utf-8");
+        /// Whether Content is only the start of the value.
+        "Truncated" truncated: bool => example("false");
+    }
+}
+
+structure! {
+    /// The period whose changes are known. This structure is a cetcd extension.
+    out EtcdHistoryCoverage {
+        /// Whether the archive is still being indexed. If so, the result is incomplete: repeat the request.
+        "Indexing" indexing: bool => example("false");
+        /// Start of the period, RFC 3339 in UTC. Null if nothing is indexed.
+        "Earliest" earliest: Option<String> => example("2026-01-01T03:00:00.000Z");
+        /// End of the period.
+        "Latest" latest: Option<String> => example("2026-01-02T03:00:00.000Z");
+        /// Sentences about changes that are missing from the result: gaps, restores and failures.
+        "Warnings" warnings: Vec<String> => example("[]");
+    }
+}

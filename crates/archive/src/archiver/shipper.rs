@@ -1,0 +1,203 @@
+//! Collects entries and marks, and cuts them into segments.
+
+use std::{collections::VecDeque, sync::Arc, time::Duration};
+
+use cetcd_core::EtcdVersion;
+use cetcd_wal::Applied;
+use tokio::time::Instant;
+
+use super::{
+    Cursor,
+    log::{Log, Stop},
+    probe::{Look, Probe},
+    spool::Spool,
+    upload,
+};
+use crate::{
+    Mark, Point, Segment,
+    segment::{digest, weight},
+};
+
+/// The time between two observations, and so the resolution of a restore to a time.
+const TICK: Duration = Duration::from_millis(250);
+/// The same if each observation reads a member's metrics.
+const METRICS_TICK: Duration = Duration::from_millis(750);
+/// How often an idle archiver stores a sign of life.
+const HEARTBEAT: Duration = Duration::from_secs(60);
+/// The time between two segments while an upload is pending. Slow storage then gets fewer and larger ones.
+const BACKLOG_INTERVAL: Duration = Duration::from_secs(10);
+const REPORT_EVERY: Duration = Duration::from_secs(1);
+const SEGMENT_BYTES: usize = 2 << 20;
+/// The most marks that wait for their entries: about seven hours of a full spool.
+const MAX_MARKS: usize = 100_000;
+
+pub(super) struct Shipper {
+    spool: Arc<Spool>,
+    probe: Probe,
+    log: Log,
+    cursor: Cursor,
+    /// The last response, while this archiver is the one that ships.
+    active: Option<Look>,
+    /// The segment that is being filled, and its size.
+    open: Option<(Segment, usize)>,
+    /// The marks whose entries have not been read yet.
+    marks: VecDeque<Mark>,
+    /// The newest mark, and whether it was queued.
+    newest: Option<(Mark, bool)>,
+    closed_at: Instant,
+    reported_at: Instant,
+}
+
+impl Shipper {
+    pub(super) fn new(spool: Arc<Spool>, cursor: Cursor) -> Self {
+        Self {
+            probe: Probe::new(&spool.config),
+            log: Log::new(&spool.config, &spool.paths.members),
+            spool,
+            cursor,
+            active: None,
+            open: None,
+            marks: VecDeque::new(),
+            newest: None,
+            closed_at: Instant::now(),
+            reported_at: Instant::now(),
+        }
+    }
+
+    /// Observes once and reads the new entries. Returns the time from this step's start to the next one.
+    pub async fn step(&mut self, is_last: bool) -> Duration {
+        let followed = self.follow().await;
+        let mut interval = self.spool.config.interval;
+        let tick = if self.probe.uses_metrics() { METRICS_TICK } else { TICK.min(interval) };
+        if !self.spool.is_empty() {
+            interval = interval.max(BACKLOG_INTERVAL);
+        }
+        let is_due = is_last || self.active.is_none() || self.closed_at.elapsed() + tick / 2 >= interval;
+        let result = if is_due { self.close() } else { Ok(()) }.and(followed);
+        if let Some((mark, _)) = self.newest.filter(|_| result.is_ok() && self.open.is_none()) {
+            self.spool.confirm(mark);
+        }
+        let has_more = result == Ok(true);
+        self.spool.set_read_error(result.err());
+        if self.reported_at.elapsed() >= REPORT_EVERY {
+            self.reported_at = Instant::now();
+            self.spool.save_report();
+        }
+        if has_more { Duration::ZERO } else { tick }
+    }
+
+    /// Returns whether more entries are waiting.
+    async fn follow(&mut self) -> Result<bool, String> {
+        let has_peers = self.spool.config.has_peers;
+        let look = match self.probe.best().await {
+            Ok(look) if look.is_leader || !look.has_leader || !has_peers => look,
+            other => {
+                // The files of a member that has just stopped may have more committed entries.
+                if let Some(last) = self.active.take() {
+                    self.read(&last, Applied::default())?;
+                }
+                if other.is_ok() {
+                    self.log.close();
+                }
+                return other.map(|_| false);
+            }
+        };
+        if self.active.replace(look.clone()).is_none() && has_peers {
+            let head = upload::read_head(&self.spool).await;
+            if let Some(head) = head.filter(|head| head.point.index > self.cursor.point.index) {
+                self.jump(head)?;
+            }
+        }
+        // A follower may be arbitrarily far behind, so its position says nothing about a time.
+        if look.is_leader
+            && let Some(mark) = self.probe.mark(&look, self.newest.map(|(mark, _)| mark)).await
+        {
+            self.note(mark);
+        }
+        let has_more = self.read(&look, look.applied())?;
+        if look.has_leader || has_more { Ok(has_more) } else { Err("the cluster has no leader".to_owned()) }
+    }
+
+    /// Queues a mark if it shows a change, together with the last one before that change.
+    fn note(&mut self, mark: Mark) {
+        let has_changed = self.newest.is_none_or(|(last, _)| Mark { time: mark.time, ..last } != mark);
+        let is_heartbeat = self.closed_at.elapsed() >= HEARTBEAT && self.open.is_none() && self.marks.is_empty();
+        let is_queued = (has_changed || is_heartbeat) && self.marks.len() < MAX_MARKS;
+        if is_queued {
+            self.marks.extend(self.newest.filter(|(_, queued)| has_changed && !queued).map(|(last, _)| last));
+            self.marks.push_back(mark);
+        }
+        self.newest = Some((mark, is_queued));
+    }
+
+    fn read(&mut self, look: &Look, applied: Applied) -> Result<bool, String> {
+        let began = Instant::now();
+        while began.elapsed() < TICK {
+            if self.open.as_ref().is_some_and(|(open, bytes)| *bytes >= SEGMENT_BYTES || open.version != look.version) {
+                self.close()?;
+            }
+            let entries = match self.log.read(look.member, look.run, applied, &self.cursor) {
+                Ok(entries) => entries,
+                Err(Stop::Purged(next)) if look.is_leader => {
+                    tracing::warn!(after = self.cursor.point.index, next, "etcd has purged entries that were not read");
+                    let index = next.saturating_sub(1).max(self.cursor.point.index);
+                    self.jump(Cursor { point: Point { index, ..self.cursor.point }, digest: None })?;
+                    self.spool.update(|shipped| shipped.resumed_at = next);
+                    continue;
+                }
+                Err(stop) => {
+                    // These marks may describe another history.
+                    self.marks.clear();
+                    self.newest = None;
+                    self.spool.update(|shipped| shipped.diverged |= matches!(stop, Stop::Diverged(_)));
+                    return Err(stop.to_string());
+                }
+            };
+            let Some((index, last)) = entries.last().map(|last| (last.index, digest(last))) else {
+                self.attach_marks(&look.version);
+                return Ok(false);
+            };
+            let (segment, bytes) = self.segment(&look.version);
+            *bytes += weight(&entries);
+            segment.entries.extend(entries);
+            (self.cursor.point.index, self.cursor.digest) = (index, Some(last));
+            self.attach_marks(&look.version);
+        }
+        Ok(true)
+    }
+
+    fn attach_marks(&mut self, version: &EtcdVersion) {
+        let read = self.cursor.point.index;
+        let first = self.open.as_ref().map_or(read + 1, |(segment, _)| segment.first);
+        while let Some(mark) = self.marks.front().copied().filter(|mark| mark.index <= read) {
+            self.marks.pop_front();
+            if mark.index + 1 >= first {
+                self.segment(version).0.marks.push(mark);
+                self.cursor.point = Point { time: mark.time, index: read, revision: mark.min_revision };
+            }
+        }
+    }
+
+    fn segment(&mut self, version: &EtcdVersion) -> &mut (Segment, usize) {
+        self.open.get_or_insert_with(|| {
+            let (first, previous) = (self.cursor.point.index + 1, self.cursor.digest.clone());
+            (Segment { version: version.clone(), first, entries: Vec::new(), marks: Vec::new(), previous }, 0)
+        })
+    }
+
+    fn jump(&mut self, to: Cursor) -> Result<(), String> {
+        self.close()?;
+        self.log.close();
+        self.cursor = to;
+        Ok(())
+    }
+
+    /// Moves the open segment to the spool. It stays open if the spool is full.
+    fn close(&mut self) -> Result<(), String> {
+        if let Some((segment, _)) = &self.open {
+            self.spool.push(segment, &self.cursor).map_err(|error| format!("cannot spool a segment: {error}"))?;
+            (self.open, self.closed_at) = (None, Instant::now());
+        }
+        Ok(())
+    }
+}

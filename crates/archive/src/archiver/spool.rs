@@ -1,0 +1,184 @@
+//! The segments that wait for upload, and the report of what was uploaded.
+//!
+//! Nothing here is fsynced, because that would stall the WAL of a member on the same disk. Entries that a crash takes from
+//! the spool are read from the WAL again.
+
+use std::{
+    collections::VecDeque,
+    fs, io,
+    path::PathBuf,
+    sync::{Mutex, MutexGuard, PoisonError},
+};
+
+use cetcd_host::files;
+use tokio::sync::Notify;
+
+use super::{Config, Cursor, Paths, Report, read_json};
+use crate::{
+    Mark, Segment, SegmentInfo,
+    catalog::{Object, SHIPPED, folder},
+    record::Shipped,
+};
+
+/// The disk space that a growing spool leaves for the members' next WAL files.
+const KEPT_FREE: u64 = 256 << 20;
+
+/// A segment in the spool.
+#[derive(Clone)]
+pub(super) struct Waiting {
+    pub name: String,
+    bytes: u64,
+    /// Its end, unless it belongs to an earlier timeline or follows a hole in the spool.
+    pub end: Option<Cursor>,
+}
+
+#[derive(Default)]
+struct State {
+    queue: VecDeque<Waiting>,
+    report: Report,
+    read_error: Option<String>,
+    upload_error: Option<String>,
+}
+
+pub(super) struct Spool {
+    pub config: Config,
+    pub paths: Paths,
+    state: Mutex<State>,
+    pushed: Notify,
+    popped: Notify,
+}
+
+fn set_error(slot: &mut Option<String>, error: Option<String>) {
+    if let (None, Some(error)) = (&*slot, &error) {
+        tracing::warn!("{error}");
+    }
+    *slot = error;
+}
+
+impl Spool {
+    /// Takes over the files of the last run, and returns where to continue reading.
+    pub fn open(config: Config, paths: Paths) -> io::Result<(Self, Cursor)> {
+        files::private_dir(&paths.spool)?;
+        let saved = read_json::<Report>(&paths.report).ok().filter(|saved| saved.shipped.timeline == config.timeline);
+        let mut state = State { report: saved.unwrap_or_default(), ..State::default() };
+        state.report.shipped.timeline.clone_from(&config.timeline);
+        state.report.shipped.spool_bytes = 0;
+        let mut cursor = Cursor { point: state.report.shipped.stored, digest: state.report.digest.clone() };
+        cursor.point.advance(config.start);
+        let mut found = fs::read_dir(&paths.spool)?.collect::<io::Result<Vec<_>>>()?;
+        found.sort_by_key(fs::DirEntry::file_name);
+        for file in found {
+            let (name, bytes) = (file.file_name().to_string_lossy().replace('+', "/"), fs::read(file.path())?);
+            let object = Object { name, bytes: bytes.len() as u64, ..Object::default() };
+            let opened = Segment::open(&config.key, &object.name, bytes);
+            let (Some(info), Ok(segment)) = (SegmentInfo::parse(&object), opened) else {
+                files::remove(&file.path())?;
+                continue;
+            };
+            let continues = object.name.starts_with(&folder(&config.instance, &config.timeline))
+                && (info.first.saturating_sub(1)..=info.last).contains(&cursor.point.index);
+            if continues {
+                cursor = Cursor { point: info.end(), digest: segment.digest_at(info.last) };
+            }
+            state.report.shipped.spool_bytes += object.bytes;
+            let end = continues.then(|| cursor.clone());
+            state.queue.push_back(Waiting { name: object.name, bytes: object.bytes, end });
+        }
+        Ok((Self { config, paths, state: Mutex::new(state), pushed: Notify::new(), popped: Notify::new() }, cursor))
+    }
+
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub fn file(&self, name: &str) -> PathBuf {
+        self.paths.spool.join(name.replace('/', "+"))
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.state().queue.is_empty()
+    }
+
+    /// Adds a segment, unless the spool is full or would take the members' last free space.
+    pub fn push(&self, segment: &Segment, end: &Cursor) -> io::Result<()> {
+        let used = self.state().report.shipped.spool_bytes;
+        if used >= self.config.spool_bytes {
+            return Err(io::Error::other("the spool is full"));
+        }
+        if used > 0 {
+            files::require_room(&self.paths.spool, KEPT_FREE)?;
+        }
+        let folder = folder(&self.config.instance, &self.config.timeline);
+        let (name, bytes) = segment.seal(&self.config.key, &folder, end.point, SHIPPED).map_err(io::Error::other)?;
+        files::write_atomically(&self.file(&name), &bytes, false)?;
+        let mut state = self.state();
+        state.report.shipped.spool_bytes += bytes.len() as u64;
+        state.queue.push_back(Waiting { name, bytes: bytes.len() as u64, end: Some(end.clone()) });
+        self.pushed.notify_one();
+        Ok(())
+    }
+
+    /// Waits for the oldest segment.
+    pub async fn oldest(&self) -> Waiting {
+        loop {
+            let oldest = self.state().queue.front().cloned();
+            match oldest {
+                Some(waiting) => return waiting,
+                None => self.pushed.notified().await,
+            }
+        }
+    }
+
+    /// Records that the oldest segment is stored, and removes its file.
+    pub fn pop(&self) -> io::Result<()> {
+        let mut state = self.state();
+        let Some(Waiting { name, bytes, end }) = state.queue.pop_front() else { return Ok(()) };
+        state.report.shipped.spool_bytes -= bytes;
+        if let Some(Cursor { point, digest }) = end {
+            (state.report.shipped.stored, state.report.digest) = (point, digest);
+        }
+        drop(state);
+        self.popped.notify_one();
+        files::remove(&self.file(&name))
+    }
+
+    pub async fn drained(&self) {
+        while !self.is_empty() {
+            self.popped.notified().await;
+        }
+    }
+
+    /// Records that the archive was complete at the mark's time, if the mark's entry is the last stored one.
+    pub fn confirm(&self, mark: Mark) {
+        let mut state = self.state();
+        if state.queue.is_empty() && state.report.shipped.stored.index == mark.index {
+            state.report.shipped.stored.time = mark.time;
+        }
+    }
+
+    pub fn update(&self, change: impl FnOnce(&mut Shipped)) {
+        change(&mut self.state().report.shipped);
+    }
+
+    pub fn set_read_error(&self, error: Option<String>) {
+        set_error(&mut self.state().read_error, error);
+    }
+
+    pub fn set_upload_error(&self, error: Option<String>) {
+        set_error(&mut self.state().upload_error, error);
+    }
+
+    pub fn save_report(&self) {
+        let state = self.state();
+        let mut report = state.report.clone();
+        let errors: Vec<&str> =
+            [&state.upload_error, &state.read_error].into_iter().filter_map(Option::as_deref).collect();
+        report.shipped.error = errors.join("; ");
+        drop(state);
+        let encoded = serde_json::to_vec(&report).map_err(io::Error::other);
+        // The control plane sees an old report as lag.
+        if let Err(error) = encoded.and_then(|bytes| files::write_atomically(&self.paths.report, &bytes, false)) {
+            tracing::debug!(%error, "cannot write the report");
+        }
+    }
+}

@@ -1,0 +1,98 @@
+//! Uploads the spool in order.
+
+use std::{fs, io, sync::Arc, time::Duration};
+
+use cetcd_backup::{
+    Location, ObjectStore,
+    store::{self, Credentials, GrantedUploads},
+};
+use tokio::time::{Instant, sleep, timeout};
+
+use super::{Cursor, Destination, STORAGE_FILE, head, read_json, spool::Spool};
+use crate::{Error, Result, archive};
+
+const RETRY_AFTER: Duration = Duration::from_secs(2);
+/// How often the head is written. The next leader's archiver repeats about this much of the log.
+const HEAD_EVERY: Duration = Duration::from_secs(10);
+const HEAD_TIMEOUT: Duration = Duration::from_secs(2);
+
+enum Sink {
+    Storage(Arc<dyn ObjectStore>),
+    Grant(Box<GrantedUploads>),
+}
+
+fn unusable(error: io::Error) -> Error {
+    Error::Unavailable(format!("cannot read {STORAGE_FILE}: {error}"))
+}
+
+impl Sink {
+    fn open(spool: &Spool) -> Result<Self> {
+        Ok(match read_json(&spool.paths.config.join(STORAGE_FILE)).map_err(unusable)? {
+            Destination::Grant(grant) => Self::Grant(Box::new(GrantedUploads::new(grant)?)),
+            Destination::Storage { url, credentials } => {
+                let credentials = credentials.map(|(access_key_id, secret, token)| Credentials {
+                    access_key_id,
+                    secret_access_key: secret.into(),
+                    session_token: token.map(Into::into),
+                });
+                Self::Storage(store::open_with(&Location::parse(&url)?, credentials.as_ref())?)
+            }
+        })
+    }
+}
+
+/// Keeps a connection for as long as the destination is unchanged.
+#[derive(Default)]
+struct Uploader(Option<(Vec<u8>, Sink)>);
+
+impl Uploader {
+    async fn put(&mut self, spool: &Spool, name: &str, bytes: Vec<u8>) -> Result<()> {
+        let text = fs::read(spool.paths.config.join(STORAGE_FILE)).map_err(unusable)?;
+        let opened = match self.0.take() {
+            Some(opened) if opened.0 == text => opened,
+            _ => (text, Sink::open(spool)?),
+        };
+        match &self.0.insert(opened).1 {
+            Sink::Storage(objects) => archive::put(objects.as_ref(), name, bytes).await?,
+            Sink::Grant(uploads) => uploads.put(name, &bytes).await?,
+        }
+        Ok(())
+    }
+
+    async fn put_head(&mut self, spool: &Spool, end: &Cursor) -> Result<()> {
+        let name = head(&spool.config.instance, &spool.config.timeline);
+        let plain = serde_json::to_vec(end).map_err(|error| Error::Unavailable(error.to_string()))?;
+        self.put(spool, &name, spool.config.key.seal(&name, &plain)?).await
+    }
+}
+
+/// Returns only if the spool's files fail. The next run then reads their entries again.
+pub(super) async fn run(spool: Arc<Spool>) -> io::Result<()> {
+    let (mut uploader, mut head_index, mut head_due) = (Uploader::default(), 0, Instant::now());
+    loop {
+        let waiting = spool.oldest().await;
+        let bytes = fs::read(spool.file(&waiting.name))?;
+        if let Err(error) = uploader.put(&spool, &waiting.name, bytes).await {
+            spool.set_upload_error(Some(error.to_string().replace(&waiting.name, "a segment")));
+            sleep(RETRY_AFTER).await;
+            continue;
+        }
+        spool.set_upload_error(None);
+        spool.pop()?;
+        let is_due = spool.config.has_peers && Instant::now() >= head_due;
+        if let Some(end) = waiting.end.filter(|end| is_due && end.point.index > head_index) {
+            (head_index, head_due) = (end.point.index, Instant::now() + HEAD_EVERY);
+            if let Err(error) = uploader.put_head(&spool, &end).await {
+                tracing::warn!(%error, "cannot store the archive's head");
+            }
+        }
+    }
+}
+
+/// Returns how far any archiver has stored the timeline. Without it, this one repeats more entries.
+pub(super) async fn read_head(spool: &Spool) -> Option<Cursor> {
+    let Sink::Grant(uploads) = Sink::open(spool).ok()? else { return None };
+    let bytes = timeout(HEAD_TIMEOUT, uploads.read()).await.ok()?.ok()?;
+    let plain = spool.config.key.open(&head(&spool.config.instance, &spool.config.timeline), bytes).ok()?;
+    serde_json::from_slice(&plain).ok()
+}

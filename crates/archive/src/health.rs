@@ -1,0 +1,169 @@
+//! Derives an archive's state and conditions from its record. No I/O.
+
+use cetcd_core::{
+    Instance, Status,
+    condition::{Condition, ConditionKind, Severity},
+    reason::{Fact, Reason},
+};
+use jiff::{SignedDuration, Timestamp};
+
+use crate::{Point, Span, record::ArchiveRecord};
+
+/// The lag at which an archive counts as failing. It is above the longest segment interval.
+const MAX_LAG_SECONDS: i64 = 90;
+/// The same if the cause is known.
+const MAX_LAG_WITH_ERROR_SECONDS: i64 = 5;
+/// Nobody can fill a gap, so it raises a warning only for this long.
+const GAP_WARNING: SignedDuration = SignedDuration::from_hours(24);
+
+/// The state of archiving.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum State {
+    /// It is turned off.
+    Disabled,
+    /// New writes are not restorable until a base has been taken.
+    Starting,
+    /// New writes are restorable.
+    Archiving,
+    /// New writes are not being archived.
+    Failing,
+    /// The instance is hibernated.
+    Idle,
+}
+
+impl State {
+    /// The API's word.
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::Disabled => "disabled",
+            Self::Starting => "starting",
+            Self::Archiving => "archiving",
+            Self::Failing => "failing",
+            Self::Idle => "idle",
+        }
+    }
+}
+
+/// The health of an archive.
+#[derive(Debug, Clone)]
+pub struct Health {
+    /// The state.
+    pub state: State,
+    /// How old the newest restorable moment is, or 0 if nothing is to be archived.
+    pub lag_seconds: i64,
+    /// The conditions. A disabled archive has none.
+    pub conditions: Vec<Condition>,
+}
+
+impl ArchiveRecord {
+    /// Whether the current timeline belongs to the cluster that `status` describes.
+    pub fn follows(&self, status: &Status) -> bool {
+        let cluster = (status.cluster_id, status.recovered.as_ref().map(|recovered| recovered.at));
+        self.current.as_ref().is_some_and(|current| (Some(current.cluster_id), current.recovered_at) == cluster)
+    }
+
+    fn is_current(&self, timeline: &str) -> bool {
+        self.current.as_ref().is_some_and(|current| current.timeline == timeline)
+    }
+
+    /// The last span of the current timeline, if the entries that are archived now extend it.
+    pub fn open_span(&self) -> Option<&Span> {
+        let span = self.spans.iter().rfind(|span| self.is_current(&span.timeline))?;
+        (span.to.index >= self.scan.stored && span.to.index + 1 >= self.shipped.resumed_at).then_some(span)
+    }
+
+    /// The spans, including what was archived since the last listing.
+    pub fn spans_now(&self) -> Vec<Span> {
+        let open = self.open_span().filter(|span| span.from.index <= self.shipped.stored.index);
+        let mut spans = self.spans.clone();
+        if let Some(span) = spans.iter_mut().find(|span| Some(&**span) == open) {
+            span.to.advance(self.shipped.stored);
+        }
+        spans
+    }
+
+    /// The breaks within timelines, each from the last restorable point to the next.
+    pub fn gaps(&self) -> Vec<Span> {
+        let mut gaps = Vec::new();
+        for (before, after) in self.spans.iter().zip(self.spans.iter().skip(1)) {
+            // A base can be ahead of the archiver.
+            let is_pending = self.is_current(&after.timeline) && self.scan.stored < after.from.index;
+            if before.timeline == after.timeline && !is_pending {
+                gaps.push(Span { timeline: after.timeline.clone(), from: before.to, to: after.from });
+            }
+        }
+        if self.open_span().is_none()
+            && let Some(last) = self.spans.iter().rfind(|span| self.is_current(&span.timeline))
+        {
+            let mut to = Point { index: self.shipped.resumed_at, ..last.to };
+            to.advance(self.shipped.stored);
+            gaps.push(Span { timeline: last.timeline.clone(), from: last.to, to });
+        }
+        gaps
+    }
+
+    /// Everything that is wrong with the stored objects, apart from gaps.
+    pub fn faults(&self) -> Vec<Fact> {
+        let mut facts = Vec::new();
+        facts.extend(self.scan.foreign.clone().map(|timeline| Fact::ArchiveHasSecondWriter { timeline }));
+        facts.extend(self.forked.iter().cloned().map(|timeline| Fact::ArchiveForked { timeline }));
+        let count = self.damaged.len();
+        facts.extend(self.damaged.first().cloned().map(|object| Fact::ArchiveDamaged { count, object }));
+        facts.extend(self.scan.unlisted.clone().map(|error| Fact::ArchiveUnlisted { error }));
+        facts
+    }
+
+    /// Returns the health at `now`. `instance` is absent if it was deleted.
+    pub fn health(&self, instance: Option<&Instance>, status: &Status, now: Timestamp) -> Health {
+        let Some(instance) = instance.filter(|instance| instance.spec.meta.archive_days.is_some()) else {
+            return Health { state: State::Disabled, lag_seconds: 0, conditions: Vec::new() };
+        };
+        let started = self.current.as_ref().map(|current| current.since);
+        let latest = self.spans_now().iter().rfind(|span| self.is_current(&span.timeline)).map(|span| span.to.time);
+        let since = latest.or(started).max(status.woken_at).unwrap_or(now);
+        let seconds = now.duration_since(since).as_secs().max(0);
+        let is_open = self.follows(status) && self.open_span().is_some();
+        let error = if is_open { &self.shipped.error } else { &self.error };
+        let limit = if error.is_empty() { MAX_LAG_SECONDS } else { MAX_LAG_WITH_ERROR_SECONDS };
+        let state = if status.expects_no_service() && self.shipped.spool_bytes == 0 {
+            State::Idle
+        } else if (is_open && seconds > limit) || (!is_open && !error.is_empty()) {
+            State::Failing
+        } else if is_open && self.shipped.stored.index > 0 {
+            State::Archiving
+        } else {
+            State::Starting
+        };
+        let lag_seconds = if state == State::Idle { 0 } else { seconds };
+        let since_start = started.unwrap_or(instance.created_at);
+        let mut conditions = vec![self.completeness(since_start, now)];
+        if state == State::Failing {
+            let fact = match (is_open, error.clone()) {
+                (false, error) => Fact::ArchiveNeedsBase { error },
+                (true, error) if error.is_empty() => Fact::ArchiveBehind { seconds },
+                (true, error) => Fact::ArchiverFailing { seconds, error },
+            };
+            let since = if started.is_some() { since } else { since_start };
+            conditions.insert(0, Condition::new(ConditionKind::ArchiveCurrent, false, fact, since));
+        } else if state != State::Starting {
+            conditions.insert(0, Condition::new(ConditionKind::ArchiveCurrent, true, Reason::default(), since_start));
+        }
+        Health { state, lag_seconds, conditions }
+    }
+
+    fn completeness(&self, since: Timestamp, now: Timestamp) -> Condition {
+        let mut facts = self.faults();
+        let failed = self.test.as_ref().filter(|test| !test.passed);
+        facts.extend(failed.map(|test| Fact::ArchiveTestFailed { error: test.message.clone() }));
+        let upkeep = [&self.cleanup_error, &self.error].into_iter().find(|error| !error.is_empty());
+        let upkeep = upkeep.filter(|_| self.open_span().is_some());
+        facts.extend(upkeep.map(|error| Fact::ArchiveUpkeepFailed { error: error.clone() }));
+        let gap = self.gaps().pop();
+        let is_old = facts.is_empty() && gap.as_ref().is_some_and(|gap| now.duration_since(gap.to.time) > GAP_WARNING);
+        facts.extend(gap.as_ref().map(|gap| Fact::ArchiveGap { from: gap.from.time, to: gap.to.time }));
+        let (holds, since) = (facts.is_empty(), gap.map_or(since, |gap| gap.from.time));
+        let reason: Reason = facts.into_iter().collect();
+        let condition = Condition::new(ConditionKind::ArchiveIntact, holds, reason, since);
+        Condition { grade: is_old.then_some(Severity::Info), ..condition }
+    }
+}

@@ -1,0 +1,77 @@
+//! The WAL archive: the committed Raft entries of an instance in backup storage, with the snapshots to replay them on.
+//!
+//! The [`archiver`] writes segments. An [`Archive`] lists, reads, merges and expires them. Storage is the source of truth,
+//! and the [`record`] in the store only summarizes it. See `docs/design/archive.md`.
+
+mod archive;
+pub mod archiver;
+mod catalog;
+pub mod health;
+mod reader;
+pub mod record;
+mod seal;
+mod segment;
+#[cfg(test)]
+mod tests;
+mod upkeep;
+
+pub use archive::{Archive, Storage};
+pub use catalog::{Base, Catalog, Point, SegmentInfo, Span, Timeline, prefix};
+pub use cetcd_wal::Entry;
+pub use reader::Reader;
+pub use seal::ArchiveKey;
+pub use segment::{Mark, Segment};
+pub use upkeep::Findings;
+
+/// Why an archive could not be read or written.
+#[derive(Debug, thiserror::Error)]
+pub enum Error {
+    /// The storage failed.
+    #[error(transparent)]
+    Storage(#[from] cetcd_backup::Error),
+    /// No segment has an entry.
+    #[error("entry {index} of timeline {timeline} is missing from the archive")]
+    Missing {
+        /// The timeline.
+        timeline: String,
+        /// The first missing entry.
+        index: u64,
+    },
+    /// An object was read and is not what was written.
+    #[error("{object} is damaged: {reason}")]
+    Damaged {
+        /// The object's name.
+        object: String,
+        /// The check that failed.
+        reason: String,
+    },
+    /// Two segments disagree.
+    #[error("timeline {timeline} has two different entries with index {index}")]
+    Conflict {
+        /// The timeline.
+        timeline: String,
+        /// The first entry that differs.
+        index: u64,
+    },
+    /// The archive cannot be used at the moment.
+    #[error("{0}")]
+    Unavailable(String),
+}
+
+impl Error {
+    fn damaged(object: &str, reason: &str) -> Self {
+        Self::Damaged { object: object.to_owned(), reason: reason.to_owned() }
+    }
+
+    fn is_not_found(&self) -> bool {
+        matches!(self, Self::Storage(cetcd_backup::Error::NotFound { .. }))
+    }
+}
+
+/// A result of this crate.
+pub type Result<T, E = Error> = std::result::Result<T, E>;
+
+/// Runs CPU-bound work off the async threads.
+async fn blocking<T: Send + 'static>(work: impl FnOnce() -> Result<T> + Send + 'static) -> Result<T> {
+    tokio::task::spawn_blocking(work).await.map_err(|error| Error::Unavailable(error.to_string()))?
+}

@@ -1,0 +1,134 @@
+//! Reads a range of entries from segments that may overlap.
+
+use std::collections::{BTreeMap, VecDeque};
+
+use futures::future::join_all;
+
+use crate::{Archive, Error, Mark, Result, Segment, SegmentInfo, Timeline};
+
+/// The most segments that are downloaded at once.
+const BATCH: usize = 16;
+/// A batch ends at this stored size.
+const BATCH_BYTES: u64 = 1 << 20;
+/// How often a vanished segment is looked for in a new listing.
+const RELISTINGS: u32 = 3;
+
+/// Downloads segments in order, several small ones at a time.
+pub(crate) struct Downloads {
+    archive: Archive,
+    waiting: VecDeque<SegmentInfo>,
+    ready: VecDeque<(SegmentInfo, Result<Segment>)>,
+}
+
+impl Downloads {
+    pub fn new(archive: Archive, waiting: VecDeque<SegmentInfo>) -> Self {
+        Self { archive, waiting, ready: VecDeque::new() }
+    }
+
+    pub async fn next(&mut self) -> Option<(SegmentInfo, Result<Segment>)> {
+        if self.ready.is_empty() {
+            let (mut reads, mut bytes) = (Vec::new(), 0);
+            for info in self.waiting.iter().take(BATCH) {
+                reads.push(self.archive.segment(&info.object));
+                bytes += info.bytes;
+                if bytes >= BATCH_BYTES || info.is_merged {
+                    break;
+                }
+            }
+            let segments = join_all(reads).await;
+            self.ready = self.waiting.drain(..segments.len()).zip(segments).collect();
+        }
+        self.ready.pop_front()
+    }
+
+    /// The first index of the segment that comes next.
+    pub fn upcoming(&self) -> Option<u64> {
+        self.ready.front().map(|(info, _)| info).or(self.waiting.front()).map(|info| info.first)
+    }
+}
+
+/// The digests of the entries that later segments repeat or refer to.
+#[derive(Default)]
+pub(crate) struct Chain(BTreeMap<u64, String>);
+
+impl Chain {
+    /// Returns the first index at which `segment` contradicts an earlier one.
+    pub fn check(&mut self, segment: &Segment, upcoming: Option<u64>) -> Option<u64> {
+        let mut known = self.0.iter();
+        let conflict = known.find(|(index, digest)| segment.digest_at(**index).is_some_and(|own| own != **digest));
+        let conflict = conflict.map(|(index, _)| *index);
+        let from = upcoming.map_or(segment.last(), |first| first.saturating_sub(1));
+        self.0 = self.0.split_off(&from);
+        self.0.extend((from..=segment.last()).filter_map(|index| Some((index, segment.digest_at(index)?))));
+        conflict
+    }
+}
+
+/// Returns each entry of a range once, in order. Read it to the end, because the last segments may reveal a conflict.
+pub struct Reader {
+    downloads: Downloads,
+    timeline: String,
+    first: u64,
+    next: u64,
+    last: u64,
+    chain: Chain,
+    /// The marks of segments that had no new entry. They are returned with the next entries.
+    marks: Vec<Mark>,
+}
+
+fn within(segments: &[SegmentInfo], first: u64, last: u64) -> VecDeque<SegmentInfo> {
+    segments.iter().filter(|info| info.last >= first && info.first <= last).cloned().collect()
+}
+
+impl Reader {
+    pub(crate) fn new(archive: Archive, timeline: &Timeline, first: u64, last: u64) -> Self {
+        let downloads = Downloads::new(archive, within(&timeline.segments, first, last));
+        let timeline = timeline.id.clone();
+        Self { downloads, timeline, first, next: first, last, chain: Chain::default(), marks: Vec::new() }
+    }
+
+    /// Returns the next entries, or `None` after the last one.
+    pub async fn next(&mut self) -> Result<Option<Segment>> {
+        let (mut relistings, mut damage) = (0, None);
+        while let Some((_, read)) = self.downloads.next().await {
+            let mut segment = match read {
+                Ok(segment) => segment,
+                Err(error) if error.is_not_found() && relistings < RELISTINGS => {
+                    relistings += 1;
+                    let archive = self.downloads.archive.clone();
+                    let segments = archive.segments(&self.timeline).await?;
+                    self.downloads = Downloads::new(archive, within(&segments, self.next, self.last));
+                    continue;
+                }
+                // Another segment may have the same entries.
+                Err(error @ Error::Damaged { .. }) => {
+                    damage = Some(error);
+                    continue;
+                }
+                Err(error) => return Err(error),
+            };
+            if segment.first > self.next {
+                break;
+            }
+            let conflict = self.chain.check(&segment, self.downloads.upcoming());
+            if let Some(index) = conflict.filter(|index| *index <= self.last) {
+                return Err(Error::Conflict { timeline: self.timeline.clone(), index });
+            }
+            segment.marks.retain(|mark| (self.first.saturating_sub(1)..=self.last).contains(&mark.index));
+            self.marks.append(&mut segment.marks);
+            segment.entries.retain(|entry| (self.next..=self.last).contains(&entry.index));
+            if !segment.entries.is_empty() {
+                let mut marks = std::mem::take(&mut self.marks);
+                marks.retain(|mark| mark.index + 1 >= self.next);
+                marks.sort_by_key(|mark| (mark.index, mark.time));
+                let segment = Segment { first: self.next, marks, previous: None, ..segment };
+                self.next = segment.last() + 1;
+                return Ok(Some(segment));
+            }
+        }
+        if self.next > self.last {
+            return Ok(None);
+        }
+        Err(damage.unwrap_or_else(|| Error::Missing { timeline: self.timeline.clone(), index: self.next }))
+    }
+}

@@ -1,0 +1,171 @@
+//! The store's record of an archive. It outlives its instance until the archive has expired.
+
+use std::collections::BTreeSet;
+
+use cetcd_core::{EtcdVersion, InstanceId, backup::RestoreTestReport};
+use cetcd_store::{
+    Compare, Error, Result, Store, Txn,
+    records::{self, Decode, Record},
+};
+use jiff::Timestamp;
+use serde::{Deserialize, Serialize};
+
+use crate::{Findings, Point, Span};
+
+/// The prefix of these records.
+pub const PREFIX: &str = "/archives/";
+/// Bounds the size of a record.
+const MAX_DAMAGED: usize = 1000;
+const ATTEMPTS: usize = 8;
+
+/// The state of an archive.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct ArchiveRecord {
+    /// The last retention that was requested. It still applies after the archive is turned off.
+    pub retention_days: u32,
+    /// The locations that may have objects, the current one first.
+    pub locations: Vec<Place>,
+    /// The timeline that is being written. It is cleared only after every archiver has stopped.
+    pub current: Option<Current>,
+    /// The incarnation of the store that started the timelines in `owned`.
+    pub incarnation: u64,
+    /// The timelines that this service may merge and trim.
+    pub owned: BTreeSet<String>,
+    /// The spans at the last listing.
+    pub spans: Vec<Span>,
+    /// The other results of that listing.
+    pub scan: Scan,
+    /// The archivers' last reports.
+    pub shipped: Shipped,
+    /// The names of the objects that failed verification.
+    pub damaged: BTreeSet<String>,
+    /// The timelines in which two writers or two members disagree.
+    pub forked: BTreeSet<String>,
+    /// Why the last attempt to list the archive or to take a base failed.
+    pub error: String,
+    /// Why the last attempt to merge or expire objects failed.
+    pub cleanup_error: String,
+    /// The last restore test.
+    pub test: Option<RestoreTestReport>,
+}
+
+impl Decode for ArchiveRecord {}
+
+impl ArchiveRecord {
+    /// Forgets the current timeline and its progress.
+    pub fn end_timeline(&mut self) {
+        (self.current, self.shipped) = (None, Shipped::default());
+        self.scan = Scan { bytes: self.scan.bytes, ..Scan::default() };
+    }
+
+    /// Adds the faults that a read found. The newest damaged objects count first, because they call for a new base.
+    pub fn note(&mut self, findings: &Findings) {
+        let room = MAX_DAMAGED.saturating_sub(self.damaged.len());
+        self.damaged.extend(findings.damaged.iter().rev().take(room).cloned());
+        self.forked.extend(findings.forked.iter().cloned());
+    }
+}
+
+/// A backup location.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Place {
+    /// Its name, as snapshot records have it.
+    pub name: String,
+    /// The bucket that the instance chose.
+    pub bucket: Option<String>,
+}
+
+/// The timeline that is being written.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Current {
+    /// Its ID.
+    pub timeline: String,
+    /// When it was started.
+    pub since: Timestamp,
+    /// The cluster's ID, which a restore changes.
+    pub cluster_id: u64,
+    /// The cluster's last forced recovery, which keeps the ID but may fork the log.
+    pub recovered_at: Option<Timestamp>,
+    /// The first base. Archivers start after it.
+    pub start: Option<Point>,
+}
+
+/// The results of a listing.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Scan {
+    /// The stored size.
+    pub bytes: u64,
+    /// The last index that archivers had reported as stored before the listing.
+    pub stored: u64,
+    /// The newest base of the current timeline, and the version that it was taken from.
+    pub base: Option<(Point, EtcdVersion)>,
+    /// A timeline that another service is writing.
+    pub foreign: Option<String>,
+    /// The error of an earlier location that could not be listed.
+    pub unlisted: Option<String>,
+}
+
+/// The combined reports of an instance's archivers.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Shipped {
+    /// The timeline that they write.
+    pub timeline: String,
+    /// Every write before this point is stored, or lies in a gap.
+    pub stored: Point,
+    /// The first index after the last gap that an archiver had to skip.
+    pub resumed_at: u64,
+    /// The bytes that wait for upload.
+    pub spool_bytes: u64,
+    /// Why an archiver makes no progress.
+    pub error: String,
+    /// Whether a member's log contradicts the archived entries.
+    pub diverged: bool,
+}
+
+/// The key of an instance's record.
+pub fn key(id: &InstanceId) -> String {
+    format!("{PREFIX}{id}")
+}
+
+/// Reads an instance's record.
+pub async fn get(store: &dyn Store, id: &InstanceId) -> Result<Option<Record<ArchiveRecord>>> {
+    records::get(store, &key(id)).await
+}
+
+/// Returns the current timeline if `entry` is such a record. The locations change only with the timeline.
+pub fn timeline_in(entry: &cetcd_store::Entry) -> Option<String> {
+    entry.key.strip_prefix(PREFIX)?;
+    Some(records::decode::<ArchiveRecord>(entry).ok()?.value.current?.timeline)
+}
+
+/// Reads all records.
+pub async fn all(store: &dyn Store) -> Result<Vec<(InstanceId, ArchiveRecord)>> {
+    let mut all = Vec::new();
+    for entry in &store.range(PREFIX).await?.entries {
+        if let Some(id) = entry.key.strip_prefix(PREFIX).and_then(InstanceId::parse) {
+            all.push((id, records::decode::<ArchiveRecord>(entry)?.value));
+        }
+    }
+    Ok(all)
+}
+
+/// Changes a record, or creates it, and returns the result. Writes nothing if `change` changes nothing.
+pub async fn update(
+    store: &dyn Store,
+    id: &InstanceId,
+    change: impl Fn(&mut ArchiveRecord) + Send + Sync,
+) -> Result<ArchiveRecord> {
+    for _ in 0..ATTEMPTS {
+        let (before, revision) = get(store, id).await?.map(|found| (found.value, found.revision)).unwrap_or_default();
+        let mut after = before.clone();
+        change(&mut after);
+        let txn = Txn::new().when(Compare::mod_revision(key(id), revision)).put(key(id), records::encode(&after));
+        if after == before || store.txn(txn).await?.succeeded {
+            return Ok(after);
+        }
+    }
+    Err(Error::Backend { doing: "update an archive's record", source: "it keeps changing".into() })
+}

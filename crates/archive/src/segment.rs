@@ -1,0 +1,121 @@
+//! A run of consecutive entries, and its encoding.
+
+use bytes::{Buf, BufMut};
+use cetcd_core::EtcdVersion;
+use jiff::Timestamp;
+use ring::digest::{Context, SHA256};
+use serde::{Deserialize, Serialize};
+
+use crate::{ArchiveKey, Entry, Error, Point, Result, seal};
+
+/// The term, the type and the length before an entry's data.
+const ENTRY_HEAD_BYTES: usize = 17;
+
+/// An observation of the leader: at `time` it had applied the entries up to `index`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Mark {
+    /// When the leader responded.
+    pub time: Timestamp,
+    /// Its applied index.
+    pub index: u64,
+    /// The revision after that entry is at least this. etcd does not report index and revision atomically.
+    pub min_revision: i64,
+    /// The revision after that entry is at most this.
+    pub max_revision: i64,
+}
+
+/// Consecutive entries. A segment without entries shows that the archiver was alive.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Segment {
+    /// The version of the member that the entries were read from.
+    pub version: EtcdVersion,
+    /// The index of the first entry, or of the next one if there is none.
+    pub first: u64,
+    /// The entries.
+    #[serde(skip)]
+    pub entries: Vec<Entry>,
+    /// The observations, oldest first.
+    pub marks: Vec<Mark>,
+    /// The digest of the entry before `first`, unless the writer never saw it.
+    pub(crate) previous: Option<String>,
+}
+
+pub(crate) fn digest(entry: &Entry) -> String {
+    let mut hash = Context::new(&SHA256);
+    hash.update(&entry.term.to_be_bytes());
+    hash.update(&[entry.kind]);
+    hash.update(&entry.data);
+    hex::encode(hash.finish())
+}
+
+/// The approximate memory that entries take.
+pub(crate) fn weight(entries: &[Entry]) -> usize {
+    entries.iter().map(|entry| entry.data.len() + size_of::<Entry>()).sum()
+}
+
+impl Segment {
+    /// The index of the last entry, or `first - 1` if there is none.
+    pub fn last(&self) -> u64 {
+        (self.first + self.entries.len() as u64).saturating_sub(1)
+    }
+
+    /// The digest of the entry at `index`, which may be the one before `first`.
+    pub(crate) fn digest_at(&self, index: u64) -> Option<String> {
+        if index + 1 == self.first {
+            return self.previous.clone();
+        }
+        self.entries.get(usize::try_from(index.checked_sub(self.first)?).ok()?).map(digest)
+    }
+
+    /// Returns the first index at which a segment that starts later disagrees with this one.
+    pub(crate) fn conflict_with(&self, later: &Self) -> Option<u64> {
+        let differs = |index: &u64| self.digest_at(*index).zip(later.digest_at(*index)).is_some_and(|(a, b)| a != b);
+        (later.first.saturating_sub(1)..=self.last().min(later.last())).find(differs)
+    }
+
+    /// Returns a new object's name in `folder`, and its bytes. `end` is the newest observation so far. A random suffix
+    /// keeps writers from overwriting each other.
+    pub(crate) fn seal(&self, key: &ArchiveKey, folder: &str, end: Point, kind: char) -> Result<(String, Vec<u8>)> {
+        let from = self.marks.iter().map(|mark| mark.time).fold(end.time, Timestamp::min);
+        let name = format!(
+            "{folder}log/{:020}_{}_{}_{}_{}_{}_{kind}{}",
+            self.first,
+            self.entries.len(),
+            from.as_microsecond(),
+            end.time.as_microsecond(),
+            end.revision,
+            self.version,
+            hex::encode(seal::random::<6>()?),
+        );
+        let mut plain = serde_json::to_vec(self).map_err(|error| Error::Unavailable(error.to_string()))?;
+        plain.reserve(weight(&self.entries));
+        plain.push(b'\n');
+        for entry in &self.entries {
+            plain.put_u64(entry.term);
+            plain.put_u8(entry.kind);
+            plain.put_u64(entry.data.len() as u64);
+            plain.extend_from_slice(&entry.data);
+        }
+        let bytes = key.seal(&name, &plain)?;
+        Ok((name, bytes))
+    }
+
+    pub(crate) fn open(key: &ArchiveKey, name: &str, object: Vec<u8>) -> Result<Self> {
+        Self::decode(&key.open(name, object)?).ok_or_else(|| Error::damaged(name, "it is not a segment"))
+    }
+
+    fn decode(plain: &[u8]) -> Option<Self> {
+        let mut parts = plain.splitn(2, |byte| *byte == b'\n');
+        let mut segment: Self = serde_json::from_slice(parts.next()?).ok()?;
+        let mut rest = parts.next()?;
+        while !rest.is_empty() {
+            let (mut head, body) = rest.split_at_checked(ENTRY_HEAD_BYTES)?;
+            let (term, kind, length) = (head.get_u64(), head.get_u8(), head.get_u64());
+            let (data, after) = body.split_at_checked(usize::try_from(length).ok()?)?;
+            let index = segment.first.checked_add(segment.entries.len() as u64)?;
+            segment.entries.push(Entry { index, term, kind, data: data.to_vec() });
+            rest = after;
+        }
+        Some(segment)
+    }
+}

@@ -1,0 +1,188 @@
+//! Merging, expiry and verification.
+
+use std::collections::BTreeSet;
+
+use cetcd_backup::Progress;
+use futures::future::try_join_all;
+use jiff::{SignedDuration, Timestamp};
+
+use crate::{
+    Archive, Base, Error, Point, Result, Segment, Timeline,
+    archive::put,
+    blocking,
+    catalog::{MERGED, Object, folder},
+    reader::{Chain, Downloads},
+    segment::weight,
+};
+
+/// A merged segment ends at this size, before compression.
+const MERGED_BYTES: usize = 16 << 20;
+/// The most segments that are merged into one.
+const MERGED_PARTS: usize = 10_000;
+const DELETIONS_AT_ONCE: usize = 8;
+/// No upload of a base takes this long.
+const ABANDONED_AFTER: SignedDuration = SignedDuration::from_hours(24);
+
+/// The result of reading objects.
+#[derive(Debug, Clone, Default)]
+pub struct Findings {
+    /// The number of intact segments.
+    pub segments: u64,
+    /// The number of entries in them.
+    pub entries: u64,
+    /// The number of intact bases.
+    pub bases: u64,
+    /// The names of the damaged objects.
+    pub damaged: BTreeSet<String>,
+    /// The timelines in which segments disagree.
+    pub forked: BTreeSet<String>,
+}
+
+impl Findings {
+    /// Returns the segment if it is intact. One that has vanished shows in the next listing.
+    fn note(&mut self, read: Result<Segment>) -> Result<Option<Segment>> {
+        match read {
+            Ok(segment) => {
+                self.segments += 1;
+                self.entries += segment.entries.len() as u64;
+                return Ok(Some(segment));
+            }
+            Err(Error::Damaged { object, .. }) => self.damaged.extend([object]),
+            Err(error) if error.is_not_found() => {}
+            Err(error) => return Err(error),
+        }
+        Ok(None)
+    }
+}
+
+/// Segments that become one.
+struct Group {
+    segment: Segment,
+    end: Point,
+    bytes: usize,
+    parts: Vec<Object>,
+}
+
+impl Group {
+    fn accepts(&self, next: &Segment) -> bool {
+        self.bytes < MERGED_BYTES
+            && self.parts.len() < MERGED_PARTS
+            && next.version == self.segment.version
+            && next.first <= self.segment.last() + 1
+            && self.segment.conflict_with(next).is_none()
+    }
+}
+
+impl Archive {
+    /// Replaces the archivers' small segments with large ones. No entry or mark is lost, even if segments conflict.
+    pub async fn merge(&self, timeline: &Timeline, findings: &mut Findings) -> Result<()> {
+        let small = timeline.segments.iter().filter(|info| !info.is_merged).cloned().collect();
+        let (mut downloads, mut chain) = (Downloads::new(self.clone(), small), Chain::default());
+        let mut open: Option<Group> = None;
+        while let Some((info, read)) = downloads.next().await {
+            let Some(segment) = findings.note(read)? else { continue };
+            if chain.check(&segment, downloads.upcoming()).is_some() {
+                findings.forked.insert(timeline.id.clone());
+            }
+            let (end, bytes) = (info.end(), weight(&segment.entries));
+            if let Some(group) = open.as_mut().filter(|group| group.accepts(&segment)) {
+                let last = group.segment.last();
+                group.segment.entries.extend(segment.entries.into_iter().filter(|entry| entry.index > last));
+                group.segment.marks.extend(segment.marks);
+                group.end.advance(end);
+                group.bytes += bytes;
+                group.parts.push(info.object);
+            } else if let Some(full) = open.replace(Group { segment, end, bytes, parts: vec![info.object] }) {
+                self.store(&timeline.id, full).await?;
+            }
+        }
+        match open {
+            Some(group) => self.store(&timeline.id, group).await,
+            None => Ok(()),
+        }
+    }
+
+    async fn store(&self, timeline: &str, group: Group) -> Result<()> {
+        let Group { mut segment, end, parts, .. } = group;
+        let (key, folder, storage) = (self.key(), folder(&self.instance, timeline), parts[0].storage);
+        segment.marks.sort_by_key(|mark| (mark.index, mark.time));
+        let (name, bytes) = blocking(move || segment.seal(&key, &folder, end, MERGED)).await?;
+        put(self.storages[storage].objects.as_ref(), &name, bytes).await?;
+        // It is about to become the only copy.
+        let merged = Object { storage, name, ..Object::default() };
+        self.segment(&merged).await?;
+        self.delete(&parts).await
+    }
+
+    /// The first deletion checks that this service is not superseded.
+    async fn delete(&self, objects: &[Object]) -> Result<()> {
+        let Some((first, rest)) = objects.split_first() else { return Ok(()) };
+        self.storages[first.storage].objects.delete(&first.name).await?;
+        for batch in rest.chunks(DELETIONS_AT_ONCE) {
+            let deletions: Vec<_> =
+                batch.iter().map(|object| self.storages[object.storage].unfenced.delete(&object.name)).collect();
+            try_join_all(deletions).await?;
+        }
+        Ok(())
+    }
+
+    /// Deletes the objects that no moment after `cutoff` needs. A base is verified before earlier ones are deleted.
+    pub async fn expire(&self, timeline: &Timeline, cutoff: Timestamp, findings: &mut Findings) -> Result<()> {
+        let (kept, expired) = timeline.expired(cutoff);
+        let drops_base = timeline.bases.first().is_some_and(|base| expired.contains(&&base.objects[0]));
+        if let Some(base) = kept.filter(|_| drops_base)
+            && !self.verify_base(timeline, base, findings).await?
+        {
+            return Ok(());
+        }
+        let expired: Vec<Object> = expired.into_iter().cloned().collect();
+        self.delete(&expired).await
+    }
+
+    /// Aborts the uploads that crashed processes left.
+    pub async fn sweep(&self, now: Timestamp) -> Result<()> {
+        self.storages[0].objects.sweep(&crate::prefix(&self.instance), now - ABANDONED_AFTER).await?;
+        Ok(())
+    }
+
+    async fn verify_base(&self, timeline: &Timeline, base: &Base, findings: &mut Findings) -> Result<bool> {
+        let [_, data] = &base.objects;
+        let (repository, id) = (self.bases(data.storage, &timeline.id), &base.manifest.about.id);
+        match repository.verify(&self.backup_key, &self.instance, id, &Progress::default()).await {
+            Ok(_) => {
+                findings.bases += 1;
+                return Ok(true);
+            }
+            Err(cetcd_backup::Error::Damaged { .. }) => findings.damaged.extend([data.name.clone()]),
+            Err(cetcd_backup::Error::NoSnapshot { .. } | cetcd_backup::Error::NoData { .. }) => {}
+            Err(error) => return Err(error.into()),
+        }
+        Ok(false)
+    }
+
+    /// Reads every base and segment, including those that were damaged at the last read.
+    pub async fn verify(&self) -> Result<Findings> {
+        let mut findings = Findings::default();
+        let catalog = self.clone().without(BTreeSet::new()).catalog().await?;
+        for timeline in &catalog.timelines {
+            let mut downloads = Downloads::new(self.clone(), timeline.segments.clone().into());
+            let mut chain = Chain::default();
+            while let Some((_, read)) = downloads.next().await {
+                if findings.note(read)?.is_some_and(|segment| chain.check(&segment, downloads.upcoming()).is_some()) {
+                    findings.forked.insert(timeline.id.clone());
+                }
+            }
+            for base in &timeline.bases {
+                self.verify_base(timeline, base, &mut findings).await?;
+            }
+            // Both objects of these bases exist, but the manifest is unreadable or states another size.
+            for object in &timeline.others {
+                let data = object.name.replace("/manifests/", "/data/");
+                if data != object.name && timeline.others.iter().any(|other| other.name == data) {
+                    findings.damaged.insert(data);
+                }
+            }
+        }
+        Ok(findings)
+    }
+}

@@ -1,0 +1,96 @@
+//! Stores a local database file as a snapshot.
+
+use std::{
+    fs::File,
+    io::{self, Read, Write},
+    path::Path,
+    sync::Arc,
+};
+
+use bytes::Bytes;
+use cetcd_etcd::{SnapshotCheck, SnapshotInfo};
+use jiff::Timestamp;
+use tokio::sync::mpsc;
+
+use super::{Part, Repository};
+use crate::{
+    About, BackupKey, Error, Manifest, Result,
+    key::Purpose,
+    manifest::{self, FORMAT},
+    pipeline::{self, BATCHES, PIECES, Pace, Subject, gone},
+};
+
+const PART: usize = 512 << 10;
+
+impl Repository {
+    /// Verifies and stores a database whose data is from `taken_at`. Appends the SHA-256 to the file, which makes it the
+    /// plain snapshot.
+    pub async fn store_database(
+        &self,
+        key: &BackupKey,
+        about: About,
+        path: &Path,
+        taken_at: Timestamp,
+    ) -> Result<Manifest> {
+        let (instance, id) = (about.instance.clone(), about.id.clone());
+        let reading = || Error::io(format!("read {}", path.display()));
+        let file = File::options().read(true).append(true).open(path).map_err(reading())?;
+        let mut object = self.store.create(&Part::Data.of(&instance, &id)).await?;
+        let (to_seal, batches) = mpsc::channel(BATCHES);
+        let (sealed, mut pieces) = mpsc::channel::<Bytes>(PIECES);
+        let checking = Pace::Full.run("database-check", move || feed(file, &to_seal))?;
+        let subject = Subject { key: key.clone(), instance: instance.clone(), id: id.clone() };
+        let entropy = Arc::clone(&self.entropy);
+        let sealing = Pace::Full.run("database-seal", move || pipeline::seal(&subject, batches, &sealed, &*entropy))?;
+        let written = async {
+            let mut stored_bytes = 0;
+            while let Some(piece) = pieces.recv().await {
+                stored_bytes += piece.len() as u64;
+                object.write(piece).await?;
+            }
+            let compressed_bytes =
+                sealing.await.map_err(gone)?.map_err(Error::io("compress and encrypt a snapshot"))?;
+            let contents = checking.await.map_err(gone)?.map_err(reading())?.into();
+            let (started_at, finished_at) = (taken_at, self.clock.now());
+            Ok::<_, Error>(Manifest {
+                format: FORMAT,
+                about,
+                contents,
+                compressed_bytes,
+                stored_bytes,
+                started_at,
+                finished_at,
+            })
+        }
+        .await;
+        let manifest = match written {
+            Ok(manifest) => manifest,
+            Err(error) => {
+                object.abort().await;
+                return Err(error);
+            }
+        };
+        object.finish().await?;
+        let bytes = manifest::seal(key, Purpose::Manifest, &instance, &id, &manifest);
+        self.put(&Part::Manifest.of(&instance, &id), bytes).await?;
+        Ok(manifest)
+    }
+}
+
+fn feed(mut file: File, to_seal: &mpsc::Sender<Vec<Bytes>>) -> io::Result<SnapshotInfo> {
+    let send =
+        |part: Vec<u8>| to_seal.blocking_send(vec![part.into()]).map_err(|_| io::Error::other("the upload stopped"));
+    let mut check = SnapshotCheck::default();
+    loop {
+        let mut part = Vec::with_capacity(PART);
+        if (&file).take(PART as u64).read_to_end(&mut part)? == 0 {
+            break;
+        }
+        check.update(&part);
+        send(part)?;
+    }
+    let hash = check.append_hash();
+    file.write_all(&hash)?;
+    send(hash.to_vec())?;
+    check.finish().map_err(io::Error::other)
+}

@@ -1,0 +1,194 @@
+//! Applies archived entries to a database with a temporary member. [`cetcd_etcd::replay`] explains the method.
+
+use std::{
+    fs::{self, File},
+    io::{self, BufReader, Seek, SeekFrom},
+    path::Path,
+    process::Stdio,
+    time::{Duration, Instant},
+};
+
+use cetcd_core::backup::{Replay, Replayed};
+use cetcd_etcd::replay::{self, database};
+use cetcd_wal::{Entry, Reader, Record};
+
+use super::RestoreTester;
+use crate::{
+    Error, RestoreTool, Result,
+    jobs::{MARKER, Place},
+    restore::{gentle, killed, require_room},
+};
+
+/// etcd reads its whole WAL into memory, so it is started once for this many bytes of entries.
+const ROUND_BYTES: usize = 128 << 20;
+/// etcd preallocates the current WAL file and the next one.
+const WAL_BYTES: u64 = 128_000_000;
+const ROUND_TIMEOUT: Duration = Duration::from_mins(30);
+const POLL_EVERY: Duration = Duration::from_millis(20);
+/// How many characters of etcd's last error are shown.
+const SHOWN: usize = 400;
+
+type Entries = Reader<BufReader<File>>;
+
+impl RestoreTester {
+    /// Replaces `file`, a database followed by entries, with the database after those entries. The file must be on the
+    /// file system of the working directory. It is lost if the replay fails or is dropped.
+    pub async fn replay(&self, file: &Path, job: &Replay) -> Result<Replayed> {
+        let place = Place::make(&self.work_dir, &job.instance)?;
+        let replayed = Member { tester: self, job, data: place.path() }.replay(file).await;
+        place.remove().await;
+        replayed
+    }
+}
+
+struct Member<'a> {
+    tester: &'a RestoreTester,
+    job: &'a Replay,
+    data: &'a Path,
+}
+
+impl Member<'_> {
+    async fn replay(&self, file: &Path) -> Result<Replayed> {
+        let (input, output, bytes) = (file.to_owned(), file.to_owned(), self.job.database_bytes);
+        let mut log = self.on_files(move |data| unpack(&input, bytes, data)).await?;
+        let mut left = self.job.entries;
+        while left > 0 {
+            let (rest, entries) = self.on_files(move |_| next_round(log, left)).await?;
+            if entries.is_empty() {
+                return Err(Error::Replay(format!("the last {left} entries did not arrive")));
+            }
+            (log, left) = (rest, left - entries.len() as u64);
+            self.apply(entries).await?;
+        }
+        let mut state = self.on_files(replay::trim).await?;
+        if !self.job.expected.contains(&state.revision) {
+            let (found, least, most) = (state.revision, self.job.expected.start(), self.job.expected.end());
+            let recorded = if least == most { least.to_string() } else { format!("{least} to {most}") };
+            return Err(Error::Replay(format!("the result has revision {found}, but the cluster had {recorded}")));
+        }
+        while let Some(target) = self.job.until_revision.filter(|target| state.revision < *target) {
+            let (rest, entries) = self.on_files(move |_| next_round(log, u64::MAX)).await?;
+            if entries.is_empty() {
+                break;
+            }
+            log = rest;
+            state = self.seek(&entries, state, target).await?;
+        }
+        if state.bytes > self.job.shrink_above {
+            self.on_files(move |data| require_room(data, state.bytes)).await?;
+            RestoreTool::find(&self.job.version, &self.tester.binaries).await?.defragment(self.data).await?;
+            state = self.on_files(replay::trim).await?;
+        }
+        self.on_files(move |data| fs::rename(database(data), output)).await?;
+        Ok(state)
+    }
+
+    /// Applies entries up to the one that creates revision `target`, or all of them.
+    ///
+    /// The log does not show which requests wrote. A step of as many requests as revisions are missing cannot overshoot.
+    /// Such steps crawl through failed transactions, so after a few of them this bisects, with a copy to return to.
+    async fn seek(&self, mut entries: &[Entry], mut state: Replayed, target: i64) -> Result<Replayed> {
+        const CAREFUL_STEPS: u32 = 3;
+        let mut steps = 0;
+        while state.revision < target && !entries.is_empty() {
+            let writes = entries.iter().enumerate().filter(|(_, entry)| entry.may_raise_revision());
+            let before_last = usize::try_from(target - state.revision - 1).unwrap_or(usize::MAX);
+            let safe = writes.map(|(at, _)| at + 1).nth(before_last).unwrap_or(entries.len());
+            let count = if steps < CAREFUL_STEPS { safe } else { safe.max(entries.len() / 2) };
+            steps += 1;
+            if count > safe {
+                self.on_files(move |data| {
+                    require_room(data, state.bytes)?;
+                    fs::copy(database(data), data.join("earlier"))
+                })
+                .await?;
+            }
+            let (step, rest) = entries.split_at(count);
+            self.apply(step.to_vec()).await?;
+            let reached = self.on_files(replay::trim).await?;
+            if count > safe && reached.revision >= target {
+                self.on_files(|data| fs::rename(data.join("earlier"), database(data))).await?;
+                entries = step;
+            } else {
+                (entries, state) = (rest, reached);
+            }
+        }
+        Ok(state)
+    }
+
+    async fn apply(&self, entries: Vec<Entry>) -> Result<()> {
+        let log = self.on_files(move |data| {
+            // Once in the WAL, and in the database with pages that may be half empty.
+            require_room(data, WAL_BYTES + 3 * entries.iter().map(|entry| entry.data.len() as u64).sum::<u64>())?;
+            replay::prepare(data, &entries)?;
+            File::create(data.join("etcd.log"))
+        });
+        let (log, program) = (log.await?, &self.tester.binaries.etcd);
+        let running = || Error::io(format!("run {}", program.display()));
+        let mut command = gentle(program, false);
+        command.args(replay::arguments(&self.job.version, self.data)).env(MARKER, self.data).current_dir(self.data);
+        command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(log).kill_on_drop(true);
+        if cfg!(target_arch = "aarch64") {
+            // etcd before 3.5 refuses to start without it.
+            command.env("ETCD_UNSUPPORTED_ARCH", "arm64");
+        }
+        let (mut child, started) = (command.spawn().map_err(running())?, Instant::now());
+        // Members may be serving from the same disk, so the replay stops before it is full.
+        let poll = |data: &Path| require_room(data, 0).map(|()| replay::is_finished(data).unwrap_or(false));
+        while !self.on_files(poll).await? {
+            if started.elapsed() > ROUND_TIMEOUT {
+                return Err(Error::Replay(format!("it took longer than {} s", ROUND_TIMEOUT.as_secs())));
+            }
+            if let Ok(status) = tokio::time::timeout(POLL_EVERY, child.wait()).await {
+                let (status, last) = (status.map_err(running())?, self.on_files(last_error).await?);
+                return Err(killed(program, status).unwrap_or_else(|| Error::Replay(format!("{status}: {last}"))));
+            }
+        }
+        child.kill().await.map_err(running())?;
+        self.on_files(replay::finish).await
+    }
+
+    async fn on_files<T: Send + 'static>(
+        &self,
+        work: impl FnOnce(&Path) -> io::Result<T> + Send + 'static,
+    ) -> Result<T> {
+        let data = self.data.to_owned();
+        let done = tokio::task::spawn_blocking(move || work(&data)).await;
+        done.map_err(io::Error::from).flatten().map_err(Error::io("replay the archive"))
+    }
+}
+
+/// Moves the database into the data directory, and returns the entries that followed it.
+fn unpack(input: &Path, database_bytes: u64, data: &Path) -> io::Result<Entries> {
+    fs::create_dir(data.join("member"))?;
+    fs::create_dir(data.join("member/snap"))?;
+    fs::rename(input, database(data))?;
+    let mut file = File::options().read(true).write(true).open(database(data))?;
+    require_room(data, file.metadata()?.len().saturating_sub(database_bytes))?;
+    let mut entries = tempfile::tempfile_in(data)?;
+    file.seek(SeekFrom::Start(database_bytes))?;
+    io::copy(&mut file, &mut entries)?;
+    file.set_len(database_bytes)?;
+    entries.rewind()?;
+    Ok(Reader::new(BufReader::with_capacity(64 << 10, entries)))
+}
+
+fn next_round(mut log: Entries, most: u64) -> io::Result<(Entries, Vec<Entry>)> {
+    let (mut entries, mut bytes) = (Vec::new(), 0);
+    while bytes < ROUND_BYTES
+        && (entries.len() as u64) < most
+        && let Some(Record::Entry(entry)) = log.read()?
+    {
+        bytes += size_of::<Entry>() + entry.data.len();
+        entries.push(entry);
+    }
+    Ok((log, entries))
+}
+
+/// The last line of the log that is not part of a stack trace or of the usage text.
+fn last_error(data: &Path) -> io::Result<String> {
+    let log = fs::read(data.join("etcd.log"))?;
+    let log = String::from_utf8_lossy(&log);
+    let last = log.lines().rfind(|line| ["{", "panic:", "fatal error:"].iter().any(|start| line.starts_with(start)));
+    Ok(last.or(log.lines().next()).unwrap_or_default().chars().take(SHOWN).collect())
+}

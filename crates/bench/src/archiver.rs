@@ -1,0 +1,151 @@
+//! The cost of the WAL archive under steady writes, and the writes that a disaster would lose.
+
+use std::{
+    fs,
+    os::unix::fs::MetadataExt,
+    path::Path,
+    time::{Duration, Instant, SystemTime},
+};
+
+use anyhow::{Context, Result};
+use serde_json::json;
+use tokio::task::JoinSet;
+
+use crate::{
+    Bench,
+    etcd::client,
+    figures::{Latencies, extremes, median, microseconds, number, rate, spread_seconds},
+    instance::{Instance, until_every},
+    processes::{self, processor_seconds},
+    report::{Row, Section, Target},
+    server::Server,
+};
+
+const CLIENTS: u32 = 50;
+/// The time between two puts of one client. All clients together send 1,000 a second.
+const EVERY: Duration = Duration::from_millis(50);
+const VALUE_BYTES: usize = 256;
+const ROUND: Duration = Duration::from_secs(8);
+const POLL_EVERY: Duration = Duration::from_millis(200);
+
+struct Put {
+    revision: i64,
+    acknowledged: SystemTime,
+    microseconds: u32,
+}
+
+/// Alternates rounds without and with the archive on one cluster of three members.
+pub async fn measure(bench: &mut Bench) -> Result<Section> {
+    let server = Server::start(&bench.cetcd, &bench.home("archiver")?).await?;
+    let version = bench.version(&server).await?;
+    let instance = Instance::create(&server, "bench", 3, &version).await?;
+    let policy = json!({ "InstanceId": instance.id, "SnapshotPolicyName": "default-backup-policy" });
+    server.api.call("DeleteEtcdSnapshotPolicy", &policy).await?;
+    let about = json!({ "InstanceId": instance.id });
+    let archiver = || {
+        let mut all = processes::marked(server.data()).into_iter();
+        all.find(|process| process.arguments.first().is_some_and(|first| first == "archiver"))
+    };
+    let etcd_seconds =
+        || instance.members(&server).iter().map(|member| processor_seconds(member.pid)).sum::<Result<f64>>();
+    let [mut without, mut with, mut rates, mut own_cpu, mut etcd_cpu, mut memory, mut losses]: [Vec<f64>; 7] =
+        Default::default();
+    for round in 0..if bench.quick { 2 } else { 7 } {
+        without.push(p99(&write(&instance).await?));
+        server.api.call("EnableEtcdArchive", &about).await?;
+        let timeline = until_every(POLL_EVERY, "archiving", async || {
+            let archive = server.api.call("DescribeEtcdArchive", &about).await?;
+            Ok(archive["Timeline"].as_str().filter(|_| archive["State"] == "archiving").map(str::to_owned))
+        })
+        .await?;
+        let pid = archiver().context("no archiver is running")?.pid;
+        let before = (processor_seconds(pid)?, etcd_seconds()?, Instant::now());
+        let puts = write(&instance).await?;
+        own_cpu.push(processor_seconds(pid)? - before.0);
+        etcd_cpu.push(etcd_seconds()? - before.1);
+        rates.push(number(puts.len() as u64) / before.2.elapsed().as_secs_f64());
+        memory.push(processes::resident(pid)?.all);
+        with.push(p99(&puts));
+        server.api.call("DisableEtcdArchive", &about).await?;
+        until_every(POLL_EVERY, "the archiver's exit", async || Ok(archiver().is_none().then_some(()))).await?;
+        losses.extend(exposure(&server.data().join(format!("backups/archive/{}/{timeline}/log", instance.id)), &puts)?);
+        bench.say(&format!("archiver: p99 {:.2} ms with, {:.2} ms without", with[round], without[round]));
+    }
+    instance.delete(&server).await?;
+    server.stop().await?;
+
+    let mut section = Section::new("archiver");
+    let (own, etcd, peak) = (median(&own_cpu), median(&etcd_cpu), extremes(&memory).1);
+    section.rows.extend([
+        Row::new("acknowledged writes that are not stored, just before each upload", spread_seconds(&losses))
+            .figure_to_hold(extremes(&losses).1, "s", Target::AtMost(1.0)),
+        Row::new(format!("put p99 with the archive, {}", rate(median(&rates))), format!("{:.2} ms", median(&with)))
+            .against(format!("without {:.2} ms", median(&without)))
+            .ratio_to_hold(median(&with) / median(&without), Target::AtMost(1.1)),
+        Row::new("CPU time of the archiver in a round", format!("{own:.2} s"))
+            .against(format!("three members {etcd:.2} s"))
+            .ratio_to_hold(own / etcd, Target::AtMost(0.1)),
+        Row::new("resident memory of the archiver", format!("{peak:.1} MiB")).figure_to_hold(
+            peak,
+            "MiB",
+            Target::AtMost(32.0),
+        ),
+    ]);
+    section.sample("put_p99_ms_with_archive", &with);
+    section.sample("put_p99_ms_without_archive", &without);
+    section.sample("unstored_seconds", &losses);
+    Ok(section)
+}
+
+fn p99(puts: &[Put]) -> f64 {
+    Latencies::new(puts.iter().map(|put| put.microseconds).collect()).per_mille(990)
+}
+
+/// Writes incompressible values at a steady pace for one round.
+async fn write(instance: &Instance) -> Result<Vec<Put>> {
+    let mut clients = Vec::new();
+    for _ in 0..CLIENTS {
+        let mut connected = client(instance.endpoint, &instance.credentials).await?;
+        connected.get("archived", None).await?;
+        clients.push(connected);
+    }
+    let (start, mut tasks) = (tokio::time::Instant::now(), JoinSet::new());
+    for (ordinal, mut client) in (0..CLIENTS).zip(clients) {
+        tasks.spawn(async move {
+            let (mut pace, mut puts) = (tokio::time::interval_at(start + EVERY * ordinal / CLIENTS, EVERY), Vec::new());
+            while pace.tick().await < start + ROUND {
+                let (value, sent) = (rand::random::<[u8; VALUE_BYTES]>(), Instant::now());
+                let response = client.put(format!("archived/{ordinal}"), value, None).await?;
+                let revision = response.header().context("a response has no header")?.revision();
+                puts.push(Put {
+                    revision,
+                    acknowledged: SystemTime::now(),
+                    microseconds: microseconds(sent.elapsed()),
+                });
+            }
+            anyhow::Ok(puts)
+        });
+    }
+    Ok(tasks.join_all().await.into_iter().collect::<Result<Vec<_>>>()?.into_iter().flatten().collect())
+}
+
+/// Returns, for the moment at which each segment appeared, the age of the oldest write that no earlier segment had.
+fn exposure(log: &Path, puts: &[Put]) -> Result<Vec<f64>> {
+    let mut segments = Vec::new();
+    for file in fs::read_dir(log)? {
+        let file = file?;
+        let revision: i64 = file.file_name().to_string_lossy().split('_').nth(4).context("not a segment")?.parse()?;
+        // A segment is renamed into place after its fsync, which sets this time.
+        let metadata = file.metadata()?;
+        let stored = Duration::new(metadata.ctime().try_into()?, metadata.ctime_nsec().try_into()?);
+        segments.push((SystemTime::UNIX_EPOCH + stored, revision));
+    }
+    segments.sort_unstable();
+    let ages = segments.windows(2).filter_map(|pair| {
+        let oldest = puts.iter().filter(|put| put.revision > pair[0].1).map(|put| put.acknowledged).min()?;
+        Some(pair[1].0.duration_since(oldest).ok()?.as_secs_f64())
+    });
+    let ages: Vec<f64> = ages.collect();
+    anyhow::ensure!(!ages.is_empty(), "no segment was stored during the round");
+    Ok(ages)
+}

@@ -1,0 +1,149 @@
+//! `cetcd archive`: the WAL archive of an instance.
+
+use std::time::{Duration, Instant};
+
+use anyhow::{Result, bail, ensure};
+use cetcd_api::actions::{
+    DescribeEtcdArchiveRequest, DisableEtcdArchiveRequest, EnableEtcdArchiveRequest, VerifyEtcdArchiveRequest,
+};
+use cetcd_core::shell::quote;
+
+use super::{
+    change::Wait,
+    client::Client,
+    output::{Format, inform, one_line, print, print_data, say, size},
+};
+
+const POLL_EVERY: Duration = Duration::from_millis(500);
+/// How long `enable` waits for a failing archive to recover.
+const FAILING_FOR: Duration = Duration::from_secs(15);
+
+/// Manages the WAL archive.
+#[derive(Debug, clap::Subcommand)]
+pub enum Archive {
+    /// Start archiving every write, or change how long writes are kept
+    Enable {
+        /// Name or ID of the instance
+        id: String,
+        /// Number of days that stay restorable, up to 365 [default: the current value, or 7]
+        #[arg(long, value_name = "DAYS", value_parser = crate::duration::days)]
+        retention_days: Option<u64>,
+        #[command(flatten)]
+        wait: Wait,
+    },
+    /// Stop archiving. Archived writes stay restorable until their retention ends
+    Disable {
+        /// Name or ID of the instance
+        id: String,
+    },
+    /// Show the archive's lag and the periods that can be restored
+    Status {
+        /// Name or ID of the instance
+        id: String,
+    },
+    /// Download and check the whole archive
+    Verify {
+        /// Name or ID of the instance
+        id: String,
+    },
+}
+
+/// Runs one of the commands.
+pub fn run(client: &Client, command: &Archive, format: Format) -> Result<()> {
+    match command {
+        Archive::Enable { id, retention_days, wait } => {
+            client.call(&EnableEtcdArchiveRequest { instance_id: id.into(), retention_days: *retention_days })?;
+            if wait.no_wait { Ok(()) } else { await_archiving(client, id, Duration::from_secs(wait.timeout)) }
+        }
+        Archive::Disable { id } => {
+            client.call(&DisableEtcdArchiveRequest { instance_id: id.into() })?;
+            inform!("Archiving is turned off. Archived writes stay restorable until their retention ends.");
+            Ok(())
+        }
+        Archive::Status { id } => status(client, id, format),
+        Archive::Verify { id } => verify(client, id, format),
+    }
+}
+
+fn await_archiving(client: &Client, id: &str, timeout: Duration) -> Result<()> {
+    let (began, mut well_at) = (Instant::now(), Instant::now());
+    let next = format!("cetcd keeps trying; see `cetcd archive status {}`", quote(id));
+    inform!("Waiting for a base snapshot and the first archived entries.");
+    loop {
+        let archive = client.call(&DescribeEtcdArchiveRequest { instance_id: id.into() })?;
+        match archive.state.as_str() {
+            "archiving" => {
+                inform!("{id} is being archived. The earliest restorable time is {}.", archive.earliest);
+                return Ok(());
+            }
+            "idle" => {
+                inform!("{id} is hibernated. Archiving starts when it wakes.");
+                return Ok(());
+            }
+            "disabled" => bail!("the archive was turned off again"),
+            "failing" => ensure!(well_at.elapsed() < FAILING_FOR, "{}. {next}", archive.message),
+            _ => well_at = Instant::now(),
+        }
+        ensure!(began.elapsed() < timeout, "archiving has not started after {} s. {next}", timeout.as_secs());
+        std::thread::sleep(POLL_EVERY);
+    }
+}
+
+fn status(client: &Client, id: &str, format: Format) -> Result<()> {
+    let archive = client.call(&DescribeEtcdArchiveRequest { instance_id: id.into() })?;
+    if format != Format::Table {
+        return print_data(format, archive.json());
+    }
+    let is_off = archive.state == "disabled";
+    if is_off && archive.spans.is_empty() {
+        return say!("The archive is turned off. Turn it on with `cetcd archive enable {}`.", quote(id));
+    }
+    let outcome = if archive.test_error.is_empty() { "passed" } else { "failed" };
+    let lines = [
+        ("State", archive.state.clone(), true),
+        ("Problem", archive.message.clone(), !archive.message.is_empty()),
+        ("Lag", format!("{} s", archive.lag_seconds), !is_off),
+        ("Not uploaded", size(archive.spool_bytes), archive.spool_bytes > 0),
+        ("Retention", format!("{} d", archive.retention_days), true),
+        ("Stored", format!("{} in {}", size(archive.bytes), archive.location), !archive.location.is_empty()),
+        ("Restore test", format!("{outcome} at {}", archive.tested_at), !archive.tested_at.is_empty()),
+    ];
+    for (label, value, _) in lines.iter().filter(|(_, _, is_shown)| *is_shown) {
+        say!("{label:<14}{}", one_line(value))?;
+    }
+    let mut rows = Vec::new();
+    for (spans, restorable) in [(&archive.spans, "yes"), (&archive.gaps, "no (gap)")] {
+        for span in spans {
+            let revisions = format!("{} to {}", span.first_revision, span.last_revision);
+            rows.push(vec![
+                span.from.clone(),
+                span.to.clone(),
+                revisions,
+                span.timeline.clone(),
+                restorable.to_owned(),
+            ]);
+        }
+    }
+    if rows.is_empty() {
+        return Ok(());
+    }
+    rows.sort();
+    say!("")?;
+    print(format, archive.json(), &["FROM", "TO", "REVISIONS", "TIMELINE", "RESTORABLE"], rows)
+}
+
+fn verify(client: &Client, id: &str, format: Format) -> Result<()> {
+    let request = VerifyEtcdArchiveRequest { instance_id: id.into() };
+    let mut result = client.call(&request)?;
+    while !result.finished {
+        inform!("Still reading the archive.");
+        result = client.call(&request)?;
+    }
+    if format == Format::Table {
+        say!("Intact bases: {}. Intact segments: {}, with {} entries.", result.bases, result.segments, result.entries)?;
+    } else {
+        print_data(format, result.json())?;
+    }
+    ensure!(result.problems.is_empty(), "{}", result.problems.join("\n"));
+    Ok(())
+}

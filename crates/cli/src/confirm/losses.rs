@@ -1,0 +1,213 @@
+//! The text of each destructive prompt: what will be lost, and the age of the last good backup.
+
+use cetcd_api::{actions::DescribeEtcdBackupsRequest, structures::EtcdBackup};
+use serde_json::{Map, Value};
+
+use crate::{
+    client::Client,
+    duration::ago,
+    names,
+    output::{one_line, text},
+    restore::is_good,
+    status::taken_at,
+};
+
+/// The good backups of an instance.
+#[derive(Default)]
+pub struct Backups {
+    /// Newest first. `None` if they cannot be listed.
+    good: Option<Vec<EtcdBackup>>,
+    /// Whether deleting the instance deletes them too, if that is known.
+    pub deleted_with_instance: Option<bool>,
+    storage_problem: String,
+}
+
+impl Backups {
+    pub fn of(client: &Client, id: &str) -> Self {
+        let request = DescribeEtcdBackupsRequest { instance_id: id.into(), ..Default::default() };
+        let Ok(reply) = client.pages(&request) else { return Self::default() };
+        Self {
+            good: Some(reply.backups.iter().filter(|one| is_good(one)).cloned().collect()),
+            deleted_with_instance: reply.deleted_with_instance,
+            storage_problem: reply.storage_msg.clone(),
+        }
+    }
+
+    /// A sentence about the last good backup.
+    pub fn last(&self) -> String {
+        self.last_except(None)
+    }
+
+    fn last_except(&self, deleted: Option<&str>) -> String {
+        let Some(good) = &self.good else {
+            return "The backups cannot be listed, so it is unknown whether one exists.".to_owned();
+        };
+        let other = if deleted.is_some() { "other " } else { "" };
+        let Some(last) = good.iter().find(|one| Some(one.name.as_str()) != deleted) else {
+            return format!("There is no {other}backup to restore from.");
+        };
+        let problem = [&last.storage_msg, &self.storage_problem].into_iter().find(|problem| !problem.is_empty());
+        let doubt = problem.map(|problem| format!(" It may be unreadable: {problem}.")).unwrap_or_default();
+        format!("The last {other}good backup is {}, taken {}.{doubt}", one_line(&last.name), ago(taken_at(last)))
+    }
+
+    /// The name of a snapshot, with its age if it is a good one.
+    fn dated(&self, name: &str) -> String {
+        let found = self.good.iter().flatten().find(|one| one.name == name);
+        found.map_or_else(|| name.to_owned(), |one| format!("{name} (taken {})", ago(taken_at(one))))
+    }
+
+    fn after_deletion(&self) -> String {
+        let has_some = self.good.as_ref().is_some_and(|good| !good.is_empty());
+        match self.deleted_with_instance {
+            Some(true) => "All its backups are deleted with it, so nothing can be restored. To keep them, set \
+                           `--delete-backups off` with `cetcd settings` first."
+                .to_owned(),
+            Some(false) if has_some => format!("{} It is kept, but lacks any later writes.", self.last()),
+            _ => self.last(),
+        }
+    }
+}
+
+/// Describes the deletion of an instance.
+pub fn of_deletion(subject: &str, is_external: bool, backups: &Backups) -> String {
+    let loss = if is_external {
+        format!(
+            "This detaches {subject}. The cluster and its data are not changed, but its monitoring and backups stop."
+        )
+    } else {
+        format!("This deletes {subject} and all its keys. It cannot be undone.")
+    };
+    format!("{loss}\n{}", backups.after_deletion())
+}
+
+/// Describes a request. `subject` names its instance, if it has one.
+pub fn describe(
+    action: &str,
+    parameters: &Map<String, Value>,
+    subject: &str,
+    is_external: bool,
+    backups: &Backups,
+) -> Option<String> {
+    let get = |name: &str| one_line(&parameters.get(name).map(text).unwrap_or_default());
+    let (name, snapshot) = (get("Name"), get("SnapshotName"));
+    let loss = match action {
+        "DeleteEtcdInstance" => return Some(of_deletion(subject, is_external, backups)),
+        "DeleteEtcdSnapshot" => {
+            let (dated, rest) = (backups.dated(&snapshot), backups.last_except(Some(&snapshot)));
+            return Some(if get("RecordOnly") == "true" {
+                format!(
+                    "This removes the snapshot {dated} from the list of {subject}. Its files stay in storage.\n{rest}"
+                )
+            } else {
+                format!("This deletes the snapshot {dated} of {subject}. It cannot be undone.\n{rest}")
+            });
+        }
+        "RestoreEtcdSnapshot" if parameters.is_empty() => {
+            "This restores each instance that has lost all its data from its last good backup. Writes made after that \
+             backup are lost. Other instances are not changed."
+                .to_owned()
+        }
+        "RestoreEtcdSnapshot" => {
+            let safety = if get("SkipBackup") == "true" {
+                "The current data is NOT backed up first."
+            } else {
+                "If the cluster still has data, that is backed up first."
+            };
+            let source = match parameters.get("PointInTime").and_then(Value::as_object) {
+                Some(point) => {
+                    let parts: Vec<_> = point.iter().map(|(name, value)| format!("{name}: {}", text(value))).collect();
+                    format!("a moment of its archive ({})", one_line(&parts.join(", ")))
+                }
+                None => format!("the snapshot {}", backups.dated(&snapshot)),
+            };
+            format!(
+                "This replaces all keys of {subject} with {source}. Later writes are lost, and clients are \
+                 disconnected during the restore. {safety}"
+            )
+        }
+        "DeleteEtcdSnapshotPolicy" => format!(
+            "This deletes the backup policy {} of {subject}, so its scheduled backups stop. Existing snapshots stay.",
+            get("SnapshotPolicyName")
+        ),
+        "DisableEtcdInstanceDeletionProtection" => {
+            format!("This turns off the deletion protection of {subject}. One request can then delete all its data.")
+        }
+        "CompactEtcdHistory" => format!(
+            "This discards the earlier values of all keys in {subject}. Current values stay. Watches that are behind \
+             will fail."
+        ),
+        "RecoverEtcdInstance" => format!(
+            "This restarts {subject} from one surviving member. Recent writes that did not reach that member are lost."
+        ),
+        "DisarmEtcdAlarm" => format!(
+            "This disarms the {} alarm of {subject}. If its cause remains, it returns or clients read wrong data.",
+            get("Alarm")
+        ),
+        "DeleteEtcdUser" => format!(
+            "This deletes the etcd user {name} of {subject}, with its password and permissions. Its certificates are \
+             not revoked: they have full access while authentication is off."
+        ),
+        "DeleteEtcdRole" => format!("This deletes the etcd role {name} of {subject}. Its users lose its permissions."),
+        "ReleaseEtcdInstance" => format!(
+            "This hands {subject} over to you. Its members keep running, but cetcd no longer repairs, monitors or backs \
+             them up. It cannot be undone."
+        ),
+        "FinishEtcdMigration" => format!(
+            "This removes the source's members from {subject}. Clients that still use their addresses lose their \
+             connection. It cannot be undone."
+        ),
+        "AbortEtcdMigration" => format!(
+            "This deletes the hosted members of {subject}. Clients of the hosted endpoint lose their connection. {}",
+            if get("Force") == "true" {
+                "Writes that the source lacks are lost."
+            } else {
+                "The source keeps every write."
+            }
+        ),
+        _ => of_account(action, &get)?,
+    };
+    Some(if parameters.contains_key(names::INSTANCE_ID) { format!("{loss}\n{}", backups.last()) } else { loss })
+}
+
+/// Describes a request that is about no instance.
+fn of_account(action: &str, get: &dyn Fn(&str) -> String) -> Option<String> {
+    const GRANTS: &str = "Client certificates and snapshot shares that it granted keep working.";
+    Some(match action {
+        "DeleteEtcdPrometheus" => {
+            format!("This deletes {} and all its metrics. They have no backup.", get("PrometheusId"))
+        }
+        "DeleteUser" => format!("This deletes the user {}. Its key pairs stop working at once. {GRANTS}", get("Name")),
+        "DeleteRole" => format!(
+            "This deletes the role {}{}. Its sessions lose all access. {GRANTS}",
+            get("RoleName"),
+            get("RoleId")
+        ),
+        "DeleteAccessKey" => {
+            format!("This deletes the key pair {}. Programs that use it are refused at once.", get("AccessKeyId"))
+        }
+        "DeleteGroup" => "This deletes the group. Its users stay, but its policies no longer apply to them.".to_owned(),
+        "DeletePolicy" => {
+            "This deletes the access policy. It no longer allows or denies anything for its users, groups and roles."
+                .to_owned()
+        }
+        _ => return None,
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_destructive_action_has_a_prompt() {
+        for action in cetcd_api::actions().iter().filter(|action| action.class == cetcd_api::Class::Destroy) {
+            assert!(describe(action.name, &Map::new(), "a", false, &Backups::default()).is_some(), "{}", action.name);
+        }
+    }
+
+    #[test]
+    fn unlisted_backups_are_unknown_not_absent() {
+        assert!(of_deletion("a", false, &Backups::default()).contains("unknown whether one exists"));
+    }
+}

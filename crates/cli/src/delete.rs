@@ -1,0 +1,211 @@
+//! `cetcd delete`, with its prompt and the final snapshot.
+
+use std::time::{Duration, Instant};
+
+use anyhow::{Result, bail};
+use cetcd_api::{
+    actions::{
+        DeleteEtcdInstanceRequest, DescribeEtcdBackupsRequest, DescribeEtcdHealthRequest,
+        DisableEtcdInstanceDeletionProtectionRequest, EnableEtcdInstanceDeletionProtectionRequest,
+    },
+    structures::Etcd,
+};
+
+use super::{
+    address,
+    attach::is_external,
+    client::{Client, Error, filter},
+    confirm::{self, Backups},
+    output::inform,
+    progress::Progress,
+};
+
+/// Deletes an instance.
+#[derive(Debug, clap::Args)]
+#[expect(clippy::struct_excessive_bools, reason = "each is a flag")]
+pub struct Delete {
+    /// Name or ID of the instance
+    id: String,
+    /// Take a final snapshot, and delete only if it succeeds [default: ask at a terminal, otherwise take none]
+    #[arg(long)]
+    final_snapshot: bool,
+    /// Do not offer a final snapshot
+    #[arg(long, conflicts_with = "final_snapshot")]
+    no_final_snapshot: bool,
+    /// Turn off deletion protection first
+    #[arg(long)]
+    unprotect: bool,
+    /// Delete a hibernated instance even if its final backup is missing or lacks the last writes, or an instance whose
+    /// migration is still finishing
+    #[arg(long)]
+    discard_data: bool,
+    /// Return as soon as the request is accepted
+    #[arg(long)]
+    no_wait: bool,
+    /// How long to wait, such as 90s or 1h
+    #[arg(long, default_value = "2m", value_name = "DURATION", value_parser = crate::duration::seconds)]
+    timeout: u64,
+}
+
+/// Between two looks: under the service's limit of 20 requests a second.
+const POLL_EVERY: Duration = Duration::from_millis(150);
+
+/// Deletes an instance and waits until nothing of it is left.
+pub fn delete(client: &Client, delete: &Delete) -> Result<()> {
+    // A caller may be allowed to delete an instance without being allowed to describe it.
+    let instance = client.instance(&delete.id).ok();
+    let is_detached = instance.as_deref().is_some_and(is_external);
+    confirm_and_request(client, delete, instance.as_deref())?;
+    if delete.no_wait {
+        return Ok(());
+    }
+    let began = Instant::now();
+    loop {
+        match client.instance(&delete.id) {
+            Ok(_) => {}
+            Err(error) => match error.downcast_ref::<Error>() {
+                Some(Error::Refused { code, .. }) if code == "ResourceNotFound" => break,
+                _ => return Err(error),
+            },
+        }
+        if began.elapsed() > Duration::from_secs(delete.timeout) {
+            bail!(
+                "{} is still being deleted after {} s. Follow the deletion with `cetcd tasks`",
+                delete.id,
+                delete.timeout
+            );
+        }
+        std::thread::park_timeout(POLL_EVERY);
+    }
+    if is_detached {
+        inform!("Detached {}. The cluster was not changed, and cetcd no longer monitors it or backs it up.", delete.id);
+    } else {
+        inform!("Deleted {} in {:.1} s", delete.id, began.elapsed().as_secs_f64());
+    }
+    report_backups_left(client, &delete.id);
+    Ok(())
+}
+
+fn confirm_and_request(client: &Client, delete: &Delete, instance: Option<&Etcd>) -> Result<()> {
+    let is_protected = instance.is_some_and(|instance| instance.deletion_protection == Some(true));
+    let is_interactive = confirm::is_interactive(client);
+    let mut request = DeleteEtcdInstanceRequest {
+        instance_id: delete.id.clone(),
+        discard_data: delete.discard_data.then_some(true),
+        ..Default::default()
+    };
+    // Nobody is asked to confirm a deletion that will be refused.
+    if is_interactive && (is_protected || instance.is_none()) && !delete.unprotect {
+        client.check(&request)?;
+    }
+    let wants_snapshot = if is_interactive { ask(client, delete, instance)? } else { delete.final_snapshot };
+    request.final_snapshot_name =
+        wants_snapshot.then(|| jiff::Timestamp::now().strftime("final-%Y%m%d-%H%M%S").to_string());
+    if delete.unprotect {
+        client.call(&DisableEtcdInstanceDeletionProtectionRequest { instance_id: delete.id.clone() })?;
+    }
+    if let Err(error) = request_deletion(client, &request, delete.timeout) {
+        request.final_snapshot_name = None;
+        if !wants_snapshot || !matches!(error.downcast_ref(), Some(Error::Refused { .. })) {
+            return Err(error);
+        }
+        let is_asked = is_interactive && client.check(&request).is_ok();
+        if is_asked && continues_without_snapshot(&error) {
+            return request_deletion(client, &request, delete.timeout);
+        }
+        if is_protected && delete.unprotect {
+            client.call(&EnableEtcdInstanceDeletionProtectionRequest { instance_id: delete.id.clone() })?;
+        }
+        return Err(if is_asked { anyhow::anyhow!("{} was not deleted", delete.id) } else { error });
+    }
+    if let Some(name) = &request.final_snapshot_name
+        && let Ok(saved) = super::snapshot::one(client, &delete.id, name)
+    {
+        let (program, id) = (address::program(), instance.map_or(&delete.id, |one| &one.instance_id));
+        inform!("Saved the final snapshot. To restore it:\n  {program} restore {id} {} --new NAME", saved.name);
+    }
+    Ok(())
+}
+
+/// Gets a person's confirmation, and returns whether to take a final snapshot.
+fn ask(client: &Client, delete: &Delete, instance: Option<&Etcd>) -> Result<bool> {
+    let name = instance.map_or(&delete.id, |instance| &instance.name);
+    let (backups, is_detached) = (Backups::of(client, &delete.id), instance.is_some_and(is_external));
+    let subject = instance.map_or_else(|| delete.id.clone(), confirm::subject);
+    confirm::explain(client, &confirm::of_deletion(&subject, is_detached, &backups));
+    let health = client.call(&DescribeEtcdHealthRequest { instance_id: delete.id.clone() });
+    let is_pointless = is_detached
+        || backups.deleted_with_instance == Some(true)
+        || instance.is_some_and(|one| matches!(one.status.as_str(), "hibernated" | "deleting"))
+        || health.is_ok_and(|health| health.data_lost);
+    let mut wants_snapshot = delete.final_snapshot;
+    if is_pointless || delete.final_snapshot || delete.no_final_snapshot {
+        confirm::type_name(name)?;
+    } else {
+        inform!("A final snapshot saves the current data, but no writes made after it starts.");
+        let typed = confirm::read("Take a final snapshot first? [Y/n]")?;
+        let answer = confirm::yes_or_no(&typed, true);
+        wants_snapshot = answer.unwrap_or(true);
+        // Somebody who types the name at once has confirmed, and gets the default.
+        if answer.is_some() {
+            confirm::type_name(name)?;
+        } else {
+            confirm::require_name(&typed, name)?;
+        }
+    }
+    client.set_confirmed();
+    Ok(wants_snapshot)
+}
+
+fn continues_without_snapshot(error: &anyhow::Error) -> bool {
+    let Some(Error::Refused { code, message, .. }) = error.downcast_ref() else { return false };
+    confirm::tell(if code == "ResourceUnavailable" {
+        "The final snapshot did not finish within --timeout."
+    } else {
+        message
+    });
+    confirm::agrees("Delete without a final snapshot? [y/N]")
+}
+
+/// Repeats the request while the service takes or verifies the last backup. The timeout restarts while bytes arrive.
+fn request_deletion(client: &Client, request: &DeleteEtcdInstanceRequest, timeout: u64) -> Result<()> {
+    const TAKING: &str = "Taking and verifying the final snapshot";
+    let (id, mut began, mut progress, mut bytes) = (&request.instance_id, Instant::now(), Progress::default(), 0);
+    if request.final_snapshot_name.is_some() && !client.is_dry_run() {
+        progress.show(TAKING);
+    }
+    while let Err(error) = client.call(request) {
+        let is_unfinished =
+            matches!(error.downcast_ref::<Error>(), Some(Error::Refused { code, .. }) if code == "ResourceUnavailable");
+        if !is_unfinished || began.elapsed() > Duration::from_secs(timeout) {
+            return Err(error);
+        }
+        if let Some(name) = &request.final_snapshot_name {
+            let backup = super::snapshot::one(client, id, name);
+            let (now, expected) = backup.map(|one| (one.transferred_bytes, one.expected_bytes)).unwrap_or_default();
+            if let Some(now) = now.filter(|now| *now > bytes) {
+                (began, bytes) = (Instant::now(), now);
+            }
+            progress.show_with(TAKING, &super::change::transferred(bytes, expected));
+        } else {
+            progress.show(&format!("Still verifying the final backup of {id}"));
+        }
+        std::thread::park_timeout(POLL_EVERY);
+    }
+    Ok(())
+}
+
+/// Lists the snapshots that should have been deleted with the instance and were not.
+fn report_backups_left(client: &Client, id: &str) {
+    let request = DescribeEtcdBackupsRequest {
+        instance_id: id.into(),
+        filters: filter("state", &["deleting"]),
+        ..Default::default()
+    };
+    // The request is refused if no snapshot is left, or if the caller may not list them.
+    let left = client.list(&request).unwrap_or_default();
+    for backup in &left {
+        let (name, cause) = (&backup.name, &backup.storage_msg);
+        inform!("warning: snapshot {name} of {id} is still in the storage, and its deletion will be retried: {cause}");
+    }
+}

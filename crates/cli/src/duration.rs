@@ -1,0 +1,91 @@
+//! Durations as people write and read them: `90s`, `24h`, `7d` or `1h30m`.
+
+use cetcd_text::keyword;
+use jiff::{Span, SpanRelativeTo, Timestamp};
+
+const DAY_SECONDS: u64 = 86_400;
+
+/// Parses a duration into seconds. A number without a unit is in seconds.
+pub fn seconds(text: &str) -> Result<u64, String> {
+    parse(text, 1000, "seconds", "90s, 24h or 7d")
+}
+
+/// Parses a duration into milliseconds. A number without a unit is in milliseconds.
+pub fn millis(text: &str) -> Result<u64, String> {
+    parse(text, 1, "milliseconds", "100ms or 2s")
+}
+
+/// Parses a duration into days. A number without a unit is in days.
+pub fn days(text: &str) -> Result<u64, String> {
+    parse(text, DAY_SECONDS * 1000, "days", "24h or 7d")
+}
+
+/// Refuses a fraction of the unit instead of rounding it.
+fn parse(text: &str, unit_millis: u64, unit: &str, examples: &str) -> Result<u64, String> {
+    let text = keyword(text);
+    let with_unit = || {
+        let duration = text.parse::<Span>().ok()?.to_duration(SpanRelativeTo::days_are_24_hours()).ok()?;
+        let (nanos, unit_nanos) = (duration.as_nanos(), i128::from(unit_millis) * 1_000_000);
+        u64::try_from(nanos / unit_nanos).ok().filter(|_| nanos % unit_nanos == 0)
+    };
+    let count = text.parse::<u64>().ok().or_else(with_unit);
+    count.ok_or_else(|| format!("expected a duration in whole {unit}, such as {examples}"))
+}
+
+/// A number of seconds in its largest unit, rounded down: `45 seconds`, `3 hours`.
+pub fn rounded(seconds: u64) -> String {
+    let (count, unit) = match seconds {
+        0..120 => (seconds, "second"),
+        120..7200 => (seconds / 60, "minute"),
+        7200..172_800 => (seconds / 3600, "hour"),
+        _ => (seconds / DAY_SECONDS, "day"),
+    };
+    format!("{count} {unit}{}", if count == 1 { "" } else { "s" })
+}
+
+/// The age of a time from the API: `3 hours ago`. If this machine's clock is behind, returns `at` and the time.
+pub fn ago(time: &str) -> String {
+    let age = time.parse::<Timestamp>().ok().map(|then| Timestamp::now().duration_since(then).as_secs());
+    match age.and_then(|age| u64::try_from(age).ok()) {
+        Some(age) => format!("{} ago", rounded(age)),
+        None => format!("at {time}"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::{Arg, Command};
+
+    use super::*;
+
+    #[test]
+    fn units_convert_and_bare_numbers_keep_their_meaning() {
+        let parsed = ["90", "90s", "24h", "7d", "1h30m", " 1W\r", "1.5h", "PT2M"].map(|text| seconds(text).unwrap());
+        assert_eq!(parsed, [90, 90, 86_400, 604_800, 5400, 604_800, 5400, 120]);
+        assert_eq!((millis("100"), millis("2s"), days("30"), days("48h")), (Ok(100), Ok(2000), Ok(30), Ok(2)));
+    }
+
+    #[test]
+    fn negative_inexact_and_calendar_durations_are_refused() {
+        for text in ["", "-1", "-5m", "5m ago", "500ms", "1mo", "soon", "99999999999999999999d"] {
+            assert!(seconds(text).is_err(), "{text}");
+        }
+        assert!(days("36h").is_err());
+    }
+
+    #[test]
+    fn every_duration_flag_accepts_units() {
+        fn check(command: &Command) {
+            for argument in command.get_arguments() {
+                let value = argument.get_value_names().and_then(|names| names.first()).map_or("", |name| name.as_str());
+                if ["TIMEOUT", "DURATION", "SECONDS", "MS", "DAYS"].contains(&value) {
+                    let alone = Command::new("x").arg(Arg::new("x").value_parser(argument.get_value_parser().clone()));
+                    let flag = (command.get_name(), argument.get_id());
+                    assert!(alone.try_get_matches_from(["x", "1d"]).is_ok(), "{flag:?}");
+                }
+            }
+            command.get_subcommands().for_each(check);
+        }
+        check(&crate::help::command());
+    }
+}

@@ -1,0 +1,348 @@
+//! `cetcd kv`: reads, writes and watches keys, with the instance's credentials and without etcdctl.
+
+mod connection;
+
+use std::{
+    ffi::OsString,
+    io::{self, IsTerminal, Read},
+    os::unix::ffi::OsStrExt,
+    time::Duration,
+};
+
+use anyhow::{Context, Result, bail, ensure};
+use base64::{Engine, engine::general_purpose::STANDARD};
+use cetcd_api::structures::{Etcd, EtcdCredential};
+use cetcd_core::shell::quote;
+use etcd_client::{DeleteOptions, EventType, GetOptions, GetResponse, KeyValue, ResponseHeader, WatchOptions};
+use serde_json::{Value, json};
+use tokio::runtime::Runtime;
+
+use self::connection::plain;
+use super::{
+    address::{Addresses, Choice},
+    client::Client,
+    confirm::{self, Backups},
+    credentials, ctl,
+    output::{self, Format, inform, one_line, print_data, print_streamed, say, set_outcome},
+};
+
+/// The highest request limit that an instance can have.
+const MAX_VALUE_BYTES: u64 = 10 << 20;
+/// The size of a page that reading aims at, and the most keys in one.
+const PAGE_BYTES: usize = 4 << 20;
+const PAGE_KEYS: usize = 1000;
+/// The largest response that etcd sends.
+const MAX_RESPONSE_BYTES: usize = 2 << 30;
+const RECONNECT_EVERY: Duration = Duration::from_secs(1);
+
+/// Keys and values.
+#[derive(Debug, clap::Subcommand)]
+pub enum Kv {
+    /// Print the value of a key. With --prefix, print each key and its value
+    Get(Get),
+    /// Set the value of a key
+    Put {
+        #[command(flatten)]
+        target: Target,
+        /// The value [default: all of standard input, byte for byte]
+        #[arg(allow_negative_numbers = true)]
+        value: Option<OsString>,
+    },
+    /// Delete a key, or all keys with a prefix
+    #[command(visible_alias = "delete")]
+    Del(Keys),
+    /// Print changes until interrupted. After a lost connection, the watch continues where it stopped
+    Watch {
+        #[command(flatten)]
+        keys: Keys,
+        /// Start at this revision [default: the next change]
+        #[arg(long, value_name = "REVISION", value_parser = clap::value_parser!(i64).range(1..))]
+        rev: Option<i64>,
+    },
+}
+
+/// A key of an instance.
+#[derive(Debug, clap::Args)]
+pub struct Target {
+    /// Name or ID of the instance
+    id: String,
+    /// The key
+    key: OsString,
+    /// Address of the instance to connect to [default: the one that this machine can reach]
+    #[arg(long, value_enum)]
+    address: Option<Choice>,
+}
+
+/// A key, or all keys with a prefix.
+#[derive(Debug, clap::Args)]
+pub struct Keys {
+    #[command(flatten)]
+    target: Target,
+    /// Select all keys that start with KEY. An empty KEY ('') selects every key
+    #[arg(long)]
+    prefix: bool,
+}
+
+/// Reads keys.
+#[derive(Debug, clap::Args)]
+pub struct Get {
+    #[command(flatten)]
+    keys: Keys,
+    /// Print only the keys
+    #[arg(long)]
+    keys_only: bool,
+    /// Print at most this many keys
+    #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(i64).range(1..))]
+    limit: Option<i64>,
+    /// Read at this revision [default: the current one]
+    #[arg(long, value_name = "REVISION", value_parser = clap::value_parser!(i64).range(1..))]
+    rev: Option<i64>,
+}
+
+/// The key to read does not exist.
+#[derive(Debug, thiserror::Error)]
+#[error("the key {0} does not exist. To list the keys that start with it, add --prefix")]
+pub struct NoSuchKey(String);
+
+impl Keys {
+    /// The first key and the end of the range, as etcd takes them.
+    fn range(&self) -> (Vec<u8>, Vec<u8>) {
+        let key = self.target.key.as_bytes();
+        if !self.prefix {
+            return (key.to_vec(), Vec::new());
+        }
+        let last = key.iter().rposition(|byte| *byte < u8::MAX);
+        let end = last.map_or_else(|| vec![0], |last| [&key[..last], &[key[last] + 1]].concat());
+        (if key.is_empty() { vec![0] } else { key.to_vec() }, end)
+    }
+}
+
+/// A connection. The API's client blocks, so the runtime is entered for one etcd request at a time.
+struct Session {
+    etcd: etcd_client::Client,
+    runtime: Runtime,
+    instance: Etcd,
+    endpoint: String,
+    credential: Option<EtcdCredential>,
+}
+
+/// Runs one of the commands.
+pub fn run(client: &Client, command: &Kv, format: Format) -> Result<()> {
+    match command {
+        Kv::Get(get) => Session::open(client, &get.keys.target)?.get(get, format),
+        Kv::Put { target, value } => {
+            let value = value.as_ref().map_or_else(value_from_stdin, |value| Ok(value.as_bytes().to_vec()))?;
+            Session::open(client, target)?.put(client, target.key.as_bytes(), value)
+        }
+        Kv::Del(keys) => Session::open(client, &keys.target)?.delete(client, keys),
+        Kv::Watch { keys, rev } => Session::open(client, &keys.target)?.watch(keys, *rev, format),
+    }
+}
+
+fn value_from_stdin() -> Result<Vec<u8>> {
+    ensure!(!io::stdin().is_terminal(), "the value is missing. Give it after the key, or on standard input");
+    let mut value = Vec::new();
+    let bytes = io::stdin().take(MAX_VALUE_BYTES + 1).read_to_end(&mut value)? as u64;
+    ensure!(bytes <= MAX_VALUE_BYTES, "the value is larger than the limit of 10 MiB");
+    // An unset shell variable, or a failed command before the pipe, must not erase a value.
+    ensure!(bytes > 0, "standard input is empty. To write an empty value, give '' after the key");
+    Ok(value)
+}
+
+impl Session {
+    fn open(client: &Client, target: &Target) -> Result<Self> {
+        let id = &target.id;
+        let instance = Etcd::clone(&*ctl::connectable(client, id)?);
+        let endpoint = Addresses::of(client, &instance)?.require_reachable(target.address)?;
+        let credential = credentials::fetch(client, id, true)?.credentials.iter().flatten().next().cloned();
+        // The worker answers etcd's pings while this thread waits for a person or a slow pipe.
+        let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build()?;
+        let etcd = runtime.block_on(connection::open(&endpoint, credential.as_ref()));
+        let etcd = etcd.with_context(|| format!("cannot use {id} at {endpoint} (see `cetcd status {}`)", quote(id)))?;
+        Ok(Self { etcd, runtime, instance, endpoint, credential })
+    }
+
+    fn read(&self, key: &[u8], options: GetOptions) -> Result<GetResponse> {
+        let mut kv = self.etcd.kv_client().max_decoding_message_size(MAX_RESPONSE_BYTES);
+        self.runtime.block_on(kv.get(key, Some(options))).map_err(plain)
+    }
+
+    /// Reads in pages, all at the revision of the first.
+    fn get(&self, get: &Get, format: Format) -> Result<()> {
+        let (mut from, end) = get.keys.range();
+        let keys_only = get.keys_only || format == Format::Name;
+        let is_data = matches!(format, Format::Json | Format::Yaml);
+        let (mut revision, mut left, mut page_keys, mut all) = (get.rev, get.limit.unwrap_or(i64::MAX), 16, Vec::new());
+        loop {
+            let options = GetOptions::new()
+                .with_range(end.clone())
+                .with_limit(left.min(page_keys))
+                .with_revision(revision.unwrap_or(0));
+            let page = self.read(&from, if keys_only { options.with_keys_only() } else { options })?;
+            revision = revision.or(page.header().map(ResponseHeader::revision));
+            if page.kvs().is_empty() && !get.keys.prefix {
+                return Err(NoSuchKey(shown(&from)).into());
+            }
+            for pair in page.kvs() {
+                if is_data {
+                    all.push(data(pair, !keys_only));
+                } else if keys_only {
+                    say!("{}", shown(pair.key()))?;
+                } else if get.keys.prefix {
+                    say!("{}\n{}", shown(pair.key()), shown(pair.value()))?;
+                } else if io::stdout().is_terminal() {
+                    say!("{}", readable(pair.value()))?;
+                } else {
+                    output::write_bytes(pair.value())?;
+                }
+                left -= 1;
+            }
+            let Some(last) = page.kvs().last().filter(|_| page.more()) else { break };
+            if left == 0 {
+                inform!("More keys match. Raise --limit to see them.");
+                break;
+            }
+            from = [last.key(), &[0]].concat();
+            let largest = page.kvs().iter().map(|pair| pair.key().len() + pair.value().len()).max();
+            page_keys = i64::try_from((PAGE_BYTES / largest.unwrap_or(1).max(1)).clamp(1, PAGE_KEYS))?;
+        }
+        if is_data { print_data(format, &Value::Array(all)) } else { Ok(()) }
+    }
+
+    fn put(&mut self, client: &Client, key: &[u8], value: Vec<u8>) -> Result<()> {
+        if client.is_dry_run() {
+            self.read(key, GetOptions::new().with_count_only())?;
+            inform!("Dry run: {} was not written.", shown(key));
+            return Ok(());
+        }
+        let reply = self.runtime.block_on(self.etcd.put(key, value, None)).map_err(plain)?;
+        let revision = reply.header().map_or(0, ResponseHeader::revision);
+        inform!("Wrote {} at revision {revision}.", shown(key));
+        set_outcome(json!({ "Revision": revision }));
+        Ok(())
+    }
+
+    fn delete(&mut self, client: &Client, keys: &Keys) -> Result<()> {
+        let (from, end) = keys.range();
+        let counted = |count: i64| format!("{count} key{}", if count == 1 { "" } else { "s" });
+        if client.is_dry_run() || (keys.prefix && confirm::is_interactive(client)) {
+            let count = self.read(&from, GetOptions::new().with_range(end.clone()).with_count_only())?.count();
+            if client.is_dry_run() || count == 0 {
+                inform!("Found {}. Nothing was deleted.", counted(count));
+                set_outcome(json!({ "Deleted": 0, "Found": count }));
+                return Ok(());
+            }
+            let (prefix, subject) = (shown(keys.target.key.as_bytes()), confirm::subject(&self.instance));
+            let backup = Backups::of(client, &self.instance.instance_id).last();
+            confirm::explain(
+                client,
+                &format!("This deletes {} with the prefix '{prefix}' from {subject}.\n{backup}", counted(count)),
+            );
+            confirm::type_name(&self.instance.name)?;
+        } else if keys.prefix && keys.target.key.is_empty() {
+            ensure!(client.is_confirmed(), "an empty prefix deletes every key. Add --yes to confirm");
+        }
+        let deletion = self.etcd.delete(from, Some(DeleteOptions::new().with_range(end)));
+        let reply = self.runtime.block_on(deletion).map_err(plain)?;
+        inform!("Deleted {}.", counted(reply.deleted()));
+        set_outcome(json!({ "Deleted": reply.deleted(), "Revision": reply.header().map(ResponseHeader::revision) }));
+        Ok(())
+    }
+
+    fn revision(&self, keys: &Keys) -> Result<i64> {
+        let reply = self.read(&keys.range().0, GetOptions::new().with_count_only())?;
+        Ok(reply.header().map_or(0, ResponseHeader::revision))
+    }
+
+    fn watch(&mut self, keys: &Keys, start: Option<i64>, format: Format) -> Result<()> {
+        let mut seen = self.revision(keys)?;
+        let mut next = start.unwrap_or(seen + 1);
+        loop {
+            inform!("Watching from revision {next}. Press Ctrl-C to stop.");
+            let before = next;
+            self.runtime.block_on(follow(&self.etcd, keys, &mut next, format))?;
+            if next > before {
+                seen = seen.max(next - 1);
+            }
+            let now = self.reconnect(keys);
+            ensure!(
+                now >= seen,
+                "the revision went back from {seen} to {now}, as after a restore. Start the watch again"
+            );
+        }
+    }
+
+    /// Retries until the cluster serves, and returns its revision.
+    fn reconnect(&mut self, keys: &Keys) -> i64 {
+        let mut progress = super::progress::Progress::default();
+        loop {
+            progress.show("The watch was interrupted. Reconnecting");
+            std::thread::park_timeout(RECONNECT_EVERY);
+            let opened = self.runtime.block_on(connection::open(&self.endpoint, self.credential.as_ref()));
+            let replaced = opened.map(|etcd| self.etcd = etcd);
+            match replaced.and_then(|()| self.revision(keys)) {
+                Ok(revision) => return revision,
+                Err(error) => progress.report(&format!("{error:#}")),
+            }
+        }
+    }
+}
+
+/// Prints events from the revision `next` on, and advances it. Returns `Ok` when the connection is lost.
+async fn follow(etcd: &etcd_client::Client, keys: &Keys, next: &mut i64, format: Format) -> Result<()> {
+    let (from, end) = keys.range();
+    let options = WatchOptions::new().with_range(end).with_start_revision(*next).with_progress_notify();
+    let mut watches = etcd.watch_client().max_decoding_message_size(MAX_RESPONSE_BYTES);
+    let Ok(mut stream) = watches.watch(from, Some(options)).await else { return Ok(()) };
+    while let Ok(Some(response)) = stream.message().await {
+        if let oldest @ 1.. = response.compact_revision() {
+            bail!("revision {next} was compacted, so changes may be missing. To continue, use --rev {oldest}");
+        }
+        ensure!(!response.canceled(), "etcd cancelled the watch: {}", response.cancel_reason());
+        if !response.created() && response.events().is_empty() {
+            *next = (*next).max(response.header().map_or(0, ResponseHeader::revision) + 1);
+        }
+        for event in response.events() {
+            let Some(pair) = event.kv() else { continue };
+            let is_put = event.event_type() == EventType::Put;
+            let (mut item, key) = (data(pair, is_put), shown(pair.key()));
+            item["Type"] = Value::from(if is_put { "PUT" } else { "DELETE" });
+            match format {
+                Format::Name => say!("{key}")?,
+                _ if is_put => print_streamed(format, &item, &format!("PUT {key} {}", shown(pair.value())))?,
+                _ => print_streamed(format, &item, &format!("DELETE {key}"))?,
+            }
+            *next = pair.mod_revision() + 1;
+        }
+    }
+    Ok(())
+}
+
+/// Writes the bytes that are not UTF-8 as `\xNN`.
+fn readable(bytes: &[u8]) -> String {
+    bytes
+        .utf8_chunks()
+        .flat_map(|chunk| [chunk.valid().to_owned(), chunk.invalid().escape_ascii().to_string()])
+        .collect()
+}
+
+fn shown(bytes: &[u8]) -> String {
+    one_line(&readable(bytes))
+}
+
+/// A key for programs. Bytes that are not UTF-8 go into `KeyBase64` or `ValueBase64` instead.
+fn data(pair: &KeyValue, with_value: bool) -> Value {
+    let mut item = json!({
+        "CreateRevision": pair.create_revision(),
+        "ModRevision": pair.mod_revision(),
+        "Version": pair.version(),
+        "Lease": (pair.lease() != 0).then(|| format!("{:x}", pair.lease())),
+    });
+    for (name, bytes) in std::iter::once(("Key", pair.key())).chain(with_value.then_some(("Value", pair.value()))) {
+        match std::str::from_utf8(bytes) {
+            Ok(text) => item[name] = text.into(),
+            Err(_) => item[format!("{name}Base64")] = STANDARD.encode(bytes).into(),
+        }
+    }
+    item
+}

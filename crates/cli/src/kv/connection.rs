@@ -1,0 +1,48 @@
+//! Connects to an instance's endpoint as an ordinary etcd client.
+
+use std::time::Duration;
+
+use anyhow::{Context, Result, anyhow};
+use cetcd_api::structures::EtcdCredential;
+use etcd_client::{Certificate, Client, ConnectOptions, Error, GetOptions, Identity, TlsOptions};
+
+use crate::{address, auth, credentials::pem_texts, password};
+
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// Connects, and logs in as root if the cluster asks for a user.
+pub async fn open(endpoint: &str, credential: Option<&EtcdCredential>) -> Result<Client> {
+    // Without a leader, requests and watches fail at once instead of hanging.
+    let mut options = ConnectOptions::new()
+        .with_connect_timeout(CONNECT_TIMEOUT)
+        .with_timeout(REQUEST_TIMEOUT)
+        .with_keep_alive(REQUEST_TIMEOUT, REQUEST_TIMEOUT)
+        .with_keep_alive_while_idle(false)
+        .with_require_leader(true);
+    if let Some([ca, cert, key]) = credential.map(pem_texts) {
+        let tls = TlsOptions::new().ca_certificate(Certificate::from_pem(ca)).domain_name(address::host(endpoint));
+        options = options.with_tls(if key.is_empty() { tls } else { tls.identity(Identity::from_pem(cert, key)) });
+    }
+    let mut client = Client::connect([endpoint], Some(options)).await.map_err(plain)?;
+    let probe = client.get("health", Some(GetOptions::new().with_count_only())).await;
+    match probe {
+        Ok(_) => {}
+        Err(Error::GRpcStatus(status)) if status.message().contains("user name is empty") => {
+            let password = password::from_variable(auth::VARIABLE)?;
+            let password =
+                password.with_context(|| format!("authentication is on. Set {} to root's password", auth::VARIABLE))?;
+            client.update_user(Some(("root".to_owned(), password))).await.map_err(plain)?;
+        }
+        Err(error) => return Err(plain(error)),
+    }
+    Ok(client)
+}
+
+/// Keeps etcd's message and drops the gRPC metadata.
+pub fn plain(error: Error) -> anyhow::Error {
+    match error {
+        Error::GRpcStatus(status) => anyhow!("{}", status.message()),
+        other => other.into(),
+    }
+}

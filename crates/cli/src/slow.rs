@@ -1,0 +1,80 @@
+//! `cetcd slow`: the slow requests that the members logged.
+
+use anyhow::Result;
+use cetcd_api::{actions::DescribeEtcdSlowRequestsRequest, structures::EtcdSlowGroup};
+use cetcd_core::shell::quote;
+
+use super::{
+    client::Client,
+    output::{Format, inform, print, say, size},
+};
+
+/// Groups slow requests.
+#[derive(Debug, clap::Args)]
+pub struct Slow {
+    /// Name or ID of the instance
+    id: String,
+    /// How far to look back [default: 1h]
+    #[arg(long, value_name = "DURATION", value_parser = crate::duration::seconds)]
+    since: Option<u64>,
+    /// Count only requests whose first key has this prefix. Write any byte as \xNN
+    #[arg(long)]
+    prefix: Option<String>,
+    /// Number of key segments after the prefix that name a group [default: 2]
+    #[arg(long, value_parser = clap::value_parser!(u64).range(1..=16))]
+    depth: Option<u64>,
+    /// Character that separates the segments of a key [default: /]
+    #[arg(long, value_name = "CHAR")]
+    separator: Option<String>,
+    /// Sort by total time, count or response size [default: time]
+    #[arg(long, value_name = "FIGURE", value_parser = ["time", "count", "size"])]
+    sort: Option<String>,
+    /// Number of rows, up to 1000 [default: 20]
+    #[arg(long, short = 'n', value_parser = super::values::up_to::<1000>)]
+    limit: Option<u16>,
+}
+
+/// Prints the groups.
+pub fn run(client: &Client, slow: &Slow, format: Format) -> Result<()> {
+    let reply = client.call(&DescribeEtcdSlowRequestsRequest {
+        instance_id: slow.id.clone(),
+        seconds: slow.since,
+        prefix: slow.prefix.clone(),
+        depth: slow.depth,
+        separator: slow.separator.clone(),
+        sort_by: slow.sort.clone(),
+        limit: slow.limit.map(u64::from),
+    })?;
+    if reply.groups.is_empty() && format == Format::Table {
+        say!("No slow requests were found in this period.")?;
+    } else {
+        let headings = ["operation", "prefix", "count", "total ms", "max ms", "max response", "clients"];
+        print(format, reply.json(), &headings, reply.groups.iter().map(row).collect())?;
+    }
+    if reply.total_count > reply.groups.len() as u64 {
+        inform!("Showing {} of {} groups. Use --limit for more.", reply.groups.len(), reply.total_count);
+    }
+    for warning in &reply.warnings {
+        inform!("note: {warning}");
+    }
+    inform!(
+        "Fast reads are not visible: etcd logs only requests over 100 ms, and their client only over 300 ms. \
+         `cetcd top {} --clients` shows all traffic.",
+        quote(&slow.id)
+    );
+    Ok(())
+}
+
+fn row(group: &EtcdSlowGroup) -> Vec<String> {
+    let clients =
+        group.clients.iter().map(|one| format!("{} ({})", one.address.as_deref().unwrap_or("unknown"), one.count));
+    vec![
+        group.operation.clone(),
+        group.prefix.clone(),
+        group.count.to_string(),
+        group.total_milliseconds.to_string(),
+        group.max_milliseconds.to_string(),
+        size(group.max_response_bytes),
+        clients.collect::<Vec<_>>().join(", "),
+    ]
+}

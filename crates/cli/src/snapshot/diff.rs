@@ -1,0 +1,94 @@
+//! `cetcd snapshot diff`: the keys that differ between two snapshots.
+
+use std::time::{Duration, Instant};
+
+use anyhow::{Result, ensure};
+use cetcd_api::actions::{DescribeEtcdSnapshotDiffRequest, DescribeEtcdSnapshotDiffResponse};
+use cetcd_client::Reply;
+use serde_json::json;
+
+use crate::{
+    client::Client,
+    names,
+    output::{Format, inform, print_data, say},
+    progress::Progress,
+};
+
+/// Each request is an audit record, and waits on the server while the comparison runs.
+const POLL_EVERY: Duration = Duration::from_secs(1);
+
+/// Compares two snapshots.
+#[derive(Debug, clap::Args)]
+pub struct Diff {
+    /// Name or ID of the instance
+    id: String,
+    /// The snapshot before the changes
+    from: String,
+    /// The snapshot after the changes
+    to: String,
+    /// Compare only keys with this prefix. Write any byte as \xNN
+    #[arg(long)]
+    prefix: Option<String>,
+    /// List at most this many keys, up to 5000. The totals still count all [default: list all]
+    #[arg(long, value_name = "COUNT")]
+    limit: Option<u64>,
+    /// How long to wait for each 5000 keys
+    #[arg(long, default_value = "30m", value_name = "DURATION", value_parser = crate::duration::seconds)]
+    timeout: u64,
+}
+
+/// Prints the differing keys in key order, then their totals.
+pub fn run(client: &Client, diff: &Diff, format: Format) -> Result<()> {
+    names::include_deleted(client, &diff.id)?;
+    let mut request = DescribeEtcdSnapshotDiffRequest {
+        instance_id: diff.id.clone(),
+        from_snapshot_name: diff.from.clone(),
+        to_snapshot_name: diff.to.clone(),
+        prefix: diff.prefix.clone(),
+        after: None,
+        limit: diff.limit,
+    };
+    let mut keys = Vec::new();
+    let last = loop {
+        let page = page(client, &request, diff.timeout)?;
+        for one in page.keys.iter().flatten() {
+            match format {
+                Format::Table => say!("{:9}{}", one.change, one.key)?,
+                Format::Name => say!("{}", one.key)?,
+                Format::Json | Format::Yaml => keys.push(one.clone()),
+            }
+        }
+        if page.next.is_none() || diff.limit.is_some() {
+            break page;
+        }
+        request.after.clone_from(&page.next);
+    };
+    let [added, changed, removed] = [last.added, last.changed, last.removed].map(Option::unwrap_or_default);
+    let cut = if last.next.is_some() { " Omit --limit to list them all." } else { "" };
+    inform!("From {} to {}: {added} added, {changed} changed, {removed} removed.{cut}", diff.from, diff.to);
+    if matches!(format, Format::Json | Format::Yaml) {
+        print_data(format, &json!({ "Added": added, "Changed": changed, "Removed": removed, "Keys": keys }))?;
+    }
+    Ok(())
+}
+
+fn page(
+    client: &Client,
+    request: &DescribeEtcdSnapshotDiffRequest,
+    timeout: u64,
+) -> Result<Reply<DescribeEtcdSnapshotDiffResponse>> {
+    let (began, mut progress) = (Instant::now(), Progress::default());
+    loop {
+        let reply = client.call(request)?;
+        if reply.state == "done" {
+            return Ok(reply);
+        }
+        ensure!(
+            began.elapsed() < Duration::from_secs(timeout),
+            "the comparison is still {} after {timeout} s. Raise --timeout",
+            reply.state
+        );
+        progress.show(&format!("The comparison is {}", reply.state));
+        std::thread::park_timeout(POLL_EVERY);
+    }
+}

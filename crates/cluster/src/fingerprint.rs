@@ -1,0 +1,49 @@
+//! Reads the facts that identify a cluster's history.
+
+use std::{collections::BTreeSet, time::Duration};
+
+use cetcd_core::external::fingerprint::{Reading, Write};
+use etcd_client::{KeyValue, WatchOptions};
+use futures::future::join_all;
+
+use crate::{Result, browse::KeyRange, client::not_serving, session::Session};
+
+const SAMPLED_KEYS: u32 = 16;
+/// A write that is not reported in this time is left out of the comparison.
+const EVENT_WITHIN: Duration = Duration::from_secs(3);
+
+impl Session {
+    /// See [`ClusterReader::history`](crate::ClusterReader::history).
+    pub async fn history(&self, cluster_id: u64, revisions: &[i64]) -> Result<Reading> {
+        // This read also gets the token for the watches.
+        let page = self.keys(&KeyRange { values: true, ..KeyRange::page(Vec::new(), None, SAMPLED_KEYS) }).await?;
+        let revision = page.revision.cast_signed();
+        // The index and the revision in one status may be from different moments.
+        let (first, second) = (self.status().await?, self.status().await?);
+        if first.cluster_id != cluster_id || first.member_id != second.member_id {
+            return Err(not_serving(&self.target, "another member responded at this address".to_owned()));
+        }
+        let upper = second.raft_index.cast_signed().saturating_sub(first.revision);
+        let lower = first.applied_index.map(|applied| applied.cast_signed().saturating_sub(second.revision));
+        let wanted: BTreeSet<i64> =
+            revisions.iter().copied().chain([revision]).filter(|one| (2..=revision).contains(one)).collect();
+        let writes = wanted.into_iter().map(|one| tokio::time::timeout(EVENT_WITHIN, self.first_write(one)));
+        let writes = join_all(writes).await.into_iter().flatten().flatten().collect();
+        let first_keys = page.keys.iter().map(|key| Write::new(&key.key, &key.value, key.mod_revision.cast_signed()));
+        let index_lead = lower.map(|lower| (lower, upper));
+        Ok(Reading { revision, index_lead, first_keys: first_keys.collect(), has_more: page.more, writes })
+    }
+
+    /// The watch starts one revision early, so that it fails if a compaction may have removed part of `revision`.
+    async fn first_write(&self, revision: i64) -> Option<Write> {
+        let options = WatchOptions::new().with_all_keys().with_start_revision(revision - 1).with_fragment();
+        let mut stream = self.client.watch_client().watch("", Some(options)).await.ok()?;
+        loop {
+            let response = stream.message().await.ok().flatten().filter(|response| !response.canceled())?;
+            let is_wanted = |pair: &&KeyValue| pair.mod_revision() >= revision;
+            if let Some(pair) = response.events().iter().filter_map(etcd_client::Event::kv).find(is_wanted) {
+                return Some(Write::new(pair.key(), pair.value(), pair.mod_revision()));
+            }
+        }
+    }
+}

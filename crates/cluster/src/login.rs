@@ -1,0 +1,100 @@
+//! Logins at an external cluster, whose owner chooses the bcrypt cost and the kind of token.
+
+use std::{
+    collections::HashMap,
+    time::{Duration, Instant},
+};
+
+use zeroize::Zeroizing;
+
+use crate::{
+    Address, Result,
+    answers::{Failure, Kind},
+    session::Session,
+};
+
+/// A member keeps hashing the password of an abandoned login, so giving up early only adds to its load.
+pub(crate) const LOGIN_TIMEOUT: Duration = Duration::from_secs(10);
+const FIRST_PAUSE: Duration = Duration::from_secs(2);
+const LONGEST_PAUSE: Duration = Duration::from_secs(30);
+
+/// The pauses after slow logins that failed, for each member.
+#[derive(Default)]
+pub(crate) struct Backoff(HashMap<Address, (Instant, Duration)>);
+
+impl Backoff {
+    pub fn is_pausing(&self, member: &Address) -> bool {
+        self.0.get(member).is_some_and(|(since, pause)| since.elapsed() < *pause)
+    }
+
+    pub fn note(&mut self, member: &Address, has_timed_out: bool) {
+        if !has_timed_out {
+            self.0.remove(member);
+        } else if !self.is_pausing(member) {
+            let pause = self.0.get(member).map_or(FIRST_PAUSE, |(_, last)| LONGEST_PAUSE.min(*last * 2));
+            self.0.insert(member.clone(), (Instant::now(), pause));
+        }
+    }
+}
+
+/// A member's `--auth-token`.
+pub enum Tokens {
+    /// Authentication is off, so the kind cannot be read.
+    Unused,
+    /// etcd's default.
+    Simple,
+    /// JWT, with a new token if cetcd has a password.
+    Jwt(Option<Zeroizing<String>>),
+}
+
+impl Session {
+    /// Finds out which kind of token the member issues.
+    pub(crate) async fn tokens(&self) -> Result<Tokens> {
+        let Some(login) = self.target.external.as_ref().and_then(|access| access.login.as_ref()) else {
+            return self.tokens_without_login().await;
+        };
+        let log_in = || async {
+            self.client.auth_client().authenticate(login.user.clone(), login.password.as_str().to_owned()).await
+        };
+        match self.ask(LOGIN_TIMEOUT, log_in).await {
+            Ok(reply) if reply.token().split('.').count() == 3 => {
+                Ok(Tokens::Jwt(Some(Zeroizing::new(reply.token().to_owned()))))
+            }
+            Ok(_) => Ok(Tokens::Simple),
+            Err(failure) if failure.kind == Kind::AuthOff => Ok(Tokens::Unused),
+            Err(failure) => Err(failure.into()),
+        }
+    }
+
+    /// A simple token ends in a Raft index, and a member waits for that index before it checks the token. A JWT member
+    /// rejects the same text at once. The second request shows that the member is not just slow.
+    async fn tokens_without_login(&self) -> Result<Tokens> {
+        if !self.auth_enabled().await? {
+            return Ok(Tokens::Unused);
+        }
+        let with_index = self.rejects_token("cetcd-checks-the-kind-of-token.2147483647000", self.read_timeout * 2);
+        let without = self.rejects_token("cetcd-checks-the-kind-of-token", self.read_timeout);
+        match futures::try_join!(with_index, without)? {
+            (true, _) => Ok(Tokens::Jwt(None)),
+            (false, true) => Ok(Tokens::Simple),
+            (false, false) => {
+                Err(Failure::unresponsive(self.target.address(), crate::client::too_slow(self.read_timeout)).into())
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn timed_out_login_pauses_only_that_member() {
+        let [slow, other] = [1, 2].map(|port| Address::from(std::net::SocketAddr::from(([127, 0, 0, 1], port))));
+        let mut backoff = Backoff::default();
+        backoff.note(&slow, true);
+        assert!(backoff.is_pausing(&slow) && !backoff.is_pausing(&other));
+        backoff.note(&slow, false);
+        assert!(!backoff.is_pausing(&slow));
+    }
+}

@@ -1,0 +1,123 @@
+//! Reads keys at an earlier revision, and writes them back.
+
+use async_trait::async_trait;
+use etcd_client::{Compare, CompareOp, PutOptions, Txn, TxnOp, TxnOpResponse};
+
+use crate::{
+    ClusterClient, Error, Result, Target,
+    answers::Kind,
+    browse::{KeyPage, KeyRange, found},
+    large::MAX_RESPONSE_BYTES,
+    messages::GetLease,
+    session::{CHANGE_TIMEOUT, Session},
+};
+
+/// A larger page is requested again with fewer keys.
+const MAX_PAGE_BYTES: usize = 16 << 20;
+
+/// Gives a key an earlier state, unless it has changed. It has no `Debug`, because a value may be a secret.
+pub struct PutBack<'a> {
+    /// The key.
+    pub key: &'a [u8],
+    /// The value and the lease. `None` deletes the key.
+    pub state: Option<(&'a [u8], i64)>,
+    /// The key's expected revision, or 0 if it must not exist.
+    pub mod_revision: u64,
+}
+
+/// The result of a [`PutBack`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Outcome {
+    /// The key has the wanted state, possibly from an earlier attempt.
+    Done,
+    /// The key has changed, and was left alone.
+    Changed,
+    /// The lease no longer exists.
+    LeaseGone,
+    /// The transaction exceeds etcd's limit for a request.
+    TooLarge,
+}
+
+/// The access to a cluster's own data that an undo needs.
+#[async_trait]
+pub trait Revisions: Send + Sync + 'static {
+    /// Reads keys at `revision`, or at the current one if that is 0. A page of large values has fewer than the limit.
+    async fn keys_at(&self, through: &[Target], range: &KeyRange, revision: u64) -> Result<KeyPage>;
+
+    /// Whether a lease exists.
+    async fn has_lease(&self, through: &[Target], id: i64) -> Result<bool>;
+
+    /// Compares and changes one key in a transaction. Safe to repeat.
+    async fn put_back(&self, through: &[Target], change: &PutBack<'_>) -> Result<Outcome>;
+}
+
+#[async_trait]
+impl Revisions for ClusterClient {
+    async fn keys_at(&self, through: &[Target], range: &KeyRange, revision: u64) -> Result<KeyPage> {
+        self.at_first(through, |member| async move { member.page_at(range.clone(), revision.cast_signed()).await })
+            .await
+    }
+
+    async fn has_lease(&self, through: &[Target], id: i64) -> Result<bool> {
+        self.at_first(through, |member| async move {
+            Ok(member.ask_large(GetLease { id, with_keys: false }).await?.ttl >= 0)
+        })
+        .await
+    }
+
+    async fn put_back(&self, through: &[Target], change: &PutBack<'_>) -> Result<Outcome> {
+        self.at_first(through, |member| async move { member.put_back(change).await }).await
+    }
+}
+
+impl Session {
+    async fn page_at(&self, mut range: KeyRange, revision: i64) -> Result<KeyPage> {
+        let mut response = loop {
+            let max_bytes = if range.limit > 1 { MAX_PAGE_BYTES } else { MAX_RESPONSE_BYTES };
+            let response = self.get(&range.from, range.options().with_revision(revision), max_bytes).await;
+            match response {
+                Err(failure) if matches!(failure.kind, Kind::TooLarge(_)) && range.limit > 1 => range = range.after(1),
+                response => break response.map_err(|failure| failure.about_revision(revision))?,
+            }
+        };
+        let current = response.header().map_or(0, etcd_client::ResponseHeader::revision);
+        Ok(KeyPage {
+            keys: response.take_kvs().into_iter().map(found).collect(),
+            more: response.more(),
+            count: response.count().unsigned_abs(),
+            revision: if revision == 0 { current } else { revision }.unsigned_abs(),
+        })
+    }
+
+    async fn put_back(&self, change: &PutBack<'_>) -> Result<Outcome> {
+        let PutBack { key, state, mod_revision } = *change;
+        let send = || async {
+            let operation = match state {
+                Some((value, lease)) => TxnOp::put(key, value, Some(PutOptions::new().with_lease(lease))),
+                None => TxnOp::delete(key, None),
+            };
+            let unchanged = Compare::mod_revision(key, CompareOp::Equal, mod_revision.cast_signed());
+            let txn = Txn::new().when([unchanged]).and_then([operation]).or_else([TxnOp::get(key, None)]);
+            self.client.kv_client().max_decoding_message_size(MAX_RESPONSE_BYTES).txn(txn).await
+        };
+        let response = match self.ask(CHANGE_TIMEOUT, send).await {
+            Ok(response) => response,
+            Err(failure) if failure.kind == Kind::NoSuchLease => return Ok(Outcome::LeaseGone),
+            Err(failure) => {
+                let error = Error::from(failure);
+                let is_too_large =
+                    ["request is too large", "larger than max"].iter().any(|text| error.to_string().contains(text));
+                return if is_too_large { Ok(Outcome::TooLarge) } else { Err(error) };
+            }
+        };
+        let has_state = |read: &TxnOpResponse| match read {
+            TxnOpResponse::Get(read) => read.kvs().first().map(|pair| (pair.value(), pair.lease())) == state,
+            _ => false,
+        };
+        Ok(if response.succeeded() || response.op_responses().iter().any(has_state) {
+            Outcome::Done
+        } else {
+            Outcome::Changed
+        })
+    }
+}

@@ -1,0 +1,132 @@
+//! Opens WAL archives, which share the keys and locations of backups.
+
+use std::collections::BTreeMap;
+
+use cetcd_archive::{
+    Archive, Point, Storage,
+    archiver::{Destination, head},
+    record,
+};
+use cetcd_backup::{About, BackupKey, Location, SnapshotId, store::UploadGrant};
+use cetcd_core::{Instance, InstanceId, backup::Origin};
+
+use super::{
+    OUTLINE, StoredBackups, of_etcd,
+    places::{Place, in_bucket},
+};
+use crate::backups::{BackupError, Cause, Source, pace};
+
+impl From<cetcd_archive::Error> for BackupError {
+    fn from(error: cetcd_archive::Error) -> Self {
+        let (reason, cause) = (
+            error.to_string(),
+            match error {
+                cetcd_archive::Error::Storage(error) => return error.into(),
+                cetcd_archive::Error::Missing { .. } => Cause::Missing,
+                cetcd_archive::Error::Damaged { .. } | cetcd_archive::Error::Conflict { .. } => Cause::Damaged,
+                cetcd_archive::Error::Unavailable(_) => Cause::Passing,
+            },
+        );
+        Self { reason, cause }
+    }
+}
+
+fn storage(Place { name, objects, unfenced, repository }: Place) -> Storage {
+    Storage { name, objects, unfenced, repository }
+}
+
+impl StoredBackups {
+    /// Opens an instance's archive, which may be empty. Returns `None` if the instance has no backup key.
+    pub async fn archive(&self, id: &InstanceId) -> Result<Option<Archive>, BackupError> {
+        let record = self.archive_record(id).await?;
+        let current = self.place(record.locations.first().and_then(|place| place.bucket.as_deref()))?;
+        let Some(key) = self.key(id, &current).await? else { return Ok(None) };
+        self.open_archive(id, key, record).await.map(Some)
+    }
+
+    /// Opens an archive whose key was deleted. Its objects can only be listed and deleted.
+    pub async fn keyless_archive(&self, id: &InstanceId) -> Result<Archive, BackupError> {
+        let record = self.archive_record(id).await?;
+        self.open_archive(id, BackupKey::draw(self.dependencies.entropy.as_ref()), record).await
+    }
+
+    pub(super) async fn archive_record(&self, id: &InstanceId) -> Result<record::ArchiveRecord, BackupError> {
+        Ok(record::get(self.dependencies.store.as_ref(), id).await?.map(|found| found.value).unwrap_or_default())
+    }
+
+    async fn open_archive(
+        &self,
+        id: &InstanceId,
+        key: BackupKey,
+        record: record::ArchiveRecord,
+    ) -> Result<Archive, BackupError> {
+        let current = self.place(record.locations.first().and_then(|place| place.bucket.as_deref()))?;
+        let (known, _) = self.known().await?;
+        let mut earlier = Vec::new();
+        for place in record.locations.iter().filter(|place| place.name != current.name) {
+            earlier.extend(self.ways_to(&place.name, place.bucket.as_deref(), &known)?.into_iter().next().map(storage));
+        }
+        Ok(Archive::new(id.clone(), key, storage(current), earlier).without(record.damaged))
+    }
+
+    /// Creates the instance's backup key if necessary, and keeps it and the location's credentials for later reads.
+    pub async fn prepare_archive(&self, id: &InstanceId, bucket: Option<&str>) -> Result<(), BackupError> {
+        self.key_to_write(id, &self.place(bucket)?).await?;
+        self.remember_configured().await
+    }
+
+    /// Whether pods can upload to the configured storage without its credentials.
+    pub fn grants_uploads(&self) -> bool {
+        matches!(self.dependencies.location, Location::S3(_))
+    }
+
+    /// Returns the access to storage for an instance's archivers.
+    pub async fn archive_destination(
+        &self,
+        instance: &Instance,
+        bucket: Option<&str>,
+        timeline: &str,
+    ) -> Result<Destination, BackupError> {
+        let (location, credentials) =
+            (in_bucket(&self.dependencies.location, bucket)?, self.dependencies.credentials.as_ref());
+        if instance.spec.hosting.kubernetes().is_some() {
+            let (prefix, head) = (cetcd_archive::prefix(&instance.id), head(&instance.id, timeline));
+            let now = self.dependencies.clock.now();
+            return Ok(Destination::Grant(UploadGrant::sign(&location, credentials, &prefix, &head, now).await?));
+        }
+        let credentials = credentials.map(|given| {
+            let token = given.session_token.as_ref().map(|token| token.as_str().to_owned());
+            (given.access_key_id.clone(), given.secret_access_key.as_str().to_owned(), token)
+        });
+        Ok(Destination::Storage { url: location.to_string(), credentials })
+    }
+
+    /// Streams a base into an archive, throttled like any snapshot.
+    pub async fn take_base(
+        &self,
+        archive: &Archive,
+        timeline: &str,
+        instance: &Instance,
+        from: &Source,
+    ) -> Result<Point, BackupError> {
+        let about = About {
+            id: SnapshotId::draw(self.dependencies.entropy.as_ref()),
+            name: "base".to_owned(),
+            instance: instance.id.clone(),
+            account: instance.account.clone(),
+            region: instance.region.clone(),
+            cluster_id: from.cluster_id,
+            etcd_version: from.version.clone(),
+            labels: BTreeMap::from([(OUTLINE.to_owned(), serde_json::to_string(&from.outline).unwrap_or_default())]),
+        };
+        let (reader, origin) = (self.dependencies.reader.as_ref(), Origin::Manual);
+        let throttle = pace::to_begin_with(&origin);
+        let stream = reader.snapshot(&from.target, None).await.map_err(of_etcd)?.paced(throttle.clone());
+        let manifest = tokio::select! {
+            stored = archive.put_base(timeline, about, stream) => stored?,
+            never = pace::follow(reader, &from.target, &origin, &throttle) => match never {},
+        };
+        let contents = manifest.contents;
+        Ok(Point { time: manifest.finished_at, index: contents.consistent_index, revision: contents.revision })
+    }
+}

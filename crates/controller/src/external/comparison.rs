@@ -1,0 +1,39 @@
+//! Compares an attached cluster with the fingerprints of its history.
+
+use cetcd_cluster::Target;
+use cetcd_core::{Instance, backup::Snapshot, clock::is_over};
+use jiff::SignedDuration;
+
+use super::ExternalReconciler;
+
+/// Each comparison makes etcd count all keys.
+const COMPARE_EVERY: SignedDuration = SignedDuration::from_secs(60);
+
+impl ExternalReconciler {
+    /// Compares after a start, an outage or a snapshot, and regularly while the cluster is written to.
+    pub(super) async fn compare_history(&mut self, instance: &Instance, snapshots: &[&Snapshot], serving: &[Target]) {
+        let (Some(target), Some(attachment)) = (serving.first(), instance.spec.attachment()) else {
+            self.compared = None;
+            return;
+        };
+        let (now, history) = (self.world.now(), &mut self.history);
+        let is_due = self.compared.is_none_or(|(at, succeeded)| {
+            let (is_old, known) = (is_over(at, COMPARE_EVERY, now), history.compared_revision());
+            let is_urgent = history.awaits_comparison(instance, snapshots) || history.highest / 2 >= known;
+            if succeeded { is_urgent || (is_old && history.highest > known) } else { is_old }
+        });
+        if !is_due || history.fall.is_some() {
+            return;
+        }
+        let revisions = history.revisions_to_compare(instance, snapshots);
+        let read = self.world.clusters().reader.history(target, attachment.cluster_id, &revisions).await;
+        self.compared = Some((now, matches!(read, Ok(Some(_)))));
+        match read {
+            Ok(Some(reading)) => history.compare(&reading, instance, snapshots),
+            Ok(None) => {}
+            Err(error) => {
+                tracing::warn!(instance = %self.id, %error, "cannot compare the cluster with its snapshots; retention waits")
+            }
+        }
+    }
+}

@@ -1,0 +1,49 @@
+//! Point-in-time recovery: a moment in an archive, and the job that replays the log up to it.
+
+use std::ops::RangeInclusive;
+
+use jiff::Timestamp;
+use serde::{Deserialize, Serialize};
+
+use crate::{EtcdVersion, InstanceId};
+
+/// A position in an instance's archive.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Moment {
+    /// The timeline that the index and the revision belong to.
+    pub timeline: String,
+    /// When the archiver observed it.
+    pub time: Timestamp,
+    /// The last Raft index to apply.
+    pub index: u64,
+    /// Stops the replay earlier, at the entry that creates this revision.
+    pub revision: Option<i64>,
+}
+
+/// A job for a runtime: applies Raft entries to a database.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Replay {
+    /// The instance that the data belongs to.
+    pub instance: InstanceId,
+    /// The exact version that applied the entries originally. Patch versions differ in what they refuse.
+    pub version: EtcdVersion,
+    /// The size of the database at the start of the job's file. The entries follow it, as WAL records.
+    pub database_bytes: u64,
+    /// How many entries are applied in any case.
+    pub entries: u64,
+    /// The revision after those entries must be in this range.
+    pub expected: RangeInclusive<i64>,
+    /// The remaining entries are applied until the database has this revision.
+    pub until_revision: Option<i64>,
+    /// The result is defragmented if it has more bytes than this.
+    pub shrink_above: u64,
+}
+
+/// The result of a replay.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Replayed {
+    /// The revision of the database.
+    pub revision: i64,
+    /// Its size.
+    pub bytes: u64,
+}

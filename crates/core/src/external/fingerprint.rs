@@ -1,0 +1,112 @@
+//! Facts about a cluster's history that later writes cannot change. They reveal a wipe or a restore even after the revision
+//! has caught up. See `docs/design/external-clusters.md#a-history-that-was-replaced`.
+
+use serde::{Deserialize, Serialize};
+
+/// The limit for the stored end of the sample.
+const END_BYTES: usize = 128;
+
+/// What a cluster looked like at one revision.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+pub struct Fingerprint {
+    /// The revision.
+    pub revision: i64,
+    /// A lower bound of the Raft index minus the revision. An entry raises the revision by one at most, so it never falls.
+    index_lead: Option<i64>,
+    last_write: Option<u16>,
+    /// The digests of the first keys.
+    sample: Vec<u16>,
+    /// The sample has every key up to this one, or all keys.
+    sample_end: Option<Vec<u8>>,
+}
+
+/// A key at one revision.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Write {
+    key: Vec<u8>,
+    revision: i64,
+    /// Short on purpose, so that it cannot confirm a guessed value.
+    digest: u16,
+}
+
+/// The responses of one member, after a linearizable read.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct Reading {
+    /// The revision of that read.
+    pub revision: i64,
+    /// The lower and the upper bound of the Raft index minus the revision. etcd 3.3 gives none.
+    pub index_lead: Option<(i64, i64)>,
+    /// The first keys.
+    pub first_keys: Vec<Write>,
+    /// Whether there are more keys.
+    pub has_more: bool,
+    /// The first write of `revision` and of each revision that was asked for, unless it was compacted.
+    pub writes: Vec<Write>,
+}
+
+impl Write {
+    /// Keeps only a digest of the value.
+    pub fn new(key: &[u8], value: &[u8], revision: i64) -> Self {
+        let bytes = key.iter().chain(value).copied().chain(revision.to_le_bytes());
+        let hash = bytes.fold(0x811c_9dc5_u32, |hash, byte| (hash ^ u32::from(byte)).wrapping_mul(0x0100_0193));
+        let bytes = hash.to_le_bytes();
+        Self { key: key.to_vec(), revision, digest: u16::from_le_bytes([bytes[0] ^ bytes[2], bytes[1] ^ bytes[3]]) }
+    }
+}
+
+impl Reading {
+    /// The part that is stored.
+    pub fn fingerprint(&self) -> Fingerprint {
+        let end = self.first_keys.last().into_iter().flat_map(|last| &last.key).take(END_BYTES);
+        Fingerprint {
+            revision: self.revision,
+            index_lead: self.index_lead.map(|(lower, _)| lower),
+            last_write: self.write_at(self.revision),
+            sample: self.first_keys.iter().map(|write| write.digest).collect(),
+            sample_end: self.has_more.then(|| end.copied().collect()),
+        }
+    }
+
+    /// Whether no sequence of writes and compactions leads from `earlier` to this.
+    pub fn contradicts(&self, earlier: &Fingerprint) -> bool {
+        let must_be_sampled = |write: &&Write| {
+            write.revision <= earlier.revision && earlier.sample_end.as_ref().is_none_or(|end| write.key <= *end)
+        };
+        self.revision < earlier.revision
+            || self.index_lead.zip(earlier.index_lead).is_some_and(|((_, upper), lower)| upper < lower)
+            || self.write_at(earlier.revision).zip(earlier.last_write).is_some_and(|(now, then)| now != then)
+            || self.first_keys.iter().filter(must_be_sampled).any(|write| !earlier.sample.contains(&write.digest))
+    }
+
+    fn write_at(&self, revision: i64) -> Option<u16> {
+        self.writes.iter().find(|write| write.revision == revision).map(|write| write.digest)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn write(key: &str, revision: i64) -> Write {
+        Write::new(key.as_bytes(), b"value", revision)
+    }
+
+    #[test]
+    fn only_impossible_changes_contradict_a_fingerprint() {
+        let earlier = Reading {
+            revision: 10,
+            index_lead: Some((5, 6)),
+            first_keys: vec![write("b", 2), write("d", 3)],
+            has_more: true,
+            writes: vec![write("z", 10)],
+        };
+        let first_keys = vec![write("a", 11), write("d", 3), write("e", 4)];
+        let later = Reading { revision: 20, first_keys, ..earlier.clone() };
+        let contradicts = |reading: Reading| reading.contradicts(&earlier.fingerprint());
+        assert!(!contradicts(later.clone()));
+        assert!(!contradicts(Reading { revision: 20, ..Reading::default() }), "everything was deleted and compacted");
+        assert!(contradicts(Reading { index_lead: Some((3, 4)), ..later.clone() }));
+        assert!(contradicts(Reading { writes: vec![write("y", 10)], ..later.clone() }));
+        assert!(contradicts(Reading { first_keys: vec![write("c", 2)], ..later }));
+    }
+}

@@ -1,0 +1,79 @@
+//! Sources that promote learners, lose their leadership, or stop matching the hosted members.
+
+use std::cmp::Ordering;
+
+use super::*;
+use crate::{
+    divergence::{Comparison, Party},
+    migration::{self, Outage},
+};
+
+fn stage(model: &Model) -> Stage {
+    model.status.migration.as_ref().unwrap().stage
+}
+
+/// An observation in which the first hosted voter compares with the source's leader as `order`.
+fn compared(model: &Model, order: Option<Ordering>) -> Observed {
+    let ids = [model.status.members[0].identity.unwrap().member_id, 1];
+    let mut observed = model.observed();
+    observed.comparisons.push(Comparison { parties: ids.map(|id| Party { id, learner: false }), order });
+    observed
+}
+
+#[test]
+fn supervisor_causes_neither_a_ready_tie_nor_endless_joins() {
+    for (source, voters) in [(1, 0), (2, 1), (3, 2)] {
+        let mut model = Model::new(source, 3);
+        let first_id = model.next_id;
+        for _ in 0..40 {
+            model.supervise();
+            model.step();
+            assert!(stage(&model) != Stage::Ready || model.hosted_roles() == (voters, 0));
+        }
+        assert!(stage(&model) == Stage::Ready && model.next_id - first_id <= source, "{}", model.key());
+        model.ask(Goal::Finish);
+        arrive(model, &mut HashSet::new()).unwrap();
+    }
+}
+
+#[test]
+fn learner_that_may_not_wait_leaves_after_testing_the_network() {
+    let mut model = Model::new(1, 1);
+    model.instance.spec.requests.migration.as_mut().unwrap().options.no_waiting_learner = true;
+    let first_id = model.next_id;
+    for _ in 0..20 {
+        model.step();
+    }
+    assert_eq!((stage(&model), model.hosted_roles(), model.next_id), (Stage::Ready, (0, 0), first_id + 1));
+}
+
+#[test]
+fn hosted_leader_hands_leadership_back() {
+    let mut model = joined(3, 3);
+    model.leader = model.status.members[0].identity.unwrap().member_id;
+    model.step();
+    assert_eq!(model.leader, 1);
+}
+
+#[test]
+fn differing_voter_holds_every_goal_but_a_forced_abort() {
+    for goal in [Goal::Join, Goal::Abort, Goal::Finish] {
+        let mut model = joined(3, 3);
+        model.ask(goal);
+        let (given, observed, mut next) =
+            (Given::default(), compared(&model, Some(Ordering::Less)), model.status.clone());
+        assert!(why_waits(&model.instance, &model.status, &observed, at(100)).contains("same raft index"));
+        let inputs = given.inputs(&model.instance, &model.status, &observed, at(100));
+        migration::note(&mut next, &inputs, &Step::Wait { until: None });
+        assert!(next.can_undo_finish());
+        assert_eq!(next.has_lost_history(), goal != Goal::Finish);
+    }
+}
+
+#[test]
+fn abort_after_an_outage_waits_for_a_comparison() {
+    let mut model = joined(3, 3);
+    model.ask(Goal::Abort);
+    model.status.migration.as_mut().unwrap().findings.outage = Some(Outage::Ongoing);
+    assert!(why_waits(&model.instance, &model.status, &compared(&model, None), at(100)).contains("compared"));
+}

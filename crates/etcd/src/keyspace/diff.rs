@@ -1,0 +1,171 @@
+//! Compares the current keys of two databases, in bounded memory.
+
+use std::{
+    collections::{BTreeMap, HashMap},
+    fs::File,
+    hash::{BuildHasher, RandomState},
+    io::{self, ErrorKind},
+};
+
+use super::{Control, Entry, TOMBSTONE_BYTES, failure, names, tree::Tree};
+use crate::snapshot_file::Error;
+
+/// The keys that fit a hash table of 50 MiB.
+const MAX_KEYS: usize = 1_800_000;
+/// The state of a key that a database has no revision of.
+const UNSEEN: u64 = 0;
+/// The state of a key whose newest revision is a deletion. Every higher state is the hash of a value.
+const DELETED: u64 = 1;
+
+/// How a key differs.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Change {
+    /// Only the second database has the key.
+    Added,
+    /// The values differ.
+    Changed,
+    /// Only the first database has the key.
+    Removed,
+}
+
+/// Selects a page of differences.
+#[derive(Debug, Clone, Default)]
+pub struct DiffPage {
+    /// Only keys with this prefix are compared.
+    pub prefix: Vec<u8>,
+    /// The [`Diff::next`] of the previous page, or empty.
+    pub after: Vec<u8>,
+    /// The most keys to list.
+    pub limit: usize,
+}
+
+/// One page of differences, with the counts for all pages.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub struct Diff {
+    counts: [u64; 3],
+    keys: BTreeMap<Vec<u8>, Change>,
+    has_more: bool,
+}
+
+impl Diff {
+    /// The number of keys with this change, on all pages.
+    pub fn count(&self, change: Change) -> u64 {
+        self.counts[change as usize]
+    }
+
+    /// The printable names of this page's keys, in key order.
+    pub fn keys(&self) -> impl Iterator<Item = (String, Change)> {
+        self.keys.iter().map(|(key, change)| (names::escape(key), *change))
+    }
+
+    /// The position after which the next page starts, if there is one.
+    pub fn next(&self) -> Option<&[u8]> {
+        self.keys.last_key_value().filter(|_| self.has_more).map(|(key, _)| key.as_slice())
+    }
+
+    fn add(&mut self, key: &[u8], change: Change, page: &DiffPage) {
+        self.counts[change as usize] += 1;
+        let key = names::bounded(key).into_owned();
+        if key > page.after {
+            self.keys.insert(key, change);
+        }
+        if self.keys.len() > page.limit {
+            self.keys.pop_last();
+            self.has_more = true;
+        }
+    }
+}
+
+/// Lists what changed from the first plain snapshot to the second. Values are compared, not revisions, because a restore
+/// between the two starts another history. Blocks.
+pub fn diff(files: [&File; 2], page: &DiffPage, control: &Control) -> Result<Diff, Error> {
+    diff_within(files, page, control, MAX_KEYS)
+}
+
+pub(super) fn diff_within(
+    files: [&File; 2],
+    page: &DiffPage,
+    control: &Control,
+    max_keys: usize,
+) -> Result<Diff, Error> {
+    let mut comparison = Comparison { files, page, control, hasher: RandomState::new(), partitions: 1, max_keys };
+    loop {
+        let mut diff = Diff::default();
+        match (0..comparison.partitions).try_for_each(|partition| comparison.run(partition, &mut diff)) {
+            Err(Error::Input(error)) if error.kind() == ErrorKind::QuotaExceeded => comparison.partitions *= 4,
+            result => return result.map(|()| diff),
+        }
+    }
+}
+
+struct Comparison<'a> {
+    files: [&'a File; 2],
+    page: &'a DiffPage,
+    control: &'a Control,
+    /// Randomly keyed, so that nobody can write keys or values whose hashes collide.
+    hasher: RandomState,
+    partitions: u64,
+    max_keys: usize,
+}
+
+impl Comparison<'_> {
+    /// Finds the fingerprints that differ, then reads both files again for their names.
+    fn run(&self, partition: u64, diff: &mut Diff) -> Result<(), Error> {
+        let mut states: HashMap<u64, [u64; 2]> = HashMap::new();
+        for (side, file) in self.files.into_iter().enumerate() {
+            self.walk(file, partition, |fingerprint, entry, is_deletion| {
+                let state = &mut states.entry(fingerprint).or_insert([UNSEEN; 2])[side];
+                // Revisions come newest first.
+                if *state == UNSEEN {
+                    *state = if is_deletion { DELETED } else { self.hasher.hash_one(entry.value).max(DELETED + 1) };
+                }
+                if states.len() > self.max_keys { Err(ErrorKind::QuotaExceeded.into()) } else { Ok(()) }
+            })?;
+        }
+        states.retain(|_, sides| change(*sides).is_some());
+        for file in self.files.into_iter().rev() {
+            if states.is_empty() {
+                break;
+            }
+            self.walk(file, partition, |fingerprint, entry, _| {
+                if let Some(change) = states.remove(&fingerprint).and_then(change) {
+                    diff.add(entry.key, change, self.page);
+                }
+                Ok(())
+            })?;
+        }
+        Ok(())
+    }
+
+    fn walk(
+        &self,
+        file: &File,
+        partition: u64,
+        mut visit: impl FnMut(u64, &Entry<'_>, bool) -> io::Result<()>,
+    ) -> Result<(), Error> {
+        let mut tree = Tree::open(file, self.control)?;
+        let keys = tree.buckets().map_err(failure)?.remove(b"key".as_slice()).ok_or(Error::NotEtcd)?;
+        let walked = tree.walk(&keys, &mut |revision, message| {
+            let entry = Entry::parse(message)?;
+            let fingerprint = self.hasher.hash_one(entry.key);
+            // A restore with a revision bump writes an entry without a key.
+            if entry.key.is_empty()
+                || !entry.key.starts_with(&self.page.prefix)
+                || fingerprint % self.partitions != partition
+            {
+                return Ok(());
+            }
+            visit(fingerprint, &entry, revision.len() == TOMBSTONE_BYTES)
+        });
+        walked.map_err(failure)
+    }
+}
+
+fn change([first, second]: [u64; 2]) -> Option<Change> {
+    match (first > DELETED, second > DELETED) {
+        (false, true) => Some(Change::Added),
+        (true, false) => Some(Change::Removed),
+        (true, true) if first != second => Some(Change::Changed),
+        _ => None,
+    }
+}

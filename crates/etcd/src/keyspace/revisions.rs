@@ -1,0 +1,32 @@
+//! Reads the revisions of keys from a database file.
+
+use std::{fs::File, io};
+
+use super::{Control, TOMBSTONE_BYTES, tree::Tree};
+use crate::bolt::page::{array, broken};
+
+/// One entry of the bucket `key`.
+pub struct Revision<'a> {
+    /// etcd's revision.
+    pub main: u64,
+    /// The position among the changes of that revision.
+    pub sub: u64,
+    /// Whether the key was deleted.
+    pub is_tombstone: bool,
+    /// etcd's `KeyValue` message.
+    pub message: &'a [u8],
+}
+
+/// Visits every revision in a plain snapshot or database, newest first. Blocks.
+pub fn revisions(
+    file: &File,
+    control: &Control,
+    visit: &mut dyn FnMut(Revision<'_>) -> io::Result<()>,
+) -> io::Result<()> {
+    let mut tree = Tree::open(file, control).map_err(io::Error::other)?;
+    let keys = tree.buckets()?.remove(b"key".as_slice()).ok_or_else(broken)?;
+    tree.walk(&keys, &mut |name, message| {
+        let (main, sub) = (u64::from_be_bytes(array(name, 0)?), u64::from_be_bytes(array(name, 9)?));
+        visit(Revision { main, sub, is_tombstone: name.len() == TOMBSTONE_BYTES, message })
+    })
+}

@@ -1,0 +1,130 @@
+//! The files and flags of a member that only applies given entries to a database. All I/O blocks.
+//!
+//! The member gets a new WAL in which the entries are numbered from 1 and committed, and a cluster without members. etcd
+//! applies committed entries without a leader. Because the member never leads, it expires no lease, starts no compaction
+//! and raises no alarm. It has no peers to dial.
+//!
+//! Such a member serves no requests. So the last entry raises a marker alarm, which shows in the database file once
+//! everything before it has been written.
+
+use std::{
+    fs::{self, File},
+    io::{self, BufWriter, ErrorKind, Write},
+    path::{Path, PathBuf},
+};
+
+use cetcd_core::{EtcdVersion, backup::Replayed, tuning::Tuning};
+use cetcd_wal::{
+    Entry, HardState, Metadata, Record, Writer,
+    proto::{Value, numbers, put_field},
+};
+
+use crate::pages;
+
+/// The member that the marker names. Its alarm sorts after all others.
+const MARKER_ID: u64 = u64::MAX;
+const NOSPACE: u64 = 1;
+const CONSISTENT_INDEX: &[u8] = b"consistent_index";
+/// Unix sockets in the working directory. etcd requires the form `host:port`.
+const SOCKETS: [&str; 2] = ["localhost:1", "localhost:2"];
+
+/// The database of the data directory `data`.
+pub fn database(data: &Path) -> PathBuf {
+    data.join("member/snap/db")
+}
+
+/// The member's arguments. It must run with `data` as its working directory.
+pub fn arguments(version: &EtcdVersion, data: &Path) -> Vec<String> {
+    let [client, peer] = SOCKETS;
+    let prefix = if version.at_least(3, 6) { "" } else { "experimental-" };
+    let mut arguments = vec![
+        format!("--data-dir={}", data.display()),
+        format!("--listen-client-urls=unix://{client}"),
+        format!("--advertise-client-urls=unix://{client}"),
+        format!("--listen-peer-urls=unix://{peer}"),
+        format!("--{prefix}compaction-batch-limit=50000"),
+    ];
+    // Warnings quote the requests that failed.
+    let mut fixed =
+        vec!["--logger=zap", "--log-level=error", "--quota-backend-bytes=-1", "--snapshot-count=1000000000"];
+    if version.at_least(3, 5) {
+        fixed.push("--unsafe-no-fsync");
+    }
+    if !version.at_least(3, 6) && Tuning::default().checkpoints_leases(version) {
+        fixed.extend(["--experimental-enable-lease-checkpoint", "--experimental-enable-lease-checkpoint-persist"]);
+    }
+    arguments.extend(fixed.into_iter().map(str::to_owned));
+    arguments
+}
+
+/// Prepares `data`, which has a database, so that a member applies the entries that change data.
+pub fn prepare(data: &Path, entries: &[Entry]) -> io::Result<()> {
+    let (file, length) = open(data)?;
+    pages::clear(&file, "members")?;
+    // etcd 3.4 first writes the index with the first key.
+    if pages::bucket(&file, length, "meta")?.iter().any(|(key, _)| key == CONSISTENT_INDEX) {
+        pages::overwrite(&file, "meta", CONSISTENT_INDEX, &[0; 8])?;
+    }
+    let wal = data.join("member/wal");
+    fs::create_dir(&wal)?;
+    let mut log = Writer::new(BufWriter::with_capacity(64 << 10, File::create(wal.join(cetcd_wal::file_name(0, 0)))?))?;
+    log.write(&Record::Metadata(Metadata { member_id: 1, cluster_id: 1 }))?;
+    log.write(&Record::Snapshot { index: 0, term: 0, conf_state: None })?;
+    let mut index = 0;
+    for data in entries.iter().filter(|entry| entry.changes_data()).map(|entry| entry.data.clone()).chain([marker()]) {
+        index += 1;
+        log.write(&Record::Entry(Entry { index, term: 1, kind: 0, data }))?;
+    }
+    log.write(&Record::State(HardState { term: 1, vote: 0, commit: index }))?;
+    log.into_inner().flush()
+}
+
+/// An `InternalRaftRequest` with a header (field 100) that activates an alarm (field 10).
+fn marker() -> Vec<u8> {
+    let mut request = Vec::new();
+    put_field(&mut request, 10, &Value::Bytes(&numbers(&[1, MARKER_ID, NOSPACE])));
+    put_field(&mut request, 100, &Value::Bytes(&numbers(&[1])));
+    request
+}
+
+/// Whether the member has written all entries and finished their compactions. Can fail while the member writes.
+pub fn is_finished(data: &Path) -> io::Result<bool> {
+    let (file, length) = open(data)?;
+    if pages::bucket(&file, length, "alarm")?.last().is_none_or(|(key, _)| *key != numbers(&[MARKER_ID, NOSPACE])) {
+        return Ok(false);
+    }
+    let meta = pages::bucket(&file, length, "meta")?;
+    let value = |name: &str| meta.iter().find(|(key, _)| key == name.as_bytes()).map(|(_, value)| value);
+    Ok(value("finishedCompactRev") >= value("scheduledCompactRev"))
+}
+
+/// Removes the marker and the WAL after the member has exited. Real alarms stay, because they affect later entries.
+pub fn finish(data: &Path) -> io::Result<()> {
+    if !is_finished(data)? {
+        return Err(io::Error::other("etcd stopped before it had applied all entries"));
+    }
+    let (file, length) = open(data)?;
+    let real = pages::bucket(&file, length, "alarm")?.len() - 1;
+    pages::truncate(&file, "alarm", u16::try_from(real).map_err(io::Error::other)?)?;
+    for socket in SOCKETS {
+        match fs::remove_file(data.join(socket)) {
+            Err(error) if error.kind() != ErrorKind::NotFound => return Err(error),
+            _ => {}
+        }
+    }
+    fs::remove_dir_all(data.join("member/wal"))
+}
+
+/// Cuts the preallocated space off the database, and returns its revision and size.
+pub fn trim(data: &Path) -> io::Result<Replayed> {
+    let (file, length) = open(data)?;
+    let bytes = pages::used_bytes(&file, length)?;
+    file.set_len(bytes)?;
+    Ok(Replayed { revision: pages::revision(&file, bytes)?, bytes })
+}
+
+fn open(data: &Path) -> io::Result<(File, u64)> {
+    let file = File::options().read(true).write(true).open(database(data))?;
+    let length = file.metadata()?.len();
+    Ok((file, length))
+}

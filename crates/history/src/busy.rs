@@ -1,0 +1,127 @@
+//! Sums the changes of a period by prefix and by user, in bounded time and memory.
+
+use std::{cmp::Reverse, collections::HashMap};
+
+use cetcd_etcd::keyspace::{Options, escape, group};
+use jiff::Timestamp;
+
+use crate::{Index, Period, Result, index::timestamp};
+
+/// Only the newest changes of a longer period are counted.
+const MAX_CHANGES: u64 = 5_000_000;
+/// When a table reaches this size, it forgets its lighter half.
+const MAX_GROUPS: usize = 20_000;
+
+/// Selects the changes to sum.
+#[derive(Debug, Clone)]
+pub struct BusyQuery {
+    /// When they were observed.
+    pub period: Period,
+    /// Their keys, and how these are grouped.
+    pub options: Options,
+    /// Ranks by bytes instead of by changes.
+    pub by_bytes: bool,
+    /// The most rows in each table.
+    pub limit: usize,
+}
+
+/// A sum of changes.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Load {
+    /// Written keys.
+    pub puts: u64,
+    /// Deleted keys.
+    pub deletes: u64,
+    /// The size of their names and new values.
+    pub bytes: u64,
+}
+
+/// The heaviest rows, with escaped names.
+#[derive(Debug, Clone, Default)]
+pub struct Busy {
+    /// By prefix.
+    pub prefixes: Vec<(String, Load)>,
+    /// By user. The name is empty if there is none, or it is uncertain.
+    pub users: Vec<(String, Load)>,
+    /// Whether the sums may be too low, because there were too many groups.
+    pub is_approximate: bool,
+    /// Set if changes before this time were not counted.
+    pub cut_at: Option<Timestamp>,
+}
+
+#[derive(Default)]
+struct Table {
+    rows: HashMap<Vec<u8>, Load>,
+    has_forgotten: bool,
+}
+
+impl Table {
+    fn add(&mut self, name: &[u8], key: &[u8], size: Option<u64>, by_bytes: bool) {
+        if self.rows.len() == MAX_GROUPS {
+            self.rows = self.take(MAX_GROUPS / 2, by_bytes).into_iter().collect();
+            self.has_forgotten = true;
+        }
+        let load = self.rows.entry(name.to_vec()).or_default();
+        load.puts += u64::from(size.is_some());
+        load.deletes += u64::from(size.is_none());
+        load.bytes += key.len() as u64 + size.unwrap_or(0);
+    }
+
+    fn take(&mut self, count: usize, by_bytes: bool) -> Vec<(Vec<u8>, Load)> {
+        let weight = |load: &Load| Reverse(if by_bytes { load.bytes } else { load.puts + load.deletes });
+        let mut rows: Vec<_> = self.rows.drain().collect();
+        rows.sort_unstable_by(|a, b| (weight(&a.1), &a.0).cmp(&(weight(&b.1), &b.0)));
+        rows.truncate(count);
+        rows
+    }
+}
+
+impl Index {
+    /// Returns the prefixes and users with the most changes or bytes.
+    pub fn busy(&self, query: &BusyQuery) -> Result<Busy> {
+        let range = self.positions(query.period)?;
+        let mut select = self.database.prepare(
+            "SELECT name, users, size, time FROM changes CROSS JOIN keys ON id = key
+             WHERE position >= ? AND position < ? ORDER BY position DESC",
+        )?;
+        let mut rows = select.query((range.start, range.end))?;
+        let (mut prefixes, mut users, mut count, mut cut_at) = (Table::default(), Table::default(), 0, None);
+        while let Some(row) = rows.next()? {
+            let (key, user, size, time): (Vec<u8>, String, Option<u64>, i64) = row.try_into()?;
+            count += 1;
+            if count > MAX_CHANGES {
+                cut_at = Some(timestamp(time));
+                break;
+            }
+            if key.starts_with(&query.options.prefix) {
+                let user = if user.contains(' ') { "" } else { user.as_str() };
+                prefixes.add(group(&key, &query.options), &key, size, query.by_bytes);
+                users.add(user.as_bytes(), &key, size, query.by_bytes);
+            }
+        }
+        let is_approximate = prefixes.has_forgotten || users.has_forgotten;
+        let [prefixes, users] = [prefixes, users].map(|mut table| table.take(query.limit, query.by_bytes).into_iter());
+        Ok(Busy {
+            prefixes: prefixes.map(|(name, load)| (escape(&name), load)).collect(),
+            users: users.map(|(name, load)| (String::from_utf8_lossy(&name).into_owned(), load)).collect(),
+            is_approximate,
+            cut_at,
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_hot_prefix_survives_any_number_of_others() {
+        let mut table = Table::default();
+        for n in 0..50_000_u32 {
+            table.add(&if n % 100 == 0 { *b"hot/" } else { n.to_be_bytes() }, b"k", Some(1), false);
+            assert!(table.rows.len() <= MAX_GROUPS);
+        }
+        assert!(table.has_forgotten);
+        assert_eq!(table.take(1, false), [(b"hot/".to_vec(), Load { puts: 500, deletes: 0, bytes: 1000 })]);
+    }
+}

@@ -1,0 +1,255 @@
+//! Finds the changes of a key or a prefix. The cost depends on the number of matching keys, not on the length of the log.
+
+use std::{collections::BinaryHeap, fmt, ops::Range};
+
+use jiff::Timestamp;
+use rusqlite::OptionalExtension;
+
+use crate::{
+    Cause, Effect, Index, Origin, Result,
+    index::{Position, position, split, timestamp},
+};
+
+/// A busy prefix fills its page from the newest changes. This many are tried for each wanted one.
+const SCAN_FACTOR: usize = 50;
+
+/// One key, or all keys with a prefix.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Keys {
+    /// Exactly this key.
+    One(Vec<u8>),
+    /// The keys with this prefix.
+    Prefix(Vec<u8>),
+}
+
+impl Keys {
+    /// Whether `key` is one of them.
+    pub fn contains(&self, key: &[u8]) -> bool {
+        match self {
+            Self::One(one) => key == one.as_slice(),
+            Self::Prefix(prefix) => key.starts_with(prefix),
+        }
+    }
+
+    /// The lowest possible key.
+    pub fn first(&self) -> &[u8] {
+        let (Self::One(first) | Self::Prefix(first)) = self;
+        first
+    }
+}
+
+/// A period that includes both ends.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Period {
+    /// The start, if any.
+    pub from: Option<Timestamp>,
+    /// The end, if any.
+    pub to: Option<Timestamp>,
+}
+
+/// Names a change in the index of any replica.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Cursor {
+    timeline: String,
+    revision: u64,
+    sub: u32,
+}
+
+impl Cursor {
+    /// Reads the form that `Display` writes.
+    pub fn parse(text: &str) -> Option<Self> {
+        let (timeline, rest) = text.split_once('/')?;
+        let (revision, sub) = rest.split_once('/')?;
+        Some(Self { timeline: timeline.to_owned(), revision: revision.parse().ok()?, sub: sub.parse().ok()? })
+    }
+}
+
+impl fmt::Display for Cursor {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}/{}/{}", self.timeline, self.revision, self.sub)
+    }
+}
+
+/// Selects changes.
+#[derive(Debug, Clone)]
+pub struct Query {
+    /// The changed keys.
+    pub keys: Keys,
+    /// When the changes were observed.
+    pub period: Period,
+    /// Only changes that are older than this one.
+    pub after: Option<Cursor>,
+    /// Leaves out writes.
+    pub only_deletions: bool,
+    /// Also reads the values.
+    pub with_values: bool,
+    /// The most changes.
+    pub limit: usize,
+}
+
+impl Query {
+    /// Selects the newest changes, without their values.
+    pub fn newest(keys: Keys, limit: usize) -> Self {
+        Self { keys, period: Period::default(), after: None, only_deletions: false, with_values: false, limit }
+    }
+}
+
+/// The change of a key, and who made it.
+pub struct Change {
+    /// The archive's timeline.
+    pub timeline: String,
+    /// The change.
+    pub effect: Effect,
+    /// The request.
+    pub origin: Origin,
+}
+
+impl Change {
+    /// The cursor for the changes that are older than this one.
+    pub fn cursor(&self) -> Cursor {
+        Cursor { timeline: self.timeline.clone(), revision: self.effect.revision, sub: self.effect.sub }
+    }
+}
+
+/// The period that the index knows.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Coverage {
+    /// Both ends are `None` if the index is empty.
+    pub period: Period,
+    /// The periods within it whose changes may be missing.
+    pub gaps: Vec<Range<Timestamp>>,
+}
+
+/// A page ends early when its keys and values exceed this.
+const PAGE_BYTES: usize = 4 << 20;
+
+impl Index {
+    /// Returns one page of changes, newest first, and whether more follow.
+    pub fn changes(&self, query: &Query) -> Result<(Vec<Change>, bool)> {
+        let _snapshot = self.database.unchecked_transaction()?;
+        let mut range = self.positions(query.period)?;
+        if let Some(after) = &query.after {
+            range.end =
+                range.end.min(position(self.timeline(&after.timeline)?.unwrap_or(0), after.revision, after.sub));
+        }
+        let mut found = if matches!(query.keys, Keys::Prefix(_)) { self.scan(query, &range)? } else { Vec::new() };
+        if found.len() <= query.limit {
+            found = self.merge(query, &range)?;
+        }
+        let (mut page, mut bytes) = (Vec::new(), 0);
+        while page.len() < found.len().min(query.limit) && bytes < PAGE_BYTES {
+            let change = self.change(found[page.len()], query.with_values)?;
+            bytes += change.effect.key.len() + change.effect.values.iter().flatten().map(Vec::len).sum::<usize>();
+            page.push(change);
+        }
+        let has_more = found.len() > page.len();
+        Ok((page, has_more))
+    }
+
+    pub(crate) fn positions(&self, period: Period) -> Result<Range<Position>> {
+        let first_from = |time: i64| -> Result<Position> {
+            let select = "SELECT position FROM moments WHERE time >= ? ORDER BY time, position LIMIT 1";
+            Ok(self.database.query_row(select, [time], |row| row.get(0)).optional()?.unwrap_or([u8::MAX; 16]))
+        };
+        let start = period.from.map_or(Ok([0; 16]), |from| first_from(from.as_millisecond()))?;
+        Ok(start..first_from(period.to.map_or(i64::MAX, |to| to.as_millisecond() + 1))?)
+    }
+
+    /// Looks among the newest changes for one more than the limit.
+    fn scan(&self, query: &Query, range: &Range<Position>) -> Result<Vec<Position>> {
+        let mut select = self.database.prepare(
+            "SELECT position, name, size IS NULL FROM changes CROSS JOIN keys ON id = key
+             WHERE position >= ? AND position < ? ORDER BY position DESC LIMIT ?",
+        )?;
+        let (mut rows, mut found) = (select.query((range.start, range.end, query.limit * SCAN_FACTOR))?, Vec::new());
+        while found.len() <= query.limit
+            && let Some(row) = rows.next()?
+        {
+            let (position, name, is_deletion): (Position, Vec<u8>, bool) = row.try_into()?;
+            if query.keys.contains(&name) && (is_deletion || !query.only_deletions) {
+                found.push(position);
+            }
+        }
+        Ok(found)
+    }
+
+    /// Merges the changes of the matching keys, up to one more than the limit.
+    fn merge(&self, query: &Query, range: &Range<Position>) -> Result<Vec<Position>> {
+        let source = if query.only_deletions { "deletions WHERE size IS NULL AND" } else { "by_key WHERE" };
+        let mut select = self.database.prepare(&format!(
+            "SELECT position FROM changes INDEXED BY {source} key = ? AND position >= ? AND position < ? ORDER BY position DESC LIMIT 1"
+        ))?;
+        let mut newest = |key: i64, end: Position| {
+            select.query_row((key, range.start, end), |row| Ok((row.get::<_, Position>(0)?, key))).optional()
+        };
+        let mut keys = self.database.prepare("SELECT id, name FROM keys WHERE name >= ? ORDER BY name")?;
+        let (mut rows, mut heads) = (keys.query([query.keys.first()])?, Vec::new());
+        while let Some(row) = rows.next()?
+            && query.keys.contains(&row.get::<_, Vec<u8>>(1)?)
+        {
+            heads.extend(newest(row.get(0)?, range.end)?);
+            // Only the most recently changed keys can be on the page.
+            if heads.len() > 4 * (query.limit + 1) {
+                heads.sort_unstable();
+                heads.drain(..heads.len() - query.limit - 1);
+            }
+        }
+        let (mut heads, mut found) = (BinaryHeap::<(Position, i64)>::from(heads), Vec::new());
+        while found.len() <= query.limit
+            && let Some((position, key)) = heads.pop()
+        {
+            found.push(position);
+            heads.extend(newest(key, position)?);
+        }
+        Ok(found)
+    }
+
+    fn change(&self, position: Position, with_values: bool) -> Result<Change> {
+        let (timeline, revision, sub) = split(position);
+        let mut select = self.database.prepare_cached(
+            "SELECT name, lease, size, old_size, time, time - uncertainty, raft_index, cause, users,
+                (SELECT id FROM timelines WHERE number = ?2), (SELECT sealed FROM contents WHERE ?3 AND position = ?1)
+             FROM changes CROSS JOIN keys ON id = key WHERE position = ?1",
+        )?;
+        Ok(select.query_row((position, timeline, with_values), |row| {
+            let size = row.get(2)?;
+            let values = row.get::<_, Option<Vec<u8>>>(10)?.and_then(|sealed| self.unseal(&sealed, size));
+            Ok(Change {
+                timeline: row.get(9)?,
+                effect: Effect {
+                    revision,
+                    sub,
+                    key: row.get(0)?,
+                    lease: row.get(1)?,
+                    size,
+                    previous_size: row.get(3)?,
+                    values,
+                },
+                origin: Origin {
+                    time: timestamp(row.get(4)?),
+                    not_before: timestamp(row.get(5)?),
+                    index: row.get(6)?,
+                    cause: Cause::ALL.get(row.get::<_, usize>(7)?).copied().unwrap_or_default(),
+                    users: row.get::<_, String>(8)?.split(' ').map(str::to_owned).collect(),
+                },
+            })
+        })?)
+    }
+
+    /// Returns the period that is indexed. A change of the timeline, such as a restore, is a gap.
+    pub fn coverage(&self) -> Result<Coverage> {
+        let mut select = self.database.prepare(
+            "SELECT start, revision, max(from_time, low), max(to_time, low)
+             FROM parts, (SELECT ifnull(max(time), 0) AS low FROM floor) WHERE to_time >= low ORDER BY start",
+        )?;
+        let (mut rows, mut coverage, mut next) = (select.query([])?, Coverage::default(), Position::default());
+        while let Some(row) = rows.next()? {
+            let (start, revision, from, to): (Position, u64, i64, i64) = row.try_into()?;
+            let from = timestamp(from);
+            coverage.gaps.extend(coverage.period.to.filter(|_| start > next).map(|end| end.min(from)..from));
+            coverage.period = Period { from: coverage.period.from.or(Some(from)), to: Some(timestamp(to)) };
+            next = position(split(start).0, revision + 1, 0);
+        }
+        Ok(coverage)
+    }
+}

@@ -1,0 +1,133 @@
+#![allow(clippy::unwrap_used)]
+
+use cetcd_store::seal::{MasterKey, Sealer};
+use cetcd_wal::{
+    Entry,
+    proto::{Value, put_field},
+};
+use tempfile::TempDir;
+
+use crate::{index::timestamp, *};
+
+fn part(from: u32, to: u32) -> Part {
+    let point = |n: u32| Point { time: timestamp(n.into()), index: n.into(), revision: n.into() };
+    Part { timeline: "1-a".to_owned(), from: point(from), to: point(to) }
+}
+
+fn open(max_bytes: u64) -> (TempDir, Index) {
+    let dir = tempfile::tempdir().unwrap();
+    let index = Index::open(dir.path(), Sealer::new(&MasterKey::from_bytes([1; 32])), max_bytes).unwrap();
+    (dir, index)
+}
+
+/// Revision `n` has the time `n`. Every seventh is a deletion.
+fn fill(index: &Index, count: u32, key: impl Fn(u32) -> String) {
+    let part = part(0, count);
+    index.follow(std::slice::from_ref(&part)).unwrap();
+    let mut appender = index.appender(&part).unwrap();
+    for n in 1..=count {
+        let size = (n % 7 != 0).then_some(1);
+        let values = Some([b"n".to_vec(), b"o".to_vec()]);
+        let effect = Effect { revision: n.into(), key: key(n).into_bytes(), size, values, ..Effect::default() };
+        appender.append(&effect, &Origin { time: timestamp(n.into()), ..Origin::default() }).unwrap();
+    }
+    appender.commit(part.to).unwrap();
+}
+
+fn all(index: &Index) -> Vec<Change> {
+    index.changes(&Query { with_values: true, ..Query::newest(Keys::Prefix(Vec::new()), 10_000) }).unwrap().0
+}
+
+#[test]
+fn pages_equal_a_filter_over_all_changes() {
+    let (_dir, index) = open(u64::MAX);
+    let key = |n: u32| format!("/{}/{}", if n < 300 { "old" } else { "new" }, n * 13 % 41);
+    fill(&index, 800, key);
+    for keys in [Keys::Prefix(b"/old/".into()), Keys::Prefix(b"/".into()), Keys::One(b"/old/1".into())] {
+        for only_deletions in [false, true] {
+            let period = Period { from: Some(timestamp(21)), to: Some(timestamp(700)) };
+            let mut query = Query { period, only_deletions, ..Query::newest(keys.clone(), 5) };
+            let (mut found, mut has_more) = (Vec::new(), true);
+            while has_more {
+                let (page, more) = index.changes(&query).unwrap();
+                found.extend(page.iter().map(|change| change.effect.revision));
+                query.after = page.last().and_then(|last| Cursor::parse(&last.cursor().to_string()));
+                has_more = more;
+            }
+            let wanted =
+                (21..=700).rev().filter(|n| keys.contains(key(*n).as_bytes()) && (!only_deletions || n % 7 == 0));
+            assert_eq!(found, wanted.map(u64::from).collect::<Vec<_>>());
+        }
+    }
+}
+
+#[test]
+fn a_full_index_drops_values_first_and_reports_its_start() {
+    let (_dir, index) = open(200_000);
+    fill(&index, 3000, |n| format!("/{n}"));
+    let kept = all(&index);
+    let oldest = kept.last().unwrap();
+    assert!(kept.len() < 3000 && oldest.effect.values.is_none());
+    assert_eq!(kept[0].effect.values, Some([b"n".to_vec(), b"o".to_vec()]));
+    assert_eq!(index.coverage().unwrap().period.from, Some(timestamp(oldest.origin.time.as_millisecond() - 1)));
+}
+
+#[test]
+fn gaps_are_reported_and_expired_parts_are_forgotten() {
+    let (_dir, index) = open(u64::MAX);
+    fill(&index, 500, |n| format!("/{n}"));
+    index.follow(&[part(0, 500), part(600, 700)]).unwrap();
+    assert_eq!(index.coverage().unwrap().gaps.first(), Some(&(timestamp(500)..timestamp(600))));
+    assert_eq!(index.pending(&part(0, 500)).unwrap(), None);
+    assert_eq!(index.pending(&part(600, 700)).unwrap(), Some(part(600, 700).from));
+    index.follow(&[part(600, 700)]).unwrap();
+    assert!(all(&index).is_empty());
+}
+
+fn field(number: u64, content: &[u8]) -> Vec<u8> {
+    let mut message = Vec::new();
+    put_field(&mut message, number, &Value::Bytes(content));
+    message
+}
+
+/// The log has puts of `(user, value)` to one key, and `written` are the values that etcd stored.
+fn users(log: &[(&str, &str)], written: &[&str], marks: &[[u64; 3]]) -> Result<Vec<String>> {
+    let (dir, index) = open(u64::MAX);
+    let mut effects = Effects::new(dir.path())?;
+    for (value, mod_revision) in written.iter().zip(1..) {
+        effects.add(
+            0,
+            KeyValue { key: b"k", value: value.as_bytes(), version: 1, mod_revision, ..KeyValue::default() },
+            None,
+        )?;
+    }
+    let mut entries = Vec::new();
+    for ((user, value), index) in log.iter().zip(1..) {
+        let put = [field(1, b"k"), field(2, value.as_bytes())].concat();
+        let data = [field(4, &put), field(100, &field(2, user.as_bytes()))].concat();
+        entries.push(Entry { index, data, ..Entry::default() });
+    }
+    let marks: Vec<_> = marks
+        .iter()
+        .map(|&[index, min_revision, max_revision]| Mark { time: timestamp(1), index, min_revision, max_revision })
+        .collect();
+    let mut attribution = Attribution::new(effects, Point::default(), written.len() as u64, true);
+    let mut appender = index.appender(&part(0, 9))?;
+    attribution.add(&entries, &marks, &mut appender)?;
+    appender.commit(attribution.progress())?;
+    Ok(all(&index).iter().rev().map(|change| change.origin.users.join("|")).collect())
+}
+
+#[test]
+fn a_refused_request_is_never_blamed_alone() {
+    assert_eq!(users(&[("eve", "x"), ("bob", "y")], &["y"], &[[2, 1, 1]]).unwrap(), ["bob"]);
+    let same = [("eve", "y"), ("bob", "y")];
+    assert_eq!(users(&same, &["y"], &[[2, 1, 1]]).unwrap(), ["bob|eve"]);
+    assert_eq!(users(&same, &["y"], &[[1, 0, 0], [2, 1, 1]]).unwrap(), ["bob"]);
+    assert_eq!(users(&same, &["y", "y"], &[[1, 0, 2], [2, 2, 2]]).unwrap(), ["eve", "bob"]);
+}
+
+#[test]
+fn effects_of_another_timeline_are_refused() {
+    assert!(matches!(users(&[("bob", "x")], &["y"], &[[1, 1, 1]]), Err(Error::Mismatch(1))));
+}

@@ -1,0 +1,53 @@
+//! Pods that do not get their CPU and memory. See `docs/design/kubernetes.md#resources-that-no-node-has`.
+
+use cetcd_core::{instance::Resources, observed::PodDrift};
+use cetcd_runtime::Layout;
+
+use super::Heard;
+use crate::{
+    manifests::{Manifests, name},
+    object::{Kind, Object},
+};
+
+/// Whether a node may have room for `wanted` although it has none for `recorded`.
+fn asks_less(wanted: Option<Resources>, recorded: Option<Resources>) -> bool {
+    recorded.is_some_and(|has| wanted.is_none_or(|wants| wants.cpu < has.cpu || wants.memory_gib < has.memory_gib))
+}
+
+fn lacks_room(pod: &Object) -> bool {
+    pod.node().is_none() && pod.pod_trouble().is_some_and(|(_, message)| message.contains("Insufficient"))
+}
+
+/// The container may be running out of memory.
+fn crash_loops(pod: &Object) -> bool {
+    pod.pod_trouble().is_some_and(|(reason, _)| reason == "CrashLoopBackOff")
+}
+
+impl Manifests<'_> {
+    /// Adds the members whose pods do not get their resources to `drift`, which already has any refused member.
+    pub fn check_resources(&self, layout: Layout<'_>, heard: &Heard, drift: &mut PodDrift) {
+        if layout.status.is_dormant() {
+            return;
+        }
+        let wanted = layout.instance.spec.cluster.resources;
+        for record in &layout.status.members {
+            let (ordinal, name) = (record.ordinal, name(self.id, record.ordinal));
+            let pod = self.present.get(Kind::Pod, &name);
+            if record.run.resources == wanted {
+                let unresized = pod.and_then(Object::resize_trouble);
+                drift.unresized = drift.unresized.or(unresized.is_some().then_some(ordinal));
+                if let Some(why) = unresized.or_else(|| pod.filter(|pod| lacks_room(pod)).map(Object::story)) {
+                    drift.trouble.get_or_insert(format!("member {ordinal} does not get its CPU and memory: {why}"));
+                }
+                continue;
+            }
+            let serves = layout.members.iter().any(|member| member.ordinal == ordinal && member.serving().is_some());
+            let may_help = drift.refused_member == Some(ordinal)
+                || pod.is_some_and(crash_loops)
+                || (pod.is_none_or(|pod| pod.phase() != "Running") && asks_less(wanted, record.run.resources));
+            if may_help && !serves && !heard.answering.contains(&name) {
+                drift.misfit.get_or_insert(ordinal);
+            }
+        }
+    }
+}

@@ -1,0 +1,99 @@
+//! Moves members that share a node to a free one. See `docs/design/kubernetes.md#members-that-share-a-node`.
+
+use std::collections::BTreeMap;
+
+use cetcd_runtime::Layout;
+use k8s_openapi::api::core::v1::{
+    EphemeralVolumeSource, NodeSelectorRequirement, NodeSelectorTerm, PersistentVolumeClaimTemplate, PodSpec, Taint,
+    Toleration,
+};
+
+use super::{Change, Heard};
+use crate::{
+    manifests::{Manifests, TRIAL_FOR, name},
+    object::Object,
+};
+
+/// Annotation of a trial pod: the nodes that it must avoid.
+pub(super) const AVOIDS: &str = "cetcd/avoids";
+
+impl Change {
+    /// Whether the change only serves to spread members, so that its refusal must block nothing.
+    pub fn is_optional(&self) -> bool {
+        !self.object.annotation(AVOIDS).is_empty()
+    }
+}
+
+fn tolerates(toleration: &Toleration, taint: &Taint) -> bool {
+    toleration.key.as_ref().is_none_or(|key| *key == taint.key)
+        && toleration.effect.as_ref().is_none_or(|effect| *effect == taint.effect)
+        && (toleration.operator.as_deref() == Some("Exists") || toleration.value == taint.value)
+}
+
+/// Whether a trial on `node` is worth it. The scheduler checks the rest, such as affinity and free memory.
+fn may_take(node: &Object, pod: &PodSpec) -> bool {
+    let Object::Node(typed) = node else { return false };
+    let mut taints = typed.spec.iter().flat_map(|spec| spec.taints.iter().flatten());
+    !node.is_cordoned()
+        && pod.node_selector.iter().flatten().all(|(label, value)| node.label(label) == value)
+        && taints.all(|taint| {
+            taint.effect == "PreferNoSchedule" || pod.tolerations.iter().flatten().any(|one| tolerates(one, taint))
+        })
+}
+
+/// Keeps the trial off the nodes `full`, and gives it a volume like `claim`: a successor without one would never start.
+fn restrict(trial: &mut Object, full: &[&str], claim: Object) {
+    trial.annotate(AVOIDS, &full.join(","));
+    let (Object::Pod(pod), Object::PersistentVolumeClaim(claim)) = (trial, claim) else { return };
+    let spec = pod.spec.get_or_insert_default();
+    let affinity = spec.affinity.get_or_insert_default().node_affinity.get_or_insert_default();
+    let terms =
+        &mut affinity.required_during_scheduling_ignored_during_execution.get_or_insert_default().node_selector_terms;
+    if terms.is_empty() {
+        terms.push(NodeSelectorTerm::default());
+    }
+    for term in terms {
+        // A requirement on a field takes only one value.
+        term.match_fields.get_or_insert_default().extend(full.iter().map(|node| NodeSelectorRequirement {
+            key: "metadata.name".to_owned(),
+            operator: "NotIn".to_owned(),
+            values: Some(vec![(*node).to_owned()]),
+        }));
+    }
+    if let Some(data) = spec.volumes.iter_mut().flatten().find(|volume| volume.name == "data") {
+        let template = PersistentVolumeClaimTemplate { metadata: None, spec: claim.spec.unwrap_or_default() };
+        (data.empty_dir, data.ephemeral) =
+            (None, Some(EphemeralVolumeSource { volume_claim_template: Some(template) }));
+    }
+}
+
+impl Manifests<'_> {
+    /// The trial for moving a member to a node with at least two members fewer. There is none during a task or a repair.
+    pub(super) fn spread_trial(&self, layout: Layout<'_>, heard: &Heard) -> Option<Object> {
+        let Layout { instance, status, .. } = layout;
+        if status.observed_generation < instance.generation || instance.spec.requests.migration.is_some() {
+            return None;
+        }
+        let (mut counts, mut placed) = (BTreeMap::<&str, usize>::new(), Vec::new());
+        for record in &status.members {
+            let pod = self.live_pod(&name(self.id, record.ordinal))?;
+            let node = pod.node().filter(|_| !record.retired && heard.answering.contains(pod.name()))?;
+            *counts.entry(node).or_default() += 1;
+            placed.push((record, node));
+        }
+        placed.into_iter().rev().filter(|(_, node)| counts[node] > 1).find_map(|(record, own)| {
+            let full: Vec<&str> = counts.keys().copied().filter(|node| counts[node] + 1 >= counts[own]).collect();
+            let mut trial = self.trial(instance, record);
+            let spec = trial.pod_spec()?;
+            heard.nodes.values().find(|node| !full.contains(&node.name()) && may_take(node, spec))?;
+            restrict(&mut trial, &full, self.claim(instance, record));
+            Some(trial)
+        })
+    }
+
+    /// The member to move, once its trial pod runs.
+    pub fn crowded_member(&self, layout: Layout<'_>, heard: &Heard) -> Option<u32> {
+        let trial = self.current_trial(&self.spread_trial(layout, heard)?)?;
+        trial.annotation(TRIAL_FOR).parse().ok().filter(|_| heard.answering.contains(trial.name()))
+    }
+}

@@ -1,0 +1,93 @@
+//! The edit or deletion that gets a resource out of a blocked state. Its user may have no access to cetcd's API. No I/O.
+
+use cetcd_core::{Instance, Status, Task, condition::ConditionKind, next_step::NextStep, owner::Field};
+use jiff::{SignedDuration, Timestamp};
+
+use super::{Error, Progress, requests};
+
+/// Annotation: requests a forced recovery if it has the [`recovery_code`].
+pub const RECOVER: &str = "cetcd.io/recover";
+
+/// A task that waits for a pod does not fail, so its age counts too.
+const STUCK_AFTER: SignedDuration = SignedDuration::from_secs(60);
+
+pub fn is_stuck(task: &Task, now: Timestamp) -> bool {
+    task.is_failing() || now.duration_since(task.created_at).abs() >= STUCK_AFTER
+}
+
+/// Identifies the present loss of quorum, so that an annotation that stays in Git does not approve the next recovery.
+pub fn recovery_code(progress: &Progress) -> Option<String> {
+    let lost = progress.status.conditions.iter().find(|one| one.kind == ConditionKind::Quorum && !one.holds)?;
+    let may_recover = matches!(progress.next_step, Some(NextStep::Recover | NextStep::RecoverBeforeRestore));
+    may_recover.then(|| format!("outage-{}", lost.since.as_second()))
+}
+
+/// Whether no cluster was ever formed, so that no client can have written to the instance.
+pub fn never_started(status: &Status) -> bool {
+    status.cluster_id.is_none() && status.observed_generation == 0 && !status.may_have_formed
+}
+
+/// Adds the field to a refusal, whose own text names only API parameters and commands.
+pub fn for_field(error: Error, field: &str) -> Error {
+    if field.is_empty() {
+        error
+    } else if field == Field::Ca.path() && error.is_denial() {
+        error.advise(
+            "Correct the Secret in `spec.tls.caSecret`. If no client is affected, set `spec.tls.overlapSeconds: 0`.",
+        )
+    } else {
+        error.advise(format!("Correct `spec.{field}`, or undo its last change."))
+    }
+}
+
+/// Returns `None` if cetcd needs no help, or if only an administrator can give it.
+pub fn for_instance(instance: &Instance, progress: &Progress, now: Timestamp) -> Option<String> {
+    if let Some(code) = recovery_code(progress) {
+        return Some(format!(
+            "If the other members cannot come back, add the annotation `{RECOVER}: {code}` to restart the cluster from a \
+             surviving member. The latest writes may be lost."
+        ));
+    }
+    let start_over = "Set `spec.deletionPolicy: Delete`, wait for the condition DeletionPolicyApplied, delete this resource, and apply it again";
+    let text = match (&progress.next_step, &progress.newest_snapshot) {
+        (Some(NextStep::SupplyPassword), _) => {
+            "Set `spec.auth.rootPasswordSecret` to a Secret with root's present password."
+        }
+        _ if never_started(&progress.status) => {
+            "If the members cannot start, correct `spec.pods`. For any other field, delete this resource and apply a corrected \
+             one, which replaces an instance that never started."
+        }
+        (Some(NextStep::Restore | NextStep::RestoreWithoutBackup { .. }), Some(snapshot)) => {
+            return Some(format!(
+                "If no member can come back, start from the newest snapshot, which loses later writes. {start_over} with \
+                 `spec.bootstrap: {{instanceId: {}, snapshot: {snapshot}}}`.",
+                instance.id
+            ));
+        }
+        (Some(NextStep::Delete | NextStep::Unprotect), _) => {
+            return Some(format!(
+                "There is no usable snapshot. If no member can come back, start empty. {start_over}."
+            ));
+        }
+        (Some(step @ (NextStep::Resume | NextStep::Renew)), _) => {
+            return Some(format!("An administrator has to run `{}`.", step.command(&instance.id)));
+        }
+        _ if progress.status.is_asleep() && instance.spec.cluster.hibernate.is_some() => {
+            "Set `spec.hibernate: false` to start the members. Other changes wait until then."
+        }
+        _ => return for_task(instance, progress, now),
+    };
+    Some(text.to_owned())
+}
+
+fn for_task(instance: &Instance, progress: &Progress, now: Timestamp) -> Option<String> {
+    let before = progress.task.as_ref().filter(|task| is_stuck(task, now)).and_then(|task| task.before.as_deref());
+    let fields = before.map(|before| requests::fields_of_task(before, &instance.spec)).unwrap_or_default();
+    let paths: Vec<String> = fields.iter().map(|field| format!("`spec.{}`", field.path())).collect();
+    if !paths.is_empty() && progress.status.hibernation.is_none() {
+        return Some(format!("If this change cannot finish, correct or undo the edit of {}.", paths.join(" and ")));
+    }
+    let is_about_pods = |kind| matches!(kind, ConditionKind::Reconciled | ConditionKind::MembersObserved);
+    let is_failing = progress.status.conditions.iter().any(|one| !one.holds && is_about_pods(one.kind));
+    is_failing.then(|| "If a pod cannot be created or scheduled, correct `spec.resources` or `spec.pods`.".to_owned())
+}

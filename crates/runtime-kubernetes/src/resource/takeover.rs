@@ -1,0 +1,82 @@
+//! A new resource that finds the retained instance of its name, and the fields that apply only to a new instance.
+
+use cetcd_core::Instance;
+
+use super::{
+    advice,
+    instance::Reconciler,
+    requests,
+    schema::Bootstrap,
+    status::{BOOTSTRAP, NETWORK, Note},
+};
+
+impl Reconciler<'_> {
+    /// Whether the resource has neither had nor requested an instance.
+    fn is_new(self) -> bool {
+        self.resource.status.instance_id.is_none() && self.resource.status.phase != "creating"
+    }
+
+    /// Whether the instance's last restore was from this source. `None` if the source no longer resolves.
+    fn is_restored_from(self, instance: &Instance, bootstrap: &Bootstrap) -> Option<bool> {
+        let Some(restore) = &instance.spec.requests.restore else { return Some(false) };
+        let source = self.source(bootstrap).ok()?;
+        Some(source.instance_id == restore.source.as_str() && source.snapshot == restore.snapshot)
+    }
+
+    /// Whether a new resource corrects one whose instance never started. Both the store and Kubernetes must show that no
+    /// client can have written to it.
+    pub fn replaces(self, instance: &Instance) -> bool {
+        let Self { round, resource } = self;
+        if !self.is_new() {
+            return false;
+        }
+        let (shared, status) = (&round.kubernetes.0, round.api.progress(instance, round.now()).status);
+        let present =
+            instance.spec.hosting.kubernetes().and_then(|on| shared.cluster.cache.of(&on.namespace, &instance.id).ok());
+        let has_same_source = match &resource.spec.bootstrap {
+            Some(bootstrap) => self.is_restored_from(instance, bootstrap) == Some(true),
+            None => instance.spec.requests.restore.is_none(),
+        };
+        let is_same = has_same_source && requests::creates_the_same(resource, &shared.options, &instance.spec.cluster);
+        advice::never_started(&status)
+            && instance.generation == 1
+            && present.is_some_and(|present| present.route().is_none())
+            && (!is_same || status.halted(instance).is_some())
+    }
+
+    /// Reports whether the fields that apply only to a new instance had an effect.
+    pub fn creation_notes(self, instance: &Instance) -> Vec<Note> {
+        let (spec, id, vpc) = (&self.resource.spec, &instance.id, &instance.spec.cluster.vpc_id);
+        let network = spec.vpc_id.as_ref().filter(|wanted| *wanted != vpc).map(|_| {
+            let message = format!(
+                "`spec.vpcId` has no effect, because the instance {id} already existed in {vpc}. To move its data, apply a \
+                 resource with another name and `spec.bootstrap`."
+            );
+            Note { kind: NETWORK, holds: false, reason: "NetworkIgnored", message }
+        });
+        spec.bootstrap.iter().map(|bootstrap| self.bootstrap_note(instance, bootstrap)).chain(network).collect()
+    }
+
+    fn bootstrap_note(self, instance: &Instance, bootstrap: &Bootstrap) -> Note {
+        let parts = [&bootstrap.backup, &bootstrap.instance, &bootstrap.instance_id, &bootstrap.snapshot];
+        let parts: Vec<&str> = parts.into_iter().filter_map(Option::as_deref).collect();
+        let subject = format!("`spec.bootstrap` ({})", parts.join("/"));
+        let has_data = || !advice::never_started(&self.round.api.progress(instance, self.round.now()).status);
+        // The first verdict stays: a takeover shows only once, and the source may be deleted later.
+        let holds = match self.resource.status.conditions.iter().find(|one| one.type_ == BOOTSTRAP) {
+            Some(known) if known.message.starts_with(&subject) => known.status == "True",
+            _ if self.is_new() && has_data() => false,
+            known => self.is_restored_from(instance, bootstrap).unwrap_or(known.is_none()),
+        };
+        if holds {
+            let message = format!("{subject} is the source of the instance.");
+            return Note { kind: BOOTSTRAP, holds, reason: "Bootstrapped", message };
+        }
+        let message = format!(
+            "{subject} is ignored, because the instance {} already existed and keeps its data. Remove the field, or apply a \
+             resource with another name to start from the snapshot.",
+            instance.id
+        );
+        Note { kind: BOOTSTRAP, holds, reason: "BootstrapIgnored", message }
+    }
+}

@@ -1,0 +1,147 @@
+//! The daily restore test of each archive: at a random moment, the live cluster hashes its keys. That moment is then
+//! rebuilt from the archive and compared.
+
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
+
+use anyhow::{Context, Result, bail, ensure};
+use cetcd_archive::record;
+use cetcd_cluster::KvHash;
+use cetcd_controller::{
+    World,
+    backups::{Cause, StoredBackups},
+};
+use cetcd_core::{
+    Instance, InstanceId,
+    backup::{Moment, RestoreTestReport},
+};
+use cetcd_driver::{Next, Task};
+use cetcd_store::view::View;
+use jiff::Timestamp;
+use tokio::time::{Instant, sleep};
+
+/// The longest delay of a test that is overdue or could not run.
+const SOON: Duration = Duration::from_secs(1200);
+const EVERY: Duration = Duration::from_secs(30);
+/// The pauses, in seconds, before each look for the sampled moment in storage.
+const UPLOAD_PAUSES: [u64; 4] = [2, 5, 20, 60];
+
+/// Tests one archive at a time. Run it only on the leader.
+#[derive(Clone)]
+pub(crate) struct ArchiveTests {
+    world: World,
+    view: Arc<View>,
+    backups: Arc<StoredBackups>,
+    interval: Duration,
+    due: BTreeMap<InstanceId, Instant>,
+}
+
+struct Sample {
+    cluster_id: u64,
+    time: Timestamp,
+    index: u64,
+    hash: KvHash,
+}
+
+impl Task for ArchiveTests {
+    async fn step(&mut self) -> Next {
+        let archived = self.view.instances_where(|instance| instance.spec.meta.archive_days.is_some());
+        let earlier = std::mem::take(&mut self.due);
+        for instance in archived {
+            let mut due = earlier.get(&instance.id).copied();
+            if due.take_if(|due| *due <= Instant::now()).is_some()
+                && let Err(error) = Box::pin(self.test(&instance)).await
+            {
+                tracing::info!(instance = %instance.id, "postponed the restore test of the archive: {error:#}");
+            }
+            let due = match due {
+                Some(due) => due,
+                None => self.schedule(&instance.id).await,
+            };
+            self.due.insert(instance.id.clone(), due);
+        }
+        Next::After(EVERY.min(self.interval))
+    }
+}
+
+impl ArchiveTests {
+    pub fn new(world: World, view: Arc<View>, backups: Arc<StoredBackups>, interval: Duration) -> Self {
+        Self { world, view, backups, interval, due: BTreeMap::new() }
+    }
+
+    /// A random instant in the second half of the time that is left of the interval.
+    async fn schedule(&self, id: &InstanceId) -> Instant {
+        let recorded = record::get(self.world.store.as_ref(), id).await.ok().flatten();
+        let passed = recorded.and_then(|record| record.value.test).filter(|test| test.passed);
+        let age = passed.map_or(Duration::MAX, |test| Timestamp::now().duration_since(test.at).unsigned_abs());
+        let half = self.interval.saturating_sub(age).max(SOON.min(self.interval)) / 2;
+        let mut random = [0; 2];
+        self.world.entropy.fill(&mut random);
+        Instant::now() + half + half * u32::from(u16::from_le_bytes(random)) / u32::from(u16::MAX)
+    }
+
+    /// Records the result. An error means that there is none.
+    async fn test(&self, instance: &Instance) -> Result<()> {
+        let world = self.world.of(instance).context("this control plane lacks the instance's runtime")?;
+        let mut slot = world.slots.try_restore_test(&instance.id).context("other backup work is running")?;
+        let started = Instant::now();
+        let test = async {
+            let sample = self.sample(instance).await?;
+            let moment = self.await_upload(&instance.id, &sample).await?;
+            match self.backups.test_moment(instance, &moment, sample.hash, world.software.as_ref()).await {
+                Err(error) if error.cause == Cause::Passing => Err(anyhow::Error::from(error)),
+                result => Ok(result.err().map(|error| format!("the moment {}: {error}", moment.time))),
+            }
+        };
+        let failure = tokio::select! {
+            result = test => result?,
+            () = slot.is_in_the_way() => bail!("it was interrupted for other work"),
+        };
+        if let Some(reason) = &failure {
+            tracing::error!(instance = %instance.id, %reason, "the archive failed its restore test");
+        }
+        let report = RestoreTestReport {
+            at: Timestamp::now(),
+            passed: failure.is_none(),
+            message: failure.unwrap_or_default(),
+            millis: u64::try_from(started.elapsed().as_millis()).unwrap_or(u64::MAX),
+        };
+        record::update(world.store.as_ref(), &instance.id, |record| record.test = Some(report.clone())).await?;
+        Ok(())
+    }
+
+    async fn sample(&self, instance: &Instance) -> Result<Sample> {
+        let status = self.view.status(&instance.id).context("the instance has no status")?;
+        // During an upgrade, for example, members may hash differently.
+        ensure!(status.observed_generation == instance.generation, "the instance is being changed");
+        let (reader, mut members) = (&self.world.reader, Vec::new());
+        for target in self.world.clusters().targets.resolve(instance, &status.members).await? {
+            let member = reader.status(&target).await.ok().filter(|member| !member.learner);
+            members.extend(member.map(|member| (member, target)));
+        }
+        // Hashing blocks the member's writes, so a follower does it.
+        members.sort_by_key(|(member, _)| member.leader_id != Some(member.member_id));
+        let (member, target) = members.pop().context("no member responds")?;
+        let hash = reader.hash_kv(&target, member.revision).await?;
+        let index = reader.status(&target).await?.raft_index;
+        Ok(Sample { cluster_id: member.cluster_id, time: Timestamp::now(), index, hash })
+    }
+
+    async fn await_upload(&self, id: &InstanceId, sample: &Sample) -> Result<Moment> {
+        let Sample { cluster_id, time, index, .. } = *sample;
+        let archive = self.backups.archive(id).await?.context("the archive has not started")?;
+        for seconds in UPLOAD_PAUSES {
+            sleep(Duration::from_secs(seconds)).await;
+            let catalog = archive.catalog().await?;
+            let timeline = catalog.timelines.last().context("the archive has not started")?;
+            let base = timeline.bases.first().filter(|base| base.time <= time);
+            ensure!(
+                base.is_some_and(|base| base.manifest.about.cluster_id == cluster_id),
+                "a new timeline is starting"
+            );
+            if timeline.spans().iter().any(|span| (span.from.index..=span.to.index).contains(&index)) {
+                return Ok(Moment { timeline: timeline.id.clone(), time, index, revision: None });
+            }
+        }
+        bail!("the archive has not reached index {index}")
+    }
+}

@@ -1,0 +1,194 @@
+//! Keeps an instance's archivers running, and collects their reports.
+
+use std::{sync::Arc, time::Duration};
+
+use anyhow::{Context, Result, bail};
+use cetcd_archive::{
+    archiver::{CONFIG_FILE, Config, Report, STORAGE_FILE},
+    record::{ArchiveRecord, Current, Shipped},
+};
+use cetcd_core::{Backoff, Instance, InstanceId, Status, observed::Process, status::MemberRecord};
+use cetcd_driver::{Next, Task};
+use cetcd_runtime::{Files, Objects, OnChange, Workload, WorkloadId, WorkloadSpec, Workloads};
+use tokio::time::Instant;
+
+use super::{Archives, EVERY, is_archived, lock};
+
+/// How often access to storage is renewed. A grant ends with the temporary credentials that signed it.
+const RENEW_EVERY: Duration = Duration::from_secs(240);
+/// How often reports are stored for other replicas.
+const SAVE_EVERY: Duration = Duration::from_secs(10);
+
+/// A machine that runs an archiver, with the members on it.
+type Site<'a> = (Result<Arc<dyn Workloads>>, &'a [MemberRecord]);
+
+pub(super) struct Supervisor {
+    archives: Arc<Archives>,
+    id: InstanceId,
+    /// Keeps the connections to the agents in pods.
+    pods: Option<Arc<dyn Objects>>,
+    /// The timeline and the time for which access to storage was encoded.
+    destination: Option<(String, Instant, Vec<u8>)>,
+    /// The workload that each site was last given.
+    given: Vec<Option<WorkloadSpec>>,
+    saved_at: Instant,
+}
+
+impl Task for Supervisor {
+    async fn step(&mut self) -> Next {
+        self.supervise().await.unwrap_or_else(|error| {
+            tracing::warn!(instance = %self.id, %error, "cannot manage the archiver; retrying");
+            Next::Retry(Backoff::seconds(1, 30))
+        })
+    }
+}
+
+impl Supervisor {
+    pub fn new(archives: Arc<Archives>, id: InstanceId) -> Self {
+        Self { archives, id, pods: None, destination: None, given: Vec::new(), saved_at: Instant::now() }
+    }
+
+    async fn supervise(&mut self) -> Result<Next> {
+        let archives = Arc::clone(&self.archives);
+        let Some(record) = archives.record(&self.id).await? else { return Ok(Next::Done) };
+        let Some(current) = &record.current else { return Ok(Next::After(EVERY)) };
+        let instance = archives.view.instance(&self.id).map(|found| found.value);
+        let status = archives.view.status(&self.id).unwrap_or_default();
+        let sites = self.sites(instance.as_deref(), &status);
+        let Some(instance) = instance.filter(|instance| is_archived(instance)) else {
+            self.remove(sites).await?;
+            return Ok(Next::After(EVERY));
+        };
+        let Shipped { stored, resumed_at, .. } = record.shipped;
+        let mut shipped = Shipped { timeline: current.timeline.clone(), stored, resumed_at, ..Shipped::default() };
+        if status.is_asleep() && (record.shipped.spool_bytes == 0 || self.pods.is_some()) {
+            if let Some(local) = &archives.local {
+                local.stop(&WorkloadId::Archiver(self.id.clone())).await?;
+            }
+        } else if current.start.is_some() {
+            self.given.resize(sites.len(), None);
+            for (position, site) in sites.into_iter().enumerate() {
+                if let Err(error) = self.run(position, site, &instance, &record, &mut shipped).await {
+                    shipped.error = error.to_string();
+                }
+            }
+        }
+        lock(&archives.reports).insert(self.id.clone(), shipped);
+        if archives.world.leadership.is_elected() && self.saved_at.elapsed() >= SAVE_EVERY {
+            self.saved_at = Instant::now();
+            archives.update(&self.id, |record| archives.add_reports(&self.id, record)).await?;
+        }
+        Ok(Next::After(EVERY))
+    }
+
+    fn sites<'a>(&mut self, instance: Option<&Instance>, status: &'a Status) -> Vec<Site<'a>> {
+        let Some(instance) = instance.filter(|instance| instance.spec.hosting.kubernetes().is_some()) else {
+            return self
+                .archives
+                .local
+                .iter()
+                .map(|local| (Ok(Arc::clone(local)), status.members.as_slice()))
+                .collect();
+        };
+        if self.pods.is_none() {
+            self.pods = self.archives.world.of(instance).and_then(|world| world.objects);
+        }
+        let agent = |ordinal: u32| -> Result<Arc<dyn Workloads>> {
+            Ok(self.pods.as_ref().context("this server has no access to the instance's pods")?.workloads(ordinal)?)
+        };
+        status.members.chunks(1).map(|member| (agent(member[0].ordinal), member)).collect()
+    }
+
+    /// Removes every archiver that can be reached, and ends the timeline once none is left.
+    async fn remove(&self, sites: Vec<Site<'_>>) -> Result<()> {
+        let (workload, mut result) = (WorkloadId::Archiver(self.id.clone()), Ok(()));
+        for (workloads, _) in sites {
+            match workloads {
+                Ok(workloads) => workloads.remove(&workload).await?,
+                Err(error) => result = Err(error),
+            }
+        }
+        result?;
+        self.archives.update(&self.id, ArchiveRecord::end_timeline).await?;
+        lock(&self.archives.reports).remove(&self.id);
+        Ok(())
+    }
+
+    /// Adds one archiver's report to `all`, and starts or reconfigures it if necessary.
+    async fn run(
+        &mut self,
+        position: usize,
+        (workloads, members): Site<'_>,
+        instance: &Instance,
+        record: &ArchiveRecord,
+        all: &mut Shipped,
+    ) -> Result<()> {
+        let workloads = workloads?;
+        let view = workloads.observe(&WorkloadId::Archiver(self.id.clone())).await?;
+        let report = serde_json::from_str::<Report>(&view.report).map(|report| report.shipped);
+        if let Some(own) = report.ok().filter(|own| own.timeline == all.timeline) {
+            if own.stored.index > all.stored.index {
+                all.stored = own.stored;
+            }
+            all.stored.advance(own.stored);
+            all.resumed_at = all.resumed_at.max(own.resumed_at);
+            all.spool_bytes += own.spool_bytes;
+            all.diverged |= own.diverged;
+            if !own.error.is_empty() {
+                all.error = own.error;
+            }
+        }
+        let spec = self.spec(instance, record, members).await?;
+        if view.process != Process::Running || self.given[position].as_ref() != Some(&spec) {
+            workloads.ensure(&spec).await?;
+            self.given[position] = Some(spec);
+        }
+        if matches!(view.process, Process::Exited { quick_exits: 2.., .. }) {
+            bail!("the archiver is crash-looping: {}", view.last_output.trim());
+        }
+        Ok(())
+    }
+
+    async fn spec(
+        &mut self,
+        instance: &Instance,
+        record: &ArchiveRecord,
+        members: &[MemberRecord],
+    ) -> Result<WorkloadSpec> {
+        let Current { timeline, cluster_id, start, .. } = record.current.clone().context("no timeline is open")?;
+        let archives = &self.archives;
+        let destination = match &self.destination {
+            Some((of, at, encoded)) if *of == timeline && at.elapsed() < RENEW_EVERY => encoded.clone(),
+            _ => {
+                let bucket = record.locations.first().and_then(|place| place.bucket.as_deref());
+                let encoded =
+                    serde_json::to_vec(&archives.backups.archive_destination(instance, bucket, &timeline).await?)?;
+                self.destination = Some((timeline.clone(), Instant::now(), encoded.clone()));
+                encoded
+            }
+        };
+        let target = archives.world.clusters().targets.resolve(instance, members).await?.pop();
+        let key = archives.archive(&self.id).await?.key();
+        let config = Config {
+            release: env!("CARGO_PKG_VERSION").to_owned(),
+            instance: self.id.clone(),
+            timeline,
+            cluster_id,
+            start: start.unwrap_or_default(),
+            members: members.iter().map(|member| (member.ordinal, member.client)).collect(),
+            has_peers: self.pods.is_some(),
+            tls: target.and_then(|target| target.credentials).map(|tls| (tls.ca.clone(), tls.client.clone())),
+            key,
+            interval: Duration::from_millis(archives.settings.backup.archive_interval_ms),
+            spool_bytes: archives.settings.backup.archive_spool_mib << 20,
+        };
+        Ok(WorkloadSpec {
+            workload: Workload::Archiver(self.id.clone()),
+            files: Files::from([
+                (CONFIG_FILE.into(), serde_json::to_vec(&config)?),
+                (STORAGE_FILE.into(), destination),
+            ]),
+            on_change: OnChange::RestartFor(CONFIG_FILE.into()),
+        })
+    }
+}

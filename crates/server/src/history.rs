@@ -1,0 +1,188 @@
+//! Keeps a history index for each archived instance. Every replica has its own. See `docs/design/history.md`.
+
+mod indexing;
+pub mod past;
+
+use std::{
+    collections::HashMap,
+    path::PathBuf,
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    time::Duration,
+};
+
+use anyhow::Result;
+use async_trait::async_trait;
+use cetcd_cluster::ClusterClient;
+use cetcd_controller::{World, backups::StoredBackups};
+use cetcd_core::InstanceId;
+use cetcd_driver::{Driver, Next, Task};
+use cetcd_history::{Busy, BusyQuery, Change, Coverage, Index, Query};
+use cetcd_service::{Indexing, KeyHistory};
+use cetcd_store::{seal::Sealer, view::View};
+use tokio::{
+    sync::{Semaphore, watch},
+    time::{Instant, timeout},
+};
+use tokio_util::sync::CancellationToken;
+
+const UPKEEP_EVERY: Duration = Duration::from_secs(3600);
+/// The result of a job that took longer than `SLOW_JOB` is reused for `REUSE`. Otherwise a client that polls a busy
+/// cluster could start one slow job after another.
+const SLOW_JOB: Duration = Duration::from_secs(4);
+const REUSE: Duration = Duration::from_secs(3);
+
+/// The dependencies of [`Histories`].
+pub struct Sources {
+    pub world: World,
+    pub view: Arc<View>,
+    pub backups: Arc<StoredBackups>,
+    pub client: Arc<ClusterClient>,
+    pub sealer: Sealer,
+    pub data_dir: PathBuf,
+    /// The size limit of each index.
+    pub max_bytes: u64,
+    pub stop: CancellationToken,
+}
+
+/// The indexes, and the jobs that extend them. Clones share both.
+#[derive(Clone)]
+pub struct Histories {
+    sources: Arc<Sources>,
+    jobs: Arc<Mutex<HashMap<InstanceId, watch::Receiver<Indexing>>>>,
+    /// One replay runs at a time, because each needs the memory and the disk space of a member.
+    replays: Arc<Semaphore>,
+    /// Bounds the memory of reading and writing indexes.
+    readers: Arc<Semaphore>,
+}
+
+impl Histories {
+    pub fn new(sources: Sources) -> Self {
+        let (replays, readers) = (Arc::new(Semaphore::new(1)), Arc::new(Semaphore::new(4)));
+        Self { sources: Arc::new(sources), jobs: Arc::default(), replays, readers }
+    }
+
+    /// Indexes finished parts of the archives and applies their retention, until the service stops.
+    pub async fn run(self) {
+        let stop = self.sources.stop.clone();
+        Driver::new("history", move || self.clone()).delayed(Duration::from_secs(600)).run(stop).await;
+    }
+
+    fn root(&self) -> PathBuf {
+        self.sources.data_dir.join("history")
+    }
+
+    fn jobs(&self) -> MutexGuard<'_, HashMap<InstanceId, watch::Receiver<Indexing>>> {
+        self.jobs.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Runs blocking work on an index. A corrupt index is deleted, so that the next job builds it again.
+    async fn with_index<T: Send + 'static>(
+        &self,
+        id: &InstanceId,
+        work: impl FnOnce(&Index) -> cetcd_history::Result<T> + Send + 'static,
+    ) -> cetcd_history::Result<T> {
+        let (dir, sources) = (self.root().join(id.as_str()), Arc::clone(&self.sources));
+        let permit = Arc::clone(&self.readers).acquire_owned().await;
+        let run = move || {
+            let result = Index::open(&dir, sources.sealer.clone(), sources.max_bytes).and_then(|index| work(&index));
+            drop(permit);
+            if result.as_ref().is_err_and(cetcd_history::Error::is_corrupt) {
+                std::fs::remove_dir_all(&dir)?;
+            }
+            result
+        };
+        tokio::task::spawn_blocking(run).await.map_err(std::io::Error::from)?
+    }
+
+    fn find_or_start(&self, id: &InstanceId) -> watch::Receiver<Indexing> {
+        let mut jobs = self.jobs();
+        jobs.retain(|_, job| job.has_changed().is_ok());
+        let start = || {
+            let (state, job) = watch::channel(Indexing::Running);
+            tokio::spawn(self.clone().job(id.clone(), state));
+            job
+        };
+        jobs.entry(id.clone()).or_insert_with(start).clone()
+    }
+
+    async fn job(self, id: InstanceId, state: watch::Sender<Indexing>) {
+        let started = Instant::now();
+        let Some(result) = self.sources.stop.run_until_cancelled(Box::pin(self.catch_up(&id))).await else { return };
+        state.send_replace(result.unwrap_or_else(|error| {
+            tracing::warn!(instance = %id, "cannot index the archive: {error:#}");
+            Indexing::Failed(format!("{error:#}"))
+        }));
+        // Only the map has a receiver, so no request has seen the result.
+        if started.elapsed() > SLOW_JOB && state.receiver_count() == 1 {
+            tokio::time::sleep(REUSE).await;
+        }
+    }
+
+    async fn upkeep(&self, id: &InstanceId) -> Result<()> {
+        let mut parts = self.listing(id).await?.map(|listing| listing.parts).unwrap_or_default();
+        if parts.is_empty() {
+            return self.remove(id).await;
+        }
+        // The newest part still grows. Leaving it to queries avoids replaying it every hour.
+        let has_work = self.with_index(id, move |index| {
+            index.follow(&parts)?;
+            parts.pop();
+            parts.iter().try_fold(false, |any, part| Ok(any || index.pending(part)?.is_some()))
+        });
+        if has_work.await? {
+            self.refresh(id, UPKEEP_EVERY).await;
+        }
+        Ok(())
+    }
+
+    async fn remove(&self, id: &InstanceId) -> Result<()> {
+        match tokio::fs::remove_dir_all(self.root().join(id.as_str())).await {
+            Err(error) if error.kind() != std::io::ErrorKind::NotFound => Err(error.into()),
+            _ => Ok(()),
+        }
+    }
+}
+
+impl Task for Histories {
+    async fn step(&mut self) -> Next {
+        let archived = self.sources.view.instances_where(|instance| instance.spec.meta.archive_days.is_some());
+        let mut ids: std::collections::BTreeSet<InstanceId> =
+            archived.iter().map(|instance| instance.id.clone()).collect();
+        for entry in std::fs::read_dir(self.root()).into_iter().flatten().flatten() {
+            ids.extend(entry.file_name().to_str().and_then(InstanceId::parse));
+        }
+        for id in ids {
+            if self.jobs().get(&id).is_some_and(|job| job.has_changed().is_ok()) {
+                continue;
+            }
+            let exists = self.sources.view.instance(&id).is_some();
+            let result = if exists { self.upkeep(&id).await } else { self.remove(&id).await };
+            if let Err(error) = result {
+                tracing::warn!(instance = %id, "cannot maintain the history index: {error:#}");
+            }
+        }
+        Next::After(UPKEEP_EVERY)
+    }
+}
+
+#[async_trait]
+impl KeyHistory for Histories {
+    async fn refresh(&self, id: &InstanceId, wait: Duration) -> Indexing {
+        let mut job = self.find_or_start(id);
+        let is_lost = matches!(timeout(wait, job.wait_for(|state| *state != Indexing::Running)).await, Ok(Err(_)));
+        let state = job.borrow().clone();
+        if is_lost { Indexing::Failed("it was interrupted".to_owned()) } else { state }
+    }
+
+    async fn coverage(&self, id: &InstanceId) -> cetcd_history::Result<Coverage> {
+        self.with_index(id, Index::coverage).await
+    }
+
+    async fn busy(&self, id: &InstanceId, query: BusyQuery) -> cetcd_history::Result<Busy> {
+        self.with_index(id, move |index| index.busy(&query)).await
+    }
+
+    async fn changes(&self, id: &InstanceId, query: Query) -> cetcd_history::Result<(Vec<Change>, bool)> {
+        self.with_index(id, move |index| index.changes(&query)).await
+    }
+}

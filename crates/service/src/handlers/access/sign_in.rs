@@ -1,0 +1,84 @@
+//! The codes in the links that `cetcd console` prints.
+//!
+//! A code is its creator's SecretId and an expiry time, sealed. Only its use is stored, so that no replica accepts it again.
+
+use std::time::Duration;
+
+use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
+use cetcd_api::{
+    Action, Code, Error,
+    actions::{
+        CreateSignInCode, CreateSignInCodeRequest, CreateSignInCodeResponse, GetFederationToken, RedeemSignInCode,
+        RedeemSignInCodeRequest, RedeemSignInCodeResponse,
+    },
+};
+use cetcd_store::{Compare, Txn};
+use jiff::SignedDuration;
+use sha2::{Digest, Sha256};
+
+use super::sts::require_lasting_key;
+use crate::{Context, Credentials as _, Handler, Service, changes::commit::store_error, handlers::lookup::time};
+
+const SEALED_FOR: &str = "auth/sign-in-code";
+const USED_PREFIX: &str = "control/used-sign-in-codes/";
+const CODE_SECONDS: i64 = 60;
+const SESSION_SECONDS: u64 = 12 * 3600;
+/// Longer than a code lasts, because the clocks of replicas may differ.
+const REMEMBER_USE: Duration = Duration::from_secs(15 * 60);
+
+impl Handler<CreateSignInCode> for Service {
+    async fn handle(
+        &self,
+        context: &Context,
+        _request: CreateSignInCodeRequest,
+    ) -> Result<CreateSignInCodeResponse, Error> {
+        require_lasting_key(context)?;
+        context.require_admitted(GetFederationToken::INFO)?;
+        let expires = context.now + SignedDuration::from_secs(CODE_SECONDS);
+        let content = [expires.as_second().to_be_bytes().as_slice(), context.secret_id.as_bytes()].concat();
+        let sign_in_code = URL_SAFE_NO_PAD.encode(self.sealer.seal(SEALED_FOR, &content));
+        Ok(CreateSignInCodeResponse { sign_in_code, expiration: time(expires) })
+    }
+}
+
+impl Handler<RedeemSignInCode> for Service {
+    async fn handle(
+        &self,
+        context: &Context,
+        request: RedeemSignInCodeRequest,
+    ) -> Result<RedeemSignInCodeResponse, Error> {
+        let sealed = URL_SAFE_NO_PAD.decode(&request.sign_in_code).map_err(|_| unusable())?;
+        let content = self.sealer.open(SEALED_FOR, &sealed).map_err(|_| unusable())?;
+        let (expires, issuer) = content.split_first_chunk::<8>().ok_or_else(unusable)?;
+        // The upper bound keeps a clock that was set back from prolonging a code.
+        let remaining = i64::from_be_bytes(*expires).saturating_sub(context.now.as_second());
+        if !(1..=2 * CODE_SECONDS).contains(&remaining) {
+            return Err(unusable());
+        }
+        let issuer = self.accounts.find(&String::from_utf8_lossy(issuer));
+        let issuer = issuer.filter(|pair| pair.enabled).ok_or_else(unusable)?;
+        if !self.is_first_use(&sealed).await.map_err(|error| store_error("record a sign-in", &error))? {
+            return Err(unusable());
+        }
+        let creator = Context { secret_id: issuer.secret_id.clone(), ..context.clone() };
+        let (credentials, expires) = self.session(&creator, "console".to_owned(), None, None, SESSION_SECONDS);
+        Ok(RedeemSignInCodeResponse { credentials, expiration: time(expires) })
+    }
+}
+
+impl Service {
+    async fn is_first_use(&self, code: &[u8]) -> cetcd_store::Result<bool> {
+        let key = format!("{USED_PREFIX}{}", hex::encode(Sha256::digest(code)));
+        let lease = self.records().grant(REMEMBER_USE).await?;
+        let txn = Txn::new().when(Compare::absent(&key)).put_with_lease(&key, "", lease);
+        Ok(self.records().txn(txn).await?.succeeded)
+    }
+}
+
+fn unusable() -> Error {
+    Error::new(
+        Code::AuthFailureTokenFailure,
+        "This sign-in link has expired, was already used or is incomplete. Run `cetcd console` to get a new one.",
+        "此登录链接已过期、已被使用或不完整。请执行 `cetcd console` 获取新链接。",
+    )
+}

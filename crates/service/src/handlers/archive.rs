@@ -1,0 +1,235 @@
+//! Turning the WAL archive on and off, describing it and verifying it.
+
+use std::time::Duration;
+
+use async_trait::async_trait;
+use cetcd_api::{
+    Code, Effect, Error,
+    actions::{
+        DescribeEtcdArchive, DescribeEtcdArchiveRequest, DescribeEtcdArchiveResponse, DisableEtcdArchive,
+        DisableEtcdArchiveRequest, DisableEtcdArchiveResponse, EnableEtcdArchive, EnableEtcdArchiveRequest,
+        EnableEtcdArchiveResponse, VerifyEtcdArchive, VerifyEtcdArchiveRequest, VerifyEtcdArchiveResponse,
+    },
+    structures::EtcdArchiveSpan,
+};
+use cetcd_archive::{
+    Archive, Findings, Span,
+    record::{self, ArchiveRecord},
+};
+use cetcd_core::{
+    EtcdVersion, InstanceId,
+    instance::Spec,
+    reason::{Fact, Reason},
+    task::TaskKind,
+};
+use jiff::{SignedDuration, Timestamp};
+
+use super::lookup::{time, well_formed};
+use crate::{Context, Handler, Service, changes::commit::store_error, dry_run};
+
+const DEFAULT_DAYS: u32 = 7;
+/// The longest that a request waits for the storage.
+const LIMIT: Duration = Duration::from_secs(15);
+
+/// Access to WAL archives.
+#[async_trait]
+pub trait Archives: Send + Sync + 'static {
+    /// Opens an archive. Returns `None` if the instance has no backup key.
+    async fn open(&self, id: &InstanceId) -> cetcd_archive::Result<Option<Archive>>;
+
+    /// Reads every object and records the result. If the call is dropped, the read continues and the next call joins it.
+    async fn verify(&self, id: &InstanceId) -> cetcd_archive::Result<Findings>;
+
+    /// Adds the archivers' newest reports to a stored record.
+    fn refresh(&self, id: &InstanceId, record: &mut ArchiveRecord);
+
+    /// Whether this server can run an archiver in pods, or beside process members.
+    fn can_run(&self, in_pods: bool) -> bool;
+
+    /// Whether new instances are archived.
+    fn is_default(&self) -> bool;
+}
+
+pub(crate) fn archive_error(error: cetcd_archive::Error) -> Error {
+    let reason = error.to_string().replace("; the operation will be retried", "");
+    let is_passing = matches!(error, cetcd_archive::Error::Storage(_) | cetcd_archive::Error::Unavailable(_));
+    Error::new(
+        if is_passing { Code::ResourceUnavailable } else { Code::OperationDenied },
+        format!("The WAL archive cannot be read: {reason}."),
+        format!("无法读取 WAL 归档：{reason}。"),
+    )
+}
+
+fn no_archive(id: &InstanceId) -> Error {
+    Error::new(
+        Code::OperationDenied,
+        format!("The instance has no WAL archive. To archive its future writes, run `cetcd archive enable {id}`."),
+        format!("该实例没有 WAL 归档。如需归档今后的写入，请执行 `cetcd archive enable {id}`。"),
+    )
+}
+
+impl Service {
+    /// Opens an instance's archive. The caller has checked that the request may see the instance.
+    pub(crate) async fn archive(&self, id: &InstanceId) -> Result<Archive, Error> {
+        let archives = self.storage.archives().ok_or_else(|| no_archive(id))?;
+        archives.open(id).await.map_err(archive_error)?.ok_or_else(|| no_archive(id))
+    }
+
+    async fn archive_state(&self, id: &InstanceId) -> Result<ArchiveRecord, Error> {
+        let found =
+            record::get(self.store.as_ref(), id).await.map_err(|error| store_error("read an archive", &error))?;
+        let mut record = found.map(|found| found.value).unwrap_or_default();
+        if let Some(archives) = self.storage.archives() {
+            archives.refresh(id, &mut record);
+        }
+        Ok(record)
+    }
+
+    /// The retention of a new instance's archive: that of the instance it is restored from, or the server's default.
+    pub(crate) fn default_archive_days(&self, spec: &Spec) -> Option<u32> {
+        let default = self.storage.archives()?.is_default().then_some(DEFAULT_DAYS);
+        spec.meta.archive_days.or(default).filter(|_| self.require_archiver(spec).is_ok())
+    }
+
+    fn require_archiver(&self, spec: &Spec) -> Result<(), Error> {
+        let in_pods = spec.hosting.kubernetes().is_some();
+        let (english, chinese) = if spec.cluster.version < EtcdVersion::new(3, 4, 0) {
+            (
+                "The WAL archive needs etcd 3.4 or later. Upgrade the instance first.",
+                "WAL 归档需要 etcd 3.4 或更高版本，请先升级实例。",
+            )
+        } else if self.storage.archives().is_none_or(|archives| archives.can_run(in_pods)) {
+            return Ok(());
+        } else if in_pods {
+            (
+                "Pods can archive only to S3-compatible storage. Set the server's `backup.url` to an `s3://` location.",
+                "Pod 只能归档到兼容 S3 的存储。请将服务器的 `backup.url` 设置为 `s3://` 地址。",
+            )
+        } else {
+            (
+                "The WAL archive is not available for members that run under `runtime.agent`.",
+                "通过 `runtime.agent` 运行的成员不支持 WAL 归档。",
+            )
+        };
+        Err(Error::new(Code::UnsupportedOperation, english, chinese))
+    }
+}
+
+impl Handler<EnableEtcdArchive> for Service {
+    async fn handle(
+        &self,
+        context: &Context,
+        request: EnableEtcdArchiveRequest,
+    ) -> Result<EnableEtcdArchiveResponse, Error> {
+        let id = self.stored(context, &request.instance_id).await?.value.id;
+        // A disabled archive still has its retention.
+        let recorded = Some(self.archive_state(&id).await?.retention_days).filter(|days| *days > 0);
+        let wanted = request.retention_days.and_then(|days| u32::try_from(days).ok());
+        self.converge(context, id.as_str(), TaskKind::ModifyAttribute, |instance| {
+            self.require_archiver(&instance.spec)?;
+            let before = instance.spec.meta.archive_days.or(recorded);
+            let days = wanted.or(before).unwrap_or(DEFAULT_DAYS);
+            if Some(days) < before {
+                context.require_effect(Effect::SHORTENS_ARCHIVE, &context.instance(id.as_str()))?;
+            }
+            instance.spec.meta.archive_days = Some(days);
+            Ok(())
+        })
+        .await?;
+        Ok(EnableEtcdArchiveResponse {})
+    }
+}
+
+impl Handler<DisableEtcdArchive> for Service {
+    async fn handle(
+        &self,
+        context: &Context,
+        request: DisableEtcdArchiveRequest,
+    ) -> Result<DisableEtcdArchiveResponse, Error> {
+        self.converge(context, &request.instance_id, TaskKind::ModifyAttribute, |instance| {
+            instance.spec.meta.archive_days = None;
+            Ok(())
+        })
+        .await?;
+        Ok(DisableEtcdArchiveResponse {})
+    }
+}
+
+/// Shows times in milliseconds, rounded so that both are restorable.
+fn shown(span: &Span, is_gap: bool) -> EtcdArchiveSpan {
+    let down = |at: Timestamp| format!("{at:.3}");
+    let up = |at: Timestamp| down(at.checked_add(SignedDuration::from_nanos(999_999)).unwrap_or(at));
+    let (from, to) = (span.from.time, span.to.time);
+    EtcdArchiveSpan {
+        timeline: span.timeline.clone(),
+        from: if is_gap { down(from) } else { up(from) },
+        to: if is_gap { up(to) } else { down(to) },
+        first_index: span.from.index,
+        last_index: span.to.index,
+        first_revision: span.from.revision,
+        last_revision: span.to.revision,
+    }
+}
+
+impl Handler<DescribeEtcdArchive> for Service {
+    async fn handle(
+        &self,
+        context: &Context,
+        request: DescribeEtcdArchiveRequest,
+    ) -> Result<DescribeEtcdArchiveResponse, Error> {
+        self.visible_snapshots(context, &request.instance_id)?;
+        let id = well_formed(&request.instance_id)?;
+        let (record, instance) = (self.archive_state(&id).await?, self.find(context, id.as_str()));
+        let health = record.health(instance.as_deref(), &self.view.status(&id).unwrap_or_default(), context.now);
+        let problems: Reason =
+            health.conditions.iter().flat_map(|condition| condition.reason.facts()).cloned().collect();
+        let spans: Vec<_> = record.spans_now().iter().map(|span| shown(span, false)).collect();
+        let days = instance.and_then(|instance| instance.spec.meta.archive_days).unwrap_or(record.retention_days);
+        Ok(DescribeEtcdArchiveResponse {
+            state: health.state.as_str().to_owned(),
+            message: context.text(&problems),
+            retention_days: days.into(),
+            timeline: record.current.as_ref().map(|current| current.timeline.clone()).unwrap_or_default(),
+            location: record.locations.first().map(|place| place.name.clone()).unwrap_or_default(),
+            earliest: spans.first().map(|span| span.from.clone()).unwrap_or_default(),
+            latest: spans.last().map(|span| span.to.clone()).unwrap_or_default(),
+            latest_index: spans.last().map_or(0, |span| span.last_index),
+            latest_revision: spans.last().map_or(0, |span| span.last_revision),
+            lag_seconds: health.lag_seconds,
+            bytes: record.scan.bytes,
+            spool_bytes: record.shipped.spool_bytes,
+            spans,
+            gaps: record.gaps().iter().map(|gap| shown(gap, true)).collect(),
+            tested_at: record.test.as_ref().map(|test| time(test.at)).unwrap_or_default(),
+            test_error: record.test.map(|test| test.message).unwrap_or_default(),
+        })
+    }
+}
+
+impl Handler<VerifyEtcdArchive> for Service {
+    async fn handle(
+        &self,
+        context: &Context,
+        request: VerifyEtcdArchiveRequest,
+    ) -> Result<VerifyEtcdArchiveResponse, Error> {
+        self.visible_snapshots(context, &request.instance_id)?;
+        let id = well_formed(&request.instance_id)?;
+        let has_archive = !self.archive_state(&id).await?.locations.is_empty();
+        let archives = self.storage.archives().filter(|_| has_archive).ok_or_else(|| no_archive(&id))?;
+        let verified = if dry_run::is_under_way() { None } else { self.within(LIMIT, archives.verify(&id)).await };
+        let Some(Findings { segments, entries, bases, .. }) = verified.transpose().map_err(archive_error)? else {
+            return Ok(VerifyEtcdArchiveResponse {
+                finished: false,
+                segments: 0,
+                entries: 0,
+                bases: 0,
+                problems: Vec::new(),
+            });
+        };
+        let record = self.archive_state(&id).await?;
+        let gaps = record.gaps().into_iter().map(|gap| Fact::ArchiveGap { from: gap.from.time, to: gap.to.time });
+        let facts = record.faults().into_iter().chain(gaps).chain((bases == 0).then_some(Fact::ArchiveEmpty));
+        let problems = facts.map(|fact| context.text(&fact.into())).collect();
+        Ok(VerifyEtcdArchiveResponse { finished: true, segments, entries, bases, problems })
+    }
+}

@@ -1,0 +1,73 @@
+//! The errors for a moment that cannot be restored.
+
+use std::{fmt::Display, time::Duration};
+
+use cetcd_api::{Code, Error};
+use cetcd_archive::{Point, Span};
+use jiff::Timestamp;
+
+pub fn empty() -> Error {
+    Error::new(
+        Code::OperationDenied,
+        "The archive has no moment to restore. Check `cetcd archive status`, or restore a snapshot.",
+        "归档中没有可恢复的时间点。请查看 `cetcd archive status`，或恢复快照。",
+    )
+}
+
+pub fn slow(timeout: Duration) -> Error {
+    let seconds = timeout.as_secs();
+    Error::new(
+        Code::ResourceUnavailable,
+        format!("The archive could not be read within {seconds} s. Check the backup storage and try again."),
+        format!("未能在 {seconds} 秒内读取归档。请检查备份存储后重试。"),
+    )
+}
+
+pub fn not_one_target() -> Error {
+    Error::new(
+        Code::InvalidParameterParam,
+        "`PointInTime` needs exactly one of Time, Latest, Index, Revision and BeforeDeleteOf.",
+        "`PointInTime` 必须且只能设置 Time、Latest、Index、Revision 和 BeforeDeleteOf 中的一个。",
+    )
+}
+
+pub fn unclear_time(text: &str, spans: &[Span]) -> Error {
+    let first = spans.iter().map(|span| span.from.time).min().unwrap_or_default();
+    let last = spans.iter().map(|span| span.to.time).max().unwrap_or_default();
+    Error::wrong_value(text, "PointInTime.Time").expected(
+        format!("a time with `Z` or an offset such as `+08:00`, from {first} to {last}"),
+        format!("带 `Z` 或时区偏移（如 `+08:00`）的时间，范围为 {first} 至 {last}"),
+    )
+}
+
+pub fn outside<T: Display>([en, zh]: [&str; 2], value: T, before: Option<T>, after: Option<T>) -> Error {
+    let (nearest_en, nearest_zh) = match (before, after) {
+        (Some(before), Some(after)) => (
+            format!("It falls in a gap. The nearest usable ones are {before} and {after}"),
+            format!("它位于缺口中，最近的可用值为 {before} 和 {after}"),
+        ),
+        (Some(end), None) => (format!("The latest usable one is {end}"), format!("最晚的可用值为 {end}")),
+        (None, Some(start)) => (format!("The earliest usable one is {start}"), format!("最早的可用值为 {start}")),
+        (None, None) => return empty(),
+    };
+    Error::new(
+        Code::OperationDenied,
+        format!(
+            "The archive does not cover {en} {value}. {nearest_en}. `cetcd archive status` lists the ranges of all timelines."
+        ),
+        format!("归档未覆盖{zh} {value}。{nearest_zh}。`cetcd archive status` 可列出所有时间线的范围。"),
+    )
+}
+
+pub fn unobserved(time: Timestamp, before: Point, after: Timestamp) -> Error {
+    let Point { time: before, revision, .. } = before;
+    Error::new(
+        Code::OperationDenied,
+        format!(
+            "The archiver was not observing the cluster at {time}, so the writes around it have no times. The nearest usable times are {before} (revision {revision}) and {after}. You can also restore any revision between them."
+        ),
+        format!(
+            "归档进程在 {time} 未能观测集群，因此其前后的写入没有时间记录。最近的可用时间为 {before}（版本号 {revision}）和 {after}，也可以恢复到两者之间的任一版本号。"
+        ),
+    )
+}

@@ -1,0 +1,63 @@
+//! DescribeEtcdBusyKeys: the prefixes and users with the most writes.
+
+use std::time::Duration;
+
+use cetcd_api::{
+    Error, Language,
+    actions::{DescribeEtcdBusyKeys, DescribeEtcdBusyKeysRequest, DescribeEtcdBusyKeysResponse},
+    structures::EtcdWriteLoad,
+};
+use cetcd_history::{BusyQuery, Load};
+
+use super::{
+    history::{period, precise, unreadable},
+    names::grouping,
+};
+use crate::{Context, Handler, Service, handlers::lookup::positions};
+
+const DEFAULT_PERIOD: Duration = Duration::from_secs(15 * 60);
+
+impl Handler<DescribeEtcdBusyKeys> for Service {
+    async fn handle(
+        &self,
+        context: &Context,
+        request: DescribeEtcdBusyKeysRequest,
+    ) -> Result<DescribeEtcdBusyKeysResponse, Error> {
+        let instance = self.visible(context, &request.instance_id)?;
+        self.require_key_names(context, &request.instance_id)?;
+        let mut period = period(request.from.as_deref(), request.to.as_deref())?;
+        let end = period.to.unwrap_or(context.now);
+        let from = *period.from.get_or_insert(end.checked_sub(DEFAULT_PERIOD).unwrap_or(end));
+        let query = BusyQuery {
+            period,
+            options: grouping(request.prefix, request.depth, request.separator)?,
+            by_bytes: request.sort_by.as_deref() == Some("bytes"),
+            limit: positions(None, request.limit, 20, 1000).end,
+        };
+        let (history, mut coverage) = self.indexed(context, &instance.id, period).await?;
+        let busy = history.busy(&instance.id, query).await.map_err(unreadable)?;
+        for (applies, english, chinese) in [
+            (
+                busy.cut_at.is_some(),
+                "Only the newest 5 million changes of the period were counted.",
+                "仅统计了该时段内最新的 500 万次变更。",
+            ),
+            (
+                busy.is_approximate,
+                "There are over 20,000 groups, so the sums may be too low. Reduce the depth.",
+                "分组超过 20,000 个，合计值可能偏低。请减小深度。",
+            ),
+        ] {
+            coverage
+                .warnings
+                .extend(applies.then(|| if context.language == Language::Zh { chinese } else { english }.to_owned()));
+        }
+        let row = |(name, Load { puts, deletes, bytes }): (String, Load)| EtcdWriteLoad { name, puts, deletes, bytes };
+        Ok(DescribeEtcdBusyKeysResponse {
+            from: precise(busy.cut_at.unwrap_or(from)),
+            prefixes: busy.prefixes.into_iter().map(row).collect(),
+            users: busy.users.into_iter().map(row).collect(),
+            coverage,
+        })
+    }
+}

@@ -1,0 +1,83 @@
+//! The warning and the refusals for a cluster with data in etcd's v2 store.
+
+use cetcd_api::{Code, Error};
+use cetcd_core::{
+    EtcdVersion, Instance,
+    migration::Goal,
+    v2::{FIRST_TO_DISCARD, V2Data},
+};
+use futures::future::join_all;
+
+use crate::{Context, Service};
+
+impl Service {
+    /// Asks the attached cluster. If its v2 API does not respond, the last recorded check counts.
+    async fn has_v2_data(&self, instance: &Instance) -> bool {
+        let urls = instance.spec.attachment().map(|attachment| attachment.endpoints.as_slice()).unwrap_or_default();
+        let cluster = self.clusters.targets.external(instance).await;
+        let targets = cluster.map(|cluster| cluster.targets(urls)).unwrap_or_default();
+        let responses = join_all(targets.iter().map(|target| self.clusters.reader.v2_data(target))).await;
+        let is_present = responses.into_iter().flatten().map(|data| data != V2Data::Absent).max();
+        is_present.unwrap_or_else(|| self.view.status(&instance.id).is_some_and(|status| status.has_v2_data()))
+    }
+
+    /// The preflight's warning.
+    pub(crate) async fn v2_warning(&self, context: &Context, instance: &Instance) -> Option<String> {
+        let texts = [
+            "The source has v2 data, which hosted members do not serve and snapshots do not contain. Move its clients to the v3 API and delete the v2 keys. Otherwise the finish needs `--discard-v2-data`.",
+            "源集群中有 v2 数据：托管成员不提供这些数据，快照中也不包含。请将相关客户端切换到 v3 API 并删除 v2 键，否则完成迁移时需要 `--discard-v2-data`。",
+        ];
+        self.has_v2_data(instance).await.then(|| context.language.of(texts.map(str::to_owned)))
+    }
+
+    /// Refuses a finish that would make v2 data unreadable.
+    pub(crate) async fn require_no_v2_data(&self, context: &Context, id: &str) -> Result<(), Error> {
+        let instance = self.visible(context, id)?;
+        let is_open = instance.spec.requests.migration.as_ref().is_some_and(|open| open.goal != Goal::Finish);
+        if !is_open || !self.has_v2_data(&instance).await {
+            return Ok(());
+        }
+        Err(Error::new(
+            Code::OperationDenied,
+            "The source has v2 data, which nobody can read after the finish. Move its clients to the v3 API and delete the v2 keys, or accept their loss with `--discard-v2-data` (DiscardV2Data).",
+            "源集群中有 v2 数据，迁移完成后将无法读取。请将相关客户端切换到 v3 API 并删除 v2 键，或使用 `--discard-v2-data`（DiscardV2Data）接受这些数据的丢失。",
+        ))
+    }
+
+    /// Refuses an upgrade to 3.6 that v2 data would make crash. With `discard`, the members are told to ignore that data.
+    pub(crate) fn settle_v2_data(&self, instance: &mut Instance, to: &EtcdVersion, discard: bool) -> Result<(), Error> {
+        let id = &instance.id;
+        let status = self.view.status(id).filter(|status| status.has_v2_data() && to.minor == 6);
+        let Some(status) = status else { return Ok(()) };
+        let (english, chinese) = if !discard {
+            (
+                "etcd 3.6 does not start with it. To delete it for good, add `--discard-v2-data` (DiscardV2Data)."
+                    .to_owned(),
+                "etcd 3.6 无法带着这些数据启动。若要永久删除它们，请加上 `--discard-v2-data`（DiscardV2Data）。"
+                    .to_owned(),
+            )
+        } else if *to < FIRST_TO_DISCARD {
+            (
+                format!("Only etcd {FIRST_TO_DISCARD} and later can discard it, so upgrade to such a version."),
+                format!("只有 etcd {FIRST_TO_DISCARD} 及更高版本才能丢弃它们，请升级到这些版本。"),
+            )
+        } else if status.v2_data == Some(V2Data::Expiring) {
+            (
+                format!(
+                    "Some keys have a TTL, which would crash etcd 3.6. Try again a minute after they have expired. Or stop the clients, take a snapshot and run `cetcd snapshot restore {id} --latest --replace`, which drops the v2 data."
+                ),
+                format!(
+                    "部分键带有 TTL，会导致 etcd 3.6 崩溃。请在它们过期一分钟后重试；或停止客户端、创建快照并执行 `cetcd snapshot restore {id} --latest --replace`，以清除 v2 数据。"
+                ),
+            )
+        } else {
+            instance.spec.cluster.tuning.discards_v2_data = Some(true);
+            return Ok(());
+        };
+        Err(Error::new(
+            Code::OperationDenied,
+            format!("The instance `{id}` has v2 data from its migration. {english}"),
+            format!("实例 `{id}` 中有迁移带来的 v2 数据。{chinese}"),
+        ))
+    }
+}

@@ -1,0 +1,80 @@
+//! Recovers a lost quorum from the archive, if that has entries that no survivor knows to be committed.
+
+use cetcd_api::{
+    Code, Error, Language,
+    actions::{RecoverEtcdInstanceRequest, RecoverEtcdInstanceResponse},
+};
+use cetcd_core::{Instance, next_step::awaits_password};
+
+use super::shown;
+use crate::{
+    Context, Service,
+    handlers::{backups::moment::Found, lookup::time},
+};
+
+impl Service {
+    /// Returns `None` if the recovery is to continue with a survivor.
+    pub(super) async fn recover_from_archive(
+        &self,
+        context: &Context,
+        request: &RecoverEtcdInstanceRequest,
+    ) -> Result<Option<RecoverEtcdInstanceResponse>, Error> {
+        let Some(instance) = self.find(context, &request.instance_id) else { return Ok(None) };
+        let Some(end) = self.archive_beyond_survivors(&instance).await.map_err(unreadable)? else { return Ok(None) };
+        let mut response = shown(context, &instance, self.view.status(&instance.id).as_deref());
+        let (until, index) = (time(end.moment.time), end.moment.index);
+        response.reason = if context.language == Language::En {
+            format!(
+                "The archive is newer than every surviving member, so it will be restored in place, up to log index {index}. Writes acknowledged after {until} may be lost."
+            )
+        } else {
+            format!(
+                "归档比所有幸存成员都新，因此将原地恢复归档，直至日志索引 {index}。{until} 之后确认的写入可能丢失。"
+            )
+        };
+        response.archive_until = Some(until);
+        for survivor in response.survivors.iter_mut().flatten() {
+            survivor.chosen = false;
+        }
+        if request.dry_run != Some(true) {
+            // A safety backup needs a quorum.
+            let restore = self.restore_of(&instance.id, end.moment, true);
+            self.restore_in_place(context, &instance.id, &end.estimate, &restore).await?;
+        }
+        Ok(Some(response))
+    }
+
+    /// The end of the archive, if a forced recovery could start now and would lose entries that the archive has.
+    pub(crate) async fn archive_beyond_survivors(&self, instance: &Instance) -> Result<Option<Found>, Error> {
+        let recoverable = || {
+            let status = self.view.status(&instance.id)?;
+            let index = status.quorum.loss().filter(|loss| loss.is_recoverable())?.choice()?.index;
+            let is_busy = status.restore_under_way(instance).is_some()
+                || instance.spec.requests.recovery_asked > status.observed_generation;
+            (!is_busy && !awaits_password(&status)).then_some((status, index))
+        };
+        if recoverable().is_none() {
+            return Ok(None);
+        }
+        let end = self.archive_end(instance).await?;
+        // The quorum may have returned meanwhile.
+        let Some((status, index)) = recoverable() else { return Ok(None) };
+        // A restore changes the cluster ID. A forced recovery keeps it, but forks the log.
+        let is_same_log = |end: &Found| {
+            status.cluster_id == Some(end.estimate.cluster_id)
+                && status.recovered.as_ref().is_none_or(|recovered| recovered.at <= end.since)
+        };
+        Ok(end.filter(|end| is_same_log(end) && end.moment.index > index))
+    }
+}
+
+fn unreadable(error: Error) -> Error {
+    let (en, zh) = (error.message(Language::En), error.message(Language::Zh));
+    Error::new(
+        Code::OperationDenied,
+        format!(
+            "The archive may be newer than the surviving members, but it cannot be read. {en} To recover without it, set `SkipArchive`."
+        ),
+        format!("归档可能比幸存成员更新，但无法读取。{zh}如需不使用归档进行恢复，请设置 `SkipArchive`。"),
+    )
+}

@@ -1,0 +1,56 @@
+//! The clients that are still connected to the source.
+
+use std::time::Duration;
+
+use cetcd_cluster::external_metrics;
+use cetcd_core::{
+    Instance,
+    migration::{Migration, SourceMember},
+};
+use futures::future::join_all;
+
+use crate::Service;
+
+const COUNT_WITHIN: Duration = Duration::from_secs(5);
+
+impl Service {
+    /// One warning, in English and in Chinese, for each member of the source that has clients or cannot be checked.
+    pub(super) async fn source_clients(&self, instance: &Instance) -> Vec<[String; 2]> {
+        let status = self.view.status(&instance.id).unwrap_or_default();
+        let Some(migration) = Migration::with_source(instance, &status) else { return Vec::new() };
+        let Some(progress) = migration.progress(&status) else { return Vec::new() };
+        let members: Vec<&SourceMember> = progress.source.iter().filter(|member| !member.removed).collect();
+        let mut counts = Vec::new();
+        for member in &members {
+            counts.push(self.within(COUNT_WITHIN, Box::pin(self.open_streams(instance, migration, member))));
+        }
+        let counts = join_all(counts).await;
+        members.iter().zip(counts).filter_map(|(member, count)| warning(&member.name, count.flatten())).collect()
+    }
+
+    async fn open_streams(&self, instance: &Instance, open: &Migration, member: &SourceMember) -> Option<(u64, u64)> {
+        let target = self.clusters.targets.external(instance).await.ok()?.target(member.url.as_deref()?)?;
+        let text = external_metrics::read(self.clusters.reader.as_ref(), &target, &open.options.metrics_urls).await;
+        external_metrics::open_streams(&text.ok()?)
+    }
+}
+
+fn warning(name: &str, streams: Option<(u64, u64)>) -> Option<[String; 2]> {
+    match streams {
+        Some((0, 0)) => None,
+        Some((watches, leases)) => Some([
+            format!(
+                "Clients are still connected to the source's member {name} (watch streams: {watches}, lease streams: {leases}). The finish disconnects them. Their leases and locks expire unless they also know the hosted endpoint."
+            ),
+            format!(
+                "仍有客户端连接着源集群的成员 {name}（watch 流：{watches}，租约流：{leases}）。完成迁移会断开这些连接。若客户端未配置托管入口，其租约和锁将会过期。"
+            ),
+        ]),
+        None => Some([
+            format!(
+                "The clients of the source's member {name} cannot be counted, because its metrics cannot be read. The finish disconnects any that remain."
+            ),
+            format!("无法读取源集群成员 {name} 的指标，因此无法统计其客户端。完成迁移会断开所有剩余的连接。"),
+        ]),
+    }
+}

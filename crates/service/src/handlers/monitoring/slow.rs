@@ -1,0 +1,194 @@
+//! DescribeEtcdSlowRequests: groups the slow requests in the members' logs, and finds their real clients.
+
+mod log;
+
+use std::{
+    cmp::Reverse,
+    collections::{BTreeMap, HashMap, HashSet},
+    net::{IpAddr, SocketAddr},
+    time::Duration,
+};
+
+use cetcd_api::{
+    Error, Language,
+    actions::{DescribeEtcdSlowRequests, DescribeEtcdSlowRequestsRequest, DescribeEtcdSlowRequestsResponse},
+    structures::{EtcdSlowClient, EtcdSlowGroup},
+};
+use cetcd_core::{Instance, member::LogRange};
+use cetcd_endpoint::clients::{Link, Part, Report};
+use cetcd_etcd::keyspace::{Options, escape, group};
+use futures::future::{join, join_all};
+use jiff::Timestamp;
+
+use self::log::{Log, Request};
+use crate::{
+    Context, Handler, Service,
+    handlers::{
+        data::names::grouping,
+        lookup::{positions, time},
+    },
+};
+
+/// A page has 1 MiB, and a log is rotated at 16 MiB.
+const MAX_PAGES: u64 = 32;
+const READ_TIMEOUT: Duration = Duration::from_secs(15);
+const SHOWN_CLIENTS: usize = 5;
+/// The tolerated difference between the clocks of a proxy and a member.
+const CLOCK_SKEW_MS: u64 = 2000;
+
+impl Handler<DescribeEtcdSlowRequests> for Service {
+    async fn handle(
+        &self,
+        context: &Context,
+        request: DescribeEtcdSlowRequestsRequest,
+    ) -> Result<DescribeEtcdSlowRequestsResponse, Error> {
+        let instance = self.visible(context, &request.instance_id)?;
+        self.require_key_names(context, &request.instance_id)?;
+        let options = grouping(request.prefix, request.depth, request.separator)?;
+        let since = context.now.checked_sub(Duration::from_secs(request.seconds.unwrap_or(3600))).unwrap_or_default();
+        let members = self.view.status(&instance.id).map(|status| status.members.clone()).unwrap_or_default();
+        let mut reads = Vec::new();
+        for member in &members {
+            reads.push(self.within(READ_TIMEOUT, self.slow_log(&instance, member.ordinal, since)));
+        }
+        let (logs, report) = join(join_all(reads), self.client_report(&instance, Part::Links)).await;
+
+        let mut warnings = Vec::new();
+        let senders = Senders::new(report.unwrap_or_else(|error| {
+            warnings.push(error.message(context.language).to_owned());
+            Some(Report::default())
+        }));
+        let mut warn =
+            |english, chinese| warnings.push(if context.language == Language::Zh { chinese } else { english });
+        let mut requests = Vec::new();
+        for (member, log) in members.iter().zip(logs) {
+            let name = instance.id.member_name(member.ordinal);
+            let Some(log) = log.flatten() else {
+                warn(format!("The log of {name} cannot be read."), format!("无法读取 {name} 的日志。"));
+                continue;
+            };
+            match log.start.map(|start| (start > since, time(start))) {
+                None => warn(
+                    format!("The log of {name} has no JSON lines. It was just rotated, or etcd is older than 3.4."),
+                    format!("{name} 的日志中没有 JSON 行：日志刚刚轮转，或 etcd 版本低于 3.4。"),
+                ),
+                Some((true, start)) => {
+                    warn(format!("The log of {name} starts at {start}."), format!("{name} 的日志始于 {start}。"));
+                }
+                Some((false, _)) => {}
+            }
+            requests.extend(log.requests.into_iter().map(|request| (senders.of(&request, member.client), request)));
+        }
+        let mut groups = groups(requests, &options);
+        groups.sort_by_key(|group| match request.sort_by.as_deref() {
+            Some("count") => Reverse(group.count),
+            Some("size") => Reverse(group.max_response_bytes),
+            _ => Reverse(group.total_milliseconds),
+        });
+        let total_count = groups.len() as u64;
+        groups.truncate(positions(None, request.limit, 20, 1000).end);
+        Ok(DescribeEtcdSlowRequestsResponse { groups, total_count, warnings })
+    }
+}
+
+impl Service {
+    async fn slow_log(&self, instance: &Instance, ordinal: u32, since: Timestamp) -> Option<Log> {
+        let end = self.logs.read(instance, ordinal, LogRange { from: None, lines: 1 }).await.ok()?.next;
+        let (mut log, mut from) = (Log::default(), end.saturating_sub(MAX_PAGES << 20));
+        while from < end {
+            let page = self.logs.read(instance, ordinal, LogRange { from: Some(from), lines: 1 << 20 }).await.ok()?;
+            // The log was rotated meanwhile.
+            if page.next <= from {
+                return None;
+            }
+            from = page.next;
+            for line in &page.lines {
+                log.add(line, since);
+            }
+        }
+        Some(log)
+    }
+}
+
+/// The endpoint's connections, by their source and member. `None` without a proxy, when etcd sees the clients itself.
+struct Senders(Option<HashMap<(SocketAddr, SocketAddr), Vec<Link>>>);
+
+impl Senders {
+    fn new(report: Option<Report>) -> Self {
+        Self(report.map(|report| {
+            let mut links = HashMap::<_, Vec<Link>>::new();
+            for link in report.links {
+                links.entry((link.local, link.member)).or_default().push(link);
+            }
+            links
+        }))
+    }
+
+    fn of(&self, request: &Request, member: SocketAddr) -> Option<IpAddr> {
+        let remote = request.remote?;
+        let Some(links) = &self.0 else { return Some(remote.ip()) };
+        // Ports are reused, so the connection must have been open when the request started.
+        let started = request.started().as_millisecond().unsigned_abs();
+        let distance =
+            |link: &&Link| link.opened.saturating_sub(started) + started.saturating_sub(link.closed.unwrap_or(started));
+        let nearest = links.get(&(remote, member))?.iter().min_by_key(distance)?;
+        (distance(&nearest) <= CLOCK_SKEW_MS).then_some(nearest.client)
+    }
+}
+
+fn groups(mut requests: Vec<(Option<IpAddr>, Request)>, options: &Options) -> Vec<EtcdSlowGroup> {
+    // Several members can log one write. The line with the address is kept.
+    requests.sort_by_key(|(_, request)| Reverse((request.remote.is_some(), request.took)));
+    let mut seen = HashSet::new();
+    requests
+        .retain(|(_, request)| request.key.starts_with(&options.prefix) && request.id.is_none_or(|id| seen.insert(id)));
+    let mut grouped = BTreeMap::<_, (EtcdSlowGroup, BTreeMap<Option<IpAddr>, u64>)>::new();
+    for (client, request) in &requests {
+        let (sum, clients) = grouped.entry((&request.operation, group(&request.key, options))).or_default();
+        let milliseconds = u64::try_from(request.took.as_millis()).unwrap_or_default();
+        if milliseconds >= sum.max_milliseconds {
+            (sum.max_milliseconds, sum.slowest_key) = (milliseconds, escape(&request.key));
+        }
+        sum.count += 1;
+        sum.total_milliseconds += milliseconds;
+        sum.max_response_bytes = sum.max_response_bytes.max(request.response_bytes);
+        sum.last_time = time(request.finished).max(std::mem::take(&mut sum.last_time));
+        *clients.entry(*client).or_default() += 1;
+    }
+    let mut groups = Vec::new();
+    for ((operation, prefix), (sum, counts)) in grouped {
+        let mut clients: Vec<_> = counts
+            .into_iter()
+            .map(|(address, count)| EtcdSlowClient { address: address.map(|ip| ip.to_string()), count })
+            .collect();
+        clients.sort_by_key(|client| Reverse((client.address.is_some(), client.count)));
+        clients.truncate(SHOWN_CLIENTS);
+        groups.push(EtcdSlowGroup { operation: operation.clone(), prefix: escape(prefix), clients, ..sum });
+    }
+    groups
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_reused_port_belongs_to_the_client_of_that_time() {
+        let at = SocketAddr::from(([127, 0, 0, 1], 5));
+        let ip = |last: u8| IpAddr::from([10, 0, 0, last]);
+        let link = |last, opened, closed| Link { client: ip(last), local: at, member: at, opened, closed };
+        let links = vec![link(1, 10_000, Some(20_000)), link(2, 90_000, None)];
+        let senders = Senders::new(Some(Report { links, ..Report::default() }));
+        let request = |second| Request {
+            finished: Timestamp::UNIX_EPOCH + Duration::from_secs(second),
+            took: Duration::from_secs(1),
+            operation: String::new(),
+            key: Vec::new(),
+            response_bytes: 0,
+            remote: Some(at),
+            id: None,
+        };
+        assert_eq!([15, 50, 100].map(|second| senders.of(&request(second), at)), [Some(ip(1)), None, Some(ip(2))]);
+        assert_eq!(Senders::new(None).of(&request(50), at), Some(at.ip()));
+    }
+}

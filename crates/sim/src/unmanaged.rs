@@ -1,0 +1,170 @@
+//! Scenarios with clusters that cetcd must leave alone: attached ones, which are wiped or rolled back at any step, and
+//! released ones. The control plane crashes and its calls fail meanwhile.
+//!
+//! The check of an attach needs real connections, so the instance's records are written directly.
+
+use std::collections::BTreeSet;
+
+use cetcd_core::{
+    Instance, InstanceId,
+    backup::Snapshot,
+    external::{
+        Attachment,
+        fingerprint::{Reading, Write},
+    },
+    instance::{Hosting, Spec},
+};
+use cetcd_service::accounts::ROOT_ACCOUNT;
+use cetcd_store::{
+    Txn,
+    external::{self, ExternalSecrets},
+    records,
+};
+use futures::executor::block_on;
+
+use crate::{
+    Flaw, Schedule, Sim,
+    fakes::{REGION, VERSIONS},
+    host::Host,
+    migration::{address, start_source, stop_anywhere},
+    sim::State,
+    upkeep::Scenario,
+};
+
+/// How often each case was reached.
+#[derive(Debug, Default)]
+pub struct Counts {
+    /// Attached clusters that came back with a lower revision.
+    pub fell: u64,
+    /// Attached clusters that came back with other data and a higher revision.
+    pub caught_up: u64,
+    /// Instances that were released.
+    pub released: u64,
+}
+
+/// Runs the scenario of `seed`. The error names the seed and the first violation.
+pub fn run(seed: u64, counts: &mut Counts) -> Result<(), String> {
+    let outcome = match seed % 3 {
+        0 => lose_history(seed, false).map(|()| counts.fell += 1),
+        1 => lose_history(seed, true).map(|()| counts.caught_up += 1),
+        _ => release(seed).map(|()| counts.released += 1),
+    };
+    outcome.map_err(|violation| format!("unmanaged seed {seed}: {violation}"))
+}
+
+impl Host {
+    /// The writes at `revisions` and at the current revision. Those after a rewind have another value.
+    pub fn reading(&self, id: &InstanceId, revisions: &[i64]) -> Reading {
+        let revision = self.clusters[id].acknowledged.cast_signed();
+        let write = |at: i64| Write::new(b"key", &[self.rewound_to.is_some_and(|kept| at > kept).into()], at);
+        let writes = revisions.iter().copied().chain([revision]).map(write).collect();
+        Reading { revision, writes, ..Reading::default() }
+    }
+}
+
+fn attach(seed: u64) -> Result<Scenario, String> {
+    let sim = Sim::new(seed, Flaw::None, false);
+    let world = sim.world();
+    let id = InstanceId::draw(world.entropy.as_ref());
+    let size = sim.state().rng.pick(&[1, 3]).unwrap_or(1);
+    let ca = world.issuer.authority("source", world.clock.now()).map_err(|error| error.to_string())?;
+    start_source(&sim, &id, size, &ca)?;
+    let attachment = Attachment {
+        endpoints: (0..size).map(|number| format!("http://{}", address(number, 2379))).collect(),
+        cluster_id: sim.state().host.clusters[&id].id,
+        auth_enabled: false,
+        user: None,
+        client_certificate: None,
+        ca: None,
+        restore_tests: None,
+    };
+    let mut spec = Spec { hosting: Hosting::External(Box::new(attachment)), ..Spec::new(VERSIONS[1].clone()) };
+    (spec.cluster.backup.interval_seconds, spec.cluster.backup.max_count) = (60, 1);
+    let (account, region, created_at) = (ROOT_ACCOUNT.to_owned(), REGION.to_owned(), world.clock.now());
+    let instance = Instance { id: id.clone(), account, region, created_at, generation: 1, spec };
+    let secrets = external::put(&world.sealer, &id, &ExternalSecrets::default());
+    let txn = Txn::new().then(records::put_instance(&instance)).then(secrets);
+    block_on(world.store.txn(txn)).map_err(|error| error.to_string())?;
+    let mut scenario = Scenario::of(sim, id);
+    scenario.schedule = Schedule::new(&scenario.sim).keeping_backups();
+    Ok(scenario)
+}
+
+/// Returns a check that the members of this moment keep running with their data, in the same cluster.
+fn untouched(scenario: &Scenario) -> impl Fn(&State, &InstanceId) -> Result<(), String> + use<> {
+    let describe = |state: &State, id: &InstanceId| {
+        let members: Vec<_> = state.host.of(id).map(|(_, member)| (member.runs(), member.has_data())).collect();
+        let listed: Vec<u64> = state.host.clusters[id].peers.iter().map(|peer| peer.id).collect();
+        (members, listed, state.host.routes.contains_key(id))
+    };
+    let before = describe(&scenario.sim.state(), &scenario.id);
+    move |state, id| if describe(state, id) == before { Ok(()) } else { Err("the cluster was changed".to_owned()) }
+}
+
+/// The highest revision in a good snapshot among `objects`.
+fn newest(state: &State, objects: &BTreeSet<String>) -> i64 {
+    let good = state.audit.snapshots.values().filter(|one| one.is_good() && objects.contains(&one.object));
+    good.filter_map(|one| Some(one.contents.as_ref()?.revision)).max().unwrap_or(0)
+}
+
+fn lose_history(seed: u64, catches_up: bool) -> Result<(), String> {
+    let mut scenario = attach(seed)?;
+    let (id, is_untouched) = (scenario.id.clone(), untouched(&scenario));
+    scenario.through_a_storm("retention deletes a snapshot", |state, _| {
+        Ok(state.audit.snapshots.values().any(|snapshot| snapshot.deleting && snapshot.contents.is_some()))
+    })?;
+    stop_anywhere(&mut scenario, 60_000, &is_untouched)?;
+
+    let mut state = scenario.sim.state();
+    if state.audit.status[&id].has_lost_history() {
+        return Err("a loss is reported before there was one".to_owned());
+    }
+    let whole = state.host.stored.iter().filter(|(_, stored)| stored.contents.is_some());
+    let earlier: BTreeSet<String> = whole.map(|((_, object), _)| object.clone()).collect();
+    let (backed_up, compared) = (newest(&state, &earlier), state.audit.status[&id].history.compared_revision());
+    let kept = if state.rng.chance(500) { 0 } else { state.rng.below(compared.cast_unsigned().max(1)) };
+    let revision = if catches_up { state.host.clusters[&id].acknowledged + 1000 } else { kept };
+    state.host.rewound_to = Some(kept.cast_signed());
+    state.host.clusters.entry(id.clone()).and_modify(|cluster| cluster.acknowledged = revision);
+    for data in state.host.of_mut(&id).filter_map(|(_, member)| member.data.as_mut()) {
+        data.index = revision;
+    }
+    drop(state);
+
+    let check = |state: &State, id: &InstanceId| {
+        if newest(state, &earlier) < backed_up {
+            return Err(format!("the last copy of write {backed_up} was deleted"));
+        }
+        is_untouched(state, id)
+    };
+    scenario.through_a_storm("the loss is reported and backups continue", |state, id| {
+        check(state, id)?;
+        let is_later = |snapshot: &&Snapshot| snapshot.is_verified() && !earlier.contains(&snapshot.object);
+        Ok(state.audit.status[id].has_lost_history() && state.audit.snapshots.values().filter(is_later).count() >= 2)
+    })?;
+    scenario.schedule.crash();
+    block_on(scenario.sim.client().delete(&id)).map_err(|error| error.to_string())?;
+    scenario.through_a_storm("the cluster is detached", |state, id| {
+        check(state, id).map(|()| state.audit.instances.is_empty())
+    })
+}
+
+/// The members also survive a store that is put back to before the release.
+fn release(seed: u64) -> Result<(), String> {
+    let mut scenario = Scenario::begin(seed)?;
+    let is_untouched = untouched(&scenario);
+    let is_gone = |state: &State, id: &InstanceId| is_untouched(state, id).map(|()| state.audit.instances.is_empty());
+    scenario.schedule.crash();
+    scenario.sim.copy_store();
+    block_on(scenario.sim.client().release(&scenario.id)).map_err(|error| error.to_string())?;
+    stop_anywhere(&mut scenario, 100, &is_untouched)?;
+    scenario.through_a_storm("the instance is released", is_gone)?;
+    scenario.schedule.crash();
+    scenario.sim.put_store_back();
+    scenario.through_a_storm("the older store has let go of the instance", is_gone)?;
+    if scenario.sim.state().audit.addresses.is_empty() {
+        Err("the members' addresses were freed".to_owned())
+    } else {
+        Ok(())
+    }
+}

@@ -1,0 +1,170 @@
+//! The frames of one WAL file.
+//!
+//! A frame is a length of eight bytes, a message, and padding to a multiple of eight bytes. The length's top byte counts
+//! the padding. The message has a type, the data, and a CRC-32C over the data of all records so far.
+
+use std::io::{self, ErrorKind, Read, Seek, SeekFrom, Write};
+
+use crc32c::crc32c_append;
+
+use crate::{
+    Error, Record,
+    proto::{self, Value},
+};
+
+/// The record type that carries the checksum over from the previous file.
+const CHECKSUM: u64 = 4;
+/// A larger frame is corrupt. By default, etcd limits a request to 1.5 MiB.
+const LARGEST_FRAME: u64 = 512 << 20;
+/// The unit in which a disk writes atomically.
+const SECTOR: u64 = 512;
+
+/// Reads the records of one file and verifies their checksums.
+pub struct Reader<R> {
+    source: R,
+    offset: u64,
+    /// Unknown at the start of the first file.
+    checksum: Option<u32>,
+    is_torn: bool,
+    frame: Vec<u8>,
+}
+
+impl<R: Read> Reader<R> {
+    /// Starts at the beginning of a file. The source should be buffered.
+    pub fn new(source: R) -> Self {
+        Self { source, offset: 0, checksum: None, is_torn: false, frame: Vec::new() }
+    }
+
+    /// Continues with the next file, whose checksum must continue this file's.
+    pub(crate) fn continue_with(&mut self, source: R) {
+        (self.source, self.offset) = (source, 0);
+    }
+
+    /// The end of the last valid record.
+    pub fn offset(&self) -> u64 {
+        self.offset
+    }
+
+    /// Returns a writer of the records that follow the last one read. They belong at [`Self::offset`].
+    pub fn appender<W>(&self, sink: W) -> Writer<W> {
+        Writer { sink, checksum: self.checksum.unwrap_or(0) }
+    }
+
+    /// Whether the last read stopped at a partly written record. That is normal only in the newest file.
+    pub fn is_torn(&self) -> bool {
+        self.is_torn
+    }
+
+    /// Returns the next record, or `None` at the end of the file, at preallocated space and at a torn record.
+    pub fn read(&mut self) -> Result<Option<Record>, Error> {
+        self.is_torn = false;
+        loop {
+            let mut field = [0; 8];
+            match self.source.read_exact(&mut field) {
+                Err(error) if error.kind() == ErrorKind::UnexpectedEof => return Ok(None),
+                other => other?,
+            }
+            let field = u64::from_le_bytes(field);
+            if field == 0 {
+                return Ok(None);
+            }
+            let size = field & (u64::MAX >> 8);
+            let padded = size + if field >> 63 == 1 { (field >> 56) & 7 } else { 0 };
+            if size > LARGEST_FRAME {
+                return Err(Error::Corrupt { offset: self.offset });
+            }
+            self.frame.clear();
+            if self.source.by_ref().take(padded).read_to_end(&mut self.frame)? as u64 != padded {
+                self.is_torn = true;
+                return Ok(None);
+            }
+            let Some((checksum, record)) = self.decode(size) else {
+                self.is_torn = is_torn(&self.frame, self.offset + 8);
+                return if self.is_torn { Ok(None) } else { Err(Error::Corrupt { offset: self.offset }) };
+            };
+            self.checksum = Some(checksum);
+            self.offset += 8 + padded;
+            if record.is_some() {
+                return Ok(record);
+            }
+        }
+    }
+
+    /// Returns the checksum after the current frame and its record, or `None` if the frame is invalid.
+    fn decode(&self, size: u64) -> Option<(u32, Option<Record>)> {
+        let message = self.frame.get(..usize::try_from(size).ok()?)?;
+        let kind = proto::number(message, 1).ok()?;
+        let stored = u32::try_from(proto::number(message, 2).ok()?).ok()?;
+        if kind == CHECKSUM {
+            return self.checksum.is_none_or(|known| known == stored).then_some((stored, None));
+        }
+        let data = proto::bytes(message, 3).unwrap_or_default();
+        if crc32c_append(self.checksum.unwrap_or(0), data) != stored {
+            return None;
+        }
+        Some((stored, Some(Record::decode(kind, data)?)))
+    }
+}
+
+impl<R: Seek> Reader<R> {
+    /// Returns to the end of the last valid record and drops buffered bytes, which etcd may have overwritten.
+    pub(crate) fn resume(&mut self) -> io::Result<()> {
+        self.source.seek(SeekFrom::Start(self.offset)).map(drop)
+    }
+}
+
+/// Whether the record that starts at `offset` covers a sector that was never written. etcd applies the same test.
+fn is_torn(record: &[u8], offset: u64) -> bool {
+    let bytes = |count| usize::try_from(count).unwrap_or(usize::MAX);
+    let (first, rest) = record.split_at(bytes(SECTOR - offset % SECTOR).min(record.len()));
+    std::iter::once(first).chain(rest.chunks(bytes(SECTOR))).any(|sector| sector.iter().all(|byte| *byte == 0))
+}
+
+/// Writes a WAL file.
+pub struct Writer<W> {
+    sink: W,
+    pub(crate) checksum: u32,
+}
+
+impl<W: Write> Writer<W> {
+    /// Starts the first file of a log. The sink should be buffered.
+    pub fn new(sink: W) -> io::Result<Self> {
+        Self::continuing(sink, 0)
+    }
+
+    pub(crate) fn continuing(sink: W, checksum: u32) -> io::Result<Self> {
+        let mut writer = Self { sink, checksum };
+        writer.frame(CHECKSUM, &[])?;
+        Ok(writer)
+    }
+
+    /// Appends a record.
+    pub fn write(&mut self, record: &Record) -> io::Result<()> {
+        let (kind, data) = record.encode();
+        self.frame(kind, &data)
+    }
+
+    /// The sink, for draining a buffer.
+    pub fn get_mut(&mut self) -> &mut W {
+        &mut self.sink
+    }
+
+    /// Returns the sink without flushing it.
+    pub fn into_inner(self) -> W {
+        self.sink
+    }
+
+    fn frame(&mut self, kind: u64, data: &[u8]) -> io::Result<()> {
+        self.checksum = crc32c_append(self.checksum, data);
+        let mut message = proto::numbers(&[kind, self.checksum.into()]);
+        if !data.is_empty() {
+            proto::put_field(&mut message, 3, &Value::Bytes(data));
+        }
+        let length = message.len();
+        message.resize(length.next_multiple_of(8), 0);
+        let padding = (message.len() - length) as u64;
+        let marker = if padding == 0 { 0 } else { (0x80 | padding) << 56 };
+        self.sink.write_all(&(length as u64 | marker).to_le_bytes())?;
+        self.sink.write_all(&message)
+    }
+}

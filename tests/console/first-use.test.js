@@ -1,0 +1,81 @@
+// From `cetcd console` to an edited key, with no secret typed. Then the instance is deleted and restored.
+
+const assert = require('node:assert/strict');
+const { nothingWentWrong, visit } = require('./browser.js');
+const { cetcd, inspect } = require('./newcomer.js');
+const { NAME, chapter, confirmByName, dialog, story, tab } = require('./story.js');
+
+const KEY = '/config/app/<b>colour';
+const button = (name) => story.page.getByRole('button', { name, exact: true });
+
+async function showsNoCloud() {
+  assert.doesNotMatch(await story.page.locator('body').innerText(), /guangzhou|vpc|subnet|by zone|billed/i);
+}
+
+chapter('the link signs in once, and its code is in no URL that is sent', async ({ page }) => {
+  const link = cetcd('console');
+  const code = new URLSearchParams(new URL(link).hash.slice(1)).get('sign-in');
+  const sent = [];
+  page.on('request', (request) => sent.push(request.url().split('#')[0], request.headers().referer));
+  await page.goto(link);
+  await page.getByRole('heading', { name: 'No instances yet' }).waitFor();
+  assert.ok(![...sent, page.url()].join().includes(code));
+  const second = await visit();
+  await second.goto(link);
+  await second.getByText('was already used').waitFor();
+  await inspect(second, 'first-used-link');
+  await second.context().close();
+});
+
+chapter('one screen creates a healthy instance', async ({ page }) => {
+  await page.getByRole('link', { name: 'Create instance' }).first().click();
+  await page.getByLabel('Name').fill(NAME);
+  assert.equal(await page.locator('form').locator('input, select, textarea').count(), 3);
+  await page.getByLabel('Members').selectOption('1');
+  await page.getByLabel('Who may connect').selectOption('networks');
+  await page.getByLabel('Allowed networks').fill('127.0.0.0/8');
+  await showsNoCloud();
+  await inspect(page, 'first-create');
+  await button('Create').click();
+  await page.locator('main .heading [data-status=running]').waitFor();
+  await page.locator('[data-healthy=true]').waitFor();
+  await page.locator('[data-address=public]').waitFor();
+  await showsNoCloud();
+  await inspect(page, 'first-created');
+});
+
+chapter('a key is created in the tree and edited', async ({ page }) => {
+  cetcd('kv', 'put', NAME, '/services/web', 'up');
+  await tab('Keys').click();
+  await button('New key').click();
+  await dialog().getByLabel('Key').fill(KEY);
+  await dialog().getByLabel('Value').fill('red');
+  await button('Save').click();
+  await page.getByRole('link', { name: '<b>colour', exact: true }).waitFor();
+  await button('Edit').click();
+  await dialog().getByLabel('Value').fill('green');
+  await button('Save').click();
+  await page.getByRole('tabpanel').getByText('green').waitFor();
+  assert.match(cetcd('kv', 'get', NAME, KEY), /green$/);
+  await inspect(page, 'first-keys');
+  await page.locator('[data-folder="/config/"]').click();
+  await page.locator('[data-folder="/config/app/"]').waitFor({ state: 'detached' });
+});
+
+chapter('the final snapshot brings a deleted instance back', async ({ page }) => {
+  await tab('Configuration').click();
+  await button('Delete instance').click();
+  await dialog().getByText('good backup').waitFor();
+  assert.ok(await dialog().getByLabel('Take a final snapshot first').isChecked());
+  await showsNoCloud();
+  await inspect(page, 'first-delete');
+  await confirmByName();
+  await button(`Restore ${NAME}`).click();
+  assert.match(await dialog().getByLabel('Snapshot', { exact: true }).inputValue(), /^final-/);
+  await dialog().getByLabel('Password of the etcd user root').waitFor();
+  await inspect(page, 'first-restore');
+  await page.getByTestId('confirm').click();
+  await page.locator('main .heading [data-status=running]').waitFor();
+  assert.match(cetcd('kv', 'get', `${NAME}-restored`, KEY), /green$/);
+  nothingWentWrong();
+});

@@ -1,0 +1,88 @@
+// The archive, a key's timeline, undo, the load page and a restore to a moment.
+
+const assert = require('node:assert/strict');
+const { isSound, nothingWentWrong } = require('./browser.js');
+const { cetcd, inspect } = require('./newcomer.js');
+const { NAME, chapter, dialog, story, tab } = require('./story.js');
+
+const button = (name) => story.page.getByRole('button', { name, exact: true });
+const region = (name) => story.page.getByRole('region', { name, exact: true });
+const kv = (verb, ...words) => cetcd('kv', verb, NAME, ...words);
+
+chapter('the timeline leads to the switch of the archive', async ({ page }) => {
+  cetcd('create', NAME, '--size', '1');
+  await page.goto(cetcd('console'));
+  await page.getByRole('link', { name: NAME }).click();
+  await tab('Keys').click();
+  await button('Show changes').click();
+  await page.getByRole('link', { name: 'Turn on archiving' }).click();
+  await button('Turn on archiving').click();
+  await button('Apply').click();
+  await page.locator('[data-status=archiving]').waitFor();
+  kv('put', '/config/a', '{"size":1,"name":"<b>"}');
+  kv('put', '/config/a', '{"size":2,"name":"<b>"}');
+  kv('put', '/config/b', 'old');
+  cetcd('ctl', NAME, '--', 'del', '--prefix', '/config/');
+  await page.getByText('revisions 1 to 5').waitFor();
+  await inspect(page, 'archive');
+  await button('Verify archive').click();
+  await dialog().getByText('Problems: 0.').waitFor();
+  await button('Close').click();
+});
+
+chapter('the timeline shows deleted keys and the difference between values', async ({ page }) => {
+  await tab('Keys').click();
+  await button('Show changes').click();
+  await region('History').getByText('Range deletion').nth(1).waitFor();
+  await button('Changed').click();
+  assert.deepEqual(await page.locator('[data-sign="-"], [data-sign="+"]').allTextContents(), ['-   "size": 1,', '+   "size": 2,']);
+  await inspect(page, 'history');
+});
+
+chapter('an undo skips the key that changed after its preview', async ({ page }) => {
+  await button('Undo').first().click();
+  await dialog().getByLabel('Key or prefix').fill('/config/');
+  await dialog().getByText('All keys with this prefix').click();
+  assert.ok(await button('Put keys back').isDisabled());
+  await button('Preview').click();
+  await dialog().getByText('Keys to change: 2').waitFor();
+  await inspect(page, 'undo');
+  kv('put', '/config/b', 'newer');
+  await button('Put keys back').click();
+  await dialog().getByText('Keys put back: 1. Skipped: 1.').waitFor();
+  await dialog().getByText('Skipped: changed after the preview').waitFor();
+  await button('Close').click();
+  assert.match(kv('get', '/config/a'), /"size":2/);
+  assert.match(kv('get', '/config/b'), /newer/);
+});
+
+chapter('the load page lists clients and busy keys', async ({ page }) => {
+  await tab('Load').click();
+  await region('Clients')
+    .getByRole('rowheader', { name: /^127\./ })
+    .first()
+    .waitFor();
+  await region('Busy keys').getByRole('rowheader', { name: '/config/' }).first().waitFor();
+  await region('Slow requests').getByText('Fast reads are not visible').waitFor();
+  await inspect(page, 'load');
+  const size = page.viewportSize();
+  await page.setViewportSize({ width: 390, height: 844 });
+  await isSound(page, 'the load on a phone');
+  await page.setViewportSize(size);
+});
+
+chapter('a moment outside the archive is refused, and one inside is restored', async ({ page }) => {
+  await tab('Snapshots').click();
+  await button('Restore a moment').click();
+  await dialog().getByLabel('Time', { exact: true }).fill('2020-01-02T03:04:05');
+  await page.getByTestId('confirm').click();
+  await dialog().getByRole('alert').waitFor();
+  await inspect(page, 'restore-moment');
+  await dialog().getByLabel('Go back to').selectOption('Revision');
+  await dialog().getByLabel('Revision', { exact: true }).fill('2');
+  await page.getByTestId('confirm').click();
+  await page.getByRole('heading', { name: `${NAME}-restored` }).waitFor();
+  await page.locator('main .heading [data-status=running]').waitFor();
+  assert.match(cetcd('kv', 'get', `${NAME}-restored`, '/config/a'), /"size":1/);
+  nothingWentWrong();
+});

@@ -1,0 +1,41 @@
+"""The WAL archive of an instance."""
+
+from .clients import Sdk
+from .waiting import until
+
+
+def describe(server, instance):
+    return Sdk(server).extension("DescribeEtcdArchive", {"InstanceId": instance})
+
+
+def wait(server, instance, what, holds, patience=60):
+    """Returns the archive's description once `holds` accepts it."""
+    try:
+        return until(what, lambda: holds(found := describe(server, instance)) and found, patience)
+    except AssertionError as error:
+        raise AssertionError(f"{error}: {describe(server, instance)}") from None
+
+
+def enable(server, instance):
+    Sdk(server).extension("EnableEtcdArchive", {"InstanceId": instance})
+    return wait(server, instance, "the archive has started", lambda found: found["State"] == "archiving")
+
+
+def archived(server, instance, revision):
+    """Waits until the revision is in storage."""
+    return wait(
+        server, instance, f"{revision} is archived", lambda found: found["State"] == "archiving" and found["LatestRevision"] >= revision
+    )
+
+
+def verify(server, instance):
+    def finished():
+        result = Sdk(server).extension("VerifyEtcdArchive", {"InstanceId": instance})
+        return result["Finished"] and result
+
+    return until("the archive is verified", finished, 120)
+
+
+def last_revision(names):
+    """The highest revision in the names of these objects. It needs no running service."""
+    return max((int(name.rsplit("_", 3)[1]) for name in map(str, names) if "/log/0" in name), default=0)

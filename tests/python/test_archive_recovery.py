@@ -1,0 +1,131 @@
+"""Recovering from the archive after all disks, the host or the quorum were lost."""
+
+import contextlib
+import os
+import shutil
+import signal
+from concurrent.futures import ThreadPoolExecutor
+
+import grpc
+import pytest
+from support import archive, processes
+from support.changes import tasks_of, until_idle
+from support.clients import Sdk
+from support.command import cetcd, output_of
+from support.etcd import Client, _field, _int_field, _revision
+from support.life import described
+from support.members import client_url, member_processes, wipe
+from support.moments import Archived, state
+from support.server import NO_RATE_LIMIT, Server, needs_own_members, newest_of_each_line
+from support.waiting import until
+
+pytestmark = [needs_own_members, pytest.mark.variant, pytest.mark.timeout(400)]
+LEASE = 7
+
+
+def write(subject, history):
+    """Records each write before it is sent, and checks its revision. Stops at the first failure."""
+    with subject.client() as client, contextlib.suppress(grpc.RpcError):
+        put = client.channel.unary_unary("/etcdserverpb.KV/Put")
+        while True:
+            number = len(history)
+            key, value, lease = f"key/{number % 37}", b"%d" % number, LEASE * (number % 2)
+            history.append((key, value, lease))
+            assert _revision(put(_field(1, key.encode()) + _field(2, value) + _int_field(3, lease), timeout=20)) == number + 2
+
+
+def keys_after(history):
+    keys = {}
+    for revision, (key, value, lease) in enumerate(history, 2):
+        created, _, version, *_ = keys.get(key, (revision, 0, 0))
+        keys[key] = (created, revision, version + 1, value, lease)
+    return keys
+
+
+@pytest.mark.parametrize("line", [version for version in newest_of_each_line() if not version.startswith("v3.3.")])
+def test_all_disks_lost_under_writes_gives_an_exact_prefix(own_server, line, tmp_path):
+    subject, history = Archived(own_server, line, tmp_path, 3), []
+    members = member_processes(own_server, subject.id).values()
+    own_server.kill()
+    with subject.client() as client:
+        client.grant(LEASE)
+        client.add_role("reader", ["key/1"])
+    subject.ctl("user", "add", "alice:secret")
+    subject.ctl("user", "grant-role", "alice", "reader")
+    before = subject.state()
+
+    def segments():
+        return len(list(own_server.data_dir.glob(f"backups/archive/{subject.id}/*/log/*")))
+
+    with ThreadPoolExecutor() as pool:
+        writer = pool.submit(write, subject, history)
+        try:
+            until("writes are acknowledged", lambda: len(history) > 100, 60)
+            safe, goal = len(history) - 1, segments() + 4
+            until("segments are uploaded without serve", lambda: segments() >= goal, 60)
+        finally:
+            processes.end_all(own_server.data_dir)
+        writer.result()
+    for member in members:
+        wipe(member)
+    (spool,) = own_server.data_dir.rglob("spool")
+    shutil.rmtree(spool)
+
+    own_server.start()
+    until("the loss is confirmed", lambda: subject.api.extension("DescribeEtcdHealth", {"InstanceId": subject.id})["DataLost"], 60)
+    assert "--latest --replace" in str(subject.api.extension("DescribeEtcdHealthSummary", {"InstanceIds": [subject.id]}))
+    subject.restore("--latest", "--replace")
+    restored = subject.state()
+    kept = max(revision for _, revision, *_ in restored["keys"].values()) - 1
+    print(f"{line}: {kept} of {len(history) - 1} acknowledged writes were restored")
+    assert kept >= safe
+    assert restored == {**before, "keys": keys_after(history[:kept])}
+
+
+def test_new_host_restores_the_archive(version, tmp_path):
+    settings = {**NO_RATE_LIMIT, "CETCD_BACKUP_URL": f"file://{tmp_path}/bucket"}
+    with Server(settings) as old, Server(old.settings) as new:
+        subject = Archived(old.start(), version, tmp_path)
+        cetcd(old, "snapshot", "create", subject.id, "older")
+        subject.put("key", "only in the archive")
+        wanted = subject.state()
+        old.stop()
+        processes.end_all(old.data_dir)
+        new.data_dir.mkdir(0o700)
+        (new.data_dir / "master.key").touch(0o600)
+        (new.data_dir / "master.key").write_bytes((old.data_dir / "master.key").read_bytes())
+        cetcd(new, "store", "recover", **settings)
+        assert "from the archive" in cetcd(new.start(), "snapshot", "restore", "--all", "--latest")
+        with Client(described(Sdk(new), subject.id)["Endpoint"], subject.certificates) as client:
+            assert state(client) == wanted
+
+
+@pytest.mark.parametrize("policy", ["manual", "automatic"])
+def test_lost_quorum_is_recovered_from_a_newer_archive(policy, version, tmp_path):
+    with Server({**NO_RATE_LIMIT, "CETCD_RECOVERY_POLICY": policy}) as server:
+        subject = Archived(server.start(), version, tmp_path, 3)
+
+        def leads(member):
+            with Client(client_url(member), subject.certificates) as client:
+                status = client.status()
+                return status["member"] == status["leader"]
+
+        survivor, follower, leader = sorted(member_processes(server, subject.id).values(), key=leads)
+        os.kill(survivor.pid, signal.SIGSTOP)
+        with Client(client_url(leader), subject.certificates) as client:
+            archive.archived(server, subject.id, client.put("key", "not on the survivor"))
+            wanted = state(client)
+        server.kill()
+        for member in (survivor, follower, leader):
+            member.kill()
+        wipe(follower)
+        wipe(leader)
+        server.start()
+        if policy == "manual":
+            preview = {"InstanceId": subject.id, "DryRun": True}
+            until("the loss is seen", lambda: subject.api.extension("RecoverEtcdInstance", preview)["Recoverable"], 60)
+            assert "will be kept" in output_of(server, "recover", subject.id, "--skip-archive")
+            assert "The archive is newer" in output_of(server, "recover", subject.id, "--yes")
+        until("the restore starts", lambda: tasks_of(subject.api, subject.id)[0]["TaskType"] == "restore_remote_snapshot", 60)
+        until_idle(subject.api, subject.id)
+        assert subject.state() == wanted

@@ -1,0 +1,151 @@
+"""What a person sees at 80 and 120 columns: tables, progress, an outage and the destructive prompts."""
+
+import json
+import os
+import re
+import signal
+
+import pytest
+from support.command import cetcd, output_of
+from support.members import member_processes, wipe
+from support.server import NO_RATE_LIMIT, server_fixture
+from support.terminal import on_screen
+from support.waiting import until
+
+server = server_fixture(NO_RATE_LIMIT, scope="module")
+WIDTHS = (80, 120)
+AGE = r"last good backup is \S+, taken \d+ (second|minute)s? ago"
+# Each prompt is declined, so the command need not be possible in the instance's state.
+ABOUT_AN_INSTANCE = {
+    "delete orders --no-final-snapshot": "and all its keys",
+    "delete orders --unprotect": "and all its keys",
+    "restore orders first --replace": "with the snapshot first (taken",
+    "restore orders first --replace --skip-backup": "NOT backed up",
+    "compact orders": "earlier values of all keys",
+    "protect orders --off": "turns off the deletion protection",
+    "policy delete orders nightly": "scheduled backups stop",
+    "auth user delete orders app": "etcd user app",
+    "auth role delete orders app": "etcd role app",
+    "disarm orders CORRUPT": "CORRUPT alarm",
+    "release orders --write released": "no longer repairs",
+    "kv del orders / --prefix": "deletes 1 key with",
+    'api call RecoverEtcdInstance --json {"InstanceId":"orders"}': "one surviving member",
+    'api call FinishEtcdMigration --json {"InstanceId":"orders"}': "removes the source's members",
+    'api call AbortEtcdMigration --json {"InstanceId":"orders"}': "deletes the hosted members",
+}
+OTHERS = {
+    "snapshot delete orders first": "no other backup",
+    "restore --all": "each instance that has lost all its data",
+    "prometheus delete prom-abcd1234": "all its metrics",
+    "access user delete ann": "key pairs stop working",
+    "access key delete ann AKIDexample": "key pair AKIDexample",
+    "access role delete ci": "sessions lose all access",
+    'api call DeleteGroup --json {"GroupId":1}': "policies no longer apply",
+    'api call DeletePolicy --json {"PolicyId":[1]}': "no longer allows or denies",
+}
+
+
+def create(server, version, name):
+    """One member with one key, and no scheduled backups."""
+    instance = cetcd(server, "create", name, "--size", "1", "--version", version).strip()
+    cetcd(server, "policy", "delete", name, "default-backup-policy")
+    cetcd(server, "ctl", name, "--", "put", "/key", name)
+    return instance
+
+
+@pytest.fixture(scope="module")
+def orders(server, version):
+    instance = create(server, version, "orders")
+    cetcd(server, "backup", "orders", "first")
+    cetcd(server, "access", "user", "create", "ann")
+    return instance
+
+
+@pytest.mark.parametrize("columns", WIDTHS)
+def test_tables_keep_ids_and_urls_whole(server, orders, columns):
+    endpoint = cetcd(server, "get", orders, "-o", "json")["Endpoint"]
+    task = cetcd(server, "tasks", orders, "-o", "name").split()[0]
+    for command, words in {"list": {orders, endpoint}, "tasks": {orders, task}, "backup list": {orders, "first"}}.items():
+        screen = on_screen(server, *command.split(), columns=columns)
+        assert words <= set(screen.text.split()) and not screen.too_wide
+
+
+@pytest.mark.parametrize("columns", WIDTHS)
+def test_each_destructive_prompt_says_what_is_lost(server, orders, columns):
+    for command, loss in {**OTHERS, **ABOUT_AN_INSTANCE}.items():
+        screen = on_screen(server, *command.split(), columns=columns, answers=["wrong"], code=1)
+        assert loss in screen.text and "nothing was changed" in screen.text and not screen.too_wide
+        assert "Etcd" not in screen.text
+        assert command in OTHERS or (orders in screen.text and re.search(AGE, screen.text))
+    assert cetcd(server, "kv", "get", orders, "/key") == "orders"
+
+
+def test_deletion_takes_a_final_snapshot_by_default(server, version):
+    instance = create(server, version, "fresh")
+    screen = on_screen(server, "delete", "fresh", answers=["", "fresh"])
+    assert "There is no backup" in screen.text and "kept" not in screen.text and not screen.too_wide
+    assert instance in cetcd(server, "list", "--deleted") and "list --deleted" in on_screen(server, "list").text
+    cetcd(server, *re.search(r"cetcd (restore .* --new) NAME", screen.text)[1].split(), "again")
+    assert cetcd(server, "kv", "get", "again", "/key") == "fresh"
+    on_screen(server, "delete", "again", "--yes")
+    assert sum(name.startswith("final-") for name in cetcd(server, "backup", "list", "-o", "name").split()) == 1
+
+
+def test_final_snapshot_is_refused_if_it_would_not_protect(server, orders):
+    old = json.dumps({"InstanceId": orders, "FinalSnapshotName": "first"})
+    assert "ResourceExistAlready" in cetcd(server, "api", "call", "DeleteEtcdInstance", "--json", old, code=3)
+    cetcd(server, "delete", orders, "--final-snapshot", "--dry-run")
+    cetcd(server, "protect", orders)
+    assert "cetcd protect" in on_screen(server, "delete", orders, code=3).text
+    assert "protected" in cetcd(server, "delete", orders, "--final-snapshot", code=3)
+    cetcd(server, "protect", orders, "--off")
+    cetcd(server, "settings", orders, "--delete-backups", "on")
+    assert "backups are deleted with it" in on_screen(server, "delete", orders, answers=[""], code=1).text
+    assert "--delete-backups off" in cetcd(server, "delete", orders, "--final-snapshot", code=3)
+    cetcd(server, "settings", orders, "--delete-backups", "off")
+    assert cetcd(server, "snapshot", "list", orders, "-o", "name").split() == ["first"]
+
+
+def test_failed_final_snapshot_leaves_the_choice(server, version):
+    instance = create(server, version, "blocked")
+    (server.data_dir / "backups").mkdir(exist_ok=True)
+    (server.data_dir / "backups" / instance).write_text("in the place of the instance's folder")
+    cetcd(server, "protect", instance)
+    screen = on_screen(server, "delete", instance, "--unprotect", answers=["y", "blocked", ""], code=1)
+    assert "Nothing was deleted" in screen.text
+    assert cetcd(server, "get", instance, "-o", "json")["DeletionProtection"]
+    on_screen(server, "delete", instance, "--unprotect", answers=["y", "blocked", "y"])
+    cetcd(server, "get", instance, code=4)
+    (server.data_dir / "backups" / instance).unlink()
+
+
+@pytest.mark.parametrize("columns", [80, pytest.param(120, marks=pytest.mark.variant)])
+def test_resize_shows_one_updating_line(server, version, columns):
+    instance = create(server, version, f"growing-{columns}")
+    screen = on_screen(server, "resize", instance, "3", columns=columns)
+    assert len(screen.lines) == 1 and "done after" in screen.text and not screen.too_wide
+    assert any("resizing: " in update for update in screen.updates)
+    cetcd(server, "delete", instance)
+
+
+def test_quorum_loss_shows_its_cause_and_one_next_step(server, version):
+    instance = cetcd(server, "create", "down", "--version", version).strip()
+    _, *lost = member_processes(server, instance).values()
+    for process in lost:
+        os.kill(process.pid, signal.SIGSTOP)
+    for process in lost:
+        wipe(process)
+        os.kill(process.pid, signal.SIGKILL)
+    until(
+        "the loss is confirmed", lambda: sum(bool(one["DataLost"]) for one in cetcd(server, "members", "down", "-o", "json")) == 2, 90, 0.5
+    )
+    for columns in WIDTHS:
+        screen = on_screen(server, "status", "down", columns=columns)
+        assert screen.lines[1].startswith("The cluster has lost quorum") and not screen.too_wide
+        assert re.findall("`(cetcd .*?)`", "\n".join(screen.lines)) == [f"cetcd recover {instance}"]
+        assert screen.text.count("Data lost") == 2 and "automatically" not in screen.text and "Also:" not in screen.text
+    members = cetcd(server, "members", instance, "-o", "json")
+    assert sorted((one["Status"], one["DataLost"]) for one in members) == [("Stopped", True), ("Stopped", True), ("Unhealthy", False)]
+    waited = output_of(server, "wait", "down", "--timeout", "1s", code=1)
+    assert waited.startswith("  Waiting for down to be healthy: The cluster has lost quorum")
+    on_screen(server, "delete", "down", answers=["", "down", "y"])

@@ -1,0 +1,24 @@
+"""Short visits to the console of a server with default settings, signed in by `cetcd console`."""
+
+import pytest
+from support.server import BINARY, Server, free_port
+from test_console import visit
+
+
+@pytest.fixture
+def server():
+    port = free_port()
+    with Server({"CETCD_INTERNET_ADDRESS": "127.0.0.1", "CETCD_INTERNET_PORTS": f"{port}-{port}"}) as server:
+        server.config.write_text("")
+        yield server.start()
+
+
+@pytest.mark.timeout(600)
+def test_from_the_link_to_an_edited_key_and_back_from_a_deletion(server, version):
+    visit(server, version, "first-use.test.js", CETCD_BIN=str(BINARY))
+
+
+@pytest.mark.timeout(600)
+@pytest.mark.variant
+def test_archive_history_undo_and_load(server, version):
+    visit(server, version, "history.test.js", CETCD_BIN=str(BINARY))

@@ -1,0 +1,52 @@
+"""The etcd version that `make up` installs. A folder stands in for the download site."""
+
+import hashlib
+import os
+import shutil
+import subprocess
+import tarfile
+
+import pytest
+from support.server import ROOT
+
+FIXED = "v3.6.999"
+
+
+def fake_etcd(folder, version):
+    folder.mkdir(parents=True)
+    for name in ("etcd", "etcdctl", "etcdutl"):
+        (folder / name).write_text(f"#!/bin/sh\necho 'etcd Version: {version[1:]}'\n")
+        (folder / name).chmod(0o755)
+
+
+@pytest.mark.parametrize("is_intact", [True, False])
+def test_version_with_an_advisory_is_superseded_by_a_verified_download(tmp_path, is_intact):
+    sums = "crates/etcd/src/release-sums.txt"
+    for file in ("scripts/versions", "deploy/advisories.toml", sums):
+        (tmp_path / file).parent.mkdir(parents=True)
+        shutil.copy(ROOT / file, tmp_path / file)
+    for arch in ("amd64", "arm64"):
+        name, archive = f"etcd-{FIXED}-linux-{arch}", tmp_path / f"{FIXED}-{arch}"
+        fake_etcd(tmp_path / name, FIXED)
+        with tarfile.open(archive, "w:gz") as files:
+            files.add(tmp_path / name, name)
+        with open(tmp_path / sums, "a") as pinned:
+            pinned.write(f"{hashlib.sha256(archive.read_bytes() if is_intact else b'').hexdigest()}  {name}.tar.gz\n")
+    fake_etcd(tmp_path / "versions/v3.5.30", "v3.5.30")
+    environment = {
+        **os.environ,
+        "CETCD_ETCD_VERSIONS_DIR": str(tmp_path / "versions"),
+        "CETCD_ETCD_DOWNLOAD": "true",
+        "CETCD_ETCD_DOWNLOAD_URL": tmp_path.as_uri() + "/{version}-{arch}",
+        "GOPROXY": "off",
+    }
+
+    def install():
+        return subprocess.run([tmp_path / "scripts/versions", "--current"], env=environment, capture_output=True, text=True, check=True)
+
+    done = install()
+    assert (FIXED in done.stdout) == is_intact, done.stderr
+    if is_intact:
+        assert install().stderr == ""
+    else:
+        assert "wrong checksum" in done.stderr and "v3.5.30 has known bugs" in done.stderr

@@ -1,0 +1,47 @@
+"""Finding the clients, keys and requests that load a cluster."""
+
+import contextlib
+
+from support.command import cetcd, output_of
+from support.etcd import Client
+from support.load import LARGE, client_at, fill, read_until_logged
+from support.members import made
+
+WRITER, READER = "127.0.1.101", "127.0.1.102"
+
+
+def test_each_heavy_client_is_first_among_twenty_quiet_ones(own_server, version, tmp_path):
+    instance, etcd, certificates = made(own_server, version, tmp_path, 1)
+
+    def top(*words):
+        return cetcd(own_server, "top", instance, *words, "--limit", "100", "--output", "json")
+
+    with Client(etcd["Endpoint"], certificates) as client:
+        fill(client, LARGE, 30_000)
+    assert "cetcd archive enable" in cetcd(own_server, "top", instance, "--keys", code=3)
+    cetcd(own_server, "archive", "enable", instance)
+    with contextlib.ExitStack() as stack:
+        addresses = [WRITER, READER, *(f"127.0.1.{number}" for number in range(1, 21))]
+        writer, reader, *quiet = (stack.enter_context(client_at(address, etcd["Endpoint"], certificates)) for address in addresses)
+        for number, client in enumerate(quiet):
+            client.put(f"/quiet/{number}/key", "1")
+        for number in range(100):
+            writer.put(f"/app/hot/{number % 10}", "x" * 20_000)
+        clients = top("--clients", "--sort", "in")["Clients"]
+        assert clients[0]["Address"] == WRITER
+
+        slowest = read_until_logged(own_server, instance, reader)[0]
+        assert (slowest["Operation"], slowest["Prefix"], slowest["Clients"][0]["Address"]) == ("Range", LARGE, READER)
+        assert slowest["MaxResponseBytes"] > 2000 * len(LARGE)
+        clients = top("--clients", "--sort", "out")["Clients"]
+        assert clients[0]["Address"] == READER
+        assert {(address, 1) for address in addresses} <= {(client["Address"], client["Connections"]) for client in clients}
+        assert READER in cetcd(own_server, "top", instance, "--clients")
+
+    prefixes = top("--keys")["Prefixes"]
+    assert (prefixes[0], len(prefixes)) == ({"Name": "/app/hot/", "Puts": 100, "Deletes": 0, "Bytes": 100 * 20_010}, 21)
+    # The endpoint remembers closed connections.
+    table = output_of(own_server, "slow", instance)
+    assert READER in table
+    assert "Fast reads are not visible" in table
+    assert READER not in own_server.get("/metrics")[1]

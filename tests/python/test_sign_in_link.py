@@ -1,0 +1,91 @@
+"""The link of `cetcd console`: single use, no trace in logs, and no more rights than its creator has."""
+
+import contextlib
+import json
+import urllib.parse
+from concurrent.futures import ThreadPoolExecutor
+
+from support.command import cetcd
+from support.server import server_fixture
+
+STS, CAM = "2018-08-13", "2019-01-16"
+USED, DENIED = "AuthFailure.TokenFailure", "AuthFailure.UnauthorizedOperation"
+
+server = server_fixture({"CETCD_LOG_LEVEL": "trace", "CETCD_LIMITS_REQUESTS_PER_SECOND": "1000"}, scope="module")
+
+
+def call(server, action, parameters=None, **options):
+    scope = {STS: "sts", CAM: "cam"}.get(options.get("version"), "cetcd")
+    with contextlib.closing(server.raw()) as raw:
+        return raw.call(action, parameters, scope=scope, **options)
+
+
+def redeem(server, code):
+    return call(server, "RedeemSignInCode", {"SignInCode": code}, version=STS, headers={"Authorization": "SKIP"})
+
+
+def session_of(answer):
+    given = answer.response["Credentials"]
+    return {"secret_id": given["TmpSecretId"], "secret_key": given["TmpSecretKey"], "headers": {"X-TC-Token": given["Token"]}}
+
+
+def policy(effect, action):
+    return json.dumps({"version": "2.0", "statement": [{"effect": effect, "action": action, "resource": "*"}]})
+
+
+def user_with(server, name, document):
+    """Returns the new user's ID and key pair."""
+    user = call(server, "AddUser", {"Name": name, "UseApi": 1}, version=CAM).response
+    created = call(server, "CreatePolicy", {"PolicyName": name, "PolicyDocument": document}, version=CAM).response
+    assert not call(server, "AttachUserPolicy", {"PolicyId": created["PolicyId"], "AttachUin": user["Uin"]}, version=CAM).error
+    return user["Uin"], {"secret_id": user["SecretId"], "secret_key": user["SecretKey"]}
+
+
+def new_code(server):
+    printed = cetcd(server, "console", "-o", "json")
+    link = urllib.parse.urlsplit(printed["SignInUrl"])
+    assert (printed["Url"], link.path, link.query) == (f"{server.url}/", "/", "")
+    return urllib.parse.parse_qs(link.fragment)["sign-in"][0]
+
+
+def test_link_works_once_even_in_a_race_or_after_a_crash(server):
+    code = new_code(server)
+    with ThreadPoolExecutor(8) as pool:
+        answers = list(pool.map(lambda _: redeem(server, code), range(8)))
+    assert [answer.code for answer in answers if answer.error] == [USED] * 7
+    server.kill()
+    server.start()
+    for again in (code, code + "=", code[:-1], "值"):
+        assert redeem(server, again).code == USED
+
+
+def test_sign_in_is_audited_and_no_file_has_its_secrets(server):
+    code = new_code(server)
+    answer = redeem(server, code)
+    assert redeem(server, code).code == USED
+    records = call(server, "DescribeEtcdAuditLog", **session_of(answer)).response["Records"]
+    assert [(one["Action"], one["UserName"]) for one in records[:2]] == [("RedeemSignInCode", "root"), ("CreateSignInCode", "root")]
+    log = server.log_tail(1_000_000)
+    assert "RedeemSignInCode" in log
+    written = log.encode() + b"".join(file.read_bytes() for file in server.data_dir.rglob("*") if file.is_file())
+    for secret in (code, answer.response["Credentials"]["TmpSecretKey"], answer.response["Credentials"]["Token"]):
+        assert secret.encode() not in written
+
+
+def test_session_has_its_creators_rights_and_ends_with_its_key(server):
+    uin, key = user_with(server, "reader", policy("allow", "cetcd:DescribeEtcdQuota"))
+    first, second = (call(server, "CreateSignInCode", version=STS, **key).response["SignInCode"] for _ in range(2))
+    session = session_of(redeem(server, first))
+    assert not call(server, "DescribeEtcdQuota", **session).error
+    assert call(server, "ListUsers", version=CAM, **session).code == DENIED
+    assert call(server, "CreateSignInCode", version=STS, **session).code == "OperationDenied"
+    disable = {"AccessKeyId": key["secret_id"], "Status": "Inactive", "TargetUin": uin}
+    assert not call(server, "UpdateAccessKey", disable, version=CAM).error
+    assert call(server, "DescribeEtcdQuota", **session).code.startswith("AuthFailure")
+    assert redeem(server, second).code == USED
+
+
+def test_deny_of_temporary_credentials_covers_links(server):
+    _, key = user_with(server, "no-tokens", policy("deny", "sts:GetFederationToken"))
+    assert call(server, "CreateSignInCode", version=STS, **key).code == DENIED
+    assert call(server, "CreateSignInCode", version=STS, headers={"Authorization": "SKIP"}).code.startswith("AuthFailure")
