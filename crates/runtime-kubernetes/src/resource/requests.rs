@@ -9,10 +9,11 @@ use cetcd_api::{
     Action, Format, RequestOf,
     actions::{
         CreateEtcdInstanceRequest, CreateEtcdSnapshotPolicyRequest, CreateEtcdSnapshotRequest,
-        DeleteEtcdInstanceRequest, DisableEtcdAuthRequest, HibernateEtcdInstanceRequest, ModifyEtcdAttributeRequest,
-        ModifyEtcdConfigurationRequest, ModifyEtcdSettingsRequest, ModifyEtcdSnapshotPolicyRequest,
-        ModifyEtcdSnapshotRetentionRequest, ResizeEtcdInstanceRequest, RestoreEtcdSnapshotRequest,
-        RotateEtcdCredentialsRequest, UpgradeEtcdInstanceRequest, WakeEtcdInstanceRequest,
+        DeleteEtcdInstanceRequest, DisableEtcdArchiveRequest, DisableEtcdAuthRequest, EnableEtcdArchiveRequest,
+        HibernateEtcdInstanceRequest, ModifyEtcdAttributeRequest, ModifyEtcdConfigurationRequest,
+        ModifyEtcdSettingsRequest, ModifyEtcdSnapshotPolicyRequest, ModifyEtcdSnapshotRetentionRequest,
+        ResizeEtcdInstanceRequest, RestoreEtcdSnapshotRequest, RotateEtcdCredentialsRequest,
+        UpgradeEtcdInstanceRequest, WakeEtcdInstanceRequest,
     },
     structures::{
         EtcdAdvancedSettings, EtcdAutoCompactionSettings, EtcdBackupSettings, EtcdCaInput, EtcdRestoreTarget,
@@ -323,9 +324,12 @@ pub fn changes(spec: &InstanceSpec, current: Current<'_>) -> Vec<Request> {
     match (spec.archive.as_ref().map(|wanted| (wanted.enabled, wanted.retention_days)), instance.spec.meta.archive_days)
     {
         (Some((true, days)), kept) if kept.is_none() || days.or(kept) != kept => {
-            add(Timing::Any, "EnableEtcdArchive", json!({ "RetentionDays": days }));
+            let request = EnableEtcdArchiveRequest { instance_id: id(), retention_days: days.map(u64::from) };
+            all.push(Request::of("archive", Timing::Any, &request));
         }
-        (Some((false, _)), Some(_)) => add(Timing::Any, "DisableEtcdArchive", json!({})),
+        (Some((false, _)), Some(_)) => {
+            all.push(Request::of("archive", Timing::Any, &DisableEtcdArchiveRequest { instance_id: id() }));
+        }
         _ => {}
     }
     // Last, because a hibernated instance accepts no other change.
@@ -395,7 +399,8 @@ fn member_changes(spec: &InstanceSpec, instance: &Instance) -> Vec<Request> {
         all.push(Request::of("size", Timing::Idle, &ResizeEtcdInstanceRequest { instance_id: id(), size }));
     }
     if is_new(Field::Version) {
-        let request = UpgradeEtcdInstanceRequest { instance_id: id(), etcd_version: spec.version.clone() };
+        let request =
+            UpgradeEtcdInstanceRequest { instance_id: id(), etcd_version: spec.version.clone(), discard_v2_data: None };
         all.push(Request::of("version", Timing::Idle, &request));
     }
     all

@@ -32,7 +32,7 @@ fn attachment_of<'a>(instance: &'a Instance, action: &str) -> Result<&'a Attachm
 
 impl Service {
     /// Records a snapshot for the backup controller to take. Retention never deletes it.
-    pub(crate) fn request_snapshot(&self, context: &Context, instance: &Instance, name: String) -> Op {
+    pub(crate) fn put_wanted_snapshot(&self, context: &Context, instance: &Instance, name: String) -> Op {
         let object = Snapshot::draw_object(self.entropy.as_ref());
         records::put_snapshot(&Snapshot::wanted(instance, name, Origin::Manual, context.now, object))
     }
@@ -70,7 +70,7 @@ impl Handler<AttachEtcdCluster> for Service {
                 .when(Compare::absent(records::instance_key(&instance.id)))
                 .then(records::put_instance(&instance))
                 .then(external::put(&self.sealer, &instance.id, &secrets))
-                .then(self.request_snapshot(context, &instance, FIRST_SNAPSHOT.to_owned()))
+                .then(self.put_wanted_snapshot(context, &instance, FIRST_SNAPSHOT.to_owned()))
                 .then(Op::put(&quota_key, instance.id.as_str().to_owned()));
             Ok::<_, Error>(self.commit(txn).await?.then_some(instance.id))
         });

@@ -114,7 +114,7 @@ impl Handler<StartEtcdMigration> for Service {
             let snapshot = format!("migration-{generation}-{}", context.now.strftime("%Y%m%dT%H%M%SZ"));
             let mut txn = txn
                 .when(Compare::absent(records::snapshot_key(id, &snapshot)))
-                .then(self.request_snapshot(context, &instance, snapshot))
+                .then(self.put_wanted_snapshot(context, &instance, snapshot))
                 .when(Compare::absent(records::task_key(&task)))
                 .then(records::put_instance(&instance))
                 .then(records::put_task(&task))
