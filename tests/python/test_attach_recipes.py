@@ -1,0 +1,40 @@
+"""The recipes of the guide to existing clusters work as written."""
+
+import shlex
+
+import pytest
+from support.command import cetcd
+from support.source import HOSTS, Source, another_machine
+from test_attach import served
+from test_migrate_deployments import K3s, jwt_flag
+from test_other_sdks import prepared
+from test_readme import commands
+
+DEPLOYMENTS = ["kubeadm", "k3s", "bitnami", "patroni"]
+
+
+@pytest.mark.timeout(300)
+@pytest.mark.parametrize("deployment", DEPLOYMENTS)
+@pytest.mark.variant
+def test_recipe_attaches_and_starts_a_migration(deployment, tmp_path, version):
+    lines = [line for line in commands("docs/guides/existing-clusters.md") if line.startswith("cetcd ")]
+    recipes = dict(zip(DEPLOYMENTS, zip(lines[::2], lines[1::2], strict=True), strict=True))
+    with another_machine(prepared("ip")) as prefix:
+        if deployment == "k3s":
+            source, folder = K3s(tmp_path, version, HOSTS[:1], prefix), tmp_path
+            for ending in ("crt", "key"):
+                (folder / f"client.{ending}").symlink_to(source.pki.folder / f"healthcheck-client.{ending}")
+        else:
+            flags = [jwt_flag(tmp_path / "jwt.pem")] if deployment == "bitnami" else []
+            source = Source(tmp_path, version, HOSTS[:1], prefix=prefix, tls=deployment == "kubeadm", flags=flags)
+            folder = tmp_path / "pki/etcd"
+        values = {"URLS": source.urls[0], "IP": "10.0.0.5", "POD_CIDR": "10.0.0.0/24"}
+        with source, served() as server:
+            if deployment == "bitnami":
+                source.enable_auth("backup", "first")
+            before = source.state()
+            for line in recipes[deployment]:
+                words = [values.get(word, word).replace("$T", str(folder)) for word in shlex.split(line)[1:]]
+                cetcd(server, *words, stdin="password-of-root\n")
+            cetcd(server, "migrate", "abort", "prod")
+            assert source.state() == before
