@@ -65,6 +65,16 @@ def test_import_says_that_v2_keys_are_left_out(own_server, place, tmp_path):
     assert ("V2DataLeftOut" in warnings(imported(own_server, tmp_path / "node-0"))) == (place != "deleted")
 
 
+@pytest.mark.variant
+def test_finish_is_refused_for_hidden_v2_keys(tmp_path):
+    with v2_source(tmp_path) as source, served() as server:
+        v2(source, "PUT", "_coreos.com/fleet?value=a")
+        attach(server, source)
+        cetcd(server, "migrate", "start", "prod", *peer_flags(source, None), "--size=1")
+        assert "--discard-v2-data" in cetcd(server, "migrate", "finish", "prod", code=3)
+        cetcd(server, "migrate", "abort", "prod")
+
+
 @pytest.mark.parametrize("serves_v2", [True, False])
 @pytest.mark.variant
 def test_finish_and_upgrade_need_consent(serves_v2, tmp_path):

@@ -20,6 +20,8 @@ pub enum V2Data {
     Absent,
     /// It has some.
     Present,
+    /// It has some that the v2 API does not list: users, roles, or top-level names that begin with `_`.
+    Hidden,
     /// Some keys have a TTL. Until they expire, the leader writes log entries that crash etcd 3.6.
     Expiring,
 }

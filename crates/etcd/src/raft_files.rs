@@ -108,9 +108,14 @@ impl RaftFiles {
     /// Whether the v2 store has keys, directories, users or roles. A top-level key that has expired since the last Raft
     /// snapshot still counts.
     pub fn has_v2_data(&self) -> bool {
+        self.v2_paths().next().is_some()
+    }
+
+    fn v2_paths(&self) -> impl Iterator<Item = &String> {
         let (since, stored) = &self.snapshot;
-        let is_deleted = |path: &String| self.paths.get(path).is_some_and(|(index, exists)| index > since && !exists);
-        !stored.iter().all(is_deleted) || self.paths.values().any(|(index, exists)| index > since && *exists)
+        let is_unchanged = move |path: &&String| self.paths.get(*path).is_none_or(|(index, _)| index <= since);
+        let written = self.paths.iter().filter(move |(_, (index, exists))| index > since && *exists);
+        stored.iter().filter(is_unchanged).chain(written.map(|(path, _)| path))
     }
 }
 
@@ -144,8 +149,10 @@ pub fn v2_data(data: &Path) -> io::Result<V2Data> {
         }
     }
     let since_sync = (UNIX_EPOCH + Duration::from_nanos(found.last_sync_nanos)).elapsed().unwrap_or_default();
+    let is_hidden = found.v2_paths().any(|path| path.starts_with("/1/_") || !path.starts_with("/1/"));
     Ok(match (found.has_v2_data(), since_sync < SYNC_WITHIN) {
         (false, _) => V2Data::Absent,
+        (true, false) if is_hidden => V2Data::Hidden,
         (true, false) => V2Data::Present,
         (true, true) => V2Data::Expiring,
     })

@@ -37,7 +37,7 @@ impl V2Check {
             return (!serving.is_empty() && serving.len() == status.members.len()).then_some(V2Data::Absent);
         };
         let subject = Some((status.cluster_id, stage, serving.len()));
-        let is_final = stage == Stage::Finished && matches!(self.result, Some(V2Data::Absent | V2Data::Present));
+        let is_final = stage == Stage::Finished && self.result.is_some_and(|data| data != V2Data::Expiring);
         if subject != self.subject || (!is_final && is_over(self.at, CHECK_EVERY, now)) {
             let read = world.members.v2_data(&instance.id, member.ordinal).await;
             let read =

@@ -11,14 +11,18 @@ use futures::future::join_all;
 use crate::{Context, Service};
 
 impl Service {
-    /// Asks the attached cluster. If its v2 API does not respond, the last recorded check counts.
+    /// Asks the attached cluster. The last recorded check counts if the v2 API does not respond or may not list the data.
     async fn has_v2_data(&self, instance: &Instance) -> bool {
+        let recorded = self.view.status(&instance.id).and_then(|status| status.v2_data);
+        if matches!(recorded, Some(V2Data::Hidden | V2Data::Expiring)) {
+            return true;
+        }
         let urls = instance.spec.attachment().map(|attachment| attachment.endpoints.as_slice()).unwrap_or_default();
         let cluster = self.clusters.targets.external(instance).await;
         let targets = cluster.map(|cluster| cluster.targets(urls)).unwrap_or_default();
         let responses = join_all(targets.iter().map(|target| self.clusters.reader.v2_data(target))).await;
         let is_present = responses.into_iter().flatten().map(|data| data != V2Data::Absent).max();
-        is_present.unwrap_or_else(|| self.view.status(&instance.id).is_some_and(|status| status.has_v2_data()))
+        is_present.unwrap_or(recorded == Some(V2Data::Present))
     }
 
     /// The preflight's warning.
@@ -39,8 +43,8 @@ impl Service {
         }
         Err(Error::new(
             Code::OperationDenied,
-            "The source has v2 data, which nobody can read after the finish. Move its clients to the v3 API and delete the v2 keys, or accept their loss with `--discard-v2-data` (DiscardV2Data).",
-            "源集群中有 v2 数据，迁移完成后将无法读取。请将相关客户端切换到 v3 API 并删除 v2 键，或使用 `--discard-v2-data`（DiscardV2Data）接受这些数据的丢失。",
+            "The source has v2 data, which nobody can read after the finish. Move its clients to the v3 API and delete the v2 keys, or accept their loss with `--discard-v2-data` (DiscardV2Data). v2 users and hidden keys, which begin with `_`, count too. A deletion can take a minute to be noticed.",
+            "源集群中有 v2 数据，迁移完成后将无法读取。请将相关客户端切换到 v3 API 并删除 v2 键，或使用 `--discard-v2-data`（DiscardV2Data）接受这些数据的丢失。v2 用户和以 `_` 开头的隐藏键也计算在内。删除操作最多需要一分钟才会被察觉。",
         ))
     }
 
