@@ -197,10 +197,10 @@ pub(super) fn warnings(summary: &Summary, spec: &Spec, language: Language) -> Ve
         warn(
             "WalAhead",
             &format!(
-                "The WAL is {entries} entries ahead of the database, and their writes were not imported. To keep them, run `{start}` on a copy of the data directory, and import a snapshot of that etcd instead."
+                "The WAL is {entries} entries ahead of the database, and their writes were not imported. To keep them, run `{start}` on a copy of the data directory, and import a snapshot of that etcd instead. If the source had only one member, leave out `--force-new-cluster`, which can drop the very last writes."
             ),
             &format!(
-                "WAL 比数据库多 {entries} 个条目，其中的写入未被导入。若要保留它们，请对数据目录的副本运行 `{start}`，并改为导入该 etcd 的快照。"
+                "WAL 比数据库多 {entries} 个条目，其中的写入未被导入。若要保留它们，请对数据目录的副本运行 `{start}`，并改为导入该 etcd 的快照。若源集群只有一个成员，请去掉 `--force-new-cluster`，因为它可能丢弃最后几次写入。"
             ),
         );
     }
