@@ -346,7 +346,11 @@ impl Audit {
         if !instance.spec.requests.deleting && !is_released {
             found.push(format!("{id} is forgotten although nobody deleted it"));
         }
-        if host.has(id) && !is_released && instance.spec.hosting.is_hosted() {
+        let must_remain = is_released || instance.spec.requests.releasing || !instance.spec.hosting.is_hosted();
+        if must_remain && !host.of(id).any(|(_, member)| member.has_data()) {
+            found.push(format!("{id} was released or detached, and its owner has no data left"));
+        }
+        if host.has(id) && !must_remain {
             found.push(format!("{id} is forgotten while something of it is left on the machine"));
         }
         if self.status.contains_key(id) || self.others.values().any(|owner| owner == id) {

@@ -268,7 +268,10 @@ impl Members for SimMembers {
 
     async fn release(&self, instance: &InstanceId) -> Result<(), Error> {
         let apply = |state: &mut State| {
-            state.host.released.insert(instance.clone());
+            let is_requested = state.audit.instances.get(instance).is_some_and(|known| known.spec.requests.releasing);
+            if state.host.released.insert(instance.clone()) && !is_requested {
+                state.host.violations.push(format!("{instance} is released although nobody asked for it"));
+            }
             Ok(())
         };
         self.0.effect(format!("hand over {instance}"), apply, |_| refused(format!("hand over {instance}"))).await
