@@ -5,7 +5,7 @@ import shutil
 import pytest
 from support.clients import Sdk
 from support.command import cetcd, output_of
-from support.members import problems
+from support.members import health, problems
 from support.migration import peer_flags
 from support.server import free_port
 from support.waiting import until
@@ -15,6 +15,19 @@ from test_backups import backups, one, taken
 from test_migrate import attach
 
 pytestmark = pytest.mark.timeout(300)
+
+
+def roll_back(source, copy):
+    kill_all(source)
+    shutil.rmtree(source.folder / "node-0")
+    copy.rename(source.folder / "node-0")
+    start_all(source)
+
+
+def first_of_short_policy(api, instance):
+    settings = {"BackupInterval": 60, "MaxBackupCount": 1}
+    api.call("CreateEtcdSnapshotPolicy", {"InstanceId": instance, "SnapshotPolicyName": "often", "BackupSettings": settings})
+    return until("a snapshot is taken", lambda: backups(api, instance, policy="often", state="done"), 90, 1)[0]
 
 
 def test_attach_and_migrate_start_take_a_snapshot(tmp_path, version):
@@ -56,10 +69,7 @@ def test_loss_is_noticed_after_the_revision_has_caught_up(tmp_path, version, los
         taken(api, instance, "good")
         server.kill()
         if loss == "rolled-back":
-            kill_all(source)
-            shutil.rmtree(tmp_path / "node-0")
-            (tmp_path / "old").rename(tmp_path / "node-0")
-            start_all(source)
+            roll_back(source, tmp_path / "old")
         else:
             rebuild(source, tmp_path / "old.db" if loss == "restored" else None)
         put(source, "first" if loss == "wiped" else "new")
@@ -73,22 +83,52 @@ def test_loss_is_noticed_after_the_revision_has_caught_up(tmp_path, version, los
 
 
 @pytest.mark.variant
+def test_loss_without_evidence_is_reported_and_its_snapshot_kept(tmp_path, version):
+    with local_source(tmp_path, version) as source, served() as server:
+        for number in range(17):
+            put(source, f"early/{number}")
+        shutil.copytree(tmp_path / "node-0", tmp_path / "old")
+        put(source, "lost")
+        api, instance = Sdk(server), attach(server, source)
+        good = first_of_short_policy(api, instance)
+        server.kill()
+        roll_back(source, tmp_path / "old")
+        put(source, "new", 4)
+        for _ in range(6):
+            source.etcdctl("lease", "grant", "600")
+        source.etcdctl("compaction", "22")
+        server.start()
+        until("the doubt is reported", lambda: "HistoryConfirmed" in problems(api, instance))
+        kept = health(api, instance)["HistoryConfirmed"]["Reason"].split("are kept: ")[1].split(", ")
+        later = until("a backup", lambda: [each for each in backups(api, instance, policy="often") if each["Revision"] == 22], 90, 1)
+        assert "lost" in cetcd(server, "snapshot", "diff", "prod", kept[0], later[0]["Name"])
+        until("retention continues", lambda: not one(api, instance, later[0]["Name"]), 150, 1)
+        assert {one(api, instance, name)["Revision"] for name in kept} == {good["Revision"]}
+        for name in kept:
+            cetcd(server, "snapshot", "delete", "prod", name)
+        until("the condition passes", lambda: "HistoryConfirmed" not in problems(api, instance))
+
+
+@pytest.mark.variant
 def test_ordinary_changes_are_no_loss_and_retention_continues(tmp_path, version):
     with local_source(tmp_path, version) as source, served() as server:
         api, instance = Sdk(server), attach(server, source)
         put(source, "deleted")
         put(source, "rewritten")
-        settings = {"BackupInterval": 60, "MaxBackupCount": 1}
-        api.call("CreateEtcdSnapshotPolicy", {"InstanceId": instance, "SnapshotPolicyName": "often", "BackupSettings": settings})
-        (first,) = until("a snapshot is taken", lambda: backups(api, instance, policy="often", state="done"), 90, 1)
+        first = first_of_short_policy(api, instance)
         server.kill()
         for command in ("del deleted", "put rewritten again", "compaction 5", "defrag"):
             source.etcdctl(*command.split())
-        kill_all(source)
-        start_all(source)
         server.start()
+        taken(api, instance, "compacted")
         until("retention continues", lambda: not one(api, instance, first["Name"]), 150, 1)
-        assert "HistoryKept" not in problems(api, instance)
+        server.kill()
+        kill_all(source)
+        server.start()
+        until("the outage is reported", lambda: "ClusterAccessible" in problems(api, instance))
+        start_all(source)
+        until("the cluster serves", lambda: (quorum := health(api, instance).get("Quorum")) and quorum["Holds"])
+        assert not {"HistoryKept", "HistoryConfirmed"} & set(problems(api, instance))
 
 
 @pytest.mark.variant

@@ -151,8 +151,9 @@ fn warn_about_endpoints(failed: Option<&[String]>) {
 /// Warns if the newest snapshot may be from after a loss. The instance may be gone, or a policy may refuse the lookup.
 pub fn warn_about_lost_history(client: &Client, id: &str) {
     let Ok(health) = client.call(&DescribeEtcdHealthRequest { instance_id: id.into() }) else { return };
-    if let Some(loss) = health.conditions.iter().flatten().find(|one| one.kind == "HistoryKept" && !one.holds) {
-        inform!("warning: that snapshot may lack the data that the cluster has lost: {}", one_line(&loss.reason));
+    let failing = health.conditions.iter().flatten().filter(|one| !one.holds);
+    for loss in failing.filter(|one| matches!(one.kind.as_str(), "HistoryKept" | "HistoryConfirmed")) {
+        inform!("warning: that snapshot may lack the data of earlier ones: {}", one_line(&loss.reason));
     }
 }
 

@@ -182,7 +182,11 @@ impl ClusterReader for ClusterClient {
     }
 
     async fn history(&self, target: &Target, cluster_id: u64, revisions: &[i64]) -> Result<Option<Reading>> {
-        self.at(target, |member| async move { Box::pin(member.history(cluster_id, revisions)).await }).await.map(Some)
+        let reading =
+            self.at(target, |member| async move { Box::pin(member.history(cluster_id, revisions)).await }).await?;
+        // Read last, so that a restart during the reading shows.
+        let metrics = crate::external_metrics::read(self, target, &[]).await.unwrap_or_default();
+        Ok(Some(Reading { process: crate::fingerprint::process(&metrics), ..reading }))
     }
 
     async fn check_peer(&self, target: &Target) -> Result<()> {

@@ -50,6 +50,8 @@ pub struct ExternalReconciler {
     history: History,
     /// When the history was last compared, and whether that succeeded. `None` after an outage.
     compared: Option<(jiff::Timestamp, bool)>,
+    /// The last observation at which the cluster served.
+    served_at: Option<jiff::Timestamp>,
     events: UnrecordedEvents,
     failure: Failure,
     hold: SnapshotHold,
@@ -76,6 +78,7 @@ impl ExternalReconciler {
             view,
             history: History::default(),
             compared: None,
+            served_at: None,
             surveyor: Surveyor::default(),
             events: UnrecordedEvents::default(),
             failure: Failure::default(),
@@ -164,6 +167,7 @@ impl ExternalReconciler {
         self.compare_history(&instance.value, &snapshots, &serving).await;
         status.history.update(&self.history, now);
         status.report_history(self.history.loss(), now);
+        status.report_unconfirmed(&snapshots, now);
 
         let lacks_v2 = external.version().is_some_and(|version| version.at_least(3, 6));
         status.report_v2_data(if lacks_v2 { Some(V2Data::Absent) } else { survey.details.v2_data }, now);

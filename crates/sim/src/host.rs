@@ -76,6 +76,8 @@ pub(crate) struct Host {
     pub rebuilt: Option<crate::migration::rebuilt::Rebuilt>,
     /// The last write that an attached cluster kept when it was wiped or rolled back.
     pub rewound_to: Option<i64>,
+    /// The revision at which that cluster was compacted.
+    pub compacted_to: i64,
     /// The instances whose members are marked as released.
     pub released: BTreeSet<InstanceId>,
     pub violations: Vec<String>,

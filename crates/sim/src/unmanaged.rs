@@ -56,8 +56,9 @@ impl Host {
     /// The writes at `revisions` and at the current revision. Those after a rewind have another value.
     pub fn reading(&self, id: &InstanceId, revisions: &[i64]) -> Reading {
         let revision = self.clusters[id].acknowledged.cast_signed();
-        let write = |at: i64| Write::new(b"key", &[self.rewound_to.is_some_and(|kept| at > kept).into()], at);
-        let writes = revisions.iter().copied().chain([revision]).map(write).collect();
+        let write = |at: i64| Write::new(b"key", &[self.rewound_to.is_some_and(|kept| at > kept).into()], at, 1);
+        let writes =
+            revisions.iter().copied().filter(|at| *at >= self.compacted_to).chain([revision]).map(write).collect();
         Reading { revision, writes, ..Reading::default() }
     }
 }
@@ -124,12 +125,18 @@ fn lose_history(seed: u64, catches_up: bool) -> Result<(), String> {
     let (backed_up, compared) = (newest(&state, &earlier), state.audit.status[&id].history.compared_revision());
     let kept = if state.rng.chance(500) { 0 } else { state.rng.below(compared.cast_unsigned().max(1)) };
     let revision = if catches_up { state.host.clusters[&id].acknowledged + 1000 } else { kept };
+    // A compaction then leaves no evidence. The control plane is down until it is over.
+    let is_hidden = catches_up && state.rng.chance(500);
+    state.host.compacted_to = if is_hidden { revision.cast_signed() } else { 0 };
     state.host.rewound_to = Some(kept.cast_signed());
     state.host.clusters.entry(id.clone()).and_modify(|cluster| cluster.acknowledged = revision);
     for data in state.host.of_mut(&id).filter_map(|(_, member)| member.data.as_mut()) {
         data.index = revision;
     }
     drop(state);
+    if is_hidden {
+        scenario.schedule.crash();
+    }
 
     let check = |state: &State, id: &InstanceId| {
         if newest(state, &earlier) < backed_up {
@@ -140,7 +147,13 @@ fn lose_history(seed: u64, catches_up: bool) -> Result<(), String> {
     scenario.through_a_storm("the loss is reported and backups continue", |state, id| {
         check(state, id)?;
         let is_later = |snapshot: &&Snapshot| snapshot.is_verified() && !earlier.contains(&snapshot.object);
-        Ok(state.audit.status[id].has_lost_history() && state.audit.snapshots.values().filter(is_later).count() >= 2)
+        let status = &state.audit.status[id];
+        if is_hidden && !status.has_lost_history() {
+            let is_collected =
+                |one: &Snapshot| one.deleting && one.contents.is_some() && !earlier.contains(&one.object);
+            return Ok(!status.history.unconfirmed.is_empty() && state.audit.snapshots.values().any(is_collected));
+        }
+        Ok(status.has_lost_history() && state.audit.snapshots.values().filter(is_later).count() >= 2)
     })?;
     scenario.schedule.crash();
     block_on(scenario.sim.client().delete(&id)).map_err(|error| error.to_string())?;

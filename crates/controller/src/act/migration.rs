@@ -103,7 +103,7 @@ fn at_stage(subject: &Subject<'_>, stage: Stage) -> Status {
 async fn separate(world: &World, subject: &Subject<'_>) -> Result<()> {
     let id = &subject.instance.value.id;
     let mut status = at_stage(subject, Stage::Separating);
-    status.history = History::default();
+    status.history = History::ended(&status.history);
     status.report_history(Reason::default(), world.clock.now());
     let txn = recording(world, subject, &status, |all| {
         if let Some(source) = &mut all.source {

@@ -185,6 +185,7 @@ impl BackupController {
             ready,
             hibernating: seen.status.hibernation.is_some(),
             holds_retention: instance.is_some_and(|known| holds_retention(&known.value, &seen.status, &snapshots)),
+            unconfirmed: &seen.status.history.unconfirmed,
             policies: &policies,
             snapshots: &snapshots,
             before_change,

@@ -8,6 +8,8 @@ use super::ExternalReconciler;
 
 /// Each comparison makes etcd count all keys.
 const COMPARE_EVERY: SignedDuration = SignedDuration::from_secs(60);
+/// A longer pause between two observations counts as an outage.
+const LONGEST_PAUSE: SignedDuration = SignedDuration::from_secs(45);
 
 impl ExternalReconciler {
     /// Compares after a start, an outage or a snapshot, and regularly while the cluster is written to.
@@ -17,6 +19,10 @@ impl ExternalReconciler {
             return;
         };
         let (now, history) = (self.world.now(), &mut self.history);
+        if self.served_at.replace(now).is_none_or(|at| is_over(at, LONGEST_PAUSE, now)) {
+            self.compared = None;
+        }
+        let was_watched = self.compared.is_some_and(|(_, succeeded)| succeeded);
         let is_due = self.compared.is_none_or(|(at, succeeded)| {
             let (is_old, known) = (is_over(at, COMPARE_EVERY, now), history.compared_revision());
             let is_urgent = history.awaits_comparison(instance, snapshots) || history.highest / 2 >= known;
@@ -29,7 +35,7 @@ impl ExternalReconciler {
         let read = self.world.clusters().reader.history(target, attachment.cluster_id, &revisions).await;
         self.compared = Some((now, matches!(read, Ok(Some(_)))));
         match read {
-            Ok(Some(reading)) => history.compare(&reading, instance, snapshots),
+            Ok(Some(reading)) => history.compare(&reading, was_watched, instance, snapshots),
             Ok(None) => {}
             Err(error) => {
                 tracing::warn!(instance = %self.id, %error, "cannot compare the cluster with its snapshots; retention waits")

@@ -27,6 +27,8 @@ pub struct Observation<'a> {
     pub hibernating: bool,
     /// Whether retention is suspended, because older snapshots have data that the cluster has lost.
     pub holds_retention: bool,
+    /// The objects of the snapshots that retention keeps, because the cluster may have lost their data.
+    pub unconfirmed: &'a [String],
     /// Its policies.
     pub policies: &'a [Policy],
     /// Its snapshots.
@@ -159,7 +161,8 @@ fn collect(observation: &Observation<'_>, now: Timestamp) -> Option<Next> {
     if observation.holds_retention {
         return None;
     }
-    let surplus = retention::surplus(observation.policies, observation.snapshots);
+    let mut surplus = retention::surplus(observation.policies, observation.snapshots);
+    surplus.retain(|snapshot| !observation.unconfirmed.contains(&snapshot.object));
     let oldest = surplus.into_iter().find(|snapshot| snapshot.removable_at(now).is_none())?;
     Some(Next::Collect { name: oldest.name.clone() })
 }

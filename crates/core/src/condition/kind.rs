@@ -336,6 +336,13 @@ conditions! {
         advice: "Run `cetcd upgrade ID` to move to the newest version that the instance can upgrade to. Before an upgrade from 3.5 to 3.6, etcd recommends 3.5.32 or later. To apply patch releases automatically, run `cetcd settings ID --auto-upgrade patch`."
             / "执行 `cetcd upgrade ID` 可升级到可用的最新版本；`cetcd settings ID --auto-upgrade patch` 可让实例自动升级补丁版本。从 3.5 升级到 3.6 之前，etcd 建议先升级到 3.5.32 或更高版本。",
     }
+    /// An attached cluster is known to continue the history of its snapshots.
+    HistoryConfirmed {
+        Warning, alert: "EtcdHistoryUnconfirmed", next: "cetcd snapshot list ID",
+        trouble: "the attached cluster may have lost data" / "已接入的集群可能丢失了数据",
+        advice: "Compare the named snapshots with a new one, using `cetcd snapshot diff ID OLD NEW`. If keys were lost, run `cetcd snapshot restore ID OLD --new NAME`. Otherwise clear this condition by deleting them with `cetcd snapshot delete ID OLD`. Retention continues for all other snapshots."
+            / "请用 `cetcd snapshot diff ID OLD NEW` 将所列快照与新快照比较。若有键丢失，请执行 `cetcd snapshot restore ID OLD --new NAME`；否则用 `cetcd snapshot delete ID OLD` 删除它们，即可解除该状况。其他快照仍按保留规则处理。",
+    }
     /// The cluster has no data in etcd's v2 store.
     V2DataAbsent {
         Warning, alert: "EtcdV2DataPresent", next: "cetcd status ID",

@@ -1,6 +1,8 @@
 //! Whether an attached cluster still has the writes that it had. A wiped or restored cluster keeps its ID, so only its
 //! revision or its fingerprint shows the loss. See `docs/design/external-clusters.md#a-revision-that-falls`.
 
+use std::collections::BTreeMap;
+
 use jiff::{SignedDuration, Timestamp};
 use serde::{Deserialize, Serialize};
 
@@ -15,6 +17,8 @@ use crate::{
 
 /// How often a rising revision is stored. A busy cluster would otherwise rewrite the status at every observation.
 const STORE_EVERY: SignedDuration = SignedDuration::from_secs(60);
+/// The limit for the snapshots that a condition names.
+const NAMED_SNAPSHOTS: usize = 10;
 
 /// The revisions that an attached cluster has reached.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
@@ -27,6 +31,9 @@ pub struct History {
     /// Whether the source of a migration has stopped matching the hosted voters, and the owner has not accepted that.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub diverged: bool,
+    /// The objects of the snapshots that the cluster could not be shown to continue. Retention keeps them.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub unconfirmed: Vec<String>,
     stored_at: Option<Timestamp>,
     /// The value of `Requests::rebuilds_accepted` that this history began with.
     accepted: u64,
@@ -67,11 +74,22 @@ impl History {
         }
         let last = if last.accepted == accepted { last } else { self };
         let backed_up = self.own(instance, snapshots).into_iter().map(|(revision, _)| revision);
+        let existing = snapshots.iter().filter(|one| !one.deleting).map(|one| &one.object);
+        let unconfirmed = existing.filter(|one| self.unconfirmed.contains(one) || last.unconfirmed.contains(one));
+        let mut unconfirmed: Vec<String> = unconfirmed.cloned().collect();
+        unconfirmed.sort();
         Self {
+            unconfirmed,
             highest: backed_up.fold(self.highest.max(last.highest), i64::max),
             fall: self.fall.as_ref().or(last.fall.as_ref()).cloned(),
             ..self.clone()
         }
+    }
+
+    /// The part that outlasts the finish of a migration.
+    #[must_use]
+    pub fn ended(&self) -> Self {
+        Self { unconfirmed: self.unconfirmed.clone(), ..Self::default() }
     }
 
     /// Adds a revision that was read after everything that `highest` includes.
@@ -101,8 +119,8 @@ impl History {
         self.to_compare(instance, snapshots).iter().map(|fingerprint| fingerprint.revision).collect()
     }
 
-    /// Adds a reading that was made after all of `snapshots`.
-    pub fn compare(&mut self, reading: &Reading, instance: &Instance, snapshots: &[&Snapshot]) {
+    /// Adds a reading that was made after all of `snapshots`. See [`Reading::continues`] for `was_watched`.
+    pub fn compare(&mut self, reading: &Reading, was_watched: bool, instance: &Instance, snapshots: &[&Snapshot]) {
         let lost = self.to_compare(instance, snapshots).into_iter().filter(|earlier| reading.contradicts(earlier));
         let own = self.own(instance, snapshots).into_iter().map(|(_, snapshot)| snapshot);
         if let Some(from) = lost.map(|earlier| earlier.revision).max() {
@@ -112,9 +130,28 @@ impl History {
             let last = own.filter(is_older).filter(|one| one.is_good()).max_by_key(|one| one.taken_at());
             self.fall = Some(Fall { from, to: reading.revision, snapshot: last.map(|one| one.name.clone()) });
         } else {
-            self.compared_snapshot = own.map(Snapshot::taken_at).max();
+            let own: Vec<&Snapshot> = own.collect();
+            self.keep_unconfirmed(&own, |earlier| !reading.continues(earlier, was_watched));
+            self.compared_snapshot = own.iter().map(|one| one.taken_at()).max();
             self.fingerprint = Some(Box::new(reading.fingerprint()));
         }
+    }
+
+    /// Keeps the last snapshots from before a fingerprint that is in doubt, and one for each revision in doubt since then.
+    fn keep_unconfirmed(&mut self, own: &[&Snapshot], is_in_doubt: impl Fn(&Fingerprint) -> bool) {
+        let has_gap = self.fingerprint.as_deref().is_some_and(&is_in_doubt);
+        let (new, old): (Vec<&Snapshot>, Vec<&Snapshot>) = own.iter().copied().partition(|one| self.is_new(one));
+        let last = |is_fit: fn(&Snapshot) -> bool| {
+            old.iter().copied().filter(|one| has_gap && is_fit(one)).max_by_key(|one| one.taken_at())
+        };
+        let new = new.into_iter().filter(|one| one.fingerprint.as_deref().map_or(has_gap, &is_in_doubt));
+        let new: BTreeMap<_, _> =
+            new.map(|one| ((one.contents.as_ref().map(|all| all.revision), one.is_good()), one)).collect();
+        // The newest one may be missing for now, or fail its restore test later.
+        let old = [last(Snapshot::is_stored), last(Snapshot::is_good), last(Snapshot::is_verified)];
+        self.unconfirmed.extend(old.into_iter().flatten().chain(new.into_values()).map(|one| one.object.clone()));
+        self.unconfirmed.sort();
+        self.unconfirmed.dedup();
     }
 
     /// The revision counts too, because the clock may have been set back.
@@ -141,6 +178,7 @@ impl History {
         if was_compared
             || seen.accepted != self.accepted
             || seen.fall != self.fall
+            || seen.unconfirmed != self.unconfirmed
             || (is_due && seen.highest > self.highest)
         {
             *self = Self { stored_at: Some(now), ..seen.clone() };
@@ -171,6 +209,22 @@ impl Status {
     /// Whether the attached cluster has lost writes, and its owner has not accepted that.
     pub fn has_lost_history(&self) -> bool {
         self.conditions.iter().any(|condition| condition.kind == ConditionKind::HistoryKept && !condition.holds)
+    }
+
+    /// Sets `HistoryConfirmed`, which is listed only after its first failure.
+    pub fn report_unconfirmed(&mut self, snapshots: &[&Snapshot], now: Timestamp) {
+        let kept = snapshots.iter().filter(|one| self.history.unconfirmed.contains(&one.object)).take(NAMED_SNAPSHOTS);
+        let names = kept.map(|one| one.name.as_str()).collect::<Vec<_>>().join(", ");
+        let (kind, holds) = (ConditionKind::HistoryConfirmed, names.is_empty());
+        if !holds || self.conditions.iter().any(|condition| condition.kind == kind) {
+            condition::set(
+                &mut self.conditions,
+                kind,
+                holds,
+                (!holds).then_some(Fact::HistoryUnconfirmed { names }),
+                now,
+            );
+        }
     }
 
     /// Sets `HistoryKept`, which is listed only after its first failure.
@@ -248,12 +302,24 @@ mod tests {
         let reading = |revision, lead| Reading { revision, index_lead: Some((lead, lead)), ..Reading::default() };
         for (lead, is_lost) in [(5, false), (4, true)] {
             let mut status = Status::default();
-            status.history.compare(&reading(7, 5), &instance, &[&all[0]]);
+            status.history.compare(&reading(7, 5), true, &instance, &[&all[0]]);
             assert!(!holds_retention(&instance, &status, &all[..1]) && holds_retention(&instance, &status, &all));
-            status.history.compare(&reading(9, lead), &instance, &[&all[0], &all[1]]);
+            status.history.compare(&reading(9, lead), true, &instance, &[&all[0], &all[1]]);
             assert_eq!(holds_retention(&instance, &status, &all), is_lost);
             assert_eq!(status.history.fall.and_then(|fall| fall.snapshot), is_lost.then(|| all[0].name.clone()));
         }
+    }
+
+    #[test]
+    fn last_snapshot_before_a_gap_is_kept_until_deleted() {
+        let instance = attached();
+        let [first, last] = [100, 200].map(|second| Snapshot { object: second.to_string(), ..taken("p", second) });
+        let mut history = History::default();
+        for (revision, was_watched, kept) in [(7, false, ""), (8, true, ""), (9, false, "200"), (10, true, "200")] {
+            history.compare(&Reading { revision, ..Reading::default() }, was_watched, &instance, &[&first, &last]);
+            assert_eq!(history.ended().unconfirmed.concat(), kept);
+        }
+        assert!(history.resumed(&history, &instance, &[&first], at(300)).unconfirmed.is_empty());
     }
 
     #[test]

@@ -614,6 +614,9 @@ facts! {
     HistoryReplaced { revision: i64 }
         "the cluster no longer has the history that it had at revision {revision}, so it was wiped or restored"
         / "集群已不再具有版本号 {revision} 时的历史，说明它被清空或恢复过",
+    HistoryUnconfirmed { names: String }
+        "the cluster was compacted during a restart or a gap in monitoring, so a wipe or a restore cannot be ruled out. These snapshots are kept: {names}"
+        / "集群在重启或监控中断期间被压缩过，因此无法排除它被清空或恢复过。以下快照会被保留：{names}",
     HasV2Data "etcd's snapshots do not contain the keys of the v2 API" / "etcd 的快照不包含 v2 API 的键",
     ImportDiscarded { error: String }
         "etcd cannot use the imported file: {error}. The new instance and its snapshot are deleted. Import another copy, preferably from `etcdctl snapshot save`"

@@ -29,6 +29,7 @@ fn plan(policies: &[Policy], snapshots: &[Snapshot], now: i64) -> Next {
             snapshots,
             before_change: CHANGE,
             holds_retention: false,
+            unconfirmed: &[],
         },
         at(now),
     )
@@ -135,6 +136,7 @@ fn nothing_is_begun_for_what_cannot_be_asked_but_what_was_deleted_goes() {
             snapshots: all,
             before_change: CHANGE,
             holds_retention: false,
+            unconfirmed: &[],
         };
         next(&observation, at(5000))
     };
@@ -290,6 +292,7 @@ fn hibernation_takes_no_snapshot_and_keeps_the_stored_ones() {
             snapshots,
             before_change: CHANGE,
             holds_retention: false,
+            unconfirmed: &[],
         };
         next(&observation, at(1_000_000_000))
     };
@@ -314,10 +317,13 @@ fn held_retention_collects_nothing() {
             ready: true,
             hibernating: false,
             holds_retention,
+            unconfirmed: &[],
             policies: &policies,
             snapshots: &snapshots,
             before_change: CHANGE,
         };
         assert_eq!(collect(&observation, at(300)).is_none(), holds_retention);
+        let unconfirmed = std::slice::from_ref(&snapshots[0].object);
+        assert_eq!(collect(&Observation { unconfirmed, ..observation }, at(300)), None);
     }
 }
