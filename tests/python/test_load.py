@@ -38,10 +38,12 @@ def test_each_heavy_client_is_first_among_twenty_quiet_ones(own_server, version,
         assert {(address, 1) for address in addresses} <= {(client["Address"], client["Connections"]) for client in clients}
         assert READER in cetcd(own_server, "top", instance, "--clients")
 
-    prefixes = top("--keys")["Prefixes"]
+    prefixes = top("--keys", "--since", "1h")["Prefixes"]
     assert (prefixes[0], len(prefixes)) == ({"Name": "/app/hot/", "Puts": 100, "Deletes": 0, "Bytes": 100 * 20_010}, 21)
     # The endpoint remembers closed connections.
     table = output_of(own_server, "slow", instance)
     assert READER in table
     assert "Fast reads are not visible" in table
+    # A socket file would break copies of the data directory.
+    assert not [path for path in own_server.data_dir.rglob("*") if path.is_socket()]
     assert READER not in own_server.get("/metrics")[1]

@@ -1,14 +1,13 @@
 //! Counts traffic by source address, and remembers which client each connection to a member belongs to.
 //!
 //! A report can have thousands of rows and is rarely wanted, so it is served on a Unix socket and not written to a file.
+//! The socket is abstract, because a socket file would break copies of the data directory and limit the length of its path.
 
 use std::{
     collections::{HashMap, VecDeque},
-    fs::{self, File},
+    hash::{BuildHasher, RandomState},
     io,
     net::{IpAddr, SocketAddr},
-    os::fd::AsRawFd,
-    path::Path,
     sync::{
         Arc, Mutex, MutexGuard, PoisonError,
         atomic::{AtomicU64, Ordering},
@@ -200,25 +199,25 @@ fn unix_milliseconds() -> u64 {
     u64::try_from(SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_millis()).unwrap_or(u64::MAX)
 }
 
-/// A socket's path is limited to 107 bytes, so the directory is named by its descriptor.
-fn socket_in(dir: &File) -> String {
-    format!("/proc/self/fd/{}/clients.sock", dir.as_raw_fd())
+/// Returns the socket and its name. The name is random, so that no other user can take it first.
+pub(crate) fn listen() -> io::Result<(UnixListener, String)> {
+    let name = format!("cetcd-clients-{:016x}", RandomState::new().hash_one(std::process::id()));
+    Ok((UnixListener::bind(format!("\0{name}"))?, name))
 }
 
-/// The caller holds the directory's lock.
-pub(crate) fn listen(dir: &Path) -> io::Result<UnixListener> {
-    let dir = File::open(dir)?;
-    // If a leftover socket cannot be removed, binding reports it.
-    let _ = fs::remove_file(socket_in(&dir));
-    UnixListener::bind(socket_in(&dir))
+/// An abstract socket has no file permissions, so each side checks the other.
+fn is_own(stream: &UnixStream) -> bool {
+    stream.peer_cred().is_ok_and(|peer| peer.uid() == rustix::process::geteuid().as_raw())
 }
 
 /// Waits for a query. Never returns after an error, so that a lack of descriptors does not make the caller spin.
 pub(crate) async fn accept(listener: Option<&UnixListener>) -> UnixStream {
-    if let Some(listener) = listener
+    while let Some(listener) = listener
         && let Ok((stream, _)) = listener.accept().await
     {
-        return stream;
+        if is_own(&stream) {
+            return stream;
+        }
     }
     std::future::pending().await
 }
@@ -238,11 +237,13 @@ pub(crate) async fn respond(mut stream: UnixStream, instances: HashMap<String, A
     timeout(TIMEOUT, exchange).await?
 }
 
-/// Asks the endpoint process that serves `dir`.
-pub async fn ask(dir: &Path, instance: &str, part: Part) -> io::Result<Report> {
+/// Asks the endpoint process whose status names `socket`.
+pub async fn ask(socket: &str, instance: &str, part: Part) -> io::Result<Report> {
     let exchange = async {
-        let dir = File::open(dir)?;
-        let mut stream = UnixStream::connect(socket_in(&dir)).await?;
+        let mut stream = UnixStream::connect(format!("\0{socket}")).await?;
+        if !is_own(&stream) {
+            return Err(io::Error::other("its socket belongs to another user"));
+        }
         stream.write_all(&serde_json::to_vec(&(instance, part))?).await?;
         stream.shutdown().await?;
         let mut report = Vec::new();

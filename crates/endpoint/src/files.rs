@@ -113,6 +113,9 @@ pub struct Status {
     /// Whether it reads [`Route::members`].
     #[serde(default)]
     pub member_ports: bool,
+    /// The name of the abstract socket that lists its clients. Earlier releases have none.
+    #[serde(default)]
+    pub clients_socket: Option<String>,
     /// By instance.
     pub routes: BTreeMap<String, RouteStatus>,
 }

@@ -40,10 +40,17 @@ pub async fn run(options: Options, shutdown: impl Future<Output = ()>) -> Result
     let _lock = lock(&dir)?;
     sockets::raise_descriptor_limit();
     let mut watch = Watch::new(&routes).map_err(Error::io(format!("watch {}", routes.display())))?;
-    let mut server =
-        Server { options, routes: BTreeMap::new(), closing: TaskTracker::new(), news: Arc::default(), written: None };
+    let (queries, clients_socket) =
+        clients::listen().inspect_err(|error| warn!("clients cannot be listed: {error}")).ok().unzip();
+    let mut server = Server {
+        options,
+        routes: BTreeMap::new(),
+        closing: TaskTracker::new(),
+        news: Arc::default(),
+        written: None,
+        clients_socket,
+    };
     let news = Arc::clone(&server.news);
-    let queries = clients::listen(&dir).inspect_err(|error| warn!("clients cannot be listed: {error}")).ok();
     let mut shutdown = pin!(shutdown);
     info!(dir = %dir.display(), "the endpoint process is serving");
     loop {
@@ -95,6 +102,7 @@ struct Server {
     /// Notified when there is something to report that no file says.
     news: Arc<Notify>,
     written: Option<Status>,
+    clients_socket: Option<String>,
 }
 
 impl Server {
@@ -156,7 +164,13 @@ impl Server {
     /// Writes the status, where it says anything new.
     async fn report(&mut self) {
         let routes = self.routes.iter().map(|(instance, route)| (instance.clone(), route.status())).collect();
-        let status = Status { pid: std::process::id(), answers: true, member_ports: true, routes };
+        let status = Status {
+            pid: std::process::id(),
+            answers: true,
+            member_ports: true,
+            clients_socket: self.clients_socket.clone(),
+            routes,
+        };
         if self.written.as_ref() == Some(&status) {
             return;
         }

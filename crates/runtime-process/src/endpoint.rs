@@ -401,7 +401,7 @@ impl Endpoint {
         self.process.log()
     }
 
-    pub fn dir(&self) -> PathBuf {
+    fn dir(&self) -> PathBuf {
         self.process.dir().to_owned()
     }
 

@@ -87,15 +87,14 @@ impl Endpoints for ProcessEndpoints {
     }
 
     async fn clients(&self, instance: &InstanceId, part: clients::Part) -> Result<Option<clients::Report>, Error> {
-        let report = clients::ask(&self.endpoint.dir(), instance.as_str(), part).await;
-        let report = report.map_err(|error| match (error.kind(), self.endpoint.running_status()) {
-            (io::ErrorKind::NotFound | io::ErrorKind::ConnectionRefused, Some(status)) => io::Error::other(format!(
-                "it does not count clients, usually because an earlier release started it. After `kill {}` on its host, \
-                 cetcd restarts it, which interrupts the clients of all instances for some seconds",
-                status.pid
-            )),
-            _ => error,
-        });
+        let report = match self.endpoint.running_status().map(|status| (status.clients_socket, status.pid)) {
+            Some((Some(socket), _)) => clients::ask(&socket, instance.as_str(), part).await,
+            Some((None, pid)) => Err(io::Error::other(format!(
+                "it does not count clients, usually because an earlier release started it. After `kill {pid}` on its host, \
+                 cetcd restarts it, which interrupts the clients of all instances for some seconds"
+            ))),
+            None => Err(io::Error::other("it is not running")),
+        };
         report.map(Some).map_err(Error::io("ask the endpoint process"))
     }
 
