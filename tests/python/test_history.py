@@ -17,7 +17,7 @@ REFUSED = 3
 HOSTILE = "/app/\x1b[2J\n\u202e"
 OTHER_VERSIONS = [one for one in newest_of_each_line() if one != version_to_test() and not one.startswith("v3.3")]
 
-server = server_fixture({"CETCD_CONSOLE_KEYS": "write", "CETCD_LIMITS_REQUESTS_PER_SECOND": "1000"})
+server = server_fixture({"CETCD_CONSOLE_KEYS": "write", "CETCD_LIMITS_REQUESTS_PER_SECOND": "1000", "CETCD_LIMITS_INSTANCES_PER_REGION": "20"})
 
 
 def history(server, instance, *words):
@@ -128,6 +128,19 @@ def test_history_survives_a_dead_service_and_a_damaged_index(server, version, tm
         assert [(one["Revision"], one["Cause"]) for one in changes] == [(revision, "request") for revision in reversed(revisions)]
         for path in (server.data_dir / "history" / instance).iterdir():
             path.write_bytes(b"damaged" * 1000)
+
+
+@pytest.mark.variant
+def test_a_deletion_at_the_compacted_revision_is_listed(server, tmp_path):
+    release = min(OTHER_VERSIONS, default=version_to_test())
+    instance, etcd, certificates = made(server, release, tmp_path, 1)
+    with Client(etcd["Endpoint"], certificates) as client:
+        revision = client.put("/old", "1") + 1
+        cetcd(server, "archive", "enable", instance)
+        rename = _field(2, _field(3, _field(1, b"/old"))) + _field(2, _field(2, _field(1, b"/new")))
+        client.channel.unary_unary("/etcdserverpb.KV/Txn")(rename, timeout=5)
+    etcdctl(release, etcd["Endpoint"], certificates, "compact", str(revision), "--physical")
+    assert [one["Key"] for one in history(server, instance, "--prefix", "/")["Changes"]] == ["/new", "/old"]
 
 
 @pytest.mark.variant

@@ -1,10 +1,16 @@
-"""Clients, slow requests and undo for an instance whose members are pods."""
+"""Clients, slow requests, history and undo for an instance whose members are pods."""
+
+import contextlib
 
 import pytest
-from support.bed import WITH_PROXY, kubectl, made, needs_bed
+from support import archive
+from support.bed import CONTROL, WITH_PROXY, config, kubectl, made, needs_bed
 from support.command import cetcd
-from support.etcd import Client
+from support.etcd import Client, etcdctl
 from support.load import LARGE, fill, read_until_logged
+from support.server import NO_RATE_LIMIT, Server
+from support.storage import Storage
+from support.waiting import until
 
 pytestmark = needs_bed
 
@@ -24,3 +30,28 @@ def test_slow_requests_name_the_client_and_listing_needs_proxies(pod_server, ver
         client.put("/mistake", "1")
         cetcd(pod_server, "undo", instance, "/mistake", "--to", str(revision))
         assert client.get("/mistake") is None
+
+
+def test_history_and_undo_reach_compacted_revisions(version, tmp_path):
+    with contextlib.ExitStack() as stack:
+        storage = Storage(CONTROL)
+        stack.callback(storage.end)
+        server = stack.enter_context(Server({**NO_RATE_LIMIT, **storage.settings(), "CETCD_CONSOLE_KEYS": "write"}))
+        server.config.write_text(config())
+        instance, endpoint, certificates = made(server.start(), version, tmp_path, 1)
+        archive.enable(server, instance)
+        client = stack.enter_context(Client(endpoint, certificates))
+
+        def operations():
+            archive.archived(server, instance, client.status()["revision"])
+            return [one["Operation"] for one in cetcd(server, "history", instance, "/app/key", "--output", "json")["Changes"]]
+
+        revision = client.put("/app/key", "wanted")
+        assert operations() == ["put"]
+        etcdctl(version, endpoint, certificates, "del", "/app/key")
+        etcdctl(version, endpoint, certificates, "compact", str(client.put("/other", "1")))
+        assert operations() == ["delete", "put"]
+        assert cetcd(server, "top", instance, "--keys", "--output", "json")["Prefixes"][0]["Name"] == "/app/"
+        cetcd(server, "undo", instance, "/app/key", "--to", str(revision))
+        assert client.get("/app/key") == "wanted"
+    until("no object is left", lambda: not kubectl("get", "pods,pvc,services,secrets", "-o", "name"), 60)

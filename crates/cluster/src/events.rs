@@ -15,14 +15,19 @@ use crate::{
 pub type Event = (FoundKey, Option<FoundKey>);
 
 impl ClusterClient {
-    /// Returns the events of all keys in `revisions`, or `None` if some were compacted or they exceed 64 MiB.
+    /// Returns the events of all keys in `revisions`, or `None` if they exceed 64 MiB. A compaction gives `None` or an error.
     pub async fn events(&self, target: &Target, revisions: &RangeInclusive<u64>) -> Result<Option<Vec<Event>>> {
         self.at(target, |member| async move {
             // This read also logs in, which a refused watch would not cause.
             if member.keys(&KeyRange::one(vec![0])).await?.revision < *revisions.end() {
                 return Ok(None);
             }
-            Ok(member.ask(LARGE_TIMEOUT, || member.watch_events(revisions)).await?)
+            // A watch may start at the compacted revision, but then silently omits that revision's deletions.
+            let before = revisions.start().cast_signed() - 1;
+            member.page_at(KeyRange::one(vec![0]), before).await?;
+            let events = member.ask(LARGE_TIMEOUT, || member.watch_events(revisions)).await?;
+            member.page_at(KeyRange::one(vec![0]), before).await?;
+            Ok(events)
         })
         .await
     }

@@ -71,7 +71,7 @@ impl Revisions for ClusterClient {
 }
 
 impl Session {
-    async fn page_at(&self, mut range: KeyRange, revision: i64) -> Result<KeyPage> {
+    pub(crate) async fn page_at(&self, mut range: KeyRange, revision: i64) -> Result<KeyPage> {
         let mut response = loop {
             let max_bytes = if range.limit > 1 { MAX_PAGE_BYTES } else { MAX_RESPONSE_BYTES };
             let response = self.get(&range.from, range.options().with_revision(revision), max_bytes).await;

@@ -75,7 +75,7 @@ impl Histories {
         self.jobs.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Runs blocking work on an index. A corrupt index is deleted, so that the next job builds it again.
+    /// Runs blocking work on an index. A corrupt index is deleted, so that it is built again.
     async fn with_index<T: Send + 'static>(
         &self,
         id: &InstanceId,
@@ -107,7 +107,13 @@ impl Histories {
 
     async fn job(self, id: InstanceId, state: watch::Sender<Indexing>) {
         let started = Instant::now();
-        let Some(result) = self.sources.stop.run_until_cancelled(Box::pin(self.catch_up(&id))).await else { return };
+        let work = async {
+            let result = Box::pin(self.catch_up(&id)).await;
+            let cause = result.as_ref().err().and_then(anyhow::Error::downcast_ref::<cetcd_history::Error>);
+            let was_deleted = cause.is_some_and(cetcd_history::Error::is_corrupt);
+            if was_deleted { Box::pin(self.catch_up(&id)).await } else { result }
+        };
+        let Some(result) = self.sources.stop.run_until_cancelled(work).await else { return };
         state.send_replace(result.unwrap_or_else(|error| {
             tracing::warn!(instance = %id, "cannot index the archive: {error:#}");
             Indexing::Failed(format!("{error:#}"))
@@ -172,6 +178,17 @@ impl KeyHistory for Histories {
         let is_lost = matches!(timeout(wait, job.wait_for(|state| *state != Indexing::Running)).await, Ok(Err(_)));
         let state = job.borrow().clone();
         if is_lost { Indexing::Failed("it was interrupted".to_owned()) } else { state }
+    }
+
+    async fn refresh_until_now(&self, id: &InstanceId, wait: Duration) -> Indexing {
+        let earlier = self.jobs().get(id).cloned();
+        let both = async {
+            if let Some(mut earlier) = earlier {
+                while earlier.changed().await.is_ok() {}
+            }
+            self.refresh(id, wait).await
+        };
+        timeout(wait, both).await.unwrap_or(Indexing::Running)
     }
 
     async fn coverage(&self, id: &InstanceId) -> cetcd_history::Result<Coverage> {

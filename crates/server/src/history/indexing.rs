@@ -47,7 +47,8 @@ fn parts(timeline: &Timeline) -> Vec<Part> {
     let mut parts: Vec<Part> = Vec::new();
     for span in timeline.spans() {
         let bases = timeline.bases.iter().filter(|base| (span.from.index..=span.to.index).contains(&base.index));
-        let points = bases.map(|base| (base.time, base.index, base.revision)).chain([(
+        // A snapshot has the state of its start. Writes during its upload keep their own times.
+        let points = bases.map(|base| (base.manifest.started_at, base.index, base.revision)).chain([(
             span.to.time,
             span.to.index,
             span.to.revision,

@@ -24,6 +24,7 @@ mod events;
 mod external;
 mod health;
 mod hibernation;
+mod history;
 mod inspect;
 mod instances;
 mod internet;

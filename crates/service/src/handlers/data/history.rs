@@ -42,6 +42,9 @@ pub trait KeyHistory: Send + Sync + 'static {
     /// Indexes new changes, and waits up to `wait` for that.
     async fn refresh(&self, id: &InstanceId, wait: Duration) -> Indexing;
 
+    /// The same, but never takes the result of a job that started before this call and may lack the newest changes.
+    async fn refresh_until_now(&self, id: &InstanceId, wait: Duration) -> Indexing;
+
     /// Returns the period that is indexed.
     async fn coverage(&self, id: &InstanceId) -> cetcd_history::Result<Coverage>;
 
@@ -137,10 +140,11 @@ impl Service {
             return Err(Error::mutually_exclusive("PointInTime.BeforeDeleteOf", "PointInTime.Timeline"));
         }
         self.require_key_names(context, id.as_str())?;
-        let query = Query { only_deletions: true, ..Query::newest(Keys::One(unescaped("BeforeDeleteOf", key)?), 1) };
+        let newest = Query::newest(Keys::One(unescaped("BeforeDeleteOf", key)?), 1);
+        let query = Query { only_deletions: true, ..newest.clone() };
         let history = self.history.as_deref().ok_or_else(|| no_archive(id))?;
         // An incomplete index could name an earlier deletion, and the restore would lose more than intended.
-        if history.refresh(id, RESTORE_WAIT).await != Indexing::Done {
+        if history.refresh_until_now(id, RESTORE_WAIT).await != Indexing::Done {
             return Err(Error::new(
                 Code::ResourceUnavailable,
                 format!(
@@ -152,6 +156,10 @@ impl Service {
                 ),
             ));
         }
+        let coverage = history.coverage(id).await.map_err(unreadable)?;
+        if coverage.period.from.is_none() {
+            return Err(no_archive(id));
+        }
         let deletion = history.changes(id, query).await.map_err(unreadable)?.0.pop().ok_or_else(|| {
             invalid(
                 "BeforeDeleteOf",
@@ -159,9 +167,33 @@ impl Service {
                 &format!("历史中没有该键的删除记录。`cetcd history {id} --prefix PREFIX --deleted` 可列出删除记录"),
             )
         })?;
+        for gap in coverage.gaps {
+            if gap.start >= deletion.origin.time {
+                let before = Query { period: Period { from: None, to: Some(gap.start) }, ..newest.clone() };
+                let last = history.changes(id, before).await.map_err(unreadable)?.0.pop();
+                if last.is_some_and(|last| last.effect.size.is_some()) {
+                    return Err(maybe_deleted_again(&deletion, gap.start));
+                }
+            }
+        }
         let revision = Some(deletion.effect.revision.cast_signed() - 1);
         Ok(EtcdPointInTime { revision, timeline: Some(deletion.timeline), before_delete_of: None, ..wanted.clone() })
     }
+}
+
+fn maybe_deleted_again(deletion: &Change, gap: Timestamp) -> Error {
+    let (time, gap) = (precise(deletion.origin.time), precise(gap));
+    let flags = format!("--revision {} --timeline {}", deletion.effect.revision - 1, deletion.timeline);
+    Error::new(
+        Code::OperationDenied,
+        format!(
+            "The key's latest deletion is unknown, because the key existed when a gap in history began at {gap}. Restore to \
+             a time instead, or use `{flags}` for its earlier deletion at {time}."
+        ),
+        format!(
+            "无法确定该键最近一次删除：历史自 {gap} 起有缺口，而当时该键存在。请改为恢复到某个时间，或使用 `{flags}` 恢复到 {time} 那次删除之前。"
+        ),
+    )
 }
 
 fn unescaped(name: &str, text: &str) -> Result<Vec<u8>, Error> {

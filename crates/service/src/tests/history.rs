@@ -1,0 +1,95 @@
+//! Restoring to before a deletion, and the fake history that other tests use.
+
+use cetcd_api::structures::EtcdPointInTime;
+use cetcd_cluster::{
+    Target,
+    browse::{KeyPage, KeyRange},
+    undo::{Outcome, PutBack, Revisions},
+};
+use cetcd_history::{Busy, BusyQuery, Change, Coverage, Effect, Origin, Period, Query};
+
+use super::*;
+use crate::{Indexing, KeyHistory, PastKeys, PastRequest, PastState};
+
+/// The history of one key in a cluster that is empty now. Revision `n` happened at second `n`.
+#[derive(Default)]
+pub struct FakeHistory {
+    /// The revisions, oldest first, each with the size of the written value or `None` for a deletion.
+    changes: Vec<(i64, Option<u64>)>,
+    gap_at: Option<i64>,
+}
+
+#[async_trait]
+impl KeyHistory for FakeHistory {
+    async fn refresh(&self, _: &InstanceId, _: Duration) -> Indexing {
+        Indexing::Done
+    }
+
+    async fn refresh_until_now(&self, _: &InstanceId, _: Duration) -> Indexing {
+        Indexing::Done
+    }
+
+    async fn coverage(&self, _: &InstanceId) -> cetcd_history::Result<Coverage> {
+        let gaps = self.gap_at.into_iter().map(|second| at(second)..at(second + 1)).collect();
+        Ok(Coverage { period: Period { from: Some(at(0)), to: Some(at(100)) }, gaps })
+    }
+
+    async fn busy(&self, _: &InstanceId, _: BusyQuery) -> cetcd_history::Result<Busy> {
+        Ok(Busy::default())
+    }
+
+    async fn changes(&self, _: &InstanceId, query: Query) -> cetcd_history::Result<(Vec<Change>, bool)> {
+        let all = self.changes.iter().rev().map(|&(revision, size)| Change {
+            timeline: "1-a".to_owned(),
+            effect: Effect { revision: revision.unsigned_abs(), size, ..Effect::default() },
+            origin: Origin { time: at(revision), ..Origin::default() },
+        });
+        let is_wanted = |change: &Change| {
+            query.period.to.is_none_or(|to| change.origin.time <= to)
+                && (change.effect.size.is_none() || !query.only_deletions)
+        };
+        Ok((all.filter(is_wanted).take(query.limit).collect(), false))
+    }
+}
+
+#[async_trait]
+impl PastKeys for FakeHistory {
+    fn live(&self) -> &dyn Revisions {
+        self
+    }
+
+    async fn archived(&self, _: &PastRequest, _: &KeyRange) -> PastState {
+        PastState::Ready(KeyPage::default())
+    }
+}
+
+#[async_trait]
+impl Revisions for FakeHistory {
+    async fn keys_at(&self, _: &[Target], _: &KeyRange, _: u64) -> cetcd_cluster::Result<KeyPage> {
+        Ok(KeyPage::default())
+    }
+
+    async fn has_lease(&self, _: &[Target], _: i64) -> cetcd_cluster::Result<bool> {
+        Ok(false)
+    }
+
+    async fn put_back(&self, _: &[Target], _: &PutBack<'_>) -> cetcd_cluster::Result<Outcome> {
+        Ok(Outcome::Done)
+    }
+}
+
+#[tokio::test]
+async fn restore_is_refused_if_a_gap_may_hide_the_deletion() {
+    let (mut bench, id) = settled().await;
+    let wanted = EtcdPointInTime { before_delete_of: Some("/a".to_owned()), ..Default::default() };
+    for (gap_at, is_refused) in [(None, false), (Some(15), false), (Some(25), false), (Some(35), true)] {
+        let changes = vec![(10, Some(1)), (20, None), (30, Some(1))];
+        bench.service.history = Some(Arc::new(FakeHistory { changes, gap_at }));
+        let answer = bench.service.resolve_deletion(&context(), &id, &wanted).await;
+        if is_refused {
+            assert!(refusal(answer, Code::OperationDenied).contains("--revision 19 --timeline 1-a"));
+        } else {
+            assert_eq!(answer.unwrap().revision, Some(19));
+        }
+    }
+}
