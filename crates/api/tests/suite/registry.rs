@@ -397,6 +397,21 @@ fn endpoint_with_a_password_is_redacted() {
     assert_eq!(record, json!({"Endpoints": ["[redacted]", "http://etcd-1:2379"]}));
 }
 
+/// The places where `Key` names an etcd key, which the audit log must show. Everywhere else it is a private key.
+const NAMES_OF_ETCD_KEYS: &[&str] = &[
+    "DeleteEtcdKey",
+    "DescribeEtcdHistory",
+    "DescribeEtcdKeys",
+    "DescribeEtcdUndo",
+    "EtcdKey",
+    "EtcdKeyChange",
+    "EtcdKeyDifference",
+    "EtcdKeyUndo",
+    "EtcdPermission",
+    "SetEtcdKey",
+    "UndoEtcdKeys",
+];
+
 #[test]
 fn every_field_that_names_a_password_key_or_ticket_is_a_secret() {
     let all: Vec<_> = Product::ALL.iter().flat_map(|product| structures(*product)).collect();
@@ -404,10 +419,7 @@ fn every_field_that_names_a_password_key_or_ticket_is_a_secret() {
     let of_actions =
         actions().iter().flat_map(|info| info.request.iter().chain(info.response).map(move |field| (info.name, field)));
     for (place, field) in of_structures.chain(of_actions) {
-        // What etcd keeps a value under is called a key as well.
-        let private_key = field.name == "Key"
-            && !place.contains("EtcdKey")
-            && !["EtcdPermission", "DescribeEtcdHistory", "DescribeEtcdUndo"].contains(&place);
+        let private_key = field.name == "Key" && !NAMES_OF_ETCD_KEYS.contains(&place);
         // `NeedResetPassword` is a flag.
         let password = field.name.contains("Password") && field.name != "NeedResetPassword";
         let secret = ["SecretKey", "SecretAccessKey", "Token", "TmpSecretKey", "WebIdentityToken"]

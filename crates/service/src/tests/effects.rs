@@ -41,6 +41,8 @@ impl World {
         let catalogue = PrometheusCatalogue { can_run: true, grafana: true, ..Default::default() };
         let mut bench = Bench::with(Limits { public_ports: 2, ..Limits::default() }, catalogue).await;
         bench.service.charging.deletes_expired = true;
+        bench.service.history = Some(Arc::new(super::history::FakeHistory::default()));
+        bench.service.past = Some(Arc::new(super::history::FakeHistory::default()));
         let id = snapshots::made(&bench).await;
         let world = Self { bench, id };
         world.bench.serving_prometheus(PROMETHEUS).await;
@@ -82,7 +84,19 @@ impl World {
 
     /// Sends `parameters`, with the missing required ones filled in.
     pub async fn send(&self, caller: &Context, info: &'static ActionInfo, parameters: &Value) -> Result<Value, Error> {
-        let body = self.complete(info.request, parameters.clone()).to_string();
+        let mut request = self.complete(info.request, parameters.clone());
+        // These actions require one of two parameters.
+        for (action, name, other, value) in [
+            ("RestoreEtcdSnapshot", "SnapshotName", "PointInTime", json!("test")),
+            ("DescribeEtcdUndo", "Revision", "Time", json!(1)),
+            ("DescribeEtcdUndo", "Key", "Prefix", json!("/a")),
+            ("UndoEtcdKeys", "Key", "Prefix", json!("/a")),
+        ] {
+            if info.name == action && request[name].is_null() && request[other].is_null() {
+                request[name] = value;
+            }
+        }
+        let body = request.to_string();
         let outcome = self.bench.service.dispatch(caller, info, Input::Json(body.as_bytes()), || Ok(())).await;
         Ok(serde_json::from_slice::<Value>(&outcome.result?).unwrap()["Response"].take())
     }
@@ -162,6 +176,7 @@ async fn scenario(action: &str, effect: &Effect, parameter: &str) -> (World, Val
         ("CancelEtcdTask", _) if effect == Effect::RESIZES => vec![("ResizeEtcdInstance", json!({ "Size": 5 }))],
         ("DeleteEtcdInstance", "InstanceId") => vec![(attributes, json!({ "EnableDeleteCos": true }))],
         ("DescribeEtcdPrometheusAccess", _) => vec![(configure, monitored_by(PROMETHEUS))],
+        ("EnableEtcdArchive", _) => vec![(action, json!({ "RetentionDays": 7 }))],
         (_, "ChargeType") => vec![(configure, json!({ "ChargeType": "POSTPAID_BY_HOUR" }))],
         _ => Vec::new(),
     };
@@ -170,6 +185,12 @@ async fn scenario(action: &str, effect: &Effect, parameter: &str) -> (World, Val
     }
     if action == "StartEtcdMigration" {
         states::enter(&world, cetcd_api::State::External).await;
+    }
+    if parameter == "FinalSnapshotName" {
+        // No controller runs, so the request repeats one whose snapshot is finished.
+        let mut snapshot = snapshots::taken(&world.bench, &world.id, "final").await;
+        snapshot.final_for = Some(world.bench.instance(&world.id).await.generation);
+        world.bench.write(Txn::new().then(records::put_snapshot(&snapshot))).await;
     }
     for (action, parameters) in earlier {
         world.prepare(action, &parameters).await;
@@ -191,8 +212,8 @@ async fn scenario(action: &str, effect: &Effect, parameter: &str) -> (World, Val
         "PeerAddress" => json!({ "PeerAddress": "192.0.2.10" }),
         "ClientCa" => json!({ "ClientCa": user_ca::input() }),
         "NewInstance.ClientCa" => json!({ "NewInstance": { "ClientCa": user_ca::input() } }),
-        // A real snapshot would wait for the controller.
-        "FinalSnapshotName" => json!({ "FinalSnapshotName": "final", "DryRun": true }),
+        "FinalSnapshotName" => json!({ "FinalSnapshotName": "final" }),
+        "RetentionDays" => json!({ "RetentionDays": 1 }),
         "PointInTime.BeforeDeleteOf" => json!({ "PointInTime": { "BeforeDeleteOf": "/a" } }),
         "UseApi" => json!({ "UseApi": 1 }),
         "MonitorSettings" | "MonitorSettings.ExistedPrometheusInstanceId" => monitored_by(PROMETHEUS),
@@ -281,11 +302,12 @@ async fn effects_that_need_an_allow_match_the_access_matrix() {
                 info.name == "StartEtcdMigration"
                     && matches!(error.code(), Code::InvalidParameterValue | Code::ResourceInsufficient)
             };
-            let is_allowed =
-                answer.as_ref().err().is_none_or(|error| lacks_source(error) || error.code() == Code::DryRunOperation);
-            // History checks its permissions before it looks for the archive.
-            let lacks_archive = |error: &Error| error.message(Language::En).contains("has no WAL archive");
-            let is_allowed = is_allowed || answer.as_ref().is_err_and(lacks_archive);
+            // This response is the effect itself: it reveals the key's history.
+            let has_read_history = |error: &Error| {
+                parameter == "PointInTime.BeforeDeleteOf"
+                    && error.message(Language::En).contains("no deletion of this key")
+            };
+            let is_allowed = answer.as_ref().err().is_none_or(|error| lacks_source(error) || has_read_history(error));
             assert!(is_allowed || is_refusal(&answer), "{row:?}: {answer:?}");
             row.push(if is_allowed { word } else { "-" });
         }
