@@ -27,8 +27,8 @@ pub struct History {
     /// List the changes of all keys with this prefix
     #[arg(long, conflicts_with = "key")]
     prefix: Option<String>,
-    /// Start of the period, such as "2 hours ago" or 2026-01-01T03:00:00Z
-    #[arg(long, value_name = "TIME", value_parser = crate::moment::time)]
+    /// Start of the period, such as 24h, "2 hours ago" or 2026-01-01T03:00:00Z
+    #[arg(long, visible_alias = "since", value_name = "TIME", value_parser = start)]
     from: Option<String>,
     /// End of the period
     #[arg(long, value_name = "TIME", value_parser = crate::moment::time)]
@@ -45,6 +45,11 @@ pub struct History {
     /// Continue after the previous page, which prints this value
     #[arg(long, value_name = "CURSOR")]
     after: Option<String>,
+}
+
+/// Reads the start of a period: a time, or a duration that ends now.
+pub fn start(text: &str) -> Result<String, String> {
+    crate::moment::time(text).or_else(|error| crate::moment::time(&format!("{text} ago")).map_err(|_| error))
 }
 
 /// Prints one page of changes, newest first.

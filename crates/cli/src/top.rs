@@ -27,8 +27,8 @@ pub struct Top {
     /// List the prefixes and etcd users with the most writes. Needs the WAL archive
     #[arg(long, group = "list", requires = "id", conflicts_with = "watch")]
     keys: bool,
-    /// With --keys, the start of the period, such as "2 hours ago" [default: 15 minutes before its end]
-    #[arg(long, value_name = "TIME", value_parser = crate::moment::time, requires = "list", conflicts_with = "clients")]
+    /// With --keys, the start of the period, such as 24h or "2 hours ago" [default: 15 minutes before its end]
+    #[arg(long, visible_alias = "since", value_name = "TIME", value_parser = crate::history::start, requires = "list", conflicts_with = "clients")]
     from: Option<String>,
     /// With --keys, the end of the period [default: now]
     #[arg(long, value_name = "TIME", value_parser = crate::moment::time, requires = "list", conflicts_with = "clients")]
