@@ -17,7 +17,9 @@ REFUSED = 3
 HOSTILE = "/app/\x1b[2J\n\u202e"
 OTHER_VERSIONS = [one for one in newest_of_each_line() if one != version_to_test() and not one.startswith("v3.3")]
 
-server = server_fixture({"CETCD_CONSOLE_KEYS": "write", "CETCD_LIMITS_REQUESTS_PER_SECOND": "1000", "CETCD_LIMITS_INSTANCES_PER_REGION": "20"})
+server = server_fixture(
+    {"CETCD_CONSOLE_KEYS": "write", "CETCD_LIMITS_REQUESTS_PER_SECOND": "1000", "CETCD_LIMITS_INSTANCES_PER_REGION": "20"}
+)
 
 
 def history(server, instance, *words):
