@@ -68,8 +68,6 @@ def test_stuck_changes_are_corrected_or_undone(server, version):
     assert "spec.resources" in etcd.advice("orders", "does not get its CPU and memory")
     kubectl("delete", "pod", f"{instance}-0")
     assert "spec.resources" in etcd.advice("orders", "Insufficient memory")
-    extra = [{"op": "add", "path": "/spec/ports/-", "value": {"name": "extra", "port": 9000}}]
-    kubectl("patch", "service", instance, "--type=json", "-p", json.dumps(extra))
     etcd.edit("orders", resources={"memoryGiB": 2}, compaction={"mode": "disabled"})
     ready()
     assert not [word for word in etcd_processes(instance).popitem()[1] if "auto-compaction" in word]
@@ -79,6 +77,16 @@ def test_stuck_changes_are_corrected_or_undone(server, version):
         etcd.advice("orders", "spec.version", 90)
         etcd.edit("orders", version=version)
         ready()
+
+
+def test_an_extra_service_port_stays_and_blocks_no_change(server, version):
+    instance = create(version)
+    extra = [{"op": "add", "path": "/spec/ports/-", "value": {"name": "extra", "port": 9000}}]
+    kubectl("patch", "service", instance, "--type=json", "-p", json.dumps(extra))
+    etcd.edit("orders", tuning={"maxTxnOps": 256})
+    etcd.condition("orders", "Running", patience=90)
+    assert "--max-txn-ops=256" in etcd_processes(instance).popitem()[1]
+    assert 9000 in [port["port"] for port in kubectl.get("service", instance)["spec"]["ports"]]
 
 
 def test_a_second_ca_waits_for_the_overlap_or_ends_it(server, version, tmp_path):

@@ -50,12 +50,16 @@ fn member_urls(client: &Client, instance: &Etcd, endpoint: &str) -> Result<Vec<S
     {
         return Ok(urls);
     }
-    anyhow::ensure!(is_loopback(private), "members on Kubernetes can be told apart only at their own Services");
+    let other_cause = if is_loopback(private) {
+        "its endpoint process is from an earlier release"
+    } else {
+        "the instance has no proxy pods of this release"
+    };
     let (scheme, host) = endpoint.split_once("://").context("the endpoint is not a URL")?;
     let mut addresses = host.to_socket_addrs().with_context(|| format!("cannot resolve {host}"))?;
     let address = addresses
         .find(|address| connect(*address, 0).is_ok())
-        .with_context(|| format!("{endpoint} is unreachable, or its endpoint process is from an earlier release"))?;
+        .with_context(|| format!("{endpoint} is unreachable, or {other_cause}"))?;
     let mut urls = Vec::new();
     for member in instance.members.iter().flatten() {
         let ordinal = member.name.rsplit('-').next().and_then(|number| number.parse::<u32>().ok());
