@@ -1,16 +1,14 @@
 """A migration keeps the newest copy of the data, and a forced end leaves the source its quorum."""
 
 import contextlib
-import os
 import re
 import shutil
-import signal
 
 import pytest
 from support.clients import Sdk
 from support.command import cetcd
 from support.life import described
-from support.members import member_processes, problems
+from support.members import problems
 from support.migration import migration, peer_flags
 from support.waiting import until
 from test_attach import served
@@ -66,14 +64,7 @@ def test_learner_keeps_the_data_of_a_wiped_source(tmp_path, version):
 @pytest.mark.variant
 def test_hosted_voter_continues_after_the_source_was_restored(tmp_path, version):
     with migrating(tmp_path, version, 2, size=3) as (source, server, api, instance):
-        # A hosted voter could win the source's first election, and would then send it the missing writes.
-        server.kill()
-        with contextlib.ExitStack() as frozen:
-            for process in member_processes(server, instance).values():
-                os.kill(process.pid, signal.SIGSTOP)
-                frozen.callback(os.kill, process.pid, signal.SIGCONT)
-            rebuild(source, tmp_path / "old.db")
-        server.start()
+        rebuild(source, tmp_path / "old.db")
         reported_loss(api, instance)
         follow(server, "migrate finish")
         kill_all(source)

@@ -189,13 +189,13 @@ def test_metrics_of_k3s_are_found_or_given(elsewhere, tmp_path, version, port):
 def test_learner_promoted_into_a_tie_leaves_until_the_finish(elsewhere, tmp_path, version):
     with Source(tmp_path, version, HOSTS[:1], prefix=elsewhere) as source, attached(source) as (server, api, instance):
         source.etcdctl("put", "key", "value")
-        assert "kubeadm join" in output_of(server, "migrate", "start", "prod", *peer_flags(source), "--size=1")
+        printed = output_of(server, "migrate", "start", "prod", *peer_flags(source), "--size=1")
         with supervisor(source) as promoter:
             until("the member has left", lambda: roles(api, instance, "hosted") == ["pending"])
             until("the migration is ready", lambda: migration(api, instance)["State"] == "ready")
             assert len(source.state()[1]) == len(promoter.acknowledged) == 1
             cetcd(server, "migrate", "finish", "prod")
-        assert "value" in cetcd(server, "ctl", "prod", "--", "get", "key")
+        assert "value" in cetcd(server, "ctl", "prod", "--", "get", "key") and "kubeadm join" in printed
 
 
 @pytest.mark.variant

@@ -2,6 +2,7 @@
 
 import json
 import os
+import re
 import signal
 import time
 
@@ -39,14 +40,22 @@ def hosted_id(api, instance):
 
 
 @needs_patches
-def test_other_patch_is_avoided_and_a_dropped_write_refuses_the_finish(tmp_path):
+def test_source_with_authentication_is_joined_with_its_own_patch(tmp_path):
+    with local_source(tmp_path, OLDER) as source:
+        source.enable_auth("backup", "first")
+        with attached(source, ETCDCTL_USER=ROOT) as (server, _, _):
+            assert f"use etcd {OLDER}" in start(server, source, "--check")
+            assert "a newer patch" in start(server, source, "--check", f"--version={NEWER}")
+
+
+@needs_patches
+def test_dropped_write_refuses_the_finish(tmp_path):
     with local_source(tmp_path, OLDER, 2) as source:
         for command in ("role add blind", "role grant-permission blind write key", "user add blind:pass", "user grant-role blind blind"):
             source.etcdctl(*command.split())
         source.enable_auth("backup", "first")
         with attached(source, ETCDCTL_USER=ROOT) as (server, api, instance):
-            assert f"use etcd {OLDER}" in start(server, source, "--check")
-            assert "a newer patch" in start(server, source, f"--version={NEWER}")
+            start(server, source, f"--version={NEWER}")
             source.login = "blind:pass"
             source.etcdctl("txn", stdin="\nput key value --prev-kv\n\n\n")
             until("the difference is reported", lambda: "DataConsistent" in problems(api, instance))
@@ -135,39 +144,34 @@ def test_learner_of_a_lost_source_is_rescued(tmp_path, version):
         follow(server, "migrate abort")
 
 
-def test_restored_source_that_elects_a_hosted_voter_is_noticed(tmp_path, version):
-    with migrating(tmp_path, version, 2) as (source, server, api, instance):
-        server.kill()
-        source.flags = ["--election-timeout=50000", "--initial-election-tick-advance=false"]
-        rebuild(source, tmp_path / "old.db")
-        server.start()
-        assert leader(source) == hosted_id(api, instance)
-        assert "applied writes twice" in reported_loss(api, instance)["Reason"]
-        cetcd(server, "migrate", "abort", "prod", "--no-wait")
-        follow(server, "migrate finish")
-        cetcd(server, "migrate", "finish", "prod")
-        assert json.loads(cetcd(server, "ctl", "prod", "--", "get", "old", "-w=json"))["kvs"][0]["version"] == 1
-        assert has_newest(server, "prod")
-
-
-def test_hosted_voter_is_backed_up_and_stopped_beside_a_restored_source(tmp_path, version):
-    with migrating(tmp_path, version, 2) as (source, server, api, instance):
+@pytest.mark.parametrize("line", WITH_LEARNERS)
+def test_hosted_voter_cannot_win_an_election_of_a_restored_source(tmp_path, line):
+    with migrating(tmp_path, line, 2) as (source, server, api, instance):
+        hosted, log = hosted_id(api, instance), tmp_path / "node-0.log"
         (voter,) = member_processes(server, instance).values()
+        put(source, "longer-log", 5)
         server.kill()
-        os.kill(voter.pid, signal.SIGSTOP)
         try:
-            rebuild(source, tmp_path / "old.db")
+            # The voter is kept out of the first election, so that the source has a write of its own to lose.
+            os.kill(voter.pid, signal.SIGSTOP)
+            try:
+                rebuild(source, tmp_path / "old.db")
+                put(source, "after-the-restore")
+                kill_all(source)
+            finally:
+                os.kill(voter.pid, signal.SIGCONT)
+            # Alone, this member can elect only the hosted voter.
+            log.unlink()
+            source.start(0)
+            won, vote = f"elected leader {hosted}", f"MsgPreVote (for|from) {hosted}"
+            until("the voter has campaigned", lambda: won in log.read_text() or len(re.findall(vote, log.read_text())) >= 3, 60)
+            assert won not in log.read_text()
+            source.start(1)
+            until("the source serves", lambda: not source.etcdctl("get", "old", check=False).returncode, 60)
+            assert source.etcdctl("get", "", "--prefix", "--keys-only").stdout.split() == ["after-the-restore", "old"]
         finally:
-            os.kill(voter.pid, signal.SIGCONT)
-        put(source, "after-the-restore")
-        server.start()
-        until("the voter is stopped", lambda: not member_processes(server, instance), 60)
+            server.start()
+        reported_loss(api, instance)
+        follow(server, "snapshot create")
         follow(server, "snapshot restore")
-        assert has_newest(server, "rescued") and not member_processes(server, instance)
-
-        kill_all(source)
-        follow(server, "migrate finish")
-        plan = {"InstanceId": instance, "DryRun": True}
-        until("a recovery is offered", lambda: api.extension("RecoverEtcdInstance", plan)["Recoverable"], 60)
-        follow(server, "recover", "--yes")
-        assert has_newest(server, "prod")
+        assert has_newest(server, "rescued")

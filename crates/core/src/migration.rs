@@ -139,8 +139,6 @@ pub struct ObservedSource {
     pub reaches: Vec<u64>,
     /// The IDs of the hosted members that are recorded as learners, but whose log shows that they vote.
     pub voting: Vec<u64>,
-    /// Whether the first attempts at [`Findings::rescue`] are still pending.
-    pub awaits_rescue: bool,
     /// The health checks and details from which the source's warnings follow.
     pub survey: Option<Survey>,
     /// The source's history, including this observation.

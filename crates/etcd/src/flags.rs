@@ -14,6 +14,11 @@ use cetcd_core::{
 /// raises it: members that an earlier release started then restart in the maintenance window.
 pub const REVISION: u32 = 6;
 
+/// A peer that does not list a member replies to the URL that the member advertises, even with a vote. No connection to
+/// this one succeeds, so a hosted voter cannot win an election of a wiped or restored source and overwrite its data. All
+/// other peers use the URL in their member list.
+const NO_REPLY_URL: &str = "https://127.0.0.1:0";
+
 /// The arguments, without the program itself, that `spec.run.version` of etcd is to be started with.
 pub fn command_arguments(spec: &MemberSpec, paths: &MemberPaths) -> Vec<String> {
     // In its working folder. Metrics by TLS would be for those clients alone that the port for clients lets in.
@@ -44,7 +49,7 @@ fn listening_at([clients, peers]: [SocketAddr; 2], metrics: &str, spec: &MemberS
     let advertised =
         if spec.advertised.is_empty() { url(spec.run.security.https, spec.client) } else { spec.advertised.join(",") };
     let exposed = spec.migration.and_then(|migrating| migrating.exposed);
-    let peer = exposed.map_or_else(|| url(true, spec.peer), |exposed| exposed.url());
+    let peer = if spec.migration.is_some() { NO_REPLY_URL.to_owned() } else { url(true, spec.peer) };
     let listeners: Vec<String> =
         std::iter::once(url(true, peers)).chain(exposed.map(|exposed| exposed.listen_url())).collect();
     flags.set("listen-client-urls", url(spec.run.security.https, clients));
@@ -242,7 +247,7 @@ mod tests {
             spec.certificates.peer_client = "certificate".to_owned();
             let line = command_arguments(&spec, &paths()).join(" ");
             assert!(line.contains("--listen-peer-urls=https://127.1.0.5:2380,https://0.0.0.0:32000 "), "{line}");
-            assert!(line.contains("--initial-advertise-peer-urls=https://10.0.0.5:32000 "), "{line}");
+            assert!(line.contains("--initial-advertise-peer-urls=https://127.0.0.1:0 "), "{line}");
             assert_eq!(line.contains("--peer-client-cert-file=/m/peer-client.crt"), version != "v3.4.40");
             assert!(!line.to_lowercase().contains("checkpoint") && !line.to_lowercase().contains("hash"), "{line}");
         }

@@ -22,10 +22,6 @@ pub(super) async fn request_backup(world: &World, subject: &Subject<'_>) -> Resu
     };
     let mut status = subject.status.value.clone();
     let for_namespace = subject.observed.objects.deleted_namespace.is_some();
-    let is_rescue = status.has_lost_history();
-    if let Some(progress) = status.migration.as_mut().filter(|_| is_rescue) {
-        progress.findings.rescue = Some(name.clone());
-    }
     status.objects.emergency = Some(Emergency { snapshot: name, for_namespace });
     let txn = subject
         .unless_changed()

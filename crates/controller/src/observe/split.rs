@@ -29,8 +29,6 @@ impl Sides<'_> {
         let Some(migration) = Migration::with_source(instance, status) else { return Ok(true) };
         let snapshots = records::snapshots(world.store.as_ref(), &instance.id).await?;
         let snapshots: Vec<&Snapshot> = snapshots.iter().map(|record| &record.value).collect();
-        let rescue = migration.progress(status).and_then(|progress| progress.findings.rescue.as_ref());
-        seen.awaits_rescue = snapshots.iter().any(|one| Some(&one.name) == rescue && one.is_open() && one.attempts < 3);
         *history = status.history.resumed(history, instance, &snapshots, world.clock.now());
         if !source.is_empty() {
             seen.forgotten = self.forgotten(history).await;

@@ -28,8 +28,6 @@ pub struct Findings {
     pub outage: Option<Outage>,
     /// The IDs of the hosted members whose revision differs from the source's at the same applied index.
     pub differing: Vec<u64>,
-    /// The name of the snapshot of the hosted voters that was requested after the source lost data.
-    pub rescue: Option<String>,
     /// The conditions that the source would fail if it were only attached.
     pub warnings: Vec<Condition>,
 }
@@ -52,9 +50,6 @@ impl Findings {
         }
         if let Some(found) = warnings::of_source(inputs, migration) {
             self.warnings = found;
-        }
-        if inputs.observed.source.loss(inputs.status).is_empty() {
-            self.rescue = None;
         }
         let census = Census::of(inputs);
         let is_checked =

@@ -37,7 +37,6 @@ pub(super) fn run(inputs: &Inputs<'_>) -> Option<Plan> {
     let may_recover = finishes && inputs.instance.spec.requests.recovery_asked > inputs.status.observed_generation;
     let plan = certificates::renew(inputs)
         .or_else(|| recovery::go_on(inputs))
-        .or_else(|| fence(inputs))
         .or_else(|| restart::dead_members(inputs))
         .or_else(|| may_recover.then(|| recovery::begin(inputs)).flatten())
         .or_else(|| unresponsive::restart(inputs))
@@ -62,29 +61,6 @@ fn hold(inputs: &Inputs<'_>) -> Option<Plan> {
     let loss = inputs.observed.source.loss(inputs.status).and(suspicion);
     let is_held = !loss.is_empty() && goal(inputs)?.distrusts_source(&inputs.observed.members);
     is_held.then(|| wait(inputs, loss))
-}
-
-/// Backs up and stops the hosted voters beside a rebuilt source. etcd votes even for a candidate that it does not list, so
-/// one of them could win the source's next election and overwrite its new writes.
-fn fence(inputs: &Inputs<'_>) -> Option<Plan> {
-    let Inputs { status, observed, .. } = *inputs;
-    let loss = observed.source.loss(status);
-    let is_split = !loss.is_empty() && observed.membership.is_none() && !status.history.diverged;
-    if !is_split || !matches!(goal(inputs)?, Goal::Join | Goal::Abort) || !status.can_continue_hosted() {
-        return None;
-    }
-    let voters = inputs.observed_members().filter(|(record, member)| {
-        member.process == Process::Running && record.identity.is_some_and(|own| !own.learner)
-    });
-    let ordinals: Vec<u32> = voters.map(|(record, _)| record.ordinal).collect();
-    let because = loss.and(Fact::VotersAreFenced);
-    Some(if ordinals.is_empty() || observed.source.awaits_rescue {
-        Plan::wait(None, because)
-    } else if status.migration.as_ref()?.findings.rescue.is_none() {
-        Action::RequestEmergencyBackup.because(because)
-    } else {
-        Action::StopMembers { ordinals }.because(because)
-    })
 }
 
 /// Routes clients to the hosted voters. The endpoint opens with the first learner, so that its address can be given out.
@@ -360,7 +336,7 @@ fn promote(
 /// Removes the hosted members, and makes the instance external again.
 pub(super) fn abort(inputs: &Inputs<'_>) -> Option<Plan> {
     let goal = goal(inputs).filter(|goal| matches!(goal, Goal::Abort | Goal::Abandon))?;
-    if let Some(hold) = fence(inputs).or_else(|| hold(inputs)) {
+    if let Some(hold) = hold(inputs) {
         return Some(hold);
     }
     let census = Census::of(inputs);

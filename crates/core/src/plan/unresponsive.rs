@@ -3,7 +3,14 @@
 use super::{
     Action, Fact, Inputs, MemberRecord, Observed, ObservedMember, Plan, Process, SignedDuration, Timestamp, membership,
 };
-use crate::{Status, certificates::OnDisk, clock::is_over, liveness::Liveness, operation::OperationKind};
+use crate::{
+    Status,
+    certificates::OnDisk,
+    clock::is_over,
+    liveness::Liveness,
+    migration::{Migration, MigrationStep},
+    operation::OperationKind,
+};
 
 /// How long a member may be idle without serving while others serve. If the runtime reports no evidence, all the time
 /// without serving counts.
@@ -108,7 +115,26 @@ pub fn is_unresponsive(status: &Status, observed: &Observed, member: &ObservedMe
 /// Ends the process of a member that has been unresponsive for long, where the others do without it or it is no use to them
 /// as it is: its restart follows, and its time begins anew.
 pub(super) fn restart(inputs: &Inputs<'_>) -> Option<Plan> {
-    find(inputs, |record, member| can_be_spared(inputs, record, member))
+    rejoin_learner(inputs).or_else(|| find(inputs, |record, member| can_be_spared(inputs, record, member)))
+}
+
+/// A hosted leader advertises no usable peer URL during a migration. A learner that restarted before it received the member
+/// list cannot reply to that leader, and only joining again gives it the list.
+fn rejoin_learner(inputs: &Inputs<'_>) -> Option<Plan> {
+    let Inputs { instance, status, observed, .. } = *inputs;
+    if instance.spec.requests.migration.is_none() || !observed.members.iter().any(ObservedMember::leads) {
+        return None;
+    }
+    let (ordinal, id) = status
+        .members
+        .iter()
+        .find_map(|record| inputs.peer(record).filter(|peer| peer.learner).map(|peer| (record.ordinal, peer.id)))?;
+    let because = timed_out(inputs, |record, _| record.ordinal == ordinal)?.because;
+    let action = match Migration::with_source(instance, status) {
+        Some(_) => Action::Migrate(MigrationStep::Withdraw { ordinal, id }),
+        None => Action::RemoveFromCluster { ordinal, id },
+    };
+    Some(action.because(because))
 }
 
 /// The same of a founder, before the cluster has an ID or a restore is done: the others wait for it.

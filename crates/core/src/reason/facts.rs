@@ -653,9 +653,6 @@ facts! {
     SidesDiffer { ordinals: Vec<u32> }
         "the revision of the hosted {ordinals} differs from the source's at the same raft index"
         / "托管的{ordinals} 在相同 raft 索引处的修订版本与源集群不同",
-    VotersAreFenced
-        "cetcd stops the hosted voters and keeps their data, because they could overwrite the source's new writes"
-        / "托管的投票成员可能覆盖源集群的新写入，因此 cetcd 会停止它们并保留其数据",
     SidesNotCompared "the revisions of the two sides could not be compared yet" / "暂时未能比较双方的修订版本",
     InSource { because: Reason } "in the source cluster, {because}" / "源集群：{because}",
     HostedMemberLeads

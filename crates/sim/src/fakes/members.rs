@@ -357,9 +357,7 @@ impl State {
             return;
         }
         let recovers = self.audit.status.get(instance).is_some_and(|status| status.quorum.recovery().is_some());
-        // Beside a rebuilt source, voters without a quorum serve nobody.
-        let is_fenced = self.host.rebuilt.is_some() && !self.host.has_quorum(instance, self.now);
-        let recovers = recovers || is_fenced || self.is_misled(instance);
+        let recovers = recovers || self.is_misled(instance);
         if !self.is_listed(instance, ordinal) || recovers {
             return;
         }

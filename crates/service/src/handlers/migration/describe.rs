@@ -209,8 +209,8 @@ fn upkeep(instance: &Instance, status: &Status) -> Vec<[String; 2]> {
 fn without_source(state: State, instance: &Instance, status: &Status, progress: &MigrationStatus) -> Vec<[String; 2]> {
     let id = &instance.id;
     let mut steps = vec![[
-        "The migration continues when the source is back with its data. Do not restore the source from a snapshot while hosted members run. The other steps are for a source that is lost for good.",
-        "源集群带着原有数据恢复后，迁移会继续。托管成员运行期间，请不要从快照恢复源集群。其余步骤适用于源集群已彻底丢失的情况。",
+        "The migration continues when the source is back with its data. The other steps are for a source that is lost for good.",
+        "源集群带着原有数据恢复后，迁移会继续。其余步骤适用于源集群已彻底丢失的情况。",
     ].map(str::to_owned)];
     steps.extend(rescue(state, instance, status, progress));
     steps.push([
@@ -249,13 +249,6 @@ fn rescue(state: State, instance: &Instance, status: &Status, progress: &Migrati
             let path = format!("runtime/members/{id}/{ordinal}/data");
             [format!("{path} in the server's data directory"), format!("服务器数据目录下的 {path}")]
         };
-        if let Some(name) = &progress.findings.rescue {
-            steps.push([
-                format!("To copy the hosted data to a new instance, run `cetcd snapshot restore {id} {name} --new rescued`. If that snapshot has failed, use `cetcd import` with {place}."),
-                format!("如需将托管成员的数据复制到新实例，请执行 `cetcd snapshot restore {id} {name} --new rescued`。若该快照失败，请用 `cetcd import` 导入：{place_zh}。"),
-            ]);
-            return steps;
-        }
         steps.push([
             format!("To copy the hosted data to a new instance, run `cetcd snapshot create {id} rescued`, then `cetcd snapshot restore {id} rescued --new rescued`. If no member can provide a snapshot, use `cetcd import` with {place}."),
             format!("如需将托管成员的数据复制到新实例，请执行 `cetcd snapshot create {id} rescued`，再执行 `cetcd snapshot restore {id} rescued --new rescued`。若没有成员能提供快照，请用 `cetcd import` 导入：{place_zh}。"),

@@ -8,7 +8,7 @@ use crate::{
     divergence::{Comparison, Party},
     external::{Attachment, ExternalMember, ExternalStatus},
     membership,
-    migration::{self, Exposed, Goal, Migration, MigrationStep, ObservedSource, SourceContact},
+    migration::{self, Exposed, Goal, Migration, MigrationStep, ObservedSource, SourceContact, Stage},
     observed::{Health, Observed, ObservedEndpoint, ObservedMember, Peer, Process, Serving},
     plan::{Step, decide},
     presence::Presence,
@@ -129,7 +129,9 @@ impl Model {
     pub fn key(&self) -> String {
         let peers: Vec<_> = self.peers.iter().map(|peer| (peer.id, peer.learner, peer.started)).collect();
         let records: Vec<_> = self.status.members.iter().map(|record| (record.ordinal, record.identity)).collect();
-        let progress = self.status.migration.as_ref().map(|progress| (progress.stage, &progress.reached));
+        let progress = self.status.migration.as_ref().map(|progress| {
+            (progress.stage, &progress.reached, progress.findings.promoted_by_source, &self.supervised)
+        });
         let faults =
             (self.link, self.source_down, self.faults_left, self.status.migration.as_ref().unwrap().blocked_since);
         format!("{:?}", (self.goal(), faults, peers, &self.hosted, self.leader, records, progress, &self.backends))
@@ -172,6 +174,10 @@ impl Model {
         let is_near = |other: &u64| self.is_up(*other) && (self.link == Link::Up || is_source(*other) == is_source(id));
         let has_quorum = self.voters().filter(is_near).count() >= quorum(self.voters().count());
         self.voters().any(|voter| voter == id) && self.is_up(id) && has_quorum
+    }
+
+    fn source_has_majority(&self) -> bool {
+        self.voters().filter(|id| is_source(*id)).count() >= quorum(self.voters().count())
     }
 
     fn has_quorum(&self) -> bool {
@@ -264,16 +270,21 @@ impl Model {
             *since = at(0);
         }
         self.status = next;
+        let is_ready = self.status.migration.as_ref().unwrap().stage == Stage::Ready;
+        assert!(!is_ready || self.source_has_majority(), "a tie is ready in {}", self.key());
         if let Step::Act(action) = &step {
             let (before, had_quorum) = (self.key(), self.has_quorum());
+            let (was_tied, voters) = (!self.source_has_majority(), self.voters().count());
             assert!(self.migration().allows(action), "{action:?} is not allowed in {before}");
             self.act(action);
             self.elect();
             let is_forced = self.is_blocked();
             assert!(is_forced || !had_quorum || self.has_quorum(), "{action:?} costs the quorum in {before}");
-            if self.goal() != Goal::Finish && self.supervised.is_empty() {
+            if self.goal() != Goal::Finish {
                 let source = self.voters().filter(|id| is_source(*id)).count();
-                let is_majority = source >= quorum(self.voters().count());
+                // Only a supervisor may make a tie, and no step may add a vote to it.
+                let inherits_tie = was_tied && !self.supervised.is_empty() && self.voters().count() <= voters;
+                let is_majority = self.source_has_majority() || inherits_tie;
                 assert!(source == self.source_size && is_majority, "{action:?} weakens the source in {before}");
             }
         }
@@ -385,7 +396,10 @@ impl Model {
     pub fn check_end(&self) {
         let source = self.peers.iter().filter(|peer| is_source(peer.id)).count();
         let is_right = match self.goal() {
-            Goal::Join => !self.has_ended && self.hosted_roles() != (0, 0),
+            Goal::Join => {
+                let has_no_room = self.source_size == 1 && !self.supervised.is_empty();
+                !self.has_ended && self.source_has_majority() && (self.hosted_roles() != (0, 0) || has_no_room)
+            }
             Goal::Finish => self.has_ended && source == 0 && self.has_quorum(),
             Goal::Abort => self.has_ended && self.peers.len() == source && self.hosted.is_empty(),
             Goal::Abandon => {

@@ -6,6 +6,7 @@ use super::*;
 use crate::{
     divergence::{Comparison, Party},
     migration::{self, Outage},
+    observed::Health,
 };
 
 fn stage(model: &Model) -> Stage {
@@ -34,6 +35,35 @@ fn supervisor_causes_neither_a_ready_tie_nor_endless_joins() {
         model.ask(Goal::Finish);
         arrive(model, &mut HashSet::new()).unwrap();
     }
+}
+
+#[test]
+fn promotion_by_a_supervisor_is_safe_at_every_step() {
+    for source in 1..=3 {
+        let mut pending = vec![Model::new(source, 3).healed()];
+        let (mut seen, mut arriving) = (HashSet::new(), HashSet::new());
+        while let Some(mut model) = pending.pop() {
+            if model.has_ended || !seen.insert(model.key()) {
+                continue;
+            }
+            arrive(model.clone(), &mut arriving);
+            pending.extend(model.successors());
+            model.supervise();
+            pending.push(model);
+        }
+    }
+}
+
+#[test]
+fn learner_that_cannot_reply_to_a_hosted_leader_joins_again() {
+    let mut model = joined(3, 3);
+    model.ask(Goal::Finish);
+    let [leader, id] = [0, 2].map(|index| model.status.members[index].identity.unwrap().member_id);
+    (model.leader, model.status.members[2].unresponsive_since) = (leader, Some(at(0)));
+    let mut observed = model.observed();
+    observed.members[2].health = Health::NotServing("no leader".to_owned());
+    let withdraw = Action::Migrate(MigrationStep::Withdraw { ordinal: 2, id });
+    assert_eq!(plan(&model.instance, &model.status, &observed, at(100)), Step::Act(withdraw));
 }
 
 #[test]
