@@ -100,6 +100,7 @@ def test_backup_list_yields_to_an_instance_of_that_name(server):
 def test_durations_take_units_and_refusals_name_the_typed_flag(server):
     cetcd(server, "policy", "create", "data", "weekly", "--interval", "7d")
     assert 7 * 86400 in [one["BackupInterval"] for one in cetcd(server, "backup-policy", "list", "data", "-o", "json")]
+    assert "90s is rounded up to 1d" in output_of(server, "credentials", "issue", "data", "--days", "90s", "--write", "brief")
     for command in (
         "backup-policy modify data weekly --interval 30s",
         "backup-policy modify data weekly --test-every 9999",

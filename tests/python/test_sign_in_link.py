@@ -5,6 +5,7 @@ import json
 import urllib.parse
 from concurrent.futures import ThreadPoolExecutor
 
+import pytest
 from support.command import cetcd
 from support.server import server_fixture
 
@@ -85,7 +86,16 @@ def test_session_has_its_creators_rights_and_ends_with_its_key(server):
     assert redeem(server, second).code == USED
 
 
-def test_deny_of_temporary_credentials_covers_links(server):
-    _, key = user_with(server, "no-tokens", policy("deny", "sts:GetFederationToken"))
+def test_deny_attached_after_the_link_was_created_applies(server):
+    uin, key = user_with(server, "demoted", policy("allow", "*"))
+    code = call(server, "CreateSignInCode", version=STS, **key).response["SignInCode"]
+    deny = call(server, "CreatePolicy", {"PolicyName": "nothing", "PolicyDocument": policy("deny", "*")}, version=CAM).response
+    assert not call(server, "AttachUserPolicy", {"PolicyId": deny["PolicyId"], "AttachUin": uin}, version=CAM).error
+    assert call(server, "ListUsers", version=CAM, **session_of(redeem(server, code))).code == DENIED
+
+
+@pytest.mark.parametrize("action", ["GetFederationToken", "CreateSignInCode", "*"])
+def test_deny_of_temporary_credentials_covers_links(server, action):
+    _, key = user_with(server, f"no-{action.replace('*', 'sts')}", policy("deny", f"sts:{action}"))
     assert call(server, "CreateSignInCode", version=STS, **key).code == DENIED
     assert call(server, "CreateSignInCode", version=STS, headers={"Authorization": "SKIP"}).code.startswith("AuthFailure")

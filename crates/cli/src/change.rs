@@ -23,7 +23,7 @@ use serde_json::json;
 use super::{
     client::{Client, filter},
     create::offered_versions,
-    output::{Format, inform, say, set_outcome, size},
+    output::{Format, inform, say, set_outcome},
     progress::{self, Progress},
     titles,
 };
@@ -214,7 +214,7 @@ pub fn wait_with_bar(
         let trouble = under_way.map(|task| trouble(client, task)).transpose()?.unwrap_or_default();
         // Only the tasks tell the outcome: the instance may have been deleted since they were read.
         let instance = client.instance(id).map(|instance| state(&instance)).unwrap_or_default();
-        progress.show_with(&instance, &transferred(bar.position(), bar.length()));
+        progress.show_transfer(&instance, bar.position(), bar.length());
         progress.report(&trouble);
         if under_way.is_none() {
             return outcome(client, id, &begun, start.elapsed());
@@ -228,15 +228,11 @@ pub fn wait_with_bar(
                 quote(id)
             );
         }
+        // A transfer that has finished is no longer reported.
+        bar.set_length(0);
         poll(bar)?;
         std::thread::park_timeout(POLL_EVERY);
     }
-}
-
-/// The end of a progress line while a transfer runs.
-pub fn transferred(bytes: u64, expected: Option<u64>) -> String {
-    let total = expected.filter(|total| bytes < *total);
-    total.map(|total| format!(", {} of {}", size(bytes), size(total))).unwrap_or_default()
 }
 
 /// The state of an instance in one line. A log gets every member, and a terminal their counts.

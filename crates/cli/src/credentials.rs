@@ -96,7 +96,7 @@ struct Issue {
     /// The etcd user that the certificate identifies. Omit it for clients of the JSON gateway, such as Patroni
     #[arg(long, value_name = "NAME")]
     user: Option<String>,
-    /// Validity in whole days, such as 90 or 90d
+    /// Validity, such as 90 or 90d. Rounded up to whole days
     #[arg(long, default_value_t = 365, value_parser = crate::duration::days)]
     days: u64,
     /// Write ca.crt, client.crt, client.key and endpoint (the address) to this directory, with mode 0600

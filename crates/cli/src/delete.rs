@@ -186,7 +186,7 @@ fn request_deletion(client: &Client, request: &DeleteEtcdInstanceRequest, timeou
             if let Some(now) = now.filter(|now| *now > bytes) {
                 (began, bytes) = (Instant::now(), now);
             }
-            progress.show_with(TAKING, &super::change::transferred(bytes, expected));
+            progress.show_transfer(TAKING, bytes, expected);
         } else {
             progress.show(&format!("Still verifying the final backup of {id}"));
         }

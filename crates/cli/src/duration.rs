@@ -3,6 +3,8 @@
 use cetcd_text::keyword;
 use jiff::{Span, SpanRelativeTo, Timestamp};
 
+use super::output::inform;
+
 const DAY_SECONDS: u64 = 86_400;
 
 /// Parses a duration into seconds. A number without a unit is in seconds.
@@ -15,9 +17,13 @@ pub fn millis(text: &str) -> Result<u64, String> {
     parse(text, 1, "milliseconds", "100ms or 2s")
 }
 
-/// Parses a duration into days. A number without a unit is in days.
+/// Parses a duration into days. A number without a unit is in days. Rounds up, so that nothing expires early.
 pub fn days(text: &str) -> Result<u64, String> {
-    parse(text, DAY_SECONDS * 1000, "days", "24h or 7d")
+    parse(text, DAY_SECONDS * 1000, "days", "24h or 7d").or_else(|refusal| {
+        let days = seconds(text).map_err(|_| refusal)?.div_ceil(DAY_SECONDS);
+        inform!("warning: {} is rounded up to {days}d, because this option counts whole days.", keyword(text));
+        Ok(days)
+    })
 }
 
 /// Refuses a fraction of the unit instead of rounding it.
@@ -68,9 +74,13 @@ mod tests {
     #[test]
     fn negative_inexact_and_calendar_durations_are_refused() {
         for text in ["", "-1", "-5m", "5m ago", "500ms", "1mo", "soon", "99999999999999999999d"] {
-            assert!(seconds(text).is_err(), "{text}");
+            assert!(seconds(text).is_err() && days(text).is_err(), "{text}");
         }
-        assert!(days("36h").is_err());
+    }
+
+    #[test]
+    fn part_of_a_day_is_rounded_up() {
+        assert_eq!(["90s", "24h", "25h"].map(days), [Ok(1), Ok(1), Ok(2)]);
     }
 
     #[test]
@@ -81,7 +91,9 @@ mod tests {
                 if ["TIMEOUT", "DURATION", "SECONDS", "MS", "DAYS"].contains(&value) {
                     let alone = Command::new("x").arg(Arg::new("x").value_parser(argument.get_value_parser().clone()));
                     let flag = (command.get_name(), argument.get_id());
-                    assert!(alone.try_get_matches_from(["x", "1d"]).is_ok(), "{flag:?}");
+                    for text in ["90s", "24h", "7d"] {
+                        assert!(alone.clone().try_get_matches_from(["x", text]).is_ok(), "{flag:?} {text}");
+                    }
                 }
             }
             command.get_subcommands().for_each(check);

@@ -3,12 +3,15 @@
 use std::{
     io::{self, IsTerminal, Write},
     sync::atomic::{AtomicBool, Ordering},
-    time::Instant,
+    time::{Duration, Instant},
 };
 
-use console::{Term, truncate_str};
+use console::{Term, measure_text_width, truncate_str};
 
-use super::output::{inform, one_line};
+use super::{
+    duration::rounded,
+    output::{inform, one_line, size},
+};
 
 /// Whether the terminal's last line shows progress.
 static IS_DRAWN: AtomicBool = AtomicBool::new(false);
@@ -18,11 +21,13 @@ pub struct Progress {
     began: Instant,
     text: String,
     problem: String,
+    /// When the current transfer was first seen, and its bytes at that time.
+    transfer: Option<(Instant, u64)>,
 }
 
 impl Default for Progress {
     fn default() -> Self {
-        Self { began: Instant::now(), text: String::new(), problem: String::new() }
+        Self { began: Instant::now(), text: String::new(), problem: String::new(), transfer: None }
     }
 }
 
@@ -35,15 +40,31 @@ impl Progress {
     /// Like [`Self::show`], with figures that change too often for a log.
     pub fn show_with(&mut self, text: &str, figures: &str) {
         if is_live() {
-            let line = one_line(&format!("  [{}s] {text}{figures}", self.began.elapsed().as_secs()));
+            let line = one_line(&format!("  [{}s] {text}", self.began.elapsed().as_secs()));
             // A line that wraps cannot be overwritten.
             let width = usize::from(Term::stderr().size().1).max(5) - 1;
+            let room = width.saturating_sub(measure_text_width(figures)).max(width / 3);
+            let line = format!("{}{figures}", truncate_str(&line, room, "..."));
             let _ = write!(io::stderr().lock(), "\r{}\x1b[K", truncate_str(&line, width, "..."));
             IS_DRAWN.store(true, Ordering::Relaxed);
         } else if text != self.text && !text.is_empty() {
             inform!("  {}", one_line(text));
             text.clone_into(&mut self.text);
         }
+    }
+
+    /// Like [`Self::show`], with the size, speed and remaining time of a transfer while it runs.
+    pub fn show_transfer(&mut self, text: &str, bytes: u64, expected: Option<u64>) {
+        let Some(total) = expected.filter(|total| (1..*total).contains(&bytes)) else {
+            self.transfer = None;
+            return self.show(text);
+        };
+        // A retry counts from zero again.
+        let (since, first) =
+            self.transfer.filter(|(_, first)| *first <= bytes).unwrap_or_else(|| (Instant::now(), bytes));
+        self.transfer = Some((since, first));
+        let pace = pace(bytes - first, since.elapsed(), total - bytes).unwrap_or_default();
+        self.show_with(text, &format!(", {} of {}{pace}", size(bytes), size(total)));
     }
 
     /// Prints a problem in full, on a line that stays, unless it is empty or the same as the last one.
@@ -61,6 +82,12 @@ impl Drop for Progress {
     }
 }
 
+/// The speed of a transfer and its remaining time, once bytes have moved.
+fn pace(moved: u64, elapsed: Duration, remaining: u64) -> Option<String> {
+    let per_second = moved.saturating_mul(1000).checked_div(u64::try_from(elapsed.as_millis()).ok()?)?;
+    (per_second > 0).then(|| format!(", {}/s, {} left", size(per_second), rounded(remaining.div_ceil(per_second))))
+}
+
 /// Whether stderr is a terminal that can overwrite a line.
 pub fn is_live() -> bool {
     io::stderr().is_terminal() && std::env::var_os("TERM").is_none_or(|name| name != "dumb")
@@ -70,5 +97,17 @@ pub fn is_live() -> bool {
 pub fn erase() {
     if IS_DRAWN.swap(false, Ordering::Relaxed) {
         let _ = write!(io::stderr().lock(), "\r\x1b[K");
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn speed_and_remaining_time_appear_once_bytes_have_moved() {
+        let elapsed = Duration::from_secs(2);
+        assert_eq!(pace(3 << 20, elapsed, 15 << 20).unwrap(), ", 1.5 MiB/s, 10 seconds left");
+        assert_eq!((pace(0, elapsed, 1), pace(1, Duration::ZERO, 1)), (None, None));
     }
 }

@@ -19,7 +19,6 @@ use indicatif::ProgressBar;
 
 use super::{
     Global,
-    change::transferred,
     client::{Client, filter, unless_refused},
     import, names,
     output::{Format, cell, cells, inform, print, print_all, size},
@@ -203,7 +202,7 @@ fn take(client: &Client, create: &Create, format: Format) -> Result<()> {
     loop {
         let backup = one(client, id, name)?;
         let (state, message) = (&backup.state, &backup.failed_msg);
-        progress.show_with(state, &transferred(backup.transferred_bytes.unwrap_or(0), backup.expected_bytes));
+        progress.show_transfer(state, backup.transferred_bytes.unwrap_or(0), backup.expected_bytes);
         progress.report(message);
         match state.as_str() {
             "done" => {

@@ -28,6 +28,7 @@ async fn not_refused(action: &str, resource: &str, selected: impl Fn(&ActionInfo
 async fn deny_of_a_service_refuses_its_actions() {
     for product in cetcd_api::Product::ALL {
         let name = product.name();
+        // The two logins are unsigned, so no policy applies to them. A deny stops a sign-in code at CreateSignInCode.
         let exempt: &[&str] =
             if name == "sts" { &["AssumeRoleWithWebIdentity", "GetCallerIdentity", "RedeemSignInCode"] } else { &[] };
         for action in ["*".to_owned(), format!("{name}:*"), format!("name/{name}:*")] {
