@@ -5,6 +5,7 @@ import os
 import shutil
 import signal
 from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
 
 import grpc
 import pytest
@@ -100,32 +101,71 @@ def test_new_host_restores_the_archive(version, tmp_path):
             assert state(client) == wanted
 
 
+def lose_quorum(subject, is_survivor_behind):
+    """Archives a last write, crashes all members and moves the data of two away. Returns the last state and their directories."""
+
+    def leads(member):
+        with Client(client_url(member), subject.certificates) as client:
+            status = client.status()
+            return status["member"] == status["leader"]
+
+    server = subject.server
+    survivor, follower, leader = sorted(member_processes(server, subject.id).values(), key=leads)
+    if is_survivor_behind:
+        os.kill(survivor.pid, signal.SIGSTOP)
+    with Client(client_url(leader if is_survivor_behind else survivor), subject.certificates) as client:
+        wanted = {**state(client), "keys": keys_after([("key", b"last", 0)])}
+        archive.archived(server, subject.id, client.put("key", "last"))
+    server.kill()
+    for member in (survivor, follower, leader):
+        member.kill()
+    lost = [Path(member.flag("data-dir")) for member in (follower, leader)]
+    for data in lost:
+        data.rename(server.data_dir / f"lost-{data.parent.name}")
+    server.start()
+    return wanted, lost
+
+
+def preview(subject):
+    request = {"InstanceId": subject.id, "DryRun": True}
+    return until("the loss is seen", lambda: (plan := subject.api.extension("RecoverEtcdInstance", request))["Recoverable"] and plan, 60)
+
+
 @pytest.mark.parametrize("policy", ["manual", "automatic"])
 def test_lost_quorum_is_recovered_from_a_newer_archive(policy, version, tmp_path):
     with Server({**NO_RATE_LIMIT, "CETCD_RECOVERY_POLICY": policy}) as server:
         subject = Archived(server.start(), version, tmp_path, 3)
-
-        def leads(member):
-            with Client(client_url(member), subject.certificates) as client:
-                status = client.status()
-                return status["member"] == status["leader"]
-
-        survivor, follower, leader = sorted(member_processes(server, subject.id).values(), key=leads)
-        os.kill(survivor.pid, signal.SIGSTOP)
-        with Client(client_url(leader), subject.certificates) as client:
-            archive.archived(server, subject.id, client.put("key", "not on the survivor"))
-            wanted = state(client)
-        server.kill()
-        for member in (survivor, follower, leader):
-            member.kill()
-        wipe(follower)
-        wipe(leader)
-        server.start()
+        wanted, _ = lose_quorum(subject, is_survivor_behind=True)
         if policy == "manual":
-            preview = {"InstanceId": subject.id, "DryRun": True}
-            until("the loss is seen", lambda: subject.api.extension("RecoverEtcdInstance", preview)["Recoverable"], 60)
+            preview(subject)
             assert "will be kept" in output_of(server, "recover", subject.id, "--skip-archive")
             assert "The archive is newer" in output_of(server, "recover", subject.id, "--yes")
         until("the restore starts", lambda: tasks_of(subject.api, subject.id)[0]["TaskType"] == "restore_remote_snapshot", 60)
         until_idle(subject.api, subject.id)
         assert subject.state() == wanted
+        (kept,) = server.data_dir.rglob(f"aside/{subject.id}/*/member")
+        assert f"rm -r {kept.parent}" in str(subject.api.extension("DescribeEtcdHealth", {"InstanceId": subject.id}))
+
+
+def test_survivor_whose_uncommitted_tail_reaches_the_archive_is_kept(own_server, version, tmp_path):
+    subject = Archived(own_server, version, tmp_path, 3)
+    wanted, _ = lose_quorum(subject, is_survivor_behind=False)
+    assert [survivor["Chosen"] for survivor in preview(subject)["Survivors"]] == [True]
+    cetcd(own_server, "recover", subject.id, "--yes")
+    assert subject.state() == wanted
+
+
+def test_returning_members_stop_a_recovery_from_the_archive(own_server, version, tmp_path):
+    subject = Archived(own_server, version, tmp_path, 3)
+    wanted, lost = lose_quorum(subject, is_survivor_behind=True)
+    preview(subject)
+    assert subject.api.extension("RecoverEtcdInstance", {"InstanceId": subject.id})["ArchiveUntil"]
+    own_server.kill()
+    for data in lost:
+        (own_server.data_dir / f"lost-{data.parent.name}").rename(data)
+    own_server.start()
+    until("the restore ends", lambda: not tasks_of(subject.api, subject.id, "process"), 90)
+    assert "the archive was not restored" in str(tasks_of(subject.api, subject.id)[0])
+    with subject.client() as client:
+        until("the cluster serves", client.answers, 60)
+        assert state(client) == wanted

@@ -459,7 +459,7 @@ async fn observe_survivors(
             });
         };
         let known = world.reader.known_members(&target).await.unwrap_or_default();
-        let needs_log = status.objects.readdressed;
+        let needs_log = status.objects.readdressed || instance.spec.meta.archive_days.is_some();
         let on_disk = if needs_log { world.members.examine(&instance.id, member.ordinal).await.ok() } else { None };
         Some(SurvivorState {
             ordinal: member.ordinal,

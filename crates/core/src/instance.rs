@@ -54,6 +54,9 @@ pub struct Restore {
     /// Set if the restore first builds the snapshot from the source's archive.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub moment: Option<Box<crate::backup::Moment>>,
+    /// The archive's last entry, if the restore takes the place of a forced recovery.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub recovery: Option<crate::recovery::LogEnd>,
 }
 
 /// What a member's process is started with, as far as it follows from what is wanted. A member that runs with

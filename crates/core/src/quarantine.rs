@@ -46,8 +46,12 @@ pub fn label(now: Timestamp) -> String {
 /// The copies that there are. What could not be read stays on record as it was.
 pub fn noted(status: &Status, observed: &Observed, now: Timestamp) -> Vec<Quarantined> {
     let Some(names) = &observed.quarantine.names else { return status.quarantined.clone() };
-    let recovers = status.quorum.recovery().is_some();
-    let recovered_at = status.recovered.as_ref().map(|recovered| label(recovered.at));
+    let from_archive = status.restored.as_ref().filter(|restored| restored.is_recovery);
+    let recovers = status.quorum.recovery().is_some()
+        || status.restore.under_way().is_some_and(|begun| begun.is_recovery)
+        || from_archive.is_some_and(|restored| !restored.left_behind.is_empty());
+    let forced_at = status.recovered.as_ref().map(|recovered| recovered.at);
+    let recovered_at = forced_at.max(from_archive.map(|restored| restored.at)).map(label);
     let note = |name: &String| {
         let known = status.quarantined.iter().find(|copy| copy.name == *name).cloned();
         known.unwrap_or_else(|| Quarantined {
@@ -148,7 +152,7 @@ mod tests {
 
     #[test]
     fn what_a_recovery_by_force_quarantined_stays_until_a_person_removes_it() {
-        let survivor = Survivor { ordinal: 0, index: 1, revision: 1, complete_until: None, led: false, log_end: None };
+        let survivor = Survivor { ordinal: 0, index: 1, revision: 1, ..Survivor::default() };
         let mut status = testing::status(3);
         status.quorum = QuorumState::Recovering(Recovery { from: survivor.clone(), began_at: at(0), forced_at: None });
         let mut seen = observed(&["a"]);

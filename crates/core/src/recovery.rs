@@ -5,7 +5,7 @@
 
 mod assess;
 
-use jiff::Timestamp;
+use jiff::{SignedDuration, Timestamp};
 use serde::{Deserialize, Serialize};
 
 pub use assess::assess;
@@ -14,6 +14,12 @@ use crate::{
     quorum::quorum,
     reason::{Fact, LostVoter, Reason},
 };
+
+/// How long no member serves before a recovery begins.
+pub const GRACE: SignedDuration = SignedDuration::from_secs(5);
+
+/// The same while a voter with data does not respond, because its log may be longer.
+pub const TIMEOUT: SignedDuration = SignedDuration::from_secs(15);
 
 /// Whether the cluster has a quorum, and what is being done where it has none.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
@@ -129,7 +135,7 @@ pub struct QuorumLoss {
 }
 
 /// A voter that answers while the cluster has no quorum.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct Survivor {
     /// Its number.
     pub ordinal: u32,
@@ -145,6 +151,9 @@ pub struct Survivor {
     /// The last entry in its WAL. It is set on all survivors or on none: see [`QuorumLoss::keeps_every_write`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub log_end: Option<LogEnd>,
+    /// The last entry in its WAL if that was read, whatever is known of the other survivors.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub last_entry: Option<LogEnd>,
 }
 
 /// The position of a log's last entry, ordered as Raft orders candidates in an election.
@@ -212,7 +221,21 @@ impl QuorumLoss {
 
     /// The member that a recovery goes on with: the one that knows of most.
     pub fn choice(&self) -> Option<&Survivor> {
-        self.survivors.iter().max_by_key(|s| (s.log_end, s.index, s.revision, std::cmp::Reverse(s.ordinal)))
+        let rank = |s: &Survivor| (s.log_end, s.index, s.revision, std::cmp::Reverse(s.ordinal));
+        let best = self.survivors.iter().max_by_key(|s| rank(s))?;
+        // If two logs end in the same term, the longer one contains the other.
+        let term = |s: &Survivor| s.last_entry.map(|last| last.term);
+        self.survivors.iter().filter(|s| term(s) == term(best)).max_by_key(|s| (s.last_entry, rank(s)))
+    }
+
+    /// When the loss began, or when the last survivor came back if that was later.
+    pub fn unchanged_since(&self) -> Timestamp {
+        self.joined_at.map_or(self.since, |joined| joined.max(self.since))
+    }
+
+    /// How long a recovery waits for more members after [`Self::unchanged_since`].
+    pub fn patience(&self) -> SignedDuration {
+        if self.unresponsive.is_empty() { GRACE } else { TIMEOUT }
     }
 
     /// What is lost and what a recovery would keep.
@@ -255,6 +278,13 @@ impl QuorumLoss {
 }
 
 impl Survivor {
+    /// Whether a forced recovery from this member keeps a committed entry. A log that ends in an older term has other
+    /// entries at that index.
+    pub fn keeps(&self, entry: LogEnd) -> bool {
+        self.index >= entry.index
+            || self.last_entry.is_some_and(|last| last.index >= entry.index && last.term >= entry.term)
+    }
+
     /// What continuing with it keeps, and what may be lost.
     pub fn bound(&self) -> Reason {
         let Self { ordinal, revision, index, .. } = *self;

@@ -371,13 +371,9 @@ impl Member {
         let (data, name) = (paths(self.dir()).data, format!("{label}-{}", self.ordinal));
         let failed = Error::io(format!("move {} to {}", data.display(), folder.display()));
         let dir = self.dir().to_owned();
-        blocking(move || {
-            kept::put(&dir, kept::QUARANTINED, &folder, |to| quarantine::put(&data, to, &name))?;
-            // A member that missed a restore may have staged data too.
-            replace::discard(&dir)
-        })
-        .await
-        .map_err(failed)
+        blocking(move || kept::put(&dir, kept::QUARANTINED, &folder, |to| quarantine::put(&data, to, &name)))
+            .await
+            .map_err(failed)
     }
 
     /// One observation of it.

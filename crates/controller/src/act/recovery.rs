@@ -43,6 +43,10 @@ pub(super) async fn quarantine(world: &World, subject: &Subject<'_>, ordinals: &
     let label = label(now);
     for ordinal in ordinals {
         world.members.quarantine(id, *ordinal, &label).await?;
+        // A member that missed a restore may have staged data too.
+        if status.restored.as_ref().is_some_and(|restored| restored.left_behind.contains(ordinal)) {
+            world.members.drop_staged(id, *ordinal).await?;
+        }
     }
     Ok(())
 }

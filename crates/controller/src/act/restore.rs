@@ -187,6 +187,7 @@ pub(super) async fn begin(world: &World, subject: &Subject<'_>) -> Result<()> {
         preparation: Preparation { has_served: !subject.targets().is_empty(), ..Preparation::default() },
         cluster_id: None,
         again: None,
+        is_recovery: restore.recovery.is_some(),
     };
     status.restore = RestoreState::UnderWay(superseding::continuing(subject, restoring, world.clock.now()));
     write_holding(world, subject, &status, known).await
@@ -382,7 +383,12 @@ pub(super) async fn check(world: &World, subject: &Subject<'_>) -> Result<()> {
     let mut status = subject.status.value.clone();
     status.restore = RestoreState::None;
     let left_behind = left_behind(&status, subject.observed, begun(subject)?);
-    status.restored = Some(Restored { id: restore.id.clone(), at: world.clock.now(), left_behind });
+    status.restored = Some(Restored {
+        id: restore.id.clone(),
+        at: world.clock.now(),
+        left_behind,
+        is_recovery: begun(subject)?.is_recovery,
+    });
     status.revision = status.revision.max(lowest);
     let txn = Txn::new()
         .when(Compare::mod_revision(records::status_key(id), subject.status.revision))

@@ -7,6 +7,7 @@ use cetcd_core::{
     clock::is_over,
     observed::{ObservedMember, Process},
     plan::restore::is_first_import,
+    quarantine::label,
     recovery::QuorumState,
     status::{Founder, Preparation, RestoreState, Restoring},
 };
@@ -157,7 +158,7 @@ fn may_have_swapped(subject: &Subject<'_>, begun: &Restoring) -> bool {
             || member.data.doubt().is_some()
             || begun.has_made(member.restored.as_deref())
     };
-    begun.committed && (begun.again.is_some() || subject.observed.members.iter().any(may_have))
+    begun.committed && (begun.again.is_some() || begun.is_recovery || subject.observed.members.iter().any(may_have))
 }
 
 /// Records the point of no return. A cancel writes the instance and compares the status, so only one of the two succeeds.
@@ -190,10 +191,10 @@ pub(super) async fn commit(world: &World, subject: &Subject<'_>) -> Result<()> {
 /// Swaps in the staged data. A member whose swap keeps failing no longer counts as staged: the restore continues without it,
 /// or stages its data again if the others are no majority.
 pub(super) async fn swap(world: &World, subject: &Subject<'_>, ordinals: &[u32]) -> Result<()> {
-    let (id, token) = (&subject.instance.value.id, &begun(subject)?.token);
+    let begun = begun(subject)?;
     let (mut failed, mut last_error) = (Vec::new(), None);
     for ordinal in ordinals {
-        if let Err(error) = world.members.swap_data(id, *ordinal, token).await {
+        if let Err(error) = swap_member(world, subject, begun, *ordinal).await {
             failed.push(*ordinal);
             last_error = Some(error);
         }
@@ -207,7 +208,21 @@ pub(super) async fn swap(world: &World, subject: &Subject<'_>, ordinals: &[u32])
         }
     })?;
     write_status(world, subject, &status).await?;
-    Err(error.into())
+    Err(error)
+}
+
+/// Replaced data is deleted after the next backup, so a recovery quarantines it first.
+async fn swap_member(world: &World, subject: &Subject<'_>, begun: &Restoring, ordinal: u32) -> Result<()> {
+    let id = &subject.instance.value.id;
+    let is_earlier_attempt = |mark: &str| mark.split('.').next() == begun.token.split('.').next();
+    let has_old_data = subject
+        .observed
+        .member(ordinal)
+        .is_some_and(|member| !member.data.is_absent() && !member.restored.as_deref().is_some_and(is_earlier_attempt));
+    if begun.is_recovery && has_old_data {
+        world.members.quarantine(id, ordinal, &label(world.clock.now())).await?;
+    }
+    Ok(world.members.swap_data(id, ordinal, &begun.token).await?)
 }
 
 /// Cleans up after a cancelled restore.

@@ -30,6 +30,7 @@ pub(super) fn continuing(subject: &Subject<'_>, new: Restoring, now: Timestamp) 
         token: format!("{prefix}.{times}"),
         above: new.above.max(beginning(earlier)),
         again: Some(Replaced { times, last: now }),
+        is_recovery: earlier.is_recovery,
         ..new
     }
 }

@@ -11,11 +11,8 @@ use super::{
 };
 use crate::{membership::STRANGER_GRACE, recovery};
 
-/// How long no member serves before a recovery begins.
-pub const GRACE: SignedDuration = SignedDuration::from_secs(5);
-
-/// How long members with data that do not answer are waited for: they may know of more.
-pub const TIMEOUT: SignedDuration = SignedDuration::from_secs(15);
+/// An automatic recovery gives the service this long to request a restore instead, if the archive is newer.
+const ARCHIVE_GRACE: SignedDuration = SignedDuration::from_secs(10);
 
 /// How long a member that was started with force, or came back after it, may take to serve before that is done again.
 pub const FORCED_ONCE_IN: SignedDuration = SignedDuration::from_secs(120);
@@ -108,15 +105,14 @@ pub(super) fn begin(inputs: &Inputs<'_>) -> Option<Plan> {
         return Some(restart::missing(inputs));
     }
     let choice = loss.choice()?;
-    let waited = match loss.unresponsive.len() {
-        _ if loss.costs_nothing() && !asked => STRANGER_GRACE,
-        // Gives the service time to request a restore instead, if the archive is newer than the survivors.
-        0 if !asked && inputs.instance.spec.meta.archive_days.is_some() => TIMEOUT,
-        0 => GRACE,
-        _ => TIMEOUT,
+    let waited = if !asked && loss.costs_nothing() {
+        STRANGER_GRACE
+    } else if !asked && inputs.instance.spec.meta.archive_days.is_some() && !loss.keeps_every_write() {
+        loss.patience() + ARCHIVE_GRACE
+    } else {
+        loss.patience()
     };
-    let since = loss.joined_at.map_or(loss.since, |joined| joined.max(loss.since));
-    let until = since.saturating_add(waited).unwrap_or(inputs.now);
+    let until = loss.unchanged_since().saturating_add(waited).unwrap_or(inputs.now);
     if inputs.now < until {
         return Some(Plan::wait(Some(until), loss.describe().and(Fact::MembersMayReturn)));
     }

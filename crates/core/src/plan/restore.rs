@@ -18,6 +18,8 @@ use crate::{
     liveness::Liveness,
     observed::{Observed, ObservedMember, Process},
     quorum::quorum,
+    reason::Reason,
+    recovery::assess,
     status::{Founder, Restoring},
 };
 
@@ -34,6 +36,9 @@ pub(super) fn go_on(inputs: &Inputs<'_>) -> Option<Plan> {
     let Some(begun) = status.begun(wanted) else { return Some(act(wanted, Action::BeginRestore)) };
     if begun.committed {
         return Some(creation::prepare(inputs).unwrap_or_else(|| replace(inputs, wanted, begun)));
+    }
+    if let Some(reason) = why_archive_is_outdated(inputs, wanted, begun) {
+        return Some(Action::FailRestore { reason: reason.clone() }.because(reason));
     }
     // A forced recovery decides before `prepare_in_place` is asked.
     if needs_backup(status, wanted, begun) && is_recovery_stuck(inputs) {
@@ -76,7 +81,33 @@ fn prepare(inputs: &Inputs<'_>, wanted: &Restore, begun: &Restoring) -> Plan {
     }
     let staged = begun.staged_for(&Founder::all(status, observed));
     let ordinals: Vec<u32> = reachable(inputs).into_iter().filter(|ordinal| !staged.contains(ordinal)).collect();
-    act(wanted, if ordinals.is_empty() { Action::CommitRestore } else { Action::StageRestore { ordinals } })
+    if !ordinals.is_empty() {
+        return act(wanted, Action::StageRestore { ordinals });
+    }
+    wanted.recovery.and_then(|_| await_survivors(inputs)).unwrap_or_else(|| act(wanted, Action::CommitRestore))
+}
+
+/// A recovery from the archive is abandoned if the members turn out to have at least the same writes.
+fn why_archive_is_outdated(inputs: &Inputs<'_>, wanted: &Restore, begun: &Restoring) -> Option<Reason> {
+    let end = wanted.recovery?;
+    if begun.preparation.has_served || !inputs.serving().is_empty() {
+        return Some(Fact::ServedDuringRecovery.into());
+    }
+    let loss = assess(inputs.status, inputs.observed, inputs.now)?;
+    let ordinal = loss.choice().filter(|survivor| survivor.keeps(end))?.ordinal;
+    Some(Fact::SurvivorHasArchivedWrites { ordinal, id: inputs.instance.id.to_string() }.into())
+}
+
+/// Gives members as long to return as a forced recovery does.
+fn await_survivors(inputs: &Inputs<'_>) -> Option<Plan> {
+    let loss = assess(inputs.status, inputs.observed, inputs.now);
+    let Some(loss) = loss.filter(|loss| !loss.survivors.iter().any(|survivor| survivor.led)) else {
+        return Some(Plan::wait(None, Fact::MembersMayReturn));
+    };
+    // A forced recovery that began just before the request has waited already, and the loss is no longer recorded.
+    let until = loss.unchanged_since().saturating_add(loss.patience()).unwrap_or(inputs.now);
+    (inputs.now < until && inputs.status.quorum.recovery().is_none())
+        .then(|| Plan::wait(Some(until), Fact::MembersMayReturn))
 }
 
 /// The members that crash-loop although they have data.

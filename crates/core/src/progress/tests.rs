@@ -238,7 +238,7 @@ fn lost_quorum_states_the_problem_the_cause_and_the_possible_loss() {
     let mut seen = well();
     seen.2.members[1] = member(1, Process::Absent, Health::NotAsked);
     let survivor =
-        Survivor { ordinal: 0, index: 20, revision: 11, complete_until: Some(at(59)), led: false, log_end: None };
+        Survivor { ordinal: 0, index: 20, revision: 11, complete_until: Some(at(59)), ..Survivor::default() };
     let mut loss = QuorumLoss {
         since: at(60),
         joined_at: None,

@@ -438,6 +438,12 @@ facts! {
     SafetyBackupImpossible
         "the current data cannot be backed up before the restore, because the cluster cannot regain its quorum. No data was replaced. To restore without that backup, repeat the restore with --skip-backup (SkipBackup in the API)"
         / "集群无法恢复法定人数，因此无法在恢复快照之前备份当前数据。未替换任何数据。若要跳过该备份，请加上 --skip-backup（API 中为 SkipBackup）重新恢复",
+    ServedDuringRecovery
+        "the cluster regained its quorum, so the archive was not restored. No data was replaced"
+        / "集群已恢复法定人数，因此未恢复归档。未替换任何数据",
+    SurvivorHasArchivedWrites { ordinal: u32, id: String }
+        "member {ordinal} has returned with all archived writes, so the archive was not restored. If the quorum stays lost, run `cetcd recover {id}` again"
+        / "成员 {ordinal} 已返回且包含全部已归档的写入，因此未恢复归档。若法定人数仍未恢复，请再次执行 `cetcd recover {id}`",
     RestoreNeedsMajority { reachable: usize, needed: usize }
         "the restore needs {needed} reachable members and has {reachable}"
         / "恢复快照需要 {needed} 个可连接的成员，目前只有 {reachable} 个",

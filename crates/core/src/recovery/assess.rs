@@ -53,6 +53,7 @@ pub fn assess(status: &Status, observed: &Observed, now: Timestamp) -> Option<Qu
                     complete_until: record.served_at,
                     led: survivor_state.led,
                     log_end: survivor_state.log_end,
+                    last_entry: survivor_state.log_end,
                 });
             }
             // A process that goes on without its directory has its vote until it ends.

@@ -97,6 +97,9 @@ pub struct Restoring {
     /// How often what it had made was bad or lost, and was made again: what it replaces is no longer in its place.
     #[serde(default)]
     pub again: Option<Replaced>,
+    /// Whether it recovers a lost quorum. The replaced data may then have writes that exist nowhere else.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_recovery: bool,
 }
 
 /// The slow work of a restore, which is done while the old cluster serves.
@@ -184,4 +187,7 @@ pub struct Restored {
     /// Members that may still have data of the replaced cluster. That data is quarantined before they rejoin.
     #[serde(default)]
     pub left_behind: Vec<u32>,
+    /// Whether it recovers a lost quorum. The replaced data may then have writes that exist nowhere else.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_recovery: bool,
 }

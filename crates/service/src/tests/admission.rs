@@ -118,8 +118,10 @@ async fn pause_is_refused_from_the_commit_until_the_endpoint_reopens() {
         restore: RestoreState::UnderWay(Restoring { id: wanted.clone(), committed, ..Restoring::default() }),
         ..running(3)
     };
-    let checked =
-        Status { restored: Some(Restored { id: wanted.clone(), at: at(1), left_behind: Vec::new() }), ..running(3) };
+    let checked = Status {
+        restored: Some(Restored { id: wanted.clone(), at: at(1), left_behind: Vec::new(), is_recovery: false }),
+        ..running(3)
+    };
     let closed = failing(checked.clone(), ConditionKind::EndpointServing, Fact::EndpointClosed);
     let send = |action: &'static str| external::send(&bench, &id, action, serde_json::json!({}));
     for (status, is_accepted) in [(begun(false), true), (begun(true), false), (closed, false), (checked, true)] {

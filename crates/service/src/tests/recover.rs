@@ -17,7 +17,7 @@ fn recover(id: &InstanceId, dry_run: bool) -> RecoverEtcdInstanceRequest {
 }
 
 fn survivor(ordinal: u32, index: u64) -> Survivor {
-    Survivor { ordinal, index, revision: 5, complete_until: Some(at(3)), led: false, log_end: None }
+    Survivor { ordinal, index, revision: 5, complete_until: Some(at(3)), ..Survivor::default() }
 }
 
 /// An instance that lost its quorum, with those that are left.

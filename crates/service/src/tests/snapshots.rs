@@ -215,6 +215,7 @@ async fn a_restore_reports_how_far_its_snapshot_is_brought() {
         snapshot: "s".to_owned(),
         object: None,
         moment: None,
+        recovery: None,
         skip_backup: false,
     };
     instance.spec.requests.restore = Some(restore);

@@ -111,14 +111,21 @@ pub(super) async fn enter(World { bench, id }: &World, state: State) -> &'static
         }
         State::Restoring => {
             let (source, snapshot) = (id.clone(), "test".to_owned());
-            spec.requests.restore =
-                Some(Restore { id: "r".into(), source, snapshot, object: None, moment: None, skip_backup: true });
+            spec.requests.restore = Some(Restore {
+                id: "r".into(),
+                source,
+                snapshot,
+                object: None,
+                moment: None,
+                recovery: None,
+                skip_backup: true,
+            });
             status.restore =
                 RestoreState::UnderWay(Restoring { id: "r".into(), committed: true, ..Restoring::default() });
             (Some(TaskKind::RestoreRemoteSnapshot), "restore")
         }
         State::Recovering => {
-            let from = Survivor { ordinal: 0, index: 1, revision: 1, complete_until: None, led: false, log_end: None };
+            let from = Survivor { ordinal: 0, index: 1, revision: 1, ..Survivor::default() };
             status.quorum = QuorumState::Recovering(Recovery { from, began_at: at(0), forced_at: None });
             (None, "forced recovery")
         }

@@ -11,13 +11,11 @@ use cetcd_api::{
 };
 use cetcd_core::{Clock, Instance, InstanceId};
 use cetcd_driver::{Next, Task};
-use jiff::{SignedDuration, Timestamp};
+use jiff::Timestamp;
 
 use crate::Service;
 
 const EVERY: Duration = Duration::from_secs(2);
-/// Lets the archiver upload its last segment.
-const GRACE: SignedDuration = SignedDuration::from_secs(5);
 
 /// Requests recoveries from the archive. Run it only on the leader.
 #[derive(Clone)]
@@ -46,10 +44,9 @@ impl<S: AsRef<Service> + Send + 'static> Task for ArchiveRecovery<S> {
             let is_due = loss(&instance.id).is_some_and(|loss| {
                 loss.is_final()
                     && loss.is_recoverable()
-                    && loss.unresponsive.is_empty()
                     && loss.misplaced.is_empty()
                     && !loss.costs_nothing()
-                    && now.duration_since(loss.since) >= GRACE
+                    && now.duration_since(loss.unchanged_since()) >= loss.patience()
             });
             if !is_due || self.handled.contains(&instance.id) {
                 continue;

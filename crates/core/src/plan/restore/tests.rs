@@ -84,6 +84,7 @@ impl State {
             snapshot: "s".to_owned(),
             object: None,
             moment: None,
+            recovery: None,
             skip_backup: false,
         });
         instance
@@ -119,7 +120,8 @@ impl State {
             });
         }
         let left_behind = self.ordinals(|m| m.data && !m.new);
-        status.restored = self.done.then(|| Restored { id: RESTORE.to_owned(), at: at(1), left_behind });
+        status.restored =
+            self.done.then(|| Restored { id: RESTORE.to_owned(), at: at(1), left_behind, is_recovery: false });
         status
     }
 

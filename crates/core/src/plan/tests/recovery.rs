@@ -3,7 +3,7 @@
 
 use std::collections::HashSet;
 
-use super::super::{Action, Step, recovery};
+use super::super::{Action, Step};
 use crate::{
     Instance, Status,
     observed::{Health, Observed, ObservedEndpoint, ObservedMember, Peer, Process, Serving, SurvivorState},
@@ -75,8 +75,7 @@ impl State {
         instance.generation = 2;
         instance.spec.requests.recovery_asked = if self.asked { 2 } else { 0 };
         (status.cluster_id, status.observed_generation) = (Some(CLUSTER), 1);
-        let survivor =
-            |ordinal| Survivor { ordinal, index: 7, revision: 7, complete_until: None, led: false, log_end: None };
+        let survivor = |ordinal| Survivor { ordinal, index: 7, revision: 7, ..Survivor::default() };
         status.quorum = QuorumState::Lost(QuorumLoss {
             misplaced: Vec::new(),
             strangers: 0,
@@ -180,7 +179,7 @@ impl State {
             Step::Act(Action::BeginRecovery { from }) => {
                 assert!(self.under.is_none() && (self.asked || (self.automatic && self.is_final())), "{self:?}");
                 let unresponsive = self.kinds.iter().any(|kind| matches!(kind, Kind::Unresponsive | Kind::Later));
-                let timeout = if unresponsive { recovery::TIMEOUT } else { recovery::GRACE };
+                let timeout = if unresponsive { crate::recovery::TIMEOUT } else { crate::recovery::GRACE };
                 assert!(self.lasted >= timeout.as_secs(), "others are waited for: {self:?}");
                 let most = self.kinds.iter().filter_map(|kind| if let Kind::Left(n) = kind { Some(*n) } else { None });
                 assert_eq!(most.max(), Some(from.index), "the one that knows of most: {self:?}");

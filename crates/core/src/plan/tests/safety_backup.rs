@@ -7,11 +7,11 @@ use crate::{
     condition::{self, ConditionKind},
     instance::Restore,
     next_step::{NextStep, Situation},
-    observed::{Health, Observed, Process},
+    observed::{Health, Observed, Process, SurvivorState},
     plan::Step,
     presence::Presence,
     reason::{Fact, Reason},
-    recovery::{QuorumState, Recovery, Survivor, assess},
+    recovery::{LogEnd, QuorumState, Recovery, Survivor, assess},
     status::{Preparation, RestoreState, Restoring},
     testing::at,
 };
@@ -19,7 +19,7 @@ use crate::{
 type World = (Instance, Status, Observed);
 
 const SURVIVOR: Survivor =
-    Survivor { ordinal: 0, index: 9, revision: 9, complete_until: None, led: false, log_end: None };
+    Survivor { ordinal: 0, index: 9, revision: 9, complete_until: None, led: false, log_end: None, last_entry: None };
 
 /// The quorum was lost `seconds` ago, during a restore. Each letter is a member: damaged, emptied or running.
 fn outage(members: &str, seconds: i64) -> World {
@@ -32,6 +32,7 @@ fn outage(members: &str, seconds: i64) -> World {
         snapshot: "s".to_owned(),
         object: None,
         moment: None,
+        recovery: None,
         skip_backup: false,
     });
     let preparation = Preparation { fetched: true, has_served: true, ..Preparation::default() };
@@ -78,6 +79,36 @@ fn restore_does_not_wait_for_a_recovery_that_cannot_finish() {
         world.1.quorum = QuorumState::Recovering(Recovery { from: SURVIVOR, began_at: at(NOW), forced_at: None });
         assert_eq!(fails(&world), is_stuck, "{members}");
     }
+}
+
+#[test]
+fn recovery_from_the_archive_yields_to_members_that_have_its_writes() {
+    let is_abandoned = |has_served: bool, logs: &[(u64, u64, u64)]| {
+        let mut world = outage("rreee", 60);
+        let wanted = world.0.spec.requests.restore.as_mut().unwrap();
+        (wanted.skip_backup, wanted.recovery) = (true, Some(LogEnd { term: 3, index: 10 }));
+        world.1.restore.under_way_mut().unwrap().preparation.has_served = has_served;
+        for (ordinal, &(commit, term, index)) in (0_u32..).zip(logs) {
+            world.2.survivor_states.push(SurvivorState {
+                ordinal,
+                cluster_id: world.1.cluster_id.unwrap(),
+                member_id: u64::from(ordinal),
+                answers: true,
+                learner: false,
+                led: false,
+                log_end: Some(LogEnd { term, index }),
+                index: commit,
+                revision: 7,
+                peers: Vec::new(),
+            });
+        }
+        matches!(decided(&world), Step::Act(Action::FailRestore { .. }))
+    };
+    assert!(!is_abandoned(false, &[(8, 3, 9)]));
+    assert!(!is_abandoned(false, &[(8, 2, 12)]), "a deposed leader's tail is not the archived one");
+    assert!(is_abandoned(false, &[(8, 3, 12)]));
+    assert!(is_abandoned(false, &[(9, 3, 9), (8, 3, 12)]));
+    assert!(is_abandoned(true, &[(8, 3, 9)]));
 }
 
 #[test]

@@ -232,6 +232,7 @@ impl Service {
             snapshot: SNAPSHOT_NAME.to_owned(),
             object: Some(import.object.clone()),
             moment: None,
+            recovery: None,
             skip_backup: false,
         };
         let origins = Origins { version: version.clone(), bytes: summary.info.bytes, like: None };

@@ -10,6 +10,7 @@ use cetcd_core::{
     Instance, InstanceId,
     backup::{Contents, Moment, Snapshot},
     instance::Restore,
+    recovery::LogEnd,
 };
 use jiff::{SignedDuration, Timestamp};
 
@@ -25,8 +26,7 @@ pub(crate) struct Found {
     pub moment: Moment,
     /// The contents of its base, with the moment's version. Enough to check the target instance.
     pub estimate: Contents,
-    /// The time of the oldest base in its timeline.
-    pub since: Timestamp,
+    pub timeline: Timeline,
 }
 
 impl Service {
@@ -52,6 +52,18 @@ impl Service {
         Ok(end.filter(|end| instance.spec.cluster.version.reads_data_of(&end.estimate.version)))
     }
 
+    /// The term and index of a moment's last entry. The term is 0 if only a base has that entry.
+    pub(crate) async fn last_entry(&self, id: &InstanceId, found: &Found) -> Result<LogEnd, Error> {
+        let index = found.moment.index;
+        let mut reader = self.archive(id).await?.read(&found.timeline, index, index);
+        let term = match self.within(TIMEOUT, Box::pin(reader.next())).await {
+            None => return Err(refusal::slow(TIMEOUT)),
+            Some(Err(cetcd_archive::Error::Missing { .. })) => None,
+            Some(read) => read.map_err(archive_error)?.and_then(|segment| Some(segment.entries.first()?.term)),
+        };
+        Ok(LogEnd { term: term.unwrap_or(0), index })
+    }
+
     /// The request to build and restore a snapshot of `moment`.
     pub(crate) fn restore_of(&self, source: &InstanceId, moment: Moment, skip_backup: bool) -> Restore {
         Restore {
@@ -65,6 +77,7 @@ impl Service {
             object: Some(Snapshot::draw_object(self.entropy.as_ref())),
             skip_backup,
             moment: Some(Box::new(moment)),
+            recovery: None,
         }
     }
 }
@@ -81,7 +94,7 @@ fn describe(catalog: &Catalog, moment: Moment) -> Option<Found> {
         stored_bytes: base.stored_bytes,
         sha256: String::new(),
     };
-    Some(Found { moment, estimate, since: timeline.bases.first()?.time })
+    Some(Found { moment, estimate, timeline: timeline.clone() })
 }
 
 /// Resolves a time, the latest state, an index or a revision. An error names the nearest usable moments.

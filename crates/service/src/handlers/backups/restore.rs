@@ -112,7 +112,15 @@ impl Service {
         let contents = restorable(&snapshot)?.clone();
         let (id, object) = (self.entropy.uuid(), Some(snapshot.object));
         Ok((
-            Restore { id, source: source.clone(), snapshot: name.clone(), object, skip_backup, moment: None },
+            Restore {
+                id,
+                source: source.clone(),
+                snapshot: name.clone(),
+                object,
+                skip_backup,
+                moment: None,
+                recovery: None,
+            },
             contents,
         ))
     }

@@ -1,10 +1,10 @@
-//! Recovers a lost quorum from the archive, if that has entries that no survivor knows to be committed.
+//! Recovers a lost quorum from the archive, if that has entries that the surviving members lack.
 
 use cetcd_api::{
     Code, Error, Language,
     actions::{RecoverEtcdInstanceRequest, RecoverEtcdInstanceResponse},
 };
-use cetcd_core::{Instance, next_step::awaits_password};
+use cetcd_core::{Instance, instance::Restore, next_step::awaits_password, recovery::LogEnd};
 
 use super::shown;
 use crate::{
@@ -20,16 +20,18 @@ impl Service {
         request: &RecoverEtcdInstanceRequest,
     ) -> Result<Option<RecoverEtcdInstanceResponse>, Error> {
         let Some(instance) = self.find(context, &request.instance_id) else { return Ok(None) };
-        let Some(end) = self.archive_beyond_survivors(&instance).await.map_err(unreadable)? else { return Ok(None) };
+        let Some((end, last)) = self.archive_beyond_survivors(&instance).await.map_err(unreadable)? else {
+            return Ok(None);
+        };
         let mut response = shown(context, &instance, self.view.status(&instance.id).as_deref());
         let (until, index) = (time(end.moment.time), end.moment.index);
         response.reason = if context.language == Language::En {
             format!(
-                "The archive is newer than every surviving member, so it will be restored in place, up to log index {index}. Writes acknowledged after {until} may be lost."
+                "The archive is newer than every surviving member, so it will be restored in place, up to log index {index}. Writes acknowledged after {until} may be lost. The members' data will be quarantined."
             )
         } else {
             format!(
-                "归档比所有幸存成员都新，因此将原地恢复归档，直至日志索引 {index}。{until} 之后确认的写入可能丢失。"
+                "归档比所有幸存成员都新，因此将原地恢复归档，直至日志索引 {index}。{until} 之后确认的写入可能丢失。各成员的数据将被隔离。"
             )
         };
         response.archive_until = Some(until);
@@ -38,33 +40,34 @@ impl Service {
         }
         if request.dry_run != Some(true) {
             // A safety backup needs a quorum.
-            let restore = self.restore_of(&instance.id, end.moment, true);
+            let restore = Restore { recovery: Some(last), ..self.restore_of(&instance.id, end.moment, true) };
             self.restore_in_place(context, &instance.id, &end.estimate, &restore).await?;
         }
         Ok(Some(response))
     }
 
     /// The end of the archive, if a forced recovery could start now and would lose entries that the archive has.
-    pub(crate) async fn archive_beyond_survivors(&self, instance: &Instance) -> Result<Option<Found>, Error> {
+    pub(crate) async fn archive_beyond_survivors(&self, instance: &Instance) -> Result<Option<(Found, LogEnd)>, Error> {
         let recoverable = || {
             let status = self.view.status(&instance.id)?;
-            let index = status.quorum.loss().filter(|loss| loss.is_recoverable())?.choice()?.index;
+            let loss = status.quorum.loss().filter(|loss| loss.is_recoverable() && !loss.keeps_every_write())?;
+            let survivor = loss.choice()?.clone();
             let is_busy = status.restore_under_way(instance).is_some()
                 || instance.spec.requests.recovery_asked > status.observed_generation;
-            (!is_busy && !awaits_password(&status)).then_some((status, index))
+            (!is_busy && !awaits_password(&status)).then_some((status, survivor))
         };
-        if recoverable().is_none() {
+        let Some((status, survivor)) = recoverable() else { return Ok(None) };
+        let Some(end) = self.archive_end(instance).await? else { return Ok(None) };
+        // A restore changes the cluster ID. A forced recovery keeps it, but forks the log.
+        let is_same_log = status.cluster_id == Some(end.estimate.cluster_id)
+            && status.recovered.as_ref().map(|recovered| recovered.at)
+                <= end.timeline.bases.first().map(|base| base.time);
+        if !is_same_log || end.moment.index <= survivor.index {
             return Ok(None);
         }
-        let end = self.archive_end(instance).await?;
+        let last = self.last_entry(&instance.id, &end).await?;
         // The quorum may have returned meanwhile.
-        let Some((status, index)) = recoverable() else { return Ok(None) };
-        // A restore changes the cluster ID. A forced recovery keeps it, but forks the log.
-        let is_same_log = |end: &Found| {
-            status.cluster_id == Some(end.estimate.cluster_id)
-                && status.recovered.as_ref().is_none_or(|recovered| recovered.at <= end.since)
-        };
-        Ok(end.filter(|end| is_same_log(end) && end.moment.index > index))
+        Ok(recoverable().is_some_and(|(_, survivor)| !survivor.keeps(last)).then_some((end, last)))
     }
 }
 
