@@ -14,7 +14,7 @@ from support.command import cetcd
 from support.etcd import Client
 from support.life import wait_until_gone
 from support.members import client_url, health, made, member_processes
-from support.minio import PREFIX, Minio
+from support.minio import PREFIX, SECRET_KEY, Minio
 from support.moments import Archived, state
 from support.server import NO_RATE_LIMIT, Server, needs_own_members, newest_of_each_line
 from support.storage import Storage
@@ -51,6 +51,35 @@ def restart(server):
     server.start()
 
 
+@contextlib.contextmanager
+def uploads_failing(subject):
+    log, aside = segments(subject)[-1].parent, subject.directory / "log"
+    log.rename(aside)
+    log.touch()
+    yield
+    if log.exists():
+        log.unlink()
+        aside.rename(log)
+
+
+def spooled(subject, value):
+    """Writes a value that cannot be uploaded, and returns its revision once it is in the spool."""
+    with subject.client() as client:
+        revision = client.put("key", value)
+    spool = subject.server.data_dir / "runtime/archivers" / subject.id / "archiver/spool"
+    until("the write is spooled", lambda: archive.last_revision(name.replace("+", "/") for name in os.listdir(spool)) == revision)
+    return revision
+
+
+def delete_snapshots(subject):
+    def listed():
+        return subject.api.extension("DescribeEtcdBackups", {"InstanceId": subject.id})["Backups"]
+
+    for snapshot in listed():
+        subject.api.extension("DeleteEtcdSnapshot", {"InstanceId": subject.id, "SnapshotName": snapshot["Name"]})
+    until("no snapshot is left", lambda: not listed())
+
+
 def expect_restorable(subject, **point):
     with subject.client() as client, subject.copy(**point or {"Latest": True}) as (copy, _):
         assert copy.prefix("k") == client.prefix("k")
@@ -79,6 +108,69 @@ def test_commands_archive_without_serve_and_merge(own_server, version, tmp_path)
     assert f"1 to {revision}" in cetcd(server, "archive", "status", "orders")
     again = archive.enable(server, subject.id)
     assert (again["RetentionDays"], [span["Timeline"][0] for span in again["Spans"]]) == (3, ["1", "2"])
+
+
+@pytest.mark.variant
+def test_disabling_waits_for_storage_and_deletion_does_not(own_server, version, tmp_path):
+    server, subject = own_server, Archived(own_server, version, tmp_path)
+    with uploads_failing(subject):
+        revision = spooled(subject, "before disabling")
+        assert "once the earlier writes are uploaded" in cetcd(server, "archive", "disable", subject.id, "--timeout", "5", code=1)
+        server.kill()
+        server.processes("archiver")[0].kill()
+        server.start()
+        wait(subject, "the spool still waits", lambda found: found["State"] == "stopping" and found["SpoolBytes"] and found["Message"])
+        failing(subject, "ArchiveCurrent")
+    wait(subject, "archiving stops", lambda found: found["State"] == "disabled" and found["LatestRevision"] == revision)
+    assert not server.processes("archiver")
+    expect_restorable(subject)
+
+    archive.enable(server, subject.id)
+    assert "archive disable" in cetcd(server, "archive", "delete", subject.id, code=3)
+    with uploads_failing(subject):
+        spooled(subject, "unwanted")
+        cetcd(server, "archive", "disable", subject.id, "--no-wait")
+        cetcd(server, "archive", "delete", subject.id)
+        wait(subject, "the archive is gone", lambda found: found["State"] == "disabled" and not found["Location"])
+        assert not server.processes("archiver")
+        assert not folder(subject).exists()
+
+
+@pytest.mark.variant
+def test_deleted_instance_without_snapshots_keeps_its_archive(own_server, version, tmp_path):
+    server, subject = own_server, Archived(own_server, version, tmp_path, name="orders")
+    delete_snapshots(subject)
+    with uploads_failing(subject):
+        revision = spooled(subject, "last")
+        subject.api.extension("DeleteEtcdInstance", {"InstanceId": subject.id})
+        wait_until_gone(subject.api, subject.id)
+    wait(subject, "the spool is uploaded", lambda found: found["State"] == "disabled" and found["LatestRevision"] == revision)
+    assert "orders" in cetcd(server, "list", "--deleted")
+    cetcd(server, "snapshot", "restore", "orders", "--latest", "--new", "again")
+    # That restore has made a snapshot. The last one must not take the archive's key with it.
+    delete_snapshots(subject)
+    restart(server)
+    with subject.copy(Latest=True) as (copy, _):
+        assert copy.get("key") == "last"
+    delete_snapshots(subject)
+    cetcd(server, "archive", "delete", "orders")
+    until("the instance is forgotten", lambda: "orders" not in cetcd(server, "list", "--deleted"))
+    assert [path for path in (server.data_dir / "backups").rglob("*") if path.is_file() and subject.id in str(path)] == []
+
+
+@pytest.mark.variant
+def test_files_are_sealed_and_follow_a_new_master_key(version, tmp_path):
+    with Minio() as minio, Server({**NO_RATE_LIMIT, **minio.settings()}) as server:
+        subject = Archived(server.start(), version, tmp_path)
+        home = server.data_dir / "runtime/archivers" / subject.id / "archiver"
+        before = {path: path.read_bytes() for path in [*home.glob("config/*"), *home.glob("*.json"), *home.glob("log/*")]}
+        assert not [path for path, text in before.items() for secret in (SECRET_KEY, "PRIVATE KEY", '"key"') if secret.encode() in text]
+        assert server.stop() == 0
+        cetcd(server, "store", "rotate-key", **minio.settings())
+        server.start()
+        until("the files are sealed again", lambda: (home / "config/storage").read_bytes() != before[home / "config/storage"])
+        subject.put("key", "after the rotation")
+        assert problems(subject) == []
 
 
 @pytest.mark.variant
@@ -157,8 +249,7 @@ def test_full_spool_and_purged_wal_give_a_reported_gap(version, tmp_path):
 def test_removed_and_damaged_segments_are_gaps_and_snapshots_do_not_matter(own_server, version, tmp_path):
     subject = Archived(own_server, version, tmp_path)
     before = subject.put("key", "before")
-    for snapshot in subject.api.extension("DescribeEtcdBackups", {"InstanceId": subject.id})["Backups"]:
-        subject.api.extension("DeleteEtcdSnapshot", {"InstanceId": subject.id, "SnapshotName": snapshot["Name"]})
+    delete_snapshots(subject)
     for count, (spoil, word) in enumerate([(os.unlink, "gap"), (lambda path: os.truncate(path, 60), "damaged")], 1):
         earlier = set(segments(subject))
         subject.put("key", "lost")
@@ -248,7 +339,6 @@ def test_password_only_cluster_is_archived_across_hibernation(own_server, tmp_pa
     cetcd(own_server, "wake", subject.id)
     subject.ctl("--user", "root:Archive-pass-1", "put", "key", "two")
     assert len(archive.archived(own_server, subject.id, 3)["Spans"]) == 1
-    assert not any(b"Archive-pass-1" in path.read_bytes() for path in own_server.data_dir.glob("runtime/archivers/*/*/config/*"))
 
 
 @pytest.mark.variant

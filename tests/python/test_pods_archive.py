@@ -1,6 +1,7 @@
 """The WAL archive of members in pods."""
 
 import contextlib
+import json
 
 import grpc
 from support import archive
@@ -8,7 +9,7 @@ from support.bed import CONTROL, config, kubectl, leading_pod, made, members, ne
 from support.clients import Sdk
 from support.command import cetcd
 from support.etcd import Client
-from support.minio import PREFIX, SECRET_KEY
+from support.minio import PREFIX
 from support.server import NO_RATE_LIMIT, Server
 from support.storage import Storage
 from support.waiting import until
@@ -33,8 +34,10 @@ def test_pods_hand_over_without_serve_and_restore(version, tmp_path):
 
         archive.archived(server, instance, until("a write succeeds", lambda: put("first leader")))
         for pod in members(instance):
-            files = until("the archiver is configured", lambda pod=pod: list(volume(pod).glob("workloads/*/archiver/config/storage.json")))
-            assert SECRET_KEY not in files[0].read_text()
+            files = until("the archiver is configured", lambda pod=pod: list(volume(pod).glob("workloads/*/archiver/config/storage")))
+            assert all(path.read_bytes().startswith(b"CETCDAR") for path in files[0].parent.iterdir())
+            (saved,) = json.loads((volume(pod) / "workloads.json").read_text())
+            assert all(bytes(text).startswith(b"CETCDAR") for text in saved["files"].values())
         leader = until("a member leads", lambda: leading_pod(api, instance))
         server.kill()
         try:

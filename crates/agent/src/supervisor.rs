@@ -26,7 +26,7 @@ use cetcd_core::{
     plan::back_off,
 };
 use cetcd_host::files::write_atomically;
-use cetcd_runtime::{Error, Members, Stop, Workloads};
+use cetcd_runtime::{Error, Members, Stop, WorkloadPrograms, Workloads};
 use jiff::Timestamp;
 use tokio::{
     sync::{Mutex, MutexGuard},
@@ -55,11 +55,16 @@ pub struct Supervisor {
 
 impl Supervisor {
     /// Reads from `dir`, on the pod's volume, which processes should be running.
-    pub fn open(members: Arc<dyn Members>, workloads: Arc<dyn Workloads>, dir: &Path) -> Arc<Self> {
+    pub fn open(
+        members: Arc<dyn Members>,
+        workloads: Arc<dyn Workloads>,
+        programs: Arc<dyn WorkloadPrograms>,
+        dir: &Path,
+    ) -> Arc<Self> {
         let file = dir.join("intent.json");
         let intent = crate::read_json(&file)
             .inspect_err(|error| warn!("{error}; the member stays down until the control plane starts it"));
-        let workloads = SupervisedWorkloads::open(workloads, dir);
+        let workloads = SupervisedWorkloads::open(workloads, programs, dir);
         Arc::new(Self { members, intent: Mutex::new(intent.ok().flatten()), file, workloads })
     }
 

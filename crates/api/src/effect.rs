@@ -74,6 +74,8 @@ effects! {
         needs [DeleteEtcdSnapshot];
     SHORTENS_ARCHIVE: "makes the WAL archive keep fewer days", "会缩短 WAL 归档的保留天数",
         needs [DeleteEtcdSnapshot];
+    DELETES_ARCHIVE: "deletes the backups in the WAL archive", "会删除 WAL 归档中的备份",
+        blocked by [DeleteEtcdSnapshot];
     ADOPTS_BACKUPS: "applies retention to the backups of a deleted policy with the same name", "会按新的保留规则清理同名的已删除策略留下的备份",
         needs [DeleteEtcdSnapshot];
     SCHEDULES_BACKUP_DELETION: "marks the backups to be deleted with the instance", "会使备份随实例一起删除",

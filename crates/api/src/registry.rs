@@ -49,6 +49,7 @@ macro_rules! for_each_action {
             CreateSignInCode,
             DefragmentEtcdMembers,
             DeleteAccessKey,
+            DeleteEtcdArchive,
             DeleteEtcdInstance,
             DeleteEtcdKey,
             DeleteEtcdPrometheus,

@@ -1,8 +1,8 @@
 //! The archiver: a process beside the members that copies their committed entries to backup storage.
 //!
 //! ```text
-//! dir/config/archiver.json   Config; the process is restarted when it changes
-//! dir/config/storage.json    Destination; read before each upload
+//! dir/config/archiver        Config, sealed; the process is restarted when it changes
+//! dir/config/storage         Destination, sealed; read before each upload
 //! dir/spool/                 segments that are not uploaded yet
 //! dir/report.json            Report, for the control plane and for the next start
 //! ```
@@ -14,27 +14,28 @@ mod spool;
 mod upload;
 
 use std::{
-    io,
+    fs, io,
     net::SocketAddr,
-    path::{Path, PathBuf},
-    pin::pin,
+    path::PathBuf,
+    pin::{Pin, pin},
     sync::Arc,
     time::Duration,
 };
 
 use cetcd_backup::store::UploadGrant;
 use cetcd_core::{InstanceId, member::KeyPair};
+use jiff::Timestamp;
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use tokio::time::{Instant, sleep_until, timeout};
 
 use self::{shipper::Shipper, spool::Spool};
-use crate::{ArchiveKey, Point, catalog::folder, record::Shipped};
+use crate::{ArchiveKey, FileKey, Point, catalog::folder, record::Shipped};
 
 /// The file with the [`Config`].
-pub const CONFIG_FILE: &str = "archiver.json";
+pub const CONFIG_FILE: &str = "archiver";
 /// The file with the [`Destination`].
-pub const STORAGE_FILE: &str = "storage.json";
-/// How long a stopping archiver waits for its last uploads.
+pub const STORAGE_FILE: &str = "storage";
+/// How long a stopping archiver waits for its last uploads. The rest stays in the spool for the next run.
 const DRAIN: Duration = Duration::from_secs(3);
 
 /// What to archive.
@@ -88,6 +89,10 @@ pub fn head(instance: &InstanceId, timeline: &str) -> String {
 pub struct Report {
     /// The part that the control plane records.
     pub shipped: Shipped,
+    /// Every entry that the archiver could read at this time is stored.
+    pub flushed_at: Timestamp,
+    /// Whether the archiver has stopped on request.
+    pub is_final: bool,
     /// The digest of the last stored entry.
     digest: Option<String>,
 }
@@ -104,6 +109,8 @@ struct Cursor {
 pub struct Paths {
     /// The directory with [`CONFIG_FILE`] and [`STORAGE_FILE`].
     pub config: PathBuf,
+    /// Opens those two files.
+    pub key: FileKey,
     /// The directory for waiting segments.
     pub spool: PathBuf,
     /// The file for the [`Report`].
@@ -112,35 +119,54 @@ pub struct Paths {
     pub members: PathBuf,
 }
 
-fn read_json<T: DeserializeOwned>(path: &Path) -> io::Result<T> {
-    // The parser's message may quote a secret.
-    serde_json::from_slice(&std::fs::read(path)?)
-        .map_err(|_| io::Error::other(format!("cannot parse {}", path.display())))
+impl Paths {
+    fn read(&self, name: &str) -> io::Result<Vec<u8>> {
+        fs::read(self.config.join(name))
+    }
+
+    fn unseal<T: DeserializeOwned>(&self, name: &str, sealed: Vec<u8>) -> io::Result<T> {
+        // The parser's message may quote a secret.
+        let parsed = self.key.open(name, sealed).ok().and_then(|plain| serde_json::from_slice(&plain).ok());
+        parsed.ok_or_else(|| io::Error::other(format!("config/{name} is damaged, or was sealed with another key")))
+    }
 }
 
 /// Archives until `stop`. It reads files on the calling thread, so the runtime needs a worker thread for uploads.
 pub async fn run(paths: Paths, stop: impl Future<Output = ()>) -> io::Result<()> {
-    let config: Config = read_json(&paths.config.join(CONFIG_FILE))?;
-    let (spool, cursor) = Spool::open(config, paths)?;
+    let mut stop = pin!(stop);
+    while !run_until_changed(&paths, stop.as_mut()).await? {}
+    Ok(())
+}
+
+/// Returns true after `stop`, and false if the configuration has changed. Whoever changed it may have crashed before it
+/// could restart this process.
+async fn run_until_changed(paths: &Paths, mut stop: Pin<&mut impl Future<Output = ()>>) -> io::Result<bool> {
+    let sealed = paths.read(CONFIG_FILE)?;
+    let (spool, cursor) = Spool::open(paths.unseal(CONFIG_FILE, sealed.clone())?, paths.clone())?;
     let spool = Arc::new(spool);
     tracing::info!(timeline = spool.config.timeline, after = cursor.point.index, "archiving");
     let mut uploads = tokio::spawn(upload::run(Arc::clone(&spool)));
-    let (mut shipper, mut stop) = (Shipper::new(Arc::clone(&spool), cursor), pin!(stop));
-    loop {
+    let mut shipper = Shipper::new(Arc::clone(&spool), cursor);
+    let is_stopped = loop {
         let began = Instant::now();
         let pause = shipper.step(false).await;
         tokio::select! {
             biased;
-            () = &mut stop => break,
-            failed = &mut uploads => return failed?,
+            () = &mut stop => break true,
+            failed = &mut uploads => return failed?.map(|()| true),
             () = sleep_until(began + pause) => {}
         }
-    }
+        if paths.read(CONFIG_FILE).is_ok_and(|now| now != sealed) {
+            break false;
+        }
+    };
     shipper.step(true).await;
     if timeout(DRAIN, spool.drained()).await.is_err() {
         tracing::warn!("stopping with segments that are not uploaded");
     }
     uploads.abort();
-    spool.save_report();
-    Ok(())
+    // The next run must not share the spool with this task.
+    let _ = uploads.await;
+    spool.save_report(is_stopped);
+    Ok(is_stopped)
 }

@@ -29,6 +29,10 @@ pub enum State {
     Failing,
     /// The instance is hibernated.
     Idle,
+    /// It is turned off, but earlier writes still wait for upload.
+    Stopping,
+    /// Its objects are being deleted.
+    Deleting,
 }
 
 impl State {
@@ -40,6 +44,8 @@ impl State {
             Self::Archiving => "archiving",
             Self::Failing => "failing",
             Self::Idle => "idle",
+            Self::Stopping => "stopping",
+            Self::Deleting => "deleting",
         }
     }
 }
@@ -51,7 +57,7 @@ pub struct Health {
     pub state: State,
     /// How old the newest restorable moment is, or 0 if nothing is to be archived.
     pub lag_seconds: i64,
-    /// The conditions. A disabled archive has none.
+    /// The conditions. A disabled archive has one only if it cannot be stopped or deleted.
     pub conditions: Vec<Condition>,
 }
 
@@ -74,6 +80,9 @@ impl ArchiveRecord {
 
     /// The spans, including what was archived since the last listing.
     pub fn spans_now(&self) -> Vec<Span> {
+        if self.is_discarded {
+            return Vec::new();
+        }
         let open = self.open_span().filter(|span| span.from.index <= self.shipped.stored.index);
         let mut spans = self.spans.clone();
         if let Some(span) = spans.iter_mut().find(|span| Some(&**span) == open) {
@@ -116,7 +125,7 @@ impl ArchiveRecord {
     /// Returns the health at `now`. `instance` is absent if it was deleted.
     pub fn health(&self, instance: Option<&Instance>, status: &Status, now: Timestamp) -> Health {
         let Some(instance) = instance.filter(|instance| instance.spec.meta.archive_days.is_some()) else {
-            return Health { state: State::Disabled, lag_seconds: 0, conditions: Vec::new() };
+            return self.health_when_off(status, now);
         };
         let started = self.current.as_ref().map(|current| current.since);
         let latest = self.spans_now().iter().rfind(|span| self.is_current(&span.timeline)).map(|span| span.to.time);
@@ -149,6 +158,27 @@ impl ArchiveRecord {
             conditions.insert(0, Condition::new(ConditionKind::ArchiveCurrent, true, Reason::default(), since_start));
         }
         Health { state, lag_seconds, conditions }
+    }
+
+    fn health_when_off(&self, status: &Status, now: Timestamp) -> Health {
+        let is_idle = status.is_asleep() && self.shipped.spool_bytes == 0;
+        let (state, error) = match (self.is_discarded, self.current.is_some() && !is_idle) {
+            (true, false) => (State::Deleting, self.cleanup_error.clone()),
+            (true, true) => (State::Deleting, String::new()),
+            (false, true) => (State::Stopping, self.shipped.error.clone()),
+            (false, false) => (State::Disabled, String::new()),
+        };
+        let mut health = Health { state, lag_seconds: 0, conditions: Vec::new() };
+        let since = self.spans_now().last().map_or(now, |span| span.to.time);
+        let has_failed = !error.is_empty();
+        let (kind, fact) = if state == State::Stopping {
+            health.lag_seconds = now.duration_since(since).as_secs().max(0);
+            (ConditionKind::ArchiveCurrent, Fact::ArchiverFailing { seconds: health.lag_seconds, error })
+        } else {
+            (ConditionKind::ArchiveIntact, Fact::ArchiveUpkeepFailed { error })
+        };
+        health.conditions.extend(has_failed.then(|| Condition::new(kind, false, fact, since)));
+        health
     }
 
     fn completeness(&self, since: Timestamp, now: Timestamp) -> Condition {

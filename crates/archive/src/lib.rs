@@ -19,7 +19,7 @@ pub use archive::{Archive, Storage};
 pub use catalog::{Base, Catalog, Point, SegmentInfo, Span, Timeline, prefix};
 pub use cetcd_wal::Entry;
 pub use reader::Reader;
-pub use seal::ArchiveKey;
+pub use seal::{ArchiveKey, FileKey};
 pub use segment::{Mark, Segment};
 pub use upkeep::Findings;
 

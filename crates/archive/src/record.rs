@@ -7,7 +7,7 @@ use cetcd_store::{
     Compare, Error, Result, Store, Txn,
     records::{self, Decode, Record},
 };
-use jiff::Timestamp;
+use jiff::{SignedDuration, Timestamp};
 use serde::{Deserialize, Serialize};
 
 use crate::{Findings, Point, Span};
@@ -28,6 +28,10 @@ pub struct ArchiveRecord {
     pub locations: Vec<Place>,
     /// The timeline that is being written. It is cleared only after every archiver has stopped.
     pub current: Option<Current>,
+    /// When archiving stopped. The window of retention moves on from then.
+    pub ended_at: Option<Timestamp>,
+    /// Whether the owner has asked to delete the archive, by itself or with the instance.
+    pub is_discarded: bool,
     /// The incarnation of the store that started the timelines in `owned`.
     pub incarnation: u64,
     /// The timelines that this service may merge and trim.
@@ -55,8 +59,17 @@ impl Decode for ArchiveRecord {}
 impl ArchiveRecord {
     /// Forgets the current timeline and its progress.
     pub fn end_timeline(&mut self) {
+        self.spans = self.spans_now();
         (self.current, self.shipped) = (None, Shipped::default());
         self.scan = Scan { bytes: self.scan.bytes, ..Scan::default() };
+    }
+
+    /// The oldest time that must stay restorable, if the archive ends at `newest`. The window stands still while an
+    /// enabled archive does not grow, so an outage, a hibernation or a wrong clock does not empty it.
+    pub fn cutoff(&self, newest: Timestamp, now: Timestamp) -> Timestamp {
+        let moved = self.ended_at.map_or(SignedDuration::ZERO, |ended| now.duration_since(ended));
+        let end = newest.checked_add(moved).unwrap_or(newest).min(now);
+        end - SignedDuration::from_hours(24 * i64::from(self.retention_days))
     }
 
     /// Adds the faults that a read found. The newest damaged objects count first, because they call for a new base.

@@ -56,12 +56,15 @@ impl ArchiveKey {
     }
 
     pub(crate) fn seal(&self, name: &str, plain: &[u8]) -> Result<Vec<u8>> {
+        self.seal_with(&random::<SALT_BYTES>()?, name, plain)
+    }
+
+    fn seal_with(&self, salt: &[u8], name: &str, plain: &[u8]) -> Result<Vec<u8>> {
         let failed = |reason: &str| Error::Unavailable(format!("cannot encode {name}: {reason}"));
-        let salt = random::<SALT_BYTES>()?;
         let mut body = zstd::bulk::compress(plain, 1).map_err(|error| failed(&error.to_string()))?;
-        let sealed = self.cipher(&salt, name).seal_in_place_separate_tag(nonce(), Aad::empty(), &mut body);
+        let sealed = self.cipher(salt, name).seal_in_place_separate_tag(nonce(), Aad::empty(), &mut body);
         let tag = sealed.map_err(|_| failed("encryption failed"))?;
-        let object = [MAGIC, salt.as_slice(), body.as_slice(), tag.as_ref()].concat();
+        let object = [MAGIC, salt, body.as_slice(), tag.as_ref()].concat();
         if plain.len().max(object.len()) > MAX_BYTES {
             return Err(failed("it is larger than 128 MiB"));
         }
@@ -79,5 +82,36 @@ impl ArchiveKey {
             .and_then(|decoder| decoder.take(MAX_BYTES as u64).read_to_end(&mut plain))
             .map_err(|error| Error::damaged(name, &error.to_string()))?;
         Ok(plain)
+    }
+}
+
+/// Seals an archiver's configuration files. The archiver gets it in its environment, so it is in no file.
+#[derive(Debug, Clone)]
+pub struct FileKey(ArchiveKey);
+
+impl FileKey {
+    /// Derives the key from a secret of the machine that runs the archiver.
+    pub fn derived_from(secret: &[u8]) -> Self {
+        Self(ArchiveKey(derive(secret, b"cetcd archiver files").as_ref().to_vec()))
+    }
+
+    /// Reads the result of [`Self::to_hex`].
+    pub fn from_hex(text: &str) -> Option<Self> {
+        Some(Self(ArchiveKey(hex::decode(text).ok()?)))
+    }
+
+    /// The value of the environment variable.
+    pub fn to_hex(&self) -> String {
+        hex::encode(&self.0.0)
+    }
+
+    /// The same contents give the same bytes, so that an unchanged configuration does not restart the archiver.
+    pub fn seal(&self, name: &str, plain: &[u8]) -> Result<Vec<u8>> {
+        let salt = derive(derive(&self.0.0, b"salt").as_ref(), plain);
+        self.0.seal_with(salt.as_ref(), name, plain)
+    }
+
+    pub(crate) fn open(&self, name: &str, sealed: Vec<u8>) -> Result<Vec<u8>> {
+        self.0.open(name, sealed)
     }
 }

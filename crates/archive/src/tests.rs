@@ -7,9 +7,10 @@ use cetcd_core::{Entropy, EtcdVersion, InstanceId, clock::SystemClock};
 use jiff::Timestamp;
 
 use crate::{
-    Archive, Base, Entry, Error, Findings, Mark, Point, Result, Segment, Storage, Timeline,
+    Archive, Base, Entry, Error, FileKey, Findings, Mark, Point, Result, Segment, Storage, Timeline,
     archive::put,
     catalog::{Object, SHIPPED, folder},
+    record::ArchiveRecord,
     segment::digest,
 };
 
@@ -183,4 +184,22 @@ async fn nothing_expires_in_favour_of_an_unreadable_base() {
     let fixture = Fixture::with(&[1..=10, 11..=20]).await;
     fixture.archive.expire(&fixture.timeline(&[2, 15]).await, time(18), &mut Findings::default()).await.unwrap();
     assert_eq!(fixture.timeline(&[]).await.segments.len(), 2);
+}
+
+#[test]
+fn the_window_moves_on_only_after_archiving_has_stopped() {
+    let day = |number: u64| time(number * 86_400);
+    let mut record = ArchiveRecord { retention_days: 7, ..ArchiveRecord::default() };
+    assert_eq!(record.cutoff(day(10), day(30)), day(3));
+    record.ended_at = Some(day(30));
+    assert_eq!([30, 38].map(|now| record.cutoff(day(10), day(now))), [day(3), day(11)]);
+}
+
+#[test]
+fn sealed_files_are_repeatable_and_need_their_key() {
+    let key = FileKey::derived_from(b"one");
+    let sealed = key.seal("file", b"secret").unwrap();
+    assert_eq!(key.seal("file", b"secret").unwrap(), sealed);
+    assert_eq!(FileKey::from_hex(&key.to_hex()).unwrap().open("file", sealed.clone()).unwrap(), b"secret");
+    assert!(FileKey::derived_from(b"other").open("file", sealed).is_err());
 }

@@ -4,7 +4,8 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Result, bail, ensure};
 use cetcd_api::actions::{
-    DescribeEtcdArchiveRequest, DisableEtcdArchiveRequest, EnableEtcdArchiveRequest, VerifyEtcdArchiveRequest,
+    DeleteEtcdArchiveRequest, DescribeEtcdArchiveRequest, DisableEtcdArchiveRequest, EnableEtcdArchiveRequest,
+    VerifyEtcdArchiveRequest,
 };
 use cetcd_core::shell::quote;
 
@@ -15,7 +16,7 @@ use super::{
 };
 
 const POLL_EVERY: Duration = Duration::from_millis(500);
-/// How long `enable` waits for a failing archive to recover.
+/// How long a command waits for a failing archive to recover.
 const FAILING_FOR: Duration = Duration::from_secs(15);
 
 /// Manages the WAL archive.
@@ -35,6 +36,13 @@ pub enum Archive {
     Disable {
         /// Name or ID of the instance
         id: String,
+        #[command(flatten)]
+        wait: Wait,
+    },
+    /// Delete the archive of an instance that was deleted or is no longer archived. Snapshots stay
+    Delete {
+        /// Name or ID of the instance
+        id: String,
     },
     /// Show the archive's lag and the periods that can be restored
     Status {
@@ -50,14 +58,21 @@ pub enum Archive {
 
 /// Runs one of the commands.
 pub fn run(client: &Client, command: &Archive, format: Format) -> Result<()> {
+    if let Archive::Delete { id } | Archive::Status { id } | Archive::Verify { id } = command {
+        super::names::include_deleted(client, id)?;
+    }
     match command {
         Archive::Enable { id, retention_days, wait } => {
             client.call(&EnableEtcdArchiveRequest { instance_id: id.into(), retention_days: *retention_days })?;
             if wait.no_wait { Ok(()) } else { await_archiving(client, id, Duration::from_secs(wait.timeout)) }
         }
-        Archive::Disable { id } => {
+        Archive::Disable { id, wait } => {
             client.call(&DisableEtcdArchiveRequest { instance_id: id.into() })?;
-            inform!("Archiving is turned off. Archived writes stay restorable until their retention ends.");
+            if wait.no_wait { Ok(()) } else { await_stop(client, id, Duration::from_secs(wait.timeout)) }
+        }
+        Archive::Delete { id } => {
+            client.call(&DeleteEtcdArchiveRequest { instance_id: id.into() })?;
+            inform!("The archive can no longer be restored. Its objects are being deleted in the background.");
             Ok(())
         }
         Archive::Status { id } => status(client, id, format),
@@ -80,13 +95,32 @@ fn await_archiving(client: &Client, id: &str, timeout: Duration) -> Result<()> {
                 inform!("{id} is hibernated. Archiving starts when it wakes.");
                 return Ok(());
             }
-            "disabled" => bail!("the archive was turned off again"),
+            "disabled" | "stopping" | "deleting" => bail!("the archive was turned off again"),
             "failing" => ensure!(well_at.elapsed() < FAILING_FOR, "{}. {next}", archive.message),
             _ => well_at = Instant::now(),
         }
         ensure!(began.elapsed() < timeout, "archiving has not started after {} s. {next}", timeout.as_secs());
         std::thread::sleep(POLL_EVERY);
     }
+}
+
+fn await_stop(client: &Client, id: &str, timeout: Duration) -> Result<()> {
+    let (began, mut well_at) = (Instant::now(), Instant::now());
+    let next =
+        format!("Archiving stops once the earlier writes are uploaded; see `cetcd archive status {}`", quote(id));
+    loop {
+        let archive = client.call(&DescribeEtcdArchiveRequest { instance_id: id.into() })?;
+        match archive.state.as_str() {
+            "disabled" | "deleting" => break,
+            "stopping" if archive.message.is_empty() => well_at = Instant::now(),
+            "stopping" => ensure!(well_at.elapsed() < FAILING_FOR.min(timeout), "{}. {next}", archive.message),
+            _ => bail!("the archive was turned on again"),
+        }
+        ensure!(began.elapsed() < timeout, "the archiver is still running after {} s. {next}", timeout.as_secs());
+        std::thread::sleep(POLL_EVERY);
+    }
+    inform!("Archiving is turned off. Archived writes stay restorable until their retention ends.");
+    Ok(())
 }
 
 fn status(client: &Client, id: &str, format: Format) -> Result<()> {
@@ -102,7 +136,7 @@ fn status(client: &Client, id: &str, format: Format) -> Result<()> {
     let lines = [
         ("State", archive.state.clone(), true),
         ("Problem", archive.message.clone(), !archive.message.is_empty()),
-        ("Lag", format!("{} s", archive.lag_seconds), !is_off),
+        ("Lag", format!("{} s", archive.lag_seconds), !is_off && archive.state != "deleting"),
         ("Not uploaded", size(archive.spool_bytes), archive.spool_bytes > 0),
         ("Retention", format!("{} d", archive.retention_days), true),
         ("Stored", format!("{} in {}", size(archive.bytes), archive.location), !archive.location.is_empty()),

@@ -1,5 +1,6 @@
 //! Doing one action. Each arm may be cut off after any step and done again.
 
+mod archive;
 mod auth;
 mod endpoint;
 mod hibernation;
@@ -365,7 +366,9 @@ pub(crate) async fn forget(world: &World, subject: &Subject<'_>) -> Result<()> {
         world.members.forget(id).await?;
     }
     restore::release_replaced(world, subject).await?;
-    let (kept, left) = forget_snapshots(world, id, spec.meta.delete_backups && !is_released).await?;
+    let deletes_backups = spec.meta.delete_backups && !is_released;
+    let archive = archive::leave(world, &subject.instance.value, deletes_backups).await?;
+    let (kept, left) = forget_snapshots(world, id, deletes_backups).await?;
     restore::leave_outline(world, &subject.instance.value).await?;
     let mut txn = subject
         .unless_changed()
@@ -374,7 +377,9 @@ pub(crate) async fn forget(world: &World, subject: &Subject<'_>) -> Result<()> {
         .delete_prefix(records::policies_prefix(id))
         .delete_prefix(events::prefix(id))
         .delete_prefix(records::secrets_prefix(id));
-    if !kept {
+    if let Some(archive) = archive {
+        txn = txn.put(cetcd_store::kept_archive::key(id), records::encode(&archive));
+    } else if !kept {
         txn = txn.delete(records::backup_key_key(id));
     }
     if let Some(restore) = subject.status.value.restore_under_way(&subject.instance.value) {

@@ -41,6 +41,8 @@ pub struct Start<'a> {
     pub log: &'a Path,
     /// Cores that it may use, where that is limited.
     pub cpu: Option<u32>,
+    /// Additional environment variables.
+    pub variables: &'a [(OsString, OsString)],
 }
 
 /// Starts it. The child is not ended with us, nor when the returned value is dropped.
@@ -56,17 +58,9 @@ pub fn spawn(start: &Start<'_>) -> io::Result<Child> {
         command
     };
     command.args(&start.command.arguments).env_clear().envs(environment(start, std::env::var_os));
-    if start.command.arguments.first().is_some_and(|first| first == cetcd_runtime::ARCHIVER) {
-        command.envs(std::env::vars_os().filter(|(name, _)| name.to_str().is_some_and(is_for_storage)));
-    }
+    command.envs(start.variables.iter().cloned());
     command.current_dir(start.dir).stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log);
     command.spawn()
-}
-
-/// Whether a variable affects access to backup storage. Only an archiver inherits these.
-fn is_for_storage(name: &str) -> bool {
-    ["HOME", "HTTP_PROXY", "HTTPS_PROXY", "ALL_PROXY", "NO_PROXY"].iter().any(|own| own.eq_ignore_ascii_case(name))
-        || ["AWS_", "SSL_CERT_"].iter().any(|prefix| name.starts_with(prefix))
 }
 
 /// All variables of the child. `ours` reads one of this process.
@@ -118,7 +112,7 @@ mod tests {
     fn threads(cpu: Option<u32>) -> Option<OsString> {
         let command = CommandLine { program: "etcd".into(), arguments: Vec::new() };
         let nowhere = Path::new("/nowhere");
-        let start = Start { command: &command, session_wrapper: None, dir: nowhere, log: nowhere, cpu };
+        let start = Start { command: &command, session_wrapper: None, dir: nowhere, log: nowhere, cpu, variables: &[] };
         environment(&start, |name| (name == "GOMAXPROCS").then(|| "1".into())).remove("GOMAXPROCS")
     }
 

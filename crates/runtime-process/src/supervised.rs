@@ -1,6 +1,7 @@
 //! One process that is started, found again, waited for and stopped: a member's or the endpoint's.
 
 use std::{
+    ffi::OsString,
     path::{Path, PathBuf},
     sync::{Arc, Mutex, MutexGuard, PoisonError},
     time::Duration,
@@ -147,6 +148,17 @@ impl Supervised {
         session_wrapper: Option<&CommandLine>,
         cpu: Option<u32>,
     ) -> Result<Option<i32>, Error> {
+        self.start_with(command, session_wrapper, cpu, &[]).await
+    }
+
+    /// Like [`Self::start`], with additional environment variables.
+    pub async fn start_with(
+        self: &Arc<Self>,
+        command: &CommandLine,
+        session_wrapper: Option<&CommandLine>,
+        cpu: Option<u32>,
+        variables: &[(OsString, OsString)],
+    ) -> Result<Option<i32>, Error> {
         if let Some(pid) = self.pid() {
             return Ok(Some(pid));
         }
@@ -162,7 +174,7 @@ impl Supervised {
         let quick_exits = self.lock().record.as_ref().map_or(0, Record::quick_exits);
         // Where the disk takes no record it is started all the same: its marker finds it again.
         self.write(&Record::Starting { quick_exits });
-        let start = spawn::Start { command, session_wrapper, dir: &self.dir, log: &self.log, cpu };
+        let start = spawn::Start { command, session_wrapper, dir: &self.dir, log: &self.log, cpu, variables };
         let starting = || Error::io(format!("start {}", command.program.display()));
         let mut child = spawn::spawn(&start).map_err(starting())?;
         let started_at = self.clock.now();

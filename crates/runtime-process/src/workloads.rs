@@ -113,7 +113,7 @@ impl ProcessWorkloads {
     }
 
     /// Starts the process unless it is running or in crash loop backoff.
-    async fn start(&self, process: &Arc<Supervised>, command: &CommandLine) -> Result<(), Error> {
+    async fn start(&self, process: &Arc<Supervised>, spec: &WorkloadSpec, command: &CommandLine) -> Result<(), Error> {
         if let Process::Exited { at, quick_exits } = process.observed()
             && !is_over(at, back_off(quick_exits), self.options.clock.now())
         {
@@ -122,7 +122,8 @@ impl ProcessWorkloads {
         let log = process.dir().join("log");
         let failed = Error::io(format!("create {}", log.display()));
         blocking(move || files::private_dir(&log)).await.map_err(failed)?;
-        process.start(command, self.options.session_wrapper.as_ref(), None).await.map(drop)
+        let variables = self.options.programs.environment(&spec.workload)?;
+        process.start_with(command, self.options.session_wrapper.as_ref(), None, &variables).await.map(drop)
     }
 
     /// Returns the entry for `name`, and creates it if necessary.
@@ -179,7 +180,7 @@ impl Workloads for ProcessWorkloads {
             process.stop(self.options.grace).await?;
         }
         let command = self.options.programs.command(&spec.workload, &dir);
-        self.start(&process, &command.ok_or(Error::NotInstalled { workload: id })?).await?;
+        self.start(&process, spec, &command.ok_or(Error::NotInstalled { workload: id })?).await?;
         Ok(!changed.is_empty())
     }
 

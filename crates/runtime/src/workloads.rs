@@ -2,6 +2,7 @@
 
 use std::{
     collections::BTreeMap,
+    ffi::OsString,
     fmt,
     net::SocketAddr,
     path::{Component, Path, PathBuf},
@@ -59,6 +60,17 @@ pub trait WorkloadPrograms: Send + Sync + 'static {
     /// Returns the binary name or subcommand that identifies a process of this kind. A process without that name is
     /// never adopted. `None` accepts any name.
     fn process_name(&self, kind: WorkloadKind) -> Option<String>;
+
+    /// Returns the environment variables that a workload needs in addition to the usual ones.
+    fn environment(&self, _workload: &Workload) -> Result<Vec<(OsString, OsString)>, Error> {
+        Ok(Vec::new())
+    }
+
+    /// Returns a workload as it may be written to disk. A program whose files are sealed finds the key in its
+    /// [environment](Self::environment).
+    fn seal(&self, spec: &WorkloadSpec) -> Result<WorkloadSpec, Error> {
+        Ok(spec.clone())
+    }
 }
 
 /// A binary and its arguments. It is not serializable, because it must never be part of a request.

@@ -16,12 +16,13 @@ use cetcd_etcd::{
 };
 use cetcd_host::files::private_dir;
 use cetcd_prometheus::Programs;
+use cetcd_runtime::WorkloadPrograms;
 use cetcd_runtime_process::{
     self as process, AddressMode, ProcessEndpoints, ProcessMembers, ProcessWorkloads, WorkloadOptions,
 };
 
 use crate::{
-    archives::WithArchiver,
+    archives::{KeySource, WithArchiver},
     launcher::HostSoftware,
     serve::options::{self, endpoint_command, runtime_options},
     settings::Settings,
@@ -43,13 +44,13 @@ async fn open(options: process::Options, software: Arc<HostSoftware>, certificat
     })
 }
 
-/// Opens the workloads of a pod. Its image has neither Prometheus nor Grafana, so only cetcd's own programs can run.
-async fn pod_workloads(root: &Path) -> Result<Arc<ProcessWorkloads>> {
+/// Chooses the programs of a pod. Its image has neither Prometheus nor Grafana, so only cetcd's own programs can run.
+fn pod_programs(root: &Path, certificates: &Path) -> Result<Arc<dyn WorkloadPrograms>> {
     let members = process::members_dir(root);
     let members = members.to_str().context("the path of the data directory must be valid UTF-8")?;
     let proxy = options::own_command(&["metrics-proxy", "--members", members])?;
-    let programs = Arc::new(WithArchiver::new(root, Some(Programs { prometheus: None, grafana: None, proxy }))?);
-    Ok(ProcessWorkloads::open(WorkloadOptions::new(root.join("workloads"), programs)).await?)
+    let key = KeySource::File(certificates.join(cetcd_agent::certificates::KEY));
+    Ok(Arc::new(WithArchiver::new(root, key, Some(Programs { prometheus: None, grafana: None, proxy }))?))
 }
 
 /// Runs the members and the endpoint of the data directory until `stop`. They go on.
@@ -79,9 +80,13 @@ pub async fn of_pod(dir: &Path, port: u16, certificates: PathBuf, stop: impl Fut
     let usual = process::Options::new(dir.join("runtime"), Networks::default());
     let options = process::Options { enforces_limits: false, addresses: AddressMode::Block(1), ..usual };
     let agent = open(options, software, certificates).await?;
-    let workloads = pod_workloads(&agent.state_dir).await?;
-    let (supervisor, endpoints) =
-        (Supervisor::open(Arc::clone(&agent.members), workloads, &agent.state_dir), Arc::clone(&agent.endpoints));
+    let programs = pod_programs(&agent.state_dir, &agent.certificates)?;
+    let workloads =
+        ProcessWorkloads::open(WorkloadOptions::new(agent.state_dir.join("workloads"), Arc::clone(&programs))).await?;
+    let (supervisor, endpoints) = (
+        Supervisor::open(Arc::clone(&agent.members), workloads, programs, &agent.state_dir),
+        Arc::clone(&agent.endpoints),
+    );
     let listener = cetcd_endpoint::listen((Ipv6Addr::UNSPECIFIED, port).into())
         .or_else(|_| cetcd_endpoint::listen((Ipv4Addr::UNSPECIFIED, port).into()));
     let listener = listener.with_context(|| format!("cannot listen on port {port}"))?;

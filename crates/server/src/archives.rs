@@ -14,7 +14,7 @@ use std::{
 
 use anyhow::{Context, Result};
 use cetcd_archive::{
-    Archive, Catalog, Findings,
+    Archive, Catalog, FileKey, Findings,
     health::Health,
     record::{self, ArchiveRecord, Scan, Shipped},
 };
@@ -22,7 +22,7 @@ use cetcd_controller::{World, backups::StoredBackups};
 use cetcd_core::{Instance, InstanceId};
 use cetcd_driver::{Driver, Next, OnStop, Queue, Task};
 use cetcd_monitor::Monitor;
-use cetcd_runtime::Workloads;
+use cetcd_runtime::{WorkloadPrograms, Workloads};
 use cetcd_runtime_process::{ProcessWorkloads, WorkloadOptions};
 use cetcd_service::Unverified;
 use cetcd_store::{Store, view::View};
@@ -30,8 +30,8 @@ use jiff::{SignedDuration, Timestamp};
 use prometheus_client::registry::Registry;
 use tokio_util::sync::CancellationToken;
 
-pub(crate) use self::programs::WithArchiver;
 pub use self::programs::run_archiver;
+pub(crate) use self::programs::{KeySource, WithArchiver};
 use self::{keeper::Keeper, supervisor::Supervisor};
 use crate::{serve::options::own_command, settings::Settings, verifications::Verifications};
 
@@ -51,6 +51,8 @@ pub(crate) struct Archives {
     settings: Settings,
     /// Runs the archivers of process members, unless an agent runs those members.
     local: Option<Arc<dyn Workloads>>,
+    /// Seals the files of those archivers.
+    programs: Arc<dyn WorkloadPrograms>,
     /// A copy of the records, for conditions and metrics.
     records: Mutex<BTreeMap<InstanceId, ArchiveRecord>>,
     /// The newest reports. Only the leader has them.
@@ -76,10 +78,13 @@ impl Archives {
         view: Arc<View>,
         backups: Arc<StoredBackups>,
     ) -> Result<Arc<Self>> {
+        let root = dir.join("runtime");
+        let key = KeySource::Given(FileKey::derived_from(&world.sealer.derive(b"the files of an archiver")));
+        let programs: Arc<dyn WorkloadPrograms> = Arc::new(WithArchiver::new(&root, key, None)?);
         let mut local: Option<Arc<dyn Workloads>> = None;
         if settings.runtime.remote()?.is_none() {
-            let (root, session_wrapper) = (dir.join("runtime"), Some(own_command(&["exec-session", "--"])?));
-            let options = WorkloadOptions::new(root.join("archivers"), Arc::new(WithArchiver::new(&root, None)?));
+            let session_wrapper = Some(own_command(&["exec-session", "--"])?);
+            let options = WorkloadOptions::new(root.join("archivers"), Arc::clone(&programs));
             let workloads = ProcessWorkloads::open(WorkloadOptions { session_wrapper, ..options }).await?;
             local = Some(workloads);
         }
@@ -90,6 +95,7 @@ impl Archives {
             backups,
             settings: settings.clone(),
             local,
+            programs,
             records: Mutex::default(),
             reports: Mutex::default(),
             verifications: Verifications::default(),
@@ -101,7 +107,12 @@ impl Archives {
         registry.register_collector(Box::new(metrics::Metrics(Arc::clone(self))));
         let archives = Arc::clone(self);
         monitor.watch_archives(move |instance, now| {
-            if is_archived(instance) { archives.health(instance, now).1.conditions } else { Vec::new() }
+            let has_archive = is_archived(instance) || lock(&archives.records).contains_key(&instance.id);
+            if has_archive && !instance.spec.requests.deleting {
+                archives.health(instance, now).1.conditions
+            } else {
+                Vec::new()
+            }
         });
     }
 
@@ -139,6 +150,7 @@ impl Archives {
             }
             let mut ids: BTreeSet<InstanceId> = lock(&self.records).keys().cloned().collect();
             ids.extend(self.view.instances_where(is_archived).iter().map(|instance| instance.id.clone()));
+            ids.extend(self.view.kept_archive_ids());
             for id in ids {
                 let (archives, own) = (Arc::clone(&self), id.clone());
                 supervisors.add(id.clone(), move |_| Supervisor::new(Arc::clone(&archives), own.clone()));
@@ -163,7 +175,7 @@ impl Archives {
     }
 
     async fn archive(&self, id: &InstanceId) -> Result<Archive> {
-        self.backups.archive(id).await?.context("the instance's backup key is missing")
+        self.backups.archive(id).await?.context("the archive is being deleted, or its backup key is missing")
     }
 
     /// Lists an archive and records its spans.

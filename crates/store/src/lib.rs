@@ -30,6 +30,7 @@ pub mod generation;
 pub mod guard;
 pub mod imports;
 pub mod issued;
+pub mod kept_archive;
 pub mod memory;
 pub mod metrics_proxy;
 pub mod migrate;

@@ -8,6 +8,7 @@
 //! | `/policies/{id}/{name}` | [`SnapshotPolicy`] | both |
 //! | `/snapshots/{id}/{name}` | [`Snapshot`]; outlives its instance | both |
 //! | `/backup-keys/{id}` | what backups of the instance are encrypted with, sealed; outlives it too | the controller |
+//! | `/kept-archives/{id}` | [`KeptArchive`](crate::kept_archive::KeptArchive) | the controller |
 //! | `/backup-locations` | the backup locations that were used and their credentials, sealed | the controller |
 //! | `/backup-storage` | [`StorageHealth`](cetcd_core::backup::StorageHealth) | the controller |
 //! | `/events/{id}/{place}` | [`Event`](cetcd_core::Event)s, see [`crate::events`] | the controller |

@@ -180,6 +180,11 @@ impl Sealer {
         self.seal_with(nonce, context, plain)
     }
 
+    /// Derives a key that opens nothing in the store. It is the key stream for `purpose` as the nonce.
+    pub fn derive(&self, purpose: &[u8; NONCE_BYTES]) -> Vec<u8> {
+        self.seal_with(*purpose, "", &[0; KEY_BYTES]).into_iter().skip(1 + NONCE_BYTES).take(KEY_BYTES).collect()
+    }
+
     /// Moves a value from the key of `old` to this one and keeps its nonce. That is safe once for each value, since the key
     /// differs.
     pub(crate) fn reseal_with_same_nonce(&self, old: &Self, context: &str, sealed: &[u8]) -> Result<Vec<u8>> {

@@ -13,7 +13,7 @@ use std::{
 
 use cetcd_core::{
     Instance, InstanceId, PrometheusId, Status, Task,
-    backup::{Snapshot, StorageHealth},
+    backup::{Outline, Snapshot, StorageHealth},
     prometheus::{Prometheus, PrometheusStatus, wanted_by},
 };
 use futures::FutureExt;
@@ -25,6 +25,7 @@ use self::{freshness::Freshness, tasks::Tasks};
 use crate::{
     Entry, Error, Event, EventKind, Result, Selection, Store,
     election::LEADER,
+    kept_archive::{self, KeptArchive},
     records::{
         self, EVENTS, INSTANCES, POLICIES, PROMETHEUS, PROMETHEUS_STATUS, Record, SECRETS, SNAPSHOTS, STATUS,
         SnapshotPolicy, TASKS,
@@ -35,7 +36,7 @@ use crate::{
 const CHANGES: usize = 1024;
 
 /// What the view is made of. Events, usage and secrets are most of the store, and it needs none of them.
-static SHOWN: [Selection; 10] = [
+static SHOWN: [Selection; 11] = [
     Selection::Entries(LEADER),
     Selection::Entries(records::BACKUP_STORAGE),
     Selection::Entries(INSTANCES),
@@ -43,6 +44,7 @@ static SHOWN: [Selection; 10] = [
     Selection::Entries(TASKS),
     Selection::Entries(POLICIES),
     Selection::Entries(SNAPSHOTS),
+    Selection::Entries(kept_archive::PREFIX),
     Selection::Entries(PROMETHEUS),
     Selection::Entries(PROMETHEUS_STATUS),
     Selection::Keys(SECRETS),
@@ -103,6 +105,7 @@ struct Tables {
     tasks: Tasks,
     policies: BTreeMap<(InstanceId, String), Arc<SnapshotPolicy>>,
     snapshots: BTreeMap<(InstanceId, String), Arc<Snapshot>>,
+    kept_archives: BTreeMap<InstanceId, Arc<KeptArchive>>,
     backup_storage: Arc<StorageHealth>,
     prometheus: BTreeMap<PrometheusId, Arc<Prometheus>>,
     prometheus_status: BTreeMap<PrometheusId, Arc<PrometheusStatus>>,
@@ -408,10 +411,27 @@ impl View {
             .collect()
     }
 
-    /// Every instance that is gone and has a snapshot.
+    /// The record of a deleted instance whose WAL archive has not expired.
+    pub fn kept_archive(&self, id: &InstanceId) -> Option<Arc<KeptArchive>> {
+        self.read().kept_archives.get(id).cloned()
+    }
+
+    /// Every deleted instance that has such a record.
+    pub fn kept_archive_ids(&self) -> Vec<InstanceId> {
+        self.read().kept_archives.keys().cloned().collect()
+    }
+
+    /// The last name and settings of a deleted instance, from its WAL archive or its snapshots.
+    pub fn last_outline(&self, id: &InstanceId) -> Option<Outline> {
+        let kept = self.kept_archive(id).map(|kept| kept.outline.clone());
+        kept.or_else(|| Outline::newest(self.snapshots_of(id).iter().map(AsRef::as_ref)).cloned())
+    }
+
+    /// Every instance that is gone and has a snapshot or a WAL archive.
     pub fn backed_up_ids(&self) -> Vec<InstanceId> {
         let tables = self.read();
-        let ids: BTreeSet<&InstanceId> = tables.snapshots.keys().map(|(id, _)| id).collect();
+        let ids: BTreeSet<&InstanceId> =
+            tables.snapshots.keys().map(|(id, _)| id).chain(tables.kept_archives.keys()).collect();
         ids.into_iter().filter(|id| !tables.instances.contains_key(*id)).cloned().collect()
     }
 }
@@ -458,6 +478,8 @@ impl Tables {
             self.prometheus.insert(id, Arc::new(records::decode(entry)?.value));
         } else if let Some(id) = entry.key.strip_prefix(PROMETHEUS_STATUS).and_then(PrometheusId::parse) {
             self.prometheus_status.insert(id, Arc::new(records::decode(entry)?.value));
+        } else if let Some(id) = entry.key.strip_prefix(kept_archive::PREFIX).and_then(InstanceId::parse) {
+            self.kept_archives.insert(id, Arc::new(records::decode(entry)?.value));
         } else if entry.key == records::BACKUP_STORAGE {
             self.backup_storage = Arc::new(records::decode(entry)?.value);
         }
@@ -497,6 +519,8 @@ impl Tables {
             self.policies.remove(&id_and_name);
         } else if let Some(id_and_name) = named(SNAPSHOTS, key) {
             self.snapshots.remove(&id_and_name);
+        } else if let Some(id) = key.strip_prefix(kept_archive::PREFIX).and_then(InstanceId::parse) {
+            self.kept_archives.remove(&id);
         } else if let Some(id) = key.strip_prefix(PROMETHEUS).and_then(PrometheusId::parse) {
             self.prometheus.remove(&id);
         } else if let Some(id) = key.strip_prefix(PROMETHEUS_STATUS).and_then(PrometheusId::parse) {

@@ -96,7 +96,7 @@ impl Pod {
         let members: Arc<dyn Members> = ProcessMembers::open(options(dir), Arc::new(Host)).await.unwrap();
         let workloads: Arc<dyn Workloads> =
             ProcessWorkloads::open(WorkloadOptions::new(dir.join("workloads"), Arc::new(Host))).await.unwrap();
-        let supervisor = Supervisor::open(Arc::clone(&members), Arc::clone(&workloads), dir);
+        let supervisor = Supervisor::open(Arc::clone(&members), Arc::clone(&workloads), Arc::new(Host), dir);
         Self { members, workloads, supervisor }
     }
 

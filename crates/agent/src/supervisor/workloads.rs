@@ -8,7 +8,7 @@ use std::{
 
 use async_trait::async_trait;
 use cetcd_host::files;
-use cetcd_runtime::{Error, WorkloadId, WorkloadSpec, WorkloadView, Workloads};
+use cetcd_runtime::{Error, WorkloadId, WorkloadPrograms, WorkloadSpec, WorkloadView, Workloads};
 use tokio::{
     sync::{Mutex, watch},
     time::timeout,
@@ -26,18 +26,19 @@ type Specs = BTreeMap<WorkloadId, WorkloadSpec>;
 /// agent of an earlier release can still read the member's file.
 pub(crate) struct SupervisedWorkloads {
     runtime: Arc<dyn Workloads>,
+    programs: Arc<dyn WorkloadPrograms>,
     file: PathBuf,
     /// Locked during every change, so that a restart cannot undo a stop.
     desired: Mutex<Specs>,
 }
 
 impl SupervisedWorkloads {
-    pub(super) fn open(runtime: Arc<dyn Workloads>, dir: &Path) -> Self {
+    pub(super) fn open(runtime: Arc<dyn Workloads>, programs: Arc<dyn WorkloadPrograms>, dir: &Path) -> Self {
         let file = dir.join("workloads.json");
         let specs = crate::read_json::<Vec<WorkloadSpec>>(&file)
             .inspect_err(|error| warn!("{error}; workloads stay down until the control plane starts them"));
         let desired = specs.ok().flatten().into_iter().flatten().map(|spec| (spec.workload.id(), spec)).collect();
-        Self { runtime, file, desired: Mutex::new(desired) }
+        Self { runtime, programs, file, desired: Mutex::new(desired) }
     }
 
     /// Restarts workloads whenever they exit. Never returns.
@@ -98,6 +99,7 @@ impl SupervisedWorkloads {
 impl Workloads for SupervisedWorkloads {
     async fn ensure(&self, spec: &WorkloadSpec) -> Result<bool, Error> {
         spec.validate()?;
+        let spec = &self.programs.seal(spec)?;
         let id = spec.workload.id();
         let mut desired = self.desired.lock().await;
         // Saved first: after a crash, a restart must not bring back the previous files.

@@ -24,7 +24,8 @@ action! {
 }
 
 action! {
-    /// Stops archiving. The archived writes stay restorable until their retention ends.
+    /// Stops archiving once all earlier writes are uploaded. Until then, DescribeEtcdArchive reports `stopping`. The
+    /// archived writes stay restorable until their retention ends.
     changes DisableEtcdArchive in "etcd" {
         access: Write on Instance("InstanceId"),
         states: RECORDS except [External, Migrating, Finishing, Releasing, Deleting],
@@ -41,6 +42,25 @@ action! {
 }
 
 action! {
+    /// Deletes the WAL archive of an instance that was deleted or is no longer archived, including the segments that wait
+    /// for upload. Snapshots stay. The objects are removed in the background, while DescribeEtcdArchive reports `deleting`.
+    changes DeleteEtcdArchive in "etcd" {
+        access: Destroy on Instance("InstanceId"),
+        states: RECORDS except [External, Migrating, Finishing, Releasing, Deleting],
+        effects: [DELETES_ARCHIVE by ["InstanceId"]],
+        extension: true,
+        errors: [InternalErrorUnexpectedInternal, OperationDenied, ResourceNotFound],
+        request: DeleteEtcdArchiveRequest {
+            /// ID of the instance. It may have been deleted.
+            "InstanceId" instance_id: String => example("etcd-abcd1234");
+        }
+        response: DeleteEtcdArchiveResponse {}
+        example_request: r#"{"InstanceId":"etcd-abcd1234"}"#,
+        example_response: r#"{"Response":{"RequestId":"51abd77d-f503-41e7-ab28-010083e02a78"}}"#,
+    }
+}
+
+action! {
     /// Returns the state of an instance's WAL archive and the moments that can be restored. It makes no request to backup
     /// storage, so objects that were removed there show after up to an hour, or after VerifyEtcdArchive.
     reads DescribeEtcdArchive in "etcd" {
@@ -49,12 +69,13 @@ action! {
         extension: true,
         errors: [InternalErrorUnexpectedInternal, ResourceNotFound],
         request: DescribeEtcdArchiveRequest {
-            /// ID of the instance. It may have been deleted, if its snapshots were kept.
+            /// ID of the instance. It may have been deleted.
             "InstanceId" instance_id: String => example("etcd-abcd1234");
         }
         response: DescribeEtcdArchiveResponse {
-            /// `starting` until a base has been taken, and `idle` while the instance is hibernated.
-            "State" state: String => values(&["disabled", "starting", "archiving", "failing", "idle"]), example("archiving");
+            /// `starting` until a base has been taken, `idle` while the instance is hibernated, and `stopping` until the
+            /// writes from before DisableEtcdArchive are uploaded.
+            "State" state: String => values(&["disabled", "starting", "archiving", "failing", "idle", "stopping", "deleting"]), example("archiving");
             /// The archive's problems. Empty if there are none.
             "Message" message: String => example("the archive is 2 min behind");
             /// Number of days that stay restorable.
@@ -100,7 +121,7 @@ action! {
         extension: true,
         errors: [InternalErrorUnexpectedInternal, OperationDenied, ResourceNotFound, ResourceUnavailable],
         request: VerifyEtcdArchiveRequest {
-            /// ID of the instance. It may have been deleted, if its snapshots were kept.
+            /// ID of the instance. It may have been deleted.
             "InstanceId" instance_id: String => example("etcd-abcd1234");
         }
         response: VerifyEtcdArchiveResponse {

@@ -43,7 +43,7 @@ action! {
 }
 
 action! {
-    /// Lists the deleted instances that still have backups, sorted by ID.
+    /// Lists the deleted instances that still have backups or a WAL archive, sorted by ID.
     reads DescribeEtcdDeletedInstances in "etcd" {
         access: Read on Each,
         extension: true,

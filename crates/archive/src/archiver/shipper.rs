@@ -4,6 +4,7 @@ use std::{collections::VecDeque, sync::Arc, time::Duration};
 
 use cetcd_core::EtcdVersion;
 use cetcd_wal::Applied;
+use jiff::Timestamp;
 use tokio::time::Instant;
 
 use super::{
@@ -66,11 +67,15 @@ impl Shipper {
 
     /// Observes once and reads the new entries. Returns the time from this step's start to the next one.
     pub async fn step(&mut self, is_last: bool) -> Duration {
+        let began = Timestamp::now();
         let followed = self.follow().await;
         let mut interval = self.spool.config.interval;
         let tick = if self.probe.uses_metrics() { METRICS_TICK } else { TICK.min(interval) };
         if !self.spool.is_empty() {
             interval = interval.max(BACKLOG_INTERVAL);
+        }
+        if followed != Ok(true) && self.open.is_none() {
+            self.spool.caught_up(began);
         }
         let is_due = is_last || self.active.is_none() || self.closed_at.elapsed() + tick / 2 >= interval;
         let result = if is_due { self.close() } else { Ok(()) }.and(followed);
@@ -81,7 +86,7 @@ impl Shipper {
         self.spool.set_read_error(result.err());
         if self.reported_at.elapsed() >= REPORT_EVERY {
             self.reported_at = Instant::now();
-            self.spool.save_report();
+            self.spool.save_report(false);
         }
         if has_more { Duration::ZERO } else { tick }
     }

@@ -11,9 +11,10 @@ use std::{
 };
 
 use cetcd_host::files;
+use jiff::Timestamp;
 use tokio::sync::Notify;
 
-use super::{Config, Cursor, Paths, Report, read_json};
+use super::{Config, Cursor, Paths, Report};
 use crate::{
     Mark, Segment, SegmentInfo,
     catalog::{Object, SHIPPED, folder},
@@ -59,7 +60,8 @@ impl Spool {
     /// Takes over the files of the last run, and returns where to continue reading.
     pub fn open(config: Config, paths: Paths) -> io::Result<(Self, Cursor)> {
         files::private_dir(&paths.spool)?;
-        let saved = read_json::<Report>(&paths.report).ok().filter(|saved| saved.shipped.timeline == config.timeline);
+        let saved = fs::read(&paths.report).ok().and_then(|text| serde_json::from_slice::<Report>(&text).ok());
+        let saved = saved.filter(|saved| saved.shipped.timeline == config.timeline);
         let mut state = State { report: saved.unwrap_or_default(), ..State::default() };
         state.report.shipped.timeline.clone_from(&config.timeline);
         state.report.shipped.spool_bytes = 0;
@@ -136,6 +138,7 @@ impl Spool {
         state.report.shipped.spool_bytes -= bytes;
         if let Some(Cursor { point, digest }) = end {
             (state.report.shipped.stored, state.report.digest) = (point, digest);
+            state.report.flushed_at = point.time;
         }
         drop(state);
         self.popped.notify_one();
@@ -156,6 +159,14 @@ impl Spool {
         }
     }
 
+    /// Records that there was nothing left to read at `time`.
+    pub fn caught_up(&self, time: Timestamp) {
+        let mut state = self.state();
+        if state.queue.is_empty() {
+            state.report.flushed_at = time;
+        }
+    }
+
     pub fn update(&self, change: impl FnOnce(&mut Shipped)) {
         change(&mut self.state().report.shipped);
     }
@@ -168,9 +179,9 @@ impl Spool {
         set_error(&mut self.state().upload_error, error);
     }
 
-    pub fn save_report(&self) {
+    pub fn save_report(&self, is_final: bool) {
         let state = self.state();
-        let mut report = state.report.clone();
+        let mut report = Report { is_final, ..state.report.clone() };
         let errors: Vec<&str> =
             [&state.upload_error, &state.read_error].into_iter().filter_map(Option::as_deref).collect();
         report.shipped.error = errors.join("; ");

@@ -8,7 +8,7 @@ use cetcd_backup::{
 };
 use tokio::time::{Instant, sleep, timeout};
 
-use super::{Cursor, Destination, STORAGE_FILE, head, read_json, spool::Spool};
+use super::{Cursor, Destination, STORAGE_FILE, head, spool::Spool};
 use crate::{Error, Result, archive};
 
 const RETRY_AFTER: Duration = Duration::from_secs(2);
@@ -22,12 +22,13 @@ enum Sink {
 }
 
 fn unusable(error: io::Error) -> Error {
-    Error::Unavailable(format!("cannot read {STORAGE_FILE}: {error}"))
+    Error::Unavailable(format!("cannot read the storage settings: {error}"))
 }
 
 impl Sink {
     fn open(spool: &Spool) -> Result<Self> {
-        Ok(match read_json(&spool.paths.config.join(STORAGE_FILE)).map_err(unusable)? {
+        let sealed = spool.paths.read(STORAGE_FILE).map_err(unusable)?;
+        Ok(match spool.paths.unseal(STORAGE_FILE, sealed).map_err(unusable)? {
             Destination::Grant(grant) => Self::Grant(Box::new(GrantedUploads::new(grant)?)),
             Destination::Storage { url, credentials } => {
                 let credentials = credentials.map(|(access_key_id, secret, token)| Credentials {
@@ -47,7 +48,7 @@ struct Uploader(Option<(Vec<u8>, Sink)>);
 
 impl Uploader {
     async fn put(&mut self, spool: &Spool, name: &str, bytes: Vec<u8>) -> Result<()> {
-        let text = fs::read(spool.paths.config.join(STORAGE_FILE)).map_err(unusable)?;
+        let text = spool.paths.read(STORAGE_FILE).map_err(unusable)?;
         let opened = match self.0.take() {
             Some(opened) if opened.0 == text => opened,
             _ => (text, Sink::open(spool)?),

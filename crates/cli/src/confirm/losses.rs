@@ -1,6 +1,9 @@
 //! The text of each destructive prompt: what will be lost, and the age of the last good backup.
 
-use cetcd_api::{actions::DescribeEtcdBackupsRequest, structures::EtcdBackup};
+use cetcd_api::{
+    actions::{DescribeEtcdArchiveRequest, DescribeEtcdBackupsRequest},
+    structures::EtcdBackup,
+};
 use serde_json::{Map, Value};
 
 use crate::{
@@ -20,6 +23,7 @@ pub struct Backups {
     /// Whether deleting the instance deletes them too, if that is known.
     pub deleted_with_instance: Option<bool>,
     storage_problem: String,
+    has_archive: bool,
 }
 
 impl Backups {
@@ -30,6 +34,9 @@ impl Backups {
             good: Some(reply.backups.iter().filter(|one| is_good(one)).cloned().collect()),
             deleted_with_instance: reply.deleted_with_instance,
             storage_problem: reply.storage_msg.clone(),
+            has_archive: client
+                .call(&DescribeEtcdArchiveRequest { instance_id: id.into() })
+                .is_ok_and(|archive| !archive.spans.is_empty()),
         }
     }
 
@@ -63,6 +70,9 @@ impl Backups {
             Some(true) => "All its backups are deleted with it, so nothing can be restored. To keep them, set \
                            `--delete-backups off` with `cetcd settings` first."
                 .to_owned(),
+            Some(false) if self.has_archive => {
+                "Its snapshots are kept, and its WAL archive stays restorable until the retention ends.".to_owned()
+            }
             Some(false) if has_some => format!("{} It is kept, but lacks any later writes.", self.last()),
             _ => self.last(),
         }
@@ -125,6 +135,9 @@ pub fn describe(
                 "This replaces all keys of {subject} with {source}. Later writes are lost, and clients are \
                  disconnected during the restore. {safety}"
             )
+        }
+        "DeleteEtcdArchive" => {
+            format!("This deletes the WAL archive of {subject}. Only its snapshots can be restored afterwards.")
         }
         "DeleteEtcdSnapshotPolicy" => format!(
             "This deletes the backup policy {} of {subject}, so its scheduled backups stop. Existing snapshots stay.",

@@ -225,7 +225,9 @@ impl BackupController {
     async fn remove(&self, seen: &Records, name: &str) -> Result<BackupOutcome> {
         let snapshot = named(seen, name)?;
         let _slot = self.world.slots.snapshot(&self.id).await;
-        let last = seen.instance.is_none() && seen.snapshots.len() == 1;
+        let last = seen.instance.is_none()
+            && seen.snapshots.len() == 1
+            && self.world.store.get(&cetcd_store::kept_archive::key(&self.id)).await?.is_none();
         let in_storage = !snapshot.value.record_only;
         let mut removed = if in_storage { self.world.backups.remove(&snapshot.value).await } else { Ok(()) };
         if last && in_storage && removed.is_ok() {

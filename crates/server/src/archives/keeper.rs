@@ -2,19 +2,19 @@
 
 use std::{sync::Arc, time::Duration};
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result, bail, ensure};
 use cetcd_archive::{
     Findings, Timeline,
     record::{self, ArchiveRecord, Current, Place},
 };
-use cetcd_controller::backups::Source;
+use cetcd_controller::backups::{Backups, Source};
 use cetcd_core::{
     Backoff, Instance, InstanceId, Status,
     backup::{Outline, bucket_for_requests},
     recovery::QuorumState,
 };
 use cetcd_driver::{Next, Task};
-use cetcd_store::{Txn, migrate, records};
+use cetcd_store::{Txn, kept_archive, migrate, records};
 use jiff::{SignedDuration, Timestamp};
 use tokio::time::Instant;
 
@@ -22,6 +22,7 @@ use super::{Archives, EVERY, FOREIGN_FOR, is_archived};
 
 const UPKEEP_EVERY: Duration = Duration::from_secs(3600);
 const UPKEEP_RETRY: Duration = Duration::from_secs(600);
+const DELETION_RETRY: Duration = Duration::from_secs(30);
 const BASE_EVERY: SignedDuration = SignedDuration::from_hours(24);
 /// After this many entries a base is taken sooner, to bound the time of a replay.
 const BASE_AFTER_ENTRIES: u64 = 1_000_000;
@@ -35,7 +36,7 @@ pub(super) struct Keeper {
     upkeep_due: Instant,
     /// The current timeline and the end of the last skipped gap, at the last listing.
     scanned: Option<(Option<String>, u64)>,
-    is_keyless: bool,
+    is_discarded: bool,
 }
 
 impl Task for Keeper {
@@ -76,7 +77,7 @@ fn needs_base(record: &ArchiveRecord, status: &Status, now: Timestamp) -> bool {
 
 impl Keeper {
     pub fn new(archives: Arc<Archives>, id: InstanceId) -> Self {
-        Self { archives, id, upkeep_due: Instant::now(), scanned: None, is_keyless: false }
+        Self { archives, id, upkeep_due: Instant::now(), scanned: None, is_discarded: false }
     }
 
     async fn record(&self) -> Result<ArchiveRecord> {
@@ -88,7 +89,12 @@ impl Keeper {
         let instance = archives.view.instance(&self.id).map(|found| found.value);
         let Some(instance) = instance.filter(|instance| is_archived(instance)) else { return self.wind_down().await };
         let days = instance.spec.meta.archive_days.unwrap_or_default();
-        archives.update(&self.id, |record| record.retention_days = days).await?;
+        // Enabling the archive cancels an unfinished deletion. The remaining objects expire as usual.
+        self.is_discarded = false;
+        let enable = |record: &mut ArchiveRecord| {
+            (record.retention_days, record.ended_at, record.is_discarded) = (days, None, false);
+        };
+        archives.update(&self.id, enable).await?;
         let status = archives.view.status(&self.id).unwrap_or_default();
         // A recovered store gives up its timeline at once, because the old host may still be writing it.
         let (before, incarnation) = (self.record().await?, migrate::incarnation(archives.store.as_ref()).await?);
@@ -109,7 +115,7 @@ impl Keeper {
                 return Ok(Next::Retry(Backoff::seconds(2, 600)));
             }
         }
-        self.upkeep(true).await?;
+        self.upkeep().await?;
         Ok(Next::After(EVERY))
     }
 
@@ -117,26 +123,30 @@ impl Keeper {
     async fn wind_down(&mut self) -> Result<Next> {
         let archives = Arc::clone(&self.archives);
         let store = archives.world.store.as_ref();
-        let Some(found) = archives.record(&self.id).await? else { return Ok(Next::Done) };
+        let found = self.record().await?;
         if found.current.is_some() {
             return Ok(Next::After(EVERY));
         }
-        // The key is deleted with the last snapshot of a deleted instance.
-        if !self.is_keyless
-            && store.get(&records::instance_key(&self.id)).await?.is_none()
-            && store.get(&records::backup_key_key(&self.id)).await?.is_none()
-        {
-            (self.is_keyless, self.upkeep_due) = (true, Instant::now());
+        if found.is_discarded && !self.is_discarded {
+            (self.is_discarded, self.upkeep_due) = (true, Instant::now());
         }
         if !found.locations.is_empty() {
-            if !self.is_keyless {
+            if !self.is_discarded {
                 self.scan_if_outdated().await?;
             }
-            if !self.upkeep(false).await? {
-                return Ok(Next::After(EVERY * 2));
+            if !self.upkeep().await? {
+                return Ok(Next::After(EVERY));
             }
         }
-        store.txn(Txn::new().delete(record::key(&self.id))).await?;
+        let (kept, mut txn) = (kept_archive::key(&self.id), Txn::new().delete(record::key(&self.id)));
+        if store.get(&kept).await?.is_some() {
+            txn = txn.delete(kept);
+            if records::snapshots(store, &self.id).await?.is_empty() {
+                archives.backups.forget(&self.id).await?;
+                txn = txn.delete(records::backup_key_key(&self.id));
+            }
+        }
+        store.txn(txn).await?;
         Ok(Next::Done)
     }
 
@@ -250,14 +260,19 @@ impl Keeper {
     }
 
     /// Merges and expires objects once an hour. Returns whether the archive was found empty.
-    async fn upkeep(&mut self, is_enabled: bool) -> Result<bool> {
+    async fn upkeep(&mut self) -> Result<bool> {
         if Instant::now() < self.upkeep_due {
             return Ok(false);
         }
         let mut findings = Findings::default();
-        let cleaned = self.clean(is_enabled, &mut findings).await;
+        let cleaned = self.clean(&mut findings).await;
         let error = cleaned.as_ref().err().map(ToString::to_string).unwrap_or_default();
-        self.upkeep_due = Instant::now() + if cleaned.is_ok() { UPKEEP_EVERY } else { UPKEEP_RETRY };
+        self.upkeep_due = Instant::now()
+            + match &cleaned {
+                _ if self.is_discarded => DELETION_RETRY,
+                Ok(_) => UPKEEP_EVERY,
+                Err(_) => UPKEEP_RETRY,
+            };
         self.scanned = None;
         let change = |record: &mut ArchiveRecord| {
             record.note(&findings);
@@ -267,22 +282,41 @@ impl Keeper {
         Ok(cleaned.unwrap_or(false))
     }
 
-    async fn clean(&self, is_enabled: bool, findings: &mut Findings) -> Result<bool> {
-        let (archives, id, record) = (&self.archives, &self.id, self.record().await?);
-        let archive =
-            if self.is_keyless { archives.backups.keyless_archive(id).await? } else { archives.archive(id).await? };
+    /// Deletes every object, except those of a timeline that another service is writing.
+    async fn delete_all(&self, record: &ArchiveRecord, findings: &mut Findings) -> Result<()> {
+        let archives = &self.archives;
+        let archive = archives.backups.keyless_archive(&self.id).await?;
         let (catalog, now) = (archive.catalog().await?, archives.world.clock.now());
-        // The window of an enabled archive ends at its newest object, so an outage or a wrong clock does not empty it.
-        let newest = catalog.timelines.iter().filter_map(Timeline::written_at).max().filter(|_| is_enabled);
-        let window = SignedDuration::from_hours(24 * i64::from(record.retention_days));
-        let cutoff = if self.is_keyless { Timestamp::MAX } else { newest.map_or(now, |at| at.min(now)) - window };
+        let is_own_store = record.incarnation == migrate::incarnation(archives.store.as_ref()).await?;
+        for timeline in &catalog.timelines {
+            let is_own = is_own_store && record.owned.contains(&timeline.id);
+            let is_unused = timeline.written_at() < Some(now - FOREIGN_FOR);
+            ensure!(is_own || is_unused, "another service may still be writing timeline {}", timeline.id);
+            archive.expire(timeline, Timestamp::MAX, findings).await?;
+        }
+        match catalog.unlisted.first() {
+            Some((location, error)) => bail!("{location}: {error}"),
+            None => Ok(()),
+        }
+    }
+
+    async fn clean(&self, findings: &mut Findings) -> Result<bool> {
+        let (archives, id, record) = (&self.archives, &self.id, self.record().await?);
+        if self.is_discarded {
+            return self.delete_all(&record, findings).await.map(|()| true);
+        }
+        let archive = archives.archive(id).await?;
+        let (catalog, now) = (archive.catalog().await?, archives.world.clock.now());
+        let written = catalog.timelines.iter().filter_map(Timeline::written_at).max();
+        let newest = catalog.spans().iter().map(|span| span.to.time).max().or(written);
+        let cutoff = record.cutoff(newest.unwrap_or(now), now);
         let is_own_store = record.incarnation == migrate::incarnation(archives.store.as_ref()).await?;
         for timeline in &catalog.timelines {
             let is_own = is_own_store && record.owned.contains(&timeline.id);
             if is_own || timeline.written_at() < Some(cutoff.min(now - FOREIGN_FOR)) {
                 archive.expire(timeline, cutoff, findings).await?;
             }
-            if is_own && !self.is_keyless {
+            if is_own {
                 archive.merge(timeline, findings).await?;
             }
         }

@@ -1,26 +1,65 @@
 //! The archiver as a workload.
 
-use std::path::{Path, PathBuf};
+use std::{
+    ffi::OsString,
+    io,
+    path::{Path, PathBuf},
+};
 
 use anyhow::{Context, Result};
-use cetcd_archive::archiver::{self, Paths};
+use cetcd_archive::{
+    FileKey,
+    archiver::{self, Paths},
+};
 use cetcd_prometheus::Programs;
-use cetcd_runtime::{ARCHIVER, CONFIG_DIR, CommandLine, REPORT_FILE, Workload, WorkloadKind, WorkloadPrograms};
+use cetcd_runtime::{
+    ARCHIVER, CONFIG_DIR, CommandLine, Error, REPORT_FILE, Workload, WorkloadKind, WorkloadPrograms, WorkloadSpec,
+};
 
 use crate::serve::options::own_command;
+
+/// Gives an archiver its [`FileKey`].
+const KEY_VARIABLE: &str = "ARCHIVER_FILE_KEY";
+
+/// The origin of the key that seals archivers' files.
+pub(crate) enum KeySource {
+    /// A key that is derived from the master key.
+    Given(FileKey),
+    /// A secret that is mounted into the pod, outside its volume. It is read for each use, because it is renewed.
+    File(PathBuf),
+}
+
+impl KeySource {
+    fn key(&self) -> Result<FileKey, Error> {
+        match self {
+            Self::Given(key) => Ok(key.clone()),
+            Self::File(path) => {
+                let secret = std::fs::read(path).map_err(Error::io(format!("read {}", path.display())))?;
+                Ok(FileKey::derived_from(&secret))
+            }
+        }
+    }
+}
+
+/// Whether an environment variable affects access to backup storage.
+fn is_for_storage(name: &str) -> bool {
+    ["HOME", "HTTP_PROXY", "HTTPS_PROXY", "ALL_PROXY", "NO_PROXY"].iter().any(|own| own.eq_ignore_ascii_case(name))
+        || ["AWS_", "SSL_CERT_"].iter().any(|prefix| name.starts_with(prefix))
+}
 
 /// Adds the archiver to a host's other programs.
 pub(crate) struct WithArchiver {
     archiver: CommandLine,
+    key: KeySource,
     others: Option<Programs>,
 }
 
 impl WithArchiver {
     /// `root` is the directory of the members' runtime.
-    pub fn new(root: &Path, others: Option<Programs>) -> Result<Self> {
+    pub fn new(root: &Path, key: KeySource, others: Option<Programs>) -> Result<Self> {
         let members = std::path::absolute(cetcd_runtime_process::members_dir(root))?;
         let members = members.to_str().context("the path of the data directory must be valid UTF-8")?;
-        Ok(Self { archiver: own_command(&[ARCHIVER, "--members", members, "--dir"])?, others })
+        Ok(Self { archiver: own_command(&[ARCHIVER, "--members", members, "--dir"])?, key, others })
     }
 }
 
@@ -30,6 +69,25 @@ impl WorkloadPrograms for WithArchiver {
         let mut command = self.archiver.clone();
         command.arguments.push(dir.display().to_string());
         Some(command)
+    }
+
+    fn environment(&self, workload: &Workload) -> Result<Vec<(OsString, OsString)>, Error> {
+        let Workload::Archiver(_) = workload else { return Ok(Vec::new()) };
+        let mut variables = vec![(OsString::from(KEY_VARIABLE), OsString::from(self.key.key()?.to_hex()))];
+        variables.extend(std::env::vars_os().filter(|(name, _)| name.to_str().is_some_and(is_for_storage)));
+        Ok(variables)
+    }
+
+    fn seal(&self, spec: &WorkloadSpec) -> Result<WorkloadSpec, Error> {
+        let mut spec = spec.clone();
+        if let Workload::Archiver(_) = spec.workload {
+            let key = self.key.key()?;
+            for (name, bytes) in &mut spec.files {
+                let sealed = key.seal(&name.to_string_lossy(), bytes).map_err(io::Error::other);
+                *bytes = sealed.map_err(Error::io("seal the archiver's files"))?;
+            }
+        }
+        Ok(spec)
     }
 
     fn process_name(&self, kind: WorkloadKind) -> Option<String> {
@@ -43,7 +101,9 @@ impl WorkloadPrograms for WithArchiver {
 
 /// Runs the archiver whose workload directory is `dir` until `stop`.
 pub async fn run_archiver(dir: &Path, members: PathBuf, stop: impl Future<Output = ()>) -> Result<()> {
+    let key = std::env::var(KEY_VARIABLE).ok().and_then(|text| FileKey::from_hex(&text));
+    let key = key.context("an archiver can be started only by `cetcd serve` or by a pod's agent")?;
     let paths =
-        Paths { config: dir.join(CONFIG_DIR), spool: dir.join("spool"), report: dir.join(REPORT_FILE), members };
+        Paths { config: dir.join(CONFIG_DIR), key, spool: dir.join("spool"), report: dir.join(REPORT_FILE), members };
     archiver::run(paths, stop).await.context("the archiver failed")
 }

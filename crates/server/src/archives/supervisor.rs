@@ -2,7 +2,7 @@
 
 use std::{sync::Arc, time::Duration};
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result, bail, ensure};
 use cetcd_archive::{
     archiver::{CONFIG_FILE, Config, Report, STORAGE_FILE},
     record::{ArchiveRecord, Current, Shipped},
@@ -10,6 +10,8 @@ use cetcd_archive::{
 use cetcd_core::{Backoff, Instance, InstanceId, Status, observed::Process, status::MemberRecord};
 use cetcd_driver::{Next, Task};
 use cetcd_runtime::{Files, Objects, OnChange, Workload, WorkloadId, WorkloadSpec, Workloads};
+use cetcd_store::migrate;
+use jiff::Timestamp;
 use tokio::time::Instant;
 
 use super::{Archives, EVERY, is_archived, lock};
@@ -32,6 +34,8 @@ pub(super) struct Supervisor {
     /// The workload that each site was last given.
     given: Vec<Option<WorkloadSpec>>,
     saved_at: Instant,
+    /// Since when no archiver is wanted. They run until they have stored the writes from before then.
+    unwanted_since: Option<Timestamp>,
 }
 
 impl Task for Supervisor {
@@ -45,7 +49,15 @@ impl Task for Supervisor {
 
 impl Supervisor {
     pub fn new(archives: Arc<Archives>, id: InstanceId) -> Self {
-        Self { archives, id, pods: None, destination: None, given: Vec::new(), saved_at: Instant::now() }
+        Self {
+            archives,
+            id,
+            pods: None,
+            destination: None,
+            given: Vec::new(),
+            saved_at: Instant::now(),
+            unwanted_since: None,
+        }
     }
 
     async fn supervise(&mut self) -> Result<Next> {
@@ -55,25 +67,35 @@ impl Supervisor {
         let instance = archives.view.instance(&self.id).map(|found| found.value);
         let status = archives.view.status(&self.id).unwrap_or_default();
         let sites = self.sites(instance.as_deref(), &status);
-        let Some(instance) = instance.filter(|instance| is_archived(instance)) else {
-            self.remove(sites).await?;
-            return Ok(Next::After(EVERY));
-        };
-        let Shipped { stored, resumed_at, .. } = record.shipped;
+        let (is_enabled, now) = (instance.as_deref().is_some_and(is_archived), archives.world.clock.now());
+        if record.is_discarded && !is_enabled {
+            return self.remove(sites).await;
+        }
+        let is_unwanted = !is_enabled || status.is_asleep();
+        self.unwanted_since = is_unwanted.then(|| self.unwanted_since.map_or(now, |since| since.min(now)));
+        let Shipped { stored, resumed_at, spool_bytes, .. } = record.shipped;
         let mut shipped = Shipped { timeline: current.timeline.clone(), stored, resumed_at, ..Shipped::default() };
-        if status.is_asleep() && (record.shipped.spool_bytes == 0 || self.pods.is_some()) {
-            if let Some(local) = &archives.local {
-                local.stop(&WorkloadId::Archiver(self.id.clone())).await?;
-            }
-        } else if current.start.is_some() {
+        let mut is_finished = is_unwanted;
+        if status.is_asleep() && self.pods.is_some() {
+            // The spools wait on the volumes until the pods return.
+            (shipped.spool_bytes, is_finished) = (spool_bytes, false);
+        } else if current.start.is_some() || is_unwanted {
             self.given.resize(sites.len(), None);
             for (position, site) in sites.into_iter().enumerate() {
-                if let Err(error) = self.run(position, site, &instance, &record, &mut shipped).await {
-                    shipped.error = error.to_string();
+                match self.run(position, site, instance.as_deref(), &record, &mut shipped).await {
+                    Ok(has_finished) => is_finished &= has_finished,
+                    Err(error) => (shipped.error, is_finished) = (error.to_string(), false),
                 }
             }
         }
         lock(&archives.reports).insert(self.id.clone(), shipped);
+        if is_finished && !is_enabled {
+            let sites = self.sites(instance.as_deref(), &status);
+            return self.remove(sites).await;
+        }
+        if let Some(local) = archives.local.as_ref().filter(|_| is_finished) {
+            local.stop(&WorkloadId::Archiver(self.id.clone())).await?;
+        }
         if archives.world.leadership.is_elected() && self.saved_at.elapsed() >= SAVE_EVERY {
             self.saved_at = Instant::now();
             archives.update(&self.id, |record| archives.add_reports(&self.id, record)).await?;
@@ -83,6 +105,7 @@ impl Supervisor {
 
     fn sites<'a>(&mut self, instance: Option<&Instance>, status: &'a Status) -> Vec<Site<'a>> {
         let Some(instance) = instance.filter(|instance| instance.spec.hosting.kubernetes().is_some()) else {
+            self.pods = None;
             return self
                 .archives
                 .local
@@ -100,7 +123,7 @@ impl Supervisor {
     }
 
     /// Removes every archiver that can be reached, and ends the timeline once none is left.
-    async fn remove(&self, sites: Vec<Site<'_>>) -> Result<()> {
+    async fn remove(&mut self, sites: Vec<Site<'_>>) -> Result<Next> {
         let (workload, mut result) = (WorkloadId::Archiver(self.id.clone()), Ok(()));
         for (workloads, _) in sites {
             match workloads {
@@ -109,24 +132,37 @@ impl Supervisor {
             }
         }
         result?;
-        self.archives.update(&self.id, ArchiveRecord::end_timeline).await?;
-        lock(&self.archives.reports).remove(&self.id);
-        Ok(())
+        self.unwanted_since = None;
+        let (archives, id) = (&self.archives, &self.id);
+        let end = |record: &mut ArchiveRecord| {
+            archives.add_reports(id, record);
+            record.end_timeline();
+            record.ended_at = Some(archives.world.clock.now());
+        };
+        archives.update(id, end).await?;
+        lock(&archives.reports).remove(id);
+        Ok(Next::After(EVERY))
     }
 
-    /// Adds one archiver's report to `all`, and starts or reconfigures it if necessary.
+    /// Adds one archiver's report to `all`, and starts or reconfigures it if necessary. Returns true if it is no longer
+    /// wanted and has nothing left to upload.
     async fn run(
         &mut self,
         position: usize,
         (workloads, members): Site<'_>,
-        instance: &Instance,
+        instance: Option<&Instance>,
         record: &ArchiveRecord,
         all: &mut Shipped,
-    ) -> Result<()> {
+    ) -> Result<bool> {
         let workloads = workloads?;
         let view = workloads.observe(&WorkloadId::Archiver(self.id.clone())).await?;
-        let report = serde_json::from_str::<Report>(&view.report).map(|report| report.shipped);
-        if let Some(own) = report.ok().filter(|own| own.timeline == all.timeline) {
+        let Report { shipped: own, flushed_at, is_final, .. } = serde_json::from_str(&view.report).unwrap_or_default();
+        let is_crash_looping = matches!(view.process, Process::Exited { quick_exits: 2.., .. });
+        let is_down =
+            is_crash_looping || view.process == Process::Absent || (is_final && view.process != Process::Running);
+        let has_finished =
+            self.unwanted_since.is_some_and(|since| flushed_at >= since || (is_down && own.spool_bytes == 0));
+        if own.timeline == all.timeline {
             if own.stored.index > all.stored.index {
                 all.stored = own.stored;
             }
@@ -138,20 +174,30 @@ impl Supervisor {
                 all.error = own.error;
             }
         }
+        if has_finished {
+            return Ok(true);
+        }
         let spec = self.spec(instance, record, members).await?;
         if view.process != Process::Running || self.given[position].as_ref() != Some(&spec) {
-            workloads.ensure(&spec).await?;
+            let incarnation = migrate::incarnation(self.archives.store.as_ref()).await?;
+            ensure!(
+                incarnation == record.incarnation || self.unwanted_since.is_some(),
+                "the store was recovered, and the next timeline has not started"
+            );
+            // A pod's agent seals the files with its own key.
+            let files = if self.pods.is_some() { spec.clone() } else { self.archives.programs.seal(&spec)? };
+            workloads.ensure(&files).await?;
             self.given[position] = Some(spec);
         }
-        if matches!(view.process, Process::Exited { quick_exits: 2.., .. }) {
+        if is_crash_looping {
             bail!("the archiver is crash-looping: {}", view.last_output.trim());
         }
-        Ok(())
+        Ok(false)
     }
 
     async fn spec(
         &mut self,
-        instance: &Instance,
+        instance: Option<&Instance>,
         record: &ArchiveRecord,
         members: &[MemberRecord],
     ) -> Result<WorkloadSpec> {
@@ -161,13 +207,19 @@ impl Supervisor {
             Some((of, at, encoded)) if *of == timeline && at.elapsed() < RENEW_EVERY => encoded.clone(),
             _ => {
                 let bucket = record.locations.first().and_then(|place| place.bucket.as_deref());
-                let encoded =
-                    serde_json::to_vec(&archives.backups.archive_destination(instance, bucket, &timeline).await?)?;
+                let encoded = serde_json::to_vec(
+                    &archives.backups.archive_destination(&self.id, self.pods.is_some(), bucket, &timeline).await?,
+                )?;
                 self.destination = Some((timeline.clone(), Instant::now(), encoded.clone()));
                 encoded
             }
         };
-        let target = archives.world.clusters().targets.resolve(instance, members).await?.pop();
+        // Without members, an archiver only uploads its spool.
+        let members = if start.is_some() { members } else { &[] };
+        let target = match instance.filter(|_| !members.is_empty()) {
+            Some(instance) => archives.world.clusters().targets.resolve(instance, members).await?.pop(),
+            None => None,
+        };
         let key = archives.archive(&self.id).await?.key();
         let config = Config {
             release: env!("CARGO_PKG_VERSION").to_owned(),

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use cetcd_api::{Code, Error};
 use cetcd_core::{
     Instance, InstanceId,
-    backup::{Outline, Policy, Snapshot},
+    backup::{Policy, Snapshot},
     instance::Spec,
     owner::{Field, Owner, namespace_of},
     task::TaskKind,
@@ -131,12 +131,11 @@ impl Service {
         ))
     }
 
-    /// The snapshots of a deleted instance remember its owner.
+    /// The backups of a deleted instance remember its owner.
     fn belongs_to(&self, namespace: &str, id: &InstanceId) -> bool {
         let owner = match self.view.instance(id) {
             Some(instance) => instance.value.spec.meta.owner.as_ref().map(|owner| owner.name.clone()),
-            None => Outline::newest(self.view.snapshots_of(id).iter().map(AsRef::as_ref))
-                .and_then(|outline| outline.owner.clone()),
+            None => self.view.last_outline(id).and_then(|outline| outline.owner),
         };
         owner.is_some_and(|owner| namespace_of(&owner) == namespace)
     }

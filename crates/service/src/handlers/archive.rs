@@ -1,4 +1,4 @@
-//! Turning the WAL archive on and off, describing it and verifying it.
+//! Turning the WAL archive on and off, and describing, verifying and deleting it.
 
 use std::time::Duration;
 
@@ -6,9 +6,10 @@ use async_trait::async_trait;
 use cetcd_api::{
     Code, Effect, Error,
     actions::{
-        DescribeEtcdArchive, DescribeEtcdArchiveRequest, DescribeEtcdArchiveResponse, DisableEtcdArchive,
-        DisableEtcdArchiveRequest, DisableEtcdArchiveResponse, EnableEtcdArchive, EnableEtcdArchiveRequest,
-        EnableEtcdArchiveResponse, VerifyEtcdArchive, VerifyEtcdArchiveRequest, VerifyEtcdArchiveResponse,
+        DeleteEtcdArchive, DeleteEtcdArchiveRequest, DeleteEtcdArchiveResponse, DescribeEtcdArchive,
+        DescribeEtcdArchiveRequest, DescribeEtcdArchiveResponse, DisableEtcdArchive, DisableEtcdArchiveRequest,
+        DisableEtcdArchiveResponse, EnableEtcdArchive, EnableEtcdArchiveRequest, EnableEtcdArchiveResponse,
+        VerifyEtcdArchive, VerifyEtcdArchiveRequest, VerifyEtcdArchiveResponse,
     },
     structures::EtcdArchiveSpan,
 };
@@ -17,7 +18,7 @@ use cetcd_archive::{
     record::{self, ArchiveRecord},
 };
 use cetcd_core::{
-    EtcdVersion, InstanceId,
+    EtcdVersion, Instance, InstanceId,
     instance::Spec,
     reason::{Fact, Reason},
     task::TaskKind,
@@ -68,14 +69,32 @@ fn no_archive(id: &InstanceId) -> Error {
     )
 }
 
+fn still_archived(id: &InstanceId) -> Error {
+    Error::new(
+        Code::OperationDenied,
+        format!("The instance is still being archived. Run `cetcd archive disable {id}` first."),
+        format!("该实例仍在归档。请先执行 `cetcd archive disable {id}`。"),
+    )
+}
+
 impl Service {
+    /// After a release, cetcd could no longer stop the archivers in the instance's pods.
+    pub(crate) async fn require_no_archiver_in_pods(&self, instance: &Instance) -> Result<(), Error> {
+        if instance.spec.hosting.kubernetes().is_some()
+            && (instance.spec.meta.archive_days.is_some() || self.archive_state(&instance.id).await?.current.is_some())
+        {
+            return Err(still_archived(&instance.id));
+        }
+        Ok(())
+    }
+
     /// Opens an instance's archive. The caller has checked that the request may see the instance.
     pub(crate) async fn archive(&self, id: &InstanceId) -> Result<Archive, Error> {
         let archives = self.storage.archives().ok_or_else(|| no_archive(id))?;
         archives.open(id).await.map_err(archive_error)?.ok_or_else(|| no_archive(id))
     }
 
-    async fn archive_state(&self, id: &InstanceId) -> Result<ArchiveRecord, Error> {
+    pub(crate) async fn archive_state(&self, id: &InstanceId) -> Result<ArchiveRecord, Error> {
         let found =
             record::get(self.store.as_ref(), id).await.map_err(|error| store_error("read an archive", &error))?;
         let mut record = found.map(|found| found.value).unwrap_or_default();
@@ -155,6 +174,25 @@ impl Handler<DisableEtcdArchive> for Service {
     }
 }
 
+impl Handler<DeleteEtcdArchive> for Service {
+    async fn handle(
+        &self,
+        context: &Context,
+        request: DeleteEtcdArchiveRequest,
+    ) -> Result<DeleteEtcdArchiveResponse, Error> {
+        self.visible_snapshots(context, &request.instance_id)?;
+        let id = well_formed(&request.instance_id)?;
+        context.require_effect(Effect::DELETES_ARCHIVE, &context.instance(id.as_str()))?;
+        if self.find(context, id.as_str()).is_some_and(|instance| instance.spec.meta.archive_days.is_some()) {
+            return Err(still_archived(&id));
+        }
+        let discard = |record: &mut ArchiveRecord| record.is_discarded = !record.locations.is_empty();
+        let marked = record::update(self.store.as_ref(), &id, discard).await;
+        marked.map_err(|error| store_error("delete an archive", &error))?;
+        Ok(DeleteEtcdArchiveResponse {})
+    }
+}
+
 /// Shows times in milliseconds, rounded so that both are restorable.
 fn shown(span: &Span, is_gap: bool) -> EtcdArchiveSpan {
     let down = |at: Timestamp| format!("{at:.3}");
@@ -214,7 +252,8 @@ impl Handler<VerifyEtcdArchive> for Service {
     ) -> Result<VerifyEtcdArchiveResponse, Error> {
         self.visible_snapshots(context, &request.instance_id)?;
         let id = well_formed(&request.instance_id)?;
-        let has_archive = !self.archive_state(&id).await?.locations.is_empty();
+        let before = self.archive_state(&id).await?;
+        let has_archive = !before.locations.is_empty() && !before.is_discarded;
         let archives = self.storage.archives().filter(|_| has_archive).ok_or_else(|| no_archive(&id))?;
         let verified = if dry_run::is_under_way() { None } else { self.within(LIMIT, archives.verify(&id)).await };
         let Some(Findings { segments, entries, bases, .. }) = verified.transpose().map_err(archive_error)? else {

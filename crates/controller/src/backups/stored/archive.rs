@@ -36,15 +36,19 @@ fn storage(Place { name, objects, unfenced, repository }: Place) -> Storage {
 }
 
 impl StoredBackups {
-    /// Opens an instance's archive, which may be empty. Returns `None` if the instance has no backup key.
+    /// Opens an instance's archive, which may be empty. Returns `None` if the instance has no backup key, or if the
+    /// archive is being deleted.
     pub async fn archive(&self, id: &InstanceId) -> Result<Option<Archive>, BackupError> {
         let record = self.archive_record(id).await?;
+        if record.is_discarded {
+            return Ok(None);
+        }
         let current = self.place(record.locations.first().and_then(|place| place.bucket.as_deref()))?;
         let Some(key) = self.key(id, &current).await? else { return Ok(None) };
         self.open_archive(id, key, record).await.map(Some)
     }
 
-    /// Opens an archive whose key was deleted. Its objects can only be listed and deleted.
+    /// Opens an archive without its key, which may be gone. Its objects can only be listed and deleted.
     pub async fn keyless_archive(&self, id: &InstanceId) -> Result<Archive, BackupError> {
         let record = self.archive_record(id).await?;
         self.open_archive(id, BackupKey::draw(self.dependencies.entropy.as_ref()), record).await
@@ -83,14 +87,15 @@ impl StoredBackups {
     /// Returns the access to storage for an instance's archivers.
     pub async fn archive_destination(
         &self,
-        instance: &Instance,
+        id: &InstanceId,
+        in_pods: bool,
         bucket: Option<&str>,
         timeline: &str,
     ) -> Result<Destination, BackupError> {
         let (location, credentials) =
             (in_bucket(&self.dependencies.location, bucket)?, self.dependencies.credentials.as_ref());
-        if instance.spec.hosting.kubernetes().is_some() {
-            let (prefix, head) = (cetcd_archive::prefix(&instance.id), head(&instance.id, timeline));
+        if in_pods {
+            let (prefix, head) = (cetcd_archive::prefix(id), head(id, timeline));
             let now = self.dependencies.clock.now();
             return Ok(Destination::Grant(UploadGrant::sign(&location, credentials, &prefix, &head, now).await?));
         }

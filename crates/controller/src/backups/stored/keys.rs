@@ -91,6 +91,11 @@ impl StoredBackups {
                 instances.entry((name, snapshot.bucket.clone())).or_default().insert(snapshot.instance.clone());
             }
         }
+        for (id, archive) in cetcd_archive::record::all(store).await? {
+            for place in archive.locations {
+                instances.entry((place.name, place.bucket)).or_default().insert(id.clone());
+            }
+        }
         let mut failures = Vec::new();
         for ((name, bucket), recorded) in instances {
             let mut resealed = Ok(());

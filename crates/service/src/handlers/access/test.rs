@@ -4,7 +4,7 @@ use cetcd_api::{
     Code, Error, Target,
     actions::{TestUserAccess, TestUserAccessRequest, TestUserAccessResponse},
 };
-use cetcd_core::{InstanceId, PrometheusId, backup::Outline};
+use cetcd_core::{InstanceId, PrometheusId};
 use cetcd_identity::KnownInstance;
 
 use super::refusal;
@@ -114,9 +114,12 @@ impl Service {
         let existing: Vec<_> = existing.iter().map(|instance| review::known(instance)).collect();
         let deleted = self.view.backed_up_ids().into_iter().filter_map(|id| {
             let snapshots = self.view.snapshots_of(&id);
-            let region = snapshots.iter().find(|snapshot| snapshot.account == account)?.region.clone();
-            let outline = Outline::newest(snapshots.iter().map(AsRef::as_ref));
-            Some(KnownInstance { id: id.into(), name: outline.map(|one| one.name.clone()).unwrap_or_default(), region })
+            let region = match self.view.kept_archive(&id).filter(|kept| kept.account == account) {
+                Some(kept) => kept.region.clone(),
+                None => snapshots.iter().find(|snapshot| snapshot.account == account)?.region.clone(),
+            };
+            let name = self.view.last_outline(&id).map(|outline| outline.name).unwrap_or_default();
+            Some(KnownInstance { id: id.into(), name, region })
         });
         let deleted: Vec<_> = deleted.collect();
         if let Some(instance) = existing.iter().chain(&deleted).find(|instance| instance.id == named) {

@@ -12,7 +12,7 @@ use cetcd_api::{
 };
 use cetcd_core::{
     Instance, InstanceId,
-    backup::{Origin, Outline, Snapshot, SnapshotState},
+    backup::{Origin, Snapshot, SnapshotState},
     recovery::QuorumState,
 };
 use cetcd_store::{
@@ -33,10 +33,10 @@ impl Handler<DescribeEtcdDeletedInstances> for Service {
     ) -> Result<DescribeEtcdDeletedInstancesResponse, Error> {
         let shown = |id: InstanceId| {
             let snapshots = self.visible_snapshots(context, id.as_str()).ok()?;
-            let outline = Outline::newest(snapshots.iter().map(AsRef::as_ref));
+            let outline = self.view.last_outline(&id);
             context.may(&context.instance(id.as_str())).then(|| EtcdDeletedInstance {
                 instance_id: id.into(),
-                name: outline.map(|outline| outline.name.clone()),
+                name: outline.map(|outline| outline.name),
                 last_backup_at: snapshots.iter().find(|one| one.is_good()).map(|one| lookup::time(one.taken_at())),
             })
         };
@@ -54,6 +54,9 @@ impl Handler<ScanEtcdBackups> for Service {
         context: &Context,
         request: ScanEtcdBackupsRequest,
     ) -> Result<ScanEtcdBackupsResponse, Error> {
+        if let Some(id) = InstanceId::parse(&request.instance_id).filter(|id| self.view.kept_archive(id).is_some()) {
+            return self.scan_deleted(context, &id).await;
+        }
         let instance = self.visible(context, &request.instance_id)?;
         let id = &instance.id;
         let (policies, recorded) = (self.view.policies_of(id), self.view.snapshots_of(id));
@@ -100,6 +103,15 @@ impl Handler<ScanEtcdBackups> for Service {
 }
 
 impl Service {
+    /// Reports whether a deleted instance's archive is newer than its snapshots. Nothing is registered for it.
+    async fn scan_deleted(&self, context: &Context, id: &InstanceId) -> Result<ScanEtcdBackupsResponse, Error> {
+        let snapshots = self.visible_snapshots(context, id.as_str())?;
+        let snapshots_until = snapshots.iter().find(|one| one.is_good()).map(|one| one.taken_at());
+        let end = self.archive_state(id).await?.spans_now().last().map(|span| span.to.time);
+        let archive_until = end.filter(|end| Some(*end) > snapshots_until).map(lookup::time);
+        Ok(ScanEtcdBackupsResponse { newest: None, registered: Vec::new(), unreadable: Vec::new(), archive_until })
+    }
+
     /// Records a stored snapshot. Returns false if the record of that name must stay.
     async fn register(&self, context: &Context, instance: &Instance, stored: &Snapshot) -> Result<bool, Error> {
         let id = &instance.id;

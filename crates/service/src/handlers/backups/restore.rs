@@ -9,7 +9,7 @@ use cetcd_api::{
 };
 use cetcd_core::{
     EtcdVersion, Instance, InstanceId,
-    backup::{Contents, Outline, Snapshot, SnapshotState},
+    backup::{Contents, Snapshot, SnapshotState},
     external::reader_of,
     instance::{Auth, ClusterSpec, DEFAULT_SIZE, LARGEST_QUOTA, Meta, Requests, Restore, Spec},
     plan::restore::would_back_up,
@@ -173,8 +173,8 @@ impl Service {
         if let Some(instance) = self.find(context, id.as_str()).filter(|instance| instance.spec.hosting.is_hosted()) {
             return Some(instance.spec.clone());
         }
-        let snapshots = self.visible_snapshots(context, id.as_str()).ok()?;
-        Some(Outline::newest(snapshots.iter().map(AsRef::as_ref))?.clone().into_spec(self.version_for(contents)))
+        self.visible_snapshots(context, id.as_str()).ok()?;
+        Some(self.view.last_outline(id)?.into_spec(self.version_for(contents)))
     }
 
     /// The version that wrote the snapshot if it is still offered, otherwise the closest one that can read it.

@@ -198,7 +198,10 @@ impl Service {
             self.visible(context, id)?;
         } else {
             snapshots.retain(|s| s.account == *context.account && s.region == *context.region);
-            if snapshots.is_empty() {
+            let archive = self.view.kept_archive(&parsed);
+            let has_archive =
+                archive.is_some_and(|kept| kept.account == *context.account && kept.region == *context.region);
+            if snapshots.is_empty() && !has_archive {
                 return Err(not_found());
             }
         }

@@ -119,6 +119,7 @@ impl Service {
         let id = &instance.id;
         require_unclaimed(instance)?;
         self.require_allowed(context, instance, &[])?;
+        self.require_no_archiver_in_pods(instance).await?;
         let status_key = records::status_key(id);
         let status = records::get::<Status>(self.store.as_ref(), &status_key).await;
         let status = status.map_err(|error| store_error("read a status", &error))?;
