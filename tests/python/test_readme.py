@@ -24,6 +24,7 @@ ENVIRONMENT = ". .cetcd/env.sh"
 SDKS = "docs/guides/sdks.md"
 MIRROR = "etcdctl --endpoints OLD"  # it never ends, and has a test of its own
 PAGES = ["README.md", *sorted(str(page.relative_to(ROOT)) for page in ROOT.glob("docs/guides/*.md") if ".zh-CN" not in page.name)]
+REFERENCE = sorted(str(page.relative_to(ROOT)) for page in ROOT.glob("docs/reference/*.md") if ".zh-CN" not in page.name)
 
 
 def blocks(page):
@@ -176,15 +177,19 @@ def test_keys_move_in_from_another_etcd(own_server, version, tmp_path):
             mirror.kill()
 
 
+def test_the_readme_and_the_guides_stay_short():
+    assert sum(len((ROOT / page).read_text().split()) for page in PAGES) < 25_000, "move details to docs/reference"
+
+
 def test_both_languages_have_the_same_commands_and_programs():
     files = lambda page: [(language, re.sub(r" +# .*", "", text)) for language, text in blocks(page) if language != "sh"]
-    for page in PAGES:
+    for page in [*PAGES, *REFERENCE]:
         chinese = page.replace(".md", ".zh-CN.md")
         assert commands(chinese) == commands(page)
         assert files(chinese) == files(page)
 
 
-@pytest.mark.parametrize("page", [page for page in [*PAGES, "docs/behind-a-proxy.md"] if "toml" in dict(blocks(page))])
+@pytest.mark.parametrize("page", [page for page in [*PAGES, *REFERENCE, "docs/behind-a-proxy.md"] if "toml" in dict(blocks(page))])
 def test_the_settings_in_a_guide_are_valid(page, tmp_path):
     for language, text in blocks(page):
         if language == "toml":
