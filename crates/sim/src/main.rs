@@ -5,7 +5,13 @@
 //! with attached and released clusters, `--unmanaged A..B`;
 //! with migrations of attached clusters, `--migrations A..B`; with members that lack a write, `--divergence A..B`.
 
-use std::{fmt::Debug, io::Write, ops::Range, process::ExitCode};
+use std::{
+    fmt::Debug,
+    io::Write,
+    ops::{ControlFlow, Range},
+    panic::{AssertUnwindSafe, catch_unwind},
+    process::ExitCode,
+};
 
 use cetcd_sim::{
     Flaw,
@@ -68,23 +74,14 @@ fn main() -> ExitCode {
         eprintln!("{USAGE}");
         return ExitCode::from(2);
     };
-    let options = Options { trace, ..Options::default() };
-    let outcome = match (trace, seeds.clone().next()) {
-        (true, Some(seed)) => scenario::run(seed, options).map(|outcome| {
+    if trace { trace_scenario(seeds.start) } else { run_scenarios(seeds) }
+}
+
+fn trace_scenario(seed: u64) -> ExitCode {
+    match scenario::run(seed, Options { trace: true, ..Options::default() }) {
+        Ok(outcome) => {
             print(&outcome.trace);
-            format!("seed {seed}: {} events, hash {:016x}: nothing wrong", outcome.events, outcome.hash)
-        }),
-        _ => scenario::run_all(seeds, options).map(|all| {
-            format!(
-                "{} scenarios, {} instances, {} changes, {} restores, {} events, {} crashes of the control plane: nothing wrong\n\
-                 what went wrong: {}",
-                all.scenarios, all.created, all.changed, all.restored, all.events, all.crashes, all.faults
-            )
-        }),
-    };
-    match outcome {
-        Ok(summary) => {
-            eprintln!("{summary}");
+            eprintln!("seed {seed}: {} events, hash {:016x}: nothing wrong", outcome.events, outcome.hash);
             ExitCode::SUCCESS
         }
         Err(failure) => {
@@ -95,6 +92,28 @@ fn main() -> ExitCode {
     }
 }
 
+/// Runs every seed, and prints each failure when it happens.
+fn run_scenarios(seeds: Range<u64>) -> ExitCode {
+    let (all, failures) = scenario::run_each(seeds.clone(), Options::default(), |failure| {
+        eprintln!("{failure}");
+        ControlFlow::Continue(())
+    });
+    if !failures.is_empty() {
+        return list_failed(&seeds, &failures.iter().map(|failure| failure.seed).collect::<Vec<_>>());
+    }
+    eprintln!(
+        "{} scenarios, {} instances, {} changes, {} restores, {} events, {} crashes of the control plane: nothing wrong\n\
+         what went wrong: {}",
+        all.scenarios, all.created, all.changed, all.restored, all.events, all.crashes, all.faults
+    );
+    ExitCode::SUCCESS
+}
+
+fn list_failed(seeds: &Range<u64>, failed: &[u64]) -> ExitCode {
+    eprintln!("{} of the seeds {seeds:?} failed: {failed:?}", failed.len());
+    ExitCode::FAILURE
+}
+
 /// Runs one of the smaller simulations and prints how often each fault occurred.
 fn run_seeds<Counts: Default + Debug>(
     seeds: Range<u64>,
@@ -102,9 +121,16 @@ fn run_seeds<Counts: Default + Debug>(
     run: impl Fn(u64, &mut Counts) -> Result<(), String>,
 ) -> ExitCode {
     let mut counts = Counts::default();
-    if let Err(failure) = seeds.clone().try_for_each(|seed| run(seed, &mut counts)) {
-        print(&[failure]);
-        return ExitCode::FAILURE;
+    let mut failed = Vec::new();
+    for seed in seeds.clone() {
+        let outcome = catch_unwind(AssertUnwindSafe(|| run(seed, &mut counts)));
+        if let Err(failure) = outcome.unwrap_or_else(|_| Err(format!("seed {seed}: panicked"))) {
+            print(&[failure]);
+            failed.push(seed);
+        }
+    }
+    if !failed.is_empty() {
+        return list_failed(&seeds, &failed);
     }
     eprintln!("seeds {seeds:?} with {faults}: no violation; {counts:?}");
     ExitCode::SUCCESS

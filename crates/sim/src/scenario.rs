@@ -4,7 +4,8 @@ use std::{
     collections::BTreeSet,
     fmt,
     num::NonZero,
-    ops::Range,
+    ops::{ControlFlow, Range},
+    panic::catch_unwind,
     sync::{
         Mutex, PoisonError,
         atomic::{AtomicU64, Ordering},
@@ -156,20 +157,33 @@ pub struct Totals {
     pub faults: Faults,
 }
 
-/// Runs the scenarios of `seeds`, on every core; each by itself is as alone. The failure is that of the lowest seed
-/// that was seen to fail.
+/// Runs the scenarios of `seeds` until one fails. Returns the failure with the lowest seed.
 pub fn run_all(seeds: Range<u64>, options: Options) -> Result<Totals, Box<Failure>> {
+    let (totals, failures) = run_each(seeds, options, |_| ControlFlow::Break(()));
+    failures.into_iter().next().map_or(Ok(totals), |failure| Err(Box::new(failure)))
+}
+
+/// Runs the scenarios of `seeds` on every core. After each failure or panic, `on_failure` decides whether to continue.
+///
+/// Returns the totals of the scenarios that passed, and the failures in the order of their seeds.
+pub fn run_each(
+    seeds: Range<u64>,
+    options: Options,
+    on_failure: impl Fn(&Failure) -> ControlFlow<()> + Sync,
+) -> (Totals, Vec<Failure>) {
     let next = AtomicU64::new(seeds.start);
-    let found: Mutex<(Totals, Option<Box<Failure>>)> = Mutex::default();
+    let found: Mutex<(Totals, Vec<Failure>)> = Mutex::default();
     let work = || {
         loop {
             let seed = next.fetch_add(1, Ordering::Relaxed);
             if seed >= seeds.end {
                 return;
             }
-            let outcome = run(seed, options);
+            let outcome = catch_unwind(|| run(seed, options)).unwrap_or_else(|_| {
+                Err(Box::new(Failure { seed, violations: vec!["panicked".to_owned()], trace: Vec::new() }))
+            });
             let mut found = found.lock().unwrap_or_else(PoisonError::into_inner);
-            let (totals, failure) = &mut *found;
+            let (totals, failures) = &mut *found;
             match outcome {
                 Ok(outcome) => {
                     totals.scenarios += 1;
@@ -180,11 +194,11 @@ pub fn run_all(seeds: Range<u64>, options: Options) -> Result<Totals, Box<Failur
                     totals.crashes += outcome.crashes;
                     totals.faults.add(&outcome.faults);
                 }
-                Err(new) => {
-                    next.store(seeds.end, Ordering::Relaxed);
-                    if failure.as_ref().is_none_or(|known| new.seed < known.seed) {
-                        *failure = Some(new);
+                Err(failure) => {
+                    if on_failure(&failure).is_break() {
+                        next.store(seeds.end, Ordering::Relaxed);
                     }
+                    failures.push(*failure);
                 }
             }
         }
@@ -195,8 +209,9 @@ pub fn run_all(seeds: Range<u64>, options: Options) -> Result<Totals, Box<Failur
             scope.spawn(work);
         }
     });
-    let (totals, failure) = found.into_inner().unwrap_or_else(PoisonError::into_inner);
-    failure.map_or(Ok(totals), Err)
+    let (totals, mut failures) = found.into_inner().unwrap_or_else(PoisonError::into_inner);
+    failures.sort_by_key(|failure| failure.seed);
+    (totals, failures)
 }
 
 struct Scenario {

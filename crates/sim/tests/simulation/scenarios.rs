@@ -1,5 +1,7 @@
 //! Thousands of seeded lives of instances, and the proof that the simulation replays and can fail.
 
+use std::ops::ControlFlow;
+
 use cetcd_sim::{
     Flaw,
     scenario::{self, Failure, Options},
@@ -46,6 +48,14 @@ fn the_same_seed_is_the_same_story() {
 fn other_seeds_are_other_stories() {
     let hash = |seed| scenario::run(seed, Options::default()).unwrap().hash;
     assert_ne!(hash(1), hash(2));
+}
+
+#[test]
+fn a_run_can_continue_after_failing_seeds() {
+    let options = Options { flaw: Flaw::AlwaysNew, trace: false };
+    let (passed, failures) = scenario::run_each(1..10, options, |_| ControlFlow::Continue(()));
+    assert!(failures.len() > 1 && failures.is_sorted_by_key(|failure| failure.seed));
+    assert_eq!(passed.scenarios + failures.len() as u64, 9);
 }
 
 /// The first failure of a world with this flaw.
