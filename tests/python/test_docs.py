@@ -3,6 +3,7 @@
 import json
 import re
 import subprocess
+from functools import cache
 from pathlib import Path
 
 import pytest
@@ -22,6 +23,7 @@ def texts():
             yield path, re.sub(r"^```.*?^```", "", path.read_text(), flags=re.MULTILINE | re.DOTALL)
 
 
+@cache
 def anchors(path):
     """What the headings of a page can be linked by."""
     headings = re.findall(r"^#+ +(.*?) *$", path.read_text(), re.MULTILINE)
@@ -49,6 +51,19 @@ def test_every_link_leads_somewhere():
     wrong = [f"{page.relative_to(ROOT)}: [{text}]({target}): {why}" for page, text, target in links
              if (why := broken(page, text, target))]
     assert not wrong, "\n".join(wrong)
+
+
+def dead_links(folder):
+    """The broken links and images of a copy of the manual."""
+    links = [(page, target) for page in folder.rglob("*.md") for target in re.findall(r"\]\(([^():\s]+)\)", page.read_text())]
+    assert len(links) > 500, f"only {len(links)} links were found"
+    return [f"{page.relative_to(folder)}: {target}" for page, target in links if broken(page, "", target)]
+
+
+def test_the_packaged_manual_has_every_page_and_no_dead_link(tmp_path):
+    subprocess.run([ROOT / "scripts/package-docs", tmp_path], check=True)
+    assert [page for page in ROOT.glob("docs/**/*.md") if not (tmp_path / page.relative_to(ROOT)).exists()] == []
+    assert dead_links(tmp_path) == []
 
 
 def test_the_pages_of_rules_and_reasons_are_those_of_the_code():

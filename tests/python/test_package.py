@@ -12,6 +12,7 @@ from pathlib import Path
 import pytest
 from support.server import BINARY, ROOT, VERSIONS
 from support.waiting import until
+from test_docs import dead_links
 from test_other_sdks import prepared
 
 
@@ -89,6 +90,11 @@ def test_only_the_tarball_has_a_readme_at_its_top(packed):
         top = {name.split("/")[1] for name in archive.getnames() if "/" in name}
     assert top == {"README.md", "README.zh-CN.md", "etc", "usr"}
     assert not list(packed[1].glob("*.md"))
+
+
+@pytest.mark.variant
+def test_the_installed_manual_has_no_dead_links(packed):
+    assert dead_links(packed[1] / "usr/share/doc/cetcd") == []
 
 
 def with_stubs(folder, **scripts):
