@@ -9,7 +9,7 @@ use cetcd_archive::{
 };
 use cetcd_controller::backups::{Backups, Source};
 use cetcd_core::{
-    Backoff, Instance, InstanceId, Status,
+    Backoff, EtcdVersion, Instance, InstanceId, Status,
     backup::{Outline, bucket_for_requests},
     recovery::QuorumState,
 };
@@ -69,8 +69,9 @@ fn needs_base(record: &ArchiveRecord, status: &Status, now: Timestamp) -> bool {
     else {
         return true;
     };
-    let (version, age) = (version.to_string(), now.duration_since(base.time).abs());
-    let is_upgraded = status.members.iter().all(|member| member.version.as_ref().is_some_and(|own| *own != version));
+    let age = now.duration_since(base.time).abs();
+    let differs = |own: &str| own.parse::<EtcdVersion>().is_ok_and(|own| own != *version);
+    let is_upgraded = status.members.iter().all(|member| member.version.as_deref().is_some_and(differs));
     let is_busy = record.shipped.stored.index.saturating_sub(base.index) >= BASE_AFTER_ENTRIES;
     is_upgraded || age >= if is_busy { BUSY_BASE_EVERY } else { BASE_EVERY }
 }
@@ -110,8 +111,9 @@ impl Keeper {
             self.take_base(&instance).await?;
             self.scanned = None;
             self.scan_if_outdated().await?;
-            // On etcd 3.4, a base stays before a gap until a key is written.
-            if self.record().await?.open_span().is_none() {
+            // Bases are costly, so back off if this one did not help. On etcd 3.4, a base stays before a gap
+            // until a key is written.
+            if needs_base(&self.record().await?, &status, archives.world.clock.now()) {
                 return Ok(Next::Retry(Backoff::seconds(2, 600)));
             }
         }
