@@ -11,6 +11,7 @@ import type {
   Etcd,
   EtcdActivity,
   EtcdAdvancedSettings,
+  EtcdArchiveSpan,
   EtcdAuditDropped,
   EtcdAuditRecord,
   EtcdAutoCompactionSettings,
@@ -20,13 +21,18 @@ import type {
   EtcdCa,
   EtcdCaInput,
   EtcdCertificate,
+  EtcdClient,
   EtcdCondition,
   EtcdCredential,
   EtcdDeletedInstance,
   EtcdEvent,
   EtcdHealthSummary,
+  EtcdHistoryCoverage,
   EtcdImport,
   EtcdKey,
+  EtcdKeyChange,
+  EtcdKeyDifference,
+  EtcdKeyUndo,
   EtcdKeyspace,
   EtcdLease,
   EtcdMemberState,
@@ -35,6 +41,7 @@ import type {
   EtcdMonitorSettings,
   EtcdPeerCredentials,
   EtcdPermission,
+  EtcdPointInTime,
   EtcdPrometheus,
   EtcdReleaseFile,
   EtcdRestoreTarget,
@@ -43,6 +50,7 @@ import type {
   EtcdSecuritySettings,
   EtcdSharedHost,
   EtcdSilence,
+  EtcdSlowGroup,
   EtcdSnapshot,
   EtcdSnapshotPolicy,
   EtcdSubnet,
@@ -51,6 +59,7 @@ import type {
   EtcdTaskStep,
   EtcdUsage,
   EtcdUser,
+  EtcdWriteLoad,
   Filter,
   GroupIdOfUidInfo,
   GroupInfo,
@@ -150,6 +159,7 @@ export interface AttachEtcdClusterRequest {
 
 export interface AttachEtcdClusterResponse {
   InstanceId: string
+  FailedEndpoints?: string[] | null
   RequestId: string
 }
 
@@ -312,6 +322,16 @@ export interface CreateRoleResponse {
   RequestId: string
 }
 
+export interface CreateSignInCodeRequest {
+  DryRun?: boolean | null
+}
+
+export interface CreateSignInCodeResponse {
+  SignInCode: string
+  Expiration: string
+  RequestId: string
+}
+
 export interface DefragmentEtcdMembersRequest {
   InstanceId: string
   Member?: string | null
@@ -335,6 +355,7 @@ export interface DeleteAccessKeyResponse {
 export interface DeleteEtcdInstanceRequest {
   InstanceId: string
   DiscardData?: boolean | null
+  FinalSnapshotName?: string | null
   DryRun?: boolean | null
 }
 
@@ -456,6 +477,30 @@ export interface DeleteUserResponse {
   RequestId: string
 }
 
+export interface DescribeEtcdArchiveRequest {
+  InstanceId: string
+}
+
+export interface DescribeEtcdArchiveResponse {
+  State: string
+  Message: string
+  RetentionDays: number
+  Timeline: string
+  Location: string
+  Earliest: string
+  Latest: string
+  LatestIndex: number
+  LatestRevision: number
+  LagSeconds: number
+  Bytes: number
+  SpoolBytes: number
+  Spans: EtcdArchiveSpan[]
+  Gaps: EtcdArchiveSpan[]
+  TestedAt: string
+  TestError: string
+  RequestId: string
+}
+
 export interface DescribeEtcdAttachmentRequest {
   InstanceId: string
 }
@@ -503,6 +548,26 @@ export interface DescribeEtcdBackupsResponse {
   Policies: EtcdBackupPolicy[]
   Restoring?: EtcdRestoreTransfer | null
   StorageMsg: string
+  DeletedWithInstance?: boolean | null
+  RequestId: string
+}
+
+export interface DescribeEtcdBusyKeysRequest {
+  InstanceId: string
+  From?: string | null
+  To?: string | null
+  Prefix?: string | null
+  Depth?: number | null
+  Separator?: string | null
+  SortBy?: string | null
+  Limit?: number | null
+}
+
+export interface DescribeEtcdBusyKeysResponse {
+  From: string
+  Prefixes: EtcdWriteLoad[]
+  Users: EtcdWriteLoad[]
+  Coverage: EtcdHistoryCoverage
   RequestId: string
 }
 
@@ -526,6 +591,19 @@ export interface DescribeEtcdChargeResponse {
   Period?: number | null
   RenewFlag?: string | null
   ExpiresAt?: string | null
+  RequestId: string
+}
+
+export interface DescribeEtcdClientsRequest {
+  InstanceId: string
+  SortBy?: string | null
+  Limit?: number | null
+}
+
+export interface DescribeEtcdClientsResponse {
+  Clients: EtcdClient[]
+  TotalCount: number
+  MissingProxies: string[]
   RequestId: string
 }
 
@@ -609,6 +687,7 @@ export interface DescribeEtcdHealthRequest {
 export interface DescribeEtcdHealthResponse {
   Healthy: boolean
   Conditions?: EtcdCondition[] | null
+  MainCondition?: string | null
   Activity?: EtcdActivity | null
   StaleSince?: string | null
   DataLost: boolean
@@ -625,6 +704,25 @@ export interface DescribeEtcdHealthSummaryRequest {
 
 export interface DescribeEtcdHealthSummaryResponse {
   Instances?: EtcdHealthSummary[] | null
+  RequestId: string
+}
+
+export interface DescribeEtcdHistoryRequest {
+  InstanceId: string
+  Key?: string | null
+  Prefix?: string | null
+  From?: string | null
+  To?: string | null
+  OnlyDeletions?: boolean | null
+  WithValues?: boolean | null
+  Limit?: number | null
+  After?: string | null
+}
+
+export interface DescribeEtcdHistoryResponse {
+  Changes: EtcdKeyChange[]
+  Next?: string | null
+  Coverage: EtcdHistoryCoverage
   RequestId: string
 }
 
@@ -658,6 +756,7 @@ export interface DescribeEtcdInternetResponse {
 export interface DescribeEtcdKeysRequest {
   InstanceId: string
   Prefix?: string | null
+  Delimiter?: string | null
   After?: string | null
   Key?: string | null
   Limit?: number | null
@@ -665,6 +764,7 @@ export interface DescribeEtcdKeysRequest {
 
 export interface DescribeEtcdKeysResponse {
   Keys?: EtcdKey[] | null
+  Prefixes?: string[] | null
   Count: number
   Next?: string | null
   Revision: number
@@ -739,6 +839,7 @@ export interface DescribeEtcdMetricsResponse {
 
 export interface DescribeEtcdMigrationRequest {
   InstanceId: string
+  CountClients?: boolean | null
 }
 
 export interface DescribeEtcdMigrationResponse {
@@ -746,6 +847,7 @@ export interface DescribeEtcdMigrationResponse {
   Reason: string
   Members: EtcdMigrationMember[]
   NextSteps: string[]
+  Warnings?: string[] | null
   RequestId: string
 }
 
@@ -808,6 +910,42 @@ export interface DescribeEtcdSilencesResponse {
   RequestId: string
 }
 
+export interface DescribeEtcdSlowRequestsRequest {
+  InstanceId: string
+  Seconds?: number | null
+  Prefix?: string | null
+  Depth?: number | null
+  Separator?: string | null
+  SortBy?: string | null
+  Limit?: number | null
+}
+
+export interface DescribeEtcdSlowRequestsResponse {
+  Groups: EtcdSlowGroup[]
+  TotalCount: number
+  Warnings: string[]
+  RequestId: string
+}
+
+export interface DescribeEtcdSnapshotDiffRequest {
+  InstanceId: string
+  FromSnapshotName: string
+  ToSnapshotName: string
+  Prefix?: string | null
+  After?: string | null
+  Limit?: number | null
+}
+
+export interface DescribeEtcdSnapshotDiffResponse {
+  State: string
+  Keys?: EtcdKeyDifference[] | null
+  Added?: number | null
+  Changed?: number | null
+  Removed?: number | null
+  Next?: string | null
+  RequestId: string
+}
+
 export interface DescribeEtcdSnapshotPoliciesRequest {
   InstanceId: string
 }
@@ -849,6 +987,30 @@ export interface DescribeEtcdTasksRequest {
 
 export interface DescribeEtcdTasksResponse {
   Tasks?: EtcdTaskInfo[] | null
+  RequestId: string
+}
+
+export interface DescribeEtcdUndoRequest {
+  InstanceId: string
+  Key?: string | null
+  Prefix?: string | null
+  KeepNew?: boolean | null
+  DropLeases?: boolean | null
+  After?: string | null
+  Timeline?: string | null
+  Revision?: number | null
+  Time?: string | null
+  PreviewRevision?: number | null
+  WithValues?: boolean | null
+}
+
+export interface DescribeEtcdUndoResponse {
+  Preparing: boolean
+  Next?: string | null
+  Revision: number
+  Timeline?: string | null
+  PreviewRevision: number
+  Changes: EtcdKeyUndo[]
   RequestId: string
 }
 
@@ -936,6 +1098,15 @@ export interface DetachUserPolicyResponse {
   RequestId: string
 }
 
+export interface DisableEtcdArchiveRequest {
+  InstanceId: string
+  DryRun?: boolean | null
+}
+
+export interface DisableEtcdArchiveResponse {
+  RequestId: string
+}
+
 export interface DisableEtcdAuthRequest {
   InstanceId: string
   DryRun?: boolean | null
@@ -973,6 +1144,16 @@ export interface DisarmEtcdAlarmResponse {
   RequestId: string
 }
 
+export interface EnableEtcdArchiveRequest {
+  InstanceId: string
+  RetentionDays?: number | null
+  DryRun?: boolean | null
+}
+
+export interface EnableEtcdArchiveResponse {
+  RequestId: string
+}
+
 export interface EnableEtcdInstanceDeletionProtectionRequest {
   InstanceId: string
   DryRun?: boolean | null
@@ -995,10 +1176,13 @@ export interface EnableEtcdInternetResponse {
 export interface FinishEtcdMigrationRequest {
   InstanceId: string
   Force?: boolean | null
+  DiscardV2Data?: boolean | null
+  RefuseIfClients?: boolean | null
   DryRun?: boolean | null
 }
 
 export interface FinishEtcdMigrationResponse {
+  Warnings?: string[] | null
   RequestId: string
 }
 
@@ -1266,6 +1450,7 @@ export interface ModifyEtcdAttachmentRequest {
 }
 
 export interface ModifyEtcdAttachmentResponse {
+  FailedEndpoints?: string[] | null
   RequestId: string
 }
 
@@ -1375,12 +1560,25 @@ export interface PauseEtcdInstanceResponse {
 export interface RecoverEtcdInstanceRequest {
   InstanceId: string
   DryRun?: boolean | null
+  SkipArchive?: boolean | null
 }
 
 export interface RecoverEtcdInstanceResponse {
   Recoverable: boolean
   Reason: string
   Survivors?: EtcdSurvivor[] | null
+  ArchiveUntil?: string | null
+  RequestId: string
+}
+
+export interface RedeemSignInCodeRequest {
+  SignInCode: string
+  DryRun?: boolean | null
+}
+
+export interface RedeemSignInCodeResponse {
+  Credentials: Credentials
+  Expiration: string
   RequestId: string
 }
 
@@ -1440,7 +1638,8 @@ export interface RestartEtcdMembersResponse {
 
 export interface RestoreEtcdSnapshotRequest {
   InstanceId: string
-  SnapshotName: string
+  SnapshotName?: string | null
+  PointInTime?: EtcdPointInTime | null
   NewInstance?: EtcdRestoreTarget | null
   SkipBackup?: boolean | null
   RootPassword?: string | null
@@ -1449,6 +1648,8 @@ export interface RestoreEtcdSnapshotRequest {
 
 export interface RestoreEtcdSnapshotResponse {
   InstanceId: string
+  SnapshotName: string
+  RestoredTime?: string | null
   RequestId: string
 }
 
@@ -1506,6 +1707,7 @@ export interface ScanEtcdBackupsResponse {
   Newest?: string | null
   Registered: string[]
   Unreadable: string[]
+  ArchiveUntil?: string | null
   RequestId: string
 }
 
@@ -1557,7 +1759,13 @@ export interface ShareEtcdSnapshotResponse {
 
 export interface StartEtcdMigrationRequest {
   InstanceId: string
-  PeerCredentials: EtcdPeerCredentials
+  PeerCredentials?: EtcdPeerCredentials | null
+  PlainPeers?: boolean | null
+  PeerAllowedCidrs?: string[] | null
+  JwtKey?: string | null
+  MetricsUrls?: string[] | null
+  SourceQuotaBytes?: number | null
+  NoWaitingLearner?: boolean | null
   PeerAddress?: string | null
   MaxRequestBytes: number
   MaxTxnOps: number
@@ -1591,6 +1799,27 @@ export interface TestUserAccessResponse {
   Allowed: boolean
   Reason: string
   Resource: string
+  RequestId: string
+}
+
+export interface UndoEtcdKeysRequest {
+  InstanceId: string
+  Key?: string | null
+  Prefix?: string | null
+  KeepNew?: boolean | null
+  DropLeases?: boolean | null
+  After?: string | null
+  Timeline?: string | null
+  Revision: number
+  PreviewRevision: number
+  DryRun?: boolean | null
+}
+
+export interface UndoEtcdKeysResponse {
+  Preparing: boolean
+  Next?: string | null
+  DoneCount: number
+  Skipped: EtcdKeyUndo[]
   RequestId: string
 }
 
@@ -1644,10 +1873,25 @@ export interface UpdateUserResponse {
 export interface UpgradeEtcdInstanceRequest {
   InstanceId: string
   EtcdVersion: string
+  DiscardV2Data?: boolean | null
   DryRun?: boolean | null
 }
 
 export interface UpgradeEtcdInstanceResponse {
+  RequestId: string
+}
+
+export interface VerifyEtcdArchiveRequest {
+  InstanceId: string
+  DryRun?: boolean | null
+}
+
+export interface VerifyEtcdArchiveResponse {
+  Finished: boolean
+  Segments: number
+  Entries: number
+  Bases: number
+  Problems: string[]
   RequestId: string
 }
 
@@ -1690,6 +1934,7 @@ export interface Actions {
   CreateGroup: { request: CreateGroupRequest; response: CreateGroupResponse }
   CreatePolicy: { request: CreatePolicyRequest; response: CreatePolicyResponse }
   CreateRole: { request: CreateRoleRequest; response: CreateRoleResponse }
+  CreateSignInCode: { request: CreateSignInCodeRequest; response: CreateSignInCodeResponse }
   DefragmentEtcdMembers: { request: DefragmentEtcdMembersRequest; response: DefragmentEtcdMembersResponse }
   DeleteAccessKey: { request: DeleteAccessKeyRequest; response: DeleteAccessKeyResponse }
   DeleteEtcdInstance: { request: DeleteEtcdInstanceRequest; response: DeleteEtcdInstanceResponse }
@@ -1704,12 +1949,15 @@ export interface Actions {
   DeletePolicy: { request: DeletePolicyRequest; response: DeletePolicyResponse }
   DeleteRole: { request: DeleteRoleRequest; response: DeleteRoleResponse }
   DeleteUser: { request: DeleteUserRequest; response: DeleteUserResponse }
+  DescribeEtcdArchive: { request: DescribeEtcdArchiveRequest; response: DescribeEtcdArchiveResponse }
   DescribeEtcdAttachment: { request: DescribeEtcdAttachmentRequest; response: DescribeEtcdAttachmentResponse }
   DescribeEtcdAuditLog: { request: DescribeEtcdAuditLogRequest; response: DescribeEtcdAuditLogResponse }
   DescribeEtcdAvailableVersions: { request: DescribeEtcdAvailableVersionsRequest; response: DescribeEtcdAvailableVersionsResponse }
   DescribeEtcdBackups: { request: DescribeEtcdBackupsRequest; response: DescribeEtcdBackupsResponse }
+  DescribeEtcdBusyKeys: { request: DescribeEtcdBusyKeysRequest; response: DescribeEtcdBusyKeysResponse }
   DescribeEtcdCertificates: { request: DescribeEtcdCertificatesRequest; response: DescribeEtcdCertificatesResponse }
   DescribeEtcdCharge: { request: DescribeEtcdChargeRequest; response: DescribeEtcdChargeResponse }
+  DescribeEtcdClients: { request: DescribeEtcdClientsRequest; response: DescribeEtcdClientsResponse }
   DescribeEtcdConfiguration: { request: DescribeEtcdConfigurationRequest; response: DescribeEtcdConfigurationResponse }
   DescribeEtcdCreatingProgress: { request: DescribeEtcdCreatingProgressRequest; response: DescribeEtcdCreatingProgressResponse }
   DescribeEtcdCredentials: { request: DescribeEtcdCredentialsRequest; response: DescribeEtcdCredentialsResponse }
@@ -1717,6 +1965,7 @@ export interface Actions {
   DescribeEtcdEvents: { request: DescribeEtcdEventsRequest; response: DescribeEtcdEventsResponse }
   DescribeEtcdHealth: { request: DescribeEtcdHealthRequest; response: DescribeEtcdHealthResponse }
   DescribeEtcdHealthSummary: { request: DescribeEtcdHealthSummaryRequest; response: DescribeEtcdHealthSummaryResponse }
+  DescribeEtcdHistory: { request: DescribeEtcdHistoryRequest; response: DescribeEtcdHistoryResponse }
   DescribeEtcdInstances: { request: DescribeEtcdInstancesRequest; response: DescribeEtcdInstancesResponse }
   DescribeEtcdInternet: { request: DescribeEtcdInternetRequest; response: DescribeEtcdInternetResponse }
   DescribeEtcdKeys: { request: DescribeEtcdKeysRequest; response: DescribeEtcdKeysResponse }
@@ -1732,11 +1981,14 @@ export interface Actions {
   DescribeEtcdRegions: { request: DescribeEtcdRegionsRequest; response: DescribeEtcdRegionsResponse }
   DescribeEtcdRoles: { request: DescribeEtcdRolesRequest; response: DescribeEtcdRolesResponse }
   DescribeEtcdSilences: { request: DescribeEtcdSilencesRequest; response: DescribeEtcdSilencesResponse }
+  DescribeEtcdSlowRequests: { request: DescribeEtcdSlowRequestsRequest; response: DescribeEtcdSlowRequestsResponse }
+  DescribeEtcdSnapshotDiff: { request: DescribeEtcdSnapshotDiffRequest; response: DescribeEtcdSnapshotDiffResponse }
   DescribeEtcdSnapshotPolicies: { request: DescribeEtcdSnapshotPoliciesRequest; response: DescribeEtcdSnapshotPoliciesResponse }
   DescribeEtcdSnapshots: { request: DescribeEtcdSnapshotsRequest; response: DescribeEtcdSnapshotsResponse }
   DescribeEtcdSubnets: { request: DescribeEtcdSubnetsRequest; response: DescribeEtcdSubnetsResponse }
   DescribeEtcdTaskSteps: { request: DescribeEtcdTaskStepsRequest; response: DescribeEtcdTaskStepsResponse }
   DescribeEtcdTasks: { request: DescribeEtcdTasksRequest; response: DescribeEtcdTasksResponse }
+  DescribeEtcdUndo: { request: DescribeEtcdUndoRequest; response: DescribeEtcdUndoResponse }
   DescribeEtcdUsage: { request: DescribeEtcdUsageRequest; response: DescribeEtcdUsageResponse }
   DescribeEtcdUsers: { request: DescribeEtcdUsersRequest; response: DescribeEtcdUsersResponse }
   DescribeRPCMethodList: { request: DescribeRPCMethodListRequest; response: DescribeRPCMethodListResponse }
@@ -1744,10 +1996,12 @@ export interface Actions {
   DetachGroupPolicy: { request: DetachGroupPolicyRequest; response: DetachGroupPolicyResponse }
   DetachRolePolicy: { request: DetachRolePolicyRequest; response: DetachRolePolicyResponse }
   DetachUserPolicy: { request: DetachUserPolicyRequest; response: DetachUserPolicyResponse }
+  DisableEtcdArchive: { request: DisableEtcdArchiveRequest; response: DisableEtcdArchiveResponse }
   DisableEtcdAuth: { request: DisableEtcdAuthRequest; response: DisableEtcdAuthResponse }
   DisableEtcdInstanceDeletionProtection: { request: DisableEtcdInstanceDeletionProtectionRequest; response: DisableEtcdInstanceDeletionProtectionResponse }
   DisableEtcdInternet: { request: DisableEtcdInternetRequest; response: DisableEtcdInternetResponse }
   DisarmEtcdAlarm: { request: DisarmEtcdAlarmRequest; response: DisarmEtcdAlarmResponse }
+  EnableEtcdArchive: { request: EnableEtcdArchiveRequest; response: EnableEtcdArchiveResponse }
   EnableEtcdInstanceDeletionProtection: { request: EnableEtcdInstanceDeletionProtectionRequest; response: EnableEtcdInstanceDeletionProtectionResponse }
   EnableEtcdInternet: { request: EnableEtcdInternetRequest; response: EnableEtcdInternetResponse }
   FinishEtcdMigration: { request: FinishEtcdMigrationRequest; response: FinishEtcdMigrationResponse }
@@ -1782,6 +2036,7 @@ export interface Actions {
   OpenEtcdEventStream: { request: OpenEtcdEventStreamRequest; response: OpenEtcdEventStreamResponse }
   PauseEtcdInstance: { request: PauseEtcdInstanceRequest; response: PauseEtcdInstanceResponse }
   RecoverEtcdInstance: { request: RecoverEtcdInstanceRequest; response: RecoverEtcdInstanceResponse }
+  RedeemSignInCode: { request: RedeemSignInCodeRequest; response: RedeemSignInCodeResponse }
   ReleaseEtcdInstance: { request: ReleaseEtcdInstanceRequest; response: ReleaseEtcdInstanceResponse }
   RemoveUserFromGroup: { request: RemoveUserFromGroupRequest; response: RemoveUserFromGroupResponse }
   RenewEtcdInstance: { request: RenewEtcdInstanceRequest; response: RenewEtcdInstanceResponse }
@@ -1799,11 +2054,13 @@ export interface Actions {
   ShareEtcdSnapshot: { request: ShareEtcdSnapshotRequest; response: ShareEtcdSnapshotResponse }
   StartEtcdMigration: { request: StartEtcdMigrationRequest; response: StartEtcdMigrationResponse }
   TestUserAccess: { request: TestUserAccessRequest; response: TestUserAccessResponse }
+  UndoEtcdKeys: { request: UndoEtcdKeysRequest; response: UndoEtcdKeysResponse }
   UpdateAccessKey: { request: UpdateAccessKeyRequest; response: UpdateAccessKeyResponse }
   UpdateAssumeRolePolicy: { request: UpdateAssumeRolePolicyRequest; response: UpdateAssumeRolePolicyResponse }
   UpdatePolicy: { request: UpdatePolicyRequest; response: UpdatePolicyResponse }
   UpdateUser: { request: UpdateUserRequest; response: UpdateUserResponse }
   UpgradeEtcdInstance: { request: UpgradeEtcdInstanceRequest; response: UpgradeEtcdInstanceResponse }
+  VerifyEtcdArchive: { request: VerifyEtcdArchiveRequest; response: VerifyEtcdArchiveResponse }
   VerifyEtcdSnapshot: { request: VerifyEtcdSnapshotRequest; response: VerifyEtcdSnapshotResponse }
   WakeEtcdInstance: { request: WakeEtcdInstanceRequest; response: WakeEtcdInstanceResponse }
 }

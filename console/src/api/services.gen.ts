@@ -53,6 +53,8 @@ export const SERVICE_OF: Record<string, Service | undefined> = {
   UpdateUser: 'cam',
   AssumeRole: 'sts',
   AssumeRoleWithWebIdentity: 'sts',
+  CreateSignInCode: 'sts',
   GetCallerIdentity: 'sts',
   GetFederationToken: 'sts',
+  RedeemSignInCode: 'sts',
 }

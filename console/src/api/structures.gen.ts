@@ -79,6 +79,16 @@ export interface EtcdAdvancedSettings {
   CustomIPs?: string | null
 }
 
+export interface EtcdArchiveSpan {
+  Timeline: string
+  From: string
+  To: string
+  FirstIndex: number
+  LastIndex: number
+  FirstRevision: number
+  LastRevision: number
+}
+
 export interface EtcdAuditDropped {
   Reason: string
   Message: string
@@ -185,12 +195,20 @@ export interface EtcdCertificate {
   IssuedBy?: string | null
 }
 
+export interface EtcdClient {
+  Address?: string | null
+  Connections: number
+  BytesInPerSecond: number
+  BytesOutPerSecond: number
+}
+
 export interface EtcdCondition {
   Type: string
   Holds: boolean
   Reason: string
   Since: string
   Advice: string
+  CausedBy?: string | null
 }
 
 export interface EtcdCredential {
@@ -230,11 +248,21 @@ export interface EtcdHealthSummary {
   Hibernation?: string | null
 }
 
+export interface EtcdHistoryCoverage {
+  Indexing: boolean
+  Earliest?: string | null
+  Latest?: string | null
+  Warnings: string[]
+}
+
 export interface EtcdImport {
   SnapshotName: string
   SourceVersion?: string | null
   EtcdVersion: string
   Revision: number
+  Keys?: number | null
+  FilesLeftOut?: string[] | null
+  FilesLeftOutCount?: number | null
   Size: number
   Warnings: EtcdImportWarning[]
 }
@@ -255,6 +283,36 @@ export interface EtcdKey {
   ValueEncoding?: string | null
   ValueSize?: number | null
   Truncated?: boolean | null
+}
+
+export interface EtcdKeyChange {
+  Time: string
+  NotBefore: string
+  Timeline: string
+  Index?: number | null
+  Revision: number
+  Operation: string
+  Cause: string
+  Key: string
+  Encoded: string
+  User?: string | null
+  PossibleUsers: string[]
+  LeaseId?: string | null
+  Value?: EtcdValue | null
+  Previous?: EtcdValue | null
+}
+
+export interface EtcdKeyDifference {
+  Key: string
+  Change: string
+}
+
+export interface EtcdKeyUndo {
+  Key: string
+  Operation: string
+  SkipReason?: string | null
+  Current?: EtcdValue | null
+  Wanted?: EtcdValue | null
 }
 
 export interface EtcdKeyspace {
@@ -298,6 +356,7 @@ export interface EtcdMemberState {
   Revision?: number | null
   DatabaseSize?: number | null
   DatabaseInUse?: number | null
+  DataLost?: boolean | null
 }
 
 export interface EtcdMetricSeries {
@@ -333,6 +392,15 @@ export interface EtcdPermission {
   Scope?: string | null
   RangeEnd?: string | null
   Encoding?: string | null
+}
+
+export interface EtcdPointInTime {
+  Time?: string | null
+  Latest?: boolean | null
+  Index?: number | null
+  Revision?: number | null
+  BeforeDeleteOf?: string | null
+  Timeline?: string | null
 }
 
 export interface EtcdPrometheus {
@@ -413,6 +481,23 @@ export interface EtcdSilence {
   EndsAt: string
   CreatedBy: string
   Note: string
+}
+
+export interface EtcdSlowClient {
+  Address?: string | null
+  Count: number
+}
+
+export interface EtcdSlowGroup {
+  Operation: string
+  Prefix: string
+  SlowestKey: string
+  Count: number
+  TotalMilliseconds: number
+  MaxMilliseconds: number
+  MaxResponseBytes: number
+  LastTime: string
+  Clients: EtcdSlowClient[]
 }
 
 export interface EtcdSnapshot {
@@ -500,6 +585,20 @@ export interface EtcdUsage {
 export interface EtcdUser {
   Name: string
   Roles: string[]
+}
+
+export interface EtcdValue {
+  Size: number
+  Content?: string | null
+  Encoding?: string | null
+  Truncated: boolean
+}
+
+export interface EtcdWriteLoad {
+  Name: string
+  Puts: number
+  Deletes: number
+  Bytes: number
 }
 
 export interface Filter {

@@ -6,14 +6,14 @@ pub(super) static FILES: &[File] = &[
     File {
         path: "/assets/index.css",
         content_type: "text/css; charset=utf-8",
-        etag: r#"W/"594c4091570bcf92640a8d5c3b572188""#,
+        etag: r#"W/"702b9a68b25f80f9d66da4e9b309f8d2""#,
         brotli: include_bytes!("assets/index.css.br"),
         gzip: include_bytes!("assets/index.css.gz"),
     },
     File {
         path: "/assets/index.js",
         content_type: "text/javascript; charset=utf-8",
-        etag: r#"W/"d5230a679094e164de84830f7b1a3e1c""#,
+        etag: r#"W/"5b227bf4fd73fda378f4b5141abae4c6""#,
         brotli: include_bytes!("assets/index.js.br"),
         gzip: include_bytes!("assets/index.js.gz"),
     },
@@ -41,7 +41,7 @@ pub(super) static FILES: &[File] = &[
     File {
         path: "/assets/texts.js",
         content_type: "text/javascript; charset=utf-8",
-        etag: r#"W/"19bc3221f2afb1db37baa3c65c049de0""#,
+        etag: r#"W/"61ee9425a079d8eec0f5a7623d211793""#,
         brotli: include_bytes!("assets/texts.js.br"),
         gzip: include_bytes!("assets/texts.js.gz"),
     },
