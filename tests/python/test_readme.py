@@ -5,6 +5,7 @@ import re
 import shlex
 import subprocess
 import sys
+from pathlib import Path
 
 import pytest
 from support.alertmanager import alertmanager
@@ -23,6 +24,8 @@ ON_KUBERNETES = ("helm ", "kubectl ")  # test_chart.py types these
 ENVIRONMENT = ". .cetcd/env.sh"
 SDKS = "docs/guides/sdks.md"
 MIRROR = "etcdctl --endpoints OLD"  # it never ends, and has a test of its own
+TESTED_ELSEWHERE = ("disaster-recovery", "connect", "existing-clusters", "attach", "migrate", "migrate-deployments", "release")
+WITH_ARCHIVE = ("point-in-time", "history", "load")
 PAGES = ["README.md", *sorted(str(page.relative_to(ROOT)) for page in ROOT.glob("docs/guides/*.md") if ".zh-CN" not in page.name)]
 REFERENCE = sorted(str(page.relative_to(ROOT)) for page in ROOT.glob("docs/reference/*.md") if ".zh-CN" not in page.name)
 
@@ -95,6 +98,7 @@ class Shell:
         if line.startswith("cetcd import"):  # the line before it saves the file from the old cluster
             with Source(self.home, version_to_test()) as old:
                 old.save(self.home / "snapshot.db")
+        line = line.replace("cetcd console", "cetcd console --no-open")
         print(line)
         # What the page says beside the line: with serve stopped, after a loss.
         is_recovery = line.startswith(("cetcd store recover", "cetcd store restore"))
@@ -126,7 +130,7 @@ def shell():
 
 
 @pytest.mark.timeout(600)
-@pytest.mark.parametrize("page", [page for page in PAGES if not page.endswith(("/disaster-recovery.md", "/connect.md", "/attach.md", "/migrate.md", "/release.md"))])  # tested separately
+@pytest.mark.parametrize("page", [page for page in PAGES if Path(page).stem not in (*TESTED_ELSEWHERE, *WITH_ARCHIVE)])
 @pytest.mark.variant
 def test_every_command_works_as_it_stands(shell, page):
     if ENVIRONMENT not in commands(page):
@@ -138,6 +142,34 @@ def test_every_command_works_as_it_stands(shell, page):
         if line in NOT_HERE or line.startswith((*ON_KUBERNETES, MIRROR, *shell.impossible)):
             continue
         shell.type(line)
+
+
+@pytest.fixture
+def fresh_shell():
+    with Server(remote=False) as server:  # There is no archive with `runtime.agent`.
+        shell = Shell(server.start())
+        shell.type(ENVIRONMENT)
+        yield shell
+
+
+def test_the_readme_example_prints_what_it_shows(fresh_shell):
+    fresh_shell.type("cetcd create demo --size 1 && cetcd kv put demo hello world")  # as after `make up`
+    lines = lambda text: {" ".join(line.split()) for line in re.sub(r"\d{4}-\S+Z", "TIME", text).splitlines()}
+    for step in dict(blocks("README.md"))["console"].split("$ ")[1:]:
+        command, _, shown = step.partition("\n")
+        assert lines(shown) <= lines(fresh_shell.type(f"{command} 2>&1"))
+    assert fresh_shell.type("cetcd kv get demo /config/mode") == "fast"
+
+
+@pytest.mark.parametrize("guide", WITH_ARCHIVE)
+@pytest.mark.variant
+def test_guides_that_use_the_archive_work(fresh_shell, guide):
+    if guide == "load":
+        fresh_shell.type("cetcd create orders --size 1")
+    for line in "".join(text for language, text in blocks(f"docs/guides/{guide}.md") if language == "sh").splitlines():
+        printed = fresh_shell.type(line)
+        if line.startswith("cetcd kv get"):  # Its comment is the expected value.
+            assert printed == line.partition("# ")[2]
 
 
 def test_the_python_program_makes_an_instance(shell):
