@@ -165,7 +165,8 @@ def test_returning_members_stop_a_recovery_from_the_archive(own_server, version,
         (own_server.data_dir / f"lost-{data.parent.name}").rename(data)
     own_server.start()
     until("the restore ends", lambda: not tasks_of(subject.api, subject.id, "process"), 90)
-    assert "the archive was not restored" in str(tasks_of(subject.api, subject.id)[0])
+    steps = subject.api.extension("DescribeEtcdTaskSteps", {"TaskID": tasks_of(subject.api, subject.id)[0]["TaskID"]})
+    assert "the archive was not restored" in str(steps)
     with subject.client() as client:
         until("the cluster serves", client.answers, 60)
         assert state(client) == wanted

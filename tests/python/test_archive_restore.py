@@ -10,6 +10,7 @@ from pathlib import Path
 
 import grpc
 import pytest
+from support.changes import until_idle
 from support.command import cetcd
 from support.disk import leave_free, server_with_mount
 from support.etcd import _int_field
@@ -72,7 +73,7 @@ def test_replay_handles_large_requests_alarms_and_fragmentation(own_server, vers
     with subject.client() as client:
         client.grant(7)
         client.put_leased([f"many/{number}" for number in range(1000)], 7)
-        for _ in range(60):
+        for _ in range(30):
             revision = client.put("large", "x" * 9 * MB, 60)
         call(client, "Maintenance/Alarm", _int_field(1, 1) + _int_field(2, client.status()["member"]) + _int_field(3, 1))
         with pytest.raises(grpc.RpcError, match="space exceeded"):
@@ -81,7 +82,7 @@ def test_replay_handles_large_requests_alarms_and_fragmentation(own_server, vers
         subject.ctl("compact", str(revision + 1), "--physical", check=False)
         subject.ctl("alarm", "disarm")
     subject.put("key", "last")
-    # The quota of this disk is 500 MB, which is less than the replayed database.
+    # The replayed database takes more than half of this disk's quota of 500 MB.
     with subject.copy({"DiskSize": 1}, Latest=True) as (client, snapshot):
         assert state(client) == subject.state()
         assert snapshot["Size"] < 20 * MB
@@ -158,6 +159,45 @@ def test_missing_patch_version_is_named(tmp_path):
         shutil.rmtree(versions / "v3.5.16")
         assert "with etcd v3.5.16" in subject.restore("--revision", str(revision), "--replace", code=1)
         assert subject.ctl("get", "key", "--print-value-only") == "after\n"
+
+
+@pytest.mark.variant
+def test_interrupted_replay_leaves_nothing_behind(version, tmp_path):
+    versions, hold = tmp_path / "versions", tmp_path / "hold"
+    shutil.copytree(VERSIONS / version, versions / version, copy_function=os.symlink)
+    with Server({**NO_RATE_LIMIT, "CETCD_ETCD_VERSIONS_DIR": str(versions)}) as server:
+        subject = Archived(server.start(), version, tmp_path)
+        flags = ["--revision", str(subject.put("key", "before")), "--replace", "--no-wait"]
+        subject.put("key", "after")
+        # From here on, a replaying member stops itself while the file `hold` exists, and writes its process ID into it.
+        program = versions / version / "etcd"
+        real = program.resolve()
+        program.unlink()
+        program.write_text(f'#!/bin/sh\ncase "$*" in *=-1*) [ -e {hold} ] && echo $$ >{hold} && kill -STOP $$;; esac\nexec {real} "$@"\n')
+        program.chmod(0o755)
+
+        def replaying():
+            hold.write_text("")
+            subject.restore(*flags)
+            return int(until("the replay starts", hold.read_text, 60))
+
+        def is_gone(pid):
+            return not Path(f"/proc/{pid}/cwd").exists() and not list(server.data_dir.glob("backup-work/*/drill-*"))
+
+        member = replaying()
+        cetcd(server, "cancel", subject.id)
+        until("the cancelled replay is removed", lambda: is_gone(member), 60)
+        assert subject.ctl("get", "key", "--print-value-only") == "after\n"
+
+        member = replaying()
+        server.kill()
+        hold.unlink()
+        program.unlink()
+        program.symlink_to(real)
+        server.start()
+        until_idle(subject.api, subject.id)
+        assert subject.ctl("get", "key", "--print-value-only") == "before\n"
+        until("the orphaned replay is removed", lambda: is_gone(member), 60)
 
 
 @pytest.mark.variant

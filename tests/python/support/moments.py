@@ -85,7 +85,7 @@ class Archived:
         copy = response["InstanceId"]
         until("the restore finishes", lambda: not tasks_of(self.api, copy, "process"), 180)
         (task,) = tasks_of(self.api, copy)
-        assert task["LifeState"] == "done", json.dumps([point, task])
+        assert task["LifeState"] == "done", json.dumps([point, self.api.extension("DescribeEtcdTaskSteps", {"TaskID": task["TaskID"]})])
         until_idle(self.api, copy)
         named = {"InstanceId": self.id, "Filters": [{"Name": "name", "Values": [response["SnapshotName"]]}]}
         (snapshot,) = self.api.extension("DescribeEtcdBackups", named)["Backups"]

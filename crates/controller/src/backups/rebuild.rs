@@ -76,7 +76,9 @@ impl Rebuild<'_> {
         let mut bases: Vec<&Base> = self.timeline.bases.iter().collect();
         bases.retain(|base| indexes.contains(&base.index) && revision.is_none_or(|wanted| base.revision <= wanted));
         // A base of etcd 3.4 can have leases from after its index, so one from before the moment's time is better.
-        bases.sort_by_key(|base| base.time <= time || base.manifest.about.etcd_version.at_least(3, 5));
+        let is_exact = |base: &Base| base.time <= time || base.manifest.about.etcd_version.at_least(3, 5);
+        // Likewise, a base at the wanted revision can have users and leases from after that revision was created.
+        bases.sort_by_key(|base| (revision != Some(base.revision), is_exact(base)));
         while let Some(base) = bases.pop() {
             require_room(into.parent().unwrap_or(into), base.manifest.contents.bytes).map_err(local_error)?;
             let Err(error) = self.archive.extract_base(self.timeline, base, into, progress).await else {
