@@ -46,6 +46,7 @@ mod space;
 mod spawn;
 mod supervised;
 mod workloads;
+mod write_back;
 
 #[cfg(test)]
 mod tests;

@@ -33,6 +33,7 @@ use super::{
     liveness::Sampler,
     logs, quarantine, replace,
     supervised::Supervised,
+    write_back,
 };
 use cetcd_runtime::{Error, Fingerprint, MemberView};
 
@@ -194,6 +195,13 @@ impl Member {
         let resources = spec.run.resources.or(tools.default_resources);
         let cpu = resources.map(|resources| resources.cpu);
         let pid = self.process.start(&command, tools.session_wrapper, cpu).await?;
+        if let Some(pid) = pid.filter(|_| spec.skip_corruption_check) {
+            tokio::spawn(write_back::while_catching_up(
+                Arc::downgrade(&self.process),
+                pid,
+                data(&paths.data).join("snap"),
+            ));
+        }
         if let (Some(pid), Some(resources), Some(cgroups)) = (pid, resources, tools.cgroups) {
             self.limit(pid, resources, cgroups).await;
         }

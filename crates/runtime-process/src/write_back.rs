@@ -1,0 +1,41 @@
+//! Writes a database to disk while a restarted member receives it from the leader.
+//!
+//! etcd syncs that file only once, at its end. Syncing a gigabyte at once delays the WAL fsync of every other member on the
+//! same disk by seconds.
+
+use std::{
+    fs::{self, File},
+    io,
+    path::{Path, PathBuf},
+    sync::Weak,
+    time::Duration,
+};
+
+use tokio::time::{Instant, sleep};
+
+use crate::{member::blocking, supervised::Supervised};
+
+const INTERVAL: Duration = Duration::from_millis(100);
+/// The time for a member to load its database, find that it is behind, and receive another.
+const CATCH_UP: Duration = Duration::from_secs(300);
+
+/// Returns when the process `pid` has exited or has had the time to catch up.
+pub async fn while_catching_up(process: Weak<Supervised>, pid: i32, snap: PathBuf) {
+    let deadline = Instant::now() + CATCH_UP;
+    while Instant::now() < deadline && process.upgrade().is_some_and(|process| process.pid() == Some(pid)) {
+        let snap = snap.clone();
+        // Linux reports a failed write to each open file, so etcd's own fsync still sees it.
+        let _ = blocking(move || sync_incoming(&snap)).await;
+        sleep(INTERVAL).await;
+    }
+}
+
+fn sync_incoming(snap: &Path) -> io::Result<()> {
+    for entry in fs::read_dir(snap)? {
+        let entry = entry?;
+        if entry.file_name().as_encoded_bytes().starts_with(b"tmp") {
+            File::open(entry.path())?.sync_data()?;
+        }
+    }
+    Ok(())
+}
