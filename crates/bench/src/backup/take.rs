@@ -104,7 +104,7 @@ pub async fn compare(bench: &Bench, section: &mut Section, subject: &Subject<'_>
     Ok(Saved { snapshot: format!("taken-{}", subject.rounds), file })
 }
 
-/// Takes one snapshot in each way, and waits for the restore test so that it disturbs no measurement.
+/// Takes one snapshot with cetcd and one with `etcdctl`, and waits for the restore test so that it disturbs no measurement.
 pub async fn once(subject: &Subject<'_>) -> Result<Saved> {
     let saved = Saved { snapshot: "taken".to_owned(), file: subject.file("saved.db") };
     take(subject.server, &subject.instance.id, &saved.snapshot, POLL_EVERY).await?;
