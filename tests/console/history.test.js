@@ -22,7 +22,7 @@ chapter('the timeline leads to the switch of the archive', async ({ page }) => {
   kv('put', '/config/a', '{"size":1,"name":"<b>"}');
   kv('put', '/config/a', '{"size":2,"name":"<b>"}');
   kv('put', '/config/b', 'old');
-  cetcd('ctl', NAME, '--', 'del', '--prefix', '/config/');
+  kv('del', '/config/', '--prefix');
   await page.getByText('revisions 1 to 5').waitFor();
   await inspect(page, 'archive');
   await button('Verify archive').click();
@@ -34,7 +34,7 @@ chapter('the timeline shows deleted keys and the difference between values', asy
   await tab('Keys').click();
   await button('Show changes').click();
   await region('History').getByText('Range deletion').nth(1).waitFor();
-  await button('Changed').click();
+  await region('History').getByRole('button', { name: 'Changed' }).click();
   assert.deepEqual(await page.locator('[data-sign="-"], [data-sign="+"]').allTextContents(), ['-   "size": 1,', '+   "size": 2,']);
   await inspect(page, 'history');
 });

@@ -90,6 +90,7 @@ def test_diff_lists_added_changed_and_removed_keys(server, etcd):
     cetcd(server, "snapshot", "diff", "data", "a", "unknown", code=4)
 
 
+@pytest.mark.variant
 def test_backup_list_yields_to_an_instance_of_that_name(server):
     assert "RESTORE TEST" in cetcd(server, "backup", "list", "data")
     cetcd(server, "settings", "data", "--name", "list")
@@ -115,6 +116,7 @@ def test_durations_take_units_and_refusals_name_the_typed_flag(server):
     assert "`--separator`" in cetcd(server, "analyze", "data", "--separator", "ab", code=1)
 
 
+@pytest.mark.variant
 def test_settings_checks_all_options_before_it_changes_any(server):
     options = ("settings", "data", "--description", "edited", "--keep-history", "7d", "--max-txn-ops")
     cetcd(server, *options, "0", code=3)
@@ -124,6 +126,7 @@ def test_settings_checks_all_options_before_it_changes_any(server):
     cetcd(server, "modify", "data", code=2)
 
 
+@pytest.mark.variant
 def test_watch_resumes_after_a_restart_and_reports_a_compaction(server):
     first = str(cetcd(server, "kv", "put", "data", "/w/a", "1", "-o", "json")["Revision"])
     watch = ("kv", "watch", "data", "/w/", "--prefix", "--rev", first)

@@ -91,6 +91,7 @@ def test_deletion_takes_a_final_snapshot_by_default(server, version):
     assert sum(name.startswith("final-") for name in cetcd(server, "backup", "list", "-o", "name").split()) == 1
 
 
+@pytest.mark.variant
 def test_final_snapshot_is_refused_if_it_would_not_protect(server, orders):
     old = json.dumps({"InstanceId": orders, "FinalSnapshotName": "first"})
     assert "ResourceExistAlready" in cetcd(server, "api", "call", "DeleteEtcdInstance", "--json", old, code=3)
@@ -119,7 +120,8 @@ def test_failed_final_snapshot_leaves_the_choice(server, version):
     (server.data_dir / "backups" / instance).unlink()
 
 
-@pytest.mark.parametrize("columns", [80, pytest.param(120, marks=pytest.mark.variant)])
+@pytest.mark.variant
+@pytest.mark.parametrize("columns", WIDTHS)
 def test_resize_shows_one_updating_line(server, version, columns):
     instance = create(server, version, f"growing-{columns}")
     screen = on_screen(server, "resize", instance, "3", columns=columns)

@@ -60,6 +60,7 @@ def test_attached_cluster_stays_closed(server, version, tmp_path):
 
 
 @pytest.mark.parametrize("setting", [{"CETCD_CONSOLE_KEYS": "off"}, {"CETCD_OFFLINE_ACTIONS": "DescribeEtcdCredentials"}])
+@pytest.mark.variant
 def test_operator_can_refuse_the_root_user(server, instance, setting):
     def restart(settings):
         assert server.stop() == 0
