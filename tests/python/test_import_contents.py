@@ -115,8 +115,8 @@ def test_file_that_crashes_etcd_fails_and_leaves_nothing(own_server, source, vic
         for at, _ in list(branches(data)):
             data[at + 32 + struct.unpack_from("<I", data, at + 32)[0]] = 0x7F
     else:
-        # The lease's record is no protobuf message.
-        data = data.replace(b"\x12\x34\x08\xb4\x24", b"\x12\x34\x0f\xb4\x24")
+        # The ID in a lease record has the wrong protobuf type.
+        data = data.replace(b"\x12\x34\x08\xb4\x24", b"\x12\x34\x0a\x01\x24")
     (tmp_path / "db").write_bytes(data)
     printed = try_import(own_server, tmp_path / "db", 1)
     assert "cannot use the imported file" in printed and ("freepages" if victim == "tool" else "proto") in printed, printed
