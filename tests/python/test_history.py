@@ -2,8 +2,10 @@
 
 import json
 import shutil
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
+from support import archive
 from support.clients import Sdk
 from support.command import cetcd, output_of
 from support.etcd import Client, _field, _int_field, etcdctl
@@ -23,7 +25,11 @@ server = server_fixture(
 
 
 def history(server, instance, *words):
-    return cetcd(server, "history", instance, *words, "--output", "json")
+    def current():
+        found = cetcd(server, "history", instance, *words, "--output", "json")
+        return not any("latest changes" in warning for warning in found["Coverage"]["Warnings"]) and found
+
+    return until("the archive has the latest changes", current, 120)
 
 
 def put_either(client, key, expected):
@@ -89,6 +95,48 @@ def test_history_shows_real_effects_and_their_users(server, release, tmp_path):
     shutil.rmtree(server.data_dir / "history")
     replayed = history(server, instance, "--prefix", "/app/", "--values")
     assert [(one["Index"], summary(one)) for one in replayed["Changes"]] == [(one["Index"], summary(one)) for one in watched["Changes"]]
+
+
+@pytest.mark.variant
+def test_racing_transactions_are_attributed_to_their_winners(server, version, tmp_path):
+    instance, etcd, _ = made(server, version, tmp_path, 3)
+    cetcd(server, "auth", "enable", instance, "--password-stdin", stdin="correct-horse\n")
+    users = {}
+    for name in ("ann", "bob", "eve"):
+        cetcd(server, "auth", "user", "set", instance, name, "--role", "root", "--password-stdin", stdin="hunter2\n")
+        users[name] = issued(server, instance, tmp_path, "--user", name)
+    etcdctl(version, etcd["Endpoint"], users["ann"], "put", "/k", "start")
+    cetcd(server, "archive", "enable", instance)
+
+    def race(name):
+        with Client(etcd["Endpoint"], users[name]) as client:
+            results = [client.swap("/k", client.get("/k"), f"{name}{number}") for number in range(300)]
+        return [(revision, name) for revision, has_won in results if has_won]
+
+    def listed():
+        return [(one["Revision"], one["User"]) for one in history(server, instance, "/k", "--limit", "1000")["Changes"]]
+
+    with ThreadPoolExecutor() as pool:
+        races = [pool.submit(race, name) for name in users]
+        while not all(one.done() for one in races):
+            listed()
+    winners = sorted((winner for one in races for winner in one.result()), reverse=True)
+    archive.archived(server, instance, winners[0][0])
+    assert listed() == winners
+    etcdctl(version, etcd["Endpoint"], users["ann"], "compact", str(winners[0][0]))
+    shutil.rmtree(server.data_dir / "history" / instance)
+    assert listed() == winners
+
+
+@pytest.mark.variant
+def test_history_ends_with_the_deletion_of_its_archive(server, version, tmp_path):
+    instance, etcd, certificates = made(server, version, tmp_path, 1)
+    cetcd(server, "archive", "enable", instance)
+    etcdctl(version, etcd["Endpoint"], certificates, "put", "/k", "1")
+    cetcd(server, "archive", "disable", instance)
+    assert len(history(server, instance, "/k")["Changes"]) == 1
+    Sdk(server).extension("DeleteEtcdArchive", {"InstanceId": instance})
+    assert "no WAL archive" in cetcd(server, "history", instance, "/k", code=REFUSED)
 
 
 @pytest.mark.variant

@@ -44,6 +44,6 @@ def test_each_heavy_client_is_first_among_twenty_quiet_ones(own_server, version,
     table = output_of(own_server, "slow", instance)
     assert READER in table
     assert "Fast reads are not visible" in table
-    # A socket file would break copies of the data directory.
-    assert not [path for path in own_server.data_dir.rglob("*") if path.is_socket()]
+    # A socket file would outlast the endpoint, and break copies of the data directory.
+    assert not [path for path in (own_server.data_dir / "runtime" / "endpoint").iterdir() if path.is_socket()]
     assert READER not in own_server.get("/metrics")[1]

@@ -85,7 +85,7 @@ pub fn run(client: &Client, history: &History, format: Format) -> Result<()> {
         .iter()
         .any(|change| change.user.is_none() && change.possible_users.is_empty() && change.cause != "lease")
     {
-        inform!("etcd records users only while authentication is on.");
+        inform!("etcd records a user only for a client with a certificate or a password.");
     }
     print_coverage(&reply.coverage);
     Ok(())

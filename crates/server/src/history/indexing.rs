@@ -94,7 +94,10 @@ impl Histories {
         let revision = live.as_ref().map_or(0, |(_, revision)| *revision);
         let mut pauses = SHIPPING_PAUSES.into_iter();
         let (listing, is_behind) = loop {
-            let Some(listing) = self.listing(id).await? else { return Ok(Indexing::Done) };
+            let Some(listing) = self.listing(id).await? else {
+                // A deleted archive must not stay readable through its index.
+                return self.remove(id).await.map(|()| Indexing::Done);
+            };
             let is_behind = listing.parts.last().is_some_and(|last| last.to.revision < revision);
             match pauses.next() {
                 Some(pause) if is_behind => tokio::time::sleep(Duration::from_millis(pause)).await,
