@@ -119,7 +119,7 @@ async fn write(instance: &Instance) -> Result<Vec<Put>> {
                 let revision = response.header().context("a response has no header")?.revision();
                 puts.push(Put {
                     revision,
-                    acknowledged: SystemTime::now(),
+                    acknowledged: jiff::Timestamp::now().into(),
                     microseconds: microseconds(sent.elapsed()),
                 });
             }

@@ -100,7 +100,7 @@ fn await_archiving(client: &Client, id: &str, timeout: Duration) -> Result<()> {
             _ => well_at = Instant::now(),
         }
         ensure!(began.elapsed() < timeout, "archiving has not started after {} s. {next}", timeout.as_secs());
-        std::thread::sleep(POLL_EVERY);
+        std::thread::park_timeout(POLL_EVERY);
     }
 }
 
@@ -117,7 +117,7 @@ fn await_stop(client: &Client, id: &str, timeout: Duration) -> Result<()> {
             _ => bail!("the archive was turned on again"),
         }
         ensure!(began.elapsed() < timeout, "the archiver is still running after {} s. {next}", timeout.as_secs());
-        std::thread::sleep(POLL_EVERY);
+        std::thread::park_timeout(POLL_EVERY);
     }
     inform!("Archiving is turned off. Archived writes stay restorable until their retention ends.");
     Ok(())

@@ -526,7 +526,7 @@ fn run(arguments: Arguments) -> Result<ExitCode> {
         Command::Backup(create) => snapshot::backup(&global, &create)?,
         Command::Restore(restore) => restore::run(&global, &restore)?,
         Command::BackupPolicy(command) | Command::Policy(command) => {
-            policy::run(&Client::open(&global)?, &command, global.output)?
+            policy::run(&Client::open(&global)?, &command, global.output)?;
         }
         Command::Release(release) => release::run(&Client::open(&global)?, &release)?,
         Command::Delete(delete) => delete::delete(&Client::open(&global)?, &delete)?,

@@ -59,7 +59,7 @@ pub enum Snapshots {
         accounts: Vec<String>,
     },
     /// Restore a snapshot in place or into a new instance, and wait until it is done
-    Restore(restore::Restore),
+    Restore(Box<restore::Restore>),
     /// Same as `cetcd import`
     #[command(hide = true)]
     Import(import::Import),

@@ -195,9 +195,8 @@ fn apply(client: &Client, mut request: UndoEtcdKeysRequest, total: u64) -> Resul
 fn command(request: &UndoEtcdKeysRequest) -> String {
     let mut words = vec![format!("cetcd undo {}", quote(&request.instance_id))];
     // A key that starts with a dash would be taken for an option.
-    let argument = |key: &String| {
-        quote(&key.strip_prefix('-').map_or_else(|| key.clone(), |rest| format!(r"\x2d{rest}"))).to_string()
-    };
+    let argument =
+        |key: &String| quote(&key.strip_prefix('-').map_or_else(|| key.clone(), |rest| format!(r"\x2d{rest}")));
     words.extend(request.key.as_ref().map(argument));
     words.extend(request.prefix.as_ref().map(|prefix| format!("--prefix {}", argument(prefix))));
     words.push(format!("--to {}", request.revision));

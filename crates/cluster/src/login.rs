@@ -53,10 +53,10 @@ impl Session {
         let Some(login) = self.target.external.as_ref().and_then(|access| access.login.as_ref()) else {
             return self.tokens_without_login().await;
         };
-        let log_in = || async {
+        let authenticate = || async {
             self.client.auth_client().authenticate(login.user.clone(), login.password.as_str().to_owned()).await
         };
-        match self.ask(LOGIN_TIMEOUT, log_in).await {
+        match self.ask(LOGIN_TIMEOUT, authenticate).await {
             Ok(reply) if reply.token().split('.').count() == 3 => {
                 Ok(Tokens::Jwt(Some(Zeroizing::new(reply.token().to_owned()))))
             }

@@ -258,7 +258,7 @@ pub(crate) async fn start_members(world: &World, subject: &Subject<'_>, ordinals
         let ended = world.members.changes();
         match start_member(world, spec).await {
             Ok(()) if specs[index + 1..].iter().any(|later| !later.skip_corruption_check) => {
-                until_it_serves_peers(world, spec, ended).await
+                until_it_serves_peers(world, spec, ended).await;
             }
             Ok(()) => {}
             Err(error) => failed = Some(error),

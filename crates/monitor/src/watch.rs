@@ -236,7 +236,7 @@ impl Monitor {
                 let instance = watched.entry(instance.id.clone()).or_default();
                 match pages {
                     Some(pages) => {
-                        instance.source.get_or_insert_default().add(&pages, self.options.kept_of(round), round, now)
+                        instance.source.get_or_insert_default().add(&pages, self.options.kept_of(round), round, now);
                     }
                     None => instance.source = None,
                 }

@@ -142,7 +142,7 @@ impl Member {
                 match blocking(move || launcher.commit_log(&data)).await {
                     Err(error) if spec.start == Start::ForcedWithWholeLog => return Err(failed(error)),
                     Err(error) => {
-                        warn!(member = self.name, %error, "keeping only the log entries that are known to be committed")
+                        warn!(member = self.name, %error, "keeping only the log entries that are known to be committed");
                     }
                     Ok(()) => {}
                 }

@@ -461,7 +461,7 @@ impl Host {
                 }
                 // No member to ask, or none knows it, or it is known to have had more: it ends.
                 (Start::Join | Start::Existing | Start::Forced | Start::ForcedWithWholeLog, _, _) => {
-                    member.end(now, set_by)
+                    member.end(now, set_by);
                 }
             }
         }

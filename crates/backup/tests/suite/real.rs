@@ -338,7 +338,7 @@ async fn no_member_gets_data_where_those_of_one_cannot_be_made() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_snapshot_of_each_version_proves_to_restore_with_leases_and_users() {
     for version in one_of_each() {
-        there_and_back(version).await;
+        Box::pin(there_and_back(version)).await;
     }
 }
 

@@ -38,7 +38,7 @@ impl ExternalReconciler {
             Ok(Some(reading)) => history.compare(&reading, was_watched, instance, snapshots),
             Ok(None) => {}
             Err(error) => {
-                tracing::warn!(instance = %self.id, %error, "cannot compare the cluster with its snapshots; retention waits")
+                tracing::warn!(instance = %self.id, %error, "cannot compare the cluster with its snapshots; retention waits");
             }
         }
     }

@@ -127,8 +127,8 @@ impl History {
             let is_older = |snapshot: &&Snapshot| {
                 !self.is_new(snapshot) || snapshot.fingerprint.as_ref().is_some_and(|own| reading.contradicts(own))
             };
-            let last = own.filter(is_older).filter(|one| one.is_good()).max_by_key(|one| one.taken_at());
-            self.fall = Some(Fall { from, to: reading.revision, snapshot: last.map(|one| one.name.clone()) });
+            let newest = own.filter(is_older).filter(|one| one.is_good()).max_by_key(|one| one.taken_at());
+            self.fall = Some(Fall { from, to: reading.revision, snapshot: newest.map(|one| one.name.clone()) });
         } else {
             let own: Vec<&Snapshot> = own.collect();
             self.keep_unconfirmed(&own, |earlier| !reading.continues(earlier, was_watched));

@@ -309,7 +309,7 @@ pub fn changes(spec: &InstanceSpec, current: Current<'_>) -> Vec<Request> {
             all.push(Request::of("auth", timing, &request));
         }
         (Some(false), true) => {
-            all.push(Request::of("auth", Timing::Idle, &DisableEtcdAuthRequest { instance_id: id() }))
+            all.push(Request::of("auth", Timing::Idle, &DisableEtcdAuthRequest { instance_id: id() }));
         }
         _ => {}
     }

@@ -119,6 +119,7 @@ fn nothing_is_requested_once_every_field_matches_or_is_absent() {
         heartbeat_interval: Some(200),
         election_timeout: Some(2000),
         lease_checkpoints: Some(false),
+        discards_v2_data: None,
     };
     has.auth.enabled = Some(true);
     has.pod_settings = PodSettings::parse(r#"{"nodeSelector": {"disk": "ssd"}}"#).unwrap();

@@ -35,8 +35,8 @@ impl Handler<CreateSignInCode> for Service {
         require_lasting_key(context)?;
         context.require_admitted(GetFederationToken::INFO)?;
         let expires = context.now + SignedDuration::from_secs(CODE_SECONDS);
-        let content = [expires.as_second().to_be_bytes().as_slice(), context.secret_id.as_bytes()].concat();
-        let sign_in_code = URL_SAFE_NO_PAD.encode(self.sealer.seal(SEALED_FOR, &content));
+        let payload = [expires.as_second().to_be_bytes().as_slice(), context.secret_id.as_bytes()].concat();
+        let sign_in_code = URL_SAFE_NO_PAD.encode(self.sealer.seal(SEALED_FOR, &payload));
         Ok(CreateSignInCodeResponse { sign_in_code, expiration: time(expires) })
     }
 }
@@ -48,8 +48,8 @@ impl Handler<RedeemSignInCode> for Service {
         request: RedeemSignInCodeRequest,
     ) -> Result<RedeemSignInCodeResponse, Error> {
         let sealed = URL_SAFE_NO_PAD.decode(&request.sign_in_code).map_err(|_| unusable())?;
-        let content = self.sealer.open(SEALED_FOR, &sealed).map_err(|_| unusable())?;
-        let (expires, issuer) = content.split_first_chunk::<8>().ok_or_else(unusable)?;
+        let payload = self.sealer.open(SEALED_FOR, &sealed).map_err(|_| unusable())?;
+        let (expires, issuer) = payload.split_first_chunk::<8>().ok_or_else(unusable)?;
         // The upper bound keeps a clock that was set back from prolonging a code.
         let remaining = i64::from_be_bytes(*expires).saturating_sub(context.now.as_second());
         if !(1..=2 * CODE_SECONDS).contains(&remaining) {
