@@ -3,6 +3,7 @@
 //! ```text
 //! dir/config/archiver        Config, sealed; the process is restarted when it changes
 //! dir/config/storage         Destination, sealed; read before each upload
+//! dir/config/base            the newest base's index, sealed
 //! dir/spool/                 segments that are not uploaded yet
 //! dir/report.json            Report, for the control plane and for the next start
 //! ```
@@ -35,6 +36,8 @@ use crate::{ArchiveKey, FileKey, Point, catalog::folder, record::Shipped};
 pub const CONFIG_FILE: &str = "archiver";
 /// The file with the [`Destination`].
 pub const STORAGE_FILE: &str = "storage";
+/// The file with the index of the newest base. The log must reach that base promptly, even if nothing is written.
+pub const BASE_FILE: &str = "base";
 /// How long a stopping archiver waits for its last uploads. The rest stays in the spool for the next run.
 const DRAIN: Duration = Duration::from_secs(3);
 
@@ -107,9 +110,9 @@ struct Cursor {
 /// The files of an archiver.
 #[derive(Debug, Clone)]
 pub struct Paths {
-    /// The directory with [`CONFIG_FILE`] and [`STORAGE_FILE`].
+    /// The directory with [`CONFIG_FILE`], [`STORAGE_FILE`] and [`BASE_FILE`].
     pub config: PathBuf,
-    /// Opens those two files.
+    /// Opens those files.
     pub key: FileKey,
     /// The directory for waiting segments.
     pub spool: PathBuf,

@@ -3,19 +3,19 @@
 use std::{collections::VecDeque, sync::Arc, time::Duration};
 
 use cetcd_core::EtcdVersion;
-use cetcd_wal::Applied;
+use cetcd_wal::{Applied, proto};
 use jiff::Timestamp;
 use tokio::time::Instant;
 
 use super::{
-    Cursor,
+    BASE_FILE, Cursor,
     log::{Log, Stop},
     probe::{Look, Probe},
     spool::Spool,
     upload,
 };
 use crate::{
-    Mark, Point, Segment,
+    Entry, Mark, Point, Segment,
     segment::{digest, weight},
 };
 
@@ -32,6 +32,17 @@ const SEGMENT_BYTES: usize = 2 << 20;
 /// The most marks that wait for their entries: about seven hours of a full spool.
 const MAX_MARKS: usize = 100_000;
 
+/// Whether an entry is a request that only reads, such as a login or a list of alarms.
+fn is_read(entry: &Entry) -> bool {
+    const ALARM: u64 = 10;
+    match entry.request() {
+        // The first field is the action, and 0 is GET.
+        Some((ALARM, body)) => proto::number(body, 1).is_ok_and(|action| action == 0),
+        Some(_) => !entry.changes_data(),
+        None => false,
+    }
+}
+
 pub(super) struct Shipper {
     spool: Arc<Spool>,
     probe: Probe,
@@ -46,6 +57,8 @@ pub(super) struct Shipper {
     /// The newest mark, and whether it was queued.
     newest: Option<(Mark, bool)>,
     closed_at: Instant,
+    /// The revision at the end of the last segment, or 0 if the next one does not continue it.
+    closed_revision: i64,
     reported_at: Instant,
 }
 
@@ -61,6 +74,7 @@ impl Shipper {
             marks: VecDeque::new(),
             newest: None,
             closed_at: Instant::now(),
+            closed_revision: 0,
             reported_at: Instant::now(),
         }
     }
@@ -74,13 +88,20 @@ impl Shipper {
         if !self.spool.is_empty() {
             interval = interval.max(BACKLOG_INTERVAL);
         }
-        if followed != Ok(true) && self.open.is_none() {
+        let is_quiet = self.is_quiet();
+        if is_quiet {
+            // Late enough to include the mark of the heartbeat.
+            interval = HEARTBEAT + tick;
+        }
+        if followed != Ok(true) && is_quiet {
             self.spool.caught_up(began);
         }
         let is_due = is_last || self.active.is_none() || self.closed_at.elapsed() + tick / 2 >= interval;
         let result = if is_due { self.close() } else { Ok(()) }.and(followed);
-        if let Some((mark, _)) = self.newest.filter(|_| result.is_ok() && self.open.is_none()) {
-            self.spool.confirm(mark);
+        let read = self.cursor.point.index;
+        if let Some((mark, _)) = self.newest.filter(|(mark, _)| result.is_ok() && is_quiet && mark.index == read) {
+            let index = self.open.as_ref().map_or(read, |(segment, _)| segment.first.saturating_sub(1));
+            self.spool.confirm(Mark { index, ..mark });
         }
         let has_more = result == Ok(true);
         self.spool.set_read_error(result.err());
@@ -89,6 +110,17 @@ impl Shipper {
             self.spool.save_report(false);
         }
         if has_more { Duration::ZERO } else { tick }
+    }
+
+    /// Whether the open segment, if there is one, adds nothing to a restore. Health checks keep an idle cluster's log
+    /// growing, and must not cost an upload each.
+    fn is_quiet(&self) -> bool {
+        let Some((segment, _)) = &self.open else { return true };
+        let paths = &self.spool.paths;
+        let base = || paths.read(BASE_FILE).and_then(|sealed| paths.unseal::<u64>(BASE_FILE, sealed));
+        self.cursor.point.revision <= self.closed_revision
+            && segment.entries.iter().all(is_read)
+            && base().is_ok_and(|base| base < segment.first)
     }
 
     /// Returns whether more entries are waiting.
@@ -126,7 +158,9 @@ impl Shipper {
     /// Queues a mark if it shows a change, together with the last one before that change.
     fn note(&mut self, mark: Mark) {
         let has_changed = self.newest.is_none_or(|(last, _)| Mark { time: mark.time, ..last } != mark);
-        let is_heartbeat = self.closed_at.elapsed() >= HEARTBEAT && self.open.is_none() && self.marks.is_empty();
+        let is_heartbeat = self.closed_at.elapsed() >= HEARTBEAT
+            && (self.open.is_none() || self.spool.is_empty())
+            && self.marks.is_empty();
         let is_queued = (has_changed || is_heartbeat) && self.marks.len() < MAX_MARKS;
         if is_queued {
             self.marks.extend(self.newest.filter(|(_, queued)| has_changed && !queued).map(|(last, _)| last));
@@ -193,7 +227,7 @@ impl Shipper {
     fn jump(&mut self, to: Cursor) -> Result<(), String> {
         self.close()?;
         self.log.close();
-        self.cursor = to;
+        (self.cursor, self.closed_revision) = (to, 0);
         Ok(())
     }
 
@@ -202,6 +236,7 @@ impl Shipper {
         if let Some((segment, _)) = &self.open {
             self.spool.push(segment, &self.cursor).map_err(|error| format!("cannot spool a segment: {error}"))?;
             (self.open, self.closed_at) = (None, Instant::now());
+            self.closed_revision = self.cursor.point.revision;
         }
         Ok(())
     }

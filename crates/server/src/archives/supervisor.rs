@@ -4,7 +4,7 @@ use std::{sync::Arc, time::Duration};
 
 use anyhow::{Context, Result, bail, ensure};
 use cetcd_archive::{
-    archiver::{CONFIG_FILE, Config, Report, STORAGE_FILE},
+    archiver::{BASE_FILE, CONFIG_FILE, Config, Report, STORAGE_FILE},
     record::{ArchiveRecord, Current, Shipped},
 };
 use cetcd_core::{Backoff, Instance, InstanceId, Status, observed::Process, status::MemberRecord};
@@ -239,6 +239,7 @@ impl Supervisor {
             files: Files::from([
                 (CONFIG_FILE.into(), serde_json::to_vec(&config)?),
                 (STORAGE_FILE.into(), destination),
+                (BASE_FILE.into(), serde_json::to_vec(&record.scan.base.as_ref().map_or(0, |(base, _)| base.index))?),
             ]),
             on_change: OnChange::RestartFor(CONFIG_FILE.into()),
         })
