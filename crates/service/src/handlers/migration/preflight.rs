@@ -17,6 +17,8 @@ use crate::{Service, handlers::lookup::time};
 
 /// The limit for each of the two checks that contact the source. Together they stay below the timeouts of API clients.
 const CHECK_WITHIN: Duration = Duration::from_secs(25);
+/// One timeout of a busy member does not show that its client port serves no metrics.
+const METRICS_ATTEMPTS: usize = 3;
 /// The most members of a source, as for an attached cluster.
 const MOST_MEMBERS: usize = 16;
 
@@ -171,7 +173,13 @@ impl Service {
     /// Returns a member's quota, and whether its client port serves metrics.
     async fn read_quota(&self, member: &Target, options: &Options) -> Result<(u64, bool), Error> {
         let (reader, url) = (self.clusters.reader.as_ref(), &member.url);
-        let mut metrics = reader.metrics(member).await.ok();
+        let (mut metrics, mut cause) = (None, String::new());
+        for _ in 0..METRICS_ATTEMPTS {
+            metrics = reader.metrics(member).await.inspect_err(|error| cause = error.evidence()).ok();
+            if metrics.is_some() {
+                break;
+            }
+        }
         let is_on_client_port = metrics.is_some();
         if !is_on_client_port {
             metrics = external_metrics::elsewhere(reader, member, &options.metrics_urls).await;
@@ -194,10 +202,10 @@ impl Service {
             )),
             None => Err(unfit(
                 format!(
-                    "{url} is healthy, but its metrics were not found, so its backend quota is unknown. Give `MetricsUrls`, or give the quota with `SourceQuotaBytes` (etcd's default is 2147483648)."
+                    "{url} is healthy, but its metrics cannot be read ({cause}), so its backend quota is unknown. Give `MetricsUrls`, or give the quota with `SourceQuotaBytes` (etcd's default is 2147483648)."
                 ),
                 format!(
-                    "{url} 运行正常，但找不到它的指标，因此无法得知其后端配额。请提供 `MetricsUrls`，或通过 `SourceQuotaBytes` 给出配额（etcd 默认为 2147483648）。"
+                    "{url} 运行正常，但无法读取它的指标（{cause}），因此无法得知其后端配额。请提供 `MetricsUrls`，或通过 `SourceQuotaBytes` 给出配额（etcd 默认为 2147483648）。"
                 ),
             )),
         }
