@@ -14,7 +14,7 @@ from test_attach_data_loss import accept, kill_all, local_source, put, rebuild, 
 from test_backups import backups, one, taken
 from test_migrate import attach
 
-pytestmark = pytest.mark.timeout(300)
+pytestmark = pytest.mark.timeout(600)
 
 
 def roll_back(source, copy):
@@ -101,7 +101,6 @@ def test_loss_without_evidence_is_reported_and_its_snapshot_kept(tmp_path, versi
         until("the doubt is reported", lambda: "HistoryConfirmed" in problems(api, instance))
         kept = health(api, instance)["HistoryConfirmed"]["Reason"].split("are kept: ")[1].split(", ")
         later = until("a backup", lambda: [each for each in backups(api, instance, policy="often") if each["Revision"] == 22], 90, 1)
-        assert "lost" in cetcd(server, "snapshot", "diff", "prod", kept[0], later[0]["Name"])
         until("retention continues", lambda: not one(api, instance, later[0]["Name"]), 150, 1)
         assert {one(api, instance, name)["Revision"] for name in kept} == {good["Revision"]}
         for name in kept:

@@ -340,8 +340,8 @@ conditions! {
     HistoryConfirmed {
         Warning, alert: "EtcdHistoryUnconfirmed", next: "cetcd snapshot list ID",
         trouble: "the attached cluster may have lost data" / "已接入的集群可能丢失了数据",
-        advice: "Compare the named snapshots with a new one, using `cetcd snapshot diff ID OLD NEW`. If keys were lost, run `cetcd snapshot restore ID OLD --new NAME`. Otherwise clear this condition by deleting them with `cetcd snapshot delete ID OLD`. Retention continues for all other snapshots."
-            / "请用 `cetcd snapshot diff ID OLD NEW` 将所列快照与新快照比较。若有键丢失，请执行 `cetcd snapshot restore ID OLD --new NAME`；否则用 `cetcd snapshot delete ID OLD` 删除它们，即可解除该状况。其他快照仍按保留规则处理。",
+        advice: "Check whether the cluster was wiped or restored. To get the earlier data, restore a named snapshot with `cetcd snapshot restore ID OLD --new NAME`. If nothing was lost, clear this condition by deleting those snapshots with `cetcd snapshot delete ID OLD`. Retention continues for all other snapshots."
+            / "请确认集群是否被清空或恢复过。若需要之前的数据，请用 `cetcd snapshot restore ID OLD --new NAME` 恢复所列快照。若没有数据丢失，用 `cetcd snapshot delete ID OLD` 删除它们，即可解除该状况。其他快照仍按保留规则处理。",
     }
     /// The cluster has no data in etcd's v2 store.
     V2DataAbsent {
