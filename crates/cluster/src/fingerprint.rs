@@ -17,6 +17,8 @@ use crate::{
 const SAMPLED_KEYS: u32 = 16;
 /// A write that is not reported in this time is left out of the comparison.
 const EVENT_WITHIN: Duration = Duration::from_secs(3);
+/// Longer than a health check, because a busy member's history would otherwise count as unconfirmed.
+pub(crate) const METRICS_WITHIN: Duration = Duration::from_secs(8);
 
 /// Identifies the process that these metrics came from.
 pub(crate) fn process(metrics: &str) -> Option<Process> {

@@ -185,7 +185,12 @@ impl ClusterReader for ClusterClient {
         let reading =
             self.at(target, |member| async move { Box::pin(member.history(cluster_id, revisions)).await }).await?;
         // Read last, so that a restart during the reading shows.
-        let metrics = crate::external_metrics::read(self, target, &[]).await.unwrap_or_default();
+        let read =
+            tokio::time::timeout(crate::fingerprint::METRICS_WITHIN, metrics::get(target, &self.connectors)).await;
+        let metrics = match read {
+            Ok(Ok(text)) => text,
+            _ => crate::external_metrics::elsewhere(self, target, &[]).await.unwrap_or_default(),
+        };
         Ok(Some(Reading { process: crate::fingerprint::process(&metrics), ..reading }))
     }
 
