@@ -54,8 +54,8 @@ pub fn for_instance(instance: &Instance, progress: &Progress, now: Timestamp) ->
             "Set `spec.auth.rootPasswordSecret` to a Secret with root's present password."
         }
         _ if never_started(&progress.status) => {
-            "If the members cannot start, correct `spec.pods`. For any other field, delete this resource and apply a corrected \
-             one, which replaces an instance that never started."
+            "If the members cannot start, correct `spec.pods`, or delete this resource and apply a corrected one. That \
+             replaces an instance that never started."
         }
         (Some(NextStep::Restore | NextStep::RestoreWithoutBackup { .. }), Some(snapshot)) => {
             return Some(format!(
