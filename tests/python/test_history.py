@@ -111,7 +111,7 @@ def test_racing_transactions_are_attributed_to_their_winners(server, version, tm
     def race(name):
         with Client(etcd["Endpoint"], users[name]) as client:
             results = [client.swap("/k", client.get("/k"), f"{name}{number}") for number in range(300)]
-        return [(revision, name) for revision, has_won in results if has_won]
+        return [(revision, name) for revision, has_won, _ in results if has_won]
 
     def listed():
         return [(one["Revision"], one["User"]) for one in history(server, instance, "/k", "--limit", "1000")["Changes"]]
