@@ -65,7 +65,8 @@ def run(command, *arguments):
 @contextlib.contextmanager
 def moved(source, server, instance, flags):
     """Starts a migration, yields when it is ready, and finishes it. The clients move in between."""
-    api, etcdctl = Sdk(server), [VERSIONS / source.version / "etcdctl", *([f"--user={source.login}"] if source.login else [])]
+    api, etcdctl = Sdk(server), [VERSIONS / source.version / "etcdctl", "--dial-timeout=15s"]
+    etcdctl += [f"--user={source.login}"] if source.login else []
     client = [*etcdctl, f"--endpoints={','.join(source.urls)}", *(source.pki.flags() if source.pki else [])]
 
     def watching(revision):

@@ -50,7 +50,9 @@ def test_source_with_authentication_is_joined_with_its_own_patch(tmp_path):
 
 @needs_patches
 def test_dropped_write_refuses_the_finish(tmp_path):
-    with local_source(tmp_path, OLDER, 2) as source:
+    source = local_source(tmp_path, OLDER, 2)
+    source.flags = ["--bcrypt-cost=4"]
+    with source:
         for command in ("role add blind", "role grant-permission blind write key", "user add blind:pass", "user grant-role blind blind"):
             source.etcdctl(*command.split())
         source.enable_auth("backup", "first")

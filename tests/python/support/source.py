@@ -126,7 +126,7 @@ class Source:
             f"--endpoints={','.join(endpoints or self.urls[:1])}",
             "--command-timeout=15s",
         ]
-        command += (self.pki.flags() if self.pki else []) + ([f"--user={self.login}"] if self.login else [])
+        command += (self.pki.flags() if self.pki else []) + ([f"--user={self.login}", "--dial-timeout=15s"] if self.login else [])
         done = subprocess.run([*command, *arguments], input=stdin, capture_output=True, text=True, timeout=60, check=False, env=ENVIRONMENT)
         assert not check or done.returncode == 0, f"etcdctl {' '.join(arguments)}: {done.stdout}{done.stderr}"
         return done
