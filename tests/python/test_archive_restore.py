@@ -10,10 +10,10 @@ from pathlib import Path
 
 import grpc
 import pytest
-from support.changes import until_idle
+from support.changes import tasks_of, until_idle
 from support.command import cetcd
 from support.disk import leave_free, server_with_mount
-from support.etcd import _int_field
+from support.etcd import _field, _int_field
 from support.members import made, member_processes
 from support.moments import Archived, call, now, state
 from support.server import NO_RATE_LIMIT, VERSIONS, Server, needs_own_members, newest_of_each_line
@@ -70,17 +70,20 @@ def test_replay_handles_large_requests_alarms_and_fragmentation(own_server, vers
     """The log spans several WAL files and several starts of the replaying member."""
     subject = Archived(own_server, version, tmp_path)
     cetcd(own_server, "settings", subject.id, "--max-request-bytes", "10485760", "--max-txn-ops", "1000")
+    own_server.stop()  # or it would clear the alarm
     with subject.client() as client:
         client.grant(7)
         client.put_leased([f"many/{number}" for number in range(1000)], 7)
         for _ in range(30):
             revision = client.put("large", "x" * 9 * MB, 60)
-        call(client, "Maintenance/Alarm", _int_field(1, 1) + _int_field(2, client.status()["member"]) + _int_field(3, 1))
+        no_space = _int_field(2, client.status()["member"]) + _int_field(3, 1)
+        call(client, "Maintenance/Alarm", _int_field(1, 1) + no_space)
         with pytest.raises(grpc.RpcError, match="space exceeded"):
             client.put("refused", "logged, but never applied")
-        subject.ctl("del", "large")
-        subject.ctl("compact", str(revision + 1), "--physical", check=False)
-        subject.ctl("alarm", "disarm")
+        call(client, "KV/DeleteRange", _field(1, b"large"))
+        call(client, "Maintenance/Alarm", _int_field(1, 2) + no_space)
+        call(client, "KV/Compact", _int_field(1, revision + 1) + _int_field(2, 1))
+    own_server.start()
     subject.put("key", "last")
     # The replayed database takes more than half of this disk's quota of 500 MB.
     with subject.copy({"DiskSize": 1}, Latest=True) as (client, snapshot):
@@ -185,7 +188,7 @@ def test_interrupted_replay_leaves_nothing_behind(version, tmp_path):
             return not Path(f"/proc/{pid}/cwd").exists() and not list(server.data_dir.glob("backup-work/*/drill-*"))
 
         member = replaying()
-        cetcd(server, "cancel", subject.id)
+        cetcd(server, "cancel", tasks_of(subject.api, subject.id)[0]["TaskID"])
         until("the cancelled replay is removed", lambda: is_gone(member), 60)
         assert subject.ctl("get", "key", "--print-value-only") == "after\n"
 

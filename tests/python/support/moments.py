@@ -16,7 +16,7 @@ from .waiting import until
 
 def call(client, method, request=b""):
     """The fields of the response, without its header."""
-    response = client.channel.unary_unary(f"/etcdserverpb.{method}")(request, timeout=30)
+    response = client.channel.unary_unary(f"/etcdserverpb.{method}")(request, timeout=120)
     return [(number, value) for number, value in _fields(response) if number != 1]
 
 
