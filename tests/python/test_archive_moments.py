@@ -76,6 +76,14 @@ def move_leader(subject):
         call(client, "Maintenance/MoveLeader", _int_field(1, min(urls)))
 
 
+def differences(recorded, restored, path=()):
+    if isinstance(recorded, dict) and isinstance(restored, dict):
+        for name in recorded.keys() | restored.keys():
+            yield from differences(recorded.get(name), restored.get(name), (*path, name))
+    elif recorded != restored:
+        yield path, recorded, restored
+
+
 def test_random_moments_equal_the_recorded_states(own_server, chance, tmp_path):
     subject = Archived(own_server, "v3.5.16", tmp_path)
     recorder = Recorder(subject, chance)
@@ -108,6 +116,10 @@ def test_random_moments_equal_the_recorded_states(own_server, chance, tmp_path):
     while len(recorder.moments) < TARGETS:
         recorder.work()
 
+    wrong = []
     for point, revision, recorded in chance.sample(recorder.moments, TARGETS):
         with subject.copy(**point) as (client, snapshot):
-            assert (snapshot["Revision"], state(client)) == (revision, recorded), point
+            found = list(differences({**recorded, "revision": revision}, {**state(client), "revision": snapshot["Revision"]}))
+        print(point, revision, found)
+        wrong += found
+    assert not wrong

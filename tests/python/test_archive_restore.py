@@ -208,14 +208,19 @@ def test_daily_test_passes_and_then_finds_a_damaged_segment(version, tmp_path):
     with Server({**NO_RATE_LIMIT, "CETCD_BACKUP_ARCHIVE_TEST_SECONDS": "2"}) as server:
         subject = Archived(server.start(), version, tmp_path)
         subject.ctl("compact", str(subject.put("key", "compacted")))
-        subject.put("key", "kept")
+
+        def described():
+            # An idle archiver would upload the sampled entry only after a minute.
+            subject.put("key", "kept")
+            return subject.describe()
+
         for _ in range(2):  # the first may have sampled the empty cluster
             last = subject.describe()["TestedAt"]
-            until("the archive is tested", lambda last=last: subject.describe()["TestedAt"] != last, 90)
+            until("the archive is tested", lambda last=last: described()["TestedAt"] != last, 90)
             assert not subject.describe()["TestError"]
         for segment in server.data_dir.glob(f"backups/archive/{subject.id}/*/log/*"):
             segment.write_bytes(segment.read_bytes()[::-1])
-        assert "damaged" in until("the test fails", lambda: subject.describe()["TestError"], 90)
+        assert "damaged" in until("the test fails", lambda: described()["TestError"], 90)
 
 
 @pytest.mark.variant

@@ -82,11 +82,14 @@ impl ArchiveTests {
     /// Records the result. An error means that there is none.
     async fn test(&self, instance: &Instance) -> Result<()> {
         let world = self.world.of(instance).context("this control plane lacks the instance's runtime")?;
-        let mut slot = world.slots.try_restore_test(&instance.id).context("other backup work is running")?;
-        let started = Instant::now();
+        let take_slot = || world.slots.try_restore_test(&instance.id).context("other backup work is running");
+        let sampling = take_slot()?;
+        let sample = self.sample(instance).await?;
+        // An idle archiver uploads once a minute, and a backup in that time must not end the test.
+        drop(sampling);
+        let moment = self.await_upload(&instance.id, &sample).await?;
+        let (mut slot, started) = (take_slot()?, Instant::now());
         let test = async {
-            let sample = self.sample(instance).await?;
-            let moment = self.await_upload(&instance.id, &sample).await?;
             match self.backups.test_moment(instance, &moment, sample.hash, world.software.as_ref()).await {
                 Err(error) if error.cause == Cause::Passing => Err(anyhow::Error::from(error)),
                 result => Ok(result.err().map(|error| format!("the moment {}: {error}", moment.time))),

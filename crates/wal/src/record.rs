@@ -44,9 +44,12 @@ impl Entry {
 
     /// Whether it can change keys, leases, alarms, users or roles. An unknown request is assumed to.
     pub fn changes_data(&self) -> bool {
-        // Reads and logins, then the cluster's version and the members' attributes.
-        self.request().is_some_and(|(field, _)| {
-            !matches!(field, 3 | 1012 | 1013 | 1102 | 1106 | 1107 | 1202 | 1300..=1302 | 9900)
+        self.request().is_some_and(|(field, body)| match field {
+            // Action 0 lists the alarms.
+            10 => proto::number(body, 1).ok() != Some(0),
+            // Reads and logins, then the cluster's version and the members' attributes.
+            3 | 1012 | 1013 | 1102 | 1106 | 1107 | 1202 | 1300..=1302 | 9900 => false,
+            _ => true,
         })
     }
 

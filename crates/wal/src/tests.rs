@@ -155,6 +155,12 @@ fn reading_continues_after_etcd_repairs_a_torn_record() {
 }
 
 #[test]
+fn listing_alarms_changes_no_data() {
+    let alarm = |action| Entry { data: vec![0x52, 2, 8, action], ..Entry::default() }.changes_data();
+    assert_eq!([0, 1, 2].map(alarm), [false, true, true]);
+}
+
+#[test]
 fn other_data_is_corrupt() {
     assert!(matches!(decode(&[0xff; 64]), Err(Error::Corrupt { offset: 0 })));
 }
