@@ -366,5 +366,5 @@ def test_storage_requests_of_a_busy_and_an_idle_instance(version, tmp_path):
         assert busy["PUT"] <= seconds / 0.625 + 2
         requests.clear()
         began = time.monotonic()
-        until("a sign of life is stored", lambda: subject.describe() and time.monotonic() - began > 65 and requests, 120, 2)
+        until("a sign of life is stored", lambda: subject.time() and time.monotonic() - began > 65 and requests, 120, 2)
         assert requests == ["PUT"]
