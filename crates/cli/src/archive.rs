@@ -139,7 +139,11 @@ fn status(client: &Client, id: &str, format: Format) -> Result<()> {
         ("Lag", format!("{} s", archive.lag_seconds), !is_off && archive.state != "deleting"),
         ("Not uploaded", size(archive.spool_bytes), archive.spool_bytes > 0),
         ("Retention", format!("{} d", archive.retention_days), true),
-        ("Stored", format!("{} in {} (counted hourly)", size(archive.bytes), archive.location), !archive.location.is_empty()),
+        (
+            "Stored",
+            format!("{} in {} (counted hourly)", size(archive.bytes), archive.location),
+            !archive.location.is_empty(),
+        ),
         ("Restore test", format!("{outcome} at {}", archive.tested_at), !archive.tested_at.is_empty()),
     ];
     for (label, value, _) in lines.iter().filter(|(_, _, is_shown)| *is_shown) {

@@ -3,7 +3,7 @@
 use std::{collections::VecDeque, sync::Arc, time::Duration};
 
 use cetcd_core::EtcdVersion;
-use cetcd_wal::{Applied, proto};
+use cetcd_wal::Applied;
 use jiff::Timestamp;
 use tokio::time::Instant;
 
@@ -34,13 +34,7 @@ const MAX_MARKS: usize = 100_000;
 
 /// Whether an entry is a request that only reads, such as a login or a list of alarms.
 fn is_read(entry: &Entry) -> bool {
-    const ALARM: u64 = 10;
-    match entry.request() {
-        // The first field is the action, and 0 is GET.
-        Some((ALARM, body)) => proto::number(body, 1).is_ok_and(|action| action == 0),
-        Some(_) => !entry.changes_data(),
-        None => false,
-    }
+    entry.request().is_some() && !entry.changes_data()
 }
 
 pub(super) struct Shipper {
