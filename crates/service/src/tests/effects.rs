@@ -84,10 +84,11 @@ impl World {
 
     /// Sends `parameters`, with the missing required ones filled in.
     pub async fn send(&self, caller: &Context, info: &'static ActionInfo, parameters: &Value) -> Result<Value, Error> {
-        let mut request = self.complete(info.request, parameters.clone());
+        let mut request = parameters.clone();
         // These actions require one of two parameters.
         for (action, name, other, value) in [
             ("RestoreEtcdSnapshot", "SnapshotName", "PointInTime", json!("test")),
+            ("StartEtcdMigration", "PeerCredentials", "PlainPeers", json!({})),
             ("DescribeEtcdUndo", "Revision", "Time", json!(1)),
             ("DescribeEtcdUndo", "Key", "Prefix", json!("/a")),
             ("UndoEtcdKeys", "Key", "Prefix", json!("/a")),
@@ -96,7 +97,7 @@ impl World {
                 request[name] = value;
             }
         }
-        let body = request.to_string();
+        let body = self.complete(info.request, request).to_string();
         let outcome = self.bench.service.dispatch(caller, info, Input::Json(body.as_bytes()), || Ok(())).await;
         Ok(serde_json::from_slice::<Value>(&outcome.result?).unwrap()["Response"].take())
     }
