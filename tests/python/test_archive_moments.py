@@ -120,6 +120,5 @@ def test_random_moments_equal_the_recorded_states(own_server, chance, tmp_path):
     for point, revision, recorded in chance.sample(recorder.moments, TARGETS):
         with subject.copy(**point) as (client, snapshot):
             found = list(differences({**recorded, "revision": revision}, {**state(client), "revision": snapshot["Revision"]}))
-        print(point, revision, found)
-        wrong += found
+        wrong += [(point, *difference) for difference in found]
     assert not wrong

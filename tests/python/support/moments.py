@@ -24,7 +24,7 @@ def state(client):
     """Each key's create revision, mod revision, version, value and lease; the leases; the users; and the roles."""
     found = call(client, "KV/Range", _field(1, b"\0") + _field(2, b"\0"))
     pairs = [dict(_fields(value)) for number, value in found if number == 2]
-    return {
+    seen = {
         "keys": {pair[1].decode(): (pair[2], pair[3], pair[4], pair.get(5, b""), pair.get(6, 0)) for pair in pairs},
         "leases": sorted(call(client, "Lease/LeaseLeases")),
         **{
@@ -32,6 +32,9 @@ def state(client):
             for kind in ("User", "Role")
         },
     }
+    if b"root" in seen["Role"]:
+        seen["Role"][b"root"] = []  # 3.6 lists its implicit permission, and 3.5 does not
+    return seen
 
 
 def now():
