@@ -42,11 +42,18 @@ pub fn for_field(error: Error, field: &str) -> Error {
 
 /// Returns `None` if cetcd needs no help, or if only an administrator can give it.
 pub fn for_instance(instance: &Instance, progress: &Progress, now: Timestamp) -> Option<String> {
-    if let Some(code) = recovery_code(progress) {
-        return Some(format!(
+    if let (Some(code), Some(loss)) = (recovery_code(progress), progress.status.quorum.loss()) {
+        let recover = format!(
             "If the other members cannot come back, add the annotation `{RECOVER}: {code}` to restart the cluster from a \
              surviving member. The latest writes may be lost."
-        ));
+        );
+        if loss.is_final() {
+            return Some(recover);
+        }
+        // The members may only be restarting, or waiting for corrected pods.
+        let has_lasted = now.duration_since(loss.since).abs() >= STUCK_AFTER;
+        let steps = for_task(instance, progress, now).into_iter().chain(has_lasted.then_some(recover));
+        return steps.reduce(|first, second| format!("{first} {second}"));
     }
     let start_over = "Set `spec.deletionPolicy: Delete`, wait for the condition DeletionPolicyApplied, delete this resource, and apply it again";
     let text = match (&progress.next_step, &progress.newest_snapshot) {
