@@ -50,7 +50,7 @@ def test_learner_keeps_the_data_of_a_wiped_source(tmp_path, version):
     with migrating(tmp_path, version, 1) as (source, server, api, instance):
         rebuild(source)
         assert "fell from 3 to 1" in reported_loss(api, instance)["Reason"]
-        cetcd(server, "migrate", "abort", "prod", "--no-wait")
+        assert "--force" in cetcd(server, "migrate", "abort", "prod", "--no-wait", code=3)
         follow(server, "snapshot create")
         follow(server, "snapshot restore")
         assert has_newest(server, "rescued")

@@ -200,7 +200,10 @@ fn upkeep(instance: &Instance, status: &Status) -> Vec<[String; 2]> {
         ]);
     }
     if fails(&[ConditionKind::VersionSupported]) {
-        steps.push(["Upgrade etcd after the migration has ended.", "请在迁移结束后升级 etcd。"].map(str::to_owned));
+        steps.push([
+            format!("`cetcd status {id}` warns about this etcd version. Upgrade it after the migration has ended."),
+            format!("`cetcd status {id}` 对当前的 etcd 版本给出了警告。请在迁移结束后升级。"),
+        ]);
     }
     steps
 }

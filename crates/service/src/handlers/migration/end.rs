@@ -77,8 +77,14 @@ impl Handler<AbortEtcdMigration> for Service {
             };
             let can_undo_finish =
                 request.force == Some(true) && self.view.status(id).is_some_and(|status| status.can_undo_finish());
+            let may_have_last_copy = self.view.status(id).is_some_and(|status| {
+                status.has_lost_history() && status.members.iter().any(|record| record.identity.is_some())
+            });
             migration.goal = match migration.goal {
                 Goal::Finish if !can_undo_finish => return Err(too_late(id)),
+                Goal::Join | Goal::Abort if request.force != Some(true) && may_have_last_copy => {
+                    return Err(needs_force(id));
+                }
                 Goal::Join | Goal::Abort if request.force != Some(true) => Goal::Abort,
                 // The hosted members may have the last copy of the data.
                 Goal::Join | Goal::Abort | Goal::Finish if instance.spec.meta.deletion_protection => {
@@ -148,6 +154,17 @@ fn has_clients(clients: &[[String; 2]]) -> Error {
     denied(
         format!("The migration was not finished. {english} Move the clients, or leave out `RefuseIfClients`."),
         format!("未完成迁移。{chinese}请先切换客户端，或不要使用 `RefuseIfClients`。"),
+    )
+}
+
+fn needs_force(id: &InstanceId) -> Error {
+    denied(
+        format!(
+            "The source of the instance `{id}` was wiped, restored or reset, so the hosted members may have writes that it lacks. `cetcd migrate status {id}` shows how to keep those. To delete them, run `cetcd migrate abort {id} --force`."
+        ),
+        format!(
+            "实例 `{id}` 的源集群已被清空、恢复或重置，托管成员可能保存着它缺少的写入。`cetcd migrate status {id}` 会说明如何保留这些数据。如需删除，请执行 `cetcd migrate abort {id} --force`。"
+        ),
     )
 }
 

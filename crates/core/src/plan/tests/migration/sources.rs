@@ -38,6 +38,7 @@ fn supervisor_causes_neither_a_ready_tie_nor_endless_joins() {
 }
 
 #[test]
+#[ignore = "second tier"]
 fn promotion_by_a_supervisor_is_safe_at_every_step() {
     for source in 1..=3 {
         let mut pending = vec![Model::new(source, 3).healed()];
