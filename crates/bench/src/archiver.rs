@@ -48,8 +48,8 @@ pub async fn measure(bench: &mut Bench) -> Result<Section> {
     };
     let etcd_seconds =
         || instance.members(&server).iter().map(|member| processor_seconds(member.pid)).sum::<Result<f64>>();
-    let [mut without, mut with, mut rates, mut own_cpu, mut etcd_cpu, mut memory, mut losses]: [Vec<f64>; 7] =
-        Default::default();
+    let [mut without, mut with, mut rates, mut own_cpu, mut etcd_cpu, mut memory, mut anonymous, mut losses]: [Vec<f64>;
+        8] = Default::default();
     for round in 0..if bench.quick { 2 } else { 7 } {
         without.push(p99(&write(&instance).await?));
         server.api.call("EnableEtcdArchive", &about).await?;
@@ -64,7 +64,9 @@ pub async fn measure(bench: &mut Bench) -> Result<Section> {
         own_cpu.push(processor_seconds(pid)? - before.0);
         etcd_cpu.push(etcd_seconds()? - before.1);
         rates.push(number(puts.len() as u64) / before.2.elapsed().as_secs_f64());
-        memory.push(processes::resident(pid)?.all);
+        let resident = processes::resident(pid)?;
+        memory.push(resident.all);
+        anonymous.push(resident.anonymous);
         with.push(p99(&puts));
         server.api.call("DisableEtcdArchive", &about).await?;
         until_every(POLL_EVERY, "the archiver's exit", async || Ok(archiver().is_none().then_some(()))).await?;
@@ -85,11 +87,8 @@ pub async fn measure(bench: &mut Bench) -> Result<Section> {
         Row::new("CPU time of the archiver in a round", format!("{own:.2} s"))
             .against(format!("three members {etcd:.2} s"))
             .ratio_to_hold(own / etcd, Target::AtMost(0.1)),
-        Row::new("resident memory of the archiver", format!("{peak:.1} MiB")).figure_to_hold(
-            peak,
-            "MiB",
-            Target::AtMost(32.0),
-        ),
+        Row::new("resident memory of the archiver", format!("{peak:.1} MiB (anonymous {:.1})", extremes(&anonymous).1))
+            .figure_to_hold(peak, "MiB", Target::AtMost(32.0)),
     ]);
     section.sample("put_p99_ms_with_archive", &with);
     section.sample("put_p99_ms_without_archive", &without);
@@ -113,7 +112,7 @@ async fn write(instance: &Instance) -> Result<Vec<Put>> {
     for (ordinal, mut client) in (0..CLIENTS).zip(clients) {
         tasks.spawn(async move {
             let (mut pace, mut puts) = (tokio::time::interval_at(start + EVERY * ordinal / CLIENTS, EVERY), Vec::new());
-            while pace.tick().await < start + ROUND {
+            while pace.tick().await.max(tokio::time::Instant::now()) < start + ROUND {
                 let (value, sent) = (rand::random::<[u8; VALUE_BYTES]>(), Instant::now());
                 let response = client.put(format!("archived/{ordinal}"), value, None).await?;
                 let revision = response.header().context("a response has no header")?.revision();
