@@ -108,6 +108,9 @@ def test_commands_archive_without_serve_and_merge(own_server, version, tmp_path)
     assert f"1 to {revision}" in cetcd(server, "archive", "status", "orders")
     again = archive.enable(server, subject.id)
     assert (again["RetentionDays"], [span["Timeline"][0] for span in again["Spans"]]) == (3, ["1", "2"])
+    subject.api.extension("DeleteEtcdInstance", {"InstanceId": subject.id})
+    wait_until_gone(subject.api, subject.id)
+    assert not server.processes("archiver")
 
 
 @pytest.mark.variant

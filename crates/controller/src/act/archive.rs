@@ -1,10 +1,16 @@
 //! The WAL archive of an instance that is being deleted or released.
 
+use std::time::Duration;
+
 use cetcd_archive::record;
 use cetcd_core::{Instance, backup::Outline};
 use cetcd_store::{Result, kept_archive::KeptArchive};
 
 use crate::World;
+
+const POLL_EVERY: Duration = Duration::from_millis(200);
+/// A deletion waits 15 seconds for the archiver. If storage is unavailable, the archiver outlives its instance.
+const POLLS: u32 = 75;
 
 /// Returns the record that keeps the instance's archive restorable, or marks the archive for deletion.
 pub(super) async fn leave(world: &World, instance: &Instance, delete: bool) -> Result<Option<KeptArchive>> {
@@ -14,8 +20,15 @@ pub(super) async fn leave(world: &World, instance: &Instance, delete: bool) -> R
     }
     if delete {
         record::update(store, &instance.id, |record| record.is_discarded = true).await?;
-        return Ok(None);
+    }
+    if instance.spec.requests.deleting && instance.spec.hosting.is_process() {
+        for _ in 0..POLLS {
+            if record::get(store, &instance.id).await?.is_none_or(|found| found.value.current.is_none()) {
+                break;
+            }
+            tokio::time::sleep(POLL_EVERY).await;
+        }
     }
     let (account, region) = (instance.account.clone(), instance.region.clone());
-    Ok(Some(KeptArchive { account, region, outline: Outline::of(&instance.spec) }))
+    Ok((!delete).then(|| KeptArchive { account, region, outline: Outline::of(&instance.spec) }))
 }
