@@ -91,6 +91,8 @@ fn weigh(line: &str) -> Option<(Weight, String)> {
         let weight = match field("level")? {
             "fatal" | "panic" | "dpanic" => Weight::Fatal,
             "error" => Weight::Error,
+            // A member that was removed from its cluster exits with only this warning.
+            "warn" if field("msg") == Some("server error") => Weight::Error,
             _ => return None,
         };
         let parts: Vec<&str> = [field("msg"), field("path"), field("error")].into_iter().flatten().collect();
@@ -172,5 +174,11 @@ main.main()
             assert_eq!(cause(&format!("starting an etcd server\n{end}")), expected, "{end}");
         }
         assert_eq!(cause("flag provided but not defined: -x"), Cause::Unknown);
+    }
+
+    #[test]
+    fn removal_from_the_cluster_explains_an_exit() {
+        let log = r#"{"level":"warn","msg":"server error","error":"the member has been permanently removed"}"#;
+        assert_eq!(fatal(log).as_deref(), Some("server error: the member has been permanently removed"));
     }
 }
