@@ -63,7 +63,7 @@ pub async fn reconcile(round: Round<'_>, resource: &EtcdBackup) -> Result<(), Er
         },
     };
     if status != *before {
-        round.client.patch_status(resource, &status).await?;
+        round.client.patch_status(resource, &status, round.serves(resource.namespace())).await?;
         events::publish_readiness(round, resource, &before.conditions, &status.conditions).await;
     }
     Ok(())

@@ -104,10 +104,20 @@ impl Client {
         ask(doing, api.patch(resource.name(), &PatchParams::default(), &Patch::Merge(patch))).await.map(drop)
     }
 
-    /// Merges `status` into that of this very resource.
-    pub async fn patch_status<S: Spec>(&self, resource: &Resource<S>, status: &S::Status) -> Result<(), RequestError> {
+    /// Merges `status` into that of this very resource. One that is not served must be unchanged since it was read,
+    /// because another installation may have written its status.
+    pub async fn patch_status<S: Spec>(
+        &self,
+        resource: &Resource<S>,
+        status: &S::Status,
+        is_served: bool,
+    ) -> Result<(), RequestError> {
         let api = self.custom(S::KIND, Some(resource.namespace()));
-        let patch = Patch::Merge(json!({ "metadata": { "uid": resource.uid() }, "status": status }));
+        let mut metadata = json!({ "uid": resource.uid() });
+        if !is_served {
+            metadata["resourceVersion"] = json!(resource.metadata.resource_version);
+        }
+        let patch = Patch::Merge(json!({ "metadata": metadata, "status": status }));
         let doing = format!("write the status of {:?} {}", S::KIND, resource.key());
         ask(doing, api.patch_status(resource.name(), &PatchParams::default(), &patch)).await.map(drop)
     }

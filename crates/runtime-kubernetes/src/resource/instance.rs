@@ -355,7 +355,7 @@ impl<'a> Reconciler<'a> {
             return Ok(());
         }
         status.last_heartbeat_time = Some(Time(now));
-        round.client.patch_status(resource, &status).await?;
+        round.client.patch_status(resource, &status, round.serves(resource.namespace())).await?;
         memory.status_written_at = Some(Instant::now());
         events::publish_readiness(round, resource, &before.conditions, &status.conditions).await;
         events::publish_notes(round, resource, &before.conditions, &status.conditions).await;
