@@ -425,7 +425,7 @@ fn every_field_that_names_a_password_key_or_ticket_is_a_secret() {
         let secret = ["SecretKey", "SecretAccessKey", "Token", "TmpSecretKey", "WebIdentityToken"]
             .contains(&field.name)
             || password
-            || ["Ticket", "UploadTicket"].contains(&field.name)
+            || ["JwtKey", "SignInCode", "Ticket", "UploadTicket"].contains(&field.name)
             || [("SetEtcdKey", "Content"), ("ImportEtcdSnapshot", "FileStart"), ("EtcdReleaseFile", "Content")].contains(&(place, field.name))
             // A certificate file may have the key in it too.
             || ["EtcdCaInput", "EtcdPeerCredentials"].contains(&place)
