@@ -114,3 +114,22 @@ fn outdated_pod_is_replaced_only_while_all_members_serve() {
     (world.2.members[0].process, world.2.members[0].health) = (Process::Absent, Health::NotAsked);
     assert_eq!(action(&world), Some(Action::RestartMembers { ordinals: vec![0] }));
 }
+
+#[test]
+fn crowded_member_is_moved_only_while_all_members_serve() {
+    let pods = PodDrift { crowded: Some(1), ..PodDrift::default() };
+    for (mut world, expected) in [(well(3), Some(Action::RetireMember { ordinal: 1 })), (unreachable(1, 299), None)] {
+        world.2.drift = Some(Drift { objects: String::new(), is_due: false, pods: pods.clone() });
+        assert_eq!(action(&world), expected);
+    }
+}
+
+#[test]
+fn pod_that_cannot_start_gets_resources_even_without_a_quorum() {
+    for count in 1..=3 {
+        let mut world = unreachable(count, 1);
+        let pods = PodDrift { misfit: Some(0), ..PodDrift::default() };
+        world.2.drift = Some(Drift { objects: String::new(), is_due: false, pods });
+        assert_eq!(action(&world), Some(Action::AssignResources { ordinal: 0 }));
+    }
+}
