@@ -84,7 +84,7 @@ chapter('a snapshot is restored in place, which needs the name, and what came la
   // A later chapter imports this file.
   etcdctl(`snapshot save ${folder}/snapshot.db`);
   assert.equal(etcdctl("put later 1").trim(), 'OK');
-  await snapshot('before-the-change').getByRole('button', { name: 'Restore' }).click();
+  await snapshot('before-the-change').getByRole('button', { name: 'Restore', exact: true }).click();
   await dialog().getByLabel('Restore to').selectOption('place');
   assert.ok(await page.getByTestId('confirm').isDisabled());
   await page.getByLabel(`Type ${NAME} to confirm`).fill(NAME);

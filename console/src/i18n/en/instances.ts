@@ -32,7 +32,7 @@ export const instances = {
   'delete.finalHint': 'The instance is deleted once the snapshot is stored and verified. The snapshot will lack writes that arrive after it starts.',
   'delete.finalFailed': 'The instance was not deleted. Try again, or clear the box to delete it without a final snapshot.',
   'delete.finalRunning': 'Taking the final snapshot. Keep this dialog open.',
-  'delete.backupsLost': "This server deletes an instance's backups with it, so the data cannot be restored.",
+  'delete.backupsLost': "This instance's backups will be deleted with it, so the data cannot be restored.",
   'danger.title': 'Danger zone',
   'danger.hint': 'Deleting the instance removes its members and all its keys. This cannot be undone.',
   'danger.delete': 'Delete instance',

@@ -32,7 +32,7 @@ export const instances: Record<keyof typeof en, string> = {
   'delete.finalHint': '快照保存并校验完成后才会删除实例。快照开始之后的写入不包含在内。',
   'delete.finalFailed': '实例未被删除。请重试，或取消勾选，在不创建最终快照的情况下删除。',
   'delete.finalRunning': '正在创建最终快照，请勿关闭此对话框。',
-  'delete.backupsLost': '此服务器会在删除实例时一并删除其备份，数据将无法恢复。',
+  'delete.backupsLost': '此实例的备份将随实例一并删除，数据将无法恢复。',
   'danger.title': '危险操作',
   'danger.hint': '删除实例会移除其成员和全部键，且无法撤销。',
   'danger.delete': '删除实例',
