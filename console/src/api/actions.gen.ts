@@ -352,6 +352,15 @@ export interface DeleteAccessKeyResponse {
   RequestId: string
 }
 
+export interface DeleteEtcdArchiveRequest {
+  InstanceId: string
+  DryRun?: boolean | null
+}
+
+export interface DeleteEtcdArchiveResponse {
+  RequestId: string
+}
+
 export interface DeleteEtcdInstanceRequest {
   InstanceId: string
   DiscardData?: boolean | null
@@ -1937,6 +1946,7 @@ export interface Actions {
   CreateSignInCode: { request: CreateSignInCodeRequest; response: CreateSignInCodeResponse }
   DefragmentEtcdMembers: { request: DefragmentEtcdMembersRequest; response: DefragmentEtcdMembersResponse }
   DeleteAccessKey: { request: DeleteAccessKeyRequest; response: DeleteAccessKeyResponse }
+  DeleteEtcdArchive: { request: DeleteEtcdArchiveRequest; response: DeleteEtcdArchiveResponse }
   DeleteEtcdInstance: { request: DeleteEtcdInstanceRequest; response: DeleteEtcdInstanceResponse }
   DeleteEtcdKey: { request: DeleteEtcdKeyRequest; response: DeleteEtcdKeyResponse }
   DeleteEtcdPrometheus: { request: DeleteEtcdPrometheusRequest; response: DeleteEtcdPrometheusResponse }

@@ -41,7 +41,7 @@ pub(super) static FILES: &[File] = &[
     File {
         path: "/assets/texts.js",
         content_type: "text/javascript; charset=utf-8",
-        etag: r#"W/"61ee9425a079d8eec0f5a7623d211793""#,
+        etag: r#"W/"8531745312092754c1691ff7d98c8fba""#,
         brotli: include_bytes!("assets/texts.js.br"),
         gzip: include_bytes!("assets/texts.js.gz"),
     },
