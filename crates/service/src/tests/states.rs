@@ -18,8 +18,13 @@ const PAGE: &str = "../../docs/states.md";
 const UPDATE: &str = "UPDATE_DOCS=1 make test CRATE=service ARGS=states";
 
 /// Parts of refusals that come from the fixture, whatever its state.
-const UNRELATED: &[&str] =
-    &["Alertmanager", "external.allowed_networks", "cannot be recovered by force:", "has no WAL archive"];
+const UNRELATED: &[&str] = &[
+    "Alertmanager",
+    "external.allowed_networks",
+    "cannot be recovered by force:",
+    "has no WAL archive",
+    "plain Kubernetes Service",
+];
 
 fn declaring() -> impl Iterator<Item = &'static ActionInfo> {
     let all = cetcd_api::actions().iter().copied();
