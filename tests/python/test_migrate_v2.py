@@ -4,6 +4,7 @@ import http.client
 import ssl
 
 import pytest
+from support.changes import until_idle
 from support.clients import Sdk
 from support.command import cetcd, output_of
 from support.imports import imported, warnings
@@ -94,10 +95,12 @@ def test_finish_and_upgrade_need_consent(serves_v2, tmp_path):
         except BaseException:
             cetcd(server, "migrate", "abort", "prod")
             raise
-        cetcd(server, "migrate", "finish", "prod", "--discard-v2-data")
+        cetcd(server, "migrate", "finish", "prod", "--discard-v2-data", "--no-wait")
+        until_idle(api, instance, 300)
 
         assert "--discard-v2-data" in cetcd(server, "upgrade", "prod", newest("3.6"), code=3)
-        cetcd(server, "upgrade", "prod", newest("3.6"), "--discard-v2-data")
+        cetcd(server, "upgrade", "prod", newest("3.6"), "--discard-v2-data", "--no-wait")
+        until_idle(api, instance, 300)
         until("the instance is healthy", lambda: not problems(api, instance))
         if not serves_v2:
             cetcd(server, "upgrade", "prod", newest("3.7"))
