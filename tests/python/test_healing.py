@@ -105,7 +105,9 @@ def says_what_it_waits_for_in_both_languages(server, instance):
     quorum, = [condition for condition in chinese["Conditions"] if condition["Type"] == "Quorum"]
     assert not re.search("[a-z]{3,}", quorum["Reason"]), quorum
     got = cetcd(server, "get", instance)
-    assert english["Activity"]["Purpose"] in got and english["Activity"]["Reason"].split(". ")[0] in got, got
+    # The CLI shows the cause and one next step. The wait only follows from that cause.
+    assert "Members 0 and 2 cannot come back" in got and got.count("Next:") == 1, got
+    assert english["Activity"]["Purpose"] not in got, got
 
 
 
