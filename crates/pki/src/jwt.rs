@@ -22,19 +22,27 @@ const METHODS: [(&str, SignatureScheme); 8] = [
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum Refusal {
     /// The text is not a supported key.
-    #[error("expected one unencrypted private key in PEM: RSA with 2048 to 4096 bits, P-256 or P-384")]
+    #[error(
+        "the file must start with an unencrypted private key in PEM: RSA with 2048, 3072 or 4096 bits, or P-256 or P-384 \
+         with its public point"
+    )]
     Unreadable,
     /// The source's token was signed with another key.
     #[error("the source signs its tokens with another key")]
     Mismatch,
 }
 
+/// etcd reads only the first PEM block, and finds the key's encoding from its content instead of its label.
+fn first_key(pem: &str) -> Option<PrivateKeyDer<'static>> {
+    let end = pem.match_indices("-----BEGIN").nth(1).map_or(pem.len(), |(second, _)| second);
+    let labelled = PrivateKeyDer::from_pem_slice(pem.get(..end)?.as_bytes()).ok()?;
+    PrivateKeyDer::try_from(labelled.secret_der()).ok().map(|key| key.clone_key())
+}
+
 /// Returns the signing method for `key`. `sample` is the method and the text of a token from the source. Only RS
 /// signatures are deterministic, so only those are compared.
 pub fn method_for(key: &str, sample: Option<(&str, &str)>) -> Result<&'static str, Refusal> {
-    // etcd reads only the first block.
-    let der = PrivateKeyDer::from_pem_slice(key.as_bytes()).ok().filter(|_| key.matches("-----BEGIN").count() == 1);
-    let key = der.and_then(|der| any_supported_type(&der).ok()).ok_or(Refusal::Unreadable)?;
+    let key = first_key(key).and_then(|der| any_supported_type(&der).ok()).ok_or(Refusal::Unreadable)?;
     let mut methods = METHODS.into_iter().filter(|(name, _)| sample.is_none_or(|(method, _)| method == *name));
     let found = methods.find_map(|(name, scheme)| Some((name, key.choose_scheme(&[scheme])?)));
     let (name, signer) = found.ok_or(if sample.is_some() { Refusal::Mismatch } else { Refusal::Unreadable })?;
@@ -45,4 +53,20 @@ pub fn method_for(key: &str, sample: Option<(&str, &str)>) -> Result<&'static st
         return Err(Refusal::Mismatch);
     }
     Ok(name)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn first_block_decides_whatever_its_label() {
+        let pair = rcgen::KeyPair::generate().unwrap();
+        let (key, public) = (pair.serialize_pem(), pair.public_key_pem());
+        let other = rcgen::KeyPair::generate_for(&rcgen::PKCS_ECDSA_P384_SHA384).unwrap().serialize_pem();
+        for file in [format!("{key}{public}"), format!("{key}{other}"), key.replace("PRIVATE", "EC PRIVATE")] {
+            assert_eq!(method_for(&file, None), Ok("ES256"));
+        }
+        assert_eq!(method_for(&format!("{public}{key}"), None), Err(Refusal::Unreadable));
+    }
 }
