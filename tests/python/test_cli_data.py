@@ -40,6 +40,7 @@ def test_values_keep_their_exact_bytes(server, shell):
     assert base64.b64decode(cetcd(server, "kv", "get", "data", "/binary", "-o", "json")[0]["ValueBase64"]) == value
     assert "\x1b" not in cetcd(server, "kv", "get", "data", "/binary", "--prefix")
     assert "is empty" in cetcd(server, "kv", "put", "data", "/binary", code=1)
+    assert b"--max-request-bytes" in shell("! cetcd kv put data /binary 2>&1", value * 3)
     cetcd(server, "kv", "del", "data", "/binary")
     cetcd(server, "kv", "get", "data", "/binary", code=4)
 

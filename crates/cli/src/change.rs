@@ -265,7 +265,7 @@ fn outcome(client: &Client, id: &str, ended: &[Reply<EtcdTaskInfo>], took: Durat
     let instance = client.names().get(id).map_or(id, String::as_str).to_owned();
     set_outcome(json!({ "InstanceId": instance, "Tasks": ended }));
     if ended.is_empty() {
-        inform!("{id}: already in the desired state. No member was changed.");
+        inform!("{id}: done. The members were already in the desired state.");
     } else {
         inform!("{id}: done after {:.1} s", took.as_secs_f64());
     }

@@ -215,7 +215,15 @@ impl Session {
             inform!("Dry run: {} was not written.", shown(key));
             return Ok(());
         }
-        let reply = self.runtime.block_on(self.etcd.put(key, value, None)).map_err(plain)?;
+        let reply = self.runtime.block_on(self.etcd.put(key, value, None)).map_err(plain).map_err(|error| {
+            if ["request is too large", "larger than max"].iter().any(|text| error.to_string().contains(text)) {
+                let id = &self.instance.instance_id;
+                return anyhow::anyhow!(
+                    "{error}. To raise the limit, run `cetcd settings {id} --max-request-bytes BYTES`"
+                );
+            }
+            error
+        })?;
         let revision = reply.header().map_or(0, ResponseHeader::revision);
         inform!("Wrote {} at revision {revision}.", shown(key));
         set_outcome(json!({ "Revision": revision }));

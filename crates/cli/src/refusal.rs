@@ -2,7 +2,7 @@
 
 use clap::{Arg, ArgMatches, Command, CommandFactory, parser::ValueSource};
 
-use super::{Arguments, client::Error};
+use super::{Arguments, client::Error, duration};
 
 /// The IDs of the arguments that can set a parameter, unless the ID is simply the parameter's name in snake case. The first
 /// one that was typed is used, or else the first that the command has.
@@ -114,10 +114,24 @@ fn reword(message: &str, mut matches: &ArgMatches) -> String {
         argument.map_or_else(|| text.to_owned(), spelling)
     };
     let reworded = message.split('`').enumerate().map(part).collect::<Vec<_>>().join("`");
+    let typed = command.get_arguments().filter_map(|argument| matches.get_raw(argument.get_id().as_str()));
+    let reworded = typed.flatten().filter_map(|value| value.to_str()).fold(reworded, show_duration);
     // Some messages already give the flag after the parameter.
     command.get_arguments().map(spelling).fold(reworded, |text, flag| {
         let once = format!("`{flag}`");
         text.replace(&format!("{once} ({once})"), &once).replace(&format!("{once}（{once}）"), &once)
+    })
+}
+
+/// The API repeats a duration as a bare number. Shows it as it was `typed`, and gives the number its unit.
+fn show_duration(message: String, typed: &str) -> String {
+    if typed.trim().parse::<u64>().is_ok() {
+        return message;
+    }
+    let counts = [(duration::seconds(typed), "s"), (duration::millis(typed), "ms")];
+    counts.into_iter().fold(message, |message, (count, unit)| match count {
+        Ok(count) => message.replace(&format!("`{count}`"), &format!("`{typed}` ({count} {unit})")),
+        Err(_) => message,
     })
 }
 
@@ -193,6 +207,13 @@ mod tests {
         ] {
             assert_eq!(reworded(line, message), message, "{line}");
         }
+    }
+
+    #[test]
+    fn refused_duration_is_shown_as_typed_and_with_its_unit() {
+        assert_eq!(reworded("cetcd silence add a --note n --for 40d", "`3456000`"), "`40d` (3456000 s)");
+        assert_eq!(reworded("cetcd settings a --election-timeout 90s", "`90000`"), "`90s` (90000 ms)");
+        assert_eq!(reworded("cetcd settings a --election-timeout 90000", "`90000`"), "`90000`");
     }
 
     #[test]
