@@ -6,6 +6,7 @@ import urllib.request
 
 import pytest
 from support.clients import Sdk
+from support.command import cetcd
 from support.etcd import Client
 from support.members import health, made
 from support.prometheus import programs
@@ -89,12 +90,15 @@ def test_what_matters_of_instances_tasks_backups_and_endpoints_is_there(with_ins
 
 
 def test_the_page_of_metrics_has_every_family_with_its_type_and_labels(with_instance):
+    server, instance = with_instance
+    # The archive's families have samples, and thus labels, only while an archive is on.
+    cetcd(server, "archive", "enable", instance)
     page = (ROOT / "docs/metrics.md").read_text()
     listed = {}
     for name, kind, labels, meaning in re.findall(r"^\| `(\w+)` \| (\w+) \|(.*?)\|(.*?)\|$", page, re.MULTILINE):
         listed |= dict.fromkeys([name, *re.findall(r"Formerly `(\w+)`", meaning)], (kind, set(re.findall(r"\w+", labels))))
     served = {name: (kind, {label for _, labels in samples for label in re.findall(r'(\w+)="', labels)} - {"le"})
-              for name, (kind, samples) in families(asked(with_instance[0], "")[1]).items()}
+              for name, (kind, samples) in families(asked(server, "")[1]).items()}
     assert served == {name: listed.get(name) for name in served}
     # These come with a webhook, with the first reading of the meter, and with HTTPS.
     later = ("cetcd_alert_", "cetcd_usage_", "cetcd_api_certificate_")
