@@ -93,14 +93,14 @@ pub fn next(observation: &Observation<'_>, now: Timestamp) -> Next {
         return open
             .map(|snapshot| Next::Collect { name: snapshot.name.clone() })
             .or_else(|| collect(observation, now))
-            .or_else(|| test_restore(observation))
+            .or_else(|| test_restore(observation, now))
             .unwrap_or(Next::Wait { until: released });
     }
     abandoned(observation)
         .or_else(|| take(observation, now))
         .or_else(|| begin(observation, now))
         .or_else(|| collect(observation, now))
-        .or_else(|| test_restore(observation))
+        .or_else(|| test_restore(observation, now))
         .unwrap_or_else(|| Next::Wait { until: wake(observation, now).into_iter().chain(released).min() })
 }
 
@@ -168,7 +168,7 @@ fn collect(observation: &Observation<'_>, now: Timestamp) -> Option<Next> {
 }
 
 /// The newest that was never restored, where its policy wants that by now. What a request asked for is tested once.
-fn test_restore(observation: &Observation<'_>) -> Option<Next> {
+fn test_restore(observation: &Observation<'_>, now: Timestamp) -> Option<Next> {
     let is_kept = |snapshot: &&Snapshot| snapshot.is_stored() && snapshot.trouble.is_none();
     let mut done: Vec<&Snapshot> = observation.snapshots.iter().filter(is_kept).collect();
     done.sort_by(|a, b| b.taken_at().cmp(&a.taken_at()).then_with(|| b.name.cmp(&a.name)));
@@ -186,6 +186,8 @@ fn test_restore(observation: &Observation<'_>) -> Option<Next> {
         since >= policy.test_every as usize || done.iter().filter(not_after).all(|other| other.restore_test.is_none())
     };
     let due = done.iter().filter(|snapshot| snapshot.restore_test.is_none() || snapshot.test_wanted).filter(wanted);
+    // A test would slow down a restore of the same snapshot, so only a requested one starts beside it.
+    let due = due.filter(|snapshot| snapshot.test_wanted || snapshot.held_until(now).is_none());
     // A test that cannot run must not block the others, and first tests go before repeated ones.
     let next = due.min_by_key(|snapshot| (!snapshot.test_error.is_empty(), snapshot.restore_test.is_some()))?;
     Some(Next::RestoreTest { name: next.name.clone() })

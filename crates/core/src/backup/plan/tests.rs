@@ -51,6 +51,17 @@ fn what_was_asked_for_is_taken_before_what_a_policy_wants() {
 }
 
 #[test]
+fn automatic_restore_test_waits_for_a_restore_of_its_snapshot() {
+    let mut snapshot = Snapshot { state: SnapshotState::Done, ..manual("m", 1) };
+    let test = Next::RestoreTest { name: "m".to_owned() };
+    snapshot.hold_for("restore", at(5));
+    assert_eq!(plan(&[], &[snapshot.clone()], 10), Next::Wait { until: snapshot.held_until(at(10)) });
+    assert_eq!(plan(&[], &[Snapshot { test_wanted: true, ..snapshot.clone() }], 10), test);
+    snapshot.held_for.clear();
+    assert_eq!(plan(&[], &[snapshot], 10), test);
+}
+
+#[test]
 fn a_removal_that_is_refused_keeps_nothing_else_from_being_done() {
     let mut refused = manual("old", 1);
     (refused.state, refused.deleting) = (SnapshotState::Done, true);
