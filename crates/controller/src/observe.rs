@@ -435,6 +435,9 @@ async fn observe_survivors(
     {
         return Vec::new();
     }
+    // No survivor is chosen while a restore swaps the data, and reading the disks would prolong its downtime.
+    let restore = status.restore_under_way(instance).and_then(|wanted| status.begun(wanted));
+    let is_swapping = restore.is_some_and(|begun| begun.committed && begun.cluster_id.is_none());
     let with_data = members.iter().filter(|member| !member.data.is_absent());
     let survivor_states = with_data.map(|member| async move {
         let target = target(instance, status.member(member.ordinal)?.client, certificates)?;
@@ -443,6 +446,9 @@ async fn observe_survivors(
         let runs = member.process.may_run() && !is_cut_off;
         let said = if runs { world.reader.status(&target).await.ok() } else { None };
         let Some(said) = said else {
+            if is_swapping {
+                return None;
+            }
             // One that was started again without a quorum does not answer.
             let found = world.members.examine(&instance.id, member.ordinal).await.ok()?;
             return Some(SurvivorState {
