@@ -48,8 +48,20 @@ mod tests {
     fn every_next_step_is_a_valid_command() {
         use cetcd_core::next_step::NextStep::*;
         let (id, cancel) = (InstanceId::parse("etcd-abcd1234").unwrap(), Cancel { task: "task".to_owned() });
-        let steps =
-            [Wait, ReadLogs, AdmitPod, Renew, Resume, SupplyPassword, cancel, Recover, Restore, Unprotect, Delete];
+        let steps = [
+            Wait,
+            ReadLogs,
+            CheckLoad,
+            AdmitPod,
+            Renew,
+            Resume,
+            SupplyPassword,
+            cancel,
+            Recover,
+            Restore,
+            Unprotect,
+            Delete,
+        ];
         let without_backup = [None, Some("nightly".to_owned())].map(|snapshot| RestoreWithoutBackup { snapshot });
         let before_backup = [
             ReadMigration,

@@ -24,6 +24,8 @@ pub enum NextStep {
     Wait,
     /// Find out why members that may still have data are down.
     ReadLogs,
+    /// Find out why a majority that has a leader does not serve in time.
+    CheckLoad,
     /// Change the quota or policy by which Kubernetes refuses a member's pod.
     AdmitPod,
     /// Look at both sides of the open migration.
@@ -150,6 +152,9 @@ impl Situation<'_> {
             facts.any(|fact| matches!(fact, Fact::EndsOverItsData { ordinal, .. } if *ordinal == member))
         };
         if !loss.survivors.iter().all(|survivor| is_damaged(survivor.ordinal)) {
+            if loss.has_led_majority() {
+                return Some(NextStep::CheckLoad);
+            }
             let is_requested = instance.spec.requests.recovery_asked > status.observed_generation;
             return loss.is_recoverable().then_some(if is_requested { NextStep::Wait } else { NextStep::Recover });
         }
@@ -217,9 +222,13 @@ impl NextStep {
             | Self::RestoreWithoutBackup { .. }
             | Self::Unprotect
             | Self::Delete => is_about_cluster,
-            Self::Wait | Self::ReadLogs | Self::Renew | Self::Resume | Self::Recover | Self::RecoverBeforeRestore => {
-                kind == ConditionKind::Quorum
-            }
+            Self::Wait
+            | Self::ReadLogs
+            | Self::CheckLoad
+            | Self::Renew
+            | Self::Resume
+            | Self::Recover
+            | Self::RecoverBeforeRestore => kind == ConditionKind::Quorum,
             Self::Cancel { .. } | Self::CancelRestore { .. } | Self::CancelHibernation { .. } => {
                 kind == ConditionKind::Reconciled
             }
@@ -230,7 +239,7 @@ impl NextStep {
     pub fn command(&self, id: &InstanceId) -> String {
         match self {
             Self::Wait => format!("cetcd tasks {id}"),
-            Self::ReadLogs => format!("cetcd logs {id}"),
+            Self::ReadLogs | Self::CheckLoad => format!("cetcd logs {id}"),
             Self::AdmitPod => format!("cetcd events {id}"),
             Self::ReadMigration => format!("cetcd migrate status {id}"),
             Self::Renew => format!("cetcd renew {id} --months 1"),
@@ -266,6 +275,10 @@ impl NextStep {
             Self::ReadLogs => [
                 "No member is reachable, but some may still have their data. Run COMMAND to see why they are down. If they are lost for good, restore a snapshot.",
                 "所有成员都无法连接，但部分成员可能仍有数据。请用 COMMAND 查看原因。若它们已彻底丢失，请从快照恢复。",
+            ],
+            Self::CheckLoad => [
+                "A majority of the members is reachable and reports a leader, so a forced recovery would not help. The members may be overloaded, defragmenting or waiting for a slow disk. If this lasts, run COMMAND.",
+                "过半成员可以连接且已有 Leader，强制恢复无济于事。成员可能负载过高、正在整理碎片，或磁盘过慢。若持续如此，请执行 COMMAND。",
             ],
             Self::AdmitPod => [
                 "Kubernetes refuses to create a member's pod or claim. COMMAND shows its reason. Raise the ResourceQuota, or change the LimitRange or policy that the reason names. cetcd then continues by itself.",
@@ -313,11 +326,11 @@ impl NextStep {
             ],
             Self::Unprotect => [
                 "The instance cannot run and has no usable snapshot. If you cannot fix the cause, turn off deletion protection with COMMAND, then delete the instance.",
-                "实例无法运行，也没有可用的快照。若备份存储中有未列出的快照，可用 `cetcd snapshot adopt` 重新登记。若无法排除原因，请用 COMMAND 关闭删除保护，再删除实例。",
+                "实例无法运行，也没有可用的快照。若无法排除原因，请用 COMMAND 关闭删除保护，再删除实例。",
             ],
             Self::Delete => [
                 "The instance cannot run and has no usable snapshot. If backup storage has snapshots that are not listed, register them with `cetcd snapshot adopt`. If you cannot fix the cause, delete it with COMMAND.",
-                "实例无法运行，也没有可用的快照。若无法排除原因，请用 COMMAND 删除实例。",
+                "实例无法运行，也没有可用的快照。若备份存储中有未列出的快照，可用 `cetcd snapshot adopt` 重新登记。若无法排除原因，请用 COMMAND 删除实例。",
             ],
         };
         let command = format!("`{}`", self.command(id));

@@ -201,6 +201,11 @@ impl QuorumLoss {
         !self.survivors.is_empty() && !self.survivors.iter().any(|survivor| survivor.led)
     }
 
+    /// Whether a majority is reachable and knows of a leader. Such a cluster is slow, and needs no recovery.
+    pub fn has_led_majority(&self) -> bool {
+        self.survivors.iter().filter(|survivor| survivor.led).count() >= quorum(self.voters)
+    }
+
     /// Whether every voter is confirmed to have no data, so that only a snapshot can bring the cluster back.
     pub fn is_total(&self) -> bool {
         !self.lost.is_empty() && self.survivors.is_empty() && self.unresponsive.is_empty()

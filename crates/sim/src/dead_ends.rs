@@ -309,7 +309,11 @@ impl Scenario {
         let password = Change::Auth { enabled: None, password: Some(BY_HAND) };
         let newest = self.sim.state().restorable(&self.id).last().map(|one| one.name.clone()).unwrap_or_default();
         let (name, outcome) = match step {
-            NextStep::Wait | NextStep::ReadLogs | NextStep::ReadMigration | NextStep::AdmitPod => ("wait", Ok(())),
+            NextStep::Wait
+            | NextStep::ReadLogs
+            | NextStep::CheckLoad
+            | NextStep::ReadMigration
+            | NextStep::AdmitPod => ("wait", Ok(())),
             NextStep::Renew => ("renew", self.ask(&Change::Renew)),
             NextStep::Resume => ("resume", self.ask(&Change::Pause(false))),
             NextStep::SupplyPassword => ("password", self.ask(&password)),

@@ -9,6 +9,7 @@ use cetcd_api::actions::{
 use cetcd_core::{
     condition::{self, ConditionKind},
     reason::Fact,
+    recovery::{QuorumLoss, QuorumState, Survivor},
     status::{Halt, Lack, RestoreState, Restored, Restoring},
     task::TaskKind,
 };
@@ -170,6 +171,19 @@ async fn without_survivor_status_suggests_restore_or_delete() {
     let health = bench.ask::<DescribeEtcdHealth>(DescribeEtcdHealthRequest { instance_id: id.to_string() }).await;
     let quorum = health.unwrap().conditions.unwrap().into_iter().find(|one| one.kind == "Quorum").unwrap();
     assert!(quorum.advice.contains(&command) && !quorum.advice.contains("cetcd recover"), "{}", quorum.advice);
+}
+
+#[tokio::test]
+async fn slow_cluster_with_a_leader_is_not_told_to_recover() {
+    for (voters, reachable, led, command) in [(1, 1, true, "logs"), (3, 2, true, "logs"), (3, 1, false, "recover")] {
+        let mut status = failing(without_quorum(vec![]), ConditionKind::Quorum, Fact::LastWritesMayBeMissing);
+        let survivors = (0..reachable).map(|ordinal| Survivor { ordinal, led, ..Survivor::default() }).collect();
+        let loss = status.quorum.loss().unwrap().clone();
+        status.quorum = QuorumState::Lost(QuorumLoss { voters, survivors, lost: Vec::new(), ..loss });
+        let (bench, id) = settled().await;
+        bench.set_status(&id, &status).await;
+        assert_eq!(next_command(&bench, &id).await, format!("cetcd {command} {id}"));
+    }
 }
 
 #[tokio::test]
