@@ -22,6 +22,7 @@ def issue(source, name, key):
     run(source, f"{request} | openssl x509 -req -CA ca.crt -CAkey ca.key -extfile <(echo subjectAltName=IP:127.0.0.1) -out {name}.crt")
 
 
+@pytest.mark.variant
 def test_one_self_signed_certificate_serves_as_everything(own_server, version, tmp_path):
     source = local_source(tmp_path, version)
     create = "openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=etcd -addext subjectAltName=IP:127.0.0.1"

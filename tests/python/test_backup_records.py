@@ -32,6 +32,7 @@ def flip_bit(file):
 
 
 @pytest.mark.timeout(300)
+@pytest.mark.variant
 def test_hibernated_instance_is_deleted_only_with_an_intact_backup(own_server, version, tmp_path):
     server, api = own_server, Sdk(own_server)
     instance, etcd, certificates = made(server, version, tmp_path, 1)

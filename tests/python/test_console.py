@@ -64,6 +64,7 @@ def visit(server, version, story, long=False, **environment):
 
 @pytest.mark.e2e
 @pytest.mark.timeout(1800)  # About 50 chapters, on cores shared with other tests. Each step has its own timeout.
+@pytest.mark.variant
 def test_a_life_by_the_console(server, version, e2e):
     visit(server, version, "console.test.js", long=e2e)
 

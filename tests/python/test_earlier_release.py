@@ -28,7 +28,7 @@ def earlier():
         yield server
 
 
-@pytest.mark.timeout(900)  # it rolls nine members twice; each of its waits has a limit of its own
+@pytest.mark.timeout(1500)  # Nine members restart three times. Each wait has its own timeout.
 def test_instances_of_the_earlier_release_go_on_are_healed_and_rolled_without_a_failed_put(earlier, tmp_path):
     before = _running(earlier)
     assert len(before) == 1 + 3 + 5 + 1, "one, three and five members and an endpoint"
@@ -118,10 +118,12 @@ def _restarted_for_a_release(server, api, found, certificates):
     server.start()
     writers = {size: SteadyWriter([described(api, found[size])["Endpoint"]], certificates[size]) for size in (3, 5)}
     with writers[3], writers[5]:
-        until("every member was restarted", lambda: _one_after_another(server, old), 120)
+        for left in reversed(range(sum(found))):
+            # A CA rotation restarts each instance a second time before the next instance begins.
+            until(f"at most {left} members await their restart", lambda left=left: _not_restarted(server, old) <= left, 180)
         for instance in found.values():
             until(f"{instance} says that its members are as this release starts them",
-                  lambda instance=instance: "MembersRefreshed" not in health(api, instance), 90)
+                  lambda instance=instance: "MembersRefreshed" not in health(api, instance), 180)
         assert _peers_of_clients(server, found, certificates) == {1: 0, 3: 0, 5: 0}
         writers[5].wait_for(20)
     for writer in writers.values():
@@ -137,12 +139,12 @@ def _peers_of_clients(server, found, certificates):
     return {size: trusting(size) for size in sorted(found)}
 
 
-def _one_after_another(server, old):
-    """Whether all processes are new. At most one instance has old and new ones."""
+def _not_restarted(server, old):
+    """Counts the old processes, and checks that at most one instance has both old and new ones."""
     left = {instance: pids & _pids(server, instance) for instance, pids in old.items()}
     amid = [instance for instance, pids in left.items() if pids and pids != old[instance]]
     assert len(amid) <= 1, f"{amid} are restarted at once"
-    return not any(left.values())
+    return sum(map(len, left.values()))
 
 
 def _running(server):

@@ -107,6 +107,7 @@ def hosted_url(api, instance):
     return next(member["PeerUrl"] for member in migration(api, instance)["Members"] if member["Side"] == "hosted")
 
 
+@pytest.mark.variant
 def test_bitnami_source_moves_with_plain_peers_and_jwt(elsewhere, tmp_path, version, e2e):
     flags = [jwt_flag(tmp_path / "jwt.pem"), "--bcrypt-cost=4"]
     with Source(tmp_path, version, HOSTS if e2e else HOSTS[:2], prefix=elsewhere, tls=False, flags=flags) as source:

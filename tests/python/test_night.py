@@ -31,6 +31,11 @@ WITHIN = 5  # seconds
 LANGUAGES = ("en-US", "zh-CN")
 
 
+def has_words(text, words):
+    # The console capitalizes the start of a sentence.
+    return all(word in text or word[0].upper() + word[1:] in text for word in words)
+
+
 def broken_patch(version):
     return version.rsplit(".", 1)[0] + ".99"
 
@@ -73,19 +78,25 @@ class Night:
         """The instance's row of `cetcd status`, and what stands below the table about it."""
         return "\n".join(re.findall(rf"^.*{self.name}.*(?:\n  \$.*)?", cetcd(self.server, "status", "--language", language), re.M))
 
+    def status_with(self, language, words):
+        """Waits for `words`, as the browser does. A member that is starved of CPU time may briefly show another problem."""
+        try:
+            return until("the status has all words", lambda: has_words(text := self.status(language), words) and text, 60)
+        except AssertionError:
+            return self.status(language)
+
     def shows(self, condition, trouble, cause, command):
         """`trouble` and `cause` have a text for each language."""
         until(f"not {condition}", lambda: self.is_known(condition), 120, 0.1)
         known = time.monotonic()
         words = {language: (trouble[place], cause[place], command) for place, language in enumerate(LANGUAGES)}
         seen = self.ask("read", id=self.instance, words=words)
-        seen += [("cetcd status", language, self.status(language)) for language in LANGUAGES]
+        seen += [("cetcd status", language, self.status_with(language, words[language])) for language in LANGUAGES]
         took = time.monotonic() - known
         self.ask("pictures", name=self.name)
         print(f"{self.name}: on all {len(seen)} screens after {took:.1f} s")
         for screen, language, text in seen:
-            # The console capitalizes the start of a sentence.
-            assert all(word in text or word[0].upper() + word[1:] in text for word in words[language]), f"{screen} in {language}: {text}"
+            assert has_words(text, words[language]), f"{screen} in {language}: {text}"
         target(f"{self.name} is shown on every screen", took, WITHIN)
 
 

@@ -12,6 +12,7 @@ from http.server import BaseHTTPRequestHandler, HTTPServer
 from pathlib import Path
 
 import pytest
+from support import archive
 from support.changes import until_idle
 from support.clients import Sdk
 from support.command import cetcd, output_of
@@ -177,6 +178,7 @@ def test_every_expression_of_rules_and_dashboards_has_data_from_a_live_cluster(w
         promtool(server, "check", "rules", rules)
     instance = api.call("CreateEtcdInstance", creation(version, 3, AdvancedSettings=made_with()))["InstanceId"]
     follow_creation(api, instance, PATIENCE)
+    archive.enable(server, instance)
     prom = Prom(api, only(api))
     rules = dict(rule_expressions(prom))
     assert len(rules) > 30, rules
