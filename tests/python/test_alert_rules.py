@@ -101,7 +101,8 @@ def test_no_alert_is_without_its_series():
     assert sorted(shipped()) == sorted(ALERTS)
 
 
-@pytest.mark.parametrize("alert", ALERTS)
+# promtool is slow to evaluate a whole day.
+@pytest.mark.parametrize("alert", [pytest.param(name, marks=[pytest.mark.variant] if case[-1] > DAY else []) for name, case in ALERTS.items()])
 def test_an_alert_fires_when_it_should_and_is_over(promtool, tmp_path, alert):
     series, *minutes = ALERTS[alert]
     firing = f'count(ALERTS{{alertname="{alert}",alertstate="firing"}}) or vector(0)'
