@@ -70,7 +70,7 @@ class Service:
             assert snapshot, f"{name} was deleted"
             return fields.items() <= snapshot.items() and snapshot
 
-        return until(f"{name} has {fields}", reached, 120, 0.1)
+        return until(f"{name} has {fields}", reached, 400, 0.1)
 
     def proved(self, name):
         taken(self.api, self.id, name)

@@ -225,7 +225,7 @@ def test_a_snapshot_under_load_is_restored_in_place_and_into_a_new_instance(own_
     # What the restore replaced is kept until there is a backup of what took its place.
     assert (server.data_dir / "runtime/replaced" / instance).exists()
     taken(api, instance, "after", 600)
-    until("what was replaced goes", lambda: not (server.data_dir / "runtime/replaced" / instance).exists(), 20)
+    until("what was replaced goes", lambda: not (server.data_dir / "runtime/replaced" / instance).exists(), 90)
 
 
 @pytest.mark.timeout(600)

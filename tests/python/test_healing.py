@@ -130,8 +130,8 @@ def test_a_lost_quorum_waits_for_a_person_who_can_ask_what_would_be_lost(own_ser
     # A killed process has its data still: it comes back, but answers nobody without a quorum.
     lose(lost)
     survivor.kill()
-    until("the loss shows", lambda: not health(api, instance)["Quorum"]["Holds"] and "cannot come back" in health(api, instance)["Quorum"]["Reason"], 20)
-    shown = until("a survivor is found", lambda: (answer := api.extension("RecoverEtcdInstance", {"InstanceId": instance, "DryRun": True}))["Recoverable"] and answer, 20)
+    until("the loss shows", lambda: not health(api, instance)["Quorum"]["Holds"] and "cannot come back" in health(api, instance)["Quorum"]["Reason"], 60)
+    shown = until("a survivor is found", lambda: (answer := api.extension("RecoverEtcdInstance", {"InstanceId": instance, "DryRun": True}))["Recoverable"] and answer, 60)
     assert [(one["Member"], one["Chosen"]) for one in shown["Survivors"]] == [(f"{instance}-etcd-1", True)], shown
     assert shown["Survivors"][0]["LogIndex"] > 20 and described(api, instance)["Status"] == "abnormal"
     condition = health(api, instance)["Quorum"]

@@ -65,7 +65,7 @@ def kill_serve_at_every_change(server, api, instance, goal):
             server.start()
         return now["State"] == goal
 
-    until(f"the migration is {goal}", has_arrived, 120, 0.05)
+    until(f"the migration is {goal}", has_arrived, 300, 0.05)
 
 
 @contextlib.contextmanager

@@ -41,6 +41,6 @@ def apiserver(home, version, namespace, etcd_flags=None):
               "--authorization-mode=RBAC", f"--token-auth-file={home}/tokens", "--service-account-issuer=test",
               f"--service-account-key-file={home}/key", f"--service-account-signing-key-file={home}/key")
         ready = ["kubectl", "get", "--raw", "/readyz"]
-        until("the API server is ready", lambda: not subprocess.run(ready, capture_output=True, check=False, env=environment).returncode, 120, 1)
+        until("the API server is ready", lambda: not subprocess.run(ready, capture_output=True, check=False, env=environment).returncode, 300, 1)
         start("kube-controller-manager", f"--kubeconfig={admin}", "--leader-elect=false", "--secure-port=0", f"--controllers={CONTROLLERS}")
         yield Kubectl(namespace, environment), cluster

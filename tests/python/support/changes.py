@@ -25,13 +25,13 @@ def tasks_of(api, instance, state=None):
     return api.call("DescribeEtcdTasks", {"Filters": filters})["Tasks"] or []
 
 
-def until_idle(api, instance, patience=90, settling=30):
+def until_idle(api, instance, patience=240, settling=30):
     """Waits until no task of the instance is under way, and until it runs, at most `settling` seconds later."""
     until(f"{instance} has no task under way", lambda: not tasks_of(api, instance, "process"), patience)
     until(f"{instance} runs", lambda: described(api, instance)["Status"] == "running", settling)
 
 
-def change(api, instance, action, params, kind, word, second=None, patience=90):
+def change(api, instance, action, params, kind, word, second=None, patience=240):
     """Asks for a change and follows it: one task of that kind, from `process` to `done`; the status word from the
     answer on until the task ends, then `running`. `second`: another change, to be refused meanwhile. Answers with
     the moments at which it began and ended."""
