@@ -17,7 +17,7 @@ from support.etcd import _field, _int_field
 from support.members import made, member_processes
 from support.moments import Archived, call, now, state
 from support.server import NO_RATE_LIMIT, VERSIONS, Server, needs_own_members, newest_of_each_line
-from support.waiting import until
+from support.waiting import RESTORE_TEST_TIMEOUT, until
 
 pytestmark = [needs_own_members, pytest.mark.timeout(400)]
 MB = 1_000_000
@@ -216,7 +216,7 @@ def test_daily_test_passes_and_then_finds_a_damaged_segment(version, tmp_path):
 
         for _ in range(2):  # the first may have sampled the empty cluster
             last = subject.describe()["TestedAt"]
-            until("the archive is tested", lambda last=last: described()["TestedAt"] != last, 90)
+            until("the archive is tested", lambda last=last: described()["TestedAt"] != last, RESTORE_TEST_TIMEOUT)
             assert not subject.describe()["TestError"]
         for segment in server.data_dir.glob(f"backups/archive/{subject.id}/*/log/*"):
             segment.write_bytes(segment.read_bytes()[::-1])

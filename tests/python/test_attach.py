@@ -15,7 +15,7 @@ from support.members import health, problems
 from support.receiver import Receiver
 from support.server import VERSIONS, Server, installed_versions, newest_of_each_line
 from support.source import HOSTS, IPV6_HOST, Pki, Source, another_machine, load_balancer
-from support.waiting import until
+from support.waiting import RESTORE_TEST_TIMEOUT, until
 from test_backups import one, taken
 from test_other_sdks import prepared
 from test_readme import commands
@@ -39,7 +39,7 @@ def served(**settings):
 
 def restore_tested(api, instance, name):
     taken(api, instance, name)
-    state = until(f"{name} has been tested", lambda: {one(api, instance, name)["ProofState"]} & {"passed", "failed"}, 120)
+    state = until(f"{name} has been tested", lambda: {one(api, instance, name)["ProofState"]} & {"passed", "failed"}, RESTORE_TEST_TIMEOUT)
     assert state == {"passed"}, one(api, instance, name)
 
 

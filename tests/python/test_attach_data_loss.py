@@ -11,7 +11,7 @@ from support.members import health, problems
 from support.migration import peer_flags
 from support.server import VERSIONS, free_port
 from support.source import ENVIRONMENT, Source
-from support.waiting import until
+from support.waiting import RESTORE_TEST_TIMEOUT, until
 from test_attach import served
 from test_backups import backups, one, taken
 from test_migrate import attach
@@ -94,12 +94,12 @@ def test_retention_keeps_the_good_snapshot_until_the_loss_is_accepted(tmp_path, 
         def tested():
             return {each["Name"] for each in backups(api, instance) if each["Name"].startswith("often") and each["ProofState"] == "passed"}
 
-        (good,) = until("a snapshot was tested", tested, 150)
+        (good,) = until("a snapshot was tested", tested, RESTORE_TEST_TIMEOUT)
         rebuild(source)
-        until("an empty snapshot was tested", lambda: tested() - {good}, 150)
+        until("an empty snapshot was tested", lambda: tested() - {good}, RESTORE_TEST_TIMEOUT)
         # Retention runs before the next restore test.
         taken(api, instance, "later")
-        until("another snapshot was tested", lambda: one(api, instance, "later")["ProofState"] == "passed", 60)
+        until("another snapshot was tested", lambda: one(api, instance, "later")["ProofState"] == "passed", RESTORE_TEST_TIMEOUT)
         assert good in tested()
         accept(server, source, instance)
         until("retention continues", lambda: not one(api, instance, good), 150)

@@ -16,7 +16,7 @@ from support.minio import ACCESS_KEY, BUCKET, PREFIX, Minio
 from support.server import BINARY, Server
 from support.storage import Storage
 from support.store import edit, never_due
-from support.waiting import until
+from support.waiting import RESTORE_TEST_TIMEOUT, until
 from test_backups import backups, fill, flip, one, restored, stored_data, taken, unknown
 
 pytestmark = pytest.mark.timeout(600)
@@ -70,7 +70,7 @@ class Service:
             assert snapshot, f"{name} was deleted"
             return fields.items() <= snapshot.items() and snapshot
 
-        return until(f"{name} has {fields}", reached, 400, 0.1)
+        return until(f"{name} has {fields}", reached, RESTORE_TEST_TIMEOUT, 0.1)
 
     def proved(self, name):
         taken(self.api, self.id, name)

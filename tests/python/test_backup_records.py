@@ -9,7 +9,7 @@ from support.etcd import Client
 from support.life import quiet
 from support.members import made
 from support.store import edit, never_due
-from support.waiting import until
+from support.waiting import RESTORE_TEST_TIMEOUT, until
 from test_backups import backups, one, taken
 
 
@@ -18,7 +18,7 @@ def data_files(server, instance):
 
 
 def wait_for_tests(api, instance):
-    until("all restore tests have passed", lambda: all(backup["ProofState"] == "passed" for backup in backups(api, instance)), 120)
+    until("all restore tests have passed", lambda: all(backup["ProofState"] == "passed" for backup in backups(api, instance)), RESTORE_TEST_TIMEOUT)
 
 
 def truncate(file):
@@ -41,7 +41,7 @@ def test_hibernated_instance_is_deleted_only_with_an_intact_backup(own_server, v
         client.put("key", "kept")
     for damage in (truncate, flip_bit, os.remove):
         cetcd(server, "hibernate", instance)
-        until("the final backup is tested", lambda: backups(api, instance)[0]["ProofState"] == "passed", 120)
+        until("the final backup is tested", lambda: backups(api, instance)[0]["ProofState"] == "passed", RESTORE_TEST_TIMEOUT)
         damage(max(data_files(server, instance), key=os.path.getmtime))
         assert "--discard-data" in cetcd(server, "delete", instance, code=3)
         until("the status shows it", lambda: not api.extension("DescribeEtcdHealth", {"InstanceId": instance})["FinalBackupComplete"])

@@ -10,7 +10,7 @@ from support.members import made
 from support.server import Server
 from support.storage import Storage, away_for
 from support.store import never_due
-from support.waiting import until
+from support.waiting import RESTORE_TEST_TIMEOUT, until
 from test_backups import backups, edit, held, one, taken, three_with_data
 
 
@@ -59,7 +59,7 @@ def test_a_storage_that_dies_amid_snapshots_and_a_restore_leaves_the_old_or_the_
         whole_or_unlisted(storage, instance)
         until("the snapshot is taken all the same", lambda: one(api, instance, name)["State"] == "done", 180, 0.1)  # noqa: B023
         verified(server, instance, name)
-    until("none is left to be proved", lambda: all(b["ProofState"] == "passed" for b in backups(api, instance)), 300, 0.5)
+    until("none is left to be proved", lambda: all(b["ProofState"] == "passed" for b in backups(api, instance)), RESTORE_TEST_TIMEOUT, 0.5)
 
     etcdctl(version, etcd["Endpoint"], certificates, "del", "--prefix", "")
     api.extension("RestoreEtcdSnapshot", {"InstanceId": instance, "SnapshotName": "whole"})
@@ -83,7 +83,7 @@ def test_a_storage_that_dies_amid_a_run_of_retention_keeps_what_is_to_be_kept(bu
     names = [f"run-{turn:02}" for turn in range(12 if e2e else 6)]
     for name in names:
         taken(api, instance, name)
-    until("the last is proved", lambda: one(api, instance, names[-1])["ProofState"] == "passed", 240, 0.2)
+    until("the last is proved", lambda: one(api, instance, names[-1])["ProofState"] == "passed", RESTORE_TEST_TIMEOUT, 0.2)
     settings = {"BackupInterval": 31_536_000, "MaxBackupCount": 100}
     api.call("CreateEtcdSnapshotPolicy", {"InstanceId": instance, "SnapshotPolicyName": "yearly", "BackupSettings": settings})
     # As if the policy had taken them: its own runs are at least a minute apart.

@@ -16,7 +16,7 @@ from support.life import credentials_of, described, quiet, refused, wait_until_g
 from support.members import health, made, member_processes
 from support.server import VERSIONS
 from support.store import edit, never_due
-from support.waiting import until
+from support.waiting import RESTORE_TEST_TIMEOUT, until
 
 MEGABYTE = 1_000_000
 
@@ -238,7 +238,7 @@ def test_a_flipped_bit_is_found_by_verify_and_by_the_proof_and_the_restore_refus
         client.put("kept/a", "1")
         client.put("kept/long", chance.randbytes(100_000).hex())
     taken(api, instance, "sound")
-    until("it is proved", lambda: one(api, instance, "sound")["ProofState"] == "passed", 120, 0.2)
+    until("it is proved", lambda: one(api, instance, "sound")["ProofState"] == "passed", RESTORE_TEST_TIMEOUT, 0.2)
     cetcd(server, "snapshot", "verify", instance, "sound")
     plain = cetcd(server, "snapshot", "download", instance, "sound", "--to", str(tmp_path / "plain.db")).strip()
     status = subprocess.run([*tool(version), "snapshot", "status", plain, "-w", "json"], capture_output=True, text=True, check=True,
@@ -257,7 +257,7 @@ def test_a_flipped_bit_is_found_by_verify_and_by_the_proof_and_the_restore_refus
     # A restore in place reads before it replaces anything: nobody notices but who asked for it.
     taken(api, instance, "second")
     second, = (path for path in stored_data(server, instance) if path != data)
-    until("it is proved", lambda: one(api, instance, "second")["ProofState"] == "passed", 120, 0.2)
+    until("it is proved", lambda: one(api, instance, "second")["ProofState"] == "passed", RESTORE_TEST_TIMEOUT, 0.2)
     flip(second, chance.randrange(second.stat().st_size), chance)
     api.extension("RestoreEtcdSnapshot", {"InstanceId": instance, "SnapshotName": "second"})
     with Client(etcd["Endpoint"], certificates, connect_ms=5000) as client:
@@ -272,7 +272,7 @@ def test_a_flipped_bit_is_found_by_verify_and_by_the_proof_and_the_restore_refus
     # A new instance has nothing to go back to: it never serves, and goes when that is asked for.
     taken(api, instance, "third")
     third, = (path for path in stored_data(server, instance) if path not in (data, second))
-    until("it is proved", lambda: one(api, instance, "third")["ProofState"] == "passed", 120, 0.2)
+    until("it is proved", lambda: one(api, instance, "third")["ProofState"] == "passed", RESTORE_TEST_TIMEOUT, 0.2)
     flip(third, chance.randrange(third.stat().st_size), chance)
     new = api.extension("RestoreEtcdSnapshot", {"InstanceId": instance, "SnapshotName": "third", "NewInstance": {"Name": "never", "Size": 1}})["InstanceId"]
     until("the restore is refused", lambda: tasks_of(api, new)[0]["LifeState"] == "failed", 120, 0.1)
@@ -283,7 +283,7 @@ def test_a_flipped_bit_is_found_by_verify_and_by_the_proof_and_the_restore_refus
 
     flip(data, chance.randrange(data.stat().st_size), chance)
     api.extension("VerifyEtcdSnapshot", {"InstanceId": instance, "SnapshotName": "sound"})
-    until("the proof fails", lambda: one(api, instance, "sound")["ProofState"] == "failed", 120, 0.2)
+    until("the proof fails", lambda: one(api, instance, "sound")["ProofState"] == "failed", RESTORE_TEST_TIMEOUT, 0.2)
     refused("OperationDenied", lambda: api.extension("RestoreEtcdSnapshot", {"InstanceId": instance, "SnapshotName": "sound"}))
     proved = health(api, instance)["BackupsProved"]
     assert not proved["Holds"] and "sound" in proved["Reason"]
@@ -423,7 +423,7 @@ def test_killing_serve_amid_a_run_of_retention_keeps_what_is_to_be_kept(own_serv
     names = [f"run-{turn:02}" for turn in range(12 if e2e else 6)]
     for name in names:
         taken(api, instance, name)
-    until("the last is proved", lambda: one(api, instance, names[-1])["ProofState"] == "passed", 240, 0.2)
+    until("the last is proved", lambda: one(api, instance, names[-1])["ProofState"] == "passed", RESTORE_TEST_TIMEOUT, 0.2)
     server.kill()
     for name in names:
         edit(server, f"/snapshots/{instance}/{name}", lambda record: record.update({"origin": {"kind": "policy", "policy": "yearly"}}))
@@ -441,7 +441,7 @@ def test_killing_serve_amid_a_run_of_retention_keeps_what_is_to_be_kept(own_serv
     until("what is not to be kept is gone", lambda: sorted(b["Name"] for b in backups(api, instance)) == names[-3:], 60, 0.1)
     for name in names[-3:]:
         cetcd(server, "snapshot", "verify", instance, name)
-    until("what is left is proved", lambda: all(b["ProofState"] == "passed" for b in backups(api, instance)), 240, 0.5)
+    until("what is left is proved", lambda: all(b["ProofState"] == "passed" for b in backups(api, instance)), RESTORE_TEST_TIMEOUT, 0.5)
     until("so are its files", lambda: len(stored_data(server, instance)) == len(whole_or_unlisted(server, instance)) == 3, 30)
 
 

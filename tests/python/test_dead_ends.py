@@ -10,7 +10,7 @@ from support.etcd import etcdctl
 from support.life import described, quiet, wait_until_gone, wait_until_running
 from support.members import health, made, member_processes, wipe
 from support.server import VERSIONS, Server, free_port, needs_own_members, server_fixture
-from support.waiting import until
+from support.waiting import RESTORE_TEST_TIMEOUT, until
 from test_auth import Cluster
 from test_backups import flip, one, stored_data, taken
 from test_charging import PREPAID, end_lease
@@ -91,7 +91,7 @@ def test_new_instance_with_a_damaged_snapshot_fails_and_is_deleted(patient_serve
     source, _, _ = made(server, version, tmp_path, 1)
     quiet(api, source)
     taken(api, source, "damaged")
-    until("its restore test has passed", lambda: one(api, source, "damaged")["ProofState"] == "passed", 120, 0.2)
+    until("its restore test has passed", lambda: one(api, source, "damaged")["ProofState"] == "passed", RESTORE_TEST_TIMEOUT, 0.2)
     for data in stored_data(server, source):
         flip(data, data.stat().st_size // 2, chance)
 

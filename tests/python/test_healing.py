@@ -112,7 +112,7 @@ def says_what_it_waits_for_in_both_languages(server, instance):
 
 
 @pytest.mark.e2e
-@pytest.mark.timeout(300)
+@pytest.mark.timeout(600)
 def test_a_lost_quorum_waits_for_a_person_who_can_ask_what_would_be_lost(own_server, version, tmp_path):
     server, api = own_server, Sdk(own_server)
     instance, etcd, certificates = made(server, version, tmp_path)

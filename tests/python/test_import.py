@@ -23,7 +23,7 @@ from support.raw import REGION
 from support.replicas import but, leader, replicated
 from support.server import BINARY, NO_RATE_LIMIT, Server, newest_of_each_line
 from support.storage import Storage
-from support.waiting import until
+from support.waiting import RESTORE_TEST_TIMEOUT, until
 from test_backups import one, taken
 from test_rights import user
 
@@ -93,7 +93,7 @@ def test_snapshot_becomes_an_instance_with_a_tested_encrypted_backup(patient_ser
     reach = expect_same_keys(api, result, source.keys, tmp_path)
     assert not warnings(result) and version.startswith(f"v{result['Imported']['SourceVersion']}.")
     assert "leased/a" in etcdctl(*reach, "lease", "timetolive", f"{LEASE:x}", "--keys").stdout
-    until("the restore test has passed", lambda: one(api, instance, "imported")["ProofState"] == "passed", 90)
+    until("the restore test has passed", lambda: one(api, instance, "imported")["ProofState"] == "passed", RESTORE_TEST_TIMEOUT)
     assert one(api, instance, "imported")["Origin"] == "import"
     stored = [path.read_bytes() for path in (patient_server.data_dir / "backups" / instance / "data").glob("snap-*")]
     assert stored and all(data.startswith(b"CETCDBK") and b"leased/a" not in data for data in stored)

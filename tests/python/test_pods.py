@@ -17,7 +17,7 @@ from support.life import credentials_of, described, whole_life
 from support.members import health
 from support.replicas import url_of
 from support.server import BINARY, ROOT, newest_of_each_line
-from support.waiting import until
+from support.waiting import RESTORE_TEST_TIMEOUT, until
 from test_backups import one, restored, taken
 
 pytestmark = needs_bed
@@ -66,7 +66,7 @@ def test_a_snapshot_under_load_is_tested_and_restored_in_place_and_elsewhere(pod
     with SteadyWriter([endpoint], certificates) as writer:
         before = dict(writer.acknowledged)
         taken(api, instance, "whole")
-        until("its restore test has passed", lambda: one(api, instance, "whole")["ProofState"] == "passed", 90)
+        until("its restore test has passed", lambda: one(api, instance, "whole")["ProofState"] == "passed", RESTORE_TEST_TIMEOUT)
         with Client(endpoint, certificates) as client:
             client.put("later", "than the snapshot")
         # Once as pods, once as processes.

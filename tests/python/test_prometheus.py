@@ -73,7 +73,7 @@ def only(api):
     return found[0]["PrometheusId"]
 
 
-@pytest.mark.timeout(420)
+@pytest.mark.timeout(600)
 def test_a_prometheus_made_with_an_instance_watches_it_is_healed_and_moved_and_leaves_nothing(watching_server, version):
     server, api = watching_server, Sdk(watching_server)
     begun = time.monotonic()

@@ -2,6 +2,9 @@
 
 import time
 
+# Restore tests run at the lowest priority, so other tests on the same cores can delay them by minutes.
+RESTORE_TEST_TIMEOUT = 400
+
 
 def until(what, true, patience=30.0, pause=None):
     """Calls `true` until it answers something true, and gives that back. Without a `pause` it asks less often the longer it
