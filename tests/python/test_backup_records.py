@@ -18,7 +18,11 @@ def data_files(server, instance):
 
 
 def wait_for_tests(api, instance):
-    until("all restore tests have passed", lambda: all(backup["ProofState"] == "passed" for backup in backups(api, instance)), RESTORE_TEST_TIMEOUT)
+    until(
+        "all restore tests have passed",
+        lambda: all(backup["ProofState"] == "passed" for backup in backups(api, instance)),
+        RESTORE_TEST_TIMEOUT,
+    )
 
 
 def truncate(file):
