@@ -27,6 +27,7 @@ chapter('a resize is asked for, followed and done', async ({ page }) => {
   await tab('Overview').click();
   await until('five members run', async () => (await running().count()) === 5 && (await members().count()) === 5);
   await page.locator('.chart canvas').nth(2).waitFor();
+  await page.getByText('Some members are not scraped by Prometheus').first().waitFor({ state: 'hidden', timeout: 120_000 });
   await isSound(page, 'the overview of five members');
   await picture(page, 'overview', { fullPage: true });
 });
