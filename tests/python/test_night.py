@@ -80,10 +80,11 @@ class Night:
 
     def status_with(self, language, words):
         """Waits for `words`, as the browser does. A member that is starved of CPU time may briefly show another problem."""
-        try:
-            return until("the status has all words", lambda: has_words(text := self.status(language), words) and text, 60)
-        except AssertionError:
-            return self.status(language)
+        deadline = time.monotonic() + 60
+        text = self.status(language)
+        while not has_words(text, words) and time.monotonic() < deadline:
+            text = self.status(language)
+        return text
 
     def shows(self, condition, trouble, cause, command):
         """`trouble` and `cause` have a text for each language."""

@@ -24,7 +24,7 @@ pub enum NextStep {
     Wait,
     /// Find out why members that may still have data are down.
     ReadLogs,
-    /// Find out why a majority that has a leader does not serve in time.
+    /// Find out why requests time out although the cluster has a leader.
     CheckLoad,
     /// Change the quota or policy by which Kubernetes refuses a member's pod.
     AdmitPod,

@@ -201,7 +201,7 @@ impl QuorumLoss {
         !self.survivors.is_empty() && !self.survivors.iter().any(|survivor| survivor.led)
     }
 
-    /// Whether a majority is reachable and knows of a leader. Such a cluster is slow, and needs no recovery.
+    /// Whether a majority of the voters reports a leader. If so, a forced recovery would not help.
     pub fn has_led_majority(&self) -> bool {
         self.survivors.iter().filter(|survivor| survivor.led).count() >= quorum(self.voters)
     }

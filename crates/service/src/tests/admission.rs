@@ -178,7 +178,7 @@ async fn slow_cluster_with_a_leader_is_not_told_to_recover() {
     for (voters, reachable, led, command) in [(1, 1, true, "logs"), (3, 2, true, "logs"), (3, 1, false, "recover")] {
         let mut status = failing(without_quorum(vec![]), ConditionKind::Quorum, Fact::LastWritesMayBeMissing);
         let survivors = (0..reachable).map(|ordinal| Survivor { ordinal, led, ..Survivor::default() }).collect();
-        let loss = status.quorum.loss().unwrap().clone();
+        let loss = status.quorum.loss().expect("the fixture has lost quorum").clone();
         status.quorum = QuorumState::Lost(QuorumLoss { voters, survivors, lost: Vec::new(), ..loss });
         let (bench, id) = settled().await;
         bench.set_status(&id, &status).await;
