@@ -3,6 +3,7 @@
 'use strict';
 
 const assert = require('node:assert/strict');
+const { appendFileSync } = require('node:fs');
 const { after, before, test } = require('node:test');
 const { setTimeout: sleep } = require('node:timers/promises');
 const { ORIGIN, isSound, nothingWentWrong, picture, signIn, start, stop, visit } = require('./browser.js');
@@ -134,7 +135,7 @@ async function timeOfClick([control, shown]) {
   return performance.now() - begun;
 }
 
-test('pages change at once among five hundred instances', { skip: !process.env.CETCD_TEST_LONG }, async () => {
+test('pages change without errors among five hundred instances', { skip: !process.env.CETCD_TEST_LONG }, async () => {
   const page = await visit();
   await page.route(`${ORIGIN}/`, answer);
   await signIn(page, '/instances');
@@ -155,5 +156,8 @@ test('pages change at once among five hundred instances', { skip: !process.env.C
   const p95 = (all) => Math.round(all.toSorted((a, b) => a - b)[Math.ceil(0.95 * all.length) - 1]);
   const whole = p95(Object.values(times).flat());
   console.log(`p95 of a page change: ${whole} ms; ${Object.entries(times).map(([name, all]) => `${name} ${p95(all)}`).join(', ')}`);
-  assert.ok(whole <= PAGE_CHANGE, `${whole} ms`);
+  // `make recovery` checks the limit, as for `target` in support/figures.py.
+  const figure = { what: 'a page change in the console, 95th percentile', seconds: whole / 1000, limit: PAGE_CHANGE / 1000 };
+  if (process.env.CETCD_TEST_FIGURES) appendFileSync(process.env.CETCD_TEST_FIGURES, `${JSON.stringify(figure)}\n`);
+  nothingWentWrong();
 });

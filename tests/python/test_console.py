@@ -71,10 +71,11 @@ def test_a_life_by_the_console(server, version, e2e):
 
 @pytest.mark.e2e
 @pytest.mark.alone
+@pytest.mark.measured
 @pytest.mark.timeout(300)
 @pytest.mark.variant
 def test_a_list_of_five_hundred(server, version, e2e):
-    visit(server, version, "many.test.js", long=e2e)
+    visit(server, version, "many.test.js", long=e2e, CETCD_TEST_FIGURES=os.environ.get("CETCD_TEST_FIGURES", ""))
 
 
 @pytest.mark.e2e
