@@ -345,6 +345,20 @@ def test_password_only_cluster_is_archived_across_hibernation(own_server, tmp_pa
 
 
 @pytest.mark.variant
+def test_hibernated_archive_becomes_idle_when_storage_returns(own_server, version, tmp_path):
+    subject = Archived(own_server, version, tmp_path)
+    for value in "ab":
+        subject.put("key", value)
+    with uploads_failing(subject):
+        # Adds a log entry that changes nothing.
+        subject.ctl("alarm", "list")
+        cetcd(own_server, "hibernate", subject.id, "--yes")
+        wait(subject, "the upload fails", lambda found: found["SpoolBytes"] and found["State"] == "failing")
+    assert wait(subject, "the archive is idle", lambda found: found["State"] == "idle")["SpoolBytes"] == 0
+    until("the archiver stops", lambda: not own_server.processes("archiver"))
+
+
+@pytest.mark.variant
 def test_storage_requests_of_a_busy_and_an_idle_instance(version, tmp_path):
     requests = []
 

@@ -160,8 +160,10 @@ impl Supervisor {
         let is_crash_looping = matches!(view.process, Process::Exited { quick_exits: 2.., .. });
         let is_down =
             is_crash_looping || view.process == Process::Absent || (is_final && view.process != Process::Running);
-        let has_finished =
+        let is_flushed =
             self.unwanted_since.is_some_and(|since| flushed_at >= since || (is_down && own.spool_bytes == 0));
+        // A hibernated instance's archive is idle only once its spool is empty, even if the spool holds only reads.
+        let has_finished = is_flushed && (own.spool_bytes == 0 || !instance.is_some_and(is_archived));
         if own.timeline == all.timeline {
             if own.stored.index > all.stored.index {
                 all.stored = own.stored;
