@@ -352,8 +352,14 @@ def test_hibernated_archive_becomes_idle_when_storage_returns(own_server, versio
     with uploads_failing(subject):
         # Adds a log entry that changes nothing.
         subject.ctl("alarm", "list")
+        (archiver,) = own_server.processes("archiver")
+        archiver.kill(signal.SIGSTOP)
         cetcd(own_server, "hibernate", subject.id, "--yes")
-        wait(subject, "the upload fails", lambda found: found["SpoolBytes"] and found["State"] == "failing")
+        # The delay is the fault: the archiver notices the stopped member later than the service does.
+        time.sleep(2)
+        archiver.kill(signal.SIGCONT)
+        # The outage outlasts the last upload attempts of a stopping archiver.
+        wait(subject, "the upload fails", lambda found: found["SpoolBytes"] and found["LagSeconds"] > 15)
     assert wait(subject, "the archive is idle", lambda found: found["State"] == "idle")["SpoolBytes"] == 0
     until("the archiver stops", lambda: not own_server.processes("archiver"))
 
