@@ -173,7 +173,8 @@ def test_a_backend_that_fills_is_told_more_urgently_with_each_step_until_it_has_
         etcdctl(version, etcd["Endpoint"], certificates, "del", "--prefix", "full/")
         revision = client.status()["revision"]
         etcdctl(version, etcd["Endpoint"], certificates, "compact", "--physical", str(revision))
-        until("the free pages are told", lambda: told("Fragmentation") == [("firing", "info")], 30)
+        # etcd counts free pages only at a commit, and leaves out those that an open read transaction may still use.
+        until("the free pages are told", lambda: client.put("commit", "") and told("Fragmentation") == [("firing", "info")], 30)
         assert told("QuotaLeft") == heard[:-1], "the file is as large as before"
         member, = member_processes(server, instance).values()
         etcdctl(version, client_url(member), certificates, "defrag")
