@@ -32,7 +32,8 @@ def test_a_downloaded_certificate_warns_until_it_is_downloaded_again(version):
             "CETCD_CERTIFICATES_LEAF_DAYS": "100",
             "CETCD_ALERTS_AFTER_SECONDS": "0",
             "CETCD_ALERTS_WEBHOOKS": f"http://127.0.0.1:{receiver.port}/hook",
-        }
+        },
+        remote=False,  # An agent's certificate is not yet valid in the past.
     )
     with receiver, server:
         settings = server.settings

@@ -1,7 +1,7 @@
 """Short visits to the console of a server with default settings, signed in by `cetcd console`."""
 
 import pytest
-from support.server import BINARY, Server, free_port
+from support.server import BINARY, Server, free_port, needs_own_members
 from test_console import visit
 
 
@@ -20,5 +20,6 @@ def test_from_the_link_to_an_edited_key_and_back_from_a_deletion(server, version
 
 @pytest.mark.timeout(600)
 @pytest.mark.variant
+@needs_own_members
 def test_archive_history_undo_and_load(server, version):
     visit(server, version, "history.test.js", CETCD_BIN=str(BINARY))

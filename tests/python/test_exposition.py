@@ -10,7 +10,7 @@ from support.command import cetcd
 from support.etcd import Client
 from support.members import health, made
 from support.prometheus import programs
-from support.server import ROOT
+from support.server import ROOT, needs_own_members
 from support.waiting import until
 
 SAMPLE = re.compile(r'^([a-z_:][a-z0-9_:]*)(\{[^}]*\})? (\S+)$')
@@ -89,6 +89,7 @@ def test_what_matters_of_instances_tasks_backups_and_endpoints_is_there(with_ins
     assert found["cetcd_backup_newest_good_timestamp_seconds"][1] and found["cetcd_api_event_streams"][1]
 
 
+@needs_own_members
 def test_the_page_of_metrics_has_every_family_with_its_type_and_labels(with_instance):
     server, instance = with_instance
     # The archive's families have samples, and thus labels, only while an archive is on.

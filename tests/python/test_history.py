@@ -10,7 +10,7 @@ from support.clients import Sdk
 from support.command import cetcd, output_of
 from support.etcd import Client, _field, _int_field, etcdctl
 from support.members import made
-from support.server import Server, newest_of_each_line, server_fixture, version_to_test
+from support.server import Server, needs_own_members, newest_of_each_line, server_fixture, version_to_test
 from support.waiting import until
 from test_cluster_users import issued
 from test_rights import user
@@ -45,6 +45,7 @@ def summary(change):
 
 
 @pytest.mark.parametrize("release", [version_to_test(), *(pytest.param(one, marks=pytest.mark.variant) for one in OTHER_VERSIONS)])
+@needs_own_members
 def test_history_shows_real_effects_and_their_users(server, release, tmp_path):
     instance, etcd, _ = made(server, release, tmp_path, 1)
     endpoint = etcd["Endpoint"]
@@ -98,6 +99,7 @@ def test_history_shows_real_effects_and_their_users(server, release, tmp_path):
 
 
 @pytest.mark.variant
+@needs_own_members
 def test_racing_transactions_are_attributed_to_their_winners(server, version, tmp_path):
     instance, etcd, _ = made(server, version, tmp_path, 3)
     cetcd(server, "auth", "enable", instance, "--password-stdin", stdin="correct-horse\n")
@@ -129,6 +131,7 @@ def test_racing_transactions_are_attributed_to_their_winners(server, version, tm
 
 
 @pytest.mark.variant
+@needs_own_members
 def test_history_ends_with_the_deletion_of_its_archive(server, version, tmp_path):
     instance, etcd, certificates = made(server, version, tmp_path, 1)
     cetcd(server, "archive", "enable", instance)
@@ -140,6 +143,7 @@ def test_history_ends_with_the_deletion_of_its_archive(server, version, tmp_path
 
 
 @pytest.mark.variant
+@needs_own_members
 def test_restore_before_a_deletion_keeps_the_abandoned_history(server, version, tmp_path):
     instance, etcd, certificates = made(server, version, tmp_path, 1)
     cetcd(server, "archive", "enable", instance)
@@ -163,6 +167,7 @@ def test_restore_before_a_deletion_keeps_the_abandoned_history(server, version, 
 
 
 @pytest.mark.variant
+@needs_own_members
 def test_history_survives_a_dead_service_and_a_damaged_index(server, version, tmp_path):
     instance, etcd, certificates = made(server, version, tmp_path, 1)
     cetcd(server, "archive", "enable", instance)
@@ -181,6 +186,7 @@ def test_history_survives_a_dead_service_and_a_damaged_index(server, version, tm
 
 
 @pytest.mark.variant
+@needs_own_members
 def test_a_deletion_at_the_compacted_revision_is_listed(server, tmp_path):
     release = min(OTHER_VERSIONS, default=version_to_test())
     instance, etcd, certificates = made(server, release, tmp_path, 1)

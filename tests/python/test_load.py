@@ -6,10 +6,12 @@ from support.command import cetcd, output_of
 from support.etcd import Client
 from support.load import LARGE, client_at, fill, read_until_logged
 from support.members import made
+from support.server import needs_own_members
 
 WRITER, READER = "127.0.1.101", "127.0.1.102"
 
 
+@needs_own_members
 def test_each_heavy_client_is_first_among_twenty_quiet_ones(own_server, version, tmp_path):
     instance, etcd, certificates = made(own_server, version, tmp_path, 1)
 

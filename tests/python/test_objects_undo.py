@@ -6,6 +6,7 @@ from support.command import cetcd
 from support.light_bed import needs_light_bed
 from support.members import made
 from support.migration import words_of
+from support.server import needs_own_members
 from support.waiting import until
 
 pytestmark = [*needs_light_bed, pytest.mark.variant]
@@ -14,6 +15,7 @@ PREFIX = "/registry/configmaps/shop/"
 NAMES = ["a", "b", "c"]
 
 
+@needs_own_members
 def test_deleted_config_maps_return_to_a_running_informer(own_server, version, tmp_path):
     instance, etcd, pki = made(own_server, version, tmp_path, 1)
     cetcd(own_server, "archive", "enable", instance)

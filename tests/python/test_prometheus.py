@@ -172,6 +172,7 @@ def test_the_dashboards_hold_to_the_schemas_of_grafana():
 
 @pytest.mark.timeout(420)
 @pytest.mark.variant
+@needs_own_members
 def test_every_expression_of_rules_and_dashboards_has_data_from_a_live_cluster(watching_server, version):
     server, api = watching_server, Sdk(watching_server)
     for rules in sorted((ROOT / "deploy/prometheus/rules").glob("*.yml")):

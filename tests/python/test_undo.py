@@ -9,7 +9,7 @@ from support.command import at_terminal, cetcd, output_of
 from support.etcd import Client, etcdctl
 from support.load import fill
 from support.members import made
-from support.server import BINARY
+from support.server import BINARY, needs_own_members
 
 
 @pytest.fixture(scope="module")
@@ -77,6 +77,7 @@ def test_unusable_revisions_are_refused_with_a_next_step(cluster):
 
 
 @pytest.mark.variant
+@needs_own_members
 def test_large_undo_to_a_compacted_time_continues_after_a_crash(cluster):
     server, client = cluster.server, cluster.client
     fill(client, "/d/", 1200, "from the base")
