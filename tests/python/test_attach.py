@@ -90,6 +90,8 @@ def test_kubeadm_cluster_is_unchanged_by_faults_backups_and_detaching(elsewhere,
 
         source.kill(2)
         until("the alert fires", lambda: "firing" in receiver.heard("MembersHealthy"), 60)
+        # If the member was the leader, the alert can fire during the election.
+        until("the others have a quorum", lambda: "Quorum" not in problems(api, instance))
         condition = health(api, instance)["MembersHealthy"]
         assert "node-2" in condition["Reason"] and "does not restart" in condition["Advice"]
         restore_tested(api, instance, "while-degraded")

@@ -259,8 +259,19 @@ pub(crate) fn too_slow(longest: Duration) -> String {
     format!("no response within {} ms", longest.as_millis())
 }
 
-/// What the member says of itself, after a read that took a quorum.
+/// Returns the member's status if it serves a linearizable read. The caller sets the timeout.
+///
+/// etcd fails the pending reads when a new leader is elected. That is no loss of quorum, so the check is repeated.
 async fn status_and_read(client: &Client) -> Result<Serving, etcd_client::Error> {
+    match check_once(client).await {
+        Err(etcd_client::Error::GRpcStatus(status)) if status.message() == "etcdserver: leader changed" => {
+            check_once(client).await
+        }
+        result => result,
+    }
+}
+
+async fn check_once(client: &Client) -> Result<Serving, etcd_client::Error> {
     let status = client.maintenance_client().status().await?;
     let mut options = GetOptions::new().with_count_only();
     if status.is_learner() {

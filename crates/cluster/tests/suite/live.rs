@@ -63,6 +63,23 @@ async fn three_members_of_every_installed_version_form_one_cluster_with_one_lead
 }
 
 #[tokio::test]
+async fn health_check_passes_if_an_election_finishes_in_time() {
+    let admin = ClusterClient::new(Options { timeout: Duration::from_secs(60) });
+    let (specs, control_plane) = specs(&newest(), 3, true);
+    let mut members: Vec<_> = specs.iter().map(|spec| Member::launch(spec, &control_plane)).collect();
+    let mut leads = Vec::new();
+    for member in &mut members {
+        leads.push(member.serving(&admin).await.leader);
+    }
+    let leader = members.remove(leads.iter().position(|leads| *leads).unwrap());
+    leader.signal(Signal::STOP);
+
+    let (first, second) = tokio::join!(admin.probe(&members[0].target), admin.probe(&members[1].target));
+    let errors = [first, second].map(|result| result.err().map(|error| error.to_string()));
+    assert_eq!(errors, [None, None]);
+}
+
+#[tokio::test]
 async fn a_learner_serves_as_such() {
     let admin = admin();
     for version in versions().installed().into_iter().filter(EtcdVersion::has_learners) {
