@@ -78,6 +78,14 @@ impl<'a> Census<'a> {
         self.hosted.iter().find(|(_, peer)| peer.id == id).map(|(record, _)| *record)
     }
 
+    /// Whether a hosted member is listed as a voter, but may still be a learner.
+    fn has_unconfirmed_vote(&self) -> bool {
+        let Inputs { status, observed, .. } = self.inputs;
+        self.hosted.iter().any(|(record, peer)| {
+            membership::is_doubtful_voter(status, record, peer) && !observed.source.voting.contains(&peer.id)
+        })
+    }
+
     /// Whether a NOSPACE or CORRUPT alarm is raised.
     pub fn has_alarm(&self) -> bool {
         self.inputs.observed.corrupt || !self.inputs.observed.out_of_space.is_empty()
@@ -165,6 +173,7 @@ impl<'a> Census<'a> {
             && self.source_has_majority()
             && self.surplus().is_none()
             && self.unreached_voter().is_none()
+            && !self.has_unconfirmed_vote()
             && self.difference(true).is_none()
             && (self.is_proven() || self.promoted_by_source().is_none())
             && self.learner().is_none_or(|(_, peer)| is_waiting(peer))

@@ -38,6 +38,29 @@ fn supervisor_causes_neither_a_ready_tie_nor_endless_joins() {
 }
 
 #[test]
+fn migration_is_ready_only_after_a_promotion_is_confirmed() {
+    let mut model = Model::new(3, 1);
+    while model.hosted_roles() != (1, 0) {
+        model.step();
+        model.supervise();
+    }
+    let stage_after = |observed: &Observed| {
+        let (given, mut next) = (Given::default(), model.status.clone());
+        let inputs = given.inputs(&model.instance, &model.status, observed, at(100));
+        migration::note(&mut next, &inputs, &Step::Wait { until: None });
+        (next.migration.unwrap().stage, next.members[0].identity.unwrap().learner)
+    };
+    let mut observed = model.observed();
+    assert_eq!(stage_after(&observed), (Stage::Ready, false));
+
+    // The promotion came between the member's health check and the member list.
+    observed.source.voting.clear();
+    let Health::Serving(serving) = &mut observed.members[0].health else { panic!("the member does not serve") };
+    serving.learner = true;
+    assert_eq!(stage_after(&observed), (Stage::Joining, true));
+}
+
+#[test]
 #[ignore = "second tier"]
 fn promotion_by_a_supervisor_is_safe_at_every_step() {
     for source in 1..=3 {
