@@ -4,7 +4,7 @@
 //! each other, and what more than half of the voters agree on is right. Where nothing is, a person decides.
 
 use super::{
-    Action, Fact, Inputs, MemberRecord, Observed, ObservedMember, Plan, Process, SignedDuration, Timestamp,
+    Action, Fact, Inputs, MemberRecord, Observed, ObservedMember, Plan, Process, Reason, SignedDuration, Timestamp,
     certificates, diverged, membership, quorum, restart, unresponsive,
 };
 use crate::{Status, certificates::OnDisk, clock::is_over, divergence, observed::KeysHash};
@@ -34,20 +34,13 @@ pub(super) fn repair(inputs: &Inputs<'_>) -> Option<Plan> {
     let is_disputed = matches!(agreement, Agreement::Majority(right)
         if observed.hashes.iter().any(|hash| hash.differs_from(right) && is_ahead(hash)));
     let (false, Agreement::Majority(right)) = (is_alone || is_disputed, agreement) else {
-        // A member that joined now would copy from one that may be wrong. But one that is dead, unresponsive, or lets
-        // no client in may be the one that decides.
         let because = match agreement {
             _ if is_alone => Fact::OnlyMemberMayDiffer.into(),
             _ if is_disputed => divergence::describe(inputs.status, observed),
             Agreement::Impossible => Fact::NoMajorityAgrees.into(),
             _ => Fact::HashesMissing { known: observed.hashes.len(), voters }.into(),
         };
-        return certificates::deliver(inputs)
-            .or_else(|| restart::prepare(inputs))
-            .or_else(|| unresponsive::restart(inputs))
-            // A restore is the way out if the members never agree.
-            .or_else(|| super::restore::prepare_in_place(inputs))
-            .or_else(|| Some(Plan::wait(None, because)));
+        return Some(undecided(inputs, because));
     };
     // One after the other: the one that is quarantined leaves the cluster first.
     if inputs
@@ -56,24 +49,39 @@ pub(super) fn repair(inputs: &Inputs<'_>) -> Option<Plan> {
     {
         return None;
     }
-    let differs = |ordinal: u32| observed.hashes.iter().any(|h| h.ordinal == ordinal && h.differs_from(right));
-    let odd = || inputs.serving().into_iter().filter(|(record, _)| differs(record.ordinal));
+    let differs = |record: &MemberRecord| {
+        observed.hashes.iter().any(|hash| hash.ordinal == record.ordinal && hash.differs_from(right))
+            || diverged::is_outvoted(inputs, record)
+    };
+    let odd = || inputs.serving().into_iter().filter(|(record, _)| differs(record));
     let Some((record, member)) = odd().next() else {
         let agrees = |hash: &KeysHash, ordinal: u32| hash.ordinal == ordinal && hash.agrees_with(right);
         let known = |record: &MemberRecord| observed.hashes.iter().any(|hash| agrees(hash, record.ordinal));
         let untold = inputs.observed_members().any(|(r, m)| m.process == Process::Running && !known(r));
         let agree = Fact::AllHoldTheSame { ordinals: agreeing(&observed.hashes, right), revision: right.at };
-        return (!untold).then(|| Action::DisarmCorrupt.because(agree));
+        return (!untold).then(|| match diverged::beyond_hashes(inputs) {
+            Some(because) => undecided(inputs, because),
+            None => Action::DisarmCorrupt.because(agree),
+        });
     };
     let is_spared = membership::others_hold_quorum(inputs, record.ordinal) && inputs.defragmenting().is_none();
     if !may_be_replaced(record, inputs.now) || !is_spared || diverged::await_comparison(inputs, record).is_some() {
         return None;
     }
-    let transfer =
-        if member.leads() { inputs.successor(record.ordinal, |other| !differs(other.ordinal)) } else { None };
+    let transfer = if member.leads() { inputs.successor(record.ordinal, |other| !differs(other)) } else { None };
     let ordinals = vec![record.ordinal];
     let because = Fact::DataDiffers { ordinals: ordinals.clone() };
     Some(transfer.unwrap_or(Action::Quarantine { ordinals }).because(because))
+}
+
+/// Waits without adding a member, which might copy wrong data. A member that is down is repaired, because it may decide.
+fn undecided(inputs: &Inputs<'_>, because: Reason) -> Plan {
+    certificates::deliver(inputs)
+        .or_else(|| restart::prepare(inputs))
+        .or_else(|| unresponsive::restart(inputs))
+        // A restore is the way out if the members never agree.
+        .or_else(|| super::restore::prepare_in_place(inputs))
+        .unwrap_or_else(|| Plan::wait(None, because))
 }
 
 /// The members that hold what is right.

@@ -2,7 +2,7 @@
 
 use std::cmp::Ordering;
 
-use super::{Action, Fact, Inputs, MemberRecord, Peer, Plan, Step, corrupt, membership, quorum};
+use super::{Action, Fact, Inputs, MemberRecord, Peer, Plan, Reason, Step, corrupt, membership, quorum};
 use crate::{
     divergence::{self, Differences, against_voters},
     slots::slots,
@@ -76,21 +76,37 @@ pub(super) fn learner(inputs: &Inputs<'_>) -> Option<Plan> {
     })
 }
 
+/// Whether a majority of the voters has a higher revision than the member, and lacks no writes itself.
+pub(super) fn is_outvoted(inputs: &Inputs<'_>, record: &MemberRecord) -> bool {
+    let Some(peer) = inputs.peer(record) else { return false };
+    let known = differences(inputs);
+    let has_more = |(id, order): &(u64, Option<Ordering>)| *order == Some(Ordering::Less) && !known.is_behind(*id);
+    against_voters(inputs.observed, peer.id).filter(has_more).count() >= quorum(inputs.voters())
+}
+
+/// Why the serving voters may differ although their hashes are equal. The hashes end at the lowest revision.
+pub(super) fn beyond_hashes(inputs: &Inputs<'_>) -> Option<Reason> {
+    if inputs.serving().iter().any(|(record, _)| is_behind(inputs, record)) {
+        return Some(differences(inputs).describe(inputs.status));
+    }
+    inputs.observed.hashes.iter().filter(|hash| hash.revision > hash.at).find_map(|hash| {
+        let peer = inputs.peer(inputs.status.member(hash.ordinal)?)?;
+        let is_unknown = against_voters(inputs.observed, peer.id).any(|(_, order)| order.is_none());
+        is_unknown.then(|| Fact::RevisionNotCompared { ordinal: hash.ordinal }.into())
+    })
+}
+
 /// Replaces a voter if a majority has a higher revision. Every member serves when this is asked.
 pub(super) fn replace_voter(inputs: &Inputs<'_>) -> Option<Plan> {
-    let Inputs { status, observed, .. } = *inputs;
+    let status = inputs.status;
     // Between two versions, the successor could diverge in the same way and would then block the upgrade.
     let is_mixed = || status.members.windows(2).any(|two| two[0].run.version != two[1].run.version);
     if status.differences.is_empty() || is_mixed() {
         return None;
     }
     let known = differences(inputs);
-    let is_outvoted = |peer: &Peer| {
-        let has_more = |(id, order): &(u64, Option<Ordering>)| *order == Some(Ordering::Less) && !known.is_behind(*id);
-        against_voters(observed, peer.id).filter(has_more).count() >= quorum(inputs.voters())
-    };
     let (record, member) = inputs.serving().into_iter().find(|(record, _)| {
-        inputs.peer(record).is_some_and(is_outvoted)
+        is_outvoted(inputs, record)
             && corrupt::may_be_replaced(record, inputs.now)
             && membership::others_hold_quorum(inputs, record.ordinal)
     })?;

@@ -10,7 +10,7 @@ use crate::{
     membership,
     observed::{Health, KeysHash, Observed, ObservedMember},
     quarantine,
-    testing::at,
+    testing::{at, why_waits},
 };
 
 type World = (Instance, Status, Observed);
@@ -73,6 +73,33 @@ fn a_majority_of_hashes_does_not_outvote_a_higher_revision() {
         |(ordinal, hash)| KeysHash { ordinal, hash, at: 4, compact_revision: 0, revision: 4, applied_index: None };
     (world.2.corrupt, world.2.hashes) = (true, [(0, 1), (1, 2), (2, 2)].map(hash).into());
     assert!(waits(&world));
+}
+
+/// A busy cluster with a `CORRUPT` alarm. The hashes cover the lowest revision, and are equal.
+fn alarmed(revisions: [u32; 3]) -> World {
+    let mut world = compared(revisions.map(u64::from), None);
+    let hash =
+        |(ordinal, revision)| KeysHash { ordinal, hash: 1, at: 4, compact_revision: 0, revision, applied_index: None };
+    (world.2.corrupt, world.2.hashes) = (true, (0..).zip(revisions.map(i64::from)).map(hash).collect());
+    world
+}
+
+#[test]
+fn equal_hashes_do_not_disarm_the_alarm_while_revisions_differ() {
+    assert_eq!(decided(&alarmed([4, 4, 4])), Step::Act(Action::DisarmCorrupt));
+    assert_eq!(decided(&alarmed([4, 5, 5])), quarantines(0));
+    let world = alarmed([4, 5, 4]);
+    assert!(why_waits(&world.0, &world.1, &world.2, at(NOW)).contains("than on member 1"));
+}
+
+#[test]
+fn unequal_revisions_keep_the_alarm_until_they_are_compared() {
+    for (revisions, is_disarmed) in [([4, 5, 4], false), ([4, 4, 4], true)] {
+        let mut world = alarmed(revisions);
+        world.1.differences.clear();
+        world.2.comparisons.iter_mut().for_each(|comparison| comparison.order = None);
+        assert_eq!(decided(&world) == Step::Act(Action::DisarmCorrupt), is_disarmed, "{revisions:?}");
+    }
 }
 
 #[test]
