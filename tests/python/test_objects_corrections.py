@@ -88,6 +88,8 @@ def test_a_pending_pod_takes_corrected_resources(etcd):
     ):
         etcd.patch("pod", pod, {"status": {"conditions": [{"type": kind, "status": status, "reason": reason, "message": message}]}})
         etcd.advice("large", message)
+        # The error of a failed step replaces the first report, and must keep the cause.
+        until(f"the failed step names {message}", lambda cause=message: cause in etcd.advice("large", "cannot reach"), 60, 1)
     etcd.edit("large", resources={"cpu": 1, "memoryGiB": 2})
     until("the pending pod gets less", lambda: memory() == "2Gi", 60, 1)
 

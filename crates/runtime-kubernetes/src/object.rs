@@ -293,7 +293,9 @@ impl Object {
         let cause = self.pod_trouble().map(|(reason, message)| format!(", {reason}: {message}")).unwrap_or_default();
         let phase = if self.is_terminating() { "Terminating" } else { self.phase() };
         let node = self.node().map(|node| format!(" on {node}")).unwrap_or_default();
-        format!("its pod is {phase}{node}{cause}; see `kubectl -n {} describe pod {}`", self.namespace(), self.name())
+        let resize = self.resize_trouble().map(|trouble| format!("; {trouble}")).unwrap_or_default();
+        let command = format!("kubectl -n {} describe pod {}", self.namespace(), self.name());
+        format!("its pod is {phase}{node}{cause}{resize}; see `{command}`")
     }
 }
 
