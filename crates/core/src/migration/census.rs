@@ -79,11 +79,9 @@ impl<'a> Census<'a> {
     }
 
     /// Whether a hosted member is listed as a voter, but may still be a learner.
-    fn has_unconfirmed_vote(&self) -> bool {
+    pub fn is_vote_unconfirmed(&self, record: &MemberRecord, peer: &Peer) -> bool {
         let Inputs { status, observed, .. } = self.inputs;
-        self.hosted.iter().any(|(record, peer)| {
-            membership::is_doubtful_voter(status, record, peer) && !observed.source.voting.contains(&peer.id)
-        })
+        membership::is_doubtful_voter(status, record, peer) && !observed.source.voting.contains(&peer.id)
     }
 
     /// Whether a NOSPACE or CORRUPT alarm is raised.
@@ -173,7 +171,7 @@ impl<'a> Census<'a> {
             && self.source_has_majority()
             && self.surplus().is_none()
             && self.unreached_voter().is_none()
-            && !self.has_unconfirmed_vote()
+            && !self.hosted.iter().any(|(record, peer)| self.is_vote_unconfirmed(record, peer))
             && self.difference(true).is_none()
             && (self.is_proven() || self.promoted_by_source().is_none())
             && self.learner().is_none_or(|(_, peer)| is_waiting(peer))

@@ -74,7 +74,8 @@ pub(super) fn repair(inputs: &Inputs<'_>) -> Option<Plan> {
     Some(transfer.unwrap_or(Action::Quarantine { ordinals }).because(because))
 }
 
-/// Waits without adding a member, which might copy wrong data. A member that is down is repaired, because it may decide.
+/// The plan while it is unknown which members have the right data. No member is added, because it might copy wrong data.
+/// A member that is down is still repaired, because its hash may complete a majority.
 fn undecided(inputs: &Inputs<'_>, because: Reason) -> Plan {
     certificates::deliver(inputs)
         .or_else(|| restart::prepare(inputs))

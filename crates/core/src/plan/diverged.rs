@@ -76,7 +76,7 @@ pub(super) fn learner(inputs: &Inputs<'_>) -> Option<Plan> {
     })
 }
 
-/// Whether a majority of the voters has a higher revision than the member, and lacks no writes itself.
+/// Whether a majority of the voters has a higher revision than the member. Voters that lack writes do not count.
 pub(super) fn is_outvoted(inputs: &Inputs<'_>, record: &MemberRecord) -> bool {
     let Some(peer) = inputs.peer(record) else { return false };
     let known = differences(inputs);
@@ -84,7 +84,8 @@ pub(super) fn is_outvoted(inputs: &Inputs<'_>, record: &MemberRecord) -> bool {
     against_voters(inputs.observed, peer.id).filter(has_more).count() >= quorum(inputs.voters())
 }
 
-/// Why the serving voters may differ although their hashes are equal. The hashes end at the lowest revision.
+/// Returns the reason why the serving voters may differ although their hashes are equal. The hashes cover only the
+/// revisions that all of these voters have.
 pub(super) fn beyond_hashes(inputs: &Inputs<'_>) -> Option<Reason> {
     if inputs.serving().iter().any(|(record, _)| is_behind(inputs, record)) {
         return Some(differences(inputs).describe(inputs.status));

@@ -11,7 +11,6 @@ use crate::{
     certificates::OnDisk,
     clock::is_over,
     member_ports,
-    membership::is_doubtful_voter,
     migration::{Census, Goal, Migration, MigrationStep, health::why_source_is_down},
 };
 
@@ -266,10 +265,9 @@ fn listed(
     };
     // A member's log shows its vote only after it has applied the promotion.
     let is_applying = runs && member.and_then(ObservedMember::serving).is_none_or(|serving| serving.learner);
-    let may_vote = is_applying || inputs.observed.source.voting.contains(&peer.id);
     let because: Reason = if !record.is_only_at(&peer.urls) {
         super::edited(record, peer).into()
-    } else if is_doubtful_voter(inputs.status, record, peer) && !may_vote {
+    } else if census.is_vote_unconfirmed(record, peer) && !is_applying {
         Fact::VoteUnconfirmed { ordinal }.into()
     } else if peer.started && lacks_data && (!runs || census.responds(record)) {
         Fact::JoinsWithoutData { ordinal }.into()

@@ -53,7 +53,7 @@ fn migration_is_ready_only_after_a_promotion_is_confirmed() {
     let mut observed = model.observed();
     assert_eq!(stage_after(&observed), (Stage::Ready, false));
 
-    // The promotion came between the member's health check and the member list.
+    // The member was promoted after its health check, and before cetcd read the member list.
     observed.source.voting.clear();
     let Health::Serving(serving) = &mut observed.members[0].health else { panic!("the member does not serve") };
     serving.learner = true;
