@@ -96,6 +96,10 @@ effects! {
         needs [CreateEtcdSnapshot];
     OPENS_PUBLIC_ADDRESS: "opens the public address to more networks", "会向更多网段开放公网地址",
         needs [EnableEtcdInternet];
+    STARTS_ARCHIVE: "turns on the WAL archive", "会开启 WAL 归档",
+        blocked by [EnableEtcdArchive];
+    OMITS_ARCHIVE: "leaves the WAL archive off, whatever the server's default is", "会忽略服务器的默认设置，不开启 WAL 归档",
+        blocked by [DisableEtcdArchive];
     RESIZES: "changes the number of members", "会改变成员数量",
         blocked by [ResizeEtcdInstance];
     ENABLES_UPGRADES: "turns on automatic upgrades", "会开启自动升级",

@@ -64,6 +64,9 @@ pub struct Create {
     /// Turn on deletion protection
     #[arg(long)]
     protect: bool,
+    /// Archive every write, so that any moment of the last 7 days can be restored
+    #[arg(long)]
+    archive: bool,
     #[command(flatten)]
     client_ca: CaFiles,
     /// Additional CreateEtcdInstance parameters as JSON, such as '{"AdvancedSettings":{…}}'
@@ -138,6 +141,9 @@ fn parameters(client: &Client, create: &Create) -> Result<Document<CreateEtcdIns
     }
     if create.protect {
         parameters.set(|f| f.deletion_protection, true);
+    }
+    if create.archive {
+        parameters.set(|f| f.archive, true);
     }
     completed(client, parameters)
 }

@@ -56,6 +56,8 @@ export const instances = {
   'create.submit': 'Create',
   'create.survives': '{size} (tolerates {lost} down)',
   'create.title': 'Create instance',
+  'create.archive': 'Archive every write',
+  'create.archiveHint': 'You can then restore any moment of the last 7 days, and undo changes.',
   'create.versionHint': 'A version that is not installed on the server is downloaded first.',
   'create.advanced': 'Advanced',
   'create.who': 'Who may connect',

@@ -53,6 +53,8 @@ export const instances: Record<keyof typeof en, string> = {
   'create.submit': '创建',
   'create.survives': '{size}（可容忍 {lost} 个成员故障）',
   'create.title': '新建实例',
+  'create.archive': '归档每一次写入',
+  'create.archiveHint': '开启后可以恢复到最近 7 天内的任意时间点，也可以撤销更改。',
   'create.versionHint': '服务器上尚未安装的版本会先下载。',
   'create.advanced': '高级设置',
   'create.who': '允许谁连接',

@@ -12,7 +12,7 @@ export function AsCode({ draft }: { draft: Draft }) {
   const region = useSession()?.region ?? ''
   const request = toRequest({ ...draft, ca: draft.ca && PLACEHOLDER, watch: { ...draft.watch, password: '…' } })
   // tccli does not know these parameters.
-  const extension = request.ClientCa !== undefined || request.AllowedNetworks !== undefined
+  const extension = [request.ClientCa, request.AllowedNetworks, request.Archive].some((value) => value !== undefined)
   const call = { action: 'CreateEtcdInstance', request: { ...request }, region, origin: location.origin, extension }
   const snippets = [{ name: 'JSON', code: JSON.stringify(request, null, 2) }, ...apiSnippets(call)]
   return (

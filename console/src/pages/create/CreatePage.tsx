@@ -37,13 +37,17 @@ function CreateForm() {
   // What is not touched follows what the server has to offer, as soon as that is known.
   const vpc = touched.vpc ?? subnets[0]?.VpcId ?? ''
   const inVpc = subnets.filter((subnet) => subnet.VpcId === vpc).map((subnet) => subnet.SubnetId)
+  const version = touched.version ?? (offered.find((known) => known.installed) ?? offered[0])?.version ?? ''
+  const canArchive =
+    subnets.some((subnet) => subnet.VpcId === vpc && subnet.ArchiveSupported) && compareVersions(version, 'v3.4.0') >= 0
   const draft: Draft = {
     ...EMPTY,
-    version: (offered.find((known) => known.installed) ?? offered[0])?.version ?? '',
+    version,
     serviceSubnet: inVpc[0] ?? '',
     subnets: inVpc.slice(0, 9),
     ...touched,
     vpc,
+    archive: canArchive ? (touched.archive ?? true) : undefined,
   }
   const set = (change: Partial<Draft>) =>
     setTouched((before) => {

@@ -85,6 +85,16 @@ export function BasicFields({ draft, set, problem }: Props) {
       {allowsEveryone(parseNetworks(draft.networks ?? '')) && (
         <Alert theme="warning" role="status" message={t('networks.everyone')} />
       )}
+      {draft.archive !== undefined && (
+        <div>
+          <Checkbox checked={draft.archive} onChange={(archive) => set({ archive })}>
+            {t('create.archive')}
+          </Checkbox>
+          <p className="quiet">
+            {t('create.archiveHint')} {t('archive.cost')}
+          </p>
+        </div>
+      )}
     </>
   )
 }

@@ -30,6 +30,8 @@ export interface Draft {
   diskSize: string
   watch: Watch
   protection: boolean
+  /** `undefined` if the instance cannot have a WAL archive. */
+  archive: boolean | undefined
 }
 
 export const EMPTY: Draft = {
@@ -53,6 +55,7 @@ export const EMPTY: Draft = {
   diskSize: '',
   watch: UNWATCHED,
   protection: false,
+  archive: undefined,
 }
 
 /** What is left empty is left out: the server's defaults hold. Texts that are no numbers are kept, for the check. */
@@ -83,10 +86,11 @@ export function toRequest(draft: Draft): CreateEtcdInstanceRequest {
     ...(draft.networks === undefined ? {} : { AllowedNetworks: parseNetworks(draft.networks) }),
     AdvancedSettings: advanced,
     DeletionProtection: draft.protection,
+    ...(draft.archive === undefined ? {} : { Archive: draft.archive }),
   } as CreateEtcdInstanceRequest
 }
 
 /** Whether the field for a path of the request is under "Advanced". */
 export function isAdvanced(path: string): boolean {
-  return !/^(Name|Size|AllowedNetworks)\b/.test(path)
+  return !/^(Name|Size|AllowedNetworks|Archive)\b/.test(path)
 }

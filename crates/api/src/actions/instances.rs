@@ -14,6 +14,8 @@ action! {
         effects: [
             CHOOSES_CA by ["ClientCa"],
             OPENS_PUBLIC_ADDRESS by ["AllowedNetworks"],
+            STARTS_ARCHIVE by ["Archive"],
+            OMITS_ARCHIVE by ["Archive"],
             SETS_GRAFANA_PASSWORD by ["AdvancedSettings.MonitorSettings.PrometheusCreationParam"],
             CREATES_PROMETHEUS by ["AdvancedSettings.MonitorSettings.PrometheusCreationParam"],
             USES_PROMETHEUS by ["AdvancedSettings.MonitorSettings.ExistedPrometheusInstanceId"],
@@ -61,6 +63,9 @@ action! {
             /// On Kubernetes: the storage class of the members' volumes, at most 253 characters. It cannot be changed
             /// later. If omitted or empty, the class of the subnet or VPC is used. This parameter is a cetcd extension.
             "StorageClass" storage_class: Option<String> => length(0, 253), example("ssd");
+            /// Whether to turn on the WAL archive, which keeps every write restorable for 7 days. Default: the server's
+            /// setting `backup.archive`. This parameter is a cetcd extension.
+            "Archive" archive: Option<bool> => example("true");
         }
         response: CreateEtcdInstanceResponse {
             /// ID of the instance.

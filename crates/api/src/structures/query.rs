@@ -51,5 +51,7 @@ structure! {
         "SubnetId" subnet_id: String => example("subnet-abcd1234");
         /// Availability zone of the subnet.
         "Zone" zone: String => example("ap-guangzhou-1");
+        /// Whether the server can keep a WAL archive of an instance in this subnet.
+        "ArchiveSupported" archive_supported: Option<bool> => example("true");
     }
 }

@@ -78,10 +78,11 @@ const FIELDS: [(&[&str], Changed); 24] = [
 ];
 
 /// Fields that count at the creation only, and the command that changes each later.
-pub const AT_CREATION: [(&[&str], &str); 5] = [
+pub const AT_CREATION: [(&[&str], &str); 6] = [
     (&[CREATE.advanced_settings.name, ADVANCED.backup_settings.name], "cetcd backup-policy"),
     (&[CREATE.advanced_settings.name, ADVANCED.monitor_settings.name], "cetcd prometheus"),
     (&[CREATE.charge_prepaid.name], "cetcd renew"),
+    (&[CREATE.archive.name], "cetcd archive"),
     (&[CREATE.allowed_networks.name], "cetcd internet enable"),
     (&[CREATE.client_ca.name], "cetcd credentials rotate"),
 ];

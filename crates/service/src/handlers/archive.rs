@@ -124,6 +124,22 @@ impl Service {
         spec.meta.archive_days.or(default).filter(|_| self.require_archiver(spec).is_ok())
     }
 
+    /// The same for a request that chooses.
+    pub(crate) fn chosen_archive_days(
+        &self,
+        context: &Context,
+        spec: &Spec,
+        is_on: bool,
+    ) -> Result<Option<u32>, Error> {
+        let effect = if is_on { Effect::STARTS_ARCHIVE } else { Effect::OMITS_ARCHIVE };
+        context.require_effect(effect, &context.instance("*"))?;
+        is_on.then(|| self.require_archiver(spec).map(|()| DEFAULT_DAYS)).transpose()
+    }
+
+    pub(crate) fn can_archive(&self, in_pods: bool) -> bool {
+        self.storage.archives().is_none_or(|archives| archives.can_run(in_pods))
+    }
+
     fn require_archiver(&self, spec: &Spec) -> Result<(), Error> {
         let in_pods = spec.hosting.kubernetes().is_some();
         let (english, chinese) = if spec.cluster.version < EtcdVersion::new(3, 4, 0) {
@@ -131,7 +147,7 @@ impl Service {
                 "The WAL archive needs etcd 3.4 or later. Upgrade the instance first.",
                 "WAL 归档需要 etcd 3.4 或更高版本，请先升级实例。",
             )
-        } else if self.storage.archives().is_none_or(|archives| archives.can_run(in_pods)) {
+        } else if self.can_archive(in_pods) {
             return Ok(());
         } else if in_pods {
             (

@@ -198,8 +198,14 @@ impl Service {
         let newest = self.import_versions(&there, target)?.into_iter().next();
         let version = newest.ok_or_else(|| messages::no_version(None))?;
         let spec = self.spec_of(&there, target, Origins { version, bytes: 0, like: None }, None)?;
-        let wanted =
-            Wanted { spec, backup_password: None, watch: Watch::Unwatched, client_ca: None, root_passwords: None };
+        let wanted = Wanted {
+            spec,
+            backup_password: None,
+            watch: Watch::Unwatched,
+            client_ca: None,
+            root_passwords: None,
+            archive: None,
+        };
         let outcome = dry_run::check(self.create(&there, &wanted, TaskKind::RestoreRemoteSnapshot)).await;
         if outcome.code() == Code::DryRunOperation { Ok(wanted.spec) } else { Err(outcome) }
     }
@@ -264,6 +270,7 @@ impl Service {
             watch: Watch::Unwatched,
             client_ca: None,
             root_passwords: None,
+            archive: None,
         };
         let prepared = Prepared { id: instance.id, txn };
         let id = self.create_with(&there, &wanted, TaskKind::RestoreRemoteSnapshot, Some(&prepared)).await?;

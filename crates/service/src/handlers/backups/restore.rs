@@ -210,7 +210,7 @@ impl Service {
         let can_scrape = in_pods || self.pods_only_prometheus(&spec).is_none();
         let watch = if can_scrape && self.choose(&there, &like).await.is_ok() { like } else { Watch::Unwatched };
         let root_passwords = self.passwords_for_copy(context, &source, &spec, root_password).await?;
-        let wanted = Wanted { spec, backup_password: None, watch, client_ca, root_passwords };
+        let wanted = Wanted { spec, backup_password: None, watch, client_ca, root_passwords, archive: None };
         self.create_copy(&there, &wanted, &self.original_settings(context, &source)).await
     }
 

@@ -38,6 +38,8 @@ pub(crate) struct Wanted {
     pub client_ca: Option<RequestedCa>,
     /// The passwords that root may have in restored data.
     pub root_passwords: Option<RootPasswords>,
+    /// Whether it gets a WAL archive, if the request chooses.
+    pub archive: Option<bool>,
 }
 
 /// The ID of an instance whose other records are written in the transaction that creates it.
@@ -102,6 +104,7 @@ impl Wanted {
             watch: watch.flatten().unwrap_or_default(),
             client_ca: None,
             root_passwords: None,
+            archive: request.archive,
         })
     }
 }
@@ -196,7 +199,10 @@ impl Service {
             },
         };
         instance.spec.requests.credentials.user_ca = wanted.client_ca.is_some();
-        instance.spec.meta.archive_days = self.default_archive_days(&instance.spec);
+        instance.spec.meta.archive_days = match wanted.archive {
+            Some(is_on) => self.chosen_archive_days(context, &instance.spec, is_on)?,
+            None => self.default_archive_days(&instance.spec),
+        };
         self.require_runtime(None, &instance.spec)?;
         self.require_pod_parameters(None, &instance)?;
         if let Some(internet) = &instance.spec.cluster.internet {

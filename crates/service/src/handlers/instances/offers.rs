@@ -127,6 +127,7 @@ impl Handler<DescribeEtcdSubnets> for Service {
                 vpc_id: vpc.id.clone(),
                 subnet_id: subnet.id.clone(),
                 zone: format!("{}-{}", context.region, subnet.zone),
+                archive_supported: Some(self.can_archive(vpc.on_kubernetes().is_some())),
             })
         });
         Ok(DescribeEtcdSubnetsResponse { subnets: Some(subnets.collect()) })
