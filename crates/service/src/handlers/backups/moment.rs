@@ -115,7 +115,10 @@ pub(crate) async fn resolve(archive: &Archive, catalog: &Catalog, wanted: &EtcdP
     if let Some(chosen) = wanted.timeline.as_ref().or(wanted.time.is_none().then_some(&newest)) {
         let mut known: Vec<_> = spans.iter().map(|span| span.timeline.clone()).collect();
         known.dedup();
-        spans.retain(|span| span.timeline == *chosen);
+        // A timeline also ends with a change of `backup.url`. Within a branch, a position still names one moment.
+        let branch = |id: &str| Some(catalog.timeline(id)?.bases.last()?.manifest.about.branch()?.id);
+        let shared = branch(chosen).filter(|_| wanted.timeline.is_none());
+        spans.retain(|span| span.timeline == *chosen || (shared.is_some() && branch(&span.timeline) == shared));
         if spans.is_empty() {
             return Err(Error::wrong_value(chosen, "PointInTime.Timeline").expected_one_of(&known));
         }
