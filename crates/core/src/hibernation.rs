@@ -9,6 +9,7 @@ use crate::{
     condition::{self, Condition, ConditionKind},
     observed::{Observed, ObservedMember, Process},
     plan::Inputs,
+    presence::{Doubt, Presence},
     progress::is_serving,
     reason::{Fact, Reason},
     status::{MemberPhase, Phase},
@@ -127,7 +128,13 @@ pub fn set_conditions(next: &mut Status, observed: &Observed, now: Timestamp) {
     next.conditions.retain(|condition| applies(condition.kind));
     let lost = observed.members.iter().filter(|member| member.data.is_absent());
     let lost: Reason = lost.map(|member| Fact::HibernatedDataMissing { ordinal: member.ordinal }).collect();
-    condition::set(&mut next.conditions, kind, lost.is_empty(), lost, now);
+    let is_unconfirmed = |member: &ObservedMember| member.data == Presence::Unknown(Doubt::Unconfirmed);
+    if lost.is_empty() && observed.members.iter().any(is_unconfirmed) {
+        // The data was not found, so the condition must not hold. It fails once that is confirmed.
+        next.conditions.retain(|condition| condition.kind != kind || !condition.holds);
+    } else {
+        condition::set(&mut next.conditions, kind, lost.is_empty(), lost, now);
+    }
 }
 
 /// Removes the conditions that are meaningless during a hibernation, or that fail only because one has just ended.

@@ -47,12 +47,14 @@ pub struct Cluster {
     pub seen: Option<(u64, i64)>,
     /// The ID of the branch that began with a rollback, until the owner has accepted that.
     pub fallen: Option<String>,
+    /// The revision at which it was hibernated, until it serves again.
+    pub final_revision: Option<i64>,
 }
 
 impl Cluster {
     /// A cluster of which only the state is known.
     pub fn new(state: State) -> Self {
-        Self { state, seen: None, fallen: None }
+        Self { state, seen: None, fallen: None, final_revision: None }
     }
 
     /// Reads the facts from the records. `instance` is absent if it was deleted.
@@ -76,6 +78,7 @@ impl Cluster {
             state,
             seen: status.cluster_id.map(|id| (id, status.history.highest.max(status.revision))),
             fallen: fallen.map(|id| Branch::id_of(instance, status, id)),
+            final_revision: status.final_revision,
         }
     }
 }
@@ -162,6 +165,8 @@ pub enum Cause {
     Version(EtcdVersion, Absence),
     /// The cluster reached this revision, and no backup has it.
     LaterWrites(i64),
+    /// The cluster was hibernated at this revision, and no backup has it. The members' disks at another site may.
+    FinalWrites(i64),
     /// The archiver has later entries, and is still trying to upload them.
     Uploading,
 }
@@ -224,10 +229,13 @@ impl Restorable {
         }
         if let Some(((id, revision), (_, place))) = cluster.seen.filter(|_| cluster.state != State::Serving).zip(newest)
             && place.cluster_id == Some(id)
-            && place.revision < revision
             && found.all.iter().all(|omission| !omission.is_blocking)
         {
-            found.add(Cause::LaterWrites(revision), false);
+            match cluster.final_revision.filter(|last| place.revision < *last) {
+                Some(last) => found.add(Cause::FinalWrites(last), true),
+                None if place.revision < revision => found.add(Cause::LaterWrites(revision), false),
+                None => {}
+            }
         }
         let (newest, omissions) = (newest.map(|(choice, _)| choice.clone()), found.all);
         let snapshots = snapshots.into_iter().map(|(choice, _)| choice).collect();

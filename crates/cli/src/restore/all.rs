@@ -262,6 +262,16 @@ impl Target {
                 _ if status == "deleting" => return Ok(Need::Nothing("it is being deleted")),
                 _ if health.data_lost => return Ok(Need::Restore),
                 (Some(unobserved), _) => format!("its state is unknown: {}", unobserved.reason),
+                (None, _) if health.hibernation.as_deref() == Some("hibernated") => {
+                    match condition("HibernatedDataPresent") {
+                        Some(present) if present.holds => return Ok(Need::Nothing("it is hibernated")),
+                        Some(_) => bail!(
+                            "it is hibernated, and its members lack their data; run `cetcd wake {id} --no-wait`, then \
+                             repeat this command"
+                        ),
+                        None => "it is hibernated, and it is unknown whether its members have their data".to_owned(),
+                    }
+                }
                 (None, Some(quorum)) if quorum.holds => return Ok(Need::Nothing("it has a quorum")),
                 (None, Some(_)) => format!(
                     "it has no quorum, but a member may have newer data than any snapshot; see `cetcd status {id}`, \

@@ -1,12 +1,12 @@
-//! The WAL archive of an instance that is being deleted or released.
+//! The WAL archive of an instance that is being hibernated, deleted or released.
 
 use std::time::Duration;
 
 use cetcd_archive::record;
-use cetcd_core::{Instance, backup::Outline};
+use cetcd_core::{Instance, Status, backup::Outline};
 use cetcd_store::{Result, kept_archive::KeptArchive};
 
-use crate::World;
+use crate::{World, backups::source};
 
 const POLL_EVERY: Duration = Duration::from_millis(200);
 /// A deletion waits 15 seconds for the archiver. If storage is unavailable, the archiver outlives its instance.
@@ -19,6 +19,22 @@ const POLLS_BEFORE_STOP: u32 = 25;
 pub(super) async fn flush(world: &World, instance: &Instance) -> Result<()> {
     if instance.spec.requests.deleting && instance.spec.meta.archive_days.is_some() {
         await_archiver(world, instance, POLLS_BEFORE_STOP).await?;
+    }
+    Ok(())
+}
+
+/// The same before a hibernation. The endpoint is closed, so the archive can reach the cluster's revision.
+pub(super) async fn catch_up(world: &World, instance: &Instance, status: &Status) -> Result<()> {
+    if instance.spec.meta.archive_days.is_none() {
+        return Ok(());
+    }
+    for _ in 0..POLLS_BEFORE_STOP {
+        let Some(revision) = source::revision(world, instance, status).await else { break };
+        let record = record::get(world.store.as_ref(), &instance.id).await?;
+        if record.is_none_or(|found| found.value.shipped.stored.revision >= revision) {
+            break;
+        }
+        tokio::time::sleep(POLL_EVERY).await;
     }
     Ok(())
 }

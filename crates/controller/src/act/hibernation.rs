@@ -47,6 +47,7 @@ pub(super) async fn record(world: &World, subject: &Subject<'_>, stage: Stage) -
 
 /// The leader stops last. Otherwise it would wait to transfer its leadership to a member that is stopping too.
 pub(super) async fn shut_down(world: &World, subject: &Subject<'_>, ordinals: &[u32]) -> Result<()> {
+    super::archive::catch_up(world, &subject.instance.value, &subject.status.value).await?;
     let leads = |ordinal: &u32| subject.observed.member(*ordinal).is_some_and(ObservedMember::leads);
     let (leaders, followers): (Vec<u32>, Vec<u32>) = ordinals.iter().copied().partition(leads);
     for group in [followers, leaders] {

@@ -38,6 +38,8 @@ pub(super) struct Supervisor {
     /// The workload that each site was last given.
     given: Vec<Option<WorkloadSpec>>,
     saved_at: Instant,
+    /// The last stored index in the report that was saved then.
+    saved_end: Option<u64>,
     /// Since when no archiver is wanted. They run until they have stored the writes from before then.
     unwanted_since: Option<Timestamp>,
     /// The timeline that a stopped archiver is to resume, and its end in storage.
@@ -62,6 +64,7 @@ impl Supervisor {
             destination: None,
             given: Vec::new(),
             saved_at: Instant::now(),
+            saved_end: None,
             unwanted_since: None,
             stored_end: None,
         }
@@ -95,6 +98,9 @@ impl Supervisor {
                 }
             }
         }
+        // A hibernation waits for the saved report, and a copy of the store shows by it how far the archive must reach.
+        let is_awaited = status.is_dormant() && self.saved_end != Some(shipped.stored.index);
+        let end = shipped.stored.index;
         lock(&archives.reports).insert(self.id.clone(), shipped);
         if is_finished && !is_enabled {
             let sites = self.sites(instance.as_deref(), &status);
@@ -103,9 +109,10 @@ impl Supervisor {
         if let Some(local) = archives.parts.local.as_ref().filter(|_| is_finished) {
             local.stop(&WorkloadId::Archiver(self.id.clone())).await?;
         }
-        if archives.parts.world.leadership.is_elected() && self.saved_at.elapsed() >= SAVE_EVERY {
+        if is_awaited || (archives.parts.world.leadership.is_elected() && self.saved_at.elapsed() >= SAVE_EVERY) {
             self.saved_at = Instant::now();
             archives.update(&self.id, &|record| archives.add_reports(&self.id, record)).await?;
+            self.saved_end = Some(end);
         }
         Ok(Next::After(EVERY))
     }

@@ -170,7 +170,8 @@ fn unavailable_version_cuts_its_moments_out_of_the_ranges() {
 fn rollback_offers_the_data_from_before_it() {
     let all = [snapshot(5, 1, 101), snapshot(9, 2, 2)];
     for (state, expected) in [(State::RolledBack, "p-5"), (State::Lost, "p-5 conflict")] {
-        let found = of(&all, &ArchiveSummary::default(), &Cluster { state, seen: None, fallen: Some(branch(2).id) });
+        let found =
+            of(&all, &ArchiveSummary::default(), &Cluster { fallen: Some(branch(2).id), ..Cluster::new(state) });
         assert_eq!([verdict(&found), short(found.alternatives().next())], [expected, "p-9"]);
     }
 }
@@ -190,7 +191,15 @@ fn contradictory_snapshots_of_earlier_releases_are_a_conflict() {
 
 #[test]
 fn writes_after_the_newest_backup_are_reported_but_do_not_block() {
-    let cluster = Cluster { state: State::Lost, seen: Some((1, 8)), fallen: None };
+    let cluster = Cluster { seen: Some((1, 8)), ..Cluster::new(State::Lost) };
     let found = of(&[snapshot(5, 1, 5)], &ArchiveSummary::default(), &cluster);
     assert_eq!(found.omissions, [Omission { cause: Cause::LaterWrites(8), is_blocking: false }]);
+}
+
+#[test]
+fn writes_before_a_hibernation_block_until_a_backup_has_them() {
+    let cluster = Cluster { seen: Some((1, 5)), final_revision: Some(8), ..Cluster::new(State::Lost) };
+    let omissions = |revision| of(&[snapshot(5, 1, revision)], &ArchiveSummary::default(), &cluster).omissions;
+    assert_eq!(omissions(5), [Omission { cause: Cause::FinalWrites(8), is_blocking: true }]);
+    assert_eq!(omissions(8), []);
 }

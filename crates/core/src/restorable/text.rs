@@ -41,7 +41,7 @@ impl Omission {
             Cause::SnapshotDamaged(_) => "snapshot_damaged",
             Cause::Version(_, Absence::Unavailable) => "version_missing",
             Cause::Version(_, Absence::NotInstalled) => "version_not_installed",
-            Cause::LaterWrites(_) | Cause::Uploading => "later_writes",
+            Cause::LaterWrites(_) | Cause::FinalWrites(_) | Cause::Uploading => "later_writes",
         }
     }
 
@@ -99,6 +99,12 @@ impl Omission {
             Cause::Uploading => [
                 "The archiver has later writes that it has not uploaded yet. Try again shortly. `cetcd archive status` shows its progress.".to_owned(),
                 "归档进程还有较新的写入尚未上传。请稍后重试，可用 `cetcd archive status` 查看进度。".to_owned(),
+            ],
+            Cause::FinalWrites(revision) => [
+                format!(
+                    "The cluster was hibernated at revision {revision}, and no backup here has those last writes. If the backups are being copied from another site, finish the copy."
+                ),
+                format!("集群休眠时的版本号为 {revision}，此处的备份都不含最后这些写入。若备份正从另一个站点复制，请先完成复制。"),
             ],
             Cause::LaterWrites(revision) => [
                 format!("The cluster reached revision {revision}, and no backup has those last writes."),
