@@ -24,17 +24,17 @@ GUIDE = ROOT / "docs/guides/disaster-recovery.md"
 PASSWORD = "correct-horse"
 
 
-def blocks(heading, language):
+def blocks(heading, language, guide=GUIDE):
     """The fenced blocks in one section of the guide."""
-    (section,) = (part for part in GUIDE.read_text().split("\n## ") if part.startswith(f"{heading}\n"))
+    (section,) = (part for part in guide.read_text().split("\n## ") if part.startswith(f"{heading}\n"))
     return re.findall(rf"^```{language}\n(.*?)^```$", section, re.MULTILINE | re.DOTALL)
 
 
 class Operator:
     """Types the guide's commands. The package's paths, user and unit are mapped to those of a test server."""
 
-    def __init__(self, server):
-        self.server, self.followed = server, []
+    def __init__(self, server, **variables):
+        self.server, self.followed, self.variables = server, [], variables
         (server.home / "safe").mkdir()
 
     def follow(self, heading):
@@ -61,7 +61,7 @@ class Operator:
         }.items():
             line = line.replace(example, str(own))
         line = re.sub(r"^cetcd ", f"{BINARY} ", line)
-        environment = environment_of(server, AWS_EC2_METADATA_DISABLED="true", CETCD_MONITOR_LOW_DISK_MIB="256")
+        environment = environment_of(server, AWS_EC2_METADATA_DISABLED="true", CETCD_MONITOR_LOW_DISK_MIB="256", **self.variables)
         done = subprocess.run(
             ["bash", "-c", line],
             capture_output=True,
@@ -131,6 +131,8 @@ def test_the_guide_brings_back_a_host_from_its_bucket_and_key(server, minio, ver
         kill_everything(server)
     shutil.rmtree(server.data_dir)
     server.config.write_text("")
+    (rehearsed,) = operator.follow("Rehearse").values()
+    assert rehearsed.count(" passed ") == 3 and not server.data_dir.exists()
 
     server.start()  # as the package does when it is installed
     said = operator.follow("Recover a lost host")

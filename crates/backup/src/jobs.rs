@@ -3,7 +3,7 @@
 use std::{
     fs::{self, DirBuilder, File},
     io,
-    os::unix::fs::DirBuilderExt,
+    os::unix::fs::{DirBuilderExt, MetadataExt, PermissionsExt},
     path::{Path, PathBuf},
 };
 
@@ -26,15 +26,22 @@ pub struct Place {
 impl Place {
     /// Creates and locks a folder in `work_dir`.
     pub fn make(work_dir: &Path, instance: &InstanceId) -> Result<Self> {
+        let made = DirBuilder::new().recursive(true).mode(0o700).create(work_dir);
+        made.map_err(Error::io(format!("create {}", work_dir.display())))?;
+        Self::named(work_dir, &prefix_of(instance))
+    }
+
+    /// Creates and locks a private folder in `parent`, which other users may share.
+    pub fn named(parent: &Path, prefix: &str) -> Result<Self> {
         let make = || {
-            DirBuilder::new().recursive(true).mode(0o700).create(work_dir)?;
             // The marker of its processes has to be the same for every process that looks.
-            let work_dir = work_dir.canonicalize()?;
+            let parent = parent.canonicalize()?;
+            let private = fs::Permissions::from_mode(0o700);
             // Removed by name, after its processes.
-            let path = tempfile::Builder::new().prefix(&prefix_of(instance)).tempdir_in(work_dir)?.keep();
+            let path = tempfile::Builder::new().prefix(prefix).permissions(private).tempdir_in(parent)?.keep();
             Ok(Self { lock: Some(lock(&path)?), path })
         };
-        make().map_err(Error::io(format!("create a folder in {}", work_dir.display())))
+        make().map_err(Error::io(format!("create a folder in {}", parent.display())))
     }
 
     /// The folder.
@@ -94,6 +101,13 @@ fn prefix_of(instance: &InstanceId) -> String {
 /// Restore tests of processes that live, this one's among them, are left alone. Blocks.
 pub fn remove_leftovers(work_dir: &Path) -> Result<usize> {
     clear_all(work_dir, PREFIX, |folder| !is_under_way(folder))
+}
+
+/// The same for this user's folders that [`Place::named`] made with `prefix`.
+pub fn remove_abandoned(parent: &Path, prefix: &str) -> Result<usize> {
+    let user = rustix::process::geteuid().as_raw();
+    let is_own = |folder: &Path| folder.symlink_metadata().is_ok_and(|found| found.is_dir() && found.uid() == user);
+    clear_all(parent, prefix, |folder| is_own(folder) && folder.join(LOCK).exists() && !is_under_way(folder))
 }
 
 /// Ends the restore tests of `instance` in `work_dir`, also those that are being cleared. On return no process of them runs,

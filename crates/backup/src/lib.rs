@@ -54,7 +54,7 @@ pub mod store;
 pub use about::{About, SnapshotId};
 pub use error::Error;
 pub use key::BackupKey;
-pub use location::Location;
+pub use location::{DATA_DIR, Location};
 pub use manifest::{Contents, Manifest, RestoreTestOutcome, RestoreTestResult};
 pub use progress::Progress;
 pub use repository::{ImportError, Inventory, Listing, Received, Repository, Stored, Upload};

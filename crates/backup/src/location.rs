@@ -10,6 +10,9 @@ use percent_encoding::percent_decode_str;
 
 use crate::{Error, Result};
 
+/// Stands for the data directory in the name of a location. A moved or copied data directory then uses its own backups.
+pub const DATA_DIR: &str = "$DATA_DIR/";
+
 /// A place for backups.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Location {
@@ -117,6 +120,22 @@ impl Location {
         Self::Folder(data_dir.join("backups"))
     }
 
+    /// Names the place without the options for reaching it. The default folder is named relative to `data_dir`, because it
+    /// moves with the store.
+    pub fn identity(&self, data_dir: &Path) -> String {
+        let (scheme, bucket) = match self {
+            Self::Folder(folder) if folder.starts_with(data_dir.join("backups")) => {
+                return format!("{DATA_DIR}{}", folder.strip_prefix(data_dir).unwrap_or(folder).display());
+            }
+            Self::Folder(folder) => return Self::Folder(folder.components().collect()).to_string(),
+            Self::S3(bucket) => ("s3", bucket),
+            Self::Cos(bucket) => ("cos", bucket),
+        };
+        let place = format!("{scheme}://{}/{}", bucket.name, escaped(&bucket.prefix));
+        let endpoint = bucket.endpoint.as_deref().map(|url| format!("?endpoint={}", url.trim_end_matches('/')));
+        format!("{}{}", place.trim_end_matches('/'), endpoint.unwrap_or_default())
+    }
+
     /// Whether both are buckets of one storage service, so that the credentials of one may be tried on the other.
     pub fn is_same_service(&self, other: &Self) -> bool {
         match (self, other) {
@@ -201,6 +220,15 @@ mod tests {
             assert_eq!(Location::parse(url).unwrap().to_string(), url);
         }
         assert_eq!(Location::parse("/var/backups").unwrap(), Location::Folder("/var/backups".into()));
+    }
+
+    #[test]
+    fn options_do_not_change_a_location_s_identity() {
+        let identity = |url| Location::parse(url).unwrap().identity(Path::new("/data"));
+        assert_eq!(identity("s3://one/p/?region=x&endpoint=https://a/&ca_file=/ca"), "s3://one/p?endpoint=https://a");
+        assert_eq!(identity("s3://one?region=x"), "s3://one");
+        assert_eq!(identity("/mnt//backups/"), "file:///mnt/backups");
+        assert_eq!(identity("/data/backups"), "$DATA_DIR/backups");
     }
 
     #[test]

@@ -17,7 +17,7 @@ use cetcd_cluster::ClusterClient;
 use cetcd_controller::backups::StoredBackups;
 use cetcd_core::{
     advisory,
-    backup::{Snapshot, StorageHealth},
+    backup::{Policy, Snapshot, StorageHealth},
     condition::Severity,
 };
 use cetcd_etcd::Installer;
@@ -226,11 +226,12 @@ async fn backups(settings: &Settings, dir: &Path) -> Result<Found> {
     // The `store` check reports a store that does not open.
     if let Ok(state) = state::open_present(dir).await {
         let admin = Arc::new(ClusterClient::new(cetcd_cluster::client::Options::default()));
-        let backups = storage::backups(settings, dir, &state.store, &state.sealer, admin)?;
+        let backups = storage::backups(settings, dir, &state.store, &state.sealer, admin).await?;
         if may_probe && let Err(failure) = backups.check_storage(None).await {
             bail!("{}", failure.reason);
         }
         warnings = snapshot_warnings(&backups, state.store.as_ref()).await?;
+        warnings.extend(location_warnings(&backups, state.store.as_ref()).await?);
         warnings.extend(archive_warnings(settings, state.store.as_ref()).await?);
     } else if may_probe {
         let token = format!("doctor-{}", rand::random::<u64>());
@@ -274,6 +275,29 @@ async fn snapshot_warnings(backups: &StoredBackups, store: &dyn Store) -> Result
         format!("some snapshots are still in earlier backup locations such as {first} ({} in total); run `cetcd snapshot move`", elsewhere.len())
     });
     Ok(troubled.into_iter().chain(elsewhere).collect())
+}
+
+/// Reports the archives that are partly elsewhere, and the buckets that new backups cannot go to because of a recovery.
+async fn location_warnings(backups: &StoredBackups, store: &dyn Store) -> Result<Vec<String>> {
+    let (mut elsewhere, mut diverted) = (Vec::new(), Vec::new());
+    for (id, archive) in cetcd_archive::record::all(store).await? {
+        let configured = backups.configured(archive.locations.first().and_then(|place| place.bucket.as_deref())).ok();
+        let earlier = archive.locations.into_iter().find(|place| Some(&place.name) != configured.as_ref());
+        elsewhere.extend(earlier.filter(|_| !archive.is_discarded).map(|place| (id, place.name)));
+    }
+    for entry in &store.range(records::POLICIES).await?.entries {
+        let bucket = records::decode::<Policy>(entry)?.value.settings.cos_bucket_name;
+        diverted.extend(bucket.filter(|bucket| backups.is_inherited(bucket)));
+    }
+    let elsewhere = elsewhere.first().map(|(id, location)| {
+        format!(
+            "part of the archive of {id} is still in the earlier backup location {location}; run `cetcd snapshot move`"
+        )
+    });
+    let diverted = diverted.first().map(|bucket| {
+        format!("the bucket {bucket} is read-only since a recovery, so its backups go to `backup.url`; see `cetcd store claim`")
+    });
+    Ok(elsewhere.into_iter().chain(diverted).collect())
 }
 
 /// Reports the etcd versions that WAL archives need and that are not installed.

@@ -1,4 +1,4 @@
-//! `cetcd snapshot move`: brings snapshots from earlier locations to `backup.url`.
+//! `cetcd snapshot move`: brings snapshots and WAL archives from earlier locations to `backup.url`.
 
 use std::{
     collections::BTreeSet,
@@ -10,9 +10,12 @@ use cetcd_backup::{
     Location, Progress,
     store::{self, Credentials},
 };
-use cetcd_controller::backups::{Moved, StoredBackups};
-use cetcd_core::backup::Snapshot;
-use cetcd_store::{Store, records};
+use cetcd_controller::backups::{Moved, STILL_RUNNING, StoredBackups};
+use cetcd_core::{InstanceId, backup::Snapshot};
+use cetcd_server::{copies::Copies, state};
+use cetcd_service::accounts::ROOT_ACCOUNT;
+use cetcd_store::{Store, ownership::Succession, records};
+use futures::StreamExt;
 use serde_json::{Value, json};
 
 use super::{
@@ -23,7 +26,11 @@ use super::{
     stored::on_the_host,
 };
 
-/// Moves snapshots to the configured location.
+/// Stands for an archive in the report. No snapshot can have this name.
+const ARCHIVE: &str = "(WAL archive)";
+const ARCHIVES_AT_ONCE: usize = 4;
+
+/// Moves snapshots and archives to the configured location.
 #[derive(Debug, clap::Args)]
 pub struct Move {
     /// Names or IDs of instances [default: all, including deleted ones]
@@ -43,23 +50,40 @@ pub struct Move {
     config: Option<PathBuf>,
 }
 
-/// Moves every stored snapshot of the chosen instances. One that fails does not stop the others.
+/// Moves every stored snapshot and the archive of the chosen instances. One that fails does not stop the others.
 pub fn run(global: &Global, wanted: &Move) -> Result<()> {
     let from = wanted.from.as_deref().map(Location::parse).transpose().context("--from")?;
     let (credentials, dir) = (credentials(wanted)?, global.data_dir());
+    settle_succession(global, wanted)?;
     on_the_host(global, wanted.config.as_deref(), async |backups, store| {
-        let snapshots = chosen(store.as_ref(), &wanted.ids).await?;
-        if let Some(location) = from {
-            backups.add_location(location, credentials).await.context("cannot use --from")?;
+        let (snapshots, archives) = chosen(store.as_ref(), &wanted.ids).await?;
+        if let Some(location) = &from {
+            backups.add_location(location.clone(), credentials).await.context("cannot use --from")?;
         }
         let stop = stop_signal()?;
+        let work = async {
+            let mut moved = move_all(&dir, &backups, &snapshots).await;
+            moved.extend(move_archives(&dir, &backups, &archives, from.as_ref()).await);
+            moved
+        };
         let moved = tokio::select! {
-            moved = move_all(&dir, &backups, &snapshots) => Some(moved),
+            moved = Box::pin(work) => Some(moved),
             () = stop => None,
         };
         store::wait_for_aborts().await;
         let Some(moved) = moved else { bail!("interrupted; nothing was lost. Run the command again to continue") };
         report(global, moved)
+    })
+}
+
+/// A recovered store may change the storage only after it has asked for the earlier service.
+fn settle_succession(global: &Global, wanted: &Move) -> Result<()> {
+    let (dir, settings) = (global.data_dir(), global.settings(wanted.config.as_deref())?);
+    tokio::runtime::Builder::new_current_thread().enable_all().build()?.block_on(async {
+        let state = state::open_present(&dir).await?;
+        let succession = Copies::new(&state, &dir, &settings).await?.settle_succession().await?;
+        ensure!(succession == Succession::Settled, "nothing was moved: {STILL_RUNNING}");
+        state.close().await
     })
 }
 
@@ -82,8 +106,10 @@ fn read_secret(file: &Path) -> Result<String> {
     Ok(secret.to_owned())
 }
 
-/// The stored snapshots of the named instances, the newest first.
-async fn chosen(store: &dyn Store, wanted: &[String]) -> Result<Vec<Snapshot>> {
+/// The stored snapshots of the named instances, the newest first, and those of them that have an archive.
+async fn chosen(store: &dyn Store, wanted: &[String]) -> Result<(Vec<Snapshot>, Vec<InstanceId>)> {
+    let mut archives: Vec<InstanceId> =
+        cetcd_archive::record::all(store).await?.into_iter().map(|(id, _)| id).collect();
     let mut all = Vec::new();
     for entry in &store.range(records::SNAPSHOTS).await?.entries {
         all.push(records::decode::<Snapshot>(entry)?.value);
@@ -92,13 +118,15 @@ async fn chosen(store: &dyn Store, wanted: &[String]) -> Result<Vec<Snapshot>> {
     for name in wanted {
         let id = names::in_store(store, name).await?;
         let is_known = all.iter().any(|snapshot| snapshot.instance == id)
+            || archives.contains(&id)
             || store.get(&records::instance_key(&id)).await?.is_some();
         ensure!(is_known, "the service has no record of {id}; `cetcd snapshot adopt {id}` registers its snapshots");
         ids.insert(id);
     }
     all.retain(|snapshot| snapshot.is_stored() && (ids.is_empty() || ids.contains(&snapshot.instance)));
     all.sort_by_key(|snapshot| std::cmp::Reverse(snapshot.taken_at()));
-    Ok(all)
+    archives.retain(|id| ids.is_empty() || ids.contains(id));
+    Ok((all, archives))
 }
 
 async fn move_all(dir: &Path, backups: &StoredBackups, snapshots: &[Snapshot]) -> Vec<Value> {
@@ -124,6 +152,28 @@ async fn move_all(dir: &Path, backups: &StoredBackups, snapshots: &[Snapshot]) -
     results
 }
 
+/// Returns a line for each location that an archive was moved from, and for each failure.
+async fn move_archives(dir: &Path, backups: &StoredBackups, ids: &[InstanceId], also: Option<&Location>) -> Vec<Value> {
+    let move_one = async |id: &InstanceId| {
+        let line = |result: &str, from: &str, error: &str| json!({ "InstanceId": id, "Name": ARCHIVE, "Result": result, "From": from, "Error": error, "Archive": true });
+        match backups.relocate_archive(id, also).await {
+            Ok(sources) if sources.is_empty() => Vec::new(),
+            Ok(sources) => {
+                audit::record(dir, "snapshot move", ROOT_ACCOUNT, json!({ "InstanceId": id, "Archive": true }));
+                inform!("{id}: copied and verified the WAL archive");
+                sources.iter().map(|source| line("moved", source, "")).collect()
+            }
+            Err(error) => {
+                let reason = error.reason.replace("; the operation will be retried", "");
+                inform!("{id}: cannot move the WAL archive: {reason}");
+                vec![line("failed", "", &reason)]
+            }
+        }
+    };
+    let moved: Vec<Vec<Value>> = futures::stream::iter(ids).map(move_one).buffered(ARCHIVES_AT_ONCE).collect().await;
+    moved.into_iter().flatten().collect()
+}
+
 fn report(global: &Global, results: Vec<Value>) -> Result<()> {
     let rows = results
         .iter()
@@ -136,10 +186,10 @@ fn report(global: &Global, results: Vec<Value>) -> Result<()> {
     print(global.output, &Value::Array(results), &["instance", "snapshot", "result", "from"], rows)?;
     ensure!(
         failed == 0,
-        "{failed} of {total} snapshots were not moved and are unchanged. Keep the old storage, fix the causes above, and run the command again"
+        "{failed} of {total} snapshots and archives were not moved and are unchanged. Keep the old storage, fix the causes above, and run the command again"
     );
     for source in sources {
-        inform!("The original objects are still in {source}. The moved snapshots no longer use them.");
+        inform!("The original objects are still in {source}. The moved backups no longer use them.");
     }
     Ok(())
 }

@@ -74,7 +74,7 @@ pub enum Snapshots {
     Verify(stored::Verify),
     /// Re-register snapshots found in backup storage, for example after the store was lost (run on the server)
     Adopt(stored::Adopt),
-    /// Move snapshots from earlier locations to backup.url: copy, verify, then switch (run on the server)
+    /// Move snapshots and WAL archives from earlier locations to backup.url: copy, verify, then switch (run on the server)
     Move(relocate::Move),
 }
 

@@ -1,7 +1,9 @@
 //! `cetcd store`: backs up, recovers, migrates and rekeys the service's own state, on its host.
 
+mod claim;
 mod prepare;
 mod recover;
+mod rehearse;
 mod report;
 mod rotate;
 
@@ -45,6 +47,10 @@ pub enum Stores {
     Restore(recover::Restore),
     /// Bring back a lost, damaged or rolled-back store from its newest copy (stop the service first)
     Recover(recover::Recover),
+    /// Restore and test every instance's newest data from the backup storage, and change nothing
+    Rehearse(rehearse::Rehearse),
+    /// List the backup locations that are read-only since a recovery, or make them writable
+    Claim(claim::Claim),
     /// Move all records to the etcd that --store names, or back to SQLite (stop every replica first)
     Migrate {
         /// Move the records into the data directory
@@ -69,6 +75,8 @@ pub fn run(global: &Global, command: Stores) -> Result<()> {
             Stores::Backup { file, without_key } => backup(&dir, &file, !without_key).await,
             Stores::Restore(restore) => recover::restore(global, restore).await,
             Stores::Recover(recover) => recover::recover(global, recover).await,
+            Stores::Rehearse(rehearse) => rehearse::run(global, rehearse).await,
+            Stores::Claim(claim) => claim::run(global, claim).await,
             Stores::Migrate { to_sqlite, to } => {
                 migrate(&dir, (!to_sqlite).then(|| to.or(settings::Store::default()))).await
             }

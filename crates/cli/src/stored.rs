@@ -136,7 +136,7 @@ pub(super) fn on_the_host(
         let state = state::open_present(&dir).await?;
         let (store, sealer): (Arc<dyn Store>, _) = (state.store, state.sealer);
         let admin = Arc::new(ClusterClient::new(cetcd_cluster::client::Options::default()));
-        let backups = Arc::new(storage::backups(&settings, Path::new(&dir), &store, &sealer, admin)?);
+        let backups = Arc::new(storage::backups(&settings, Path::new(&dir), &store, &sealer, admin).await?);
         work(backups, store).await
     })
 }

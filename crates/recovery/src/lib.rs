@@ -6,12 +6,13 @@
 //! | `control-plane/audit/{store}.log/{origin}/{file}-{chunk}-{length}` | a part of an audit log ([`audit`]) |
 //!
 //! Both are compressed and encrypted with the master key ([`envelope`]). The names of the copies also decide which service may
-//! change the storage ([`fence`]).
+//! change the storage ([`fence`]). A recovered service takes over only if the earlier one is silent ([`succession`]).
 
 pub mod audit;
 pub mod copies;
 pub mod envelope;
 pub mod fence;
+pub mod succession;
 
 use std::{io, path::PathBuf};
 
@@ -39,8 +40,8 @@ pub enum Error {
     Behind(String),
     /// A store that was recovered elsewhere uses the storage.
     #[error(
-        "this service is superseded: another one was recovered from its backups and wrote {0}. This one no longer writes or \
-         deletes anything in backup storage, so it takes no backups. Shut it down, or stop the other service and run \
+        "this service is superseded: another one was recovered from its backups and wrote {0}. This one takes no \
+         backups and deletes none; only its archivers keep writing. Shut it down, or stop the other service and run \
          `cetcd store recover --keep-current` here"
     )]
     Superseded(String),

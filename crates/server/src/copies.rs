@@ -8,7 +8,10 @@ use std::{
     hash::{DefaultHasher, Hash, Hasher},
     io,
     path::{Path, PathBuf},
-    sync::Arc,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
     time::{Duration, SystemTime},
 };
 
@@ -16,10 +19,12 @@ use anyhow::Context;
 use cetcd_backup::ObjectStore;
 use cetcd_core::Entropy;
 use cetcd_host::files::{private_dir, write_private};
-use cetcd_recovery::{Error, Result, Sealed, StoreCopies, audit::AuditLogs, fence};
+use cetcd_recovery::{Error, Result, Sealed, StoreCopies, audit::AuditLogs, fence, succession};
 use cetcd_service::AuditOptions;
 use cetcd_store::{
-    Selection, Store, generation, guard, records,
+    Selection, Store, generation, guard,
+    ownership::{self, Succession},
+    records,
     seal::Sealer,
     sqlite::SqliteStore,
     state::{self, recover::kept_copy},
@@ -32,7 +37,9 @@ use tokio::{
 
 use crate::{
     serve::AUDIT_FILE,
+    settings::Settings,
     state::{Backend, State, shared},
+    storage,
     system::SystemEntropy,
 };
 
@@ -52,7 +59,11 @@ pub struct Copies {
     embedded: Option<SqliteStore>,
     sealer: Sealer,
     dir: PathBuf,
+    storage: Arc<dyn ObjectStore>,
+    /// The identity of that storage.
+    location: String,
     stored: Arc<StoreCopies>,
+    is_settled: AtomicBool,
     audit: AuditLogs,
     /// The revision of the copy in `runtime/recovery`. Held while that file is written or read.
     local: Mutex<u64>,
@@ -78,16 +89,20 @@ struct Digests {
 }
 
 impl Copies {
-    /// Copies the store of `state`, which is in `dir`, to `storage`.
-    pub async fn new(state: &State, dir: &Path, storage: Arc<dyn ObjectStore>) -> Result<Self> {
+    /// Copies the store of `state`, which is in `dir`, to the storage in `settings`.
+    pub async fn new(state: &State, dir: &Path, settings: &Settings) -> anyhow::Result<Self> {
+        let storage = storage::storage(settings, dir)?;
         let stored = StoreCopies::new(Arc::clone(&state.store), Arc::clone(&storage));
         Ok(Self {
             store: Arc::clone(&state.store),
             embedded: if let Backend::Embedded(state) = &state.backend { Some(state.store.clone()) } else { None },
             sealer: state.sealer.clone(),
             dir: dir.to_owned(),
-            audit: AuditLogs::new(fence::around(&stored, storage), &state::identity(&state.store).await?),
+            audit: AuditLogs::new(fence::around(&stored, Arc::clone(&storage)), &state::identity(&state.store).await?),
+            storage,
+            location: storage::identity(settings, dir)?,
             stored,
+            is_settled: AtomicBool::default(),
             local: Mutex::default(),
             uploaded: Mutex::default(),
             audit_uploaded: Mutex::default(),
@@ -124,6 +139,27 @@ impl Copies {
                 Err(_) => {}
             }
         }
+    }
+
+    /// After a recovery, finds out whether the earlier service still runs. That takes some seconds, once.
+    pub async fn settle_succession(&self) -> Result<Succession> {
+        if self.succession().await? == Succession::Unasked {
+            tracing::info!("checking whether the service that this one was recovered from still runs");
+            succession::ask(self.store.as_ref(), self.storage.as_ref(), &self.location).await?;
+        }
+        self.succession().await
+    }
+
+    async fn succession(&self) -> Result<Succession> {
+        Ok(ownership::get(self.store.as_ref()).await?.rights(&self.location).succession)
+    }
+
+    /// Whether this service may write to the storage. It keeps that right until the next recovery.
+    async fn is_settled(&self) -> Result<bool> {
+        if !self.is_settled.load(Ordering::Relaxed) && self.succession().await? == Succession::Settled {
+            self.is_settled.store(true, Ordering::Relaxed);
+        }
+        Ok(self.is_settled.load(Ordering::Relaxed))
     }
 
     /// Makes the last copies of a service that has stopped.
@@ -169,8 +205,15 @@ impl Copies {
     /// Uploads the store if it has a major change, or a minor one that has waited for `minor_within`. Returns the time that was
     /// spent on this host.
     async fn upload_store(&self, minor_within: Duration) -> Result<Duration> {
-        let (began, revision) = (Instant::now(), self.store.known_revision());
         let mut uploaded = self.uploaded.lock().await;
+        if !self.is_settled().await? {
+            return Ok(Duration::ZERO);
+        }
+        if uploaded.is_none() {
+            // Each copy names its own location, so that a recovery can tell the storage from a copy of it.
+            ownership::update(self.store.as_ref(), &|record| record.home = Some(self.location.clone())).await?;
+        }
+        let (began, revision) = (Instant::now(), self.store.known_revision());
         let is_overdue = uploaded.is_none_or(|last| last.at.elapsed() >= minor_within);
         if !is_overdue && uploaded.is_some_and(|last| last.compared == revision) {
             return Ok(Duration::ZERO);
@@ -201,6 +244,9 @@ impl Copies {
             content
         };
         self.stored.upload(dump).await?;
+        if uploaded.is_none() {
+            ownership::update(self.store.as_ref(), &|record| record.copied_to(&self.location)).await?;
+        }
         *uploaded = Some(Uploaded { digests, at: Instant::now(), compared: revision });
         Ok(spent)
     }
@@ -211,7 +257,7 @@ impl Copies {
             return Ok(());
         };
         let mut uploaded = self.audit_uploaded.lock().await;
-        if *uploaded != Some(now) {
+        if *uploaded != Some(now) && self.is_settled().await? {
             let files: Vec<_> = (0..log.files as usize).map(|age| audit_file(&self.dir, age)).collect();
             self.audit.upload(&self.sealer, &self.audit_origin()?, &files, files.len()).await?;
             *uploaded = Some(now);

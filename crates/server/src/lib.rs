@@ -19,6 +19,7 @@ pub mod log;
 mod metering;
 mod metrics;
 pub mod policies;
+pub mod rehearsal;
 pub mod serve;
 pub mod settings;
 pub mod state;

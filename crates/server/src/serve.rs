@@ -63,7 +63,7 @@ use crate::{
     metrics,
     settings::{self, OnExpiry, RecoveryPolicy, Settings},
     state::{self, Backend, DataDir, State},
-    storage::{ForHandlers, backups, storage},
+    storage::{ForHandlers, backups},
     supervisor,
     system::{MachineClock, SystemEntropy},
     tls::{self, Presented},
@@ -81,6 +81,9 @@ const METRICS_HISTORY_FILE: &str = "metrics.history";
 
 /// There while the first key pair is still to be written to its file.
 pub const CREDENTIALS_OWED_FILE: &str = "credentials.owed";
+
+/// The longest that the first start after a recovery waits to learn whether the earlier service still runs.
+const SUCCESSION_WITHIN: Duration = Duration::from_secs(15);
 
 fn issuer(settings: &Settings) -> PkiIssuer {
     let certificates = &settings.certificates;
@@ -121,9 +124,13 @@ pub async fn serve(settings: Settings, reload: Arc<Notify>, stop: CancellationTo
     let _members = settings.runtime.remote()?.is_none().then(|| state::claim_members(&dir.path)).transpose()?;
     let mut state =
         state::open(&dir.path, &settings).await.map_err(|error| state::with_chart_advice(error, &settings))?;
-    let copies = Arc::new(Copies::new(&state, &dir.path, storage(&settings, &dir.path)?).await?);
+    let copies = Arc::new(Copies::new(&state, &dir.path, &settings).await?);
     let is_checked =
         copies.check_at_start().await.map_err(|error| state::with_chart_advice(error.into(), &settings))?;
+    if is_checked {
+        // If this fails, the backups stay read-only until the task that uploads the store has asked.
+        let _ = tokio::time::timeout(SUCCESSION_WITHIN, copies.settle_succession()).await;
+    }
     let (base, follow_view) = open(settings, dir.path.clone(), &state).await?;
     let accounts = root::open_accounts(&base, &stop).await?;
     crate::policies::log_problems(&base.settings, base.store.as_ref()).await;
@@ -132,7 +139,8 @@ pub async fn serve(settings: Settings, reload: Arc<Notify>, stop: CancellationTo
     }
     let mut registry = Registry::default();
 
-    let backups = Arc::new(backups(&base.settings, &base.dir, &base.fenced(), &base.sealer, Arc::clone(&base.admin))?);
+    let backups =
+        Arc::new(backups(&base.settings, &base.dir, &base.fenced(), &base.sealer, Arc::clone(&base.admin)).await?);
     let cleared = Arc::clone(&backups);
     // What stays costs space until the next start; it is no reason not to serve.
     if let Err(error) = cetcd_driver::blocking(move || cleared.clear_work_dir()).await? {

@@ -39,6 +39,12 @@ pub fn location(settings: &Settings, dir: &Path) -> Result<Location> {
         .context("`backup.url`")
 }
 
+/// The name by which the store knows that storage.
+pub fn identity(settings: &Settings, dir: &Path) -> Result<String> {
+    let dir = std::path::absolute(dir)?;
+    Ok(location(settings, &dir)?.identity(&dir))
+}
+
 fn place(settings: &Settings, dir: &Path) -> Result<(Location, Option<store::Credentials>)> {
     let location = location(settings, dir)?;
     let keys = settings.backup.access_key_id.as_ref().zip(settings.backup.secret_access_key.as_ref());
@@ -51,17 +57,27 @@ fn place(settings: &Settings, dir: &Path) -> Result<(Location, Option<store::Cre
 }
 
 /// Backups as the settings say: in the data directory unless they name another place.
-pub fn backups(
+pub async fn backups(
     settings: &Settings,
     dir: &Path,
     store: &Arc<dyn Store>,
     sealer: &Sealer,
     reader: Arc<ClusterClient>,
 ) -> Result<StoredBackups> {
+    Ok(StoredBackups::load(dependencies(settings, dir, store, sealer, reader)?).await?)
+}
+
+pub(crate) fn dependencies(
+    settings: &Settings,
+    dir: &Path,
+    store: &Arc<dyn Store>,
+    sealer: &Sealer,
+    reader: Arc<ClusterClient>,
+) -> Result<StorageDependencies> {
     let dir = &std::path::absolute(dir)?;
     let (location, credentials) = place(settings, dir)?;
     let copies = StoreCopies::new(Arc::clone(store), storage(settings, dir)?);
-    Ok(StoredBackups::new(StorageDependencies {
+    Ok(StorageDependencies {
         store: Arc::clone(store),
         sealer: sealer.clone(),
         reader,
@@ -72,7 +88,7 @@ pub fn backups(
         fence: Box::new(move |objects| fence::around(&copies, objects)),
         clock: Arc::new(SystemClock),
         entropy: Arc::new(SystemEntropy),
-    }))
+    })
 }
 
 /// Backup storage as the API's handlers read it.

@@ -35,6 +35,7 @@ pub mod memory;
 pub mod metrics_proxy;
 pub mod migrate;
 pub mod migration;
+pub mod ownership;
 pub mod passwords;
 pub mod records;
 mod retry;

@@ -157,7 +157,7 @@ impl Run<'_> {
             return Err(Ended::Failed(format!("its Raft log is at index {found}, not {wanted}")));
         }
         let Some(unbumped) = unbumped else {
-            self.findings.revision = status.revision;
+            (self.findings.revision, self.findings.live_keys) = (status.revision, page.count);
             compare_history(&self.admin, member, self.test, &mut self.findings).await?;
             return Ok(Served { revision, keys });
         };

@@ -68,7 +68,7 @@ impl Repository {
         let plain = place.path().join("snapshot.db");
         let extracted = self.extract_at(Pace::Gentle, key, instance, id, &plain, &Progress::default()).await;
         let fetch_ms = ms(watch);
-        let RestoreFindings { failure, restore_ms, serve_ms, revision, keys, hash_kv } = match extracted {
+        let RestoreFindings { failure, restore_ms, serve_ms, revision, keys, hash_kv, .. } = match extracted {
             Ok(manifest) => {
                 let Contents { bytes, revision, compaction_pending, buckets, .. } = manifest.contents;
                 let (instance, version) = (instance.clone(), version.clone());

@@ -1,11 +1,13 @@
 //! Object storage, as little of it as backups need.
 
 mod classify;
+mod copy;
 mod grant;
 mod http;
 mod local;
 mod prefixed;
 mod probe;
+mod read_only;
 mod remote;
 mod uploads;
 
@@ -16,10 +18,12 @@ use bytes::Bytes;
 use futures::stream::BoxStream;
 use jiff::Timestamp;
 
+pub use copy::copy;
 pub use grant::{GrantedUploads, UploadGrant};
 pub use local::LocalStore;
 pub(crate) use prefixed::Prefixed;
 pub use probe::{ProbeFailure, probe};
+pub use read_only::ReadOnly;
 pub use remote::RemoteStore;
 pub use uploads::wait_for_aborts;
 use zeroize::Zeroizing;

@@ -7,12 +7,15 @@ use std::{
 
 use anyhow::{Context, Result, bail, ensure};
 use cetcd_backup::ObjectStore;
+use cetcd_cluster::ClusterClient;
+use cetcd_controller::backups::{RecoveredFrom, STILL_RUNNING};
 use cetcd_core::{Clock, clock::SystemClock};
 use cetcd_recovery::{StoreCopies, audit::AuditLogs, copies::StoredCopy};
 use cetcd_service::accounts::ROOT_ACCOUNT;
 use cetcd_store::{
-    migrate,
-    seal::MasterKey,
+    Store, migrate,
+    ownership::{self, Succession},
+    seal::{MasterKey, Sealer},
     state::recover::{self, Source},
 };
 
@@ -88,7 +91,7 @@ pub(super) async fn restore(global: &Global, Restore { file, key, config }: Rest
         // numbered by their start time, so this replaces all of them.
         replaced = replaced.max(SystemClock.now().as_second().try_into().unwrap_or_default());
     }
-    recovery.put_in_place(Some(source), None, replaced).await?;
+    recovery.put_in_place(Some((source, circumstances(source, &own, listed))), None, replaced).await?;
     report(&dir.path, stored.is_ok().then_some(recovery.storage.as_ref())).await
 }
 
@@ -128,7 +131,8 @@ async fn recover_once(global: &Global, options: Recover, request: Option<&str>) 
     if options.keep_current {
         return recovery.keep_current().await.map(|()| true);
     }
-    if options.files.is_empty() && recovery.is_intact().await? {
+    let is_outdated = recovery.is_outdated().await?;
+    if options.files.is_empty() && !is_outdated && recovery.is_intact().await? {
         inform!(
             "there is nothing to recover: the store in {} is intact and its master key is present",
             dir.path.display()
@@ -143,6 +147,10 @@ async fn recover_once(global: &Global, options: Recover, request: Option<&str>) 
     }
     // Beside a store in etcd, the database in the data directory is what a migration left.
     let mut files = if etcd.is_some() { vec![recover::kept_copy(&dir.path)] } else { recover::stores_in(&dir.path) };
+    if is_outdated {
+        files.clear();
+    }
+    let own = recover::search(&files, &recovery.keys).sources;
     for file in &options.files {
         files.push(fetch::decrypted(file, &recovery.keys, recovery.work.path())?);
     }
@@ -201,8 +209,24 @@ async fn recover_once(global: &Global, options: Recover, request: Option<&str>) 
         audit_logs = downloaded.context("cannot read the audit log in backup storage, and nothing was changed")?;
     }
     copies::put_audit_logs(&dir.path, &audit_logs)?;
-    recovery.put_in_place(Some(source), None, newest_incarnation(source, &sources, &fetched.listed)).await?;
+    let is_storage = fetched.files.iter().any(|(_, file)| *file == source.store);
+    let from = RecoveredFrom { is_storage, ..circumstances(source, &own, &fetched.listed) };
+    recovery.put_in_place(Some((source, from)), None, newest_incarnation(source, &sources, &fetched.listed)).await?;
     report(&dir.path, storage).await.map(|()| true)
+}
+
+/// `own` are the copies in the data directory. If one of them has run here, the earlier service is known to be stopped.
+fn circumstances(source: &Source, own: &[Source], stored: &[StoredCopy]) -> RecoveredFrom {
+    let has_run_here = |copy: &Source| {
+        let is_unsettled = copy.ownership().is_ok_and(|record| record.recovery.is_some_and(|earlier| earlier.must_ask));
+        copy.identity == source.identity && !is_unsettled
+    };
+    let newest = stored.iter().find(|copy| copy.identity == source.identity);
+    RecoveredFrom {
+        is_storage: false,
+        is_other_host: !own.iter().any(has_run_here),
+        newest_copy: newest.map(|copy| copy.generation.unwrap_or_default()),
+    }
 }
 
 /// The highest incarnation that the store of `source` is known to have had.
@@ -236,6 +260,24 @@ impl Recovery {
             inform!("warning: cannot use {}: {reason}", path.display());
         }
         found.sources
+    }
+
+    /// Whether the store was recovered, has not been served since, and backup storage has received a newer copy meanwhile.
+    async fn is_outdated(&self) -> Result<bool> {
+        let Ok(state) = state::open_present(&self.dir).await else { return Ok(false) };
+        let record = ownership::get(state.store.as_ref()).await?;
+        let stored = StoreCopies::new(Arc::clone(&state.store), Arc::clone(&self.storage));
+        let unserved = record.recovery.as_ref().filter(|recovery| recovery.must_ask && recovery.asked.is_none());
+        let is_outdated = match unserved {
+            Some(recovery) => stored.list().await?.first().and_then(|copy| copy.generation) > recovery.newest_copy,
+            None => false,
+        };
+        state.close().await?;
+        ensure!(
+            record.rights(&storage::identity(&self.settings, &self.dir)?).succession != Succession::Yielded,
+            "nothing was changed: {STILL_RUNNING}. To recover the newest state instead, use an empty data directory"
+        );
+        Ok(is_outdated)
     }
 
     /// Whether the store opens and backup storage has nothing better.
@@ -275,6 +317,7 @@ impl Recovery {
             SystemClock.now(),
         )
         .await?;
+        ownership::update(state.store.as_ref(), &ownership::Ownership::insist).await?;
         audit::record(&self.dir, self.command, ROOT_ACCOUNT, serde_json::json!({ "KeepCurrent": true }));
         state.close().await?;
         inform!(
@@ -322,12 +365,46 @@ impl Recovery {
         self.put_in_place(None, Some(key), 0).await
     }
 
-    async fn put_in_place(&self, source: Option<&Source>, key: Option<&Path>, replaced: u64) -> Result<()> {
+    async fn note_recovery(
+        &self,
+        store: Arc<dyn Store>,
+        sealer: &Sealer,
+        from: RecoveredFrom,
+    ) -> Result<Option<String>> {
+        let reader = Arc::new(ClusterClient::new(cetcd_cluster::client::Options::default()));
+        let backups = storage::backups(&self.settings, &self.dir, &store, sealer, reader).await?;
+        Ok(backups.note_recovery(from).await?)
+    }
+
+    async fn put_in_place(
+        &self,
+        source: Option<(&Source, RecoveredFrom)>,
+        key: Option<&Path>,
+        replaced: u64,
+    ) -> Result<()> {
+        let (source, from) = source.unzip();
         let now = SystemClock.now();
         let stamp = format!("{}-{:03}", now.strftime("%Y%m%dT%H%M%SZ"), now.subsec_millisecond());
         let quarantined = self.dir.join("lost-stores").join(stamp);
         let replaced = replaced.max(shared::last_incarnation(&self.dir)?);
-        let moved = recover::put_in_place(&self.dir, source, key, replaced, &quarantined).await?;
+        let mut original = None;
+        let prepare = async |store, sealer| {
+            let noted = self.note_recovery(Arc::new(store), &sealer, from.unwrap_or_default()).await;
+            let failed = |error: anyhow::Error| cetcd_store::Error::Backend {
+                doing: "record its recovery",
+                source: error.into(),
+            };
+            noted.map(|copied| original = copied).map_err(failed)
+        };
+        let moved = recover::put_in_place_with(&self.dir, source, key, replaced, &quarantined, prepare).await?;
+        if let Some(original) = original.filter(|original| !original.starts_with(cetcd_backup::DATA_DIR)) {
+            inform!(
+                "The store was written to {original}, so {} is treated as a copy of it. Stop any replication into the \
+                 copy. This service will change nothing in the original, and does not stop a service that still uses it. \
+                 If the storage was only renamed, run `cetcd store claim --all`.",
+                self.location()?
+            );
+        }
         let from = source.map(|source| source.store.to_string_lossy());
         audit::record(&self.dir, self.command, ROOT_ACCOUNT, serde_json::json!({ "From": from }));
         if shared::remembered(&self.dir)?.is_some() {

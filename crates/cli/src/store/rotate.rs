@@ -8,10 +8,11 @@ use std::{
 
 use anyhow::{Context, Result, ensure};
 use cetcd_cluster::ClusterClient;
+use cetcd_controller::backups::STILL_RUNNING;
 use cetcd_core::{Clock, clock::SystemClock};
-use cetcd_recovery::StoreCopies;
 use cetcd_service::accounts::ROOT_ACCOUNT;
 use cetcd_store::{
+    ownership::Succession,
     seal::{MasterKey, Sealer},
     state::{
         KEY_FILE, has_canary_of,
@@ -96,8 +97,15 @@ pub(super) async fn run(global: &Global, options: RotateKey) -> Result<()> {
 async fn prepare(dir: &Path, settings: &Settings, new: Option<&MasterKey>) -> Result<()> {
     let state = state::open_present(dir).await?;
     cetcd_store::migrate::require_settled(state.store.as_ref()).await?;
-    let copies = StoreCopies::new(Arc::clone(&state.store), storage::storage(settings, dir)?);
-    copies.check().await.context("backup storage must be usable for a rotation; nothing was changed")?;
+    let (copies, unusable) = (
+        Copies::new(&state, dir, settings).await?,
+        "backup storage must be usable for a rotation; nothing was changed",
+    );
+    copies.stored().check().await.context(unusable)?;
+    ensure!(
+        copies.settle_succession().await.context(unusable)? == Succession::Settled,
+        "nothing was changed: {STILL_RUNNING}"
+    );
     match new {
         Some(new) => {
             let is_current = has_canary_of(state.store.as_ref(), &Sealer::new(new)).await?;
@@ -113,11 +121,11 @@ async fn prepare(dir: &Path, settings: &Settings, new: Option<&MasterKey>) -> Re
 async fn reseal_storage(dir: &Path, settings: &Settings) -> Result<()> {
     let old = Sealer::new(&MasterKey::load_present(dir.join(PREVIOUS_KEY_FILE))?);
     let state = state::open_present(dir).await?;
-    let copies = Copies::new(&state, dir, storage::storage(settings, dir)?).await?;
+    let copies = Copies::new(&state, dir, settings).await?;
     copies.upload_all().await?;
     copies.audit().reseal(&old, &state.sealer).await?;
     let admin = Arc::new(ClusterClient::new(cetcd_cluster::client::Options::default()));
-    for failure in storage::backups(settings, dir, &state.store, &state.sealer, admin)?.reseal_keys(&old).await? {
+    for failure in storage::backups(settings, dir, &state.store, &state.sealer, admin).await?.reseal_keys(&old).await? {
         inform!(
             "warning: cannot re-encrypt the backup keys in {failure}. The service can still read those backups, but \
              the old master key also still decrypts them."

@@ -1,10 +1,13 @@
 //! Backups in object storage, as [`cetcd_backup`] keeps them, each instance's under a key of its own.
 
 mod archive;
+mod archive_move;
 mod import;
+mod inheritance;
 mod keys;
 mod moment;
 mod places;
+mod rehearsal;
 mod search;
 
 use std::{
@@ -25,10 +28,15 @@ use cetcd_core::{
     instance::Restore,
 };
 use cetcd_runtime::Software;
-use cetcd_store::{Store, seal::Sealer};
+use cetcd_store::{Store, ownership::Rights, seal::Sealer};
 use jiff::{SignedDuration, Timestamp};
 
-pub use self::{import::StoredUpload, search::Moved};
+pub use self::{
+    import::StoredUpload,
+    inheritance::{RecoveredFrom, STILL_RUNNING},
+    rehearsal::{Examined, Rehearsed},
+    search::Moved,
+};
 use self::{
     places::{Known, Place},
     search::{Search, limited},
@@ -83,6 +91,8 @@ pub struct StoredBackups {
     dependencies: StorageDependencies,
     /// The locations that were opened.
     opened: Mutex<Vec<(Known, Place)>>,
+    /// The locations that must not be changed.
+    rights: Mutex<Rights>,
     /// What moves now.
     moving: Moving,
     /// When each orphan was first seen, by location and instance.
@@ -115,16 +125,19 @@ impl From<cetcd_store::Error> for BackupError {
 }
 
 impl StoredBackups {
-    /// Backups at `parts.location`.
-    pub fn new(dependencies: StorageDependencies) -> Self {
-        Self {
+    /// Backups at `dependencies.location`. Reads from the store which locations they may change.
+    pub async fn load(dependencies: StorageDependencies) -> Result<Self, BackupError> {
+        let backups = Self {
             probe_token: dependencies.entropy.lowercase_alphanumeric(12),
             dependencies,
             opened: Mutex::default(),
             moving: Moving::default(),
             orphans: Mutex::default(),
+            rights: Mutex::default(),
             is_suspect: AtomicBool::default(),
-        }
+        };
+        backups.read_rights().await?;
+        Ok(backups)
     }
 
     /// How far the snapshot is that is being taken as this object, or brought for this restore.
@@ -177,6 +190,66 @@ impl StoredBackups {
     /// Where the plain snapshot of a restore is: only once all of it was opened.
     fn plain(&self, restore: &str) -> PathBuf {
         self.restores().join(format!("{restore}.db"))
+    }
+
+    /// The instance's snapshots that have a manifest in `place`, as records.
+    async fn stored_in(
+        &self,
+        place: &Place,
+        instance: &InstanceId,
+        bucket: Option<&str>,
+    ) -> Result<Vec<Snapshot>, BackupError> {
+        let Some(key) = limited(self.key(instance, place)).await? else { return Ok(Vec::new()) };
+        if !limited(place.repository.inventory(instance)).await?.has_snapshots() {
+            return Ok(Vec::new());
+        }
+        let listing = place.repository.list(&key, instance).await?;
+        // Listed after the manifests, so that it includes the data of a snapshot that was finished meanwhile.
+        let inventory = limited(place.repository.inventory(instance)).await?;
+        for (id, error) in &listing.unusable {
+            tracing::error!(%instance, snapshot = %id, %error, "a stored snapshot cannot be used");
+        }
+        let record = |stored: cetcd_backup::Stored| {
+            let about = &stored.manifest.about;
+            let origin = about.labels.get(ORIGIN).and_then(|text| serde_json::from_str(text).ok());
+            let mut snapshot = Snapshot {
+                name: about.name.clone(),
+                instance: about.instance.clone(),
+                account: about.account.clone(),
+                region: about.region.clone(),
+                outline: about.labels.get(OUTLINE).and_then(|text| serde_json::from_str(text).ok()),
+                origin: origin.unwrap_or(Origin::Manual),
+                state: SnapshotState::Done,
+                requested_at: stored.manifest.started_at,
+                started_at: Some(stored.manifest.started_at),
+                ended_at: Some(stored.manifest.finished_at),
+                attempts: 1,
+                message: String::new(),
+                task: None,
+                user: None,
+                bucket: bucket.map(str::to_owned),
+                object: about.id.to_string(),
+                contents: Some(contents(&stored.manifest)),
+                restore_test: stored.restore_test.as_ref().map(shown),
+                test_wanted: false,
+                refusal: None,
+                shared_with: BTreeSet::new(),
+                shared_by: BTreeMap::new(),
+                deleting: false,
+                held_for: BTreeMap::new(),
+                raised_to: 0,
+                final_for: None,
+                fingerprint: about.labels.get(FINGERPRINT).and_then(|text| serde_json::from_str(text).ok()),
+                location: None,
+                trouble: None,
+                test_error: String::new(),
+                record_only: false,
+            };
+            let sightings = [(place.name.clone(), inventory.sighting(&about.id, stored.manifest.stored_bytes))];
+            snapshot.note(location::find(&snapshot, &place.name, &sightings), self.dependencies.clock.now());
+            snapshot
+        };
+        Ok(listing.snapshots.into_iter().map(record).collect())
     }
 
     /// Stores a snapshot in `place`, unless an earlier attempt did.
@@ -262,58 +335,20 @@ impl Backups for StoredBackups {
         if bucket.is_some_and(|name| !is_bucket_name(name)) {
             return Ok(Vec::new());
         }
-        let place = self.place(bucket)?;
-        let Some(key) = limited(self.key(instance, &place)).await? else { return Ok(Vec::new()) };
-        if !limited(place.repository.inventory(instance)).await?.has_snapshots() {
-            return Ok(Vec::new());
+        let mut own = self.stored_in(&self.place(bucket)?, instance, bucket).await?;
+        if let Some(place) = self.inherited_place(bucket)? {
+            // The other service's snapshots count only until this one has some of a later branch.
+            let newest = own.iter().filter_map(Snapshot::branch).map(|branch| branch.number).max();
+            let counts = |other: &Snapshot| other.branch().map(|branch| branch.number) >= newest;
+            match self.stored_in(&place, instance, bucket).await {
+                Ok(others) => own.extend(others.into_iter().filter(counts)),
+                Err(error) if own.is_empty() => return Err(error),
+                Err(error) => {
+                    tracing::warn!(%instance, location = place.name, %error, "cannot list a read-only location");
+                }
+            }
         }
-        let listing = place.repository.list(&key, instance).await?;
-        // Listed after the manifests, so that it includes the data of a snapshot that was finished meanwhile.
-        let inventory = limited(place.repository.inventory(instance)).await?;
-        for (id, error) in &listing.unusable {
-            tracing::error!(%instance, snapshot = %id, %error, "a stored snapshot cannot be used");
-        }
-        let record = |stored: cetcd_backup::Stored| {
-            let about = &stored.manifest.about;
-            let origin = about.labels.get(ORIGIN).and_then(|text| serde_json::from_str(text).ok());
-            let mut snapshot = Snapshot {
-                name: about.name.clone(),
-                instance: about.instance.clone(),
-                account: about.account.clone(),
-                region: about.region.clone(),
-                outline: about.labels.get(OUTLINE).and_then(|text| serde_json::from_str(text).ok()),
-                origin: origin.unwrap_or(Origin::Manual),
-                state: SnapshotState::Done,
-                requested_at: stored.manifest.started_at,
-                started_at: Some(stored.manifest.started_at),
-                ended_at: Some(stored.manifest.finished_at),
-                attempts: 1,
-                message: String::new(),
-                task: None,
-                user: None,
-                bucket: bucket.map(str::to_owned),
-                object: about.id.to_string(),
-                contents: Some(contents(&stored.manifest)),
-                restore_test: stored.restore_test.as_ref().map(shown),
-                test_wanted: false,
-                refusal: None,
-                shared_with: BTreeSet::new(),
-                shared_by: BTreeMap::new(),
-                deleting: false,
-                held_for: BTreeMap::new(),
-                raised_to: 0,
-                final_for: None,
-                fingerprint: about.labels.get(FINGERPRINT).and_then(|text| serde_json::from_str(text).ok()),
-                location: None,
-                trouble: None,
-                test_error: String::new(),
-                record_only: false,
-            };
-            let sightings = [(place.name.clone(), inventory.sighting(&about.id, stored.manifest.stored_bytes))];
-            snapshot.note(location::find(&snapshot, &place.name, &sightings), self.dependencies.clock.now());
-            snapshot
-        };
-        Ok(listing.snapshots.into_iter().map(record).collect())
+        Ok(own)
     }
 
     async fn locate(&self, snapshots: &[Snapshot]) -> Result<Vec<Finding>, BackupError> {
@@ -372,7 +407,7 @@ impl Backups for StoredBackups {
     async fn forget(&self, instance: &InstanceId) -> Result<(), BackupError> {
         let opened: Vec<Place> = {
             let opened = self.opened.lock().unwrap_or_else(PoisonError::into_inner);
-            opened.iter().map(|(_, place)| place.clone()).collect()
+            opened.iter().map(|(_, place)| place.clone()).filter(|place| !place.is_foreign).collect()
         };
         // A leftover sealed key is harmless, and an unrelated bucket that is down must not block a deletion.
         let removals =

@@ -36,6 +36,9 @@ pub struct RestoreFindings {
     pub revision: i64,
     /// Revisions of keys that it had, deletions among them.
     pub keys: u64,
+    /// The number of keys that it served.
+    #[serde(default)]
+    pub live_keys: u64,
     /// What its `HashKV` answered.
     pub hash_kv: Option<u32>,
 }

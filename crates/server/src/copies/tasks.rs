@@ -8,7 +8,7 @@ use std::{
 
 use cetcd_core::Backoff;
 use cetcd_driver::{Driver, Next, Task};
-use cetcd_recovery::{Error, Result};
+use cetcd_recovery::{Error, Result, succession};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
@@ -24,9 +24,12 @@ impl Copies {
     /// Copies every change of the store until `stop`. The first upload tells earlier hosts that they are superseded.
     pub async fn follow_store(self: Arc<Self>, stop: CancellationToken) {
         *self.uploaded.lock().await = None;
-        // Two tasks, so that storage that hangs does not delay the local copy.
+        let copies = Arc::clone(&self);
+        let listening = move || Listening { copies: Arc::clone(&copies), answered: None };
+        // Separate tasks, so that storage that hangs does not delay the local copy, nor an upload an answer.
         tokio::join!(
             self.driver("local store copy", Target::Local).run(stop.clone()),
+            Driver::new("recovery questions", listening).run(stop.clone()),
             self.driver("store upload", Target::Store).run(stop),
         );
     }
@@ -61,7 +64,12 @@ impl Target {
                 copies.refresh_local(&mut *copies.local.lock().await).await?;
                 Ok(began.elapsed() * 50)
             }
-            Self::Store => Ok(copies.upload_store(MINOR_WITHIN).await? * 10),
+            Self::Store => {
+                if !copies.is_settled().await? {
+                    copies.settle_succession().await?;
+                }
+                Ok(copies.upload_store(MINOR_WITHIN).await? * 10)
+            }
             Self::AuditLog => copies.upload_audit_log().await.map(|()| TICK),
         }
     }
@@ -100,5 +108,24 @@ impl Task for Copying {
                 Next::Retry(BACKOFF)
             }
         }
+    }
+}
+
+/// Tells a service that was recovered from this one's backups that this one still runs.
+struct Listening {
+    copies: Arc<Copies>,
+    answered: Option<u64>,
+}
+
+impl Task for Listening {
+    async fn step(&mut self) -> Next {
+        let Copies { store, storage, stored, .. } = self.copies.as_ref();
+        // The storage probe and the uploads report these errors.
+        if matches!(self.copies.is_settled().await, Ok(true))
+            && let Err(error) = succession::listen(store.as_ref(), storage.as_ref(), stored, &mut self.answered).await
+        {
+            tracing::debug!(%error, "cannot look for a recovered service");
+        }
+        Next::After(succession::LISTEN_EVERY)
     }
 }

@@ -1,6 +1,9 @@
 //! The options of the service's parts, as they follow from the settings.
 
-use std::{path::Path, sync::Arc};
+use std::{
+    path::{Path, PathBuf},
+    sync::Arc,
+};
 
 use anyhow::{Context, Result, bail};
 use cetcd_core::instance::Resources;
@@ -14,7 +17,12 @@ use crate::settings::Settings;
 
 /// Etcd's binaries: in the folder of the settings, else in the user's cache folder, which `make versions` fills.
 pub fn versions(settings: &Settings) -> Result<Versions> {
-    let mut options = cetcd_etcd::versions::Options::new(settings.etcd.dir()?);
+    versions_in(settings, settings.etcd.dir()?)
+}
+
+/// The same in another folder.
+pub(crate) fn versions_in(settings: &Settings, dir: PathBuf) -> Result<Versions> {
+    let mut options = cetcd_etcd::versions::Options::new(dir);
     options.url_template = settings.etcd.download.then(|| settings.etcd.download_url.clone());
     options.search_path = settings.etcd.search_path;
     for (version, sum) in &settings.etcd.sums {

@@ -10,12 +10,13 @@ use std::time::SystemTime;
 use cetcd_core::{InstanceId, Status};
 
 use super::{KEY_FILE, STORE_FILE, rotate, seals};
+use crate::ownership::{self, Ownership};
 use crate::records::{self, INSTANCES, KEY_PAIRS, SNAPSHOTS};
 use crate::seal::{MasterKey, Sealer};
 use crate::sqlite::SqliteStore;
 use crate::sqlite::mark::{self, Reached};
 use crate::sqlite::peek::Peek;
-use crate::{Error, Result, Selection, Store, Txn, generation, migrate};
+use crate::{Entry, Error, Result, Selection, Store, Txn, generation, migrate};
 
 /// The newest copy of the store, within the data directory, with the key beside it. In `runtime`, since what the members
 /// have there is worth as much: that folder alone is all it takes.
@@ -44,7 +45,16 @@ pub struct Source {
 impl Source {
     /// Whether the copy has a record at `key`.
     pub fn contains(&self, key: &str) -> Result<bool> {
-        Peek::open(&self.store)?.map_or(Ok(false), |peek| Ok(peek.get(key)?.is_some()))
+        Ok(self.read(key)?.is_some())
+    }
+
+    /// The copy's record of the backup locations that it may change.
+    pub fn ownership(&self) -> Result<Ownership> {
+        self.read(ownership::KEY)?.map_or_else(|| Ok(Ownership::default()), |entry| Ok(records::decode(&entry)?.value))
+    }
+
+    fn read(&self, key: &str) -> Result<Option<Entry>> {
+        Peek::open(&self.store)?.map_or(Ok(None), |peek| peek.get(key))
     }
 }
 
@@ -173,6 +183,18 @@ pub async fn put_in_place(
     replaced: u64,
     quarantined: &Path,
 ) -> Result<Vec<PathBuf>> {
+    put_in_place_with(dir, source, key, replaced, quarantined, async |_, _| Ok(())).await
+}
+
+/// The same, and lets `prepare` change the recovered store before it is in place.
+pub async fn put_in_place_with(
+    dir: &Path,
+    source: Option<&Source>,
+    key: Option<&Path>,
+    replaced: u64,
+    quarantined: &Path,
+    prepare: impl AsyncFnOnce(SqliteStore, Sealer) -> Result<()>,
+) -> Result<Vec<PathBuf>> {
     let (store, key_file) = (dir.join(STORE_FILE), dir.join(KEY_FILE));
     let master = match source.map(|source| source.key.as_path()).or(key) {
         Some(path) => Some(MasterKey::load_given(path)?),
@@ -180,7 +202,7 @@ pub async fn put_in_place(
     };
     let is_same_key = source.map(|source| source.key.as_path()).or(key) == Some(key_file.as_path());
     let draft = dir.join("cetcd.db.recovered");
-    if let Some(source) = source {
+    if let Some((source, master)) = source.zip(master.as_ref()) {
         let Ok(peek) = Peek::open(&source.store)? else {
             return Err(Error::Damaged { path: source.store.clone(), reason: "it no longer exists".to_owned() });
         };
@@ -191,6 +213,7 @@ pub async fn put_in_place(
         fs::remove_file(mark::path_of(&draft)).ok();
         let store = SqliteStore::open(&draft)?;
         keep_current(&store, replaced, jiff::Timestamp::now()).await?;
+        prepare(store.clone(), Sealer::new(master)).await?;
         // With the last connection the log ends too: all is in the one file that is renamed.
         store.close().await?;
         fs::remove_file(mark::path_of(&draft)).ok();

@@ -7,13 +7,13 @@ use cetcd_archive::{
     archiver::{Destination, head},
     record,
 };
-use cetcd_backup::{About, BackupKey, Location, SnapshotId, store::UploadGrant};
+use cetcd_backup::{
+    About, BackupKey, Location, SnapshotId,
+    store::{ReadOnly, UploadGrant},
+};
 use cetcd_core::{Instance, InstanceId, backup::Origin};
 
-use super::{
-    OUTLINE, StoredBackups, of_etcd,
-    places::{Place, in_bucket},
-};
+use super::{OUTLINE, StoredBackups, of_etcd, places::Place};
 use crate::backups::{BackupError, Cause, Source, pace};
 
 impl From<cetcd_archive::Error> for BackupError {
@@ -31,7 +31,11 @@ impl From<cetcd_archive::Error> for BackupError {
     }
 }
 
-fn storage(Place { name, objects, unfenced, repository }: Place) -> Storage {
+fn storage(Place { name, mut objects, mut unfenced, repository, is_foreign }: Place) -> Storage {
+    if is_foreign {
+        objects = ReadOnly::skipping_deletions(objects, format!("{name} belongs to another service"));
+        unfenced = objects.clone();
+    }
     Storage { name, objects, unfenced, repository }
 }
 
@@ -50,7 +54,8 @@ impl StoredBackups {
 
     /// Opens an archive without its key, which may be gone. Its objects can only be listed and deleted.
     pub async fn keyless_archive(&self, id: &InstanceId) -> Result<Archive, BackupError> {
-        let record = self.archive_record(id).await?;
+        let mut record = self.archive_record(id).await?;
+        record.locations.retain(|place| !self.location_of(&place.name).is_ok_and(|at| self.is_foreign(&at)));
         self.open_archive(id, BackupKey::draw(self.dependencies.entropy.as_ref()), record).await
     }
 
@@ -92,8 +97,7 @@ impl StoredBackups {
         bucket: Option<&str>,
         timeline: &str,
     ) -> Result<Destination, BackupError> {
-        let (location, credentials) =
-            (in_bucket(&self.dependencies.location, bucket)?, self.dependencies.credentials.as_ref());
+        let (location, credentials) = (self.location_for(bucket)?, self.dependencies.credentials.as_ref());
         if in_pods {
             let (prefix, head) = (cetcd_archive::prefix(id), head(id, timeline));
             let now = self.dependencies.clock.now();

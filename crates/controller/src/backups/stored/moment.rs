@@ -139,7 +139,7 @@ impl StoredBackups {
         Ok(true)
     }
 
-    async fn log_of(&self, source: &InstanceId, timeline: &str) -> Result<Log, BackupError> {
+    pub(super) async fn log_of(&self, source: &InstanceId, timeline: &str) -> Result<Log, BackupError> {
         let gone = || refused(format!("the archive of {source} no longer has the timeline {timeline}"));
         let archive = self.archive(source).await?.ok_or_else(gone)?;
         let timeline =
@@ -148,7 +148,7 @@ impl StoredBackups {
     }
 
     /// Rebuilds a moment for `instance`. Also returns the base's description, with the moment's version.
-    async fn database_of<'a>(
+    pub(super) async fn database_of<'a>(
         &self,
         log: &'a Log,
         instance: &'a Instance,
@@ -180,7 +180,7 @@ impl StoredBackups {
 }
 
 /// A timeline of an instance's archive.
-struct Log {
+pub(super) struct Log {
     source: InstanceId,
     archive: Archive,
     timeline: Timeline,

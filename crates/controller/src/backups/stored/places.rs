@@ -6,22 +6,21 @@ use std::{
 };
 
 use cetcd_backup::{
-    Location, ObjectStore, Repository,
-    store::{self, Credentials},
+    DATA_DIR, Location, ObjectStore, Repository,
+    store::{self, Credentials, ReadOnly},
 };
 use cetcd_core::backup::{Snapshot, StorageFailure};
 use cetcd_store::{
     Compare, Txn,
+    ownership::Succession,
     records::{self, BACKUP_LOCATIONS, SNAPSHOTS},
 };
 use serde::{Deserialize, Serialize};
 use zeroize::Zeroizing;
 
-use super::StoredBackups;
+use super::{STILL_RUNNING, StoredBackups};
 use crate::backups::{BackupError, Cause};
 
-/// Stands for the data directory in a recorded location. A moved or copied data directory then uses its own backups.
-const DATA_DIR: &str = "$DATA_DIR/";
 /// How often a write of the known locations is retried after a conflict.
 const ATTEMPTS: usize = 8;
 
@@ -34,6 +33,8 @@ pub(super) struct Place {
     /// The same objects without the fence, for deleting many after one check.
     pub unfenced: Arc<dyn ObjectStore>,
     pub repository: Repository,
+    /// Whether it belongs to another service. Its objects can then only be read.
+    pub is_foreign: bool,
 }
 
 /// A value of `backup.url` that worked, with the credentials that it worked with.
@@ -59,36 +60,38 @@ impl StoredBackups {
         if let Some((_, place)) = opened.iter().find(|(known, _)| *known == wanted) {
             return Ok(place.clone());
         }
-        let unfenced = store::open_with(location, credentials)?;
-        let objects = (self.dependencies.fence)(Arc::clone(&unfenced));
+        let mut unfenced = store::open_with(location, credentials)?;
+        let objects = if let Some(reason) = self.why_read_only(location) {
+            unfenced = ReadOnly::around(unfenced, reason);
+            Arc::clone(&unfenced)
+        } else {
+            (self.dependencies.fence)(Arc::clone(&unfenced))
+        };
         let (clock, entropy) = (Arc::clone(&self.dependencies.clock), Arc::clone(&self.dependencies.entropy));
         let repository = Repository::new(Arc::clone(&objects), clock, entropy);
-        let place = Place { name: self.name_of(location), repository, objects, unfenced };
+        let (name, is_foreign) = (self.name_of(location), self.is_foreign(location));
+        let place = Place { name, objects, unfenced, repository, is_foreign };
         opened.push((wanted, place.clone()));
         Ok(place)
     }
 
     /// Where new backups for `bucket` go.
     pub(super) fn place(&self, bucket: Option<&str>) -> Result<Place, BackupError> {
-        self.open(&in_bucket(&self.dependencies.location, bucket)?, self.dependencies.credentials.as_ref())
+        self.open(&self.location_for(bucket)?, self.dependencies.credentials.as_ref())
     }
 
     /// The name of the location that new backups for `bucket` go to.
     pub fn configured(&self, bucket: Option<&str>) -> Result<String, BackupError> {
-        Ok(self.name_of(&in_bucket(&self.dependencies.location, bucket)?))
+        Ok(self.name_of(&self.location_for(bucket)?))
     }
 
-    fn name_of(&self, location: &Location) -> String {
-        let data_dir = &self.dependencies.data_dir;
-        match (location, Location::in_data_dir(data_dir)) {
-            (Location::Folder(folder), Location::Folder(default)) if folder.starts_with(&default) => {
-                format!("{DATA_DIR}{}", folder.strip_prefix(data_dir).unwrap_or(folder).display())
-            }
-            _ => location.to_string(),
-        }
+    pub(super) fn name_of(&self, location: &Location) -> String {
+        Some(self.identity_of(location))
+            .filter(|name| name.starts_with(DATA_DIR))
+            .unwrap_or_else(|| location.to_string())
     }
 
-    fn location_of(&self, name: &str) -> Result<Location, BackupError> {
+    pub(super) fn location_of(&self, name: &str) -> Result<Location, BackupError> {
         match name.strip_prefix(DATA_DIR) {
             Some(folder) => Ok(Location::Folder(self.dependencies.data_dir.join(PathBuf::from(folder)))),
             None => Ok(Location::parse(name)?),
@@ -100,6 +103,7 @@ impl StoredBackups {
         let default = Location::in_data_dir(&self.dependencies.data_dir);
         let earlier = known.iter().map(|known| &known.location);
         let mut names: Vec<String> = snapshot.location.iter().cloned().collect();
+        names.extend(self.configured(snapshot.bucket.as_deref()).ok().filter(|name| !names.contains(name)));
         for base in [&self.dependencies.location].into_iter().chain(earlier).chain([&default]) {
             let name = in_bucket(base, snapshot.bucket.as_deref()).map(|location| self.name_of(&location));
             names.extend(name.ok().filter(|name| !names.contains(name)));
@@ -141,6 +145,7 @@ impl StoredBackups {
 
     /// The locations that were used, the latest first, and the revision of that list.
     pub(super) async fn known(&self) -> Result<(Vec<Known>, u64), BackupError> {
+        self.refresh_rights().await?;
         let Some(stored) = self.dependencies.store.get(BACKUP_LOCATIONS).await? else { return Ok((Vec::new(), 0)) };
         let plain = self.dependencies.sealer.open(BACKUP_LOCATIONS, &stored.value)?;
         // The parser's message may quote a secret.
@@ -260,7 +265,19 @@ impl StoredBackups {
         let now = self.dependencies.clock.now();
         let failure =
             |reason, writable| StorageFailure { bucket: bucket.map(str::to_owned), since: now, reason, writable };
-        let place = self.place(bucket).map_err(|error| failure(error.reason, false))?;
+        self.refresh_rights().await.map_err(|error| failure(error.reason, false))?;
+        let mut place = self.place(bucket).map_err(|error| failure(error.reason, false))?;
+        match self.rights().succession {
+            Succession::Settled => {}
+            Succession::Yielded => return Err(failure(STILL_RUNNING.to_owned(), false)),
+            // The question to the earlier service fails for the same causes as a probe.
+            Succession::Unasked => {
+                let opened = self
+                    .location_for(bucket)
+                    .and_then(|location| Ok(store::open_with(&location, self.dependencies.credentials.as_ref())?));
+                place.objects = opened.map_err(|error| failure(error.reason, false))?;
+            }
+        }
         let probed = store::probe(place.objects.as_ref(), &self.probe_token, now).await;
         probed.map_err(|failed| failure(format!("{}: {}", place.name, failed.error), failed.writable))
     }

@@ -227,6 +227,7 @@ impl StoredBackups {
 
     /// Removes a snapshot from its recorded location, which must succeed. A copy in the configured location would be
     /// recorded again, so it is removed too if possible. So are the parts of a snapshot whose location is uncertain.
+    /// A location that belongs to another service keeps its objects.
     pub(super) async fn remove_everywhere(&self, snapshot: &Snapshot) -> Result<(), BackupError> {
         let (known, _) = self.known().await?;
         let (bucket, id) = (snapshot.bucket.as_deref(), object_id(snapshot)?);
@@ -234,7 +235,8 @@ impl StoredBackups {
         let is_lost = snapshot.contents.is_some() && (snapshot.location.is_none() || snapshot.is_missing());
         // There is no candidate if the bucket's name is invalid. Nothing can have been written there.
         for (index, name) in self.candidates(snapshot, &known).into_iter().enumerate() {
-            if index > 0 && !is_lost && Some(&name) != configured.as_ref() {
+            let is_foreign = self.location_of(&name).is_ok_and(|location| self.is_foreign(&location));
+            if is_foreign || (index > 0 && !is_lost && Some(&name) != configured.as_ref()) {
                 continue;
             }
             match self.remove_from(&name, snapshot, &id, &known).await {

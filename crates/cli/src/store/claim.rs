@@ -1,0 +1,72 @@
+//! `cetcd store claim`: lets a recovered service change the backup locations that it inherited.
+
+use std::path::PathBuf;
+
+use anyhow::{Context, Result, bail, ensure};
+use cetcd_backup::Location;
+use cetcd_server::{state, storage};
+use cetcd_service::accounts::ROOT_ACCOUNT;
+use cetcd_store::ownership;
+use serde_json::json;
+
+use crate::{
+    Global, audit, confirm,
+    output::{inform, print},
+};
+
+/// Lists or claims the read-only locations.
+#[derive(Debug, clap::Args)]
+pub struct Claim {
+    /// Locations to claim, as this command lists them without arguments
+    #[arg(value_name = "URL")]
+    locations: Vec<String>,
+    /// Claim all read-only locations
+    #[arg(long, conflicts_with = "locations")]
+    all: bool,
+    /// Settings file of the service, which names its backup storage
+    #[arg(long, value_name = "FILE")]
+    config: Option<PathBuf>,
+}
+
+pub(super) async fn run(global: &Global, options: Claim) -> Result<()> {
+    let (dir, settings) = (global.data_dir(), global.settings(options.config.as_deref())?);
+    let state = state::open_present(&dir).await?;
+    let read_only = ownership::get(state.store.as_ref()).await?.rights(&storage::identity(&settings, &dir)?).read_only;
+    let mut chosen = Vec::new();
+    for text in &options.locations {
+        let identity =
+            if read_only.contains(text) { text.clone() } else { Location::parse(text).context("URL")?.identity(&dir) };
+        if !read_only.contains(&identity) {
+            bail!(
+                "{identity} is not read-only for this service, so nothing was changed. `cetcd store claim` lists those that are"
+            );
+        }
+        chosen.push(identity);
+    }
+    chosen.extend(read_only.iter().filter(|_| options.all).cloned());
+    if !chosen.is_empty() {
+        let warning = format!(
+            "Retention and deletions will remove backups in {}. No other service may still need them.",
+            chosen.join(", ")
+        );
+        confirm::tell(&warning);
+        ensure!(
+            global.yes || !confirm::is_run_by_a_person() || confirm::agrees("Claim them? [y/N]"),
+            "nothing was changed. Use --yes to skip this prompt"
+        );
+        ownership::update(state.store.as_ref(), &|record| chosen.iter().for_each(|one| record.claim(one))).await?;
+        audit::record(&dir, "store claim", ROOT_ACCOUNT, json!({ "Locations": chosen }));
+    }
+    let access = |location: &String| if chosen.contains(location) { "claimed" } else { "read-only" };
+    let data = read_only.iter().map(|location| json!({ "Location": location, "Access": access(location) })).collect();
+    let rows = read_only.iter().map(|location| vec![location.clone(), access(location).to_owned()]).collect();
+    print(global.output, &data, &["location", "access"], rows)?;
+    if read_only.is_empty() {
+        inform!("No backup location is read-only for this service.");
+    } else if chosen.is_empty() {
+        inform!(
+            "They belong to the service that this one was recovered from. If it is gone for good: cetcd store claim --all"
+        );
+    }
+    state.close().await
+}

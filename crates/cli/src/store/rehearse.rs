@@ -1,0 +1,223 @@
+//! `cetcd store rehearse`: proves that the backup storage and the master key are enough to bring every instance back.
+
+use std::{
+    path::{Path, PathBuf},
+    time::Instant,
+};
+
+use anyhow::{Context, Result, bail, ensure};
+use cetcd_backup::jobs::{self, Place};
+use cetcd_controller::backups::Examined;
+use cetcd_core::{Instance, Status, restorable::Choice};
+use cetcd_server::{copies::fetch, rehearsal::Rehearsal, settings::Settings, storage};
+use cetcd_store::{seal::MasterKey, state::recover};
+use jiff::Timestamp;
+use serde::Serialize;
+
+use crate::{
+    Global,
+    background::stop_signal,
+    duration, names,
+    output::{inform, one_line, print},
+};
+
+const FOLDER_PREFIX: &str = "cetcd-rehearsal-";
+
+/// Rehearses a recovery.
+#[derive(Debug, clap::Args)]
+pub struct Rehearse {
+    /// Names or IDs of instances [default: all]
+    #[arg(value_name = "ID")]
+    ids: Vec<String>,
+    /// Settings file that names the backup storage. Read-only credentials are enough
+    #[arg(long, value_name = "FILE")]
+    config: Option<PathBuf>,
+    /// File with the master key [default: the one in the data directory]
+    #[arg(long, value_name = "KEYFILE")]
+    key: Option<PathBuf>,
+    /// Fail if an instance's newest data is older than this, such as 2h. Hibernated instances are exempt
+    #[arg(long, value_name = "DURATION", value_parser = duration::seconds)]
+    max_age: Option<u64>,
+    /// Directory for temporary files, which are decrypted [default: the system's]
+    #[arg(long, value_name = "DIR")]
+    work_dir: Option<PathBuf>,
+}
+
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "kebab-case")]
+enum Outcome {
+    /// The newest data was restored, and nothing is missing.
+    Passed,
+    /// Data was restored, but it is too old or the backups are not complete.
+    Incomplete,
+    #[default]
+    Failed,
+}
+
+/// One line of the report.
+#[derive(Default, Serialize)]
+#[serde(rename_all = "PascalCase")]
+struct Line {
+    instance_id: String,
+    name: String,
+    result: Outcome,
+    /// `archive`, or `snapshot` with its name.
+    source: Option<String>,
+    keys: Option<u64>,
+    revision: Option<i64>,
+    time: Option<String>,
+    age_seconds: Option<u64>,
+    duration_seconds: f64,
+    problems: Vec<String>,
+    notes: Vec<String>,
+}
+
+pub(super) async fn run(global: &Global, options: Rehearse) -> Result<()> {
+    let settings = global.settings(options.config.as_deref())?;
+    let dir = global.data_dir();
+    // A rehearsal with --key must test that file, and no other key that the host happens to have.
+    let keys = match &options.key {
+        Some(key) => MasterKey::load_given(key).map(|_| vec![key.clone()])?,
+        None => recover::keys_in(&dir).into_iter().chain(settings.store.master_key.clone()).collect(),
+    };
+    ensure!(
+        !fetch::sealers(&keys).is_empty(),
+        "cannot read a master key in {}. Name it with --key KEYFILE",
+        dir.display()
+    );
+    let parent = options.work_dir.clone().unwrap_or_else(std::env::temp_dir);
+    if let Err(error) = jobs::remove_abandoned(&parent, FOLDER_PREFIX) {
+        inform!("warning: cannot remove the files of an earlier rehearsal that was killed: {error}");
+    }
+    let stop = stop_signal()?;
+    let folder = Place::named(&parent, FOLDER_PREFIX).context("choose another directory with --work-dir")?;
+    let path = folder.path().to_owned();
+    let result = tokio::select! {
+        result = Box::pin(rehearse(global, &options, &settings, &keys, &path)) => result,
+        () = stop => Err(anyhow::anyhow!("interrupted")),
+    };
+    folder.remove().await;
+    ensure!(!path.exists(), "cannot remove {}, which has decrypted data. Delete it", path.display());
+    result
+}
+
+async fn rehearse(
+    global: &Global,
+    options: &Rehearse,
+    settings: &Settings,
+    keys: &[PathBuf],
+    folder: &Path,
+) -> Result<()> {
+    let (began, dir) = (Instant::now(), global.data_dir());
+    let rehearsal = Rehearsal::begin(settings, &dir, keys, folder).await?;
+    let stored_at = rehearsal.copy.modified_at.strftime("%Y-%m-%d %H:%M:%S UTC");
+    inform!("Recovered the store from {}, as stored at {stored_at}.", storage::location(settings, &dir)?);
+    let mut instances = rehearsal.instances().await?;
+    let mut problems: Vec<String> = Vec::new();
+    problems.extend(
+        rehearsal
+            .skipped
+            .first()
+            .map(|copy| format!("the newer copy {} of the store is damaged or needs another master key", copy.name)),
+    );
+    if options.ids.is_empty() {
+        problems.extend(rehearsal.unrecorded().await?.iter().map(|id| {
+            format!(
+                "{id} has recent backups, but the newest copy of the store does not know it. Finish copying the storage"
+            )
+        }));
+    } else {
+        let mut wanted = Vec::new();
+        for name in &options.ids {
+            let id = names::in_store(rehearsal.store.as_ref(), name).await?;
+            ensure!(instances.iter().any(|(one, _)| one.id == id), "the recovered store has no instance {name}");
+            wanted.push(id);
+        }
+        instances.retain(|(instance, _)| wanted.contains(&instance.id));
+    }
+    let mut examined = Vec::new();
+    for (instance, status) in &instances {
+        let began = Instant::now();
+        examined.push((rehearsal.examine(instance, status).await, began.elapsed()));
+    }
+    let needed = examined.iter().filter_map(|(found, _)| Some(found.as_ref().ok()?.needed_bytes)).max();
+    if let Err(error) = rehearsal.require_room(needed.unwrap_or(0)) {
+        bail!("{error}. Nothing was tested. Free some space, or choose another directory with --work-dir");
+    }
+    let mut lines = Vec::new();
+    for ((instance, status), (found, listing)) in instances.iter().zip(examined) {
+        inform!("Testing {}", one_line(&instance.spec.meta.name));
+        let began = Instant::now();
+        let line = test(&rehearsal, instance, status, found, options.max_age).await;
+        let duration_seconds = ((began.elapsed() + listing).as_secs_f64() * 10.0).round() / 10.0;
+        lines.push(Line { duration_seconds, ..line });
+    }
+    report(global, &lines)?;
+    let short = lines.iter().filter(|line| line.result != Outcome::Passed).count();
+    problems.extend((short > 0).then(|| format!("{short} of {} instances did not pass", lines.len())));
+    ensure!(problems.is_empty(), problems.join("\n"));
+    if lines.is_empty() {
+        inform!("The store was recovered. It has no instances.");
+    } else {
+        inform!("All instances passed, in {:.1} s. The storage was not changed.", began.elapsed().as_secs_f64());
+    }
+    Ok(())
+}
+
+async fn test(
+    rehearsal: &Rehearsal,
+    instance: &Instance,
+    status: &Status,
+    examined: Result<Examined>,
+    max_age: Option<u64>,
+) -> Line {
+    let mut line =
+        Line { instance_id: instance.id.to_string(), name: instance.spec.meta.name.clone(), ..Line::default() };
+    let cannot_restore = |error: anyhow::Error| {
+        format!("Cannot restore it: {}.", format!("{error:#}").replace("; the operation will be retried", ""))
+    };
+    let examined = match examined {
+        Ok(examined) => examined,
+        Err(error) => return Line { problems: vec![cannot_restore(error)], ..line },
+    };
+    (line.problems, line.notes) = (examined.shortfalls.clone(), examined.notes.clone());
+    if let Some(choice) = &examined.newest {
+        let age = u64::try_from(Timestamp::now().duration_since(choice.time()).as_secs()).unwrap_or(0);
+        (line.time, line.age_seconds) = (Some(format!("{:.0}", choice.time())), Some(age));
+        line.source = Some(match choice {
+            Choice::Snapshot { name, .. } => format!("snapshot {name}"),
+            Choice::Archive { .. } => "archive".to_owned(),
+        });
+        if max_age.is_some_and(|most| age > most) && !status.is_asleep() {
+            line.problems.push(format!("The newest data is {} old, which exceeds --max-age.", duration::rounded(age)));
+        }
+    }
+    match rehearsal.test(instance, &examined).await {
+        Ok(served) => {
+            (line.keys, line.revision) = (Some(served.keys), Some(served.revision));
+            line.result = if line.problems.is_empty() { Outcome::Passed } else { Outcome::Incomplete };
+        }
+        Err(error) => line.problems.insert(0, cannot_restore(error)),
+    }
+    line
+}
+
+fn report(global: &Global, lines: &[Line]) -> Result<()> {
+    let data = serde_json::to_value(lines)?;
+    let row = |(line, value): (&Line, &serde_json::Value)| {
+        let mut cells = ["Name", "InstanceId", "Result", "Keys", "Revision"]
+            .map(|field| crate::output::text(&value[field]))
+            .to_vec();
+        let age = line.age_seconds.map(duration::rounded).unwrap_or_default();
+        cells.extend([age, format!("{:.1} s", line.duration_seconds), line.source.clone().unwrap_or_default()]);
+        cells
+    };
+    let rows = lines.iter().zip(crate::output::items(&data)).map(row).collect();
+    print(global.output, &data, &["name", "id", "result", "keys", "revision", "age", "took", "source"], rows)?;
+    for line in lines {
+        for text in line.problems.iter().chain(&line.notes) {
+            inform!("{}: {}", one_line(&line.name), one_line(text));
+        }
+    }
+    Ok(())
+}

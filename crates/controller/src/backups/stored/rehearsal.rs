@@ -1,0 +1,237 @@
+//! Finds and tests an instance's newest data as if its host were lost. The store must be a scratch copy, because its records
+//! are changed.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use cetcd_archive::{Catalog, record};
+use cetcd_backup::{Progress, jobs::Place};
+use cetcd_core::{
+    EtcdVersion, Instance, InstanceId, Status,
+    backup::{Moment, Origin, RestoreFindings, RestoreTest, Snapshot, buckets_in_use, timeline::ArchiveSummary},
+    external::reader_of,
+    restorable::{self, Choice, Cluster, Restorable, Sources, State},
+};
+use cetcd_runtime::Software;
+use cetcd_store::{Txn, ownership, records};
+
+use super::{RecoveredFrom, StoredBackups, object_id};
+use crate::backups::{
+    BackupError, Backups,
+    rebuild::{read, refused},
+};
+
+/// etcd preallocates two WAL files.
+const WAL_BYTES: u64 = 128_000_000;
+/// Entries are downloaded, written to a WAL and applied, and their stored form is compressed.
+const BYTES_FOR_A_STORED_BYTE: u64 = 8;
+
+/// An instance's backups in one location.
+#[derive(Debug, Default)]
+pub struct Examined {
+    /// The data that a recovery would choose.
+    pub newest: Option<Choice>,
+    /// The reasons why the backups are not complete.
+    pub shortfalls: Vec<String>,
+    /// Other findings.
+    pub notes: Vec<String>,
+    /// An estimate of the disk space that the test needs.
+    pub needed_bytes: u64,
+    snapshots: Vec<Snapshot>,
+}
+
+/// The data that a temporary member served.
+#[derive(Debug, Clone, Copy)]
+pub struct Rehearsed {
+    /// Its revision.
+    pub revision: i64,
+    /// The number of its keys.
+    pub keys: u64,
+}
+
+impl StoredBackups {
+    /// Makes the store forget the credentials of all other locations, so that only `backup.url` is read.
+    pub async fn confine(&self) -> Result<(), BackupError> {
+        self.note_recovery(RecoveredFrom { is_storage: true, ..RecoveredFrom::default() }).await?;
+        self.dependencies.store.txn(Txn::new().delete(records::BACKUP_LOCATIONS).delete(ownership::KEY)).await?;
+        self.read_rights().await
+    }
+
+    /// Compares the storage with the records, and chooses the newest data. Call [`confine`](Self::confine) first.
+    pub async fn examine(&self, instance: &Instance, status: &Status) -> Result<Examined, BackupError> {
+        let mut found = Examined::default();
+        self.examine_snapshots(instance, &mut found).await?;
+        let (archive, catalog) = self.examine_archive(&instance.id, &mut found).await?;
+        let mut cluster = Cluster::of(Some(instance), status);
+        cluster.state = State::Lost;
+        let snapshots: Vec<&Snapshot> = found.snapshots.iter().collect();
+        let restorable =
+            Restorable::of(&Sources { snapshots: &snapshots, unlisted: &[], archive: &archive, cluster: &cluster });
+        for omission in &restorable.omissions {
+            let [text, _] = omission.text();
+            // Writes after the last backup are expected while a cluster serves.
+            let is_expected = matches!(omission.cause, restorable::Cause::LaterWrites(_));
+            if is_expected { found.notes.push(text) } else { found.shortfalls.insert(0, text) }
+        }
+        found.needed_bytes = restorable.newest.as_ref().map_or(0, |choice| found.space_for(choice, &catalog));
+        Ok(Examined { newest: restorable.newest, ..found })
+    }
+
+    async fn examine_snapshots(&self, instance: &Instance, found: &mut Examined) -> Result<(), BackupError> {
+        let (store, id) = (self.dependencies.store.as_ref(), &instance.id);
+        let recorded: Vec<Snapshot> = records::snapshots(store, id).await?.into_iter().map(|one| one.value).collect();
+        let policies: Vec<_> = records::policies(store, id).await?.into_iter().map(|one| one.value).collect();
+        let mut buckets = buckets_in_use(instance, &policies);
+        buckets.extend(recorded.iter().map(|snapshot| snapshot.bucket.clone()));
+        let mut listed = BTreeMap::new();
+        for bucket in &buckets {
+            match self.stored(id, bucket.as_deref()).await {
+                Ok(stored) => listed.extend(stored.into_iter().map(|snapshot| (snapshot.object.clone(), snapshot))),
+                Err(error) => {
+                    found.shortfalls.push(format!("Cannot list {}: {error}.", self.configured(bucket.as_deref())?));
+                }
+            }
+        }
+        let (mut absent, mut elsewhere, mut expiring) = (Vec::new(), 0, BTreeSet::new());
+        for mut snapshot in recorded.into_iter().filter(|one| one.is_stored() || one.deleting) {
+            let stored = listed.remove(&snapshot.object);
+            if snapshot.deleting {
+                continue;
+            }
+            let (here, was_missing) = (self.configured(snapshot.bucket.as_deref())?, snapshot.is_missing());
+            let is_elsewhere = snapshot.location.take().is_some_and(|location| location != here);
+            if let Some(stored) = stored {
+                (snapshot.location, snapshot.trouble) = (stored.location, stored.trouble);
+            } else {
+                let missing = cetcd_core::backup::Finding::Unusable(cetcd_core::backup::TroubleKind::Missing, here);
+                snapshot.note(missing, self.dependencies.clock.now());
+            }
+            // Retention may have removed one snapshot of each policy since the store was copied.
+            let is_expiring = matches!(snapshot.origin, Origin::Policy { .. });
+            match () {
+                () if !snapshot.is_missing() || was_missing => {}
+                () if is_elsewhere => elsewhere += 1,
+                () if is_expiring && expiring.insert(snapshot.policy().map(str::to_owned)) => {}
+                () => absent.push(snapshot.name.clone()),
+            }
+            found.snapshots.push(snapshot);
+        }
+        found.snapshots.extend(listed.into_values());
+        found.shortfalls.extend(absent.first().map(|name| {
+            format!(
+                "Recorded snapshots are missing or incomplete: {}, such as {name}. Finish copying the storage.",
+                absent.len()
+            )
+        }));
+        found.notes.extend((elsewhere > 0).then(|| {
+            format!(
+                "Snapshots in earlier locations: {elsewhere}. To include them, run `cetcd snapshot move` on the server."
+            )
+        }));
+        Ok(())
+    }
+
+    async fn examine_archive(
+        &self,
+        id: &InstanceId,
+        found: &mut Examined,
+    ) -> Result<(ArchiveSummary, Catalog), BackupError> {
+        let mut archive = self.archive_record(id).await?;
+        let here = self.configured(archive.locations.first().and_then(|place| place.bucket.as_deref()))?;
+        let is_split = archive.locations.iter().any(|place| place.name != here);
+        let confine = |archive: &mut record::ArchiveRecord| {
+            archive.locations.truncate(1);
+            archive.locations.iter_mut().for_each(|place| place.name.clone_from(&here));
+        };
+        record::update(self.dependencies.store.as_ref(), id, confine).await?;
+        let Some(opened) = self.archive(id).await? else { return Ok(Default::default()) };
+        let (catalog, known_gaps) = (opened.catalog().await?, archive.gaps());
+        archive.note_listing(&catalog, archive.shipped.stored, self.dependencies.clock.now());
+        let summary = ArchiveSummary { is_uploading: false, ..archive.summary() };
+        let mut new_gaps = summary.gaps.iter().filter(|gap| {
+            let is_known =
+                known_gaps.iter().any(|known| known.timeline == gap.timeline && known.contains(gap.from.index));
+            !is_known && (!is_split || catalog.timeline(&gap.timeline).is_some())
+        });
+        found.shortfalls.extend(new_gaps.next().map(|gap| {
+            let (timeline, revision) = (&gap.timeline, gap.from.revision);
+            format!("Timeline {timeline} of the archive lacks objects after revision {revision}. Finish copying the storage.")
+        }));
+        found.notes.extend(is_split.then(|| {
+            "Part of the archive is in an earlier location. To include it, run `cetcd snapshot move` on the server."
+                .to_owned()
+        }));
+        Ok((summary, catalog))
+    }
+
+    /// Restores the newest data into a temporary member, and compares what that member serves.
+    pub async fn rehearse(
+        &self,
+        instance: &Instance,
+        examined: &Examined,
+        software: &dyn Software,
+        installed: &[EtcdVersion],
+    ) -> Result<Rehearsed, BackupError> {
+        let choice = examined.newest.as_ref().ok_or_else(|| refused("it has no usable backup".to_owned()))?;
+        let folder = Place::make(&self.restores(), &instance.id)?;
+        let file = folder.path().join("db");
+        let test = match (choice.moment(), examined.snapshot(choice)) {
+            (Some(moment), _) => self.rebuild_for_test(instance, &moment, software, &file).await?,
+            (None, Some(snapshot)) => self.download_for_test(snapshot, installed, &file).await?,
+            (None, None) => return Err(refused("the chosen snapshot has no record".to_owned())),
+        };
+        let tested = software.test_restore(&file, &test).await;
+        folder.remove().await;
+        let RestoreFindings { failure, live_keys, .. } = tested.map_err(|error| refused(error.to_string()))?;
+        failure.map_or(Ok(Rehearsed { revision: test.revision, keys: live_keys }), |reason| Err(refused(reason)))
+    }
+
+    async fn download_for_test(
+        &self,
+        snapshot: &Snapshot,
+        installed: &[EtcdVersion],
+        file: &std::path::Path,
+    ) -> Result<RestoreTest, BackupError> {
+        let (place, instance) = (self.place_of(snapshot).await?, snapshot.instance.clone());
+        let (key, id) = (self.known_key(&instance, &place).await?, object_id(snapshot)?);
+        let manifest = place.repository.download(&key, &instance, &id, file, &Progress::default()).await?;
+        let written_by = &manifest.about.etcd_version;
+        let version = reader_of(written_by, installed).unwrap_or(written_by).clone();
+        let cetcd_backup::Contents { bytes, revision, compaction_pending, buckets, .. } = manifest.contents;
+        Ok(RestoreTest { instance, version, bytes, revision, compaction_pending, buckets })
+    }
+
+    async fn rebuild_for_test(
+        &self,
+        instance: &Instance,
+        moment: &Moment,
+        software: &dyn Software,
+        file: &std::path::Path,
+    ) -> Result<RestoreTest, BackupError> {
+        let log = self.log_of(&instance.id, &moment.timeline).await?;
+        let (about, _) = self.database_of(&log, instance, moment, software, file, &Progress::default()).await?;
+        let path = file.to_owned();
+        let (bytes, found) = read(move || Ok((path.metadata()?.len(), cetcd_etcd::database_contents(&path)?))).await?;
+        let cetcd_backup::Contents { revision, compaction_pending, buckets, .. } = found.into();
+        let (instance, version) = (instance.id.clone(), about.etcd_version);
+        Ok(RestoreTest { instance, version, bytes, revision, compaction_pending, buckets })
+    }
+}
+
+impl Examined {
+    fn snapshot(&self, choice: &Choice) -> Option<&Snapshot> {
+        let Choice::Snapshot { name, time, .. } = choice else { return None };
+        self.snapshots.iter().find(|snapshot| snapshot.name == *name && snapshot.taken_at() == *time)
+    }
+
+    /// The plain database and a member's copy of it exist at the same time.
+    fn space_for(&self, choice: &Choice, catalog: &Catalog) -> u64 {
+        let of_archive = |moment: Moment| {
+            let timeline = catalog.timeline(&moment.timeline)?;
+            let base = timeline.base_for(moment.index)?;
+            let log: u64 = timeline.segments.iter().filter(|one| one.last > base.index).map(|one| one.bytes).sum();
+            Some(2 * base.manifest.contents.bytes + BYTES_FOR_A_STORED_BYTE * log)
+        };
+        let of_snapshot = self.snapshot(choice).and_then(|snapshot| snapshot.contents.as_ref());
+        WAL_BYTES + choice.moment().and_then(of_archive).or(of_snapshot.map(|contents| 2 * contents.bytes)).unwrap_or(0)
+    }
+}

@@ -1,0 +1,166 @@
+//! Rehearses the loss of a host, from only the backup storage and the master key. It works on a scratch copy of the store,
+//! changes no storage, and starts no part of the service. See `docs/design/second-site.md`.
+
+use std::{
+    path::{Path, PathBuf},
+    sync::Arc,
+};
+
+use anyhow::{Context, Result, bail};
+use async_trait::async_trait;
+use cetcd_backup::{ObjectStore, store::ReadOnly};
+use cetcd_cluster::ClusterClient;
+use cetcd_controller::backups::{Backups, Examined, Rehearsed, StorageDependencies, StoredBackups};
+use cetcd_core::{EtcdVersion, Instance, InstanceId, Status, backup::Snapshot};
+use cetcd_etcd::{Binaries, Installer, flags, versions::Versions};
+use cetcd_host::files::{private_dir, require_room};
+use cetcd_recovery::copies::StoredCopy;
+use cetcd_store::{Store, records, seal::Sealer, state::recover};
+
+use crate::{
+    copies::fetch,
+    launcher::HostSoftware,
+    serve::options::{versions, versions_in},
+    settings::Settings,
+    state, storage,
+};
+
+/// A store that was recovered into a scratch folder.
+pub struct Rehearsal {
+    /// The copy that was recovered.
+    pub copy: StoredCopy,
+    /// The newer copies that could not be opened.
+    pub skipped: Vec<StoredCopy>,
+    /// The recovered store.
+    pub store: Arc<dyn Store>,
+    sealer: Sealer,
+    storage: Arc<dyn ObjectStore>,
+    backups: StoredBackups,
+    installer: Arc<ScratchVersions>,
+    software: Arc<HostSoftware>,
+    folder: PathBuf,
+}
+
+fn read_only(objects: Arc<dyn ObjectStore>) -> Arc<dyn ObjectStore> {
+    ReadOnly::around(objects, "a rehearsal writes nothing to backup storage".to_owned())
+}
+
+impl Rehearsal {
+    /// Recovers the newest copy of the store into `folder`, which must be private. `dir` is the service's data directory.
+    /// It need not exist, and is read only if it has the backups.
+    pub async fn begin(settings: &Settings, dir: &Path, keys: &[PathBuf], folder: &Path) -> Result<Self> {
+        let (location, storage) = (storage::location(settings, dir)?, read_only(storage::storage(settings, dir)?));
+        require_room(folder, 0)?;
+        let fetched = fetch::copies(storage.as_ref(), keys, folder).await;
+        let fetched = fetched.with_context(|| format!("cannot read the copies of the store in {location}"))?;
+        let files: Vec<PathBuf> = fetched.files.iter().map(|(_, file)| file.clone()).collect();
+        let source = recover::search(&files, keys).sources.into_iter().next();
+        let copy = source.as_ref().and_then(|source| fetched.files.iter().find(|(_, file)| *file == source.store));
+        let (Some(source), Some((copy, _))) = (&source, copy) else {
+            match fetched.listed.len() {
+                0 => bail!("{location} has no copy of a store. Check `backup.url`, or finish copying the storage"),
+                count => bail!(
+                    "{location} has {count} copies of a store, and the master key decrypts none of them. If the key was \
+                     rotated, pass the newest one with --key KEYFILE"
+                ),
+            }
+        };
+        let scratch = folder.join("store");
+        private_dir(&scratch)?;
+        recover::put_in_place(&scratch, Some(source), None, 0, &scratch.join("replaced")).await?;
+        let state::State { store, sealer, .. } = state::open_present(&scratch).await?;
+        let reader = Arc::new(ClusterClient::new(cetcd_cluster::client::Options::default()));
+        let backups = StoredBackups::load(StorageDependencies {
+            work_dir: folder.join(storage::WORK_DIR),
+            fence: Box::new(read_only),
+            ..storage::dependencies(settings, dir, &store, &sealer, reader)?
+        })
+        .await?;
+        backups.confine().await?;
+        let downloads = versions_in(settings, folder.join("versions"))?;
+        // Without a home directory, there is no folder of installed versions.
+        let on_host = versions(settings).or_else(|_| versions_in(settings, folder.join("versions")))?;
+        let installer = Arc::new(ScratchVersions { installed: on_host, downloads });
+        let software = HostSoftware::open(Arc::clone(&installer) as _, flags::command_arguments, folder).await;
+        let mut skipped = fetched.skipped.clone();
+        skipped.retain(|other| other.identity == copy.identity);
+        let (copy, folder) = (copy.clone(), folder.to_owned());
+        Ok(Self { copy, skipped, store, sealer, storage, backups, installer, software, folder })
+    }
+
+    /// The instances that a recovery would bring back, with their status.
+    pub async fn instances(&self) -> Result<Vec<(Instance, Status)>> {
+        let mut all = Vec::new();
+        for entry in &self.store.range(records::INSTANCES).await?.entries {
+            let instance: Instance = records::decode(entry)?.value;
+            let status = records::get::<Status>(self.store.as_ref(), &records::status_key(&instance.id)).await?;
+            if !instance.spec.requests.is_leaving() {
+                all.push((instance, status.map(|record| record.value).unwrap_or_default()));
+            }
+        }
+        Ok(all)
+    }
+
+    /// The instances that the store does not know, although their backups are newer than all that it has recorded. They
+    /// show that the copy of the store is out of date.
+    pub async fn unrecorded(&self) -> Result<Vec<InstanceId>> {
+        let (mut known, mut newest) = (Vec::new(), None);
+        for entry in &self.store.range(records::SNAPSHOTS).await?.entries {
+            let snapshot: Snapshot = records::decode(entry)?.value;
+            newest = newest.max(Some(snapshot.taken_at()));
+            known.push(snapshot.instance);
+        }
+        let mut unrecorded = Vec::new();
+        for id in fetch::instances_with_backups(self.storage.as_ref(), std::slice::from_ref(&self.sealer)).await? {
+            if !known.contains(&id)
+                && self.store.get(&records::instance_key(&id)).await?.is_none()
+                && self.backups.stored(&id, None).await?.iter().any(|snapshot| Some(snapshot.taken_at()) > newest)
+            {
+                unrecorded.push(id);
+            }
+        }
+        Ok(unrecorded)
+    }
+
+    /// Lists an instance's backups and chooses its newest data.
+    pub async fn examine(&self, instance: &Instance, status: &Status) -> Result<Examined> {
+        Ok(self.backups.examine(instance, status).await?)
+    }
+
+    /// Fails unless the scratch folder has room for `bytes` and a reserve.
+    pub fn require_room(&self, bytes: u64) -> Result<()> {
+        Ok(require_room(&self.folder, bytes)?)
+    }
+
+    /// Restores that data into a temporary member.
+    pub async fn test(&self, instance: &Instance, examined: &Examined) -> Result<Rehearsed> {
+        self.require_room(examined.needed_bytes)?;
+        let installed = self.installer.installed();
+        Ok(Box::pin(self.backups.rehearse(instance, examined, self.software.as_ref(), &installed)).await?)
+    }
+}
+
+/// Uses the installed etcd versions, and downloads others into the scratch folder.
+struct ScratchVersions {
+    installed: Versions,
+    downloads: Versions,
+}
+
+#[async_trait]
+impl Installer for ScratchVersions {
+    fn binaries(&self, version: &EtcdVersion) -> Option<Binaries> {
+        self.installed.binaries(version).or_else(|| self.downloads.binaries(version))
+    }
+
+    async fn install(&self, version: &EtcdVersion) -> cetcd_etcd::Result<Binaries> {
+        self.downloads.install(version).await
+    }
+
+    fn installed(&self) -> Vec<EtcdVersion> {
+        self.installed.installed()
+    }
+
+    fn available(&self) -> Vec<EtcdVersion> {
+        self.installed.available()
+    }
+}

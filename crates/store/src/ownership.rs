@@ -1,0 +1,223 @@
+//! Which backup locations a store may change. A recovered store names the locations of the service that it was copied from,
+//! and that service may still need them. See `docs/design/second-site.md`.
+
+use std::collections::BTreeSet;
+
+use serde::{Deserialize, Serialize};
+
+use crate::{
+    Compare, Error, Result, Store, Txn,
+    generation::Generation,
+    records::{self, Decode},
+};
+
+/// The key of the record.
+pub const KEY: &str = "control/backup-ownership";
+const ATTEMPTS: usize = 8;
+
+/// The record. Locations are named without their options, so that two spellings of one URL are equal.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Ownership {
+    /// The location that this state of the store is copied to. Earlier releases did not record it.
+    pub home: Option<String>,
+    /// Present from a recovery until the recovered service has uploaded a copy of its store.
+    pub recovery: Option<Recovery>,
+    /// The locations that stayed with an earlier service.
+    pub inherited: BTreeSet<String>,
+}
+
+impl Decode for Ownership {}
+
+/// A recovery whose service has not taken over yet.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Recovery {
+    /// The home of the copy that was recovered.
+    pub from: String,
+    /// Every location that its records name.
+    pub locations: BTreeSet<String>,
+    /// The newest copy that backup storage had.
+    pub newest_copy: Option<Generation>,
+    /// Whether the earlier service may be running on another host.
+    pub must_ask: bool,
+    /// The location in which it was asked, and whether it answered.
+    pub asked: Option<(String, bool)>,
+}
+
+/// The service's relation to the one that its store was recovered from.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum Succession {
+    /// There is no such service, or this one may replace it.
+    #[default]
+    Settled,
+    /// It is unknown whether that service still runs. Nothing may be changed yet.
+    Unasked,
+    /// That service still runs, and keeps the storage.
+    Yielded,
+}
+
+/// The limits on a service with a given `backup.url`.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Rights {
+    /// The locations that it must not change.
+    pub read_only: BTreeSet<String>,
+    /// Unless this is settled, it must not change any other location either.
+    pub succession: Succession,
+}
+
+impl Ownership {
+    /// The limits on a service whose `backup.url` is `configured`.
+    pub fn rights(&self, configured: &str) -> Rights {
+        let mut read_only = self.inherited.clone();
+        let mut succession = Succession::Settled;
+        if let Some(recovery) = &self.recovery {
+            if recovery.from != configured {
+                read_only.extend(recovery.locations.iter().cloned());
+            }
+            succession = match &recovery.asked {
+                _ if !recovery.must_ask => Succession::Settled,
+                Some((at, true)) if at == configured => Succession::Yielded,
+                Some((at, false)) if at == configured => Succession::Settled,
+                _ => Succession::Unasked,
+            };
+        }
+        read_only.remove(configured);
+        Rights { read_only, succession }
+    }
+
+    /// Starts a recovery. An earlier one may be unfinished, because the first copy of a recovered store has its record.
+    pub fn recovered(&mut self, recovery: Recovery) {
+        self.copied_to(&recovery.from);
+        self.recovery = Some(recovery);
+    }
+
+    /// Records whether the earlier service answered in `configured`. The first result stands.
+    pub fn asked(&mut self, configured: &str, has_answered: bool) {
+        if self.rights(configured).succession == Succession::Unasked
+            && let Some(recovery) = &mut self.recovery
+        {
+            recovery.asked = Some((configured.to_owned(), has_answered));
+        }
+    }
+
+    /// Lets the service take over even if the earlier one runs.
+    pub fn insist(&mut self) {
+        if let Some(recovery) = &mut self.recovery {
+            (recovery.must_ask, recovery.asked) = (false, None);
+        }
+    }
+
+    /// Records an upload of the store, which has fenced every earlier service in `configured`.
+    pub fn copied_to(&mut self, configured: &str) {
+        let inherited = self.rights(configured).read_only;
+        *self = Self { home: Some(configured.to_owned()), recovery: None, inherited };
+    }
+
+    /// Makes a read-only location writable.
+    pub fn claim(&mut self, location: &str) {
+        self.inherited.remove(location);
+        if let Some(recovery) = &mut self.recovery {
+            recovery.locations.remove(location);
+        }
+    }
+}
+
+/// Reads the record.
+pub async fn get(store: &dyn Store) -> Result<Ownership> {
+    Ok(records::get(store, KEY).await?.map(|record| record.value).unwrap_or_default())
+}
+
+/// Changes the record and returns the result. Writes nothing if `change` changes nothing.
+pub async fn update(store: &dyn Store, change: &(dyn Fn(&mut Ownership) + Send + Sync)) -> Result<Ownership> {
+    for _ in 0..ATTEMPTS {
+        let found = records::get::<Ownership>(store, KEY).await?;
+        let (before, revision) = found.map(|record| (record.value, record.revision)).unwrap_or_default();
+        let mut after = before.clone();
+        change(&mut after);
+        let txn = Txn::new().when(Compare::mod_revision(KEY, revision)).put(KEY, records::encode(&after));
+        if after == before || store.txn(txn).await?.succeeded {
+            return Ok(after);
+        }
+    }
+    Err(Error::Backend { doing: "record the owner of the backups", source: "the record keeps changing".into() })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const SITES: [&str; 3] = ["a", "b", "c"];
+
+    /// A store, and the facts that it must respect.
+    #[derive(Clone)]
+    struct Model {
+        record: Ownership,
+        /// The locations that the store's records name.
+        used: BTreeSet<String>,
+        /// Those in which this service has fenced the earlier ones, or that it used first.
+        own: BTreeSet<String>,
+        /// Those that the service before the last recovery could change.
+        before: BTreeSet<String>,
+        /// That service's `backup.url`.
+        earlier_home: Option<String>,
+    }
+
+    impl Model {
+        fn recover(&mut self) {
+            let Some(from) = self.record.home.clone() else { return };
+            self.before = std::mem::take(&mut self.own).union(&self.before).cloned().collect();
+            self.earlier_home = Some(from.clone());
+            let locations = self.used.clone();
+            self.record.recovered(Recovery { from, locations, must_ask: true, ..Recovery::default() });
+        }
+
+        fn serve(&mut self, site: &str, is_answered: bool) {
+            self.record.asked(site, is_answered);
+            let rights = self.record.rights(site);
+            if rights.succession != Succession::Settled {
+                return;
+            }
+            if self.earlier_home.take().as_deref() == Some(site) {
+                self.own.append(&mut self.before);
+            }
+            self.before.clear();
+            self.own.insert(site.to_owned());
+            self.used.insert(site.to_owned());
+            let writable: BTreeSet<String> = self.used.difference(&rights.read_only).cloned().collect();
+            assert_eq!(writable, self.own, "{:?}", self.record);
+            self.record.copied_to(site);
+        }
+
+        fn walk(&self, depth: u32) -> u32 {
+            let Some(depth) = depth.checked_sub(1) else { return 1 };
+            let mut recovered = self.clone();
+            recovered.recover();
+            let served = SITES.iter().flat_map(|site| [(site, false), (site, true)]).map(|(site, is_answered)| {
+                let mut next = self.clone();
+                next.serve(site, is_answered);
+                next.walk(depth)
+            });
+            served.sum::<u32>() + recovered.walk(depth)
+        }
+    }
+
+    #[test]
+    fn service_changes_exactly_the_locations_that_it_took_over() {
+        let (record, none) = (Ownership::default(), BTreeSet::new);
+        let start = Model { record, used: none(), own: none(), before: none(), earlier_home: None };
+        assert_eq!(start.walk(5), 7u32.pow(5));
+    }
+
+    #[test]
+    fn answer_stands_until_a_person_insists() {
+        let mut record = Ownership::default();
+        record.recovered(Recovery { from: "a".to_owned(), must_ask: true, ..Recovery::default() });
+        assert_eq!(record.rights("a").succession, Succession::Unasked);
+        record.asked("a", true);
+        record.asked("a", false);
+        assert_eq!(record.rights("a").succession, Succession::Yielded);
+        record.insist();
+        assert_eq!(record.rights("a").succession, Succession::Settled);
+    }
+}
