@@ -9,13 +9,15 @@ use std::{
 use cetcd_backup::{About, BackupKey, Manifest, ObjectStore, Progress, Repository, SnapshotId};
 use cetcd_cluster::SnapshotStream;
 use cetcd_core::InstanceId;
-use futures::TryStreamExt;
+use futures::{FutureExt, StreamExt, TryStreamExt, future::BoxFuture, stream};
 use jiff::Timestamp;
 
 use crate::{
-    ArchiveKey, Base, Catalog, Error, Mark, Point, Reader, Result, Segment, SegmentInfo, Timeline, blocking,
+    ArchiveKey, Base, Catalog, Error, Mark, Point, Reader, Result, Segment, SegmentInfo, Shared, Timeline, blocking,
     catalog::{Object, folder, prefix},
+    downloads::Downloads,
     seal::MAX_BYTES,
+    shared::REQUESTS_AT_ONCE,
     times::{self, Reading},
 };
 
@@ -42,6 +44,7 @@ pub struct Archive {
     pub(crate) damaged: Arc<BTreeSet<String>>,
     breaks: Arc<BTreeMap<String, Vec<Point>>>,
     live: Option<(String, Point)>,
+    pub(crate) shared: Arc<Shared>,
 }
 
 pub(crate) async fn put(objects: &dyn ObjectStore, name: &str, bytes: Vec<u8>) -> cetcd_backup::Result<()> {
@@ -50,11 +53,26 @@ pub(crate) async fn put(objects: &dyn ObjectStore, name: &str, bytes: Vec<u8>) -
     object.finish().await
 }
 
+/// Runs up to `at_once` pieces of work at a time, and returns their results in any order. The first error ends all.
+pub(crate) fn in_parallel<'a, T: Send + 'a>(
+    work: Vec<BoxFuture<'a, Result<T>>>,
+    at_once: usize,
+) -> BoxFuture<'a, Result<Vec<T>>> {
+    stream::iter(work).buffer_unordered(at_once).try_collect().boxed()
+}
+
 impl Archive {
     /// An archive that is written to `current` and may have parts in `earlier` locations.
     pub fn new(instance: InstanceId, backup_key: BackupKey, current: Storage, earlier: Vec<Storage>) -> Self {
         let storages = [current].into_iter().chain(earlier).collect();
-        Self { instance, backup_key, storages, damaged: Arc::default(), breaks: Arc::default(), live: None }
+        let (damaged, breaks, shared) = Default::default();
+        Self { instance, backup_key, storages, damaged, breaks, live: None, shared }
+    }
+
+    /// Uses the manifests that earlier listings have read, and counts its requests with those of other archives.
+    #[must_use]
+    pub fn sharing(self, shared: Arc<Shared>) -> Self {
+        Self { shared, ..self }
     }
 
     /// Treats these objects as gaps.
@@ -80,7 +98,7 @@ impl Archive {
         ArchiveKey::of(&self.backup_key)
     }
 
-    /// Lists the archive and reads the manifests of its bases. Listings are billed, so do not poll this.
+    /// Lists the archive and reads the manifests of new bases. Listings are billed, so do not poll this.
     pub async fn catalog(&self) -> Result<Catalog> {
         let prefix = prefix(&self.instance);
         let mut catalog = self.list(&prefix).await?;
@@ -95,9 +113,7 @@ impl Archive {
         if catalog.timelines.iter().any(has_hole) {
             catalog = self.list(&prefix).await?;
         }
-        for timeline in &mut catalog.timelines {
-            self.read_bases(timeline).await?;
-        }
+        self.read_bases(&mut catalog).await?;
         Ok(match &self.live {
             Some((timeline, point)) => catalog.observed(timeline, *point),
             None => catalog,
@@ -137,17 +153,49 @@ impl Archive {
         self.storages[storage].repository.under(&format!("{}bases/", folder(&self.instance, timeline)))
     }
 
-    async fn read_bases(&self, timeline: &mut Timeline) -> Result<()> {
-        for [object, data] in timeline.unread_bases() {
-            let id = object.name.rsplit('/').next().and_then(SnapshotId::parse);
-            let Some(id) = id.filter(|_| !self.damaged.contains(&data.name)) else { continue };
-            match self.bases(object.storage, &timeline.id).manifest(&self.backup_key, &self.instance, &id).await {
-                Ok(manifest) if manifest.stored_bytes == data.bytes => timeline.add_base(manifest, [object, data]),
-                Ok(_) | Err(cetcd_backup::Error::NoSnapshot { .. } | cetcd_backup::Error::Damaged { .. }) => {}
-                Err(error) => return Err(error.into()),
+    async fn read_bases(&self, catalog: &mut Catalog) -> Result<()> {
+        let (mut reads, mut listed) = (Vec::new(), BTreeSet::new());
+        for (position, timeline) in catalog.timelines.iter().enumerate() {
+            let mut unread = timeline.unread_bases();
+            unread.retain(|[_, data]| !self.damaged.contains(&data.name));
+            unread.sort_by_key(|[object, _]| object.modified_at);
+            let count = unread.len();
+            for (number, objects) in (1..).zip(unread) {
+                listed.insert(objects[0].name.clone());
+                // The newest is always read, because a storage may list objects that it refuses to read.
+                let known = (number < count).then(|| self.shared.manifest(&self.instance, &objects[0])).flatten();
+                let read = async move {
+                    let manifest = match known {
+                        None => self.read_manifest(&timeline.id, &objects[0]).await?,
+                        known => known,
+                    };
+                    let whole = manifest.filter(|manifest| manifest.stored_bytes == objects[1].bytes);
+                    Ok(whole.map(|manifest| (position, (manifest, objects))))
+                };
+                reads.push(read.boxed());
             }
         }
+        self.shared.retain(&self.instance, |name| listed.contains(name));
+        let mut bases = vec![Vec::new(); catalog.timelines.len()];
+        for (position, base) in in_parallel(reads, REQUESTS_AT_ONCE).await?.into_iter().flatten() {
+            bases[position].push(base);
+        }
+        catalog.timelines.iter_mut().zip(bases).for_each(|(timeline, bases)| timeline.add_bases(bases));
         Ok(())
+    }
+
+    /// Returns `None` if the manifest is damaged or has vanished.
+    async fn read_manifest(&self, timeline: &str, object: &Object) -> Result<Option<Manifest>> {
+        let Some(id) = object.name.rsplit('/').next().and_then(SnapshotId::parse) else { return Ok(None) };
+        let _turn = self.shared.turn(&self.storages[object.storage].name).await;
+        match self.bases(object.storage, timeline).manifest(&self.backup_key, &self.instance, &id).await {
+            Ok(manifest) => {
+                self.shared.keep(&self.instance, object, &manifest);
+                Ok(Some(manifest))
+            }
+            Err(cetcd_backup::Error::NoSnapshot { .. } | cetcd_backup::Error::Damaged { .. }) => Ok(None),
+            Err(error) => Err(error.into()),
+        }
     }
 
     /// Stores a snapshot as a base of a timeline.
@@ -181,21 +229,27 @@ impl Archive {
     }
 
     async fn find_mark(&self, segments: &[SegmentInfo], time: Timestamp) -> Result<Option<Reading>> {
-        let mut marks = Vec::new();
-        for info in times::segments_for(segments, time) {
-            marks.extend(self.segment(&info.object).await?.marks);
+        let (wanted, mut marks) = (times::segments_for(segments, time).cloned().collect(), Vec::new());
+        let mut downloads = Downloads::new(self.clone(), wanted);
+        while let Some((_, segment)) = downloads.next().await {
+            marks.extend(segment?.marks);
         }
         Ok(times::reading(segments, &marks, time))
     }
 
     pub(crate) async fn segment(&self, object: &Object) -> Result<Segment> {
-        let (key, name, bytes) = (self.key(), object.name.clone(), self.get(object).await?);
+        self.open(object, self.get(object).await?).await
+    }
+
+    pub(crate) async fn open(&self, object: &Object, bytes: Vec<u8>) -> Result<Segment> {
+        let (key, name) = (self.key(), object.name.clone());
         blocking(move || Segment::open(&key, &name, bytes)).await
     }
 
-    async fn get(&self, object: &Object) -> Result<Vec<u8>> {
+    pub(crate) async fn get(&self, object: &Object) -> Result<Vec<u8>> {
+        let _turn = self.shared.turn(&self.storages[object.storage].name).await;
         let mut parts = self.storages[object.storage].objects.read(&object.name, 0).await?;
-        let mut bytes = Vec::new();
+        let mut bytes = Vec::with_capacity(usize::try_from(object.bytes).unwrap_or(0).min(MAX_BYTES));
         while let Some(part) = parts.try_next().await? {
             bytes.extend_from_slice(&part);
             if bytes.len() > MAX_BYTES {

@@ -184,7 +184,7 @@ impl Timeline {
         let Some(first) = self.bases.first() else { return needs };
         for segment in self.segments.iter().filter(|segment| segment.last >= segment.first.max(first.index + 1)) {
             before.advance(first.point());
-            let until = self.bases.iter().find(|base| base.index >= segment.last).map(Base::point);
+            let until = self.bases.get(self.bases.partition_point(|base| base.index < segment.last)).map(Base::point);
             let continues = |need: &&mut Need| {
                 need.version == segment.version && need.until.is_none_or(|until| until.index + 1 >= segment.first)
             };
@@ -199,21 +199,24 @@ impl Timeline {
 
     /// The manifest and the data of each base that has both objects, and is not read yet.
     pub fn unread_bases(&self) -> Vec<[Object; 2]> {
+        let by_name: BTreeMap<&str, &Object> = self.others.iter().map(|other| (other.name.as_str(), other)).collect();
         let pair = |manifest: &Object| {
             let (parent, name) = manifest.name.rsplit_once("/manifests/")?;
-            let data_name = format!("{parent}/data/{name}");
-            Some([manifest.clone(), self.others.iter().find(|data| data.name == data_name)?.clone()])
+            Some([manifest.clone(), Object::clone(by_name.get(format!("{parent}/data/{name}").as_str())?)])
         };
         self.others.iter().filter_map(pair).collect()
     }
 
-    /// Adds a base whose manifest was read.
-    pub fn add_base(&mut self, manifest: Manifest, objects: [Object; 2]) {
-        self.others.retain(|other| !objects.contains(other));
-        let (index, revision, time) =
-            (manifest.contents.consistent_index, manifest.contents.revision, manifest.finished_at);
-        let position = self.bases.partition_point(|base| (base.index, base.time) <= (index, time));
-        self.bases.insert(position, Base { index, revision, time, manifest, objects });
+    /// Adds bases whose manifests were read.
+    pub fn add_bases(&mut self, bases: Vec<(Manifest, [Object; 2])>) {
+        let names: BTreeSet<&String> = bases.iter().flat_map(|(_, objects)| objects).map(|one| &one.name).collect();
+        self.others.retain(|other| !names.contains(&other.name));
+        for (manifest, objects) in bases {
+            let (index, revision, time) =
+                (manifest.contents.consistent_index, manifest.contents.revision, manifest.finished_at);
+            self.bases.push(Base { index, revision, time, manifest, objects });
+        }
+        self.bases.sort_by(|a, b| (a.index, a.time, &a.objects[0].name).cmp(&(b.index, b.time, &b.objects[0].name)));
     }
 
     /// The newest base from which the log reaches `index`.

@@ -7,6 +7,7 @@
 mod archive;
 pub mod archiver;
 mod catalog;
+mod downloads;
 pub mod health;
 mod lineage;
 pub mod plan;
@@ -14,6 +15,8 @@ mod reader;
 pub mod record;
 mod seal;
 mod segment;
+mod shared;
+mod synthetic;
 #[cfg(test)]
 mod tests;
 pub mod times;
@@ -28,6 +31,7 @@ pub use lineage::Lineage;
 pub use reader::Reader;
 pub use seal::{ArchiveKey, FileKey};
 pub use segment::{Mark, Segment};
+pub use shared::Shared;
 pub use upkeep::Findings;
 pub use window::Window;
 

@@ -2,50 +2,10 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use futures::future::join_all;
+use crate::{Archive, Error, Mark, Result, Segment, SegmentInfo, Timeline, downloads::Downloads};
 
-use crate::{Archive, Error, Mark, Result, Segment, SegmentInfo, Timeline};
-
-/// The most segments that are downloaded at once.
-const BATCH: usize = 16;
-/// A batch ends at this stored size.
-const BATCH_BYTES: u64 = 1 << 20;
 /// How often a vanished segment is looked for in a new listing.
 const RELISTINGS: u32 = 3;
-
-/// Downloads segments in order, several small ones at a time.
-pub(crate) struct Downloads {
-    archive: Archive,
-    waiting: VecDeque<SegmentInfo>,
-    ready: VecDeque<(SegmentInfo, Result<Segment>)>,
-}
-
-impl Downloads {
-    pub fn new(archive: Archive, waiting: VecDeque<SegmentInfo>) -> Self {
-        Self { archive, waiting, ready: VecDeque::new() }
-    }
-
-    pub async fn next(&mut self) -> Option<(SegmentInfo, Result<Segment>)> {
-        if self.ready.is_empty() {
-            let (mut reads, mut bytes) = (Vec::new(), 0);
-            for info in self.waiting.iter().take(BATCH) {
-                reads.push(self.archive.segment(&info.object));
-                bytes += info.bytes;
-                if bytes >= BATCH_BYTES || info.is_merged {
-                    break;
-                }
-            }
-            let segments = join_all(reads).await;
-            self.ready = self.waiting.drain(..segments.len()).zip(segments).collect();
-        }
-        self.ready.pop_front()
-    }
-
-    /// The first index of the segment that comes next.
-    pub fn upcoming(&self) -> Option<u64> {
-        self.ready.front().map(|(info, _)| info).or(self.waiting.front()).map(|info| info.first)
-    }
-}
 
 /// The digests of the entries that later segments repeat or refer to.
 #[derive(Default)]
@@ -85,6 +45,13 @@ impl Reader {
         let downloads = Downloads::new(archive, within(&timeline.segments, first, last));
         let timeline = timeline.id.clone();
         Self { downloads, timeline, first, next: first, last, chain: Chain::default(), marks: Vec::new() }
+    }
+
+    /// Starts the downloads now, for a caller that has other work to do first and will read the whole range.
+    #[must_use]
+    pub fn reading_ahead(mut self) -> Self {
+        self.downloads.read_ahead();
+        self
     }
 
     /// Returns the next entries, or `None` after the last one.

@@ -3,17 +3,19 @@
 use std::collections::BTreeSet;
 
 use cetcd_backup::Progress;
-use futures::future::try_join_all;
+use futures::FutureExt;
 use jiff::{SignedDuration, Timestamp};
 
 use crate::{
     Archive, Base, Error, Point, Result, Segment, SegmentInfo, Timeline,
-    archive::put,
+    archive::{in_parallel, put},
     blocking,
     catalog::{MERGED, Object, folder},
+    downloads::Downloads,
     plan::Chore,
-    reader::{Chain, Downloads},
+    reader::Chain,
     segment::weight,
+    shared::REQUESTS_AT_ONCE,
     times,
 };
 
@@ -21,7 +23,10 @@ use crate::{
 const MERGED_BYTES: usize = 16 << 20;
 /// The most segments that are merged into one.
 const MERGED_PARTS: usize = 10_000;
-const DELETIONS_AT_ONCE: usize = 8;
+/// Reading a base up to this size takes mostly round trips and little memory, so more of them are verified at once.
+const SMALL_BASE_BYTES: u64 = 2 << 20;
+const SMALL_BASES_AT_ONCE: usize = 16;
+const LARGE_BASES_AT_ONCE: usize = 2;
 /// No upload of a base takes this long.
 const ABANDONED_AFTER: SignedDuration = SignedDuration::from_hours(24);
 
@@ -122,13 +127,20 @@ impl Archive {
     }
 
     /// The first deletion checks that this service is not superseded.
-    async fn delete(&self, objects: &[Object]) -> Result<()> {
+    pub(crate) async fn delete(&self, objects: &[Object]) -> Result<()> {
         let Some((first, rest)) = objects.split_first() else { return Ok(()) };
         self.storages[first.storage].objects.delete(&first.name).await?;
-        for batch in rest.chunks(DELETIONS_AT_ONCE) {
-            let deletions: Vec<_> =
-                batch.iter().map(|object| self.storages[object.storage].unfenced.delete(&object.name)).collect();
-            try_join_all(deletions).await?;
+        for batch in rest.chunks(REQUESTS_AT_ONCE) {
+            let mut deletions = Vec::new();
+            for object in batch {
+                let storage = &self.storages[object.storage];
+                let deletion = async move {
+                    let _turn = self.shared.turn(&storage.name).await;
+                    Ok(storage.unfenced.delete(&object.name).await?)
+                };
+                deletions.push(deletion.boxed());
+            }
+            in_parallel(deletions, REQUESTS_AT_ONCE).await?;
         }
         Ok(())
     }
@@ -152,7 +164,8 @@ impl Archive {
         Ok(())
     }
 
-    async fn verify_base(&self, timeline: &Timeline, base: &Base, findings: &mut Findings) -> Result<bool> {
+    /// Reads a base, and returns whether it is intact.
+    pub async fn verify_base(&self, timeline: &Timeline, base: &Base, findings: &mut Findings) -> Result<bool> {
         let [_, data] = &base.objects;
         let (repository, id) = (self.bases(data.storage, &timeline.id), &base.manifest.about.id);
         match repository.verify(&self.backup_key, &self.instance, id, &Progress::default()).await {
@@ -167,9 +180,28 @@ impl Archive {
         Ok(false)
     }
 
+    async fn verify_bases(&self, timeline: &Timeline, findings: &mut Findings) -> Result<()> {
+        let (mut small, mut large) = (Vec::new(), Vec::new());
+        for base in &timeline.bases {
+            let read = async move {
+                let mut own = Findings::default();
+                self.verify_base(timeline, base, &mut own).await.map(|_| own)
+            };
+            if base.objects[1].bytes <= SMALL_BASE_BYTES { &mut small } else { &mut large }.push(read.boxed());
+        }
+        for (reads, at_once) in [(small, SMALL_BASES_AT_ONCE), (large, LARGE_BASES_AT_ONCE)] {
+            for own in in_parallel(reads, at_once).await? {
+                findings.bases += own.bases;
+                findings.damaged.extend(own.damaged);
+            }
+        }
+        Ok(())
+    }
+
     /// Reads every base and segment, including those that were damaged at the last read.
     pub async fn verify(&self) -> Result<Findings> {
         let mut findings = Findings::default();
+        self.shared.forget(&self.instance);
         let catalog = self.clone().without(BTreeSet::new()).catalog().await?;
         for timeline in &catalog.timelines {
             let mut downloads = Downloads::new(self.clone(), timeline.segments.clone().into());
@@ -178,16 +210,9 @@ impl Archive {
                 let conflict = findings.note(read)?.and_then(|segment| chain.check(&segment, downloads.upcoming()));
                 findings.note_conflict(timeline, conflict);
             }
-            for base in &timeline.bases {
-                self.verify_base(timeline, base, &mut findings).await?;
-            }
+            self.verify_bases(timeline, &mut findings).await?;
             // Both objects of these bases exist, but the manifest is unreadable or states another size.
-            for object in &timeline.others {
-                let data = object.name.replace("/manifests/", "/data/");
-                if data != object.name && timeline.others.iter().any(|other| other.name == data) {
-                    findings.damaged.insert(data);
-                }
-            }
+            findings.damaged.extend(timeline.unread_bases().into_iter().map(|[_, data]| data.name));
         }
         Ok(findings)
     }

@@ -33,7 +33,7 @@ use crate::{
 /// The largest manifest or restore test result that is read, in bytes.
 const MAX_SMALL: u64 = 1 << 20;
 /// How many manifests are read at a time.
-const AT_ONCE: usize = 8;
+const AT_ONCE: usize = 64;
 
 /// Snapshots in an object store.
 #[derive(Clone)]
@@ -142,13 +142,18 @@ impl Repository {
             finished_at: self.clock.now(),
             about,
         };
-        let bytes = manifest::seal(key, Purpose::Manifest, &subject.instance, &subject.id, &manifest);
-        self.put(&Part::Manifest.of(&subject.instance, &subject.id), bytes).await?;
+        self.put_manifest(key, &manifest).await?;
         tracing::info!(
             instance = %subject.instance, snapshot = %subject.id, revision = manifest.contents.revision,
             bytes = manifest.contents.bytes, stored_bytes, "stored a snapshot"
         );
         Ok(manifest)
+    }
+
+    /// Stores a manifest, which makes its snapshot listed. The data must be stored first.
+    pub async fn put_manifest(&self, key: &BackupKey, manifest: &Manifest) -> Result<()> {
+        let About { instance, id, .. } = &manifest.about;
+        self.put(&Part::Manifest.of(instance, id), manifest::seal(key, Purpose::Manifest, instance, id, manifest)).await
     }
 
     /// The stored snapshots of an instance, by their manifests alone.

@@ -15,8 +15,7 @@ use tokio::sync::mpsc;
 use super::{Part, Repository};
 use crate::{
     About, BackupKey, Error, Manifest, Result,
-    key::Purpose,
-    manifest::{self, FORMAT},
+    manifest::FORMAT,
     pipeline::{self, BATCHES, PIECES, Pace, Subject, gone},
 };
 
@@ -71,8 +70,7 @@ impl Repository {
             }
         };
         object.finish().await?;
-        let bytes = manifest::seal(key, Purpose::Manifest, &instance, &id, &manifest);
-        self.put(&Part::Manifest.of(&instance, &id), bytes).await?;
+        self.put_manifest(key, &manifest).await?;
         Ok(manifest)
     }
 }

@@ -19,8 +19,7 @@ use tokio::sync::mpsc;
 use super::{Part, Repository};
 use crate::{
     About, BackupKey, Contents, Error, Manifest, Result, SnapshotId,
-    key::Purpose,
-    manifest::{self, FORMAT},
+    manifest::FORMAT,
     pipeline::{self, BATCHES, PIECES, Pace, Subject, WRITE, gone},
     restore::require_room,
 };
@@ -157,9 +156,7 @@ impl Repository {
         let (contents, finished_at) = (Contents::from(summary.info), self.clock.now());
         let manifest =
             Manifest { format: FORMAT, about, contents, compressed_bytes, stored_bytes, started_at, finished_at };
-        let (instance, id) = (&manifest.about.instance, &manifest.about.id);
-        let bytes = manifest::seal(key, Purpose::Manifest, instance, id, &manifest);
-        self.put(&Part::Manifest.of(instance, id), bytes).await?;
+        self.put_manifest(key, &manifest).await?;
         Ok(manifest)
     }
 

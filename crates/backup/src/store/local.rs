@@ -131,7 +131,8 @@ impl ObjectStore for LocalStore {
         let (path, root) = (self.path(name)?, self.root.clone());
         blocking(format!("remove {}", path.display()), move || {
             if absent_is_none(fs::remove_file(&path))?.is_some() {
-                sync_folder(&path)?;
+                // A parallel deletion may have removed the folder.
+                absent_is_none(sync_folder(&path))?;
             }
             // One that is not empty stays.
             let mut folders = path.ancestors().skip(1).take_while(|folder| *folder != root);

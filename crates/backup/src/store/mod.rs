@@ -3,6 +3,7 @@
 mod classify;
 mod grant;
 mod http;
+mod listing;
 mod local;
 mod prefixed;
 mod probe;

@@ -16,7 +16,7 @@ use super::{
     Credentials, ObjectInfo, ObjectStore, ObjectWriter, checked,
     classify::{classify, is_not_found},
     http::Transport,
-    is_listed, most_listed,
+    listing::Listing,
     uploads::{Signing, Uploads, spawn_abort},
 };
 use crate::{Error, Result, location::Bucket};
@@ -156,21 +156,7 @@ impl ObjectStore for RemoteStore {
 
     async fn list(&self, prefix: &str) -> Result<Vec<ObjectInfo>> {
         let folder = format!("{}/", if prefix.is_empty() { prefix } else { checked(prefix.trim_end_matches('/'))? });
-        let doing = format!("list {folder}");
-        let explain = |error: opendal::Error| classify(&doing, &error);
-        let mut entries = self.operator.lister_with(&folder).recursive(true).await.map_err(explain)?;
-        let (mut found, most) = (Vec::new(), most_listed(prefix));
-        while let Some(entry) = entries.try_next().await.map_err(explain)? {
-            // What has another name was not put there by us.
-            if entry.metadata().is_file() && is_listed(prefix, entry.path()) {
-                found.push(info(entry.path().to_owned(), entry.metadata(), &doing)?);
-            }
-            if found.len() > most {
-                return Err(Error::Refused { doing, reason: format!("it contains more than {most} objects") });
-            }
-        }
-        found.sort_by(|a, b| a.name.cmp(&b.name));
-        Ok(found)
+        Listing { operator: &self.operator, prefix, folder }.read().await
     }
 
     async fn delete(&self, name: &str) -> Result<()> {
@@ -243,7 +229,7 @@ impl Upload {
     }
 }
 
-fn info(name: String, metadata: &opendal::Metadata, doing: &str) -> Result<ObjectInfo> {
+pub(super) fn info(name: String, metadata: &opendal::Metadata, doing: &str) -> Result<ObjectInfo> {
     let untold = || Error::Refused {
         doing: doing.to_owned(),
         reason: "the storage did not report its modification time".to_owned(),

@@ -5,7 +5,7 @@ mod verify;
 
 use std::{io, path::Path};
 
-use cetcd_archive::{Archive, Base, Entry, Point, Timeline};
+use cetcd_archive::{Archive, Base, Entry, Point, Reader, Timeline};
 use cetcd_backup::{Progress, restore::require_room};
 use cetcd_core::{
     EtcdVersion, InstanceId,
@@ -96,8 +96,8 @@ impl<'a> Rebuild<'a> {
     }
 
     async fn pass(&self, pass: Pass<'a>, into: &Path, progress: &Progress) -> Result<Rebuilt<'a>, BackupError> {
-        let base = match pass.base {
-            Some(base) => self.extract(base, into, progress).await.map(|()| base)?,
+        let (base, mut segments) = match pass.base {
+            Some(base) => (base, self.extract(base, into, progress).await?),
             None => self.extract_best(into, progress).await?,
         };
         let (about, path) = (&base.manifest.about, into.to_owned());
@@ -110,7 +110,6 @@ impl<'a> Rebuild<'a> {
         if base.index >= self.moment.index || self.moment.revision == Some(base.revision) {
             return Ok(rebuilt);
         }
-        let mut segments = self.archive.read(self.timeline, base.index + 1, self.moment.index);
         while let Some(segment) = segments.next().await? {
             let count = rebuilt.trace.count;
             if count > batch.after_entries && (segment.version != batch.version || batch.bytes >= BATCH_BYTES) {
@@ -134,13 +133,16 @@ impl<'a> Rebuild<'a> {
         Ok(rebuilt)
     }
 
-    async fn extract(&self, base: &Base, into: &Path, progress: &Progress) -> Result<(), BackupError> {
+    /// Downloads a base. Returns the log from there to the moment, which is downloaded meanwhile.
+    async fn extract(&self, base: &Base, into: &Path, progress: &Progress) -> Result<Reader, BackupError> {
         require_room(into.parent().unwrap_or(into), base.manifest.contents.bytes).map_err(local_error)?;
-        Ok(self.archive.extract_base(self.timeline, base, into, progress).await?)
+        let log = self.archive.read(self.timeline, base.index + 1, self.moment.index).reading_ahead();
+        self.archive.extract_base(self.timeline, base, into, progress).await?;
+        Ok(log)
     }
 
     /// Downloads the newest base before the moment, or an older one if that is damaged or missing.
-    async fn extract_best(&self, into: &Path, progress: &Progress) -> Result<&'a Base, BackupError> {
+    async fn extract_best(&self, into: &Path, progress: &Progress) -> Result<(&'a Base, Reader), BackupError> {
         let Moment { time, index, revision, .. } = *self.moment;
         let mut failure = refused(format!("the archive no longer has the moment {time}; see `cetcd archive status`"));
         let span = self.timeline.spans().into_iter().find(|span| (span.from.index..=span.to.index).contains(&index));
@@ -153,8 +155,10 @@ impl<'a> Rebuild<'a> {
         // Likewise, a base at the wanted revision can have users and leases from after that revision was created.
         bases.sort_by_key(|base| (revision != Some(base.revision), is_exact(base)));
         while let Some(base) = bases.pop() {
-            let Err(error) = self.extract(base, into, progress).await else { return Ok(base) };
-            failure = error;
+            failure = match self.extract(base, into, progress).await {
+                Ok(log) => return Ok((base, log)),
+                Err(error) => error,
+            };
             if !matches!(failure.cause, Cause::Damaged | Cause::Missing) {
                 break;
             }

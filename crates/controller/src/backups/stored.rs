@@ -83,6 +83,8 @@ pub struct StoredBackups {
     dependencies: StorageDependencies,
     /// The locations that were opened.
     opened: Mutex<Vec<(Known, Place)>>,
+    /// The manifests that archives have read, and the limits on their requests.
+    archives: Arc<cetcd_archive::Shared>,
     /// What moves now.
     moving: Moving,
     /// When each orphan was first seen, by location and instance.
@@ -121,6 +123,7 @@ impl StoredBackups {
             probe_token: dependencies.entropy.lowercase_alphanumeric(12),
             dependencies,
             opened: Mutex::default(),
+            archives: Arc::default(),
             moving: Moving::default(),
             orphans: Mutex::default(),
             is_suspect: AtomicBool::default(),

@@ -119,7 +119,7 @@ impl World {
             for objects in timeline.unread_bases().into_iter().filter(|[_, data]| !record.damaged.contains(&data.name))
             {
                 if let Body::Manifest(manifest) = &self.objects[&objects[0].name].body {
-                    timeline.add_base(Manifest::clone(manifest), objects);
+                    timeline.add_bases(vec![(Manifest::clone(manifest), objects)]);
                 }
             }
         }

@@ -1,6 +1,6 @@
 //! Opens WAL archives, which share the keys and locations of backups.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, sync::Arc};
 
 use cetcd_archive::{
     Archive, Lineage, Point, Storage,
@@ -45,12 +45,13 @@ impl StoredBackups {
         }
         let current = self.place(record.locations.first().and_then(|place| place.bucket.as_deref()))?;
         let Some(key) = self.key(id, &current).await? else { return Ok(None) };
-        self.open_archive(id, key, record).await.map(Some)
+        Ok(Some(self.open_archive(id, key, record).await?.sharing(Arc::clone(&self.archives))))
     }
 
     /// Opens an archive without its key, which may be gone. Its objects can only be listed and deleted.
     pub async fn keyless_archive(&self, id: &InstanceId) -> Result<Archive, BackupError> {
         let record = self.archive_record(id).await?;
+        self.archives.forget(id);
         self.open_archive(id, BackupKey::draw(self.dependencies.entropy.as_ref()), record).await
     }
 
