@@ -6,6 +6,7 @@
 use std::{
     fs::{File, OpenOptions},
     io,
+    os::unix::fs::MetadataExt,
     path::{Path, PathBuf},
     sync::mpsc::{self, RecvTimeoutError, Sender},
     time::Duration,
@@ -54,7 +55,9 @@ struct Follower {
 impl Follower {
     fn new(file: &Path, copies: Vec<PathBuf>, cut: u64, spend: bool) -> io::Result<Self> {
         let source = OpenOptions::new().write(true).open(file)?;
-        let whole = source.metadata()?.len().saturating_sub(cut);
+        let metadata = source.metadata()?;
+        // A file with another name has another reader.
+        let (whole, spend) = (metadata.len().saturating_sub(cut), spend && metadata.nlink() == 1);
         Ok(Self { source, whole, unsynced: copies.clone(), copies, spent: spend.then_some(0) })
     }
 
@@ -151,6 +154,16 @@ mod tests {
     fn a_file_that_is_read_again_stays_as_it_is() {
         let folder = Folder::with_source();
         let mut follower = folder.follower(&["a"], false);
+        folder.copy("a", 8 * MIB);
+        follower.check();
+        assert_eq!(folder.gone(), 0);
+    }
+
+    #[test]
+    fn a_file_with_another_name_stays_as_it_is() {
+        let folder = Folder::with_source();
+        std::fs::hard_link(folder.path("source"), folder.path("other")).unwrap();
+        let mut follower = folder.follower(&["a"], true);
         folder.copy("a", 8 * MIB);
         follower.check();
         assert_eq!(folder.gone(), 0);

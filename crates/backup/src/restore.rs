@@ -20,6 +20,8 @@ use crate::{Error, Result, copying::Copying, jobs};
 /// By how much revisions are raised where the tool can do that: more than a cluster writes between a snapshot
 /// and the moment in which it is needed. The number that etcd's documentation names.
 pub const DEFAULT_BUMP: u64 = 1_000_000_000;
+/// The space that a member needs besides its database: etcd preallocates the current WAL file and the next one.
+pub const WAL_BYTES: u64 = 128_000_000;
 /// How long the tool may take. It copies the database, and writes to each of its pages at most once.
 const LIMIT: Duration = Duration::from_mins(30);
 /// How long it may take to say what it knows.

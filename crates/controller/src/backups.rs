@@ -77,13 +77,15 @@ pub trait Backups: Send + Sync + 'static {
     async fn fetch(&self, snapshot: &Snapshot, restore: &str) -> Result<(), BackupError>;
 
     /// Builds and stores the snapshot of `moment` for a restore into `instance`, and leaves it where `fetch` would.
+    /// Also returns whether `stager` has made the members' data of it. The snapshot is then not left there.
     async fn rebuild(
         &self,
         _instance: &Instance,
         _restore: &Restore,
         _moment: &Moment,
         _software: &dyn Software,
-    ) -> Result<Snapshot, BackupError> {
+        _stager: Option<&dyn Stager>,
+    ) -> Result<(Snapshot, bool), BackupError> {
         Err(BackupError { reason: "this backup storage has no archives".to_owned(), cause: Cause::Refused })
     }
 
@@ -161,4 +163,11 @@ pub enum Cause {
     Damaged,
     /// It is not in the storage.
     Missing,
+}
+
+/// Makes the members' data while a rebuilt snapshot is still being stored.
+#[async_trait]
+pub trait Stager: Sync {
+    /// Returns whether it has made the data. `file` is a link to the database, and may be renamed or removed.
+    async fn stage(&self, file: PathBuf, bytes: u64, revision: i64) -> bool;
 }

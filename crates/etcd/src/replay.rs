@@ -128,6 +128,12 @@ pub fn trim(data: &Path) -> io::Result<Replayed> {
     Ok(Replayed { revision: pages::revision(&file, bytes)?, bytes, failed_check: None })
 }
 
+/// The revision of a database.
+pub fn revision(database: &Path) -> io::Result<i64> {
+    let file = File::open(database)?;
+    pages::revision(&file, file.metadata()?.len())
+}
+
 /// The IDs of the members that a database lists. Before 3.5, a restore leaves those of the old cluster in the list.
 pub fn members(database: &Path) -> io::Result<Vec<u64>> {
     let file = File::open(database)?;

@@ -21,13 +21,11 @@ use crate::{
     About, BackupKey, Contents, Error, Manifest, Result, SnapshotId,
     manifest::FORMAT,
     pipeline::{self, BATCHES, PIECES, Pace, Subject, WRITE, gone},
-    restore::require_room,
+    restore::{WAL_BYTES, require_room},
 };
 
 /// How many chunks of the upload may wait to be unpacked. The HTTP server's chunks have at most 256 KiB.
 const CHUNKS: usize = 16;
-/// The space that a restored member needs for its WAL.
-const WAL_BYTES: u64 = 128_000_000;
 
 /// A file on its way in.
 pub struct Upload {

@@ -16,13 +16,11 @@ use super::RestoreTester;
 use crate::{
     Error, RestoreTool, Result,
     jobs::{MARKER, Place},
-    restore::{gentle, killed, require_room},
+    restore::{WAL_BYTES, gentle, killed, require_room},
 };
 
 /// etcd reads its whole WAL into memory, so it is started once for this many bytes of entries.
 const ROUND_BYTES: usize = 128 << 20;
-/// etcd preallocates the current WAL file and the next one.
-const WAL_BYTES: u64 = 128_000_000;
 const ROUND_TIMEOUT: Duration = Duration::from_mins(30);
 const POLL_EVERY: Duration = Duration::from_millis(20);
 /// How many characters of etcd's last error are shown.

@@ -64,7 +64,10 @@ impl Listing<'_> {
         }
         let most = most_listed(self.prefix);
         if found.len() > most {
-            return Err(Error::Refused { doing: self.doing(), reason: format!("it contains more than {most} objects") });
+            return Err(Error::Refused {
+                doing: self.doing(),
+                reason: format!("it contains more than {most} objects"),
+            });
         }
         Ok(())
     }

@@ -1,12 +1,15 @@
 //! The preparation of a restore, its point of no return, and the swap of the staged data.
 
-use cetcd_backup::restore::DEFAULT_BUMP;
+use std::path::PathBuf;
+
+use async_trait::async_trait;
+use cetcd_backup::restore::{DEFAULT_BUMP, WAL_BYTES, require_room};
 use cetcd_core::{
     Status,
     backup::{Origin, Snapshot},
     clock::is_over,
     observed::{ObservedMember, Process},
-    plan::restore::is_first_import,
+    plan::restore::{awaits_backup, is_first_import},
     quarantine::label,
     recovery::QuorumState,
     status::{Founder, Preparation, RestoreState, Restoring},
@@ -28,7 +31,7 @@ use super::{
 };
 use crate::{
     Error, Result, World,
-    backups::{BackupError, Cause},
+    backups::{BackupError, Cause, Stager},
 };
 
 /// How often a step is tried before the restore gives up on it.
@@ -44,19 +47,57 @@ const LEAD: u64 = DEFAULT_BUMP / 2;
 /// A finished step of the preparation.
 pub(crate) enum Done {
     Fetched,
-    Rebuilt(Box<Snapshot>),
+    /// With the founders if the data of all of them was staged meanwhile.
+    Rebuilt(Box<Snapshot>, Option<Vec<Founder>>),
     BackedUp,
-    Staged { founders: Vec<Founder>, ordinals: Vec<u32> },
+    Staged {
+        founders: Vec<Founder>,
+        ordinals: Vec<u32>,
+    },
 }
 
 pub(super) async fn fetch(world: &World, subject: &Subject<'_>) -> Result<Done> {
     let restore = wanted(subject)?;
     if let (Some(moment), None) = (&restore.moment, &begun(subject)?.snapshot) {
-        let built = world.backups.rebuild(&subject.instance.value, restore, moment, world.software.as_ref()).await?;
-        return Ok(Done::Rebuilt(Box::new(built)));
+        let (instance, status) = (&subject.instance.value, &subject.status.value);
+        let early = EarlyStaging { world, subject };
+        let stager = early.is_possible().then_some(&early as &dyn Stager);
+        let (built, has_data) =
+            world.backups.rebuild(instance, restore, moment, world.software.as_ref(), stager).await?;
+        return Ok(Done::Rebuilt(Box::new(built), has_data.then(|| Founder::all(status, subject.observed))));
     }
     world.backups.fetch(&snapshot(world, subject).await?, &restore.id).await?;
     Ok(Done::Fetched)
+}
+
+/// Stages the data of a rebuilt moment while its snapshot is stored. If that fails, the planner stages it as usual.
+struct EarlyStaging<'a> {
+    world: &'a World,
+    subject: &'a Subject<'a>,
+}
+
+impl EarlyStaging<'_> {
+    /// Whether staging all members would be the planner's next step, and they share the database's file.
+    fn is_possible(&self) -> bool {
+        let (instance, status) = (&self.subject.instance.value, &self.subject.status.value);
+        let is_known = |member: &ObservedMember| member.process != Process::Unknown && member.data.doubt().is_none();
+        instance.spec.hosting.is_process()
+            && !awaits_backup(instance, status)
+            && status.members.iter().all(|record| self.subject.observed.member(record.ordinal).is_none_or(is_known))
+    }
+}
+
+#[async_trait]
+impl Stager for EarlyStaging<'_> {
+    async fn stage(&self, file: PathBuf, bytes: u64, revision: i64) -> bool {
+        let ordinals: Vec<u32> = self.subject.status.value.members.iter().map(|record| record.ordinal).collect();
+        // The stored snapshot may be growing on the same disk.
+        if require_room(&file, bytes + ordinals.len() as u64 * (bytes + WAL_BYTES)).is_err() {
+            return false;
+        }
+        let made = make_data(self.world, self.subject, &ordinals, file, revision).await;
+        made.inspect_err(|error| tracing::info!(%error, "cannot stage a restore early; it is staged later")).is_ok()
+    }
 }
 
 /// Takes the safety backup. Its failures never fail the restore, which waits until it succeeds or is cancelled.
@@ -67,9 +108,16 @@ pub(super) async fn back_up(world: &World, subject: &Subject<'_>) -> Result<Done
 
 /// Builds new data for the members, beside the data that they have.
 pub(super) async fn stage(world: &World, subject: &Subject<'_>, ordinals: &[u32]) -> Result<Done> {
-    let (instance, status) = (&subject.instance.value, &subject.status.value);
-    let (restore, begun) = (wanted(subject)?, begun(subject)?);
     let snapshot = snapshot(world, subject).await?;
+    let file = world.backups.fetched(&snapshot, &wanted(subject)?.id).await?;
+    make_data(world, subject, ordinals, file, snapshot.contents.as_ref().map_or(0, |contents| contents.revision))
+        .await?;
+    Ok(Done::Staged { founders: Founder::all(&subject.status.value, subject.observed), ordinals: ordinals.to_vec() })
+}
+
+/// `held` is the revision of the snapshot in `file`.
+async fn make_data(world: &World, subject: &Subject<'_>, ordinals: &[u32], file: PathBuf, held: i64) -> Result<()> {
+    let (instance, status, begun) = (&subject.instance.value, &subject.status.value, begun(subject)?);
     let version = status.version(&instance.spec).clone();
     world.software.ensure(&version).await?;
     // Unreachable members are listed too, so that the restored cluster has its full size.
@@ -84,11 +132,8 @@ pub(super) async fn stage(world: &World, subject: &Subject<'_>, ordinals: &[u32]
         })
     };
     let members: Vec<NewData> = ordinals.iter().map(new_data).collect::<Result<_>>()?;
-    let file = world.backups.fetched(&snapshot, &restore.id).await?;
-    let held = snapshot.contents.as_ref().map_or(0, |contents| contents.revision);
     let raise_by = DEFAULT_BUMP + u64::try_from(begun.above.saturating_sub(held)).unwrap_or(0);
-    world.members.make_data(&instance.id, &PlainSnapshot { file, version, raise_by }, &members).await?;
-    Ok(Done::Staged { founders: Founder::all(status, subject.observed), ordinals: ordinals.to_vec() })
+    Ok(world.members.make_data(&instance.id, &PlainSnapshot { file, version, raise_by }, &members).await?)
 }
 
 /// Returns the status with a change to the restore's record.
@@ -102,7 +147,13 @@ pub(super) async fn note_success(world: &World, subject: &Subject<'_>, done: &Do
     let status = changed(subject, |begun| {
         match done {
             Done::Fetched => begun.preparation.fetched = true,
-            Done::Rebuilt(built) => (begun.snapshot, begun.preparation.fetched) = (Some(built.clone()), true),
+            Done::Rebuilt(built, founders) => {
+                (begun.snapshot, begun.preparation.fetched) = (Some(built.clone()), true);
+                if let Some(founders) = founders {
+                    begun.preparation.staged = founders.iter().map(|founder| founder.ordinal).collect();
+                    begun.preparation.founders.clone_from(founders);
+                }
+            }
             Done::BackedUp => begun.preparation.backed_up = true,
             Done::Staged { founders, ordinals } => {
                 begun.preparation.staged = [begun.staged_for(founders), ordinals].concat();
@@ -112,7 +163,7 @@ pub(super) async fn note_success(world: &World, subject: &Subject<'_>, done: &Do
         (begun.preparation.failures, begun.preparation.failing_since) = (0, None);
     })?;
     match done {
-        Done::Rebuilt(built) => note_rebuilt(world, subject, &status, built).await,
+        Done::Rebuilt(built, _) => note_rebuilt(world, subject, &status, built).await,
         _ => write_status(world, subject, &status).await,
     }
 }

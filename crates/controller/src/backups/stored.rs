@@ -33,7 +33,7 @@ use self::{
     places::{Known, Place},
     search::{Search, limited},
 };
-use super::{BackupError, Backups, Cause, Source, Taken, moving::Moving, pace};
+use super::{BackupError, Backups, Cause, Source, Stager, Taken, moving::Moving, pace};
 
 /// What was left by tries is removed once it is older: none takes so long between its data and its manifest.
 const ORPHANED_AFTER: SignedDuration = SignedDuration::from_hours(1);
@@ -424,8 +424,9 @@ impl Backups for StoredBackups {
         restore: &Restore,
         moment: &Moment,
         software: &dyn Software,
-    ) -> Result<Snapshot, BackupError> {
-        self.snapshot_of(instance, restore, moment, software).await
+        stager: Option<&dyn Stager>,
+    ) -> Result<(Snapshot, bool), BackupError> {
+        self.snapshot_of(instance, restore, moment, software, stager).await
     }
 
     async fn fetched(&self, snapshot: &Snapshot, restore: &str) -> Result<PathBuf, BackupError> {

@@ -14,7 +14,7 @@ use cetcd_runtime::Software;
 
 use super::{OUTLINE, StoredBackups, contents, parse_object, unwritable};
 use crate::backups::{
-    BackupError, Cause, Rebuild,
+    BackupError, Cause, Rebuild, Stager,
     rebuild::{Mismatch, Rebuilt, read, refused},
 };
 
@@ -25,13 +25,14 @@ impl StoredBackups {
         restore: &Restore,
         moment: &Moment,
         software: &dyn Software,
-    ) -> Result<Snapshot, BackupError> {
+        stager: Option<&dyn Stager>,
+    ) -> Result<(Snapshot, bool), BackupError> {
         let (source, id) = (&restore.source, parse_object(restore.object.as_deref().unwrap_or_default())?);
         let bucket = self.archive_record(source).await?.locations.into_iter().next().and_then(|place| place.bucket);
         let place = self.place(bucket.as_deref())?;
         let key = self.key_to_write(source, &place).await?;
         self.remember_configured().await?;
-        let manifest = match place.repository.manifest(&key, source, &id).await {
+        let (manifest, has_data) = match place.repository.manifest(&key, source, &id).await {
             Err(cetcd_backup::Error::NoSnapshot { .. }) => {
                 let folder = Place::make(&self.restores(), &instance.id)?;
                 let (file, progress) = (folder.path().join("db"), self.moving.begin(&restore.id));
@@ -46,13 +47,17 @@ impl StoredBackups {
                 };
                 about.labels.retain(|label, _| label == OUTLINE || label == About::BRANCH);
                 about.labels.insert(About::REBUILT.to_owned(), String::new());
-                let manifest = place.repository.store_database(&key, about, &file, moment.time).await?;
-                let plain = self.plain(&restore.id);
-                tokio::fs::rename(&file, &plain).await.map_err(|error| unwritable(&plain, &error))?;
-                manifest
+                let storing = place.repository.store_database(&key, about, &file, moment.time);
+                let staging = async { Ok(stage(stager, &file).await) };
+                let (manifest, used) = Box::pin(futures::future::try_join(storing, staging)).await?;
+                let (has_data, plain) = (used == Some(manifest.contents.revision), self.plain(&restore.id));
+                if !has_data {
+                    tokio::fs::rename(&file, &plain).await.map_err(|error| unwritable(&plain, &error))?;
+                }
+                (manifest, has_data)
             }
             // An attempt that was interrupted may have stored it.
-            found => found?,
+            found => (found?, false),
         };
         let mut snapshot = Snapshot {
             instance: source.clone(),
@@ -63,7 +68,7 @@ impl StoredBackups {
         };
         snapshot.begin(moment.time);
         snapshot.succeed(contents(&manifest), manifest.finished_at);
-        Ok(snapshot)
+        Ok((snapshot, has_data))
     }
 
     /// Rebuilds a moment, restores it into a temporary member, and compares that member's hash with the one that the live
@@ -177,6 +182,16 @@ impl StoredBackups {
             Err(error) => error.into(),
         }
     }
+}
+
+/// Returns the revision that the members' data was made for, if it was made. The restore tool takes the database with or
+/// without the hash that is appended meanwhile.
+async fn stage(stager: Option<&dyn Stager>, database: &Path) -> Option<i64> {
+    let (stager, link, path) = (stager?, database.with_file_name("link"), database.to_owned());
+    tokio::fs::hard_link(database, &link).await.ok()?;
+    let (bytes, revision) =
+        read(move || Ok((path.metadata()?.len(), cetcd_etcd::replay::revision(&path)?))).await.ok()?;
+    stager.stage(link, bytes, revision).await.then_some(revision)
 }
 
 /// A timeline of an instance's archive.
