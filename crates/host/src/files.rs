@@ -8,7 +8,7 @@ use std::{
 };
 
 /// Free space that large writes leave, so that running members on the same disk can still allocate a WAL segment and grow.
-const RESERVE: u64 = 100_000_000;
+pub const RESERVE: u64 = 100_000_000;
 
 /// Fails with [`io::ErrorKind::StorageFull`] unless the file system of `dir` has room for `bytes` and a reserve.
 pub fn require_room(dir: &Path, bytes: u64) -> io::Result<()> {

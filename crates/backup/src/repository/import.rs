@@ -5,13 +5,14 @@ use std::{
     fs::{File, OpenOptions},
     io::{self, Read, Write},
     os::unix::fs::OpenOptionsExt,
-    path::PathBuf,
+    path::{Path, PathBuf},
     sync::Arc,
 };
 
 use bytes::Bytes;
 use cetcd_core::InstanceId;
 use cetcd_etcd::snapshot_file::{self, Limits, Sink, Summary};
+use cetcd_host::files::RESERVE;
 use futures::{StreamExt, stream::BoxStream};
 use jiff::Timestamp;
 use tokio::sync::mpsc;
@@ -26,6 +27,8 @@ use crate::{
 
 /// How many chunks of the upload may wait to be unpacked. The HTTP server's chunks have at most 256 KiB.
 const CHUNKS: usize = 16;
+/// Covers the certificates and records that are written between the last check of the space and the restore.
+const SLACK_BYTES: u64 = 8_000_000;
 
 /// A file on its way in.
 pub struct Upload {
@@ -89,9 +92,11 @@ impl Repository {
         let (to_seal, batches) = mpsc::channel(BATCHES);
         let (to_write, parts) = mpsc::channel(BATCHES);
         let (sealed, mut pieces) = mpsc::channel::<Bytes>(PIECES);
+        let room = Room { dir: plain.parent().unwrap_or(Path::new(".")).to_owned(), local_members };
+        let last_check = room.clone();
         let unpacking = Pace::Background.run("import-unpack", move || {
             let input = Chunks { queue, current: Bytes::new() };
-            let mut fork = Fork { to_seal, to_write, plain, file: allocated, local_members };
+            let mut fork = Fork { to_seal, to_write, room, file: allocated, bytes: 0 };
             snapshot_file::read(input, size, limits, &mut fork)
         })?;
         let subject = Subject { key: key.clone(), instance: instance.clone(), id: id.clone() };
@@ -133,6 +138,7 @@ impl Repository {
                 snapshot_file::Error::Output(error) => ImportError::Storage(writing_plain()(error)),
                 error => ImportError::File(error),
             })?;
+            last_check.require(summary.info.bytes, 0).map_err(writing_plain())?;
             Ok(Received { summary, compressed_bytes, stored_bytes, started_at })
         };
         let outcome = match outcome() {
@@ -202,24 +208,52 @@ impl Read for Chunks {
     }
 }
 
+/// The disk that an import is restored on. The backup copy may be growing there too, and its size is known only at its
+/// end. So the members' space is checked all through the upload.
+#[derive(Clone)]
+struct Room {
+    dir: PathBuf,
+    local_members: u8,
+}
+
+impl Room {
+    /// Checks for the members of a snapshot of `bytes`, and for `more`.
+    fn require(&self, bytes: u64, more: u64) -> io::Result<()> {
+        let members = u64::from(self.local_members) * (bytes + WAL_BYTES) + SLACK_BYTES;
+        require_room(&self.dir, members + more).map_err(|error| {
+            if error.kind() != io::ErrorKind::StorageFull {
+                return error;
+            }
+            let [total, copy] = [bytes + members + RESERVE, bytes].map(|bytes| bytes.div_ceil(1_000_000));
+            let text = format!(
+                "{} must have {total} MB free before the import, and up to {copy} MB more if backups are stored on that disk",
+                self.dir.display()
+            );
+            io::Error::new(error.kind(), text)
+        })
+    }
+}
+
 /// Gives each part of the snapshot to both threads that write it.
 struct Fork {
     to_seal: mpsc::Sender<Vec<Bytes>>,
     to_write: mpsc::Sender<Bytes>,
-    plain: PathBuf,
+    room: Room,
     file: File,
-    local_members: u8,
+    /// The size of the snapshot.
+    bytes: u64,
 }
 
 impl Sink for Fork {
     fn begin(&mut self, bytes: u64) -> io::Result<()> {
-        let needed = bytes + u64::from(self.local_members) * (bytes + WAL_BYTES);
-        require_room(self.plain.parent().unwrap_or(&self.plain), needed)?;
+        self.bytes = bytes;
+        self.room.require(bytes, bytes)?;
         pipeline::preallocate(&self.file, bytes);
         Ok(())
     }
 
     fn write(&mut self, part: Vec<u8>) -> io::Result<()> {
+        self.room.require(self.bytes, 0)?;
         let part = Bytes::from(part);
         let is_taken =
             self.to_write.blocking_send(part.clone()).is_ok() && self.to_seal.blocking_send(vec![part]).is_ok();
