@@ -131,6 +131,9 @@ pub fn next(inputs: &Inputs<'_>) -> Step {
         Step::Wait
     } else if is_outdated(inputs) {
         Step::List
+    } else if memory.is_upkeep_due && !record.error.is_empty() {
+        // A base that fails for lack of space must not hold up the expiry that would free some.
+        Step::Upkeep
     } else if is_settled(status) && needs_base(record, status, now) {
         if memory.has_taken_base { Step::BackOff } else { Step::TakeBase }
     } else if memory.is_upkeep_due {

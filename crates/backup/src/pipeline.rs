@@ -220,7 +220,7 @@ pub(crate) async fn bring_out(
     } else {
         None
     };
-    let writing = pace.run("backup-write", move || write(&parts, &give_back, file))?;
+    let writing = pace.run("backup-write", move || write(&parts, &give_back, file, pace))?;
     let (to_open, mut pieces) = mpsc::channel::<Bytes>(PIECES);
     let (of, progress) = (subject.clone(), progress.clone());
     let opening = pace.run("backup-open", move || {
@@ -274,9 +274,18 @@ fn check(parts: &Receiver<Vec<u8>>, to_next: &SyncSender<Vec<u8>>, expected: &Co
 }
 
 /// Writes what comes to `file` where there is one, and gives the buffers back.
-fn write(parts: &Receiver<Vec<u8>>, give_back: &SyncSender<Vec<u8>>, mut file: Option<File>) -> io::Result<()> {
+fn write(
+    parts: &Receiver<Vec<u8>>,
+    give_back: &SyncSender<Vec<u8>>,
+    mut file: Option<File>,
+    pace: Pace,
+) -> io::Result<()> {
     for part in parts {
         if let Some(file) = &mut file {
+            // Only a download goes to a disk that a person chose. The other files may be beside members.
+            if pace != Pace::Background {
+                cetcd_host::files::require_room_beside(file, 0)?;
+            }
             part.chunks(WRITE).try_for_each(|piece| file.write_all(piece))?;
         }
         // It is not needed any more once all is opened.

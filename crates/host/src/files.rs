@@ -1,25 +1,57 @@
 //! Private files and directories, written so that a crash never leaves part of one.
 
 use std::{
+    fmt::Display,
     fs,
     io::{self, Write},
     os::unix::fs::{DirBuilderExt, OpenOptionsExt, PermissionsExt},
     path::Path,
 };
 
+use rustix::fs::StatVfs;
+
 /// Free space that large writes leave, so that running members on the same disk can still allocate a WAL segment and grow.
 pub const RESERVE: u64 = 100_000_000;
 
+/// An archive grows without end, so it leaves a quarter of its disk within these bounds. Members can then grow, and
+/// snapshots and restores still have room.
+const ARCHIVE_RESERVE: (u64, u64) = (200_000_000, 2_000_000_000);
+
+/// The free space, unless the file system reports no size at all.
+fn free(state: &StatVfs) -> Option<u64> {
+    (state.f_blocks > 0).then(|| state.f_bavail.saturating_mul(state.f_frsize))
+}
+
+fn require(state: &StatVfs, place: &dyn Display, bytes: u64) -> io::Result<()> {
+    let needed = bytes.saturating_add(RESERVE);
+    let Some(free) = free(state).filter(|free| *free < needed) else { return Ok(()) };
+    let (free, needed) = (free / 1_000_000, needed.div_ceil(1_000_000));
+    let text = format!("not enough disk space in {place}: {needed} MB are needed and {free} MB are free");
+    Err(io::Error::new(io::ErrorKind::StorageFull, text))
+}
+
 /// Fails with [`io::ErrorKind::StorageFull`] unless the file system of `dir` has room for `bytes` and a reserve.
 pub fn require_room(dir: &Path, bytes: u64) -> io::Result<()> {
+    require(&rustix::fs::statvfs(dir)?, &dir.display(), bytes)
+}
+
+/// The same for the file system of an open file.
+pub fn require_room_beside(file: &fs::File, bytes: u64) -> io::Result<()> {
+    require(&rustix::fs::fstatvfs(file)?, &"its file system", bytes)
+}
+
+/// Like [`require_room`], with the larger reserve that a WAL archive leaves.
+pub fn require_room_for_archive(dir: &Path, bytes: u64) -> io::Result<()> {
     let state = rustix::fs::statvfs(dir)?;
-    let (free, needed) = (state.f_bavail.saturating_mul(state.f_frsize), bytes.saturating_add(RESERVE));
-    // Some file systems report no size at all.
-    if free >= needed || state.f_blocks == 0 {
+    let reserve = (state.f_blocks.saturating_mul(state.f_frsize) / 4).clamp(ARCHIVE_RESERVE.0, ARCHIVE_RESERVE.1);
+    if free(&state).is_none_or(|free| free >= bytes.saturating_add(reserve)) {
         return Ok(());
     }
-    let (dir, free, needed) = (dir.display(), free / 1_000_000, needed.div_ceil(1_000_000));
-    let text = format!("not enough disk space in {dir}: {needed} MB are needed and {free} MB are free");
+    // The text is recorded, so it has no figure that keeps changing.
+    let text = format!(
+        "the archive leaves the last {} MB of this disk free for the members (`cetcd archive enable --max-size` limits its size)",
+        reserve / 1_000_000
+    );
     Err(io::Error::new(io::ErrorKind::StorageFull, text))
 }
 

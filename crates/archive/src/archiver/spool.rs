@@ -109,6 +109,7 @@ impl Spool {
         }
         if used > 0 {
             files::require_room(&self.paths.spool, KEPT_FREE)?;
+            files::require_room_for_archive(&self.paths.spool, 0)?;
         }
         let folder = folder(&self.config.instance, &self.config.timeline);
         let (name, bytes) = segment.seal(&self.config.key, &folder, end.point, SHIPPED).map_err(io::Error::other)?;

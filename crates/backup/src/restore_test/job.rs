@@ -19,7 +19,7 @@ use super::{Ended, member::TestMember, ms};
 use crate::{
     Contents, Error, Result,
     jobs::Place,
-    restore::{DEFAULT_BUMP, RestoreTool, RestoredMember},
+    restore::{DEFAULT_BUMP, RestoreTool, RestoredMember, WAL_BYTES, require_room},
 };
 
 /// The buckets that a restore takes over as they are. The others are about the cluster, which is a new one.
@@ -60,6 +60,8 @@ impl RestoreTester {
         let mut unbumped = None;
         for _ in 0..=u8::from(tool.bumps()) {
             let place = Place::make(&self.work_dir, &test.instance)?;
+            // Members may be serving from the same disk.
+            require_room(place.path(), test.bytes.saturating_add(WAL_BYTES)).map_err(Error::io("test a restore"))?;
             let member = TestMember::prepare(place.path(), test, &self.binaries.etcd, now)?;
             let served = run.restore_and_ask(member, unbumped).await;
             place.remove().await;

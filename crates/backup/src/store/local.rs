@@ -10,19 +10,24 @@ use std::{
 
 use async_trait::async_trait;
 use bytes::Bytes;
+use cetcd_host::files::{require_room, require_room_for_archive};
 use futures::{StreamExt, stream::BoxStream};
 use jiff::Timestamp;
 use tempfile::NamedTempFile;
 
-use super::{ObjectInfo, ObjectStore, ObjectWriter, checked, is_listed, most_listed};
+use super::{ARCHIVES, ObjectInfo, ObjectStore, ObjectWriter, checked, is_listed, most_listed};
 use crate::{Error, Result};
 
 /// What the name of an unfinished file begins with. No object's does.
 const UNFINISHED: &str = ".part-";
 /// How much is read at once.
 const READ: usize = 256 << 10;
+/// Objects up to this size, such as keys and manifests, may use the reserve of the disk.
+const SMALL: u64 = 1 << 20;
 
 /// A folder. Its files are 0600, in folders of 0700; each is whole and on the disk before it has its name.
+///
+/// Members may be on the same disk, so writes stop at a reserve.
 #[derive(Debug, Clone)]
 pub struct LocalStore {
     root: PathBuf,
@@ -45,6 +50,8 @@ impl ObjectStore for LocalStore {
         let path = self.path(name)?;
         let doing = format!("write {}", path.display());
         let root = self.root.clone();
+        // A base whose data is stored must not be lost for want of its manifest.
+        let is_archive = name.starts_with(ARCHIVES) && !name.contains("/manifests/");
         let begin = move || {
             let folder = path.parent().unwrap_or(&path);
             // 0600.
@@ -55,7 +62,7 @@ impl ObjectStore for LocalStore {
             // The last object of the folder may be removed in between, and the folder with it.
             let file =
                 begin().or_else(|error| if error.kind() == io::ErrorKind::NotFound { begin() } else { Err(error) })?;
-            Ok(Writer { file: Some(file), path, written: 0 })
+            Ok(Writer { file: Some(file), path, written: 0, is_archive })
         };
         Ok(Box::new(blocking(doing, begin).await?))
     }
@@ -168,6 +175,7 @@ struct Writer {
     path: PathBuf,
     /// Bytes so far.
     written: u64,
+    is_archive: bool,
 }
 
 #[async_trait]
@@ -176,8 +184,14 @@ impl ObjectWriter for Writer {
         let doing = format!("write {}", self.path.display());
         let lost = || Error::io(doing.clone())(io::Error::other("an earlier part of the upload could not be written"));
         let mut file = self.file.take().ok_or_else(lost)?;
-        let (from, length) = (self.written, bytes.len() as u64);
+        let (from, length, is_archive) = (self.written, bytes.len() as u64, self.is_archive);
         let write = move || {
+            let folder = file.path().parent().unwrap_or(file.path());
+            if is_archive {
+                require_room_for_archive(folder, length)?;
+            } else if from + length > SMALL {
+                require_room(folder, length)?;
+            }
             file.write_all(&bytes)?;
             set_to_work(file.as_file(), from, length);
             Ok(file)
