@@ -80,6 +80,20 @@ impl Segment {
         (later.first.saturating_sub(1)..=self.last().min(later.last())).find(differs)
     }
 
+    /// Whether this merged segment, whose marks are sorted, has all entries and marks of `part`.
+    pub(crate) fn includes(&self, part: &Self) -> bool {
+        let start = part.first.checked_sub(self.first).and_then(|offset| usize::try_from(offset).ok());
+        let has_mark = |mark: &Mark| {
+            let later =
+                &self.marks[self.marks.partition_point(|own| (own.index, own.time) < (mark.index, mark.time))..];
+            later.iter().take_while(|own| own.time == mark.time).any(|own| own == mark)
+        };
+        self.version == part.version
+            && start.and_then(|start| self.entries.get(start..)).is_some_and(|own| own.starts_with(&part.entries))
+            && self.conflict_with(part).is_none()
+            && part.marks.iter().all(has_mark)
+    }
+
     /// Returns a new object's name in `folder`, and its bytes. `end` is the newest observation so far.
     pub(crate) fn seal(&self, key: &ArchiveKey, folder: &str, end: Point, kind: char) -> Result<(String, Vec<u8>)> {
         let from = self.marks.iter().map(|mark| mark.time).fold(end.time, Timestamp::min);

@@ -87,15 +87,72 @@ impl Group {
     }
 }
 
+/// Finds the segments that an earlier merge has stored, but did not delete.
+struct Leftovers<'a> {
+    merged: Vec<&'a SegmentInfo>,
+    /// The merged segment that was read last, by name. `None` if it is not intact.
+    read: Option<(&'a str, Option<Segment>)>,
+    /// The segments that are yet to be deleted.
+    found: Vec<Object>,
+    has_deleted: bool,
+}
+
+impl<'a> Leftovers<'a> {
+    fn new(timeline: &'a Timeline) -> Self {
+        let start = timeline.segments.iter().find(|info| !info.is_merged).map_or(u64::MAX, |info| info.first);
+        let merged = timeline.segments.iter().filter(|info| info.is_merged && info.last + 1 >= start).collect();
+        Self { merged, read: None, found: Vec::new(), has_deleted: false }
+    }
+
+    /// Whether an intact merged segment has all entries and marks of `part`.
+    async fn has(
+        &mut self,
+        archive: &Archive,
+        info: &SegmentInfo,
+        part: &Segment,
+        findings: &mut Findings,
+    ) -> Result<bool> {
+        for position in 0..self.merged.len() {
+            let merged = self.merged[position];
+            let is_later_sign_of_life = part.entries.is_empty() && info.to > merged.to;
+            if merged.first > info.first || merged.last < info.last || is_later_sign_of_life {
+                continue;
+            }
+            if self.read.as_ref().is_none_or(|(name, _)| *name != merged.object.name) {
+                self.read = Some((&merged.object.name, findings.note(archive.segment(&merged.object).await)?));
+            }
+            if matches!(&self.read, Some((_, Some(whole))) if whole.includes(part)) {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
+    async fn delete(&mut self, archive: &Archive) -> Result<()> {
+        self.has_deleted |= !self.found.is_empty();
+        archive.delete(&std::mem::take(&mut self.found)).await
+    }
+}
+
 impl Archive {
     /// Replaces the archivers' small segments with large ones. No entry or mark is lost, even if segments conflict.
+    ///
+    /// Nothing is stored before the parts of an earlier merge are deleted, so a storage that denies deletion gets one copy.
     pub(crate) async fn merge(&self, timeline: &Timeline, findings: &mut Findings) -> Result<()> {
         let small = timeline.segments.iter().filter(|info| !info.is_merged).cloned().collect();
         let (mut downloads, mut chain) = (Downloads::new(self.clone(), small), Chain::default());
-        let mut open: Option<Group> = None;
+        let (mut open, mut leftovers) = (None::<Group>, Leftovers::new(timeline));
         while let Some((info, read)) = downloads.next().await {
             let Some(segment) = findings.note(read)? else { continue };
             findings.note_conflict(timeline, chain.check(&segment, downloads.upcoming()));
+            if leftovers.has(self, &info, &segment, findings).await? {
+                leftovers.found.push(info.object);
+                // If deletion is denied, the others need not be read.
+                if !leftovers.has_deleted {
+                    leftovers.delete(self).await?;
+                }
+                continue;
+            }
             let (end, bytes) = (info.end(), weight(&segment.entries));
             if let Some(group) = open.as_mut().filter(|group| group.accepts(&segment, &info)) {
                 let last = group.segment.last();
@@ -105,9 +162,11 @@ impl Archive {
                 group.bytes += bytes;
                 group.parts.push(info.object);
             } else if let Some(full) = open.replace(Group { segment, end, bytes, parts: vec![info.object] }) {
+                leftovers.delete(self).await?;
                 self.store(&timeline.id, full).await?;
             }
         }
+        leftovers.delete(self).await?;
         match open {
             Some(group) => self.store(&timeline.id, group).await,
             None => Ok(()),
@@ -122,8 +181,12 @@ impl Archive {
         put(self.storages[storage].objects.as_ref(), &name, bytes).await?;
         // It is about to become the only copy.
         let merged = Object { storage, name, ..Object::default() };
-        self.segment(&merged).await?;
-        self.delete(&parts).await
+        match self.segment(&merged).await {
+            Ok(_) => self.delete(&parts).await,
+            // Otherwise each attempt would leave another one.
+            Err(error @ Error::Damaged { .. }) => self.delete(&[merged]).await.and(Err(error)),
+            Err(error) => Err(error),
+        }
     }
 
     /// The first deletion checks that this service is not superseded.

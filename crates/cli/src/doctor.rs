@@ -1,5 +1,7 @@
 //! `cetcd doctor`: whether the host is fit for etcd, and whether the service has what it needs.
 
+mod bucket;
+
 use std::{
     fs,
     io::Write,
@@ -232,6 +234,7 @@ async fn backups(settings: &Settings, dir: &Path) -> Result<Found> {
         }
         warnings = snapshot_warnings(&backups, state.store.as_ref()).await?;
         warnings.extend(archive_warnings(settings, state.store.as_ref()).await?);
+        warnings.extend(bucket::warnings(&backups, state.store.as_ref()).await?);
     } else if may_probe {
         let token = format!("doctor-{}", rand::random::<u64>());
         let probed = probe(storage::storage(settings, dir)?.as_ref(), &token, jiff::Timestamp::now()).await;

@@ -8,6 +8,7 @@ mod local;
 mod prefixed;
 mod probe;
 mod remote;
+mod rules;
 mod uploads;
 
 use std::{fmt, sync::Arc};
@@ -22,6 +23,7 @@ pub use local::LocalStore;
 pub(crate) use prefixed::Prefixed;
 pub use probe::{ProbeFailure, probe};
 pub use remote::RemoteStore;
+pub use rules::{BucketRules, Versions};
 pub use uploads::wait_for_aborts;
 use zeroize::Zeroizing;
 
@@ -53,6 +55,11 @@ pub trait ObjectStore: Send + Sync + 'static {
     /// Removes the unfinished writes that started before `before`, and returns their number. `prefix` ends in a slash or is
     /// the full name of one object. Some servers, MinIO among them, list uploads reliably only by full name.
     async fn sweep(&self, prefix: &str, before: Timestamp) -> Result<usize>;
+
+    /// The rules of its bucket. `None` unless this is a bucket itself.
+    async fn rules(&self) -> Result<Option<BucketRules>> {
+        Ok(None)
+    }
 }
 
 /// An object that is being written. Dropped, it is abandoned.

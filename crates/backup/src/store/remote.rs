@@ -13,7 +13,7 @@ use opendal::{
 };
 
 use super::{
-    Credentials, ObjectInfo, ObjectStore, ObjectWriter, checked,
+    BucketRules, Credentials, ObjectInfo, ObjectStore, ObjectWriter, checked,
     classify::{classify, is_not_found},
     http::Transport,
     listing::Listing,
@@ -167,6 +167,10 @@ impl ObjectStore for RemoteStore {
     async fn sweep(&self, prefix: &str, before: Timestamp) -> Result<usize> {
         checked(prefix.trim_end_matches('/'))?;
         self.uploads.sweep(prefix, before).await
+    }
+
+    async fn rules(&self) -> Result<Option<BucketRules>> {
+        self.uploads.rules().await.map(Some)
     }
 }
 

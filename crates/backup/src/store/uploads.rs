@@ -170,8 +170,8 @@ impl Uploads {
         Ok(uploads)
     }
 
-    /// Returns the response body, or `None` if there is no such upload.
-    async fn send(&self, method: Method, url: &str, doing: &str) -> Result<Option<Vec<u8>>> {
+    /// Returns the response body, or `None` if there is no such upload or setting.
+    pub async fn send(&self, method: Method, url: &str, doing: &str) -> Result<Option<Vec<u8>>> {
         let request =
             Request::builder().method(method).uri(url).body(()).map_err(|error| unavailable(doing, &error))?;
         let (mut parts, ()) = request.into_parts();

@@ -14,7 +14,7 @@ use tokio::time::Instant;
 
 use super::{Archives, Dependencies, EVERY, lock, unavailable};
 use crate::{
-    Result,
+    Error, Result,
     backups::{Backups, Source, source},
 };
 
@@ -242,7 +242,10 @@ impl Keeper {
         self.upkeep_due = Instant::now()
             + match &cleaned {
                 _ if is_discarded => DELETION_RETRY,
-                Ok(_) => UPKEEP_EVERY,
+                // A refusal lasts until a person acts, and each attempt lists the archive and may read a base.
+                Ok(_) | Err(Error::Archive(cetcd_archive::Error::Storage(cetcd_backup::Error::Refused { .. }))) => {
+                    UPKEEP_EVERY
+                }
                 Err(_) => UPKEEP_RETRY,
             };
         self.memory.outdate();

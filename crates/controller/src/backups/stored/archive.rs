@@ -7,7 +7,10 @@ use cetcd_archive::{
     archiver::{Destination, head},
     record,
 };
-use cetcd_backup::{About, BackupKey, Location, SnapshotId, store::UploadGrant};
+use cetcd_backup::{
+    About, BackupKey, Location, SnapshotId,
+    store::{BucketRules, UploadGrant},
+};
 use cetcd_core::{Instance, InstanceId, backup::Origin};
 
 use super::{
@@ -78,6 +81,11 @@ impl StoredBackups {
     pub async fn prepare_archive(&self, id: &InstanceId, bucket: Option<&str>) -> Result<(), BackupError> {
         self.key_to_write(id, &self.place(bucket)?).await?;
         self.remember_configured().await
+    }
+
+    /// The rules of the bucket that new backups for `bucket` go to. `None` for a folder.
+    pub async fn bucket_rules(&self, bucket: Option<&str>) -> Result<Option<BucketRules>, BackupError> {
+        Ok(self.place(bucket)?.unfenced.rules().await?)
     }
 
     /// Whether pods can upload to the configured storage without its credentials.
