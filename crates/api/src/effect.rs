@@ -72,7 +72,7 @@ effects! {
     // Deletion
     SHORTENS_RETENTION: "makes the policy keep fewer backups, or keep them for a shorter time", "会减少该策略保留的备份数量或缩短保留时间",
         needs [DeleteEtcdSnapshot];
-    SHORTENS_ARCHIVE: "makes the WAL archive keep fewer days", "会缩短 WAL 归档的保留天数",
+    SHORTENS_ARCHIVE: "makes the WAL archive keep fewer days or less data", "会减少 WAL 归档保留的天数或数据量",
         needs [DeleteEtcdSnapshot];
     DELETES_ARCHIVE: "deletes the backups in the WAL archive", "会删除 WAL 归档中的备份",
         blocked by [DeleteEtcdSnapshot];

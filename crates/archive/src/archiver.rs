@@ -94,6 +94,9 @@ pub struct Report {
     pub shipped: Shipped,
     /// Every entry that the archiver could read at this time is stored.
     pub flushed_at: Timestamp,
+    /// The bytes that this archiver has uploaded since its timeline started.
+    #[serde(default)]
+    pub uploaded_bytes: u64,
     /// Whether the archiver has stopped on request.
     pub is_final: bool,
     /// The digest of the last stored entry.

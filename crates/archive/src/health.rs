@@ -106,6 +106,7 @@ impl ArchiveRecord {
         let lag_seconds = if state == State::Idle { 0 } else { seconds };
         let since_start = started.unwrap_or(instance.created_at);
         let mut conditions = vec![self.completeness(since_start, now)];
+        conditions.extend(self.shortening(since_start));
         if state == State::Failing {
             let fact = match (is_open, error.clone()) {
                 (false, error) => Fact::ArchiveNeedsBase { error },
@@ -145,6 +146,20 @@ impl ArchiveRecord {
     fn is_replaced(&self, timeline: &str) -> bool {
         let own = self.timelines.iter().find(|one| one.id == timeline).and_then(|one| one.cluster_id);
         own.zip(self.current.as_ref()).is_some_and(|(own, current)| own != current.cluster_id)
+    }
+
+    /// Only an archive with a size limit has this condition.
+    fn shortening(&self, since: Timestamp) -> Option<Condition> {
+        let (limit, days) = (self.max_mib?, self.retention_days);
+        let earliest = self.spans.first().map(|span| span.from.time).filter(|_| self.is_shortened());
+        let too_small = self.oversized_base().map(|base| Fact::ArchiveLimitTooSmall { limit, base });
+        let grade = too_small.is_some().then_some(Severity::Warning);
+        let facts: Vec<Fact> = too_small
+            .into_iter()
+            .chain(earliest.map(|earliest| Fact::ArchiveShortened { limit, days, earliest }))
+            .collect();
+        let (holds, reason): (bool, Reason) = (facts.is_empty(), facts.into_iter().collect());
+        Some(Condition { grade, ..Condition::new(ConditionKind::ArchiveWindowKept, holds, reason, since) })
     }
 
     fn completeness(&self, since: Timestamp, now: Timestamp) -> Condition {

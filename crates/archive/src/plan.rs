@@ -3,11 +3,15 @@
 //! The controller carries out [`next`] until it says to wait. The simulation does the same on a model of the storage.
 
 mod chores;
+mod limit;
 
 use cetcd_core::{EtcdVersion, Instance, Status, backup::Branch, recovery::QuorumState};
 use jiff::{SignedDuration, Timestamp};
 
-pub use self::chores::{Chore, chores, deletion};
+pub use self::{
+    chores::{Chore, chores, deletion},
+    limit::{Cut, cut},
+};
 use crate::{
     Catalog, Point,
     catalog::number_of,
@@ -19,9 +23,12 @@ const BASE_EVERY: SignedDuration = SignedDuration::from_hours(24);
 /// After this many entries a base is taken sooner, to bound the time of a replay.
 const BASE_AFTER_ENTRIES: u64 = 1_000_000;
 const BUSY_BASE_EVERY: SignedDuration = SignedDuration::from_hours(1);
+/// The shortest time between two bases that a size limit calls for.
+const LIMITED_BASE_EVERY: SignedDuration = SignedDuration::from_secs(10);
 
 /// The executor's knowledge that need not survive a restart.
 #[derive(Debug, Clone, Default)]
+#[expect(clippy::struct_excessive_bools, reason = "each is an independent fact")]
 pub struct Memory {
     /// The state of the record at the last listing.
     listed: Option<ListedState>,
@@ -29,6 +36,8 @@ pub struct Memory {
     pub has_taken_base: bool,
     /// Whether the time for merging and expiry has come.
     pub is_upkeep_due: bool,
+    /// Whether the last upkeep is long enough ago for the size limit to call for another.
+    pub may_hurry: bool,
     /// Whether the last upkeep found nothing left of the archive.
     pub is_empty: bool,
 }
@@ -75,10 +84,12 @@ pub struct Inputs<'a> {
 /// The next piece of work.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Step {
-    /// Record the retention period. This cancels an unfinished deletion, and the remaining objects expire as usual.
+    /// Record the retention period and the size limit. This cancels an unfinished deletion, and the remaining objects expire as usual.
     Enable {
         /// The period.
         days: u32,
+        /// The limit.
+        max_mib: Option<u64>,
     },
     /// End the current timeline and start another.
     StartTimeline {
@@ -116,13 +127,21 @@ pub fn is_settled(status: &Status) -> bool {
         && status.restore.under_way().is_none()
 }
 
+/// Whether the size limit may give up moments. After a loss or during a restore, older ones may be needed.
+pub fn may_cut(instance: &Instance, status: &Status) -> bool {
+    is_archived(instance)
+        && !status.has_lost_history()
+        && status.quorum == QuorumState::default()
+        && status.restore_under_way(instance).is_none()
+}
+
 /// Decides the next step.
 pub fn next(inputs: &Inputs<'_>) -> Step {
     let Inputs { status, record, memory, now, .. } = *inputs;
     let Some(instance) = inputs.instance.filter(|instance| is_archived(instance)) else { return wind_down(inputs) };
-    let days = instance.spec.meta.archive_days.unwrap_or_default();
-    if record.retention_days != days || record.is_discarded {
-        return Step::Enable { days };
+    let (days, max_mib) = (instance.spec.meta.archive_days.unwrap_or_default(), instance.spec.meta.archive_max_mib);
+    if (record.retention_days, record.max_mib) != (days, max_mib) || record.is_discarded {
+        return Step::Enable { days, max_mib };
     }
     if let Some(step) = choose_timeline(inputs, instance) {
         return step;
@@ -131,8 +150,10 @@ pub fn next(inputs: &Inputs<'_>) -> Step {
         Step::Wait
     } else if is_outdated(inputs) {
         Step::List
-    } else if memory.is_upkeep_due && !record.error.is_empty() {
-        // A base that fails for lack of space must not hold up the expiry that would free some.
+    } else if (memory.is_upkeep_due && !record.error.is_empty())
+        || (memory.may_hurry && record.scan.sizes.needs_cut && may_cut(instance, status))
+    {
+        // A base that fails for lack of space must not hold up the deletions that would free some.
         Step::Upkeep
     } else if is_settled(status) && needs_base(record, status, now) {
         if memory.has_taken_base { Step::BackOff } else { Step::TakeBase }
@@ -177,11 +198,15 @@ fn choose_timeline(inputs: &Inputs<'_>, instance: &Instance) -> Option<Step> {
     current.branch.is_none().then_some(Step::AddBranch)
 }
 
-/// The archive is listed after a change of timeline, after a gap or a failure, and once the archiver has reached a new base.
+/// The archive is listed after a change of timeline, after a gap or a failure, once the archiver has reached a new base,
+/// and as it grows towards a size limit.
 fn is_outdated(Inputs { record, memory, .. }: &Inputs<'_>) -> bool {
     let reached = record.scan.stored + 1..=record.shipped.stored.index;
     let has_reached_base = record.open_span().is_some_and(|span| reached.contains(&span.from.index.max(1)));
-    has_reached_base || record.scan.failure.is_some() || memory.listed != Some(listed_state(record))
+    has_reached_base
+        || record.has_outgrown_listing()
+        || record.scan.failure.is_some()
+        || memory.listed != Some(listed_state(record))
 }
 
 fn needs_base(record: &ArchiveRecord, status: &Status, now: Timestamp) -> bool {
@@ -192,7 +217,10 @@ fn needs_base(record: &ArchiveRecord, status: &Status, now: Timestamp) -> bool {
     let differs = |own: &str| own.parse::<EtcdVersion>().is_ok_and(|own| own != *version);
     let is_upgraded = status.members.iter().all(|member| member.version.as_deref().is_some_and(differs));
     let is_busy = record.shipped.stored.index.saturating_sub(base.index) >= BASE_AFTER_ENTRIES;
+    // On etcd 3.4, only a written key moves a base forward.
+    let is_long = record.has_long_log() && record.shipped.stored.revision > base.revision;
     is_upgraded
+        || (is_long && age >= LIMITED_BASE_EVERY)
         || record.data_repairs != status.data_repairs
         || age >= if is_busy { BUSY_BASE_EVERY } else { BASE_EVERY }
 }

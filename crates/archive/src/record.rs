@@ -2,6 +2,7 @@
 
 mod changes;
 mod contents;
+mod size;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -19,7 +20,7 @@ use cetcd_store::{
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
-pub use self::changes::Start;
+pub use self::{changes::Start, size::Sizes};
 use crate::{Point, Span, Window};
 
 /// The prefix of these records.
@@ -32,6 +33,10 @@ const ATTEMPTS: usize = 8;
 pub struct ArchiveRecord {
     /// The last retention that was requested. It still applies after the archive is turned off.
     pub retention_days: u32,
+    /// The size limit.
+    pub max_mib: Option<u64>,
+    /// For each timeline that the size limit has cut, the index of its first kept base, or `u64::MAX` if none is kept.
+    pub floors: BTreeMap<String, u64>,
     /// The locations that may have objects, the current one first.
     pub locations: Vec<Place>,
     /// The timeline that is being written. It is cleared only after every archiver has stopped.
@@ -110,6 +115,8 @@ pub struct Current {
 pub struct Scan {
     /// The stored size.
     pub bytes: u64,
+    /// The other sizes.
+    pub sizes: Sizes,
     /// The last index that archivers had reported as stored before the listing.
     pub stored: u64,
     /// The newest base of the current timeline, and the version that it was taken from.
@@ -138,6 +145,8 @@ pub struct Shipped {
     pub resumed_at: u64,
     /// The bytes that wait for upload.
     pub spool_bytes: u64,
+    /// The bytes that each archiver has uploaded, by its position among them.
+    pub uploaded: BTreeMap<usize, u64>,
     /// Why an archiver makes no progress.
     pub error: String,
     /// Whether a member's log contradicts the archived entries.

@@ -29,6 +29,9 @@ pub enum Archive {
         /// Number of days that stay restorable, up to 365 [default: the current value, or 7]
         #[arg(long, value_name = "DAYS", value_parser = crate::duration::days)]
         retention_days: Option<u64>,
+        /// Size above which the oldest moments are deleted early, such as 500MiB or 20GiB, or `none` [default: the current value, or none]
+        #[arg(long, value_name = "SIZE", value_parser = mebibytes)]
+        max_size: Option<u64>,
         #[command(flatten)]
         wait: Wait,
     },
@@ -56,14 +59,35 @@ pub enum Archive {
     },
 }
 
+/// Parses a size into MiB, rounded down. `none` gives 0.
+fn mebibytes(text: &str) -> Result<u64, String> {
+    let text = cetcd_text::keyword(text).to_ascii_lowercase();
+    let (number, unit) = text.split_at(text.find(|one: char| !one.is_ascii_digit()).unwrap_or(text.len()));
+    let unit: Option<u64> = match unit.trim() {
+        _ if text == "none" || text == "0" => return Ok(0),
+        "mib" | "mi" => Some(1 << 20),
+        "gib" | "gi" => Some(1 << 30),
+        "tib" | "ti" => Some(1 << 40),
+        "mb" => Some(1_000_000),
+        "gb" => Some(1_000_000_000),
+        "tb" => Some(1_000_000_000_000),
+        _ => None,
+    };
+    let mib = unit.zip(number.parse().ok()).and_then(|(unit, count)| unit.checked_mul(count)).map(|bytes| bytes >> 20);
+    mib.filter(|mib| (1..=1 << 30).contains(mib)).ok_or_else(|| {
+        "expected a whole number with a unit, from 1MiB to 1024TiB, such as 500MiB or 20GiB, or `none`".to_owned()
+    })
+}
+
 /// Runs one of the commands.
 pub fn run(client: &Client, command: &Archive, format: Format) -> Result<()> {
     if let Archive::Delete { id } | Archive::Status { id } | Archive::Verify { id } = command {
         super::names::include_deleted(client, id)?;
     }
     match command {
-        Archive::Enable { id, retention_days, wait } => {
-            client.call(&EnableEtcdArchiveRequest { instance_id: id.into(), retention_days: *retention_days })?;
+        Archive::Enable { id, retention_days, max_size, wait } => {
+            let (retention_days, max_size_mib) = (*retention_days, *max_size);
+            client.call(&EnableEtcdArchiveRequest { instance_id: id.into(), retention_days, max_size_mib })?;
             if wait.no_wait { Ok(()) } else { await_archiving(client, id, Duration::from_secs(wait.timeout)) }
         }
         Archive::Disable { id, wait } => {
@@ -139,11 +163,8 @@ fn status(client: &Client, id: &str, format: Format) -> Result<()> {
         ("Lag", format!("{} s", archive.lag_seconds), !is_off && archive.state != "deleting"),
         ("Not uploaded", size(archive.spool_bytes), archive.spool_bytes > 0),
         ("Retention", format!("{} d", archive.retention_days), true),
-        (
-            "Stored",
-            format!("{} in {} (counted hourly)", size(archive.bytes), archive.location),
-            !archive.location.is_empty(),
-        ),
+        ("Size limit", size(archive.max_size_mib << 20), archive.max_size_mib > 0),
+        ("Stored", format!("{} in {}", size(archive.bytes), archive.location), !archive.location.is_empty()),
         ("Restore test", format!("{outcome} at {}", archive.tested_at), !archive.tested_at.is_empty()),
     ];
     for (label, value, _) in lines.iter().filter(|(_, _, is_shown)| *is_shown) {
@@ -184,4 +205,17 @@ fn verify(client: &Client, id: &str, format: Format) -> Result<()> {
     }
     ensure!(result.problems.is_empty(), "{}", result.problems.join("\n"));
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn sizes_need_a_unit_and_never_round_to_no_limit() {
+        for (text, mib) in [("500MiB", 500), (" 2 gib ", 2048), ("1GB", 953), ("None", 0), ("0", 0)] {
+            assert_eq!(super::mebibytes(text), Ok(mib), "{text}");
+        }
+        for text in ["", "500", "1MB", "0GiB", "1.5GiB", "-1GiB", "2000TiB", "99999999999999999999GiB"] {
+            assert!(super::mebibytes(text).is_err(), "{text}");
+        }
+    }
 }

@@ -207,7 +207,10 @@ impl Archives {
         let (listed, now) = (self.catalog(id, &before).await, self.parts.world.clock.now());
         let change = |record: &mut ArchiveRecord| match &listed {
             _ if record.current != before.current => {}
-            Ok(catalog) => record.note_listing(catalog, before.shipped.stored, now),
+            Ok(catalog) => {
+                record.note_listing(catalog, before.shipped.stored, now);
+                record.note_sizes(catalog, &before.shipped);
+            }
             Err(error) => record.scan.failure = Some(error.to_string()),
         };
         // A store that takes no changes must not keep a restore from finding its data.

@@ -131,7 +131,10 @@ impl Field {
             // API users may still end the overlap of a rotation, and skip the backup of a hibernation.
             Self::Ca => one.requests.credentials.rotations != other.requests.credentials.rotations,
             Self::Hibernate => a.hibernate.is_some() != b.hibernate.is_some(),
-            Self::Archive => one.meta.archive_days != other.meta.archive_days,
+            Self::Archive => {
+                (one.meta.archive_days, one.meta.archive_max_mib)
+                    != (other.meta.archive_days, other.meta.archive_max_mib)
+            }
             Self::MaintenanceWindow => one.meta.window != other.meta.window,
             Self::BackupInterval | Self::KeepLast | Self::KeepHourly | Self::KeepDaily | Self::KeepWeekly => false,
         }

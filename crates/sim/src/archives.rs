@@ -4,7 +4,8 @@
 //! model of the storage, and are checked against every write that ever happened:
 //!
 //! - Invariant 28: an offered moment restores, to the data of that moment.
-//! - Invariant 29: after a loss, "latest" has the newest stored data or is refused. Nothing expires early.
+//! - Invariant 29: after a loss, "latest" has the newest stored data or is refused. Nothing expires early,
+//!   except that a size limit gives up the oldest data.
 //! - Invariant 30: no service changes a timeline that another one is writing.
 //! - Once the faults end, the archive is complete again, and old objects expire.
 
@@ -67,7 +68,8 @@ pub fn run(seed: u64, bug: Bug, counts: &mut Counts) -> Result<(), String> {
     let mut world = World::new(seed);
     let days = world.rng.pick(&[1, 2, 4]).unwrap_or(1);
     let id = InstanceId::parse("etcd-archived").ok_or("the instance ID is malformed")?;
-    let host = Host::new(&mut world, id, days);
+    let mut host = Host::new(&mut world, id, days);
+    host.instance.spec.meta.archive_max_mib = (seed % 4 == 3).then_some(4 + seed % 13);
     let settings = BackupSettings { max_count: 2, ..BackupSettings::default() };
     let mut scenario = Scenario {
         policy: Policy::new(POLICY.to_owned(), settings, world.now),

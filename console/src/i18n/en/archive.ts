@@ -9,6 +9,10 @@ export const archive = {
   'archive.disableHint': 'New writes will not be archived. Earlier moments stay restorable until their retention ends.',
   'archive.retention': 'Change days to keep',
   'archive.days': 'Days to keep',
+  'archive.limit': 'Size limit',
+  'archive.limitField': 'Size limit (MiB)',
+  'archive.limitHint': 'Above this size, the oldest moments are deleted early. Leave it empty for no limit.',
+  'archive.limits': 'Moments that do not fit will be deleted from the archive. This cannot be undone.',
   'archive.cost':
     'A busy instance uploads more than once a second by default. Object storage may charge for each request.',
   'archive.shortens': 'Older moments will be deleted from the archive. This cannot be undone.',

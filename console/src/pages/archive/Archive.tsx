@@ -63,6 +63,12 @@ function Facts({ archive }: { archive: DescribeEtcdArchiveResponse }) {
       <dd>{archive.RetentionDays}</dd>
       <dt>{t('snapshots.stored')}</dt>
       <dd>{bytes(archive.Bytes)}</dd>
+      {archive.MaxSizeMiB > 0 && (
+        <>
+          <dt>{t('archive.limit')}</dt>
+          <dd>{bytes(archive.MaxSizeMiB * 2 ** 20)}</dd>
+        </>
+      )}
       <dt>{t('archive.spool')}</dt>
       <dd>{bytes(archive.SpoolBytes)}</dd>
       <dt>{t('snapshots.proved')}</dt>

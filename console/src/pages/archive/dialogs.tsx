@@ -24,15 +24,22 @@ interface Props {
 export function EnableArchive({ id, archive, onClose }: Props & { archive: DescribeEtcdArchiveResponse }) {
   const t = useT()
   const [days, setDays] = useState(String(archive.RetentionDays || 7))
-  const form = useForm('EnableEtcdArchive', { InstanceId: id, RetentionDays: numberOf(days) })
+  const [limit, setLimit] = useState(String(archive.MaxSizeMiB || ''))
+  const MaxSizeMiB = limit.trim() === '' ? 0 : numberOf(limit)
+  const form = useForm('EnableEtcdArchive', { InstanceId: id, RetentionDays: numberOf(days), MaxSizeMiB })
+  const cuts = Number(limit) > 0 && Number(limit) * 2 ** 20 < archive.Bytes
   const shortens = archive.Earliest !== '' && Number(days) > 0 && Number(days) < archive.RetentionDays
   const title = t(archive.State === 'disabled' ? 'archive.enable' : 'archive.retention')
   return (
-    <FormDialog title={title} form={form} submit={t('form.apply')} danger={shortens} onClose={onClose}>
+    <FormDialog title={title} form={form} submit={t('form.apply')} danger={shortens || cuts} onClose={onClose}>
       <Field label={t('archive.days')} hint={t('archive.cost')} problem={form.problem('RetentionDays')}>
         {(control) => <Input {...control} value={days} onChange={setDays} inputMode="numeric" autoFocus />}
       </Field>
+      <Field label={t('archive.limitField')} hint={t('archive.limitHint')} problem={form.problem('MaxSizeMiB')}>
+        {(control) => <Input {...control} value={limit} onChange={setLimit} inputMode="numeric" />}
+      </Field>
       {shortens && <Alert theme="warning" role="status" message={t('archive.shortens')} />}
+      {cuts && <Alert theme="warning" role="status" message={t('archive.limits')} />}
     </FormDialog>
   )
 }

@@ -8,7 +8,7 @@ action! {
     changes EnableEtcdArchive in "etcd" {
         access: Write on Instance("InstanceId"),
         states: RECORDS except [External, Migrating, Finishing, Releasing, Deleting],
-        effects: [SHORTENS_ARCHIVE by ["RetentionDays"]],
+        effects: [SHORTENS_ARCHIVE by ["RetentionDays", "MaxSizeMiB"]],
         extension: true,
         errors: [InternalErrorUnexpectedInternal, OperationDenied, ResourceNotFound, UnsupportedOperation],
         request: EnableEtcdArchiveRequest {
@@ -16,6 +16,9 @@ action! {
             "InstanceId" instance_id: String => example("etcd-abcd1234");
             /// Number of days that stay restorable, 1 to 365. Default: the current value, or 7.
             "RetentionDays" retention_days: Option<u64> => range(1, 365), example("7");
+            /// Size in MiB above which the oldest moments are deleted early, up to 1073741824. The newest base and the
+            /// writes after it are always kept. 0 removes the limit. Default: the current value, or no limit.
+            "MaxSizeMiB" max_size_mib: Option<u64> => range(0, 1_073_741_824), example("10240");
         }
         response: EnableEtcdArchiveResponse {}
         example_request: r#"{"InstanceId":"etcd-abcd1234","RetentionDays":7}"#,
@@ -80,6 +83,10 @@ action! {
             "Message" message: String => example("the archive is 2 min behind");
             /// Number of days that stay restorable.
             "RetentionDays" retention_days: u64 => example("7");
+            /// The size limit in MiB. 0 if there is none.
+            "MaxSizeMiB" max_size_mib: u64 => example("10240");
+            /// Whether the size limit has deleted moments that are within RetentionDays.
+            "Shortened" shortened: bool => example("false");
             /// The timeline that is being written. Empty if there is none.
             "Timeline" timeline: String => example("1-k2x9ab");
             /// The backup location that is written to.
@@ -94,7 +101,7 @@ action! {
             "LatestRevision" latest_revision: i64 => example("5100");
             /// Age of the last restorable time, including the delay of the archiver's report.
             "LagSeconds" lag_seconds: i64 => example("1");
-            /// Stored size at the last listing, including bases.
+            /// Stored size, including bases.
             "Bytes" bytes: u64 => example("1048576");
             /// Size of the segments that wait for upload.
             "SpoolBytes" spool_bytes: u64 => example("0");
@@ -108,7 +115,7 @@ action! {
             "TestError" test_error: String => example("the hashes differ");
         }
         example_request: r#"{"InstanceId":"etcd-abcd1234"}"#,
-        example_response: r#"{"Response":{"State":"starting","Message":"","RetentionDays":7,"Timeline":"1-k2x9ab","Location":"s3://backups/cetcd","Earliest":"","Latest":"","LatestIndex":0,"LatestRevision":0,"LagSeconds":1,"Bytes":0,"SpoolBytes":0,"Spans":[],"Gaps":[],"TestedAt":"","TestError":"","RequestId":"51abd77d-f503-41e7-ab28-010083e02a78"}}"#,
+        example_response: r#"{"Response":{"State":"starting","Message":"","RetentionDays":7,"MaxSizeMiB":0,"Shortened":false,"Timeline":"1-k2x9ab","Location":"s3://backups/cetcd","Earliest":"","Latest":"","LatestIndex":0,"LatestRevision":0,"LagSeconds":1,"Bytes":0,"SpoolBytes":0,"Spans":[],"Gaps":[],"TestedAt":"","TestError":"","RequestId":"51abd77d-f503-41e7-ab28-010083e02a78"}}"#,
     }
 }
 

@@ -44,12 +44,13 @@ pub fn chores<'a>(record: &ArchiveRecord, catalog: &'a Catalog, incarnation: u64
             chores.push(everything(timeline));
         } else if is_own {
             let cutoff = now.checked_sub(SignedDuration::from_secs(retention.cast_signed())).unwrap_or(Timestamp::MIN);
-            chores.extend(
-                record.window.horizon(&timeline.id, retention).and_then(|horizon| trim(timeline, horizon, cutoff)),
-            );
+            let horizon = record.window.horizon(&timeline.id, retention).max(record.floors.get(&timeline.id).copied());
+            chores.extend(horizon.and_then(|horizon| trim(timeline, horizon, cutoff)));
             chores.extend(timeline.segments.iter().any(|segment| !segment.is_merged).then_some(Chore::Merge(timeline)));
         }
     }
+    // A merge needs space, and deletions free some.
+    chores.sort_by_key(|chore| matches!(chore, Chore::Merge(_)));
     chores
 }
 

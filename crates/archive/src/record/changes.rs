@@ -34,8 +34,8 @@ impl ArchiveRecord {
     /// Forgets the current timeline and its progress.
     pub fn end_timeline(&mut self) {
         (self.spans, self.timelines) = (self.spans_now(), self.timelines_now());
+        self.scan = Scan { bytes: self.stored_bytes(), at: self.scan.at, ..Scan::default() };
         (self.current, self.shipped) = (None, Shipped::default());
-        self.scan = Scan { bytes: self.scan.bytes, at: self.scan.at, ..Scan::default() };
     }
 
     /// Ends the current timeline, and starts another.
@@ -126,10 +126,11 @@ impl ArchiveRecord {
         }
     }
 
-    /// Whether all of a timeline is older than the retention period.
+    /// Whether all of a timeline is older than the retention period, or given up for the size limit.
     pub(crate) fn has_expired(&self, timeline: &TimelineSummary) -> bool {
         !self.is_current(&timeline.id)
-            && self.window.horizon(&timeline.id, self.retention()) >= Some(timeline.reached.index)
+            && (self.is_dropped(&timeline.id)
+                || self.window.horizon(&timeline.id, self.retention()) >= Some(timeline.reached.index))
     }
 
     /// Forgets the expired timelines and the earlier locations that have no objects in `catalog`.
@@ -141,6 +142,7 @@ impl ArchiveRecord {
             Some(id) == current || catalog.timeline(id).is_some() || timelines.iter().any(|one| one.id == id)
         };
         self.window.retain(is_known);
+        self.floors.retain(|id, _| is_known(id));
         self.breaks.retain(|id, breaks| {
             let first = catalog.timeline(id).and_then(|timeline| timeline.points().map(|point| point.index).min());
             breaks.retain(|point| Some(point.index) >= first);

@@ -74,7 +74,7 @@ impl ArchiveRecord {
     pub fn gaps(&self) -> Vec<Span> {
         let (spans, mut gaps) = (self.spans_now(), Vec::new());
         for TimelineSummary { id, start, reached, .. } in
-            self.timelines_now().into_iter().filter(|_| !self.is_discarded)
+            self.timelines_now().into_iter().filter(|one| !self.is_discarded && !self.is_dropped(&one.id))
         {
             let own: Vec<&Span> = spans.iter().filter(|span| span.timeline == id).collect();
             for (before, after) in own.iter().zip(own.iter().skip(1)) {

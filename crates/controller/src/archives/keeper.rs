@@ -4,7 +4,7 @@ use std::{sync::Arc, time::Duration};
 
 use cetcd_archive::{
     Catalog, Findings,
-    plan::{self, Inputs, Memory, Step},
+    plan::{self, Chore, Inputs, Memory, Step},
     record::{self, ArchiveRecord, Current, Place, Start},
 };
 use cetcd_core::{Backoff, Instance, InstanceId, Status, backup::bucket_for_requests};
@@ -20,6 +20,8 @@ use crate::{
 
 const UPKEEP_EVERY: Duration = Duration::from_secs(3600);
 const UPKEEP_RETRY: Duration = Duration::from_secs(600);
+/// How soon the size limit may call for an upkeep after one that failed.
+const CUT_RETRY: Duration = Duration::from_secs(60);
 const DELETION_RETRY: Duration = Duration::from_secs(30);
 /// The running time that is kept only in memory, at most. Each save is a write to the store.
 const SAVE_AGE_EVERY: Duration = Duration::from_secs(600);
@@ -33,6 +35,8 @@ pub(super) struct Keeper {
     id: InstanceId,
     memory: Memory,
     upkeep_due: Instant,
+    /// When the size limit may call for the next upkeep.
+    cut_due: Instant,
     was_discarded: bool,
     stepped_at: Instant,
     /// The time that the clock of retention has yet to be advanced by.
@@ -67,7 +71,16 @@ impl Task for Keeper {
 impl Keeper {
     pub fn new(archives: Arc<Archives>, id: InstanceId) -> Self {
         let (now, memory) = (Instant::now(), Memory::default());
-        Self { archives, id, memory, upkeep_due: now, was_discarded: false, stepped_at: now, aged: Duration::ZERO }
+        Self {
+            archives,
+            id,
+            memory,
+            upkeep_due: now,
+            cut_due: now,
+            was_discarded: false,
+            stepped_at: now,
+            aged: Duration::ZERO,
+        }
     }
 
     async fn see(&self) -> Result<Seen> {
@@ -95,11 +108,16 @@ impl Keeper {
                 Step::Wait => break,
                 Step::BackOff => return Ok(Next::Retry(Backoff::seconds(2, 600))),
                 Step::Forget => return self.forget().await.map(|()| Next::Done),
-                Step::Enable { days } => {
-                    self.archives
-                        .update(&self.id, &|record| (record.retention_days, record.is_discarded) = (days, false))
-                        .await?;
-                    self.memory = Memory::default();
+                Step::Enable { days, max_mib } => {
+                    let change = |record: &mut ArchiveRecord| {
+                        (record.retention_days, record.max_mib, record.is_discarded) = (days, max_mib, false);
+                    };
+                    self.archives.update(&self.id, &change).await?;
+                    // The owner may be waiting for a shorter retention to free space.
+                    if days < seen.record.retention_days {
+                        self.upkeep_due = Instant::now();
+                    }
+                    (self.memory, self.cut_due) = (Memory::default(), Instant::now());
                 }
                 Step::StartTimeline { forked } => self.start_timeline(&seen, forked).await?,
                 Step::AddBranch => self.add_branch(&seen).await?,
@@ -124,6 +142,7 @@ impl Keeper {
             self.upkeep_due = Instant::now();
         }
         self.memory.is_upkeep_due = Instant::now() >= self.upkeep_due;
+        self.memory.may_hurry = Instant::now() >= self.cut_due;
         let (instance, place, now) = (instance.as_deref(), place.as_ref(), self.archives.parts.world.clock.now());
         let inputs = Inputs { instance, status, record, incarnation: *incarnation, place, memory: &self.memory, now };
         let elapsed = std::mem::replace(&mut self.stepped_at, Instant::now()).elapsed();
@@ -248,6 +267,7 @@ impl Keeper {
                 }
                 Err(_) => UPKEEP_RETRY,
             };
+        self.cut_due = Instant::now() + if cleaned.is_ok() { EVERY } else { CUT_RETRY };
         self.memory.outdate();
         self.memory.is_empty = seen.record.current.is_none() && matches!(cleaned, Ok(true));
         let error = cleaned.err().map(|error| error.to_string()).unwrap_or_default();
@@ -275,10 +295,27 @@ impl Keeper {
     /// Returns whether the archive was found empty.
     async fn clean(&mut self, seen: &Seen, findings: &mut Findings) -> Result<bool> {
         let (archives, id) = (Arc::clone(&self.archives), self.id.clone());
-        let (archive, (_, catalog)) = (archives.archive(&id).await?, archives.list(&id, true).await?);
+        let (archive, (_, mut catalog)) = (archives.archive(&id).await?, archives.list(&id, true).await?);
         let (mut record, now) = (self.age(Some(&catalog)).await?, archives.parts.world.clock.now());
+        let may_cut = seen.instance.as_deref().is_some_and(|instance| plan::may_cut(instance, &seen.status));
+        if may_cut
+            && let Some(cut) = plan::cut(&record, &catalog)
+            && (cut.dropped.is_empty() || archive.verify_base(cut.timeline, cut.base, findings).await?)
+        {
+            archives.update(&id, &|record| record.note_cut(&cut)).await?;
+            record.note_cut(&cut);
+        }
+        let (mut outcome, mut has_deleted) = (Ok(()), false);
         for chore in plan::chores(&record, &catalog, seen.incarnation, now) {
-            archive.carry_out(&chore, findings).await?;
+            outcome = archive.carry_out(&chore, findings).await;
+            if outcome.is_err() {
+                break;
+            }
+            has_deleted |= matches!(chore, Chore::Delete { verify: None, .. });
+        }
+        // Otherwise a deleted timeline would show as a gap until the next upkeep.
+        if has_deleted {
+            (record, catalog) = archives.list(&id, true).await?;
         }
         if let Err(error) = archive.sweep(now).await {
             tracing::warn!(instance = %id, %error, "cannot abort the archive's unfinished uploads");
@@ -286,6 +323,7 @@ impl Keeper {
         archives.check_versions(&id, &mut record).await;
         archives.update(&id, &|record| record.forget_expired(&catalog)).await?;
         record.forget_expired(&catalog);
+        outcome?;
         Ok(catalog.timelines.is_empty() && catalog.unlisted.is_empty() && record.timelines.is_empty())
     }
 }

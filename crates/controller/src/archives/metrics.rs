@@ -12,7 +12,7 @@ use super::{Archives, is_archived};
 
 const GAUGES: [(&str, &str); 4] = [
     ("cetcd_archive_lag_seconds", "Age of the newest moment that the WAL archive can restore"),
-    ("cetcd_archive_bytes", "Stored size of the WAL archive at its last listing"),
+    ("cetcd_archive_bytes", "Stored size of the WAL archive"),
     ("cetcd_archive_spool_bytes", "Size of the archive segments that wait for upload"),
     ("cetcd_archive_gaps", "Number of gaps in the WAL archive"),
 ];
@@ -33,7 +33,7 @@ impl Collector for Metrics {
             let (lag, gaps) = (health.lag_seconds.unsigned_abs(), record.gaps().len() as u64);
             rows.push((
                 [("instance", instance.id.to_string())],
-                [lag, record.scan.bytes, record.shipped.spool_bytes, gaps],
+                [lag, record.stored_bytes(), record.shipped.spool_bytes, gaps],
             ));
         }
         for (column, (name, help)) in GAUGES.into_iter().enumerate() {

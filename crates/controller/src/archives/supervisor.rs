@@ -81,7 +81,8 @@ impl Supervisor {
         let is_unwanted = !is_enabled || status.is_asleep();
         self.unwanted_since = is_unwanted.then(|| self.unwanted_since.map_or(now, |since| since.min(now)));
         let Shipped { stored, resumed_at, spool_bytes, .. } = record.shipped;
-        let mut shipped = Shipped { timeline: current.timeline.clone(), stored, resumed_at, ..Shipped::default() };
+        let (timeline, uploaded) = (current.timeline.clone(), record.shipped.uploaded.clone());
+        let mut shipped = Shipped { timeline, stored, resumed_at, uploaded, ..Shipped::default() };
         let mut is_finished = is_unwanted;
         if status.is_asleep() && self.pods.is_some() {
             // The spools wait on the volumes until the pods return.
@@ -167,7 +168,8 @@ impl Supervisor {
     ) -> Result<bool> {
         let workloads = workloads?;
         let view = workloads.observe(&WorkloadId::Archiver(self.id.clone())).await?;
-        let Report { shipped: own, flushed_at, is_final, .. } = serde_json::from_str(&view.report).unwrap_or_default();
+        let Report { shipped: own, flushed_at, uploaded_bytes, is_final, .. } =
+            serde_json::from_str(&view.report).unwrap_or_default();
         let is_crash_looping = matches!(view.process, Process::Exited { quick_exits: 2.., .. });
         let is_down =
             is_crash_looping || view.process == Process::Absent || (is_final && view.process != Process::Running);
@@ -183,6 +185,7 @@ impl Supervisor {
             all.stored.advance(own.stored);
             all.resumed_at = all.resumed_at.max(own.resumed_at);
             all.spool_bytes += own.spool_bytes;
+            all.uploaded.insert(position, uploaded_bytes);
             all.diverged |= own.diverged;
             if !own.error.is_empty() {
                 all.error = own.error;

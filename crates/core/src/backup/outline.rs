@@ -42,6 +42,8 @@ pub struct Outline {
 #[expect(clippy::struct_excessive_bools, reason = "each is an independent setting")]
 pub struct Extras {
     pub archive_days: Option<u32>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub archive_max_mib: Option<u64>,
     /// They are recorded only when the instance is deleted, and are unknown otherwise.
     pub policies: Option<Vec<Policy>>,
     pub internet: Option<Internet>,
@@ -60,6 +62,7 @@ impl Extras {
     pub fn of(spec: &Spec) -> Self {
         Self {
             archive_days: spec.meta.archive_days,
+            archive_max_mib: spec.meta.archive_max_mib,
             policies: None,
             internet: spec.cluster.internet.clone(),
             auth: spec.cluster.auth.enabled == Some(true) || spec.requests.expects_auth,

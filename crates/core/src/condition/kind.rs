@@ -287,6 +287,13 @@ conditions! {
         advice: "`cetcd archive status ID` lists the periods that can be restored. After a gap, cetcd takes a new base by itself. Check that no lifecycle rule deletes objects under `archive/` and that no second service uses this storage, then run `cetcd archive verify ID`."
             / "`cetcd archive status ID` 会列出可恢复的时段。出现缺口后，cetcd 会自动创建新的基础快照。请确认没有生命周期规则删除 `archive/` 下的对象，也没有第二个服务使用该存储，然后执行 `cetcd archive verify ID`。",
     }
+    /// The WAL archive's size limit leaves room for its whole retention period.
+    ArchiveWindowKept {
+        Info, alert: "EtcdArchiveShortened", next: "cetcd archive status ID",
+        trouble: "the WAL archive's size limit shortens its retention" / "WAL 归档的大小上限缩短了保留期",
+        advice: "The oldest moments are deleted early to keep the archive within its limit. The newest base and the writes after it are always kept. Raise the limit with `cetcd archive enable ID --max-size SIZE`, or lower `--retention-days`."
+            / "为使归档不超过上限，最早的时间点会被提前删除。最新的基础快照及其后的写入始终保留。请用 `cetcd archive enable ID --max-size SIZE` 提高上限，或调低 `--retention-days`。",
+    }
     /// Every stored snapshot was found at the last check.
     BackupsPresent {
         Warning, alert: "EtcdBackupMissing", next: "cetcd snapshot list ID",

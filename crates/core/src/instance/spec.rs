@@ -67,6 +67,9 @@ pub struct Meta {
     /// The number of days that the WAL archive keeps. `None` if the archive is off.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub archive_days: Option<u32>,
+    /// The size above which the WAL archive gives up its oldest moments. It stays set while the archive is off.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub archive_max_mib: Option<u64>,
     /// The custom resource that created the instance.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub owner: Option<Owner>,

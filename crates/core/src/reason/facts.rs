@@ -565,6 +565,11 @@ facts! {
     ArchiveNeedsVersion { version: EtcdVersion }
         "part of the archive needs etcd {version}, which is not installed and cannot be downloaded; run `cetcd versions add {version}` on the server"
         / "部分归档需要 etcd {version}，但该版本未安装且无法下载；请在服务器上运行 `cetcd versions add {version}`",
+    ArchiveShortened { limit: u64 as Mebibytes, days: u32, earliest: Timestamp }
+        "the size limit of {limit} keeps less than the retention of {days} d: the archive starts at {earliest}"
+        / "受 {limit} 的大小上限限制，归档不足 {days} 天的保留期，最早时间点为 {earliest}",
+    ArchiveLimitTooSmall { limit: u64 as Mebibytes, base: u64 as Bytes }
+        "the archive cannot stay within its size limit of {limit}, because one base takes {base}" / "一个基础快照就占用 {base}，归档无法保持在 {limit} 的大小上限内",
     ArchiveUnlisted { error: String } "an earlier location cannot be listed: {error}" / "无法列出先前的存储位置：{error}",
     ArchiveUpkeepFailed { error: String } "the archive's maintenance failed: {error}" / "归档维护失败：{error}",
     ArchiveTestFailed { error: String } "the archive failed its restore test: {error}" / "归档未通过恢复测试：{error}",

@@ -316,10 +316,13 @@ pub fn changes(spec: &InstanceSpec, current: Current<'_>) -> Vec<Request> {
         all.push(Request::of(Field::Ca.path(), Timing::Early, &request));
     }
     all.extend(member_changes(spec, instance));
+    let max_size_mib = spec.archive.as_ref().and_then(|wanted| wanted.max_size_mib);
+    let has_other_limit = max_size_mib.is_some_and(|mib| mib != instance.spec.meta.archive_max_mib.unwrap_or(0));
     match (spec.archive.as_ref().map(|wanted| (wanted.enabled, wanted.retention_days)), instance.spec.meta.archive_days)
     {
-        (Some((true, days)), kept) if kept.is_none() || days.or(kept) != kept => {
-            let request = EnableEtcdArchiveRequest { instance_id: id(), retention_days: days.map(u64::from) };
+        (Some((true, days)), kept) if kept.is_none() || days.or(kept) != kept || has_other_limit => {
+            let request =
+                EnableEtcdArchiveRequest { instance_id: id(), retention_days: days.map(u64::from), max_size_mib };
             all.push(Request::of("archive", Timing::Any, &request));
         }
         (Some((false, _)), Some(_)) => {

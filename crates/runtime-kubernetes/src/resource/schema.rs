@@ -119,6 +119,8 @@ impl Spec for InstanceSpec {
 pub struct Archive {
     pub enabled: bool,
     pub retention_days: Option<u32>,
+    #[serde(rename = "maxSizeMiB")]
+    pub max_size_mib: Option<u64>,
 }
 
 #[derive(Debug, Serialize, Deserialize)]

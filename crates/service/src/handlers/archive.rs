@@ -162,10 +162,13 @@ impl Handler<EnableEtcdArchive> for Service {
             self.require_archiver(&instance.spec)?;
             let before = instance.spec.meta.archive_days.or(recorded);
             let days = wanted.or(before).unwrap_or(DEFAULT_DAYS);
-            if Some(days) < before {
+            let old_limit = instance.spec.meta.archive_max_mib;
+            let limit = request.max_size_mib.or(old_limit).filter(|mib| *mib > 0);
+            let is_smaller = limit.unwrap_or(u64::MAX) < old_limit.unwrap_or(u64::MAX);
+            if Some(days) < before || (is_smaller && before.is_some()) {
                 context.require_effect(Effect::SHORTENS_ARCHIVE, &context.instance(id.as_str()))?;
             }
-            instance.spec.meta.archive_days = Some(days);
+            (instance.spec.meta.archive_days, instance.spec.meta.archive_max_mib) = (Some(days), limit);
             Ok(())
         })
         .await?;
@@ -237,11 +240,14 @@ impl Handler<DescribeEtcdArchive> for Service {
             health.conditions.iter().flat_map(|condition| condition.reason.facts()).cloned().collect();
         let restorable = self.restorable(&id, &[], &[], &record.summary());
         let spans: Vec<_> = restorable.ranges.iter().map(|span| shown(span, false)).collect();
+        let limit = instance.as_ref().and_then(|instance| instance.spec.meta.archive_max_mib);
         let days = instance.and_then(|instance| instance.spec.meta.archive_days).unwrap_or(record.retention_days);
         Ok(DescribeEtcdArchiveResponse {
             state: health.state.as_str().to_owned(),
             message: context.text(&problems),
             retention_days: days.into(),
+            max_size_mib: limit.unwrap_or(0),
+            shortened: record.is_shortened(),
             timeline: record.current.as_ref().map(|current| current.timeline.clone()).unwrap_or_default(),
             location: record.locations.first().map(|place| place.name.clone()).unwrap_or_default(),
             earliest: spans.first().map(|span| span.from.clone()).unwrap_or_default(),
@@ -249,7 +255,7 @@ impl Handler<DescribeEtcdArchive> for Service {
             latest_index: spans.last().map_or(0, |span| span.last_index),
             latest_revision: spans.last().map_or(0, |span| span.last_revision),
             lag_seconds: health.lag_seconds,
-            bytes: record.scan.bytes,
+            bytes: record.stored_bytes(),
             spool_bytes: record.shipped.spool_bytes,
             spans,
             gaps: restorable.gaps.iter().map(|gap| shown(gap, true)).collect(),

@@ -214,6 +214,7 @@ async fn scenario(action: &str, effect: &Effect, parameter: &str) -> (World, Val
         "ClientCa" => json!({ "ClientCa": user_ca::input() }),
         "NewInstance.ClientCa" => json!({ "NewInstance": { "ClientCa": user_ca::input() } }),
         "FinalSnapshotName" => json!({ "FinalSnapshotName": "final" }),
+        "MaxSizeMiB" => json!({ "MaxSizeMiB": 1 }),
         "RetentionDays" => json!({ "RetentionDays": 1 }),
         "PointInTime.BeforeDeleteOf" => json!({ "PointInTime": { "BeforeDeleteOf": "/a" } }),
         "UseApi" => json!({ "UseApi": 1 }),

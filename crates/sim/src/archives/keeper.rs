@@ -50,6 +50,7 @@ impl Keeper<'_> {
 
     fn steps(&mut self) -> Result<(), Stop> {
         (self.host.memory.has_taken_base, self.host.memory.is_upkeep_due) = (false, true);
+        self.host.memory.may_hurry = true;
         let place = Place { name: "bucket".to_owned(), bucket: None };
         for _ in 0..MOST_STEPS {
             match self.decide(&place) {
@@ -58,8 +59,9 @@ impl Keeper<'_> {
                     (self.host.record, self.host.memory) = (ArchiveRecord::default(), Memory::default());
                     return Ok(());
                 }
-                Step::Enable { days } => {
-                    (self.host.record.retention_days, self.host.record.is_discarded) = (days, false);
+                Step::Enable { days, max_mib } => {
+                    let record = &mut self.host.record;
+                    (record.retention_days, record.max_mib, record.is_discarded) = (days, max_mib, false);
                     self.host.memory = Memory::default();
                 }
                 Step::StartTimeline { forked } => self.start_timeline(&place, forked)?,
@@ -102,7 +104,11 @@ impl Keeper<'_> {
         let (now, record) = (self.host.now(self.world), &mut self.host.record);
         let listed = self.world.list(record).or((self.bug == Bug::TakesUnlistedForEmpty).then(Catalog::default));
         match &listed {
-            Some(catalog) => record.note_listing(catalog, record.shipped.stored, now),
+            Some(catalog) => {
+                let before = record.shipped.clone();
+                record.note_listing(catalog, before.stored, now);
+                record.note_sizes(catalog, &before);
+            }
             None => record.scan.failure = Some("the storage is down".to_owned()),
         }
         listed.ok_or(Stop::Interrupted)
@@ -189,7 +195,19 @@ impl Keeper<'_> {
         let (now, host) = (self.host.now(self.world), &mut *self.host);
         host.record.window.advance(std::mem::take(&mut host.aged));
         host.record.note_ages(&catalog);
-        for chore in plan::chores(&host.record, &catalog, host.incarnation, now) {
+        if plan::may_cut(&host.instance, &host.status)
+            && let Some(cut) = plan::cut(&host.record, &catalog)
+        {
+            let data = &cut.base.objects[1].name;
+            if !cut.dropped.is_empty() && self.world.objects[data].is_damaged {
+                findings.damaged.insert(data.clone());
+            } else {
+                self.survive()?;
+                count(self.counts, "cut");
+                self.host.record.note_cut(&cut);
+            }
+        }
+        for chore in plan::chores(&self.host.record, &catalog, self.host.incarnation, now) {
             match chore {
                 Chore::Merge(timeline) => self.guarded(timeline, |keeper| keeper.merge(timeline, &mut findings))?,
                 Chore::Delete { verify: Some(base), .. }
@@ -209,7 +227,7 @@ impl Keeper<'_> {
         record.forget_expired(&catalog);
         record.note(&findings);
         memory.outdate();
-        memory.is_upkeep_due = false;
+        (memory.is_upkeep_due, memory.may_hurry) = (false, false);
         memory.is_empty = record.current.is_none() && catalog.timelines.is_empty() && record.timelines.is_empty();
         Ok(())
     }
@@ -225,8 +243,11 @@ impl Keeper<'_> {
         let gone: BTreeSet<Data> = &before - &self.world.recoverable(id);
         let retention = SignedDuration::from_hours(24) * self.host.record.retention_days.cast_signed();
         let is_current = self.host.record.current.as_ref().is_some_and(|current| current.timeline == *id);
+        // A size limit gives up young data, but only the oldest.
+        let is_cut = self.host.record.floors.contains_key(id)
+            && self.host.record.owned.iter().any(|own| self.world.recoverable(own).last() > gone.last());
         match gone.last().map(|data| (data, self.world.now.duration_since(self.world.writes[*data].at))) {
-            Some((data, age)) if age < retention => {
+            Some((data, age)) if age < retention && !is_cut => {
                 Err(Stop::Violation(format!("the write {data} of timeline {id} expires at the age of {age:#}")))
             }
             Some((data, _)) if is_current && before.last() == Some(data) => {

@@ -9,6 +9,9 @@ use jiff::{SignedDuration, Timestamp};
 
 use crate::Rng;
 
+/// The size of every object.
+const OBJECT_BYTES: u64 = 1 << 20;
+
 /// A state of the data, as the position in [`World::writes`] of the write that produced it.
 pub type Data = usize;
 
@@ -111,6 +114,7 @@ impl World {
         }
         let object = |(name, stored): (&String, &Stored)| Object {
             name: name.clone(),
+            bytes: OBJECT_BYTES,
             modified_at: stored.modified_at,
             ..Object::default()
         };

@@ -13,7 +13,7 @@ fn run(seeds: u64) -> Counts {
 #[test]
 fn archive_offers_the_right_data_and_expires_nothing_early() {
     let counts = run(10);
-    for event in ["crash", "expiry", "latest restored", "lost object", "time looked up", "wrong clock"] {
+    for event in ["crash", "cut", "expiry", "latest restored", "lost object", "time looked up", "wrong clock"] {
         assert!(counts.contains_key(event), "{event} is missing from {counts:?}");
     }
 }

@@ -140,6 +140,11 @@ spec:
                   properties:
                     enabled: {type: boolean}
                     retentionDays: {type: integer, minimum: 1, maximum: 365}
+                    maxSizeMiB:
+                      description: Above this size the oldest moments are deleted early. 0 removes the limit.
+                      type: integer
+                      minimum: 0
+                      maximum: 1073741824
                 maintenanceWindow:
                   description: For example 02:00-05:00 or 02:00-05:00 Asia/Shanghai. An empty string selects the service's window.
                   type: string

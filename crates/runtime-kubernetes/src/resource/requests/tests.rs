@@ -61,7 +61,7 @@ fn every_field() -> Value {
         "auth": { "enabled": true, "rootPasswordSecret": { "name": "root", "key": "password" } },
         "backup": { "intervalSeconds": 600, "keepLast": 3, "keepHourly": 1, "keepDaily": 7, "keepWeekly": 4 },
         "maintenanceWindow": "02:00-05:00", "storageClass": "fast", "pods": { "nodeSelector": { "disk": "ssd" } },
-        "tls": { "caSecret": "team-ca" }, "hibernate": true, "archive": { "enabled": true, "retentionDays": 3 },
+        "tls": { "caSecret": "team-ca" }, "hibernate": true, "archive": { "enabled": true, "retentionDays": 3, "maxSizeMiB": 64 },
     })
 }
 
@@ -106,7 +106,7 @@ fn every_field_becomes_a_valid_request() {
 #[test]
 fn nothing_is_requested_once_every_field_matches_or_is_absent() {
     let (mut instance, mut policy) = (instance(), policy());
-    instance.spec.meta.archive_days = Some(3);
+    (instance.spec.meta.archive_days, instance.spec.meta.archive_max_mib) = (Some(3), Some(64));
     instance.spec.meta.window = Some(OwnWindow::parse("02:00-05:00").unwrap());
     let has = &mut instance.spec.cluster;
     (has.size, has.disk_size_gb, has.subnet_ids) = (3, 30, vec!["subnet-one".to_owned()]);

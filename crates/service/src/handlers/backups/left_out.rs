@@ -122,7 +122,8 @@ fn missing(english: &str, chinese: &str, command: &str) -> Text {
 fn backups(original: &Extras, copy: &Spec, id: &str) -> Vec<Text> {
     let days = original.archive_days.filter(|days| copy.meta.archive_days != Some(*days));
     let archive = days.map(|days| {
-        let command = format!("archive enable {id} --retention-days {days}");
+        let limit = original.archive_max_mib.map(|mib| format!(" --max-size {mib}MiB")).unwrap_or_default();
+        let command = format!("archive enable {id} --retention-days {days}{limit}");
         missing(&format!("the {days}-day WAL archive"), &format!("保留 {days} 天的 WAL 归档"), &command)
     });
     let unknown = original.policies.is_none().then(|| {

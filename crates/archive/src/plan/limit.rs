@@ -1,0 +1,53 @@
+//! Chooses the moments that an archive gives up to stay within its size limit.
+
+use crate::{Base, Catalog, Timeline, record::ArchiveRecord};
+
+/// The new start of an archive.
+#[derive(Debug, Clone)]
+pub struct Cut<'a> {
+    /// The first timeline that stays.
+    pub timeline: &'a Timeline,
+    /// Its first base that stays.
+    pub base: &'a Base,
+    /// The earlier timelines. `base` must be read and found intact before they are given up.
+    pub dropped: Vec<&'a Timeline>,
+}
+
+/// Returns the earliest base from which the archive fits its limit, or else the newest base. Returns `None` if that gives
+/// up nothing more.
+///
+/// Only this service's timelines count, and none that may have writes which the newest one lacks.
+pub fn cut<'a>(record: &ArchiveRecord, catalog: &'a Catalog) -> Option<Cut<'a>> {
+    let limit = record.max_bytes()?;
+    let counts = |timeline: &&Timeline| {
+        let is_rival = record.timelines.iter().any(|summary| summary.id == timeline.id && summary.is_rival);
+        record.owned.contains(&timeline.id) && !is_rival && !record.is_dropped(&timeline.id)
+    };
+    let timelines: Vec<&Timeline> = catalog.timelines.iter().filter(counts).collect();
+    let bytes = |timeline: &Timeline| timeline.objects().map(|object| object.bytes).sum::<u64>();
+    let total: u64 = timelines.iter().copied().map(bytes).sum();
+    if total <= limit {
+        return None;
+    }
+    let (mut chosen, mut earlier) = (None, 0);
+    'search: for (position, timeline) in timelines.iter().copied().enumerate() {
+        let mut ends: Vec<(u64, u64)> = timeline.segments.iter().map(|segment| (segment.last, segment.bytes)).collect();
+        ends.sort_unstable();
+        let (mut ends, mut freed) = (ends.into_iter().peekable(), earlier);
+        for base in &timeline.bases {
+            while let Some((_, bytes)) = ends.next_if(|(last, _)| *last < base.index) {
+                freed += bytes;
+            }
+            chosen = Some((position, base, freed));
+            if total - freed <= limit {
+                break 'search;
+            }
+            freed += base.objects.iter().map(|object| object.bytes).sum::<u64>();
+        }
+        earlier += bytes(timeline);
+    }
+    let (position, base, _) = chosen.filter(|(_, _, freed)| *freed > 0)?;
+    let (timeline, dropped) = (timelines[position], timelines[..position].to_vec());
+    let is_new = !dropped.is_empty() || record.floors.get(&timeline.id) < Some(&base.index);
+    (is_new && !dropped.iter().any(|one| record.is_current(&one.id))).then_some(Cut { timeline, base, dropped })
+}

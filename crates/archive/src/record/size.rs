@@ -1,0 +1,100 @@
+//! The size of an archive between two listings, and its limit. No I/O.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+use super::{ArchiveRecord, Shipped};
+use crate::{Catalog, plan};
+
+/// The floor of a timeline of which nothing is kept.
+const NOTHING: u64 = u64::MAX;
+/// An archive is cut only at a base. It gets about this many within its limit.
+const BASES_IN_LIMIT: u64 = 4;
+/// A limited archive is listed after it has grown by this part of the limit, but not for less than a MiB.
+const LISTINGS_IN_LIMIT: u64 = 8;
+
+/// The sizes in a listing.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Sizes {
+    /// The archivers' counters before the listing.
+    uploaded: BTreeMap<usize, u64>,
+    /// The listed segments that those counters did not include yet.
+    unreported: u64,
+    /// The newest base of the current timeline.
+    base: u64,
+    /// The segments after that base.
+    log: u64,
+    /// Whether the limit calls for another cut.
+    pub(crate) needs_cut: bool,
+}
+
+impl ArchiveRecord {
+    pub(crate) fn max_bytes(&self) -> Option<u64> {
+        self.max_mib.map(|mib| mib.saturating_mul(1 << 20))
+    }
+
+    /// The size at the last listing, and the uploads since.
+    pub fn stored_bytes(&self) -> u64 {
+        let Sizes { uploaded, unreported, .. } = &self.scan.sizes;
+        // A counter starts again if its archiver has lost its files.
+        let since =
+            |(archiver, now): (&usize, &u64)| now.checked_sub(*uploaded.get(archiver).unwrap_or(&0)).unwrap_or(*now);
+        self.scan.bytes + self.shipped.uploaded.iter().map(since).sum::<u64>().saturating_sub(*unreported)
+    }
+
+    /// Records the sizes in a listing, after [`Self::note_listing`]. `before` are the archivers' reports from before it.
+    pub fn note_sizes(&mut self, catalog: &Catalog, before: &Shipped) {
+        let needs_cut = plan::cut(self, catalog).is_some();
+        let mut sizes = Sizes { uploaded: before.uploaded.clone(), needs_cut, ..Sizes::default() };
+        if let Some(timeline) = self.current.as_ref().and_then(|current| catalog.timeline(&current.timeline)) {
+            let after = |index: u64| timeline.segments.iter().filter(move |segment| segment.last > index);
+            sizes.unreported = after(before.stored.index).map(|segment| segment.bytes).sum();
+            if let Some(base) = timeline.bases.last() {
+                (sizes.base, sizes.log) = (base.objects[1].bytes, after(base.index).map(|segment| segment.bytes).sum());
+            }
+        }
+        self.scan.sizes = sizes;
+    }
+
+    /// Whether the archive has grown so much that its limit needs a new listing.
+    pub(crate) fn has_outgrown_listing(&self) -> bool {
+        let (listed, now) = (self.scan.bytes, self.stored_bytes());
+        self.max_bytes().is_some_and(|limit| {
+            (listed <= limit && limit < now) || now - listed >= (limit / LISTINGS_IN_LIMIT).max(1 << 20)
+        })
+    }
+
+    /// Whether the limit needs another base to cut at.
+    pub(crate) fn has_long_log(&self) -> bool {
+        let Sizes { base, log, .. } = self.scan.sizes;
+        self.max_bytes().is_some_and(|limit| log >= limit.max(base) / BASES_IN_LIMIT)
+    }
+
+    /// The size of the newest base, if the archive exceeds its limit before it gets the next one.
+    pub(crate) fn oversized_base(&self) -> Option<u64> {
+        let base = self.scan.sizes.base;
+        self.max_bytes().is_some_and(|limit| base > limit - limit / BASES_IN_LIMIT).then_some(base)
+    }
+
+    /// Gives up everything before a cut. The chores then delete it.
+    pub fn note_cut(&mut self, cut: &plan::Cut<'_>) {
+        self.floors.extend(cut.dropped.iter().map(|timeline| (timeline.id.clone(), NOTHING)));
+        self.floors.insert(cut.timeline.id.clone(), cut.base.index);
+    }
+
+    /// Whether the limit has given up all of a timeline.
+    pub(crate) fn is_dropped(&self, timeline: &str) -> bool {
+        self.floors.get(timeline) == Some(&NOTHING)
+    }
+
+    /// Whether the limit has given up moments that are still within the retention period.
+    pub fn is_shortened(&self) -> bool {
+        !self.is_discarded
+            && self
+                .floors
+                .iter()
+                .any(|(timeline, floor)| self.window.horizon(timeline, self.retention()) < Some(*floor))
+    }
+}
