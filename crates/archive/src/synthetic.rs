@@ -70,7 +70,7 @@ impl Archive {
             manifest.about.id = SnapshotId::parse(&format!("snap-{hour}")).ok_or_else(|| unfit("an ID is invalid"))?;
             (manifest.started_at, manifest.finished_at, manifest.stored_bytes) = (time, time, PLACEHOLDER.len() as u64);
             (manifest.contents.consistent_index, manifest.contents.revision) = (index, revision);
-            let mut names = vec![format!("{folder}bases/data/{}", manifest.about.id)];
+            let mut names = vec![format!("{folder}bases/{}/data/{}", self.instance, manifest.about.id)];
             for back in back.saturating_sub(SEGMENTS_PER_HOUR)..back {
                 let (from, end, version) = (point(back + 1).time, point(back), &manifest.about.etcd_version);
                 names.push(SegmentInfo::name(&folder, end.index, from, end, version, &format!("{MERGED}0")));

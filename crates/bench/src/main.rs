@@ -5,9 +5,11 @@
 
 mod analyze;
 mod api;
+mod archive;
 mod archiver;
 mod backup;
 mod bare;
+mod bucket;
 mod by_hand;
 mod clients;
 mod create;
@@ -69,6 +71,9 @@ struct Arguments {
     /// The HAProxy that the endpoint is compared with
     #[arg(long, value_name = "FILE")]
     haproxy: Option<PathBuf>,
+    /// The MinIO server that the archive is restored from
+    #[arg(long, value_name = "FILE")]
+    minio: Option<PathBuf>,
     /// Version of etcd; the newest 3.5 that is installed where absent
     #[arg(long, value_name = "VERSION")]
     etcd: Option<String>,
@@ -117,6 +122,7 @@ enum Part {
     Downtime,
     Archiver,
     Replay,
+    Archive,
     Defrag,
     History,
     Import,
@@ -136,6 +142,7 @@ impl Part {
             Self::Downtime => "downtime",
             Self::Archiver => "archiver",
             Self::Replay => "replay",
+            Self::Archive => "archive",
             Self::Defrag => "defrag",
             Self::History => "history",
             Self::Import => "import",
@@ -155,6 +162,7 @@ impl Part {
             Self::Downtime => backup::measure_downtime(bench).await,
             Self::Archiver => archiver::measure(bench).await,
             Self::Replay => replay::measure(bench).await,
+            Self::Archive => archive::measure(bench).await,
             Self::Defrag => defrag::measure(bench).await,
             Self::History => history::measure(bench).await,
             Self::Import => import::measure(bench).await,
@@ -169,6 +177,7 @@ struct Bench {
     dir: PathBuf,
     quick: bool,
     haproxy: Option<PathBuf>,
+    minio: Option<PathBuf>,
     asked_version: Option<String>,
     used_version: Option<String>,
     connections: usize,
@@ -272,6 +281,7 @@ async fn measure(arguments: &Arguments, dir: &Path) -> Result<Report> {
         dir: dir.to_owned(),
         quick: arguments.quick,
         haproxy: arguments.haproxy.clone(),
+        minio: arguments.minio.clone(),
         asked_version: arguments.etcd.clone(),
         used_version: None,
         connections: arguments.connections.into(),

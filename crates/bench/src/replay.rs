@@ -58,14 +58,14 @@ pub async fn measure(bench: &mut Bench) -> Result<Section> {
     Ok(section)
 }
 
-async fn time(server: &Server, parameters: Value) -> Result<f64> {
+pub async fn time(server: &Server, parameters: Value) -> Result<f64> {
     let restored = Instance::restore_with(server, parameters, FIRST_KEY).await?;
     let seconds = restored.first_answer.as_secs_f64();
     restored.delete(server).await?;
     Ok(seconds)
 }
 
-async fn write(instance: &Instance, entries: u64) -> Result<()> {
+pub async fn write(instance: &Instance, entries: u64) -> Result<()> {
     let (mut tasks, client) = (JoinSet::new(), client(instance.endpoint, &instance.credentials).await?);
     for writer in 0..WRITERS {
         let mut client = client.clone();
@@ -79,7 +79,7 @@ async fn write(instance: &Instance, entries: u64) -> Result<()> {
     tasks.join_all().await.into_iter().collect()
 }
 
-async fn await_archived(server: &Server, instance: &Instance) -> Result<()> {
+pub async fn await_archived(server: &Server, instance: &Instance) -> Result<()> {
     let read = client(instance.endpoint, &instance.credentials).await?.get(FIRST_KEY, None).await?;
     let revision = read.header().context("a response without a header")?.revision();
     until_every(POLL_EVERY, "the archive to catch up", async || {
@@ -90,7 +90,7 @@ async fn await_archived(server: &Server, instance: &Instance) -> Result<()> {
 }
 
 /// Returns the name of the moment's snapshot after its restore test, which would slow the next restore down.
-async fn await_tested(server: &Server, id: &Value) -> Result<Value> {
+pub async fn await_tested(server: &Server, id: &Value) -> Result<Value> {
     until_every(POLL_EVERY, "the restore test", async || {
         let newest = &server.api.call("DescribeEtcdBackups", id).await?["Backups"][0];
         Ok((newest["ProofState"] == "passed").then(|| newest["Name"].clone()))

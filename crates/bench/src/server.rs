@@ -27,6 +27,11 @@ impl Server {
     /// Starts one with its data in `home/data`, and waits until it is ready. Rates and quotas are lifted; all
     /// else is as it comes, the request log in a file among it.
     pub async fn start(cetcd: &Path, home: &Path) -> Result<Self> {
+        Self::start_with(cetcd, home, &[]).await
+    }
+
+    /// The same with more variables in its environment.
+    pub async fn start_with(cetcd: &Path, home: &Path, settings: &[(&str, &str)]) -> Result<Self> {
         let data = home.join("data");
         fs::create_dir_all(home)?;
         let log = home.join("serve.log");
@@ -41,7 +46,7 @@ impl Server {
             }
         }
         command.env("CETCD_LIMITS_REQUESTS_PER_SECOND", "0").env("CETCD_LIMITS_INSTANCES_PER_REGION", "50");
-        command.env("CETCD_CONSOLE_KEYS", "read");
+        command.env("CETCD_CONSOLE_KEYS", "read").envs(settings.iter().copied());
         command.stdin(Stdio::null()).stdout(file.try_clone()?).stderr(file);
         // Control-C is for us: we delete what there is before it ends.
         command.process_group(0);
