@@ -48,6 +48,8 @@ pub fn cut<'a>(record: &ArchiveRecord, catalog: &'a Catalog) -> Option<Cut<'a>> 
     }
     let (position, base, _) = chosen.filter(|(_, _, freed)| *freed > 0)?;
     let (timeline, dropped) = (timelines[position], timelines[..position].to_vec());
-    let is_new = !dropped.is_empty() || record.floors.get(&timeline.id) < Some(&base.index);
-    (is_new && !dropped.iter().any(|one| record.is_current(&one.id))).then_some(Cut { timeline, base, dropped })
+    // An archiver that is behind adds segments before the last cut. Deletions that fail are left to their own retries.
+    let is_due =
+        record.cleanup_error.is_empty() || !dropped.is_empty() || record.floors.get(&timeline.id) < Some(&base.index);
+    (is_due && !dropped.iter().any(|one| record.is_current(&one.id))).then_some(Cut { timeline, base, dropped })
 }

@@ -66,10 +66,10 @@ impl ArchiveRecord {
         })
     }
 
-    /// Whether the limit needs another base to cut at.
+    /// Whether the limit needs another base to cut at. While nothing can be deleted, that would only add to the size.
     pub(crate) fn has_long_log(&self) -> bool {
         let Sizes { base, log, .. } = self.scan.sizes;
-        self.max_bytes().is_some_and(|limit| log >= limit.max(base) / BASES_IN_LIMIT)
+        self.cleanup_error.is_empty() && self.max_bytes().is_some_and(|limit| log >= limit.max(base) / BASES_IN_LIMIT)
     }
 
     /// The size of the newest base, if the archive exceeds its limit before it gets the next one.
@@ -81,7 +81,8 @@ impl ArchiveRecord {
     /// Gives up everything before a cut. The chores then delete it.
     pub fn note_cut(&mut self, cut: &plan::Cut<'_>) {
         self.floors.extend(cut.dropped.iter().map(|timeline| (timeline.id.clone(), NOTHING)));
-        self.floors.insert(cut.timeline.id.clone(), cut.base.index);
+        let floor = self.floors.entry(cut.timeline.id.clone()).or_default();
+        *floor = cut.base.index.max(*floor);
     }
 
     /// Whether the limit has given up all of a timeline.
