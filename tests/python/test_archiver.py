@@ -33,8 +33,8 @@ def segments(subject):
     return sorted(folder(subject).glob("*/log/0*"))
 
 
-def wait(subject, what, holds):
-    return archive.wait(subject.server, subject.id, what, holds)
+def wait(subject, what, holds, patience=60):
+    return archive.wait(subject.server, subject.id, what, holds, patience)
 
 
 def problems(subject):

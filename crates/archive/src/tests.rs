@@ -1,5 +1,7 @@
 #![allow(clippy::unwrap_used)]
 
+mod storage;
+
 use std::{ops::RangeInclusive, sync::Arc};
 
 use cetcd_backup::{About, BackupKey, Contents, Manifest, ObjectStore, Repository, SnapshotId, store::LocalStore};

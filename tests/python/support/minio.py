@@ -1,5 +1,6 @@
 """A real MinIO server on loopback, with a small S3 client for looking at and changing its objects."""
 
+import base64
 import hashlib
 import hmac
 import http.client
@@ -155,6 +156,9 @@ class Minio:
         for part in [*scope.split("/"), f"AWS4-HMAC-SHA256\n{now}\n{scope}\n{hashlib.sha256(canonical.encode()).hexdigest()}"]:
             signature = hmac.digest(signature, part.encode(), "sha256")
         headers["authorization"] = f"AWS4-HMAC-SHA256 Credential={ACCESS_KEY}/{scope}, SignedHeaders={names}, Signature={signature.hex()}"
+        if method == "PUT" and not key and body:
+            # A bucket's settings need it.
+            headers["content-md5"] = base64.b64encode(hashlib.md5(body).digest()).decode()
         if service == "sts":
             headers["content-type"] = "application/x-www-form-urlencoded"
         if self.tls:

@@ -1,0 +1,186 @@
+//! Requests to the storage, denied deletions and the size limit.
+
+use std::sync::{
+    Arc,
+    atomic::{AtomicBool, AtomicUsize, Ordering::SeqCst},
+};
+
+use async_trait::async_trait;
+use bytes::Bytes;
+use cetcd_backup::{
+    ObjectStore, Repository,
+    store::{ObjectInfo, ObjectWriter},
+};
+use cetcd_core::clock::SystemClock;
+use futures::stream::BoxStream;
+use jiff::Timestamp;
+
+use super::{Fixture, Zeros, aged, deleted};
+use crate::{Catalog, Findings, Storage, Timeline, plan, record::ArchiveRecord};
+
+type Result<T> = cetcd_backup::Result<T>;
+
+/// Counts reads, and can deny deletions.
+struct Watched {
+    objects: Arc<dyn ObjectStore>,
+    reads: AtomicUsize,
+    denies: AtomicBool,
+}
+
+#[async_trait]
+impl ObjectStore for Watched {
+    async fn create(&self, name: &str) -> Result<Box<dyn ObjectWriter>> {
+        self.objects.create(name).await
+    }
+
+    async fn read(&self, name: &str, offset: u64) -> Result<BoxStream<'static, Result<Bytes>>> {
+        self.reads.fetch_add(1, SeqCst);
+        self.objects.read(name, offset).await
+    }
+
+    async fn stat(&self, name: &str) -> Result<ObjectInfo> {
+        self.objects.stat(name).await
+    }
+
+    async fn list(&self, prefix: &str) -> Result<Vec<ObjectInfo>> {
+        self.objects.list(prefix).await
+    }
+
+    async fn delete(&self, name: &str) -> Result<()> {
+        if self.denies.load(SeqCst) {
+            return Err(cetcd_backup::Error::Refused { doing: "remove".to_owned(), reason: "denied".to_owned() });
+        }
+        self.objects.delete(name).await
+    }
+
+    async fn sweep(&self, prefix: &str, before: Timestamp) -> Result<usize> {
+        self.objects.sweep(prefix, before).await
+    }
+}
+
+fn watch(fixture: &mut Fixture) -> Arc<Watched> {
+    let objects = Arc::clone(&fixture.archive.storages[0].objects);
+    let watched = Arc::new(Watched { objects, reads: AtomicUsize::new(0), denies: AtomicBool::new(false) });
+    let objects: Arc<dyn ObjectStore> = watched.clone();
+    let repository = Repository::new(Arc::clone(&objects), Arc::new(SystemClock), Arc::new(Zeros));
+    fixture.archive.storages =
+        [Storage { name: "test".to_owned(), unfenced: Arc::clone(&objects), objects, repository }].into();
+    watched
+}
+
+#[tokio::test]
+async fn manifests_are_read_again_only_if_they_changed() {
+    let mut fixture = Fixture::with(&[1001..=1010]).await;
+    let (watched, timeline) = (watch(&mut fixture), fixture.timeline(&[1000]).await);
+    fixture.archive.invent_history(&timeline, 1..21).await.unwrap();
+    let list = async || {
+        let bases = fixture.archive.catalog().await.unwrap().timelines.remove(0).bases;
+        (bases.len(), watched.reads.swap(0, SeqCst), bases)
+    };
+    let (count, reads, bases) = list().await;
+    assert_eq!((count, reads), (20, 20));
+    assert_eq!(list().await, (20, 1, bases.clone()));
+    std::fs::write(fixture.dir.path().join(&bases[3].objects[0].name), "damaged").unwrap();
+    assert_eq!(list().await.0, 19);
+}
+
+#[tokio::test]
+async fn many_segments_are_read_in_order_and_a_search_reads_few() {
+    let mut fixture = Fixture::with(&[1..=400]).await;
+    fixture.archive.split_log(&fixture.timeline(&[0]).await, 200).await.unwrap();
+    let (watched, timeline) = (watch(&mut fixture), fixture.timeline(&[]).await);
+    assert_eq!(timeline.segments.len(), 200);
+    fixture.archive.read(&timeline, 1, 400).next().await.unwrap();
+    assert!(watched.reads.load(SeqCst) <= 5);
+    fixture.read(&timeline, 1..=400).await.unwrap();
+}
+
+#[tokio::test]
+async fn denied_deletion_leaves_one_merged_copy() {
+    let mut fixture = Fixture::with(&[1..=10, 11..=20]).await;
+    let watched = watch(&mut fixture);
+    let merge = async || {
+        let result = fixture.archive.merge(&fixture.timeline(&[]).await, &mut Findings::default()).await;
+        let segments = fixture.timeline(&[]).await.segments;
+        (result.is_ok(), segments.iter().filter(|segment| segment.is_merged).count(), segments.len())
+    };
+    watched.denies.store(true, SeqCst);
+    assert_eq!(merge().await, (false, 1, 3));
+    fixture.ship(21..=30, 1).await;
+    assert_eq!(merge().await, (false, 1, 4));
+    watched.denies.store(false, SeqCst);
+    assert_eq!(merge().await, (true, 2, 2));
+    fixture.read(&fixture.timeline(&[]).await, 1..=30).await.unwrap();
+}
+
+#[tokio::test]
+async fn parts_are_merged_again_if_their_copy_is_damaged_or_differs() {
+    let mut fixture = Fixture::with(&[1..=10, 11..=20]).await;
+    let (watched, mut findings) = (watch(&mut fixture), Findings::default());
+    watched.denies.store(true, SeqCst);
+    fixture.archive.merge(&fixture.timeline(&[]).await, &mut findings).await.unwrap_err();
+    watched.denies.store(false, SeqCst);
+    let timeline = fixture.timeline(&[]).await;
+    let merged = &timeline.segments.iter().find(|segment| segment.is_merged).unwrap().object.name;
+    std::fs::write(fixture.dir.path().join(merged), "damaged").unwrap();
+    fixture.archive.merge(&timeline, &mut findings).await.unwrap();
+    assert!(findings.damaged.contains(merged));
+    fixture.read(&fixture.timeline(&[]).await, 1..=20).await.unwrap();
+
+    fixture.ship(11..=20, 2).await;
+    fixture.archive.merge(&fixture.timeline(&[]).await, &mut findings).await.unwrap();
+    assert_eq!(fixture.timeline(&[]).await.segments.len(), 3);
+}
+
+/// An ended timeline and the current one. Each has 3 bases and 3 segments of 1 MiB each.
+async fn two_timelines() -> (ArchiveRecord, Catalog) {
+    let mut timeline = Fixture::with(&[2..=10, 11..=20, 21..=30]).await.timeline(&[1, 11, 21]).await;
+    timeline.segments.iter_mut().for_each(|segment| (segment.bytes, segment.object.bytes) = (1 << 20, 1 << 20));
+    timeline.bases.iter_mut().for_each(|base| base.objects[1].bytes = 1 << 20);
+    let (mut record, mut catalog) = aged(&timeline, 0);
+    catalog.timelines.insert(0, Timeline { id: "0-a".to_owned(), ..timeline });
+    record.owned.insert("0-a".to_owned());
+    record.note_listing(&catalog, crate::Point::default(), Timestamp::UNIX_EPOCH);
+    (record, catalog)
+}
+
+#[tokio::test]
+async fn limit_gives_up_the_oldest_moments_and_never_the_newest_base() {
+    let (whole, catalog) = two_timelines().await;
+    for (limit, start, left) in [
+        (12, None, 12),
+        (11, Some(("0-a", 11)), 10),
+        (7, Some(("1-a", 1)), 6),
+        (4, Some(("1-a", 11)), 4),
+        (1, Some(("1-a", 21)), 2),
+    ] {
+        let mut record = ArchiveRecord { max_mib: Some(limit), ..whole.clone() };
+        let cut = plan::cut(&record, &catalog);
+        assert_eq!(cut.as_ref().map(|cut| (cut.timeline.id.as_str(), cut.base.index)), start, "{limit}");
+        cut.inspect(|cut| record.note_cut(cut));
+        let freed: u64 = deleted(&record, &catalog, 0).iter().map(|object| object.bytes).sum();
+        assert_eq!((12 - (freed >> 20), record.is_shortened()), (left, start.is_some()), "{limit}");
+    }
+}
+
+#[tokio::test]
+async fn limit_spares_foreign_and_rival_timelines() {
+    let (whole, catalog) = two_timelines().await;
+    let limited = ArchiveRecord { max_mib: Some(6), ..whole };
+    let (mut foreign, mut rival) = (limited.clone(), limited);
+    foreign.owned.remove("0-a");
+    rival.timelines[0].is_rival = true;
+    assert!(plan::cut(&foreign, &catalog).is_none() && plan::cut(&rival, &catalog).is_none());
+}
+
+#[tokio::test]
+async fn upload_during_a_listing_is_counted_once() {
+    let (mut record, catalog) = two_timelines().await;
+    record.shipped.stored.index = 20;
+    record.shipped.uploaded.insert(0, 2 << 20);
+    record.note_sizes(&catalog, &record.shipped.clone());
+    for (uploaded, stored) in [(2, 12), (3, 12), (5, 14)] {
+        record.shipped.uploaded.insert(0, uploaded << 20);
+        assert_eq!(record.stored_bytes(), stored << 20);
+    }
+}
