@@ -506,6 +506,8 @@ export interface DescribeEtcdArchiveResponse {
   State: string
   Message: string
   RetentionDays: number
+  MaxSizeMiB: number
+  Shortened: boolean
   Timeline: string
   Location: string
   Earliest: string
@@ -1189,6 +1191,7 @@ export interface DisarmEtcdAlarmResponse {
 export interface EnableEtcdArchiveRequest {
   InstanceId: string
   RetentionDays?: number | null
+  MaxSizeMiB?: number | null
   DryRun?: boolean | null
 }
 
