@@ -109,6 +109,7 @@ impl Spool {
         }
         if used > 0 {
             files::require_room(&self.paths.spool, KEPT_FREE)?;
+            files::require_room_for_archive(&self.paths.spool, 0)?;
         }
         let folder = folder(&self.config.instance, &self.config.timeline);
         let (name, bytes) = segment.seal(&self.config.key, &folder, end.point, SHIPPED).map_err(io::Error::other)?;
@@ -136,6 +137,7 @@ impl Spool {
         let mut state = self.state();
         let Some(Waiting { name, bytes, end }) = state.queue.pop_front() else { return Ok(()) };
         state.report.shipped.spool_bytes -= bytes;
+        state.report.uploaded_bytes += bytes;
         if let Some(Cursor { point, digest }) = end {
             (state.report.shipped.stored, state.report.digest) = (point, digest);
             state.report.flushed_at = point.time;

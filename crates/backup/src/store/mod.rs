@@ -4,11 +4,13 @@ mod classify;
 mod copy;
 mod grant;
 mod http;
+mod listing;
 mod local;
 mod prefixed;
 mod probe;
 mod read_only;
 mod remote;
+mod rules;
 mod uploads;
 
 use std::{fmt, sync::Arc};
@@ -25,6 +27,7 @@ pub(crate) use prefixed::Prefixed;
 pub use probe::{ProbeFailure, probe};
 pub use read_only::ReadOnly;
 pub use remote::RemoteStore;
+pub use rules::{BucketRules, Versions};
 pub use uploads::wait_for_aborts;
 use zeroize::Zeroizing;
 
@@ -56,6 +59,11 @@ pub trait ObjectStore: Send + Sync + 'static {
     /// Removes the unfinished writes that started before `before`, and returns their number. `prefix` ends in a slash or is
     /// the full name of one object. Some servers, MinIO among them, list uploads reliably only by full name.
     async fn sweep(&self, prefix: &str, before: Timestamp) -> Result<usize>;
+
+    /// The rules of its bucket. `None` unless this is a bucket itself.
+    async fn rules(&self) -> Result<Option<BucketRules>> {
+        Ok(None)
+    }
 }
 
 /// An object that is being written. Dropped, it is abandoned.

@@ -41,7 +41,7 @@ use self::{
     places::{Known, Place},
     search::{Search, limited},
 };
-use super::{BackupError, Backups, Cause, Source, Taken, moving::Moving, pace};
+use super::{BackupError, Backups, Cause, Source, Stager, Taken, moving::Moving, pace};
 
 /// What was left by tries is removed once it is older: none takes so long between its data and its manifest.
 const ORPHANED_AFTER: SignedDuration = SignedDuration::from_hours(1);
@@ -93,6 +93,8 @@ pub struct StoredBackups {
     opened: Mutex<Vec<(Known, Place)>>,
     /// The locations that must not be changed.
     rights: Mutex<Rights>,
+    /// The manifests that archives have read, and the limits on their requests.
+    archives: Arc<cetcd_archive::Shared>,
     /// What moves now.
     moving: Moving,
     /// When each orphan was first seen, by location and instance.
@@ -131,6 +133,7 @@ impl StoredBackups {
             probe_token: dependencies.entropy.lowercase_alphanumeric(12),
             dependencies,
             opened: Mutex::default(),
+            archives: Arc::default(),
             moving: Moving::default(),
             orphans: Mutex::default(),
             rights: Mutex::default(),
@@ -456,8 +459,9 @@ impl Backups for StoredBackups {
         restore: &Restore,
         moment: &Moment,
         software: &dyn Software,
-    ) -> Result<Snapshot, BackupError> {
-        self.snapshot_of(instance, restore, moment, software).await
+        stager: Option<&dyn Stager>,
+    ) -> Result<(Snapshot, bool), BackupError> {
+        self.snapshot_of(instance, restore, moment, software, stager).await
     }
 
     async fn fetched(&self, snapshot: &Snapshot, restore: &str) -> Result<PathBuf, BackupError> {

@@ -9,6 +9,9 @@ use jiff::{SignedDuration, Timestamp};
 
 use crate::Rng;
 
+/// The size of every object.
+const OBJECT_BYTES: u64 = 1 << 20;
+
 /// A state of the data, as the position in [`World::writes`] of the write that produced it.
 pub type Data = usize;
 
@@ -111,6 +114,7 @@ impl World {
         }
         let object = |(name, stored): (&String, &Stored)| Object {
             name: name.clone(),
+            bytes: OBJECT_BYTES,
             modified_at: stored.modified_at,
             ..Object::default()
         };
@@ -119,7 +123,7 @@ impl World {
             for objects in timeline.unread_bases().into_iter().filter(|[_, data]| !record.damaged.contains(&data.name))
             {
                 if let Body::Manifest(manifest) = &self.objects[&objects[0].name].body {
-                    timeline.add_base(Manifest::clone(manifest), objects);
+                    timeline.add_bases(vec![(Manifest::clone(manifest), objects)]);
                 }
             }
         }

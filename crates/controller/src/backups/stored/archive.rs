@@ -1,6 +1,6 @@
 //! Opens WAL archives, which share the keys and locations of backups.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, sync::Arc};
 
 use cetcd_archive::{
     Archive, Lineage, Point, Storage,
@@ -9,7 +9,7 @@ use cetcd_archive::{
 };
 use cetcd_backup::{
     About, BackupKey, Location, SnapshotId,
-    store::{ReadOnly, UploadGrant},
+    store::{BucketRules, ReadOnly, UploadGrant},
 };
 use cetcd_core::{Instance, InstanceId, backup::Origin};
 
@@ -49,13 +49,14 @@ impl StoredBackups {
         }
         let current = self.place(record.locations.first().and_then(|place| place.bucket.as_deref()))?;
         let Some(key) = self.key(id, &current).await? else { return Ok(None) };
-        self.open_archive(id, key, record).await.map(Some)
+        Ok(Some(self.open_archive(id, key, record).await?.sharing(Arc::clone(&self.archives))))
     }
 
     /// Opens an archive without its key, which may be gone. Its objects can only be listed and deleted.
     pub async fn keyless_archive(&self, id: &InstanceId) -> Result<Archive, BackupError> {
         let mut record = self.archive_record(id).await?;
         record.locations.retain(|place| !self.location_of(&place.name).is_ok_and(|at| self.is_foreign(&at)));
+        self.archives.forget(id);
         self.open_archive(id, BackupKey::draw(self.dependencies.entropy.as_ref()), record).await
     }
 
@@ -82,6 +83,11 @@ impl StoredBackups {
     pub async fn prepare_archive(&self, id: &InstanceId, bucket: Option<&str>) -> Result<(), BackupError> {
         self.key_to_write(id, &self.place(bucket)?).await?;
         self.remember_configured().await
+    }
+
+    /// The rules of the bucket that new backups for `bucket` go to. `None` for a folder.
+    pub async fn bucket_rules(&self, bucket: Option<&str>) -> Result<Option<BucketRules>, BackupError> {
+        Ok(self.place(bucket)?.unfenced.rules().await?)
     }
 
     /// Whether pods can upload to the configured storage without its credentials.
