@@ -175,7 +175,9 @@ impl Archive {
 
     async fn store(&self, timeline: &str, group: Group) -> Result<()> {
         let Group { mut segment, end, parts, .. } = group;
-        let (key, folder, storage) = (self.key(), folder(&self.instance, timeline), parts[0].storage);
+        // During a move, the parts can be in two locations. Those in the current one must not end up in the earlier one.
+        let storage = parts.iter().map(|part| part.storage).min().unwrap_or(0);
+        let (key, folder) = (self.key(), folder(&self.instance, timeline));
         segment.marks.sort_by_key(|mark| (mark.index, mark.time));
         let (name, bytes) = blocking(move || segment.seal(&key, &folder, end, MERGED)).await?;
         put(self.storages[storage].objects.as_ref(), &name, bytes).await?;

@@ -130,10 +130,26 @@ impl Keeper {
                     self.memory.has_taken_base = true;
                     self.memory.outdate();
                 }
+                Step::Upkeep if self.is_being_rebuilt() => break,
                 Step::Upkeep | Step::Delete => self.upkeep(&seen).await?,
             }
         }
         Ok(Next::After(EVERY))
+    }
+
+    /// Whether a restore is rebuilding one of its moments, which retention or the size limit must not remove meanwhile.
+    fn is_being_rebuilt(&self) -> bool {
+        let view = &self.archives.parts.view;
+        let restores_it = |instance: &Instance| {
+            instance.spec.requests.restore.as_ref().is_some_and(|one| one.source == self.id && one.moment.is_some())
+        };
+        view.instances_where(restores_it).iter().any(|instance| {
+            let status = view.status(&instance.id).unwrap_or_default();
+            let is_active = status.halt.is_none() && instance.spec.meta.pause.is_none();
+            status.restore_under_way(instance).filter(|_| is_active).is_some_and(|restore| {
+                view.snapshots_of(&self.id).iter().all(|snapshot| snapshot.name != restore.snapshot)
+            })
+        })
     }
 
     fn decide(&mut self, seen: &Seen) -> Step {
