@@ -1,4 +1,4 @@
-// Which versions an instance can go to: the same minor or the next, never down.
+// Which versions an instance can go to: by an upgrade, or back by a downgrade.
 
 type Number3 = [number, number, number]
 
@@ -22,6 +22,23 @@ export function upgradeTargets(current: string, offered: string[]): string[] {
     .filter((version) => {
       const next = parse(version)
       return next && next[0] === now[0] && next[1] - now[1] <= 1 && compareVersions(version, current) > 0
+    })
+    .sort((a, b) => compareVersions(b, a))
+}
+
+/** The oldest patch release that a downgrade from the next minor version can go to, by minor version. */
+const OLDEST_PATCH: Record<number, number> = { 5: 26, 6: 11 }
+
+/** Of the versions on offer those that `current` can be downgraded to, newest first. */
+export function downgradeTargets(current: string, offered: string[]): string[] {
+  const now = parse(current)
+  if (!now) return []
+  return offered
+    .filter((version) => {
+      const earlier = parse(version)
+      if (earlier?.[0] !== now[0] || compareVersions(version, current) >= 0) return false
+      const oldest = OLDEST_PATCH[earlier[1]] ?? Number.POSITIVE_INFINITY
+      return earlier[1] === now[1] || (earlier[1] + 1 === now[1] && earlier[2] >= oldest)
     })
     .sort((a, b) => compareVersions(b, a))
 }

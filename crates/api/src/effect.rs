@@ -100,6 +100,8 @@ effects! {
         blocked by [ResizeEtcdInstance];
     ENABLES_UPGRADES: "turns on automatic upgrades", "会开启自动升级",
         blocked by [UpgradeEtcdInstance];
+    CHANGES_VERSION: "changes the etcd version", "会改变 etcd 版本",
+        blocked by [UpgradeEtcdInstance];
     CREATES_PROMETHEUS: "creates a Prometheus instance", "会创建 Prometheus 实例",
         blocked by [DescribeEtcdPrometheus];
     USES_PROMETHEUS: "uses an existing Prometheus instance", "会使用已有的 Prometheus 实例",

@@ -116,6 +116,7 @@ macro_rules! for_each_action {
             DisableEtcdInstanceDeletionProtection,
             DisableEtcdInternet,
             DisarmEtcdAlarm,
+            DowngradeEtcdInstance,
             EnableEtcdArchive,
             EnableEtcdInstanceDeletionProtection,
             EnableEtcdInternet,

@@ -136,6 +136,9 @@ fn print_differences(all: &[Checked], format: Format) -> Result<()> {
         if let Some(version) = differences.iter().find(|it| it.field == VERSION) {
             warn_about_upgrade(&name, &text(&version.from), &text(&version.to));
         }
+        if matches!(target, Target::New(_)) || differences.iter().any(|it| it.field == plan::OPTIONS) {
+            crate::options::warn(plan::options(&document[plan::OPTIONS])?.iter());
+        }
         data.push(json!({ "Name": name, "New": matches!(target, Target::New(_)), "Differences": differences }));
     }
     if rows.is_empty() && format == Format::Table {

@@ -1,4 +1,4 @@
-//! `cetcd resize` and `cetcd upgrade`, and what other changes that take time have in common: waiting for the task.
+//! `cetcd resize`, `upgrade` and `downgrade`, and what other changes that take time have in common: waiting for the task.
 
 use std::time::{Duration, Instant};
 
@@ -6,8 +6,8 @@ use anyhow::{Result, bail};
 use cetcd_api::{
     Action, RequestOf,
     actions::{
-        DescribeEtcdTaskStepsRequest, DescribeEtcdTasksRequest, RenewEtcdInstanceRequest, ResizeEtcdInstanceRequest,
-        UpgradeEtcdInstanceRequest,
+        DescribeEtcdTaskStepsRequest, DescribeEtcdTasksRequest, DowngradeEtcdInstanceRequest, RenewEtcdInstanceRequest,
+        ResizeEtcdInstanceRequest, UpgradeEtcdInstanceRequest,
     },
     structures::{Etcd, EtcdTaskInfo},
 };
@@ -50,6 +50,18 @@ pub struct Upgrade {
     /// Let an upgrade to 3.6 delete the v2 data that a migration brought
     #[arg(long)]
     discard_v2_data: bool,
+    #[command(flatten)]
+    wait: Wait,
+}
+
+/// Moves every member to an earlier version.
+#[derive(Debug, clap::Args)]
+pub struct Downgrade {
+    /// Name or ID of the instance
+    id: String,
+    /// Version to go back to: an earlier patch release, v3.5.26 or later from 3.6, or v3.6.11 or later from 3.7
+    #[arg(value_parser = super::arguments::trimmed)]
+    version: String,
     #[command(flatten)]
     wait: Wait,
 }
@@ -102,6 +114,19 @@ pub fn upgrade(client: &Client, upgrade: &Upgrade) -> Result<()> {
         discard_v2_data: upgrade.discard_v2_data.then_some(true),
     };
     change(client, &upgrade.id, &request, &upgrade.wait)
+}
+
+/// Downgrades and waits.
+pub fn downgrade(client: &Client, Downgrade { id, version, wait }: &Downgrade) -> Result<()> {
+    let before = Before::of(client, id)?;
+    let request = DowngradeEtcdInstanceRequest { instance_id: id.clone(), etcd_version: version.clone() };
+    let reply = client.call(&request).inspect_err(|error| {
+        if let Some(cetcd_client::Error::DryRun { warnings }) = error.downcast_ref() {
+            super::recovery::warn(warnings);
+        }
+    })?;
+    super::recovery::warn(&reply.warnings);
+    wait_with_bar(client, id, wait, &before, &ProgressBar::hidden(), |_| Ok(()))
 }
 
 /// Prints the risks of an upgrade that the service accepts.

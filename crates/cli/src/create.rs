@@ -13,11 +13,13 @@ use cetcd_api::{
 };
 use cetcd_client::{Document, Reply};
 use ipnet::IpNet;
+use serde_json::Map;
 
 use super::{
     address::{self, Addresses},
     ca_files::CaFiles,
     client::Client,
+    options::OptionFlags,
     output::{Format, cell, inform, items, print_data, say},
     progress::{self, Progress},
     titles,
@@ -29,9 +31,9 @@ pub struct Create {
     /// Name of the instance
     #[arg(value_parser = super::arguments::trimmed)]
     name: String,
-    /// Number of members: 1, 3, 5, 7 or 9
-    #[arg(long, default_value_t = DEFAULT_SIZE)]
-    size: u64,
+    /// Number of members: 1, 3, 5, 7 or 9 [default: 3]
+    #[arg(long)]
+    size: Option<u64>,
     /// etcd version, such as v3.5.16 [default: the newest installed version]
     #[arg(long)]
     version: Option<String>,
@@ -66,6 +68,8 @@ pub struct Create {
     protect: bool,
     #[command(flatten)]
     client_ca: CaFiles,
+    #[command(flatten)]
+    options: OptionFlags,
     /// Additional CreateEtcdInstance parameters as JSON, such as '{"AdvancedSettings":{…}}'
     #[arg(long, value_name = "JSON")]
     json: Option<String>,
@@ -111,7 +115,7 @@ pub fn run(client: &Client, create: Create, format: Format) -> Result<()> {
 
 fn parameters(client: &Client, create: &Create) -> Result<Document<CreateEtcdInstance>> {
     let given = create.json.as_deref().map(super::parameters::read).transpose().context("cannot use --json")?;
-    let mut parameters = Document::<CreateEtcdInstance>::new(given.unwrap_or_default());
+    let mut parameters = Document::<CreateEtcdInstance>::new(Map::new());
     parameters.set_default(|f| f.name, create.name.clone());
     parameters.set_default(|f| f.vpc_id, create.vpc.clone());
     parameters.set_default(|f| f.service_subnet_id, create.service_subnet.clone());
@@ -139,7 +143,17 @@ fn parameters(client: &Client, create: &Create) -> Result<Document<CreateEtcdIns
     if create.protect {
         parameters.set(|f| f.deletion_protection, true);
     }
-    completed(client, parameters)
+    if let Some(options) = create.options.parameter() {
+        parameters.set(|f| f.options, serde_json::to_value(options)?);
+    }
+    let mut all = cetcd_client::parameters(&parameters)?;
+    for (name, value) in given.into_iter().flatten().filter(|(_, value)| !value.is_null()) {
+        if all.get(&name).is_some_and(|typed| *typed != value) {
+            bail!("--json and another argument give `{name}` different values. Remove one of them");
+        }
+        all.insert(name, value);
+    }
+    completed(client, Document::new(all))
 }
 
 /// Parameters of CreateEtcdInstance, with what the service has in the place of what is required and left out.

@@ -16,6 +16,7 @@ use indicatif::{ProgressBar, ProgressStyle};
 use super::{
     Global, change,
     client::Client,
+    options::OptionFlags,
     output::{Format, inform, say, set_outcome, size},
     snapshot::{backup_overview, show},
     stored,
@@ -39,7 +40,8 @@ pub struct Import {
     /// etcd version, in the source's minor version or the next one [default: the newest patch of the source's]
     #[arg(long)]
     version: Option<String>,
-    /// Disk size of each member in GB. The database may use half of it, up to 8 GiB [default: 20]
+    /// Disk size of each member in GB. The database may use half of it, up to 8 GiB or the option
+    /// quota-backend-bytes [default: 20]
     #[arg(long, value_name = "GB")]
     disk_size: Option<u64>,
     /// VPC of the new instance [default: the region's first VPC]
@@ -48,6 +50,8 @@ pub struct Import {
     /// Subnet for the members (repeatable). The endpoint uses the first subnet
     #[arg(long = "subnet")]
     subnets: Vec<String>,
+    #[command(flatten)]
+    options: OptionFlags,
     #[command(flatten)]
     wait: change::Wait,
 }
@@ -116,6 +120,7 @@ pub fn run(global: &Global, import: &Import) -> Result<()> {
         size: import.size,
         etcd_version: import.version.clone(),
         disk_size: import.disk_size,
+        options: import.options.parameter(),
         vpc_id: import.vpc.clone(),
         service_subnet_id: import.subnets.first().cloned(),
         subnet_ids: (!import.subnets.is_empty()).then(|| import.subnets.clone()),

@@ -43,6 +43,7 @@ mod moment;
 mod names;
 mod offers;
 mod operate;
+mod options;
 mod output;
 mod parameters;
 mod password;
@@ -257,6 +258,8 @@ enum Command {
     Resize(change::Resize),
     /// Upgrade etcd one member at a time and wait until it is done
     Upgrade(change::Upgrade),
+    /// Go back to an earlier etcd version one member at a time, without losing a write
+    Downgrade(change::Downgrade),
     /// Show or change an instance's name, resources, history retention and etcd settings
     Settings(settings::Settings),
     /// Extend the period of a prepaid instance
@@ -520,6 +523,7 @@ fn run(arguments: Arguments, commit: Option<&str>) -> Result<ExitCode> {
         Command::Subnets => offers::subnets(&Client::open(&global)?, global.output)?,
         Command::Usage(usage) => usage::run(&Client::open(&global)?, &usage, global.output)?,
         Command::Upgrade(upgrade) => change::upgrade(&Client::open(&global)?, &upgrade)?,
+        Command::Downgrade(downgrade) => change::downgrade(&Client::open(&global)?, &downgrade)?,
         Command::Settings(settings) => settings::run(&Client::open(&global)?, &settings, global.output)?,
         Command::Cancel(cancel) => tasks::cancel(&Client::open(&global)?, &cancel)?,
         Command::Auth(auth) => auth::run(&Client::open(&global)?, &auth, global.output)?,

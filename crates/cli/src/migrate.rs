@@ -22,6 +22,7 @@ use super::{
     ca_files::CaFiles,
     change::{Before, Wait, change_or_join, wait_with_bar},
     client::Client,
+    options::OptionFlags,
     output::{Format, inform, one_line, print, say},
 };
 
@@ -134,6 +135,8 @@ pub struct Start {
     disk_size: Option<u64>,
     #[command(flatten)]
     client_ca: CaFiles,
+    #[command(flatten)]
+    options: OptionFlags,
     /// Run only the preflight check, and print its warnings
     #[arg(long)]
     check: bool,
@@ -190,6 +193,7 @@ fn start(client: &Client, start: &Start) -> Result<()> {
         subnet_ids: Some(start.subnets.clone()).filter(|all| !all.is_empty()),
         etcd_version: start.version.clone(),
         disk_size: start.disk_size,
+        options: start.options.parameter(),
         client_ca: start.client_ca.read()?,
         check_only: Some(start.check),
     };

@@ -5,8 +5,8 @@ mod all;
 use anyhow::{Result, bail};
 use cetcd_api::{
     actions::{
-        DeleteEtcdInstanceRequest, DescribeEtcdBackupsRequest, DescribeEtcdHealthSummaryRequest,
-        RestoreEtcdSnapshotRequest,
+        DeleteEtcdInstanceRequest, DescribeEtcdBackupsRequest, DescribeEtcdConfigurationRequest,
+        DescribeEtcdHealthSummaryRequest, RestoreEtcdSnapshotRequest,
     },
     structures::{EtcdBackup, EtcdCaInput, EtcdRestoreTarget},
 };
@@ -18,6 +18,7 @@ use super::{
     change,
     client::{Client, filter},
     moment, names,
+    options::OptionFlags,
     output::{Format, inform, say},
     password, recovery,
     snapshot::{backup_overview, show},
@@ -75,6 +76,8 @@ pub struct Restore {
     subnets: Vec<String>,
     #[command(flatten)]
     client_ca: CaFiles,
+    #[command(flatten)]
+    options: OptionFlags,
     /// Read root's password at the time of the snapshot from standard input instead of CETCD_ROOT_PASSWORD. Needed only
     /// without client certificates, and only if the original instance is deleted or does not have it stored
     #[arg(long, requires = "new", conflicts_with_all = ["all", "replace"])]
@@ -105,6 +108,9 @@ pub fn run(global: &Global, wanted: &Restore) -> Result<()> {
     let root_password = root_password(wanted)?;
     let here = Client::open(global)?;
     names::include_deleted(&here, id)?;
+    if wanted.new.is_none() {
+        require_unchanged(&here, id, wanted)?;
+    }
     let there = wanted.into_region.as_deref().map(|region| here.in_region(region));
     let there = there.as_ref().unwrap_or(&here);
     if let Some(name) = &wanted.new {
@@ -160,6 +166,32 @@ pub fn run(global: &Global, wanted: &Restore) -> Result<()> {
     }
 }
 
+/// A restore in place keeps the version and the size, so these flags may only repeat them.
+fn require_unchanged(client: &Client, id: &str, wanted: &Restore) -> Result<()> {
+    if let Some(version) = &wanted.version {
+        let runs = client.instance(id)?.version.clone();
+        if runs.trim_start_matches('v') != version.trim_start_matches('v') {
+            bail!(
+                "--version cannot be used here: a restore in place keeps etcd {runs}. To restore with {version}, use \
+                 --new NAME. To change the version and keep the data, use `cetcd downgrade` or `cetcd upgrade`. Nothing \
+                 was changed"
+            );
+        }
+        inform!("warning: --version is ignored: a restore in place keeps etcd {runs}");
+    }
+    if let Some(size) = wanted.size {
+        let has = client.call(&DescribeEtcdConfigurationRequest { instance_id: id.into() })?.size;
+        if has != size {
+            bail!(
+                "--size cannot be used here: a restore in place keeps the size {has}. Use --new NAME, or run `cetcd \
+                 resize` afterwards. Nothing was changed"
+            );
+        }
+        inform!("warning: --size is ignored: a restore in place keeps the size {has}");
+    }
+    Ok(())
+}
+
 fn root_password(wanted: &Restore) -> Result<Option<String>> {
     match wanted.new {
         None => Ok(None),
@@ -196,6 +228,7 @@ fn request(
         vpc_id: wanted.vpc.clone(),
         storage_class: wanted.storage_class.clone(),
         pod_settings: wanted.pod_settings.clone(),
+        options: wanted.options.parameter(),
         service_subnet_id: wanted.subnets.first().cloned(),
         subnet_ids: (!wanted.subnets.is_empty()).then(|| wanted.subnets.clone()),
         client_ca,

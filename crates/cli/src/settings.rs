@@ -2,9 +2,10 @@
 
 use anyhow::Result;
 use cetcd_api::{
+    Record,
     actions::{
-        DescribeEtcdConfigurationRequest, ModifyEtcdAttributeRequest, ModifyEtcdConfigurationRequest,
-        ModifyEtcdSettingsRequest,
+        DescribeEtcdConfigurationRequest, DescribeEtcdConfigurationResponse, ModifyEtcdAttributeRequest,
+        ModifyEtcdConfigurationRequest, ModifyEtcdSettingsRequest,
     },
     structures::{EtcdAutoCompactionSettings, InstanceConfig},
     values::AutoCompactionMode,
@@ -15,6 +16,7 @@ use super::{
     change::{Wait, change},
     client::Client,
     confirm, duration,
+    options::OptionFlags,
     output::{Format, print, text},
 };
 
@@ -44,7 +46,8 @@ pub struct Settings {
     /// How much key history etcd keeps: a duration such as 2h or 7d, a number of revisions, or `all`
     #[arg(long, value_name = "RETENTION")]
     keep_history: Option<String>,
-    /// Disk size per member in GB. It cannot be reduced. The database quota is half the disk size, up to 8 GiB
+    /// Disk size per member in GB. It cannot be reduced. The database quota is half the disk size, up to 8 GiB or
+    /// the option quota-backend-bytes
     #[arg(long, value_name = "GB")]
     disk_size: Option<u64>,
     /// Additional domain names for the server certificate, comma-separated. An empty value clears the list
@@ -82,6 +85,8 @@ pub struct Settings {
     /// of the pods, as a JSON object. Replaces the current settings. An empty value clears them
     #[arg(long = "pod-settings", value_name = "JSON")]
     pods: Option<String>,
+    #[command(flatten)]
+    options: OptionFlags,
     #[command(flatten)]
     wait: Wait,
 }
@@ -169,6 +174,7 @@ fn tuning(settings: &Settings) -> Result<Option<ModifyEtcdSettingsRequest>> {
         election_timeout: settings.election_timeout,
         lease_checkpoints: settings.lease_checkpoints.as_ref().map(|state| state == "on"),
         pod_settings: settings.pods.clone(),
+        options: settings.options.parameter(),
         maintenance_window: settings.window.clone(),
         auto_upgrade: settings.auto_upgrade.as_deref().map(|name| serde_json::from_value(name.into())).transpose()?,
     };
@@ -193,6 +199,10 @@ pub fn run(client: &Client, settings: &Settings, format: Format) -> Result<()> {
     // The table also shows settings that only a newer server knows.
     let fields =
         answer.json().as_object().into_iter().flatten().filter(|(name, _)| *name != cetcd_api::REQUEST_ID.name);
-    let rows = fields.map(|(name, value)| vec![name.clone(), text(value)]).collect();
+    let options = answer.options.iter().flatten().map(|option| format!("{}={}", option.name, option.value));
+    let options = options.collect::<Vec<_>>().join(" ");
+    let is_options = |name: &str| name == DescribeEtcdConfigurationResponse::FIELD.options.name;
+    let shown = |name, value| if is_options(name) { options.clone() } else { text(value) };
+    let rows = fields.map(|(name, value)| vec![name.clone(), shown(name, value)]).collect();
     print(format, answer.json(), &["setting", "value"], rows)
 }

@@ -36,6 +36,8 @@ pub enum Kind {
     NoSuchUser,
     NoSuchRole,
     Corrupt,
+    /// The downgrade mode is already as it was to be set.
+    DowngradeUnchanged,
     /// The member is a learner, which does not do this.
     Learner,
     /// The response exceeds this many bytes, and tonic did not read it.
@@ -65,6 +67,8 @@ const TEXTS: &[(&str, Kind)] = &[
     ("user name not found", Kind::NoSuchUser),
     ("role name not found", Kind::NoSuchRole),
     ("corrupt cluster", Kind::Corrupt),
+    ("has a downgrade job in progress", Kind::DowngradeUnchanged),
+    ("no inflight downgrade job", Kind::DowngradeUnchanged),
     ("auth store is old", Kind::OldToken),
     ("user name is empty", Kind::NotRoot),
     ("permission denied", Kind::NotRoot),

@@ -7,7 +7,7 @@ use std::{
     time::Duration,
 };
 
-use cetcd_core::{InstanceId, divergence::Position, observed::Serving};
+use cetcd_core::{EtcdVersion, InstanceId, divergence::Position, downgrade::Readiness, observed::Serving};
 use etcd_client::{Certificate, Client, ConnectOptions, GetOptions, Identity, TlsOptions};
 
 use crate::{
@@ -299,6 +299,10 @@ async fn check_once(client: &Client) -> Result<Serving, etcd_client::Error> {
             .filter(|bytes| *bytes != 0)
             .unwrap_or(database_bytes),
         revision: status.header().map_or(0, etcd_client::ResponseHeader::revision),
+        downgrade: Readiness {
+            is_enabled: status.downgrade_info().is_some_and(etcd_client::DowngradeInfo::enabled),
+            storage_minor: status.storage_version().parse::<EtcdVersion>().ok().map(|version| version.minor),
+        },
     })
 }
 

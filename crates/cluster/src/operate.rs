@@ -14,7 +14,7 @@ use std::{
 
 use async_trait::async_trait;
 use cetcd_core::{
-    InstanceId,
+    EtcdVersion, InstanceId,
     certificates::Validity,
     divergence::{Position, UserCopy},
     external::fingerprint::Reading,
@@ -335,6 +335,10 @@ impl ClusterAdmin for ClusterClient {
 
     async fn age_log(&self, members: &[Target], snapshot_count: u64) -> Result<()> {
         self.age(members, snapshot_count).await
+    }
+
+    async fn set_downgrade(&self, through: &[Target], target: Option<&EtcdVersion>) -> Result<()> {
+        self.at_first(through, |member| async move { member.set_downgrade(target).await }).await
     }
 
     async fn compact(&self, through: &[Target], revision: i64) -> Result<()> {

@@ -400,6 +400,16 @@ impl Session {
         Ok(self.ask(CHANGE_TIMEOUT, disarm).await.map(|_| ())?)
     }
 
+    pub async fn set_downgrade(&self, target: Option<&cetcd_core::EtcdVersion>) -> Result<()> {
+        use etcd_client::DowngradeOptions::{Cancel, Enable};
+        let request = || target.map_or(Cancel, |target| Enable(format!("{}.{}", target.major, target.minor)));
+        let set = || async { self.client.maintenance_client().downgrade(request()).await };
+        match self.ask(CHANGE_TIMEOUT, set).await {
+            Err(failure) if failure.kind != Kind::DowngradeUnchanged => Err(failure.into()),
+            _ => Ok(()),
+        }
+    }
+
     pub async fn compact(&self, revision: i64) -> Result<()> {
         // The compaction's own time is too long to find out with it that no member answers.
         self.status().await?;

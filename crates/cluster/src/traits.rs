@@ -8,7 +8,7 @@ use std::{net::SocketAddr, time::Duration};
 
 use async_trait::async_trait;
 use cetcd_core::{
-    InstanceId,
+    EtcdVersion, InstanceId,
     certificates::Validity,
     divergence::{Position, UserCopy},
     external::fingerprint::Reading,
@@ -175,6 +175,10 @@ pub trait ClusterAdmin: ClusterReader {
     /// nothing. It takes seconds; clients go on meanwhile. All must serve, have a vote, and make a raft snapshot after
     /// `snapshot_count` entries at the latest. See [`must_age`](crate::must_age) for why.
     async fn age_log(&self, members: &[Target], snapshot_count: u64) -> Result<(), Error>;
+
+    /// Turns etcd's downgrade mode on for the minor version of `target`, or off. etcd refuses to turn it on unless the
+    /// cluster's version is the next minor version.
+    async fn set_downgrade(&self, through: &[Target], target: Option<&EtcdVersion>) -> Result<(), Error>;
 
     /// Drops the history before `revision`, and waits up to two minutes until the asked member has freed it;
     /// where it was compacted before, nothing is waited for. [`Error::FutureRevision`] for one that is not

@@ -2,6 +2,7 @@
 
 mod archive;
 mod auth;
+mod downgrade;
 mod endpoint;
 mod hibernation;
 pub(crate) mod job;
@@ -120,6 +121,11 @@ pub(crate) async fn act(world: &World, subject: &Subject<'_>, action: &Action) -
         Action::MoveClients { ordinal } => members::move_clients(world, subject, *ordinal).await,
         Action::AbandonUpgrade { ordinal, back_to } => {
             members::abandon_upgrade(world, subject, *ordinal, back_to.as_ref()).await
+        }
+        Action::EnableDowngrade => downgrade::enable(world, subject).await,
+        Action::EndDowngrade => downgrade::end(world, subject).await,
+        Action::AssignVersion { ordinal, version } => {
+            downgrade::assign_version(world, subject, *ordinal, version).await
         }
         Action::DropMember { ordinal } => members::drop_record(world, subject, *ordinal).await,
         Action::RetireMember { ordinal } => members::retire(world, subject, *ordinal).await,

@@ -74,6 +74,7 @@ pub mod tests {
             database_bytes: 0,
             database_bytes_in_use: 0,
             revision: 1,
+            downgrade: cetcd_core::downgrade::Readiness::default(),
         };
         ObservedMember {
             process: Process::Running,
@@ -93,6 +94,7 @@ pub mod tests {
             resources: None,
             trust: 0,
             tuning: cetcd_core::tuning::Tuning::default(),
+            options: cetcd_core::options::EtcdOptions::default(),
         };
         let at = [2379, 2380].map(|port| ([127, 0, 0, 1], port).into());
         let placed = MemberRecord::placed(0, String::new(), String::new(), run, at);

@@ -87,7 +87,8 @@ pub(crate) async fn record(
         if next.observed_generation < task.generation {
             passed = passed.min(task.steps.len() - 1);
         }
-        let abandoned = status.value.abandoned(&instance.value.spec).filter(|_| task.kind == TaskKind::UpgradeInstance);
+        let changes_version = matches!(task.kind, TaskKind::UpgradeInstance | TaskKind::DowngradeInstance);
+        let abandoned = status.value.abandoned(&instance.value.spec).filter(|_| changes_version);
         // A failed operation is reported once it has been cleaned up.
         let is_tidy = findings.decision.step == Step::Converged || !observed.members.iter().any(has_leftovers);
         let operation =

@@ -81,6 +81,7 @@ mod tests {
             database_bytes: 0,
             database_bytes_in_use: 0,
             revision: 1,
+            downgrade: cetcd_core::downgrade::Readiness::default(),
         };
         let member = |ordinal| ObservedMember {
             process: Process::Running,

@@ -111,6 +111,17 @@ pub enum Action {
         /// What members run in its place; absent where etcd does not go back.
         back_to: Option<EtcdVersion>,
     },
+    /// Record that etcd's downgrade mode may be on, then turn it on for the wanted version.
+    EnableDowngrade,
+    /// Turn etcd's downgrade mode off, then record that.
+    EndDowngrade,
+    /// Record the version that a member without data joins with.
+    AssignVersion {
+        /// Which.
+        ordinal: u32,
+        /// A version that the cluster accepts.
+        version: EtcdVersion,
+    },
     /// Free what a member that is no longer in the cluster held: its record, addresses and certificates.
     DropMember {
         /// Which.
@@ -140,7 +151,7 @@ pub enum Action {
         /// The new addresses.
         addresses: Vec<NewAddress>,
     },
-    /// Take a snapshot that the upgrade to the wanted version could be undone with.
+    /// Take the snapshot that a change of the version begins with, or that a downgrade ends with.
     TakeUpgradeSnapshot,
     /// Compact to the current revision, since a member ran out of space.
     Compact,
@@ -342,6 +353,9 @@ impl Action {
             Self::RollMember { .. } => "roll_member",
             Self::MoveClients { .. } => "move_clients",
             Self::AbandonUpgrade { .. } => "abandon_upgrade",
+            Self::EnableDowngrade => "enable_downgrade",
+            Self::EndDowngrade => "end_downgrade",
+            Self::AssignVersion { .. } => "assign_version",
             Self::DropMember { .. } => "drop_member",
             Self::AssignResources { .. } => "assign_resources",
             Self::RetireMember { .. } => "retire_member",

@@ -7,7 +7,7 @@ use crate::{Instance, Status, Task, instance::Spec, task::TaskKind};
 pub enum Refused {
     /// Nothing leads back from what tasks of its kind do.
     NoWayBack,
-    /// A member runs with the version that it upgrades to, and etcd's data goes forward only.
+    /// A member runs with the version that it upgrades to, so only a downgrade leads back.
     UpgradeHasBegun,
     /// It has changed authentication already, and what that was before is not known.
     AuthIsInForce,

@@ -7,7 +7,7 @@ use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
 pub use self::spec::{ClusterSpec, Hosting, Meta, Requests, Spec};
-use crate::{EtcdVersion, InstanceId, tuning::Tuning};
+use crate::{EtcdVersion, InstanceId, options::EtcdOptions, tuning::Tuning};
 
 /// The number of members if none is requested.
 pub const DEFAULT_SIZE: u8 = 3;
@@ -79,6 +79,9 @@ pub struct RunConfig {
     /// What takes the place of etcd's defaults.
     #[serde(default)]
     pub tuning: Tuning,
+    /// Further flags of etcd.
+    #[serde(default, skip_serializing_if = "EtcdOptions::is_empty")]
+    pub options: EtcdOptions,
 }
 
 impl RunConfig {
@@ -93,7 +96,8 @@ impl RunConfig {
         // So is what was not chosen.
         let tuning: Vec<String> = self.tuning.flags().map(|(flag, value)| format!(" {flag}={value}")).collect();
         let checkpoints = self.tuning.lease_checkpoints.map(|on| format!(" lease-checkpoints={on}"));
-        let tuning = tuning.concat() + &checkpoints.unwrap_or_default();
+        let options: Vec<String> = self.options.iter().map(|(name, value)| format!(" {name}={value}")).collect();
+        let tuning = tuning.concat() + &checkpoints.unwrap_or_default() + &options.concat();
         format!(
             "{} https={} client-cert-auth={} compaction={compaction} quota={} limits={limits}{trust}{tuning}",
             self.version, self.security.https, self.security.client_cert_auth, self.quota_bytes

@@ -9,6 +9,7 @@ use crate::{
     EtcdVersion,
     certificates::{Handover, Issued, OnDisk},
     divergence::{Comparison, UserCheck},
+    downgrade::Readiness,
     internet::PublicRoute,
     job::Job,
     liveness::Liveness,
@@ -330,6 +331,8 @@ pub struct Serving {
     pub database_bytes_in_use: u64,
     /// The revision of its keys just before the read, so it may lag.
     pub revision: i64,
+    /// How far it is with a downgrade.
+    pub downgrade: Readiness,
 }
 
 /// One observation of the endpoint.
@@ -458,6 +461,7 @@ mod tests {
             database_bytes: 0,
             database_bytes_in_use: 0,
             revision: 1,
+            downgrade: crate::downgrade::Readiness::default(),
         };
         let member = ObservedMember {
             outdated: true,

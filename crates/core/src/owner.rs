@@ -93,6 +93,7 @@ fields! {
     HeartbeatInterval = "tuning.heartbeatIntervalMs",
     ElectionTimeout = "tuning.electionTimeoutMs",
     LeaseCheckpoints = "tuning.leaseCheckpoints",
+    Options = "options",
     Auth = "auth",
     Ca = "tls.caSecret",
     Hibernate = "hibernate",
@@ -127,6 +128,7 @@ impl Field {
             Self::HeartbeatInterval => tuning_a.heartbeat_interval != tuning_b.heartbeat_interval,
             Self::ElectionTimeout => tuning_a.election_timeout != tuning_b.election_timeout,
             Self::LeaseCheckpoints => tuning_a.lease_checkpoints != tuning_b.lease_checkpoints,
+            Self::Options => a.options != b.options,
             Self::Auth => (a.auth.enabled, a.auth.password_generation) != (b.auth.enabled, b.auth.password_generation),
             // API users may still end the overlap of a rotation, and skip the backup of a hibernation.
             Self::Ca => one.requests.credentials.rotations != other.requests.credentials.rotations,

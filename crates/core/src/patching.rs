@@ -36,8 +36,9 @@ pub fn next(
     }
     let runs = status.version(spec);
     let is_patch = |to: &&EtcdVersion| (to.major, to.minor) == (runs.major, runs.minor) && to.patch > runs.patch;
-    let version =
-        candidates.iter().filter(is_patch).filter(|to| !adds_known_bug(&policies.advisories, runs, to)).max()?;
+    let skipped = spec.cluster.skipped_patch.as_ref().filter(|skipped| skipped.minor == runs.minor);
+    let is_wanted = |to: &&EtcdVersion| Some(*to) > skipped && !adds_known_bug(&policies.advisories, runs, to);
+    let version = candidates.iter().filter(is_patch).filter(is_wanted).max()?;
     let recent = || snapshots.iter().filter(|one| !one.deleting && now.duration_since(one.taken_at()).abs() < RECENT);
     match recent().filter(|one| one.restore_test.is_some()).max_by_key(|one| one.taken_at()) {
         Some(tested) => tested.is_verified().then(|| Patch::Upgrade(version.clone())),
@@ -101,6 +102,17 @@ mod tests {
         let shared = Advisory { from: version(5, 0), ..bad };
         let advised = decided(&[&good], |_, _, policies| policies.advisories = [shared.clone()].into());
         assert_eq!(advised, Some(Patch::Upgrade(version(5, 30))), "the running version has the same bug");
+    }
+
+    #[test]
+    fn releases_that_a_downgrade_passed_over_are_skipped() {
+        let good = [&tested(NOW - 60, true)];
+        let skipping = |minor, patch| {
+            decided(&good, |instance, _, _| instance.spec.cluster.skipped_patch = Some(version(minor, patch)))
+        };
+        assert_eq!(skipping(5, 30), None);
+        assert_eq!(skipping(5, 20), Some(Patch::Upgrade(version(5, 30))));
+        assert_eq!(skipping(6, 40), Some(Patch::Upgrade(version(5, 30))));
     }
 
     #[test]

@@ -10,6 +10,7 @@ mod corrupt;
 mod creation;
 mod defragment;
 mod diverged;
+mod downgrade;
 mod endpoint;
 #[cfg(test)]
 mod evidence;

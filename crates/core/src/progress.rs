@@ -106,6 +106,7 @@ pub fn phase(instance: &Instance, status: Option<&Status>, changing: Option<Task
             Some(
                 TaskKind::ModifyConfiguration
                 | TaskKind::ModifyAttribute
+                | TaskKind::DowngradeInstance
                 | TaskKind::RotateCredentials
                 | TaskKind::ReleaseInstance
                 | TaskKind::EnableInternet

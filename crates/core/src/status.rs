@@ -89,6 +89,9 @@ pub struct Status {
     /// How far the last upgrade came.
     #[serde(flatten)]
     pub upgrade: UpgradeState,
+    /// Whether etcd's downgrade mode may be on. Members of 3.5 do not report it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub downgrade_enabled: bool,
     /// What was done about members that are out of space; absent where none is.
     #[serde(default)]
     pub relief: Option<Relief>,

@@ -55,6 +55,8 @@ pub enum TaskKind {
     ResizeInstance,
     /// UpgradeEtcdInstance.
     UpgradeInstance,
+    /// DowngradeEtcdInstance.
+    DowngradeInstance,
     /// ModifyEtcdConfiguration.
     ModifyConfiguration,
     /// ModifyEtcdAttribute, as far as it takes time.
@@ -92,6 +94,7 @@ impl TaskKind {
             Self::ReleaseInstance => "release_instance",
             Self::ResizeInstance => "resize_instance",
             Self::UpgradeInstance => "upgrade_instance",
+            Self::DowngradeInstance => "downgrade_instance",
             Self::ModifyConfiguration => "modify_configuration",
             Self::ModifyAttribute => "modify_attribute",
             Self::RecoverInstance => "recover_instance",
@@ -120,8 +123,8 @@ impl TaskKind {
         match self {
             Self::EnableInternet | Self::DisableInternet if open => Self::EnableInternet,
             Self::EnableInternet | Self::DisableInternet => Self::DisableInternet,
-            // A finished task of the restore's own kind would claim that data was restored.
-            Self::RestoreRemoteSnapshot => Self::ModifyConfiguration,
+            // A finished task of the restore's own kind would claim that data was restored. The same holds for a downgrade.
+            Self::RestoreRemoteSnapshot | Self::DowngradeInstance => Self::ModifyConfiguration,
             Self::HibernateInstance => Self::WakeInstance,
             Self::WakeInstance => Self::HibernateInstance,
             _ => self,
@@ -133,6 +136,7 @@ impl TaskKind {
         match self {
             Self::ResizeInstance
             | Self::UpgradeInstance
+            | Self::DowngradeInstance
             | Self::ModifyConfiguration
             | Self::ModifyAttribute
             | Self::EnableInternet
@@ -164,6 +168,7 @@ impl TaskKind {
             ],
             Self::ResizeInstance => &[StepName::PrepareEnv, StepName::ResizeEtcd],
             Self::UpgradeInstance => &[StepName::InstallSuit, StepName::BackupEtcd, StepName::UpgradeEtcd],
+            Self::DowngradeInstance => &[StepName::InstallSuit, StepName::BackupEtcd, StepName::UpdateEtcd],
             Self::ModifyConfiguration => &[StepName::PrepareEnv, StepName::UpdateEtcd, StepName::InstallMonitor],
             Self::ModifyAttribute => &[StepName::PrepareEnv, StepName::UpdateEtcd, StepName::UpdateAuth],
             Self::RecoverInstance => &[StepName::RecoverEtcd, StepName::ResizeEtcd],

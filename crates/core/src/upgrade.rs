@@ -5,7 +5,7 @@ use crate::EtcdVersion;
 /// Why a cluster may not go from one version to another.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Refusal {
-    /// The version is older: etcd's data goes forward only.
+    /// The version is older, which takes a downgrade.
     Older,
     /// It is more than one minor version ahead: members of both could not work together.
     SkipsMinor,

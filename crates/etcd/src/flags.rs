@@ -100,6 +100,9 @@ fn listening_at([clients, peers]: [SocketAddr; 2], metrics: &str, spec: &MemberS
     for (flag, value) in spec.run.tuning.flags() {
         flags.set(flag, value);
     }
+    for (flag, value) in spec.run.options.flags(&spec.run.version) {
+        flags.set(&flag, value);
+    }
     for_version(&mut flags, spec);
     flags
 }
@@ -199,6 +202,7 @@ mod tests {
                 resources: None,
                 trust: 0,
                 tuning: cetcd_core::tuning::Tuning::default(),
+                options: cetcd_core::options::EtcdOptions::default(),
             },
             client: "127.1.0.5:2379".parse().unwrap(),
             peer: "127.1.0.5:2380".parse().unwrap(),

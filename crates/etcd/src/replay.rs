@@ -84,6 +84,22 @@ pub fn prepare(data: &Path, entries: &[Entry]) -> io::Result<()> {
     log.into_inner().flush()
 }
 
+/// Lowers the versions that the database records to the minor version of `version`, as etcd does in a downgrade.
+///
+/// The log's own version changes are not replayed, and etcd refuses a database of a later minor version. Only the releases
+/// that etcd can downgrade are changed. Their data differs from that of the minor version before only in these markers.
+pub fn follow_downgrade(data: &Path, version: &EtcdVersion) -> io::Result<()> {
+    let (file, length) = open(data)?;
+    let own = format!("3.{}.0", version.minor);
+    for (bucket, key) in [("cluster", &b"clusterVersion"[..]), ("meta", b"storageVersion")] {
+        let recorded = pages::bucket(&file, length, bucket)?.into_iter().find(|(name, _)| name == key);
+        if recorded.is_some_and(|(_, value)| matches!(&*value, b"3.6.0" | b"3.7.0") && *value > *own.as_bytes()) {
+            pages::overwrite(&file, bucket, key, own.as_bytes())?;
+        }
+    }
+    Ok(())
+}
+
 /// An `InternalRaftRequest` with a header (field 100) that activates an alarm (field 10).
 fn marker() -> Vec<u8> {
     let mut request = Vec::new();

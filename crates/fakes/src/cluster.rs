@@ -250,6 +250,10 @@ impl ClusterAdmin for FakeCluster {
         Ok(())
     }
 
+    async fn set_downgrade(&self, through: &[Target], _: Option<&cetcd_core::EtcdVersion>) -> Result<()> {
+        Err(no_response(through))
+    }
+
     async fn compact(&self, _: &[Target], _: i64) -> Result<()> {
         Ok(())
     }

@@ -16,7 +16,7 @@ use cetcd_api::{
     values::{AlarmType, AutoUpgrade, ChargeType, RenewFlag},
 };
 use cetcd_controller::World;
-use cetcd_core::{InstanceId, instance::Security, operation::OperationKind};
+use cetcd_core::{EtcdVersion, InstanceId, instance::Security, operation::OperationKind};
 use cetcd_driver::Task;
 use cetcd_service::{
     Access, BoxedHandler, Context, Service,
@@ -56,6 +56,10 @@ pub enum Change {
     Resize(u8),
     /// To the next version that there is.
     Upgrade,
+    /// Up to this version.
+    UpgradeTo(EtcdVersion),
+    /// Back to this version.
+    Downgrade(EtcdVersion),
     /// Another limit of memory, in GiB, and number of members at once.
     Configure(u32, u8),
     /// To those of the three subnets, by number.
@@ -252,6 +256,15 @@ impl Client {
             Change::Resize(size) => {
                 let request = api::ResizeEtcdInstanceRequest { instance_id, size: (*size).into() };
                 self.send::<api::ResizeEtcdInstance>(request).await
+            }
+            Change::UpgradeTo(version) => {
+                let etcd_version = version.to_string();
+                let request = api::UpgradeEtcdInstanceRequest { instance_id, etcd_version, discard_v2_data: None };
+                self.send::<api::UpgradeEtcdInstance>(request).await
+            }
+            Change::Downgrade(version) => {
+                let request = api::DowngradeEtcdInstanceRequest { instance_id, etcd_version: version.to_string() };
+                self.send::<api::DowngradeEtcdInstance>(request).await
             }
             Change::Upgrade => {
                 let from =

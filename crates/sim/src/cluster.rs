@@ -35,6 +35,7 @@ pub(crate) struct Cluster {
     pub corrupt: bool,
     /// When each write was acknowledged, by time.
     pub history: Vec<(i64, u64)>,
+    pub version: crate::downgrade::ClusterVersion,
 }
 
 /// A member as the cluster lists it.
@@ -89,6 +90,7 @@ impl Cluster {
             root_password: None,
             corrupt: false,
             history: Vec::new(),
+            version: crate::downgrade::ClusterVersion::default(),
         }
     }
 
@@ -243,6 +245,7 @@ impl Host {
         }
         if cluster.leader.is_some() {
             self.write(id, now);
+            self.agree_on_version(id, now);
         }
     }
 

@@ -347,6 +347,10 @@ impl Host {
             let had = cluster.at(spec.advertised_peer()).is_some_and(|listed| listed.started);
             self.own_disruption(&spec.instance, had, &format!("{name} is started without the data that it had"));
         }
+        let version = self.clusters.get(&spec.instance).map(|cluster| &cluster.version);
+        if let Some(how) = version.and_then(|version| version.objection(&spec.run.version, spec.start == Start::Join)) {
+            self.violations.push(format!("{name} is started {how}"));
+        }
         let shares = self.members.iter().find(|((id, ordinal), other)| {
             (id, *ordinal) != (&spec.instance, spec.ordinal)
                 && other.runs()

@@ -30,6 +30,7 @@ mod copies;
 pub mod dead_ends;
 pub mod deletions;
 pub mod divergence;
+pub mod downgrade;
 mod fakes;
 mod fault;
 mod gate;

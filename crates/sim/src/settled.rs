@@ -147,7 +147,7 @@ impl State {
                 )
             };
             match task.kind {
-                TaskKind::UpgradeInstance | TaskKind::CreateSnapshot => true,
+                TaskKind::UpgradeInstance | TaskKind::DowngradeInstance | TaskKind::CreateSnapshot => true,
                 _ if facts.clone().any(is_replaced) => true,
                 TaskKind::RestoreRemoteSnapshot => facts.any(|fact| {
                     matches!(fact, Fact::RestoreRefused { .. } | Fact::SafetyBackupImpossible | Fact::Cancelled)

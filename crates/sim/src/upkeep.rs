@@ -62,6 +62,11 @@ impl Scenario {
         Self { schedule: Schedule::new(&sim), sim, id, next_upkeep: 0 }
     }
 
+    /// Like [`of`](Self::of), with backups and their restore tests.
+    pub fn with_backups(sim: Sim, id: InstanceId) -> Self {
+        Self { schedule: Schedule::new(&sim).keeping_backups(), sim, id, next_upkeep: 0 }
+    }
+
     /// The instance is deleted only after its grace period, and a snapshot with all its writes outlives it.
     pub fn expire(&mut self) -> Result<(), String> {
         let since = self.let_lease_expire()?;

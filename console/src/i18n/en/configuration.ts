@@ -46,8 +46,22 @@ export const configuration = {
     'New members join as learners and are promoted once they catch up. When the cluster shrinks, the leader is removed last.',
   'resize.submit': 'Resize',
   'resize.title': 'Cluster size',
+  'downgrade.hint':
+    'cetcd takes a snapshot, then restarts one member at a time. No write is lost. After a downgrade to the previous minor version, earlier backups can be restored only into a new instance. Automatic upgrades skip the patch releases that are installed now.',
+  'downgrade.none': 'None',
+  'downgrade.skipped': 'Automatic upgrades skip the releases up to {version}.',
+  'downgrade.submit': 'Downgrade',
+  'downgrade.title': 'Earlier releases',
+  'downgrade.to': 'Downgrade from {version} to',
+  'options.hint':
+    'Set flags of etcd such as tls-min-version=TLS1.3. Remove a line to return to the default. A change causes a rolling restart.',
+  'options.lines': 'One NAME=VALUE on each line',
+  'options.none': 'None',
+  'options.quota':
+    'etcd recommends a quota of at most 8 GiB. A larger database needs more memory, and its restarts, defragmentations, snapshots and restores take longer.',
+  'options.title': 'Other options',
   'upgrade.hint':
-    'cetcd takes a snapshot, then upgrades one member at a time, with the leader last. You can upgrade to a newer patch release or to the next minor version. Downgrades are not supported.',
+    'cetcd takes a snapshot, then upgrades one member at a time, with the leader last. You can upgrade to a newer patch release or to the next minor version.',
   'upgrade.newest': 'This server offers no upgrade from {version}.',
   'upgrade.submit': 'Upgrade',
   'upgrade.title': 'Version',

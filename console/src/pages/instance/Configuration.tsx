@@ -9,9 +9,11 @@ import { Failure, Waiting } from '../../ui/States'
 import { Charge } from '../configuration/Charge'
 import { Machines, Size, Subnets, Version } from '../configuration/Cluster'
 import { Compaction } from '../configuration/Compaction'
+import { Downgrade } from '../configuration/Downgrade'
 import { Names, Protection } from '../configuration/General'
 import { Hibernation } from '../configuration/Hibernation'
 import { Operations, Pause } from '../configuration/Operations'
+import { Options } from '../configuration/Options'
 import { Authentication, Transport } from '../configuration/Security'
 import { SettingGroup } from '../configuration/Setting'
 import { AutoUpgrade, CertificateNames, Disk, LeaseCheckpoints, Limits, MaintenanceWindow, Raft } from '../configuration/Settings'
@@ -52,6 +54,7 @@ function HostedConfiguration() {
       <SettingGroup title={t('configuration.cluster')}>
         <Size {...state} />
         <Version {...state} />
+        <Downgrade {...state} />
         <Machines {...state} />
         <Disk {...state} />
         {hasNetworks && <Subnets {...state} />}
@@ -66,6 +69,7 @@ function HostedConfiguration() {
         <LeaseCheckpoints {...state} />
         <Limits {...state} />
         <Raft {...state} />
+        <Options {...state} />
       </SettingGroup>
       <SettingGroup title={t('configuration.maintenance')}>
         <Pause {...state} />

@@ -2,7 +2,8 @@
 
 use crate::format::Format;
 use crate::structures::{
-    ChargePrepaidConfig, EtcdAutoCompactionSettings, EtcdMonitorSettings, EtcdSecuritySettings, InstanceConfig,
+    ChargePrepaidConfig, EtcdAutoCompactionSettings, EtcdMonitorSettings, EtcdOption, EtcdSecuritySettings,
+    InstanceConfig,
 };
 use crate::values::{AutoUpgrade, ChargeType};
 
@@ -112,7 +113,7 @@ action! {
             /// ID of the instance.
             "InstanceId" instance_id: String => example("etcd-abcd1234");
             /// Disk size per member in GB, 1 to 32000. It cannot be reduced. The database quota is half the disk size,
-            /// up to 8 GiB.
+            /// up to 8 GiB or the option `quota-backend-bytes`.
             "DiskSize" disk_size: Option<u64> => range(1, 32_000), example("50");
             /// Additional domain names for the server certificate, comma-separated. Replaces the current list. An empty
             /// string clears it.
@@ -145,8 +146,14 @@ action! {
             /// `annotations`, in Kubernetes' form and with at most 32 entries each. Replaces the current settings. An
             /// empty string clears them. The VPC must allow them with the setting `instance_pod_settings`.
             "PodSettings" pod_settings: Option<String> => length(0, 16_384), multiline(), example("{}");
+            /// Options of etcd to set or remove, at most 32, such as `tls-min-version`. The others stay as they are. A
+            /// name that is not supported is refused with the list of those that are.
+            "Options" options: Option<Vec<EtcdOption>> => items(0, 32);
         }
-        response: ModifyEtcdSettingsResponse {}
+        response: ModifyEtcdSettingsResponse {
+            /// The risks of the options in the request. Null if there are none.
+            "Warnings" warnings: Option<Vec<String>>;
+        }
         example_request: r#"{"InstanceId":"etcd-abcd1234","DiskSize":50}"#,
         example_response: r#"{"Response":{"RequestId":"51abd77d-f503-41e7-ab28-010083e02a78"}}"#,
     }
@@ -209,6 +216,10 @@ action! {
             "PodSettings" pod_settings: Option<String> => example("{}");
             /// The instance's own storage class. Null if it has none.
             "StorageClass" storage_class: Option<String> => example("ssd");
+            /// The options of etcd that are set, sorted by name.
+            "Options" options: Option<Vec<EtcdOption>>;
+            /// After a downgrade: the newest patch release that automatic upgrades skip. Null if they skip none.
+            "SkippedPatch" skipped_patch: Option<String> => example("v3.5.30");
         }
         example_request: r#"{"InstanceId":"etcd-abcd1234"}"#,
         example_response: r#"{"Response":{"Applied":true,"DiskSize":20,"QuotaBytes":8589934592,"CustomDomains":"","CustomIPs":"","MaxRequestBytes":1572864,"MaxTxnOps":128,"SnapshotCount":10000,"HeartbeatInterval":100,"ElectionTimeout":1000,"LeaseCheckpoints":true,"SecuritySettings":{"Https":true,"ClientCertAuth":true},"Size":3,"SubnetIds":["subnet-abcd1234"],"ServiceSubnetId":"subnet-abcd1234","MaintenanceWindow":"","AutoUpgrade":"off","RequestId":"51abd77d-f503-41e7-ab28-010083e02a78"}}"#,

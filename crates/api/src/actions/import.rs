@@ -8,7 +8,7 @@ action! {
     /// and, for a temporary key pair, its token in X-TC-Token. The upload creates the instance, and returns this action's
     /// response with InstanceId and Imported. The file may be the output of `etcdctl snapshot save`, a copy of
     /// `member/snap/db`, or a gzip, zlib, zstd, xz, zip or tar file that contains one. The database may have up to 8 GiB,
-    /// and the file up to 16 GiB, also after unpacking.
+    /// or the size in the option `quota-backend-bytes`. The file may have twice that, also after unpacking.
     changes ImportEtcdSnapshot in "etcd" {
         access: Write on NewInstance,
         effects: [CREATES_INSTANCE by ["NewInstance"]],

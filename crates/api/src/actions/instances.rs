@@ -1,8 +1,8 @@
-//! The life of an instance: create, list, resize, upgrade, delete.
+//! The life of an instance: create, list, resize, upgrade, downgrade, delete.
 
 use crate::structures::{
     ChargePrepaidConfig, Etcd, EtcdActivity, EtcdAdvancedSettings, EtcdCaInput, EtcdCondition, EtcdHealthSummary,
-    EtcdSharedHost, EtcdSurvivor, Filter,
+    EtcdOption, EtcdSharedHost, EtcdSurvivor, Filter,
 };
 use crate::values::ChargeType;
 
@@ -61,6 +61,8 @@ action! {
             /// On Kubernetes: the storage class of the members' volumes, at most 253 characters. It cannot be changed
             /// later. If omitted or empty, the class of the subnet or VPC is used. This parameter is a cetcd extension.
             "StorageClass" storage_class: Option<String> => length(0, 253), example("ssd");
+            /// Options of etcd, at most 32, as in ModifyEtcdSettings. This parameter is a cetcd extension.
+            "Options" options: Option<Vec<EtcdOption>> => items(0, 32);
         }
         response: CreateEtcdInstanceResponse {
             /// ID of the instance.
@@ -117,8 +119,8 @@ action! {
 }
 
 action! {
-    /// Upgrades an instance to a newer etcd release in the same or the next minor version. Downgrades are not
-    /// supported.
+    /// Upgrades an instance to a newer etcd release in the same or the next minor version. To go back, call
+    /// DowngradeEtcdInstance.
     changes UpgradeEtcdInstance in "etcd" {
         access: Write on Instance("InstanceId"),
         states: CHANGE except [Recovering] and [Recovering] if Unchanged,
@@ -140,6 +142,31 @@ action! {
         response: UpgradeEtcdInstanceResponse {}
         example_request: r#"{"InstanceId":"etcd-abcd1234","EtcdVersion":"v3.5.2"}"#,
         example_response: r#"{"Response":{"RequestId":"abcdefg"}}"#,
+    }
+}
+
+action! {
+    /// Downgrades an instance while it serves: to an earlier patch release, from 3.6 to 3.5.26 or later, or from 3.7 to
+    /// 3.6.11 or later. It takes a snapshot and restarts one member at a time. Automatic upgrades then skip the patch
+    /// releases that are installed now. The task has the type `downgrade_instance`, and can be cancelled at any time.
+    changes DowngradeEtcdInstance in "etcd" {
+        access: Write on Instance("InstanceId"),
+        states: CHANGE except [Recovering] and [Recovering] if Unchanged,
+        effects: [CHANGES_VERSION],
+        extension: true,
+        errors: [InternalErrorUnexpectedInternal, InvalidParameterParam, OperationDenied, ResourceNotFound],
+        request: DowngradeEtcdInstanceRequest {
+            /// ID of the instance.
+            "InstanceId" instance_id: String => example("etcd-abcd1234");
+            /// Version to go back to, at most 32 characters. Must be listed by DescribeEtcdAvailableVersions.
+            "EtcdVersion" etcd_version: String => length(1, 32), example("v3.5.30");
+        }
+        response: DowngradeEtcdInstanceResponse {
+            /// The effects on backups and on automatic upgrades.
+            "Warnings" warnings: Vec<String>;
+        }
+        example_request: r#"{"InstanceId":"etcd-abcd1234","EtcdVersion":"v3.5.30"}"#,
+        example_response: r#"{"Response":{"Warnings":[],"RequestId":"51abd77d-f503-41e7-ab28-010083e02a78"}}"#,
     }
 }
 

@@ -61,6 +61,9 @@ action! {
             /// Disk size of each hosted member in GB. Half of it, up to 8 GiB, is the backend quota, which must be at
             /// least the source's. Default: 20.
             "DiskSize" disk_size: Option<u64> => range(1, 32_000), example("20");
+            /// Options of etcd for the hosted members. Only `quota-backend-bytes` is accepted, for a source whose quota
+            /// exceeds 8 GiB. Set others after the migration.
+            "Options" options: Option<Vec<crate::structures::EtcdOption>> => items(0, 32);
             /// The CA for the client and server certificates of the hosted members. With the source's client CA, clients
             /// keep their certificates. Default: a new CA.
             "ClientCa" client_ca: Option<EtcdCaInput>;

@@ -1,6 +1,6 @@
 //! What backups are beyond the published document.
 
-use super::EtcdCaInput;
+use super::{EtcdCaInput, EtcdOption};
 use crate::format::Format;
 
 structure! {
@@ -12,7 +12,7 @@ structure! {
         /// returns to `done` when they are found again.
         "State" state: String => values(&["pending", "running", "done", "failed", "deleting", "missing"]),
             example("done");
-        /// What triggered the backup.
+        /// What triggered the backup. `before_upgrade` also stands for the snapshots before and after a downgrade.
         "Origin" origin: String => values(&["manual", "policy", "before_upgrade", "before_restore", "before_hibernation", "import"]),
             example("manual");
         /// Name of the policy that took the backup. Null if no policy took it.
@@ -134,7 +134,8 @@ structure! {
         "EtcdVersion" etcd_version: Option<String> => length(0, 32), example("v3.5.16");
         /// Number of members: 1, 3, 5, 7 or 9.
         "Size" size: Option<u64> => one_of(&[1, 3, 5, 7, 9]), example("3");
-        /// Disk size per member in GB, 1 to 32000. The database quota is half the disk size, up to 8 GiB.
+        /// Disk size per member in GB, 1 to 32000. The database quota is half the disk size, up to 8 GiB or the
+        /// option `quota-backend-bytes`.
         "DiskSize" disk_size: Option<u64> => range(1, 32_000), example("50");
         /// Additional domain names in the server certificate, comma-separated.
         "CustomDomains" custom_domains: Option<String> => format(Format::Domains), example("*.abc.com");
@@ -162,6 +163,8 @@ structure! {
         "PodSettings" pod_settings: Option<String> => length(0, 16_384), multiline(), example("{}");
         /// Your own CA, as in CreateEtcdInstance. By default, cetcd generates one, even if the original instance uses yours.
         "ClientCa" client_ca: Option<EtcdCaInput>;
+        /// Changes to the original instance's options of etcd, at most 32, as in ModifyEtcdSettings.
+        "Options" options: Option<Vec<EtcdOption>> => items(0, 32);
     }
 }
 

@@ -55,7 +55,7 @@ pub use query::{EtcdSubnet, Filter, RegionInstance, VersionInstance};
 pub use recovery::{EtcdRecoveryOmission, EtcdRecoveryPoint};
 pub use release::EtcdReleaseFile;
 pub use settings::{
-    EtcdAdvancedSettings, EtcdAutoCompactionSettings, EtcdMonitorSettings, EtcdSecuritySettings,
+    EtcdAdvancedSettings, EtcdAutoCompactionSettings, EtcdMonitorSettings, EtcdOption, EtcdSecuritySettings,
     PrometheusCreationParam,
 };
 pub use slow::{EtcdSlowClient, EtcdSlowGroup};

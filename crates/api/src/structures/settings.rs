@@ -23,6 +23,16 @@ structure! {
 }
 
 structure! {
+    /// An option of etcd. This structure is a cetcd extension.
+    both EtcdOption {
+        /// Name of etcd's flag without its dashes, at most 64 characters.
+        "Name" name: String => length(1, 64), example("tls-min-version");
+        /// Its value, at most 512 characters. An empty string removes the option.
+        "Value" value: String => length(0, 512), example("TLS1.3");
+    }
+}
+
+structure! {
     /// Security settings of an instance.
     both EtcdSecuritySettings {
         /// Whether clients connect over TLS.
@@ -69,6 +79,19 @@ structure! {
         "GrafanaUserName" grafana_user_name: String => length(1, 64), example("admin");
         /// Password of the Grafana user, 1 to 128 characters.
         "GrafanaPassword" grafana_password: String => length(1, 128), sensitive(), example("admin");
+    }
+}
+
+impl EtcdOption {
+    /// The name and the value.
+    pub fn pair(&self) -> (&str, &str) {
+        (&self.name, &self.value)
+    }
+}
+
+impl From<(&str, &str)> for EtcdOption {
+    fn from((name, value): (&str, &str)) -> Self {
+        Self { name: name.to_owned(), value: value.to_owned() }
     }
 }
 

@@ -75,6 +75,7 @@ impl TestMember {
                 resources: None,
                 trust: 0,
                 tuning: cetcd_core::tuning::Tuning::default(),
+                options: cetcd_core::options::EtcdOptions::default(),
             },
             client,
             peer,

@@ -51,6 +51,8 @@ impl Member<'_> {
     async fn replay(&self, file: &Path) -> Result<Replayed> {
         let (input, output, bytes) = (file.to_owned(), file.to_owned(), self.job.database_bytes);
         let mut log = self.on_files(move |data| unpack(&input, bytes, data)).await?;
+        let version = self.job.version.clone();
+        self.on_files(move |data| replay::follow_downgrade(data, &version)).await?;
         let mut applied = 0;
         for (position, check) in self.job.checks.iter().enumerate() {
             log = self.advance(log, check.entries.saturating_sub(applied)).await?;

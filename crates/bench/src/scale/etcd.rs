@@ -56,6 +56,7 @@ impl Responses for Etcd {
             database_bytes: DATABASE,
             database_bytes_in_use: DATABASE,
             revision: 1,
+            downgrade: cetcd_core::downgrade::Readiness::default(),
         })
     }
 

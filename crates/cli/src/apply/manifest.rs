@@ -7,15 +7,15 @@ use cetcd_api::{
     Action, FieldInfo, Input, Record, WireType,
     actions::{CreateEtcdInstance, CreateEtcdInstanceRequest, ModifyEtcdSettings, ModifyEtcdSettingsRequest},
     decode,
-    structures::Etcd,
+    structures::{Etcd, EtcdOption},
 };
 use cetcd_client::Document;
 use cetcd_core::{InstanceId, tuning::Tuning, window::Window};
 use cetcd_text::trim;
-use serde_json::{Map, Value};
+use serde_json::{Map, Value, json};
 
 use super::{
-    plan::{NAME, VERSION, is_setting, split},
+    plan::{NAME, OPTIONS, VERSION, is_setting, options, split},
     scalar,
     syntax::{self, Content, Entry, Invalid, Node, duplicate, excerpt},
 };
@@ -152,6 +152,13 @@ fn object<'a>(fields: &[FieldInfo], entries: impl Iterator<Item = &'a Entry>) ->
 fn convert(field: &FieldInfo, wire: WireType, node: &Node) -> Result<Value, Invalid> {
     let value = match (wire, &node.content) {
         (WireType::Struct(info), Content::Mapping(entries)) => Some(object(info.fields, entries.iter())?.into()),
+        (WireType::Array(_), Content::Mapping(entries)) if field.name == OPTIONS => {
+            let option = |entry: &Entry| match &entry.value.content {
+                Content::Text(text) => Ok(json!(EtcdOption::from((trim(&entry.key), trim(text))))),
+                _ => Err(Invalid::at(entry.line, format!("the option `{}` must be text", excerpt(&entry.key)))),
+            };
+            Some(entries.iter().map(option).collect::<Result<_, _>>()?)
+        }
         (WireType::Array(item), Content::List(items)) => {
             Some(items.iter().map(|node| convert(field, *item, node)).collect::<Result<_, _>>()?)
         }
@@ -188,6 +195,7 @@ fn validate(document: &Value) -> Result<()> {
     creation.set_default(|f| f.etcd_version, "default");
     creation.set_default(|f| f.size, 1);
     decoded(&creation)?;
+    options(&document[OPTIONS])?;
     if let Some(window) = settings(document)?.maintenance_window.filter(|window| !window.is_empty()) {
         // The service checks the time zone, because its time zone database may differ from this machine's.
         let times = window.split(' ').next().unwrap_or_default();
@@ -222,8 +230,6 @@ fn decoded<A: Action>(parameters: &Document<A>) -> Result<A::Request> {
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
-
     use super::*;
 
     fn documents(source: &str) -> Value {

@@ -4,12 +4,12 @@ use anyhow::{Result, bail};
 use cetcd_api::{
     Record,
     actions::{CreateEtcdInstanceRequest, ModifyEtcdConfigurationRequest, ModifyEtcdSettingsRequest},
-    structures::{EtcdAdvancedSettings, EtcdSecuritySettings},
+    structures::{EtcdAdvancedSettings, EtcdOption, EtcdSecuritySettings},
     values::AutoUpgrade,
 };
-use cetcd_core::{EtcdVersion, tuning::Tuning};
+use cetcd_core::{EtcdVersion, options::EtcdOptions, tuning::Tuning};
 use serde::Serialize;
-use serde_json::{Map, Value};
+use serde_json::{Map, Value, json};
 
 use super::meaning::is_same;
 use crate::names::INSTANCE_ID;
@@ -36,6 +36,9 @@ pub const NAME: &str = CREATE.name.name;
 /// The field that has the etcd version.
 pub const VERSION: &str = CREATE.etcd_version.name;
 
+/// The field that has the options of etcd.
+pub const OPTIONS: &str = CREATE.options.name;
+
 /// How a field of an instance that exists is changed.
 #[derive(Clone, Copy)]
 enum Changed {
@@ -50,7 +53,7 @@ enum Changed {
 }
 
 /// The fields that are compared, in the order in which they are changed. What is in force has each under its last name.
-const FIELDS: [(&[&str], Changed); 24] = [
+const FIELDS: [(&[&str], Changed); 25] = [
     (&[CREATE.vpc_id.name], Changed::Never),
     (&[CREATE.service_subnet_id.name], Changed::Never),
     (&[CREATE.advanced_settings.name, ADVANCED.security_settings.name, SECURITY.https.name], Changed::Never),
@@ -64,6 +67,7 @@ const FIELDS: [(&[&str], Changed); 24] = [
     (&[CREATE.advanced_settings.name, ADVANCED.custom_domains.name], Changed::By(Update::Settings)),
     (&[CREATE.advanced_settings.name, ADVANCED.custom_ips.name], Changed::By(Update::Settings)),
     (&[CREATE.pod_settings.name], Changed::By(Update::Settings)),
+    (&[OPTIONS], Changed::By(Update::Settings)),
     (&[SETTINGS.max_request_bytes.name], Changed::AfterCreation),
     (&[SETTINGS.max_txn_ops.name], Changed::AfterCreation),
     (&[SETTINGS.snapshot_count.name], Changed::AfterCreation),
@@ -125,7 +129,9 @@ pub fn compare(document: &Value, in_force: &Value) -> Result<Plan> {
     for (path, how) in FIELDS {
         let field = path.last().copied().unwrap_or_default();
         let (from, Some(to)) = (&in_force[field], at(document, path)) else { continue };
-        if is_same(field, from, to)
+        let changes = (field == OPTIONS).then(|| option_changes(from, to)).transpose()?;
+        if changes.as_ref().is_some_and(Vec::is_empty)
+            || is_same(field, from, to)
             || (field == VERSION && has_version(document, in_force))
             || (field == SETTINGS.lease_checkpoints.name && lacks_lease_checkpoints(document, in_force))
         {
@@ -143,7 +149,7 @@ pub fn compare(document: &Value, in_force: &Value) -> Result<Plan> {
             plan.requests.push((action, Map::from_iter([(INSTANCE_ID.to_owned(), in_force[INSTANCE_ID].clone())])));
         }
         if let Some((_, parameters)) = plan.requests.last_mut().filter(|_| is_parameter) {
-            parameters.insert(field.to_owned(), to.clone());
+            parameters.insert(field.to_owned(), changes.map_or_else(|| to.clone(), |changes| json!(changes)));
             if let Some(prepaid) = document.get(CREATE.charge_prepaid.name).filter(|_| field == CREATE.charge_type.name)
             {
                 parameters
@@ -153,6 +159,20 @@ pub fn compare(document: &Value, in_force: &Value) -> Result<Plan> {
         plan.differences.push(Difference { field: field.to_owned(), from: from.clone(), to: to.clone() });
     }
     Ok(plan)
+}
+
+/// Reads a list of options. Null is an empty list.
+pub fn options(list: &Value) -> Result<EtcdOptions> {
+    let list: Option<Vec<EtcdOption>> = serde_json::from_value(list.clone())?;
+    EtcdOptions::default().with(list.iter().flatten().map(EtcdOption::pair)).map_err(|refusal| {
+        let [english, _] = refusal.text();
+        anyhow::Error::msg(english)
+    })
+}
+
+/// A document lists all options of its instance, so those that it lacks are removed.
+fn option_changes(from: &Value, to: &Value) -> Result<Vec<EtcdOption>> {
+    Ok(options(from)?.changes_to(&options(to)?).map(EtcdOption::from).collect())
 }
 
 fn version(fields: &Value) -> Option<EtcdVersion> {
@@ -179,8 +199,6 @@ pub fn lacks_lease_checkpoints(document: &Value, in_force: &Value) -> bool {
 #[cfg(test)]
 mod tests {
     #![allow(clippy::unwrap_used)]
-    use serde_json::json;
-
     use super::*;
 
     fn in_force() -> Value {
@@ -245,6 +263,16 @@ mod tests {
             compare(&json!({ "LeaseCheckpoints": true }), &current).unwrap().differences.len()
         };
         assert_eq!(["v3.5.12", "v3.5.13"].map(differences), [0, 1]);
+    }
+
+    #[test]
+    fn options_that_a_document_lacks_are_removed() {
+        let option = |name, value| json!({ "Name": name, "Value": value });
+        let current = json!({ "Options": [option("log-level", "warn"), option("tls-min-version", "TLS1.3")] });
+        let requests = |wanted: Value| compare(&json!({ "Options": wanted }), &current).unwrap().requests;
+        assert_eq!(requests(json!([option("tls-min-version", "tls1.3"), option("log-level", "warn")])), []);
+        let removal = requests(json!([option("log-level", "warn")]));
+        assert_eq!(removal[0].1["Options"], json!([option("tls-min-version", "")]));
     }
 
     #[test]

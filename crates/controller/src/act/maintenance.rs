@@ -33,7 +33,9 @@ pub(super) async fn take_upgrade_snapshot(world: &World, subject: &Subject<'_>) 
         // Every member serves when this is asked.
         world.admin.age_log(&subject.targets(), snapshot_count).await?;
     }
+    let newest = members.iter().map(|record| &record.run.version).max();
     Ok(Output::UpgradeSnapshot(UpgradeSnapshot {
+        taken_with: newest.filter(|_| instance.spec.requests.is_downgrade()).cloned(),
         version,
         upgrade: instance.spec.requests.upgrades,
         name: snapshot.name.clone(),

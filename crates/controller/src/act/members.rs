@@ -137,7 +137,11 @@ pub(super) async fn abandon_upgrade(
         Some(former) => {
             record.run.version = former.clone();
             record.moved_from = None;
-            Fact::UpgradeUndone { version: version.clone(), former: former.clone() }
+            if *former > version {
+                Fact::DowngradeUndone { former: former.clone() }
+            } else {
+                Fact::UpgradeUndone { version: version.clone(), former: former.clone() }
+            }
         }
         None => Fact::UpgradeStays { ordinal, version: version.clone() },
     };

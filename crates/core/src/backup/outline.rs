@@ -8,6 +8,7 @@ use super::Policy;
 use crate::{
     EtcdVersion,
     instance::{AutoCompaction, ClusterSpec, Hosting, Internet, Meta, Requests, Resources, Security, Spec},
+    options::EtcdOptions,
     tuning::Tuning,
     window::OwnWindow,
 };
@@ -30,6 +31,8 @@ pub struct Outline {
     pub custom_domains: Vec<String>,
     pub custom_ips: Vec<IpAddr>,
     pub tuning: Tuning,
+    #[serde(default, skip_serializing_if = "EtcdOptions::is_empty")]
+    pub options: EtcdOptions,
     pub resources: Option<Resources>,
     /// `None` if an earlier release wrote the outline, so that these settings are unknown.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -96,6 +99,7 @@ impl Outline {
             custom_domains: spec.cluster.custom_domains.clone(),
             custom_ips: spec.cluster.custom_ips.clone(),
             tuning: spec.cluster.tuning,
+            options: spec.cluster.options.clone(),
             resources: spec.cluster.resources,
             extras: Some(Extras::of(spec)),
         }
@@ -116,6 +120,7 @@ impl Outline {
                 custom_domains: self.custom_domains,
                 custom_ips: self.custom_ips,
                 tuning: self.tuning,
+                options: self.options,
                 resources: self.resources,
                 ..ClusterSpec::new(version)
             },

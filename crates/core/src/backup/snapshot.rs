@@ -250,6 +250,9 @@ impl Snapshot {
                 format!("before-restore-{short}")
             }
             None if instance.spec.cluster.hibernate.is_some() => format!("before-hibernation-{}", instance.generation),
+            None if status.needs_downgraded_snapshot(&instance.spec) => {
+                format!("after-{}-{}", instance.spec.cluster.version, instance.generation)
+            }
             None => format!("before-{}-{}", instance.spec.cluster.version, instance.generation),
         }
     }

@@ -136,9 +136,9 @@ conditions! {
     /// The last upgrade was not abandoned.
     UpgradeSucceeded {
         Info, alert: "EtcdUpgradeFailed", next: "cetcd logs ID",
-        trouble: "the last upgrade failed" / "上一次升级失败",
-        advice: "A member did not become healthy on the new version. Run `cetcd logs ID` to see why. Fix the cause or choose another version, then run `cetcd upgrade ID` again."
-            / "有成员无法以新版本提供服务，可用 `cetcd logs ID` 查看原因。请排除原因或换一个版本，然后重新执行 `cetcd upgrade ID`。",
+        trouble: "the last upgrade or downgrade failed" / "上一次升级或降级失败",
+        advice: "A member did not become healthy on the new version. Run `cetcd logs ID` to see why. Fix the cause or choose another version, then run `cetcd upgrade ID` or `cetcd downgrade ID VERSION` again."
+            / "有成员无法以新版本提供服务，可用 `cetcd logs ID` 查看原因。请排除原因或换一个版本，然后重新执行 `cetcd upgrade ID` 或 `cetcd downgrade ID VERSION`。",
     }
     /// CPU and memory limits are in force where they are asked for.
     ResourcesLimited {

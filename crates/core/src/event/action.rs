@@ -113,6 +113,9 @@ pub fn of_action(
         | Action::AssignResources { .. }
         | Action::RequestEmergencyBackup
         | Action::TakeUpgradeSnapshot
+        | Action::EnableDowngrade
+        | Action::EndDowngrade
+        | Action::AssignVersion { .. }
         | Action::FinishJob { .. }
         | Action::RemoveLeftovers { .. }
         | Action::FailOperation { .. }

@@ -43,6 +43,7 @@ pub fn serving(member_id: u64) -> Reply {
         database_bytes: 800 << 20,
         database_bytes_in_use: 800 << 20,
         revision: 1,
+        downgrade: crate::downgrade::Readiness::default(),
     })
 }
 

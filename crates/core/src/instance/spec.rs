@@ -17,6 +17,7 @@ use crate::{
     migration::Migration,
     network::OnKubernetes,
     operation::{Operation, Pause},
+    options::EtcdOptions,
     owner::Owner,
     pods::PodSettings,
     task::TaskKind,
@@ -102,6 +103,12 @@ pub struct ClusterSpec {
     /// Overrides of etcd's defaults.
     #[serde(default)]
     pub tuning: Tuning,
+    /// Further flags of etcd.
+    #[serde(default, skip_serializing_if = "EtcdOptions::is_empty")]
+    pub options: EtcdOptions,
+    /// Automatic patching skips this release and the earlier ones of its minor version, because a downgrade passed them over.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub skipped_patch: Option<EtcdVersion>,
     /// CPU and memory limits of each member.
     pub resources: Option<Resources>,
     /// etcd's own authentication.
@@ -127,9 +134,12 @@ pub struct ClusterSpec {
 /// Requests and their counters. The status refers to them by number or ID, so they never go back.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Requests {
-    /// The number of requested upgrades. It distinguishes a retry from the upgrade that failed.
+    /// The number of requested upgrades and downgrades. It distinguishes a retry from the one that failed.
     #[serde(default)]
     pub upgrades: u64,
+    /// The value of `upgrades` at the last downgrade, or 0.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub downgrade: u64,
     /// Requested rotations of the CA.
     #[serde(default)]
     pub credentials: CredentialsSpec,
@@ -259,6 +269,8 @@ impl ClusterSpec {
             custom_ips: Vec::new(),
             disk_size_gb: DEFAULT_DISK_SIZE_GB,
             tuning: Tuning::default(),
+            options: EtcdOptions::default(),
+            skipped_patch: None,
             resources: None,
             auth: Auth::default(),
             internet: None,
@@ -282,9 +294,9 @@ impl Spec {
     }
 
     /// The backend quota in bytes: half of the disk, because defragmentation writes a second copy of the database, and at
-    /// most what etcd recommends.
+    /// most what etcd recommends or the owner has chosen.
     pub fn quota_bytes(&self) -> u64 {
-        (self.disk_limit_bytes() / 2).min(LARGEST_QUOTA)
+        (self.disk_limit_bytes() / 2).min(self.cluster.options.quota_bytes().unwrap_or(LARGEST_QUOTA))
     }
 
     /// The desired state after cancelling a task of `kind` that began at `before`.
@@ -338,6 +350,7 @@ impl Spec {
             resources: self.cluster.resources,
             trust,
             tuning: self.cluster.tuning,
+            options: self.cluster.options.clone(),
         }
     }
 }

@@ -1,5 +1,5 @@
 //! An upgrade that cannot be: a member that does not serve with the new version is put back, and so is each that was
-//! upgraded before it. Nothing is tried for ever.
+//! upgraded before it. Nothing is tried for ever. A downgrade is abandoned in the same way.
 
 use super::{Action, Fact, Inputs, MemberRecord, ObservedMember, Plan, Process, Step, unresponsive};
 use crate::EtcdVersion;
@@ -15,7 +15,10 @@ pub(super) fn abandon(inputs: &Inputs<'_>) -> Option<Plan> {
         return None;
     }
     let (record, former) = inputs.observed_members().find_map(|(record, member)| {
-        let former = record.moved_from.as_ref().filter(|former| **former < spec.cluster.version)?;
+        let is_change = |former: &&EtcdVersion| {
+            **former < spec.cluster.version || (spec.requests.is_downgrade() && **former > spec.cluster.version)
+        };
+        let former = record.moved_from.as_ref().filter(is_change)?;
         (record.run.version == spec.cluster.version && has_failed(inputs, record, member)).then_some((record, former))
     })?;
     let back_to = goes_back(inputs, record, former).then(|| former.clone());
@@ -43,12 +46,13 @@ fn has_failed(inputs: &Inputs<'_>, record: &MemberRecord, member: &ObservedMembe
 
 /// Whether etcd goes back: within a minor version always; from the next one as long as the cluster as a whole was not
 /// raised to it, which it is only once every member runs it. Another member that serves with the former proves that; a
-/// member that is alone never served, and a start with the former does no harm.
+/// member that is alone never served, and a start with the former does no harm. A downgrade can always be undone.
 fn goes_back(inputs: &Inputs<'_>, record: &MemberRecord, former: &EtcdVersion) -> bool {
     let of_former = |version: &EtcdVersion| (version.major, version.minor) == (former.major, former.minor);
     let serving = inputs.serving();
     let mut others = serving.iter().filter(|(other, _)| other.ordinal != record.ordinal);
-    of_former(&record.run.version)
+    *former > record.run.version
+        || of_former(&record.run.version)
         || inputs.status.members.len() == 1
         || others.any(|(other, _)| of_former(&other.run.version) && other.moved_from.is_none())
 }

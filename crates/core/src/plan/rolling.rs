@@ -1,7 +1,7 @@
 //! Rolling a change of what members are started with through the cluster: followers first, the leader last,
 //! each back and serving before the next.
 
-use super::{Action, Fact, Inputs, MemberRecord, ObservedMember, Plan, nodes, restart};
+use super::{Action, Fact, Inputs, MemberRecord, ObservedMember, Plan, downgrade, nodes, restart};
 use crate::{
     EtcdVersion,
     divergence::loses_passwords,
@@ -44,8 +44,11 @@ pub(super) fn roll(inputs: &Inputs<'_>) -> Option<Plan> {
     if !inputs.observed.installed {
         return Some(restart::install(inputs));
     }
-    if upgrades(inputs, &wanted) && !inputs.status.is_secured(&inputs.instance.spec) {
+    if awaits_snapshot(inputs) {
         return Some(secure(&wanted));
+    }
+    if let Some(plan) = downgrade::prepare(inputs) {
+        return Some(plan);
     }
     // Two voters cannot spare one: first their number changes, if it is to.
     if !inputs.can_spare_one() || nodes::stalled_resize(inputs).is_some() {
@@ -80,7 +83,7 @@ fn why(inputs: &Inputs<'_>, record: &MemberRecord, wanted: &Wanted) -> Fact {
     }
 }
 
-/// Takes the snapshot that an upgrade begins with.
+/// Takes the snapshot that a change of the version begins with.
 fn secure(wanted: &Wanted) -> Plan {
     Action::TakeUpgradeSnapshot.because(Fact::UpgradeNeedsSnapshot { version: wanted.version().clone() })
 }
@@ -91,13 +94,17 @@ pub(super) fn renew_failing(inputs: &Inputs<'_>) -> Option<Plan> {
     let wanted = Wanted::of(inputs);
     let (record, member) = inputs.observed_members().find(|(record, member)| {
         let keeps_ending = inputs.last_end(record, member).is_some_and(|end| end.times >= ENDS);
-        record.run != wanted.run && member.data.is_present() && keeps_ending && restart::may_be_listed(inputs, record)
+        // Only a member that serves can prepare its data for an earlier minor version.
+        let is_unprepared =
+            inputs.instance.spec.requests.is_downgrade() && record.run.version.minor > wanted.version().minor;
+        let may_change = record.run != wanted.run && !is_unprepared;
+        may_change && member.data.is_present() && keeps_ending && restart::may_be_listed(inputs, record)
     })?;
     if record.run.version != *wanted.version() {
         if !inputs.observed.installed {
             return Some(restart::install(inputs));
         }
-        if record.run.version < *wanted.version() && !inputs.status.is_secured(&inputs.instance.spec) {
+        if inputs.status.awaits_snapshot(&inputs.instance.spec, &record.run.version) {
             // Without a snapshot to go back to, the version stays.
             return (!inputs.serving().is_empty()).then(|| secure(&wanted));
         }
@@ -123,7 +130,8 @@ pub(super) fn next<'a>(inputs: &Inputs<'a>) -> Option<&'a MemberRecord> {
         && inputs.can_spare_one()
         && nodes::stalled_resize(inputs).is_none()
         && inputs.observed.installed
-        && (!upgrades(inputs, &wanted) || inputs.status.is_secured(&inputs.instance.spec));
+        && !awaits_snapshot(inputs)
+        && downgrade::prepare(inputs).is_none();
     let mut pending = serving.into_iter().filter(|(r, m)| is_pending(inputs, r, m, &wanted));
     if ready { pending.find(|(_, m)| !m.leads()).map(|(record, _)| record) } else { None }
 }
@@ -149,7 +157,7 @@ fn advertises_other_urls(inputs: &Inputs<'_>, record: &MemberRecord, member: &Ob
     })
 }
 
-/// Whether the roll moves a member to a later version. On the way back from one that failed nothing is secured anew.
-fn upgrades(inputs: &Inputs<'_>, wanted: &Wanted) -> bool {
-    inputs.status.members.iter().any(|record| record.run.version < *wanted.version())
+/// Whether the roll changes the version, and its snapshot is still missing.
+fn awaits_snapshot(inputs: &Inputs<'_>) -> bool {
+    inputs.status.members.iter().any(|record| inputs.status.awaits_snapshot(&inputs.instance.spec, &record.run.version))
 }

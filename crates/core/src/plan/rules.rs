@@ -3,9 +3,9 @@
 use Scope::{Any, External, Hosted};
 
 use super::{
-    Action, Fact, Inputs, Plan, auth, certificates, corrupt, creation, defragment, diverged, endpoint, external,
-    hibernation, internet, jobs, maintenance, membership, migration, nodes, objects, peer_urls, recovery, release,
-    requested, restart, restore, rollback, rolling, space, unresponsive,
+    Action, Fact, Inputs, Plan, auth, certificates, corrupt, creation, defragment, diverged, downgrade, endpoint,
+    external, hibernation, internet, jobs, maintenance, membership, migration, nodes, objects, peer_urls, recovery,
+    release, requested, restart, restore, rollback, rolling, space, unresponsive,
 };
 use crate::instance::Hosting;
 
@@ -227,8 +227,8 @@ pub const RULES: &[Rule] = &[
     rule(
         "abandon-upgrade",
         Hosted,
-        "Aborting the upgrade, because a member did not become healthy on the new version.",
-        "成员无法以新版本提供服务时，放弃升级。",
+        "Aborting the upgrade or downgrade, because a member did not become healthy on the new version.",
+        "成员无法以新版本提供服务时，放弃升级或降级。",
         rollback::abandon,
     ),
     rule(
@@ -293,6 +293,13 @@ pub const RULES: &[Rule] = &[
         "Removing a member that was added manually and never started.",
         "移除由人工添加但从未启动的成员。",
         membership::remove_stranger,
+    ),
+    rule(
+        "end-downgrade",
+        Hosted,
+        "Turning off etcd's downgrade mode, because it is no longer needed or a member has to join.",
+        "不再需要 etcd 的降级模式，或有成员需要加入时，关闭该模式。",
+        downgrade::end,
     ),
     rule(
         "finish-membership",
@@ -447,6 +454,13 @@ pub const RULES: &[Rule] = &[
         "Waiting until the next member can be restarted safely.",
         "等待可以安全地重启下一个成员。",
         rolling::unfinished,
+    ),
+    rule(
+        "back-up-downgraded",
+        Hosted,
+        "Taking a snapshot that the earlier version can restore, because the downgrade has reached all members.",
+        "所有成员完成降级后，创建一份可由较低版本恢复的快照。",
+        downgrade::back_up,
     ),
     rule(
         "complete-migration",

@@ -11,6 +11,7 @@ mod cluster;
 mod defragment;
 mod diverged;
 mod doubt;
+mod downgrade;
 mod external;
 mod guarded;
 mod halt;

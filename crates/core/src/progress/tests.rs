@@ -25,6 +25,7 @@ fn serving(cluster_id: u64, learner: bool) -> Health {
         database_bytes: 0,
         database_bytes_in_use: 0,
         revision: 1,
+        downgrade: crate::downgrade::Readiness::default(),
     })
 }
 

@@ -310,12 +310,16 @@ facts! {
     RestartsInWindow "the members will be restarted in the maintenance window" / "将在维护时段重启成员",
     NoneCanBeSpared "no member can be taken offline safely right now" / "目前没有可以安全下线的成员",
     UpgradeNeedsSnapshot { version: EtcdVersion }
-        "a snapshot is required before the upgrade to {version}" / "升级到 {version} 之前需要先创建快照",
+        "a snapshot is required before the change to {version}" / "变更到 {version} 之前需要先创建快照",
     DoesNotServeWith { ordinal: u32, version: EtcdVersion }
         "member {ordinal} did not become healthy on {version}" / "成员 {ordinal} 无法以 {version} 提供服务",
     UpgradeUndone { version: EtcdVersion, former: EtcdVersion }
         "the upgrade to {version} was rolled back, and all members return to {former}"
         / "升级到 {version} 已回滚，所有成员恢复为 {former}",
+    DowngradeUndone { former: EtcdVersion } "the downgrade was rolled back, and all members return to {former}" / "降级已回滚，所有成员恢复为 {former}",
+    DataNotDowngraded { version: EtcdVersion } "etcd has not prepared its data for {version} yet" / "etcd 尚未为 {version} 准备好数据",
+    DowngradeModeOn "etcd's downgrade mode is no longer needed" / "不再需要 etcd 的降级模式",
+    NoSnapshotOfVersion { version: EtcdVersion } "{version} cannot restore the snapshot from before the downgrade" / "{version} 无法恢复降级前的快照",
     UpgradeStays { ordinal: u32, version: EtcdVersion }
         "the upgrade cannot be rolled back, because all other members already run {version}. Member {ordinal} will be restarted"
         / "其他成员均已运行 {version}，升级无法回滚。将重新启动成员 {ordinal}",

@@ -94,6 +94,9 @@ pub struct UpgradeSnapshot {
     pub bytes: u64,
     /// When it was taken.
     pub taken_at: Timestamp,
+    /// The newest version that a member ran then. Only a downgrade records it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub taken_with: Option<EtcdVersion>,
 }
 
 #[cfg(test)]

@@ -22,6 +22,7 @@ pub fn serialize<S: Serializer>(kind: &TaskKind, serializer: S) -> Result<S::Ok,
             | TaskKind::FinishMigration
             | TaskKind::AbortMigration
             | TaskKind::ReleaseInstance
+            | TaskKind::DowngradeInstance
     )
     .then_some(*kind);
     let kind = if exact_kind.is_some() { TaskKind::ModifyConfiguration } else { *kind };

@@ -36,6 +36,10 @@ pub fn for_field(error: Error, field: &str) -> Error {
         error.advise(
             "Correct the Secret in `spec.tls.caSecret`. If no client is affected, set `spec.tls.overlapSeconds: 0`.",
         )
+    } else if field == Field::Version.path() && error.to_string().contains("DowngradeEtcdInstance") {
+        error.advise(
+            "For this resource, also set `spec.downgradeTo` to that version, or undo the change of `spec.version`.",
+        )
     } else {
         error.advise(format!("Correct `spec.{field}`, or undo its last change."))
     }

@@ -9,15 +9,15 @@ use cetcd_api::{
     Action, Format, RequestOf,
     actions::{
         CreateEtcdInstanceRequest, CreateEtcdSnapshotPolicyRequest, CreateEtcdSnapshotRequest,
-        DeleteEtcdInstanceRequest, DisableEtcdArchiveRequest, DisableEtcdAuthRequest, EnableEtcdArchiveRequest,
-        HibernateEtcdInstanceRequest, ModifyEtcdAttributeRequest, ModifyEtcdConfigurationRequest,
-        ModifyEtcdSettingsRequest, ModifyEtcdSnapshotPolicyRequest, ModifyEtcdSnapshotRetentionRequest,
-        ResizeEtcdInstanceRequest, RestoreEtcdSnapshotRequest, RotateEtcdCredentialsRequest,
-        UpgradeEtcdInstanceRequest, WakeEtcdInstanceRequest,
+        DeleteEtcdInstanceRequest, DisableEtcdArchiveRequest, DisableEtcdAuthRequest, DowngradeEtcdInstanceRequest,
+        EnableEtcdArchiveRequest, HibernateEtcdInstanceRequest, ModifyEtcdAttributeRequest,
+        ModifyEtcdConfigurationRequest, ModifyEtcdSettingsRequest, ModifyEtcdSnapshotPolicyRequest,
+        ModifyEtcdSnapshotRetentionRequest, ResizeEtcdInstanceRequest, RestoreEtcdSnapshotRequest,
+        RotateEtcdCredentialsRequest, UpgradeEtcdInstanceRequest, WakeEtcdInstanceRequest,
     },
     structures::{
-        EtcdAdvancedSettings, EtcdAutoCompactionSettings, EtcdBackupSettings, EtcdCaInput, EtcdRestoreTarget,
-        InstanceConfig,
+        EtcdAdvancedSettings, EtcdAutoCompactionSettings, EtcdBackupSettings, EtcdCaInput, EtcdOption,
+        EtcdRestoreTarget, InstanceConfig,
     },
     values::AutoCompactionMode,
 };
@@ -26,6 +26,7 @@ use cetcd_core::{
     backup::{DEFAULT_POLICY, Policy},
     instance::{BackupSettings, ClusterSpec, Spec},
     network::Vpc,
+    options::EtcdOptions,
     owner::Field,
     pods::PodSettings,
     window::OwnWindow,
@@ -134,6 +135,7 @@ pub fn creation(
             storage_class: spec.storage_class.clone(),
             pod_settings,
             client_ca: ca.cloned(),
+            options: option_changes(spec, &EtcdOptions::default()),
             advanced_settings: Some(EtcdAdvancedSettings {
                 auto_compaction_settings: spec.compaction.as_ref().map(compaction),
                 backup_settings: Some(backup_settings(&spec.backup, &BackupSettings::default())),
@@ -161,6 +163,7 @@ pub fn creation(
         heartbeat_interval: spec.tuning.heartbeat_interval_ms,
         election_timeout: spec.tuning.election_timeout_ms,
         lease_checkpoints: spec.tuning.lease_checkpoints,
+        options: option_changes(spec, &EtcdOptions::default()),
         ..Default::default()
     };
     Ok(Request::new(&RestoreEtcdSnapshotRequest { new_instance: Some(target), ..data }))
@@ -251,10 +254,21 @@ fn differs(field: Field, spec: &InstanceSpec, has: &ClusterSpec) -> bool {
         Field::LeaseCheckpoints => {
             wanted.lease_checkpoints.is_some() && wanted.lease_checkpoints != tuning.lease_checkpoints
         }
+        Field::Options => option_changes(spec, &has.options).is_some(),
         Field::Auth => spec.auth.as_ref().is_some_and(|auth| auth.enabled != (has.auth.enabled == Some(true))),
         Field::Hibernate => spec.hibernate.is_some_and(|wanted| wanted != has.hibernate.is_some()),
         _ => false,
     }
+}
+
+/// The changes that make `has` equal to the resource's options. Invalid options are passed on for the API to refuse.
+fn option_changes(spec: &InstanceSpec, has: &EtcdOptions) -> Option<Vec<EtcdOption>> {
+    let written = spec.options.as_ref()?.iter().map(|(name, value)| (name.as_str(), value.as_str()));
+    let changes: Vec<_> = match EtcdOptions::default().with(written.clone()) {
+        Ok(wanted) => has.changes_to(&wanted).map(EtcdOption::from).collect(),
+        Err(_) => written.map(EtcdOption::from).collect(),
+    };
+    Some(changes).filter(|changes| !changes.is_empty())
 }
 
 /// The resource's fields that a task changes. `before` is the state that cancelling the task leads back to.
@@ -390,10 +404,17 @@ fn member_changes(spec: &InstanceSpec, instance: &Instance) -> Vec<Request> {
     if request != settings(instance) {
         all.push(Request::of("tuning", Timing::Idle, &request));
     }
+    if let options @ Some(_) = option_changes(spec, &has.options) {
+        all.push(Request::of("options", Timing::Idle, &ModifyEtcdSettingsRequest { options, ..settings(instance) }));
+    }
     if let Some(size) = spec.size.filter(|_| is_new(Field::Size)) {
         all.push(Request::of("size", Timing::Idle, &ResizeEtcdInstanceRequest { instance_id: id(), size }));
     }
-    if is_new(Field::Version) {
+    let is_lower = spec.version.parse::<EtcdVersion>().is_ok_and(|version| version < has.version);
+    if is_lower && spec.downgrade_to.as_ref() == Some(&spec.version) {
+        let request = DowngradeEtcdInstanceRequest { instance_id: id(), etcd_version: spec.version.clone() };
+        all.push(Request::of("version", Timing::Idle, &request));
+    } else if is_new(Field::Version) {
         let request =
             UpgradeEtcdInstanceRequest { instance_id: id(), etcd_version: spec.version.clone(), discard_v2_data: None };
         all.push(Request::of("version", Timing::Idle, &request));

@@ -1,6 +1,6 @@
 //! The custom resources, as the chart's CRDs declare them. Values are passed to the API as they are, which validates them.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, ObjectMeta, Time};
 use kube::api::{ApiResource, DynamicObject, GroupVersionKind};
@@ -98,6 +98,9 @@ pub struct InstanceSpec {
     pub pods: Option<Value>,
     pub compaction: Option<Compaction>,
     pub tuning: Tuning,
+    pub options: Option<BTreeMap<String, String>>,
+    /// Confirms that `version` may be lower than the running version.
+    pub downgrade_to: Option<String>,
     pub auth: Option<Auth>,
     pub tls: Tls,
     pub backup: Schedule,

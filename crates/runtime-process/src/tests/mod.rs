@@ -244,6 +244,7 @@ fn spec() -> MemberSpec {
             resources: None,
             trust: 0,
             tuning: cetcd_core::tuning::Tuning::default(),
+            options: cetcd_core::options::EtcdOptions::default(),
         },
         client: ([127, 0, 0, 1], 1).into(),
         peer: ([127, 0, 0, 1], 2).into(),

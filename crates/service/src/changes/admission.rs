@@ -211,6 +211,7 @@ fn could_block(task: &Task, rescue: Rescue) -> bool {
     match task.kind {
         _ if rescue == Rescue::Delete => false,
         TaskKind::UpgradeInstance
+        | TaskKind::DowngradeInstance
         | TaskKind::ModifyConfiguration
         | TaskKind::EnableInternet
         | TaskKind::HibernateInstance => true,

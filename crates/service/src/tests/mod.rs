@@ -268,6 +268,7 @@ pub fn running(size: u8) -> Status {
         resources: None,
         trust: 0,
         tuning: cetcd_core::tuning::Tuning::default(),
+        options: cetcd_core::options::EtcdOptions::default(),
     };
     let member = |ordinal: u32| {
         let (subnet_id, zone) = ("subnet-abcd1234".to_owned(), format!("ap-guangzhou-{}", ordinal + 1));

@@ -157,7 +157,7 @@ pub(super) async fn enter(World { bench, id }: &World, state: State) -> &'static
 /// An instance in `state` that is otherwise fit for the action, and the result of [`enter`].
 async fn world_for(info: &ActionInfo, state: State) -> (World, &'static str) {
     let mut world = World::new().await;
-    let available = vec![EtcdVersion::new(3, 5, 16), EtcdVersion::new(3, 5, 40)];
+    let available = [10, 16, 40].map(|patch| EtcdVersion::new(3, 5, patch)).to_vec();
     world.bench.service.versions = Arc::new(FakeVersions { installed: available.clone(), available });
     release::make_releasable(&world.bench, &world.id).await;
     let mut instance = world.bench.instance(&world.id).await;
@@ -188,6 +188,7 @@ async fn full_request(world: &World, action: &str) -> Value {
         "ModifyEtcdConfiguration" => json!({ "InstanceConfig": { "Size": 5 } }),
         "ModifyEtcdSettings" => json!({ "DiskSize": 40 }),
         "ResizeEtcdInstance" => json!({ "Size": 5 }),
+        "DowngradeEtcdInstance" => json!({ "EtcdVersion": "v3.5.10" }),
         "UpgradeEtcdInstance" => json!({ "EtcdVersion": "v3.5.40" }),
         // A real revocation would wait for the controller.
         "RevokeEtcdCertificate" => {
@@ -203,7 +204,10 @@ fn request_in_case(action: &str, case: Case) -> Option<Value> {
         ("ModifyEtcdAttribute", Case::RecordsOnly | Case::LabelsOnly) => json!({ "Name": "renamed" }),
         ("ModifyEtcdConfiguration", Case::RecordsOnly) => json!({ "ChargeType": "POSTPAID_BY_HOUR" }),
         ("ModifyEtcdSettings", Case::RecordsOnly) => json!({ "AutoUpgrade": "patch" }),
-        ("ModifyEtcdAttribute" | "ModifyEtcdSettings" | "UpgradeEtcdInstance", Case::Unchanged) => json!({}),
+        (
+            "ModifyEtcdAttribute" | "ModifyEtcdSettings" | "UpgradeEtcdInstance" | "DowngradeEtcdInstance",
+            Case::Unchanged,
+        ) => json!({}),
         ("ResizeEtcdInstance", Case::Unchanged) => json!({ "Size": 3 }),
         ("EnableEtcdInternet", Case::Unchanged) => json!({ "AllowedNetworks": ["10.0.0.0/8"] }),
         ("RotateEtcdCredentials", Case::Unchanged) => json!({ "EndOverlap": true }),

@@ -243,6 +243,11 @@ impl ClusterReader for SimEtcd {
                 database_bytes: if member.full { LARGE } else { SMALL },
                 database_bytes_in_use: SMALL,
                 revision: data.index.min(cluster.acknowledged).cast_signed(),
+                downgrade: member
+                    .launch
+                    .as_ref()
+                    .map(|launch| cluster.version.reported_by(&launch.version))
+                    .unwrap_or_default(),
             })
         };
         let fault = |state: &mut State| {
@@ -518,6 +523,17 @@ impl ClusterAdmin for SimEtcd {
 
     async fn age_log(&self, members: &[Target], _snapshot_count: u64) -> Result<()> {
         self.ask("age the log of", members, |_, _| Ok(())).await.map(|()| self.0.state().host.age_log())
+    }
+
+    async fn set_downgrade(&self, through: &[Target], version: Option<&EtcdVersion>) -> Result<()> {
+        self.ask("set the downgrade mode of", through, |state, target| {
+            let (cluster, minor) =
+                (state.host.clusters.get_mut(&target.instance), version.map(|version| version.minor));
+            let reason = "invalid downgrade target version".to_owned();
+            let is_set = cluster.is_some_and(|cluster| cluster.version.set_downgrade(minor));
+            is_set.then_some(()).ok_or_else(|| Error::Refused { address: target.address().clone(), reason })
+        })
+        .await
     }
 
     async fn compact(&self, through: &[Target], revision: i64) -> Result<()> {

@@ -37,6 +37,7 @@ impl Sim {
             database_bytes: 0,
             database_bytes_in_use: 0,
             revision: revision.cast_signed(),
+            downgrade: cetcd_core::downgrade::Readiness::default(),
         };
         let status = MemberStatus {
             cluster_id,

@@ -8,6 +8,7 @@ mod clocks;
 mod dead_ends;
 mod deletions;
 mod divergence;
+mod downgrades;
 mod executor_kit;
 mod hibernation;
 mod jobs;

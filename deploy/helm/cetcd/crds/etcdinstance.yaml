@@ -35,10 +35,11 @@ spec:
                   message: storageClass cannot be changed
               properties:
                 version:
-                  description: The version of etcd. An upgrade goes to a later patch, or to the next minor version.
+                  description: The version of etcd. An upgrade goes to a later patch, or to the next minor version. A lower version also needs downgradeTo.
                   type: string
                   maxLength: 32
                   pattern: ^v3\.[0-9]+\.[0-9]+$
+                downgradeTo: {description: Confirms a downgrade. Set it to the same value as version., type: string, maxLength: 32}
                 size: {description: The number of members., type: integer, enum: [1, 3, 5, 7, 9], default: 3}
                 diskSizeGB:
                   description: The volume of each member. It can be lowered again only while no volume has grown.
@@ -95,6 +96,11 @@ spec:
                     heartbeatIntervalMs: {type: integer, minimum: 10, maximum: 10000}
                     electionTimeoutMs: {description: At least five heartbeat intervals., type: integer, minimum: 50, maximum: 50000}
                     leaseCheckpoints: {type: boolean}
+                options:
+                  description: Options of etcd, such as tls-min-version. Those that are not listed are removed. A change restarts the members one at a time.
+                  type: object
+                  maxProperties: 16
+                  additionalProperties: {type: string, maxLength: 512}
                 auth:
                   description: etcd's own authentication.
                   type: object

@@ -156,6 +156,7 @@ impl State {
                     database_bytes: 1,
                     database_bytes_in_use: 1,
                     revision: 1,
+                    downgrade: crate::downgrade::Readiness::default(),
                 })
             } else {
                 Health::NotServing("starting".to_owned())

@@ -47,6 +47,7 @@ pub(super) fn well(size: u8) -> (Instance, Status, Observed) {
             database_bytes: 1,
             database_bytes_in_use: 1,
             revision: 1,
+            downgrade: crate::downgrade::Readiness::default(),
         };
         observed.members.push(ObservedMember {
             ordinal,

@@ -126,6 +126,7 @@ impl State {
                 database_bytes: 0,
                 database_bytes_in_use: 0,
                 revision: 1,
+                downgrade: crate::downgrade::Readiness::default(),
             };
             let exited = |quick_exits| Process::Exited { at: at(NOW), quick_exits };
             observed.members.push(ObservedMember {

@@ -35,6 +35,7 @@ fn upgrading(size: u8, to: EtcdVersion, done: usize, quick_exits: u32) -> World 
         name: String::new(),
         bytes: 1,
         taken_at: at(0),
+        taken_with: None,
     };
     world.1.upgrade = UpgradeState::Secured(snapshot);
     (0..=done).for_each(|ordinal| move_on(&mut world, ordinal));

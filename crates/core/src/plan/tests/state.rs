@@ -74,6 +74,7 @@ impl Member {
                 database_bytes: 0,
                 database_bytes_in_use: 0,
                 revision: 1,
+                downgrade: crate::downgrade::Readiness::default(),
             })
         };
         let (process, health) = match self {

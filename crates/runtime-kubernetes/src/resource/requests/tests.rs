@@ -11,7 +11,7 @@ use jiff::Timestamp;
 use super::*;
 
 fn resource(namespace: &str, mut spec: Value) -> EtcdInstance {
-    spec["version"] = "v3.6.17".into();
+    spec.as_object_mut().unwrap().entry("version").or_insert("v3.6.17".into());
     serde_json::from_value(json!({ "metadata": { "namespace": namespace, "name": "orders" }, "spec": spec })).unwrap()
 }
 
@@ -62,6 +62,7 @@ fn every_field() -> Value {
         "backup": { "intervalSeconds": 600, "keepLast": 3, "keepHourly": 1, "keepDaily": 7, "keepWeekly": 4 },
         "maintenanceWindow": "02:00-05:00", "storageClass": "fast", "pods": { "nodeSelector": { "disk": "ssd" } },
         "tls": { "caSecret": "team-ca" }, "hibernate": true, "archive": { "enabled": true, "retentionDays": 3 },
+        "options": {},
     })
 }
 
@@ -144,6 +145,23 @@ fn nothing_is_requested_once_every_field_matches_or_is_absent() {
 fn values_equal_to_the_defaults_restart_nothing() {
     let spec = json!({ "tuning": { "maxTxnOps": 128 }, "auth": { "enabled": false } });
     assert_eq!(actions(&requests(spec, &instance(), None, None)), []);
+}
+
+#[test]
+fn lower_version_is_a_downgrade_only_if_confirmed() {
+    let action = |spec| requests(spec, &instance(), None, None)[0].action;
+    assert_eq!(action(json!({ "version": "v3.5.9" })), "UpgradeEtcdInstance");
+    assert_eq!(action(json!({ "version": "v3.5.9", "downgradeTo": "v3.5.10" })), "UpgradeEtcdInstance");
+    assert_eq!(action(json!({ "version": "v3.5.9", "downgradeTo": "v3.5.9" })), "DowngradeEtcdInstance");
+}
+
+#[test]
+fn options_are_replaced_as_a_whole() {
+    let mut instance = instance();
+    instance.spec.cluster.options = EtcdOptions::default().with([("tls-min-version", "TLS1.3")]).unwrap();
+    let with = |options| requests(json!({ "options": options }), &instance, None, None);
+    assert!(with(json!({ "tls-min-version": "tls1.3" })).is_empty() && with(Value::Null).is_empty());
+    assert_eq!(with(json!({}))[0].parameters["Options"], json!([{ "Name": "tls-min-version", "Value": "" }]));
 }
 
 #[test]

@@ -113,7 +113,7 @@ impl Handler<ImportEtcdSnapshot> for Service {
 }
 
 fn limits(spec: &Spec) -> Limits {
-    Limits { database_bytes: spec.quota_bytes(), file_bytes: MAX_FILE_BYTES }
+    Limits { database_bytes: spec.quota_bytes(), file_bytes: MAX_FILE_BYTES.max(2 * spec.quota_bytes()) }
 }
 
 impl Service {

@@ -28,7 +28,7 @@ use crate::{
     },
     handlers::{
         credentials::user_ca::RequestedCa,
-        instances::{create::Wanted, parameters, pods, settings::Settings},
+        instances::{create::Wanted, options, parameters, pods, settings::Settings},
         monitoring::selection::Watch,
     },
 };
@@ -94,7 +94,7 @@ impl Service {
     ) -> Result<(), Error> {
         let had_auth = Box::pin(self.had_auth(context, id)).await;
         let change = |instance: &mut Instance| {
-            check_version(contents, &instance.spec.cluster.version)?;
+            check_version(contents, &self.desired_version(instance))?;
             if !restore.skip_backup && self.has_data_to_back_up(instance) {
                 self.require_writable_storage(instance)?;
             }
@@ -265,6 +265,8 @@ impl Service {
         if let Some(settings) = &target.pod_settings {
             base.cluster.pod_settings = pods::settings(settings)?;
         }
+        base.cluster.version.clone_from(&version);
+        options::check(&base)?;
         // A database that is full is a little larger than its quota, and no storage is large enough for it.
         if base.quota_bytes() < bytes.min(LARGEST_QUOTA) {
             return Err(too_small(base.cluster.disk_size_gb, bytes));
@@ -325,8 +327,10 @@ fn check_version(contents: &Contents, to: &EtcdVersion) -> Result<(), Error> {
     Err(Error::new(
         Code::OperationDenied,
         format!(
-            "The snapshot was taken with etcd {from} and cannot be restored with {to}. Use the same minor version or the next one."
+            "The snapshot was taken with etcd {from} and cannot be restored with {to}. Use the same minor version or the next one. A restore with `--new NAME` and without a version chooses one that fits."
         ),
-        format!("快照由 etcd {from} 生成，只能以相同或下一个次版本恢复，不能使用 {to}。"),
+        format!(
+            "快照由 etcd {from} 生成，只能以相同或下一个次版本恢复，不能使用 {to}。使用 `--new NAME` 恢复且不指定版本时，会自动选择合适的版本。"
+        ),
     ))
 }

@@ -8,12 +8,13 @@ use cetcd_core::{
     EtcdVersion, Instance, InstanceId, Task,
     instance::{ClusterSpec, DEFAULT_DISK_SIZE_GB, Hosting, Meta, Requests, Spec},
     network::{Networks, Vpc},
+    options::EtcdOptions,
     task::TaskKind,
 };
 use cetcd_store::{Compare, Op, Store, Txn, passwords::RootPasswords, records, retry, user_ca};
 use zeroize::Zeroizing;
 
-use super::{internet, parameters, pods};
+use super::{internet, options, parameters, pods};
 use crate::{
     Context, Handler, Service,
     changes::{
@@ -91,6 +92,7 @@ impl Wanted {
                 },
                 pod_settings: pods::settings(request.pod_settings.as_deref().unwrap_or_default())?,
                 storage_class: pods::storage_class(request.storage_class)?,
+                options: options::changed(&EtcdOptions::default(), request.options.as_deref())?,
                 ..ClusterSpec::new(version)
             },
             requests: Requests::default(),

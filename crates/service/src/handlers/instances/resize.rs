@@ -45,18 +45,14 @@ impl Handler<UpgradeEtcdInstance> for Service {
     ) -> Result<UpgradeEtcdInstanceResponse, Error> {
         let instance = self.visible(context, &request.instance_id)?;
         let version = parameters::version(&request.etcd_version, &self.offered())?;
-        let status = self.view.status(&instance.id);
-        if version == *status.as_ref().map_or(&instance.spec.cluster.version, |status| status.version(&instance.spec)) {
+        if version == self.desired_version(&instance) {
             return Ok(UpgradeEtcdInstanceResponse {});
         }
         self.require_allowed(context, &instance, &[])?;
-        self.require_running(context, &instance)?;
+        self.require_running(context, &instance, ["upgraded", "升级"])?;
         self.converge(context, &request.instance_id, TaskKind::UpgradeInstance, |instance| {
-            // From what members run, which is not what was wanted where an upgrade failed. To try that again is another.
-            let from = self.view.status(&instance.id);
-            let from =
-                from.as_ref().map_or(&instance.spec.cluster.version, |status| status.version(&instance.spec)).clone();
-            upgrade::check(&from, &version).map_err(|refusal| refused(refusal, &from, &version))?;
+            let from = self.desired_version(instance);
+            upgrade::check(&from, &version).map_err(|refusal| refused(refusal, instance, &from, &version))?;
             self.settle_v2_data(instance, &version, request.discard_v2_data == Some(true))?;
             instance.spec.cluster.version = version.clone();
             instance.spec.requests.upgrades += 1;
@@ -68,8 +64,19 @@ impl Handler<UpgradeEtcdInstance> for Service {
 }
 
 impl Service {
-    /// Refuses what must not begin while a member is missing.
-    fn require_running(&self, context: &Context, instance: &Instance) -> Result<(), Error> {
+    /// The version that the members are to run. After a failed upgrade or downgrade, it is the one that they went back to.
+    pub(crate) fn desired_version(&self, instance: &Instance) -> EtcdVersion {
+        let status = self.view.status(&instance.id);
+        status.as_ref().map_or(&instance.spec.cluster.version, |status| status.version(&instance.spec)).clone()
+    }
+
+    /// Refuses a change of the version while a member is missing. The last argument is its verb in both languages.
+    pub(super) fn require_running(
+        &self,
+        context: &Context,
+        instance: &Instance,
+        [en, zh]: [&str; 2],
+    ) -> Result<(), Error> {
         let id = &instance.id;
         let phase = phase(instance, self.view.status(id).as_deref(), None, context.now);
         if phase == Phase::Running {
@@ -79,18 +86,28 @@ impl Service {
         Err(Error::new(
             Code::OperationDenied,
             format!(
-                "The instance `{id}` is {phase}. It can be upgraded only when it is running and all members are healthy."
+                "The instance `{id}` is {phase}. It can be {en} only when it is running and all members are healthy."
             ),
-            format!("实例 `{id}` 当前状态为 {phase}，所有成员正常运行后才能升级。"),
+            format!("实例 `{id}` 当前状态为 {phase}，所有成员正常运行后才能{zh}。"),
         ))
     }
 }
 
-fn refused(refusal: Refusal, from: &EtcdVersion, to: &EtcdVersion) -> Error {
+fn refused(refusal: Refusal, Instance { id, .. }: &Instance, from: &EtcdVersion, to: &EtcdVersion) -> Error {
     let (en, zh) = match refusal {
+        Refusal::Older if cetcd_core::downgrade::check(from, to).is_ok() => (
+            format!(
+                "The instance runs etcd {from}, and an upgrade cannot go back to {to}. To downgrade, run `cetcd downgrade {id} {to}` or call DowngradeEtcdInstance."
+            ),
+            format!(
+                "实例当前版本为 {from}，升级操作不能回退到 {to}。如需降级，请执行 `cetcd downgrade {id} {to}` 或调用 DowngradeEtcdInstance。"
+            ),
+        ),
         Refusal::Older => (
-            format!("The instance runs etcd {from} and cannot be downgraded to {to}."),
-            format!("实例当前版本为 {from}，不能降级到 {to}。"),
+            format!(
+                "The instance runs etcd {from} and cannot be downgraded to {to} in one step. `cetcd downgrade --help` lists the possible steps."
+            ),
+            format!("实例当前版本为 {from}，不能一步降级到 {to}。`cetcd downgrade --help` 列出了可行的步骤。"),
         ),
         Refusal::SkipsMinor => (
             format!("Upgrading from {from} to {to} skips a minor version. Upgrade one minor version at a time."),

@@ -3,7 +3,7 @@
 use cetcd_api::{Code, Error};
 use cetcd_core::{EtcdVersion, PrometheusId, instance::Spec, network::RuntimeKind};
 
-use super::parameters;
+use super::{options, parameters};
 use crate::Service;
 
 impl Service {
@@ -18,8 +18,12 @@ impl Service {
         versions
     }
 
-    /// Refuses what the runtime of an instance cannot do. `before` is absent for a new one.
+    /// Refuses what the runtime or the etcd version of an instance cannot do. `before` is absent for a new one.
     pub(crate) fn require_runtime(&self, before: Option<&Spec>, wanted: &Spec) -> Result<(), Error> {
+        let (version, chosen) = (&wanted.cluster.version, &wanted.cluster.options);
+        if before.is_none_or(|before| (&before.cluster.version, &before.cluster.options) != (version, chosen)) {
+            options::check(wanted)?;
+        }
         let in_pods = wanted.hosting.kubernetes().is_some();
         if !self.images.is_empty() && before.is_none_or(|before| before.cluster.version != wanted.cluster.version) {
             let offered = if in_pods { self.images.clone() } else { self.versions.available() };

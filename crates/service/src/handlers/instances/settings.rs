@@ -8,18 +8,19 @@ use cetcd_api::{
         DescribeEtcdConfiguration, DescribeEtcdConfigurationRequest, DescribeEtcdConfigurationResponse,
         ModifyEtcdSettings, ModifyEtcdSettingsRequest, ModifyEtcdSettingsResponse,
     },
-    structures::{EtcdAutoCompactionSettings, EtcdRestoreTarget, EtcdSecuritySettings},
+    structures::{EtcdAutoCompactionSettings, EtcdOption, EtcdRestoreTarget, EtcdSecuritySettings},
     values::{AutoCompactionMode, AutoUpgrade},
 };
 use cetcd_core::{
     Instance,
     instance::{CompactionMode, Spec},
+    options::EtcdOptions,
     task::TaskKind,
     tuning::Tuning,
     window::OwnWindow,
 };
 
-use super::{parameters, pods};
+use super::{options, parameters, pods};
 use crate::{
     Context, Handler, Service,
     changes::{admission::Intent, converge::ChangeOptions},
@@ -33,11 +34,15 @@ impl Handler<ModifyEtcdSettings> for Service {
         request: ModifyEtcdSettingsRequest,
     ) -> Result<ModifyEtcdSettingsResponse, Error> {
         let settings = Settings::try_from(&request)?;
+        let warning = options::changed(&EtcdOptions::default(), request.options.as_deref())?.warning();
         let window = request.maintenance_window.as_deref().map(window).transpose()?;
         let pod_settings = request.pod_settings.as_deref().map(pods::settings).transpose()?;
         let change = |instance: &mut Instance| {
             let before = instance.spec.clone();
             settings.apply(&mut instance.spec)?;
+            if !settings.options.is_empty() || settings.disk_size_gb.is_some() {
+                self.require_usable_options(&before, instance)?;
+            }
             if let Some(pod_settings) = &pod_settings {
                 instance.spec.cluster.pod_settings.clone_from(pod_settings);
                 self.require_pod_parameters(Some(&before), instance)?;
@@ -62,7 +67,7 @@ impl Handler<ModifyEtcdSettings> for Service {
         };
         self.retry(id, || async { Ok(self.try_converge(context, id, kind, &change, options()).await?.then_some(())) })
             .await?;
-        Ok(ModifyEtcdSettingsResponse {})
+        Ok(ModifyEtcdSettingsResponse { warnings: warning.map(|texts| vec![context.language.of(texts)]) })
     }
 }
 
@@ -80,6 +85,8 @@ impl Handler<DescribeEtcdConfiguration> for Service {
         let former = members.map(|member| &member.run).find(|run| **run != wanted);
         let run = former.unwrap_or(&wanted);
         let tuning = run.tuning.in_full();
+        let skipped = spec.cluster.skipped_patch.as_ref();
+        let skipped = skipped.filter(|skipped| skipped.minor == wanted.version.minor && **skipped > wanted.version);
         let compaction = run.auto_compaction.as_ref().map(|compaction| EtcdAutoCompactionSettings {
             auto_compaction_mode: match compaction.mode {
                 CompactionMode::Periodic => AutoCompactionMode::Periodic,
@@ -108,6 +115,8 @@ impl Handler<DescribeEtcdConfiguration> for Service {
             auto_upgrade: if spec.meta.auto_patch { AutoUpgrade::Patch } else { AutoUpgrade::Off },
             pod_settings: (!spec.cluster.pod_settings.is_empty()).then(|| spec.cluster.pod_settings.to_json()),
             storage_class: spec.cluster.storage_class.clone(),
+            options: Some(run.options.iter().map(EtcdOption::from).collect()),
+            skipped_patch: skipped.map(ToString::to_string),
             auto_compaction_settings: compaction,
             security_settings: Some(EtcdSecuritySettings {
                 https: Some(run.security.https),
@@ -123,6 +132,7 @@ pub(crate) struct Settings {
     custom_domains: Option<Vec<String>>,
     custom_ips: Option<Vec<IpAddr>>,
     tuning: Tuning,
+    options: Vec<EtcdOption>,
 }
 
 /// Reads them from any structure that has them.
@@ -134,6 +144,7 @@ macro_rules! read {
             disk_size_gb: $from.disk_size.map(disk_size).transpose()?,
             custom_domains: $from.custom_domains.as_deref().map(parameters::domains),
             custom_ips: $from.custom_ips.as_deref().map(addresses).transpose()?,
+            options: $from.options.clone().unwrap_or_default(),
             tuning: Tuning {
                 discards_v2_data: None,
                 max_request_bytes: $from.max_request_bytes,
@@ -171,6 +182,7 @@ impl Settings {
         if let Some(addresses) = &self.custom_ips {
             spec.cluster.custom_ips.clone_from(addresses);
         }
+        spec.cluster.options = options::changed(&spec.cluster.options, Some(&self.options))?;
         spec.cluster.tuning = self.tuning.or(spec.cluster.tuning);
         match spec.cluster.tuning.too_short_election() {
             Some(least) => Err(too_short(least)),

@@ -282,8 +282,13 @@ impl Source {
         let gb = needed.saturating_mul(2).div_ceil(1_000_000_000);
         let (english, chinese) = if needed <= cetcd_core::instance::LARGEST_QUOTA {
             (format!("Use a `DiskSize` of at least {gb}."), format!("请将 `DiskSize` 设为至少 {gb}。"))
+        } else if needed <= cetcd_core::options::MOST_QUOTA {
+            (
+                format!("Add `--option quota-backend-bytes={needed}`, and use a `DiskSize` of at least {gb}."),
+                format!("请加上 `--option quota-backend-bytes={needed}`，并将 `DiskSize` 设为至少 {gb}。"),
+            )
         } else {
-            let most = cetcd_core::instance::LARGEST_QUOTA;
+            let most = cetcd_core::options::MOST_QUOTA;
             (
                 format!("Lower the source's `--quota-backend-bytes` to {most} or less."),
                 format!("请将源集群的 `--quota-backend-bytes` 降至不超过 {most}。"),

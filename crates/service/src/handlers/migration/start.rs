@@ -12,6 +12,7 @@ use cetcd_core::{
     external::network::Allowed,
     instance::{ClusterSpec, DEFAULT_DISK_SIZE_GB, DEFAULT_SIZE, Spec},
     migration::{Goal, Migration, Options},
+    options::{EtcdOptions, QUOTA},
     task::TaskKind,
     tuning::Tuning,
 };
@@ -21,7 +22,7 @@ use super::{denied, invalid, peers::Peers, plain, preflight::Source, tokens, unf
 use crate::{
     Context, Handler, Service,
     changes::admission::Intent,
-    handlers::instances::{parameters, settings::too_short},
+    handlers::instances::{options as etcd_options, parameters, settings::too_short},
     states::refusal::only_for_external,
 };
 
@@ -68,6 +69,7 @@ impl Handler<StartEtcdMigration> for Service {
         if let Some(ca) = &client_ca {
             ca.require_fit(&wanted, None, &self.cluster_domain)?;
         }
+        etcd_options::check(&wanted.spec)?;
         source.require_quota(&wanted.spec)?;
         source.require_routable(attachment, in_pods)?;
         if !in_pods && !source.is_on_loopback() && peer_address.is_none_or(|address| address.is_loopback()) {
@@ -154,6 +156,14 @@ impl Service {
         if let Some(least) = tuning.too_short_election() {
             return Err(too_short(least));
         }
+        let chosen = etcd_options::changed(&EtcdOptions::default(), request.options.as_deref())?;
+        // TLS options also apply to peers, and could lock the source's members out.
+        if let Some((name, _)) = chosen.iter().find(|(name, _)| *name != QUOTA) {
+            return Err(invalid(
+                format!("Only `{QUOTA}` can be set for a migration. Set `{name}` after the finish."),
+                format!("迁移时只能设置 `{QUOTA}`。请在迁移完成后再设置 `{name}`。"),
+            ));
+        }
         let disk_size = |gb: u64| u32::try_from(gb).map_err(|_| Error::wrong_value(gb, "DiskSize"));
         let cluster = ClusterSpec {
             vpc_id,
@@ -162,6 +172,7 @@ impl Service {
             size: request.size.map_or(Ok(DEFAULT_SIZE), |size| parameters::size(size, "Size"))?,
             disk_size_gb: request.disk_size.map_or(Ok(DEFAULT_DISK_SIZE_GB), disk_size)?,
             tuning,
+            options: chosen,
             ..ClusterSpec::new(external.cluster.version.clone())
         };
         Ok(Spec { cluster, hosting: vpc.on_kubernetes().into(), ..external.clone() })

@@ -122,7 +122,7 @@ impl Service {
         let status = self.view.status(&instance.id).filter(|_| self.stale_since(instance).is_none())?;
         let (task, found) = (self.changing_task(&instance.id), self.recovery(&instance.id));
         let in_place = found.snapshots.iter().filter_map(|choice| match choice {
-            Choice::Snapshot { name, version, .. } if instance.spec.cluster.version.reads_data_of(version) => {
+            Choice::Snapshot { name, version, .. } if status.version(&instance.spec).reads_data_of(version) => {
                 Some(name.as_str())
             }
             _ => None,

@@ -105,10 +105,10 @@ fn has_begun(task: &Task) -> Error {
     Error::new(
         Code::OperationDenied,
         format!(
-            "The upgrade `{id}` cannot be cancelled: a member has already restarted with the new version, and etcd data cannot be downgraded. Wait for the upgrade to finish. If the new version fails to serve requests, it is rolled back automatically."
+            "The upgrade `{id}` cannot be cancelled: a member has already restarted with the new version. Wait for the upgrade to finish, then go back with `cetcd downgrade` if you need to. If the new version fails to serve requests, it is rolled back automatically."
         ),
         format!(
-            "升级任务 `{id}` 无法取消：已有成员以新版本重启，而 etcd 数据不可降级。请等待升级完成。若新版本无法提供服务，将自动回滚。"
+            "升级任务 `{id}` 无法取消：已有成员以新版本重启。请等待升级完成，之后如有需要，可用 `cetcd downgrade` 回退。若新版本无法提供服务，将自动回滚。"
         ),
     )
 }

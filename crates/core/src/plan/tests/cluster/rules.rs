@@ -241,6 +241,7 @@ fn rule(state: &State, plan: &Step) -> Result<(), &'static str> {
         Action::TakeFinalBackup | Action::RecordHibernation { .. } | Action::ShutDownMembers { .. } => {
             Err("nobody asked to hibernate")
         }
+        Action::EnableDowngrade | Action::EndDowngrade | Action::AssignVersion { .. } => Err("nothing is downgraded"),
         Action::AgeLog => Err("no member would replay the log"),
         Action::Migrate(_) => Err("nobody asked for a migration"),
         Action::Release => Err("nobody asked for a release"),

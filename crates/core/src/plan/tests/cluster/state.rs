@@ -391,7 +391,14 @@ impl State {
         let (version, upgrade) = (instance.spec.cluster.version.clone(), instance.spec.requests.upgrades);
         status.cluster_id = Some(CLUSTER);
         status.upgrade = if self.snapshot {
-            UpgradeState::Secured(UpgradeSnapshot { version, upgrade, name: String::new(), bytes: 1, taken_at: now() })
+            UpgradeState::Secured(UpgradeSnapshot {
+                version,
+                upgrade,
+                name: String::new(),
+                bytes: 1,
+                taken_at: now(),
+                taken_with: None,
+            })
         } else {
             UpgradeState::None
         };
@@ -492,6 +499,7 @@ impl State {
                 database_bytes: if full { 9_000_000_000 } else { 1 },
                 database_bytes_in_use: 1,
                 revision: 1,
+                downgrade: crate::downgrade::Readiness::default(),
             })
         } else if kind.runs() {
             Health::NotServing(String::new())

@@ -203,6 +203,7 @@ impl Model {
             database_bytes: 20_480,
             database_bytes_in_use: 20_480,
             revision: 1,
+            downgrade: crate::downgrade::Readiness::default(),
         });
         let (process, health) = match serving {
             _ if !member.runs => (Process::Exited { at: at(0), quick_exits: 0 }, Health::NotAsked),

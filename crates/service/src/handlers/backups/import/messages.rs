@@ -77,10 +77,17 @@ pub(super) fn file(error: &FileError) -> Error {
             format!("The file continues far beyond the {bytes} bytes that the database's header states. {again}"),
             format!("文件的长度远超数据库头部声明的 {bytes} 字节。{again_zh}"),
         ),
-        FileError::DatabaseTooLarge(LARGEST_QUOTA) => refused(
-            "The database is larger than the limit of 8 GiB. Compact and defragment the source, then take a new snapshot.",
-            "数据库超过 8 GiB 的上限。请先对源集群进行压缩和碎片整理，再重新创建快照。",
-        ),
+        FileError::DatabaseTooLarge(quota @ LARGEST_QUOTA..) => {
+            let gibibytes = quota >> 30;
+            refused(
+                format!(
+                    "The database is larger than the limit of {gibibytes} GiB. Compact and defragment the source, or raise the limit with `--option quota-backend-bytes=SIZE` and a `--disk-size` of twice that."
+                ),
+                format!(
+                    "数据库超过 {gibibytes} GiB 的上限。请对源集群进行压缩和碎片整理，或用 `--option quota-backend-bytes=SIZE` 提高上限，并将 `--disk-size` 设为其两倍。"
+                ),
+            )
+        }
         FileError::DatabaseTooLarge(quota) => {
             let megabytes = quota / 1_000_000;
             refused(

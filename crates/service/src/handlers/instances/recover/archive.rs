@@ -89,7 +89,7 @@ impl Service {
             return Ok(None);
         };
         let end = describe(&catalog, moment)?;
-        if !instance.spec.cluster.version.reads_data_of(&end.estimate.version) {
+        if !self.desired_version(instance).reads_data_of(&end.estimate.version) {
             return Ok(None);
         }
         let last = self.last_entry(&instance.id, &end).await?;

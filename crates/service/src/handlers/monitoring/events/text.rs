@@ -173,6 +173,7 @@ fn task(language: Language, name: &str) -> &str {
         "delete_instance" => ["delete the instance", "删除实例"],
         "resize_instance" => ["change the number of members", "调整成员数"],
         "upgrade_instance" => ["upgrade etcd", "升级 etcd"],
+        "downgrade_instance" => ["downgrade etcd", "降级 etcd"],
         "modify_configuration" => ["change the configuration", "修改配置"],
         "modify_attribute" => ["change the instance's attributes", "修改属性"],
         "recover_instance" => ["recover from quorum loss", "强制恢复"],

@@ -60,7 +60,9 @@ impl Log {
         let line: Value = serde_json::from_str(line).unwrap_or_default();
         let Some(time) = line["ts"].as_str().and_then(|time| time.parse::<Timestamp>().ok()) else { return };
         self.start.get_or_insert(time);
-        let Some(mut request) = parse(&line, time).filter(|_| time >= since) else { return };
+        // At the level `debug`, etcd writes `request stats` for fast requests too.
+        let counts = time >= since && line["level"] != "debug";
+        let Some(mut request) = parse(&line, time).filter(|_| counts) else { return };
         let is_same = |earlier: &Request| {
             earlier.remote.is_none()
                 && (&earlier.operation, &earlier.key) == (&request.operation, &request.key)

@@ -1,0 +1,23 @@
+// Options of etcd as lines of NAME=VALUE.
+
+export interface Option {
+  Name: string
+  Value: string
+}
+
+export function toLines(options: Option[]): string[] {
+  return options.map(({ Name, Value }) => `${Name}=${Value}`)
+}
+
+/** The changes that turn `current` into the options in `text`. Undefined if a line is not NAME=VALUE. */
+export function optionChanges(current: Option[], text: string): Option[] | undefined {
+  const wanted: Option[] = []
+  for (const line of text.split('\n').filter((one) => one.trim())) {
+    const at = line.indexOf('=')
+    if (at < 1) return undefined
+    wanted.push({ Name: line.slice(0, at).trim(), Value: line.slice(at + 1).trim() })
+  }
+  const removed = current.filter(({ Name }) => !wanted.some((one) => one.Name === Name))
+  const changed = wanted.filter(({ Name, Value }) => !current.some((one) => one.Name === Name && one.Value === Value))
+  return [...removed.map(({ Name }) => ({ Name, Value: '' })), ...changed]
+}

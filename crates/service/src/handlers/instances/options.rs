@@ -1,0 +1,49 @@
+//! Reads and checks the options of etcd in a request.
+
+use cetcd_api::{Code, Error, structures::EtcdOption};
+use cetcd_core::{
+    Instance,
+    instance::Spec,
+    options::{EtcdOptions, Refusal},
+};
+
+use crate::Service;
+
+fn refused(refusal: &Refusal) -> Error {
+    let [en, zh] = refusal.text();
+    Error::new(Code::InvalidParameterParam, en, zh)
+}
+
+/// Returns `present` with the changes of a request.
+pub(crate) fn changed(present: &EtcdOptions, changes: Option<&[EtcdOption]>) -> Result<EtcdOptions, Error> {
+    present.with(changes.unwrap_or_default().iter().map(EtcdOption::pair)).map_err(|refusal| refused(&refusal))
+}
+
+/// Refuses a desired state whose version or disk does not fit its options.
+pub(crate) fn check(spec: &Spec) -> Result<(), Error> {
+    spec.cluster.options.check(&spec.cluster.version, spec.disk_limit_bytes()).map_err(|refusal| refused(&refusal))
+}
+
+impl Service {
+    /// Refuses new options that do not fit the members as they are.
+    pub(crate) fn require_usable_options(&self, before: &Spec, wanted: &Instance) -> Result<(), Error> {
+        let spec = &wanted.spec;
+        // After a failed upgrade, the members run another version than the desired state names.
+        let runs = self.desired_version(wanted);
+        spec.cluster.options.check(&runs, spec.disk_limit_bytes()).map_err(|refusal| refused(&refusal))?;
+        let quota = spec.quota_bytes();
+        let is_lowered = quota < before.quota_bytes() && before.cluster.options != spec.cluster.options;
+        match self.monitor.database_bytes(&wanted.id).filter(|bytes| is_lowered && *bytes >= quota) {
+            None => Ok(()),
+            Some(bytes) => Err(Error::new(
+                Code::OperationDenied,
+                format!(
+                    "A quota of {quota} bytes would stop all writes, because the database has {bytes} bytes. Delete keys, compact and defragment first."
+                ),
+                format!(
+                    "数据库已有 {bytes} 字节，{quota} 字节的配额会导致无法写入。请先删除部分键，再压缩并整理碎片。"
+                ),
+            )),
+        }
+    }
+}
