@@ -31,6 +31,7 @@ mod follow;
 mod help;
 mod hibernate;
 mod history;
+mod ignored;
 mod import;
 mod instances;
 mod internet;
@@ -435,7 +436,7 @@ enum Command {
 pub fn main(commit: Option<&str>) -> ExitCode {
     let (arguments, matches) = help::parse();
     let data_dir = arguments.global.data_dir();
-    match run(arguments, commit) {
+    match ignored::check(&matches).and_then(|()| run(arguments, commit)) {
         Ok(code) => code,
         Err(error) if error.is::<output::NoReader>() => ExitCode::SUCCESS,
         Err(mut error) => {
