@@ -187,7 +187,7 @@ def test_a_killed_member_is_healthy_again_and_no_write_is_lost(own_server, versi
 @pytest.mark.e2e
 @pytest.mark.measured
 @pytest.mark.variant
-def test_a_killed_leader_is_started_again_before_the_election_ends(own_server, version, tmp_path):
+def test_killed_leader_is_restarted_without_a_backoff(own_server, version, tmp_path):
     server = own_server
     instance, _, certificates = made(server, version, tmp_path)
     members = member_processes(server, instance).values()
@@ -199,7 +199,7 @@ def test_a_killed_leader_is_started_again_before_the_election_ends(own_server, v
 @pytest.mark.e2e
 @pytest.mark.measured
 @pytest.mark.variant
-def test_an_observation_that_waits_for_the_leader_does_not_delay_its_restart(own_server, version, tmp_path):
+def test_leader_killed_during_an_observation_is_restarted_without_a_backoff(own_server, version, tmp_path):
     server, api = own_server, Sdk(own_server)
     instance, _, certificates = made(server, version, tmp_path)
     members = member_processes(server, instance).values()
@@ -212,19 +212,25 @@ def test_an_observation_that_waits_for_the_leader_does_not_delay_its_restart(own
 
 
 def _time_restart(server, killed, members):
+    """Kills a member. One of the next reconciliations must restart it. Returns how many seconds that took."""
+    before = _reconciliations(server)
     killed.kill()
     begun = time.monotonic()
-    until("it has another process", lambda: set(server.processes("etcd")) - set(members), pause=0.02)
-    return time.monotonic() - begun
+    until("it has another process", lambda: set(server.processes("etcd")) - set(members), 15, 0.02)
+    took = time.monotonic() - begun
+    # One may be running at the kill, one gives way to the exit, one starts the member, and two may follow before this check.
+    assert _reconciliations(server) - before <= 5, f"the restart waited {took:.1f} s"
+    return took
+
+
+def _reconciliations(server):
+    return int(re.search(r"^cetcd_controller_reconciliations_total (\d+)", server.get("/metrics")[1], re.MULTILINE)[1])
 
 
 def _await_observation(server):
     """Waits for the end of an observation, by which the service knows the leader."""
-    def count():
-        return re.search(r"^cetcd_controller_reconciliations_total (\d+)", server.get("/metrics")[1], re.MULTILINE)[1]
-
     for _ in range(2):
-        until("the instance is observed again", lambda before=count(): count() != before)
+        until("the instance is observed again", lambda before=_reconciliations(server): _reconciliations(server) != before)
 
 
 def _by_role(members, certificates):
