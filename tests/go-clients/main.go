@@ -1,7 +1,7 @@
 // Command clients puts keys through one endpoint by 24 of etcd's official Go clients at once, until SIGTERM. It prints each
 // put that failed, how long the slowest took, and the counts last. Arguments: the endpoint, the CA, the certificate and its key.
 // A fifth argument is a deadline for each put; the clients then also give up a connection whose peer is gone.
-// tests/python/test_go_clients.py and test_nodes.py run it.
+// tests/python/test_go_clients.py and test_nodes.py run it. The benchmark runs it with "stalls" before the arguments.
 package main
 
 import (
@@ -24,8 +24,7 @@ import (
 
 const clients = 24
 
-func main() {
-	endpoint, ca, certificate, key := os.Args[1], os.Args[2], os.Args[3], os.Args[4]
+func configuration(endpoint, ca, certificate, key string) clientv3.Config {
 	pem, err := os.ReadFile(ca)
 	if err != nil {
 		log.Fatal(err)
@@ -36,12 +35,21 @@ func main() {
 	if err != nil {
 		log.Fatal(err)
 	}
-	config := clientv3.Config{
+	return clientv3.Config{
 		Endpoints:   []string{endpoint},
 		DialTimeout: 5 * time.Second,
 		Logger:      zap.NewNop(),
 		TLS:         &tls.Config{RootCAs: roots, Certificates: []tls.Certificate{pair}, MinVersion: tls.VersionTLS12},
 	}
+}
+
+func main() {
+	if os.Args[1] == "stalls" {
+		measureStalls(configuration(os.Args[2], os.Args[3], os.Args[4], os.Args[5]))
+		return
+	}
+	config := configuration(os.Args[1], os.Args[2], os.Args[3], os.Args[4])
+	var err error
 	deadline, pause := 10*time.Second, 5*time.Millisecond
 	if len(os.Args) > 5 {
 		if deadline, err = time.ParseDuration(os.Args[5]); err != nil {

@@ -163,12 +163,23 @@ pub async fn version(server: &Server, asked: Option<&str>) -> Result<String> {
     if let Some(asked) = asked {
         return Ok(asked.to_owned());
     }
-    let answer = server.api.call("DescribeEtcdAvailableVersions", &json!({})).await?;
-    let versions = answer["Versions"].as_array().cloned().unwrap_or_default();
-    let installed = versions.iter().filter(|version| version["Remark"] == "installed");
-    let names: Vec<&str> = installed.filter_map(|version| version["Version"].as_str()).collect();
+    let names = installed(server).await?;
     let usual = names.iter().find(|name| name.starts_with("v3.5.")).or(names.first());
-    Ok((*usual.context("no version of etcd is installed; `make versions` brings some")?).to_owned())
+    usual.cloned().context(NO_VERSION)
+}
+
+/// The version that `cetcd create` chooses.
+pub async fn newest_installed(server: &Server) -> Result<String> {
+    installed(server).await?.into_iter().next().context(NO_VERSION)
+}
+
+const NO_VERSION: &str = "no version of etcd is installed; `make versions` brings some";
+
+/// The installed versions, newest first.
+async fn installed(server: &Server) -> Result<Vec<String>> {
+    let answer = server.api.call("DescribeEtcdAvailableVersions", &json!({})).await?;
+    let installed = answer["Versions"].as_array().into_iter().flatten().filter(|one| one["Remark"] == "installed");
+    Ok(installed.filter_map(|one| one["Version"].as_str().map(str::to_owned)).collect())
 }
 
 fn credentials(value: &Value) -> Option<Credentials> {

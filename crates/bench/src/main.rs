@@ -69,7 +69,10 @@ struct Arguments {
     /// The HAProxy that the endpoint is compared with
     #[arg(long, value_name = "FILE")]
     haproxy: Option<PathBuf>,
-    /// Version of etcd; the newest 3.5 that is installed where absent
+    /// The program of tests/go-clients, which writes during defragmentations and rolling restarts
+    #[arg(long, value_name = "FILE")]
+    go_clients: Option<PathBuf>,
+    /// Version of etcd [default: the newest installed 3.5, and for the part `defrag` the newest installed version]
     #[arg(long, value_name = "VERSION")]
     etcd: Option<String>,
     /// Connections of the gateway's load
@@ -169,6 +172,7 @@ struct Bench {
     dir: PathBuf,
     quick: bool,
     haproxy: Option<PathBuf>,
+    go_clients: Option<PathBuf>,
     asked_version: Option<String>,
     used_version: Option<String>,
     connections: usize,
@@ -272,6 +276,7 @@ async fn measure(arguments: &Arguments, dir: &Path) -> Result<Report> {
         dir: dir.to_owned(),
         quick: arguments.quick,
         haproxy: arguments.haproxy.clone(),
+        go_clients: arguments.go_clients.clone(),
         asked_version: arguments.etcd.clone(),
         used_version: None,
         connections: arguments.connections.into(),

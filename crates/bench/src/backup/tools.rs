@@ -73,6 +73,11 @@ impl Tools {
 }
 
 impl Files {
+    /// The CA, the certificate and the key.
+    pub fn paths(&self) -> [PathBuf; 3] {
+        ["ca.pem", "client.pem", "client.key"].map(|name| self.dir.join(name))
+    }
+
     /// Writes them to a folder that is made for them.
     pub fn write(dir: &Path, credentials: &Credentials) -> Result<Self> {
         fs::create_dir_all(dir)?;
