@@ -27,13 +27,17 @@ fn downgrade_survives_a_crash_or_a_cancel_after_each_step() {
 #[test]
 #[ignore = "second tier"]
 fn minor_downgrade_of_each_size_survives_each_interruption() {
-    [1, 3, 5].into_iter().for_each(|size| interrupt_each_step(size, true, &OF_ANY_SIZE));
+    for size in [1, 3, 5] {
+        interrupt_each_step(size, true, &OF_ANY_SIZE);
+    }
 }
 
 #[test]
 #[ignore = "second tier"]
 fn patch_downgrade_survives_each_interruption() {
-    [1, 3].into_iter().for_each(|size| interrupt_each_step(size, false, &OF_ANY_SIZE));
+    for size in [1, 3] {
+        interrupt_each_step(size, false, &OF_ANY_SIZE);
+    }
 }
 
 #[test]
