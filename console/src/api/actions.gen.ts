@@ -39,6 +39,7 @@ import type {
   EtcdMetricSeries,
   EtcdMigrationMember,
   EtcdMonitorSettings,
+  EtcdOption,
   EtcdPeerCredentials,
   EtcdPermission,
   EtcdPointInTime,
@@ -253,6 +254,7 @@ export interface CreateEtcdInstanceRequest {
   ClientCa?: EtcdCaInput | null
   PodSettings?: string | null
   StorageClass?: string | null
+  Options?: EtcdOption[] | null
   DryRun?: boolean | null
 }
 
@@ -655,6 +657,8 @@ export interface DescribeEtcdConfigurationResponse {
   AutoUpgrade: string
   PodSettings?: string | null
   StorageClass?: string | null
+  Options?: EtcdOption[] | null
+  SkippedPatch?: string | null
   RequestId: string
 }
 
@@ -1186,6 +1190,17 @@ export interface DisarmEtcdAlarmResponse {
   RequestId: string
 }
 
+export interface DowngradeEtcdInstanceRequest {
+  InstanceId: string
+  EtcdVersion: string
+  DryRun?: boolean | null
+}
+
+export interface DowngradeEtcdInstanceResponse {
+  Warnings: string[]
+  RequestId: string
+}
+
 export interface EnableEtcdArchiveRequest {
   InstanceId: string
   RetentionDays?: number | null
@@ -1539,10 +1554,12 @@ export interface ModifyEtcdSettingsRequest {
   MaintenanceWindow?: string | null
   AutoUpgrade?: string | null
   PodSettings?: string | null
+  Options?: EtcdOption[] | null
   DryRun?: boolean | null
 }
 
 export interface ModifyEtcdSettingsResponse {
+  Warnings?: string[] | null
   RequestId: string
 }
 
@@ -1821,6 +1838,7 @@ export interface StartEtcdMigrationRequest {
   SubnetIds?: string[] | null
   EtcdVersion?: string | null
   DiskSize?: number | null
+  Options?: EtcdOption[] | null
   ClientCa?: EtcdCaInput | null
   CheckOnly?: boolean | null
   DryRun?: boolean | null
@@ -2049,6 +2067,7 @@ export interface Actions {
   DisableEtcdInstanceDeletionProtection: { request: DisableEtcdInstanceDeletionProtectionRequest; response: DisableEtcdInstanceDeletionProtectionResponse }
   DisableEtcdInternet: { request: DisableEtcdInternetRequest; response: DisableEtcdInternetResponse }
   DisarmEtcdAlarm: { request: DisarmEtcdAlarmRequest; response: DisarmEtcdAlarmResponse }
+  DowngradeEtcdInstance: { request: DowngradeEtcdInstanceRequest; response: DowngradeEtcdInstanceResponse }
   EnableEtcdArchive: { request: EnableEtcdArchiveRequest; response: EnableEtcdArchiveResponse }
   EnableEtcdInstanceDeletionProtection: { request: EnableEtcdInstanceDeletionProtectionRequest; response: EnableEtcdInstanceDeletionProtectionResponse }
   EnableEtcdInternet: { request: EnableEtcdInternetRequest; response: EnableEtcdInternetResponse }

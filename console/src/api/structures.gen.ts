@@ -380,6 +380,11 @@ export interface EtcdMonitorSettings {
   ExistedPrometheusInstanceId?: string | null
 }
 
+export interface EtcdOption {
+  Name: string
+  Value: string
+}
+
 export interface EtcdPeerCredentials {
   Ca: string
   Certificate?: string | null
@@ -463,6 +468,7 @@ export interface EtcdRestoreTarget {
   StorageClass?: string | null
   PodSettings?: string | null
   ClientCa?: EtcdCaInput | null
+  Options?: EtcdOption[] | null
 }
 
 export interface EtcdRestoreTransfer {
