@@ -39,6 +39,7 @@ import type {
   EtcdMetricSeries,
   EtcdMigrationMember,
   EtcdMonitorSettings,
+  EtcdOption,
   EtcdPeerCredentials,
   EtcdPermission,
   EtcdPointInTime,
@@ -253,6 +254,7 @@ export interface CreateEtcdInstanceRequest {
   ClientCa?: EtcdCaInput | null
   PodSettings?: string | null
   StorageClass?: string | null
+  Options?: EtcdOption[] | null
   DryRun?: boolean | null
 }
 
@@ -657,6 +659,8 @@ export interface DescribeEtcdConfigurationResponse {
   AutoUpgrade: string
   PodSettings?: string | null
   StorageClass?: string | null
+  Options?: EtcdOption[] | null
+  SkippedPatch?: string | null
   RequestId: string
 }
 
@@ -1188,6 +1192,17 @@ export interface DisarmEtcdAlarmResponse {
   RequestId: string
 }
 
+export interface DowngradeEtcdInstanceRequest {
+  InstanceId: string
+  EtcdVersion: string
+  DryRun?: boolean | null
+}
+
+export interface DowngradeEtcdInstanceResponse {
+  Warnings: string[]
+  RequestId: string
+}
+
 export interface EnableEtcdArchiveRequest {
   InstanceId: string
   RetentionDays?: number | null
@@ -1542,10 +1557,12 @@ export interface ModifyEtcdSettingsRequest {
   MaintenanceWindow?: string | null
   AutoUpgrade?: string | null
   PodSettings?: string | null
+  Options?: EtcdOption[] | null
   DryRun?: boolean | null
 }
 
 export interface ModifyEtcdSettingsResponse {
+  Warnings?: string[] | null
   RequestId: string
 }
 
@@ -1824,6 +1841,7 @@ export interface StartEtcdMigrationRequest {
   SubnetIds?: string[] | null
   EtcdVersion?: string | null
   DiskSize?: number | null
+  Options?: EtcdOption[] | null
   ClientCa?: EtcdCaInput | null
   CheckOnly?: boolean | null
   DryRun?: boolean | null
@@ -2052,6 +2070,7 @@ export interface Actions {
   DisableEtcdInstanceDeletionProtection: { request: DisableEtcdInstanceDeletionProtectionRequest; response: DisableEtcdInstanceDeletionProtectionResponse }
   DisableEtcdInternet: { request: DisableEtcdInternetRequest; response: DisableEtcdInternetResponse }
   DisarmEtcdAlarm: { request: DisarmEtcdAlarmRequest; response: DisarmEtcdAlarmResponse }
+  DowngradeEtcdInstance: { request: DowngradeEtcdInstanceRequest; response: DowngradeEtcdInstanceResponse }
   EnableEtcdArchive: { request: EnableEtcdArchiveRequest; response: EnableEtcdArchiveResponse }
   EnableEtcdInstanceDeletionProtection: { request: EnableEtcdInstanceDeletionProtectionRequest; response: EnableEtcdInstanceDeletionProtectionResponse }
   EnableEtcdInternet: { request: EnableEtcdInternetRequest; response: EnableEtcdInternetResponse }

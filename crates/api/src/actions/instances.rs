@@ -1,8 +1,8 @@
-//! The life of an instance: create, list, resize, upgrade, delete.
+//! The life of an instance: create, list, resize, upgrade, downgrade, delete.
 
 use crate::structures::{
     ChargePrepaidConfig, Etcd, EtcdActivity, EtcdAdvancedSettings, EtcdCaInput, EtcdCondition, EtcdHealthSummary,
-    EtcdSharedHost, EtcdSurvivor, Filter,
+    EtcdOption, EtcdSharedHost, EtcdSurvivor, Filter,
 };
 use crate::values::ChargeType;
 
@@ -66,6 +66,8 @@ action! {
             /// Whether to turn on the WAL archive, which keeps every write restorable for 7 days. Default: the server's
             /// setting `backup.archive`. This parameter is a cetcd extension.
             "Archive" archive: Option<bool> => example("true");
+            /// Options of etcd, at most 32, as in ModifyEtcdSettings. This parameter is a cetcd extension.
+            "Options" options: Option<Vec<EtcdOption>> => items(0, 32);
         }
         response: CreateEtcdInstanceResponse {
             /// ID of the instance.
@@ -122,8 +124,8 @@ action! {
 }
 
 action! {
-    /// Upgrades an instance to a newer etcd release in the same or the next minor version. Downgrades are not
-    /// supported.
+    /// Upgrades an instance to a newer etcd release in the same or the next minor version. To go back, call
+    /// DowngradeEtcdInstance.
     changes UpgradeEtcdInstance in "etcd" {
         access: Write on Instance("InstanceId"),
         states: CHANGE except [Recovering] and [Recovering] if Unchanged,
@@ -145,6 +147,31 @@ action! {
         response: UpgradeEtcdInstanceResponse {}
         example_request: r#"{"InstanceId":"etcd-abcd1234","EtcdVersion":"v3.5.2"}"#,
         example_response: r#"{"Response":{"RequestId":"abcdefg"}}"#,
+    }
+}
+
+action! {
+    /// Downgrades an instance while it serves: to an earlier patch release, from 3.6 to 3.5.26 or later, or from 3.7 to
+    /// 3.6.11 or later. It takes a snapshot and restarts one member at a time. Automatic upgrades then skip the patch
+    /// releases that are installed now. The task has the type `downgrade_instance`, and can be cancelled at any time.
+    changes DowngradeEtcdInstance in "etcd" {
+        access: Write on Instance("InstanceId"),
+        states: CHANGE except [Recovering] and [Recovering] if Unchanged,
+        effects: [CHANGES_VERSION],
+        extension: true,
+        errors: [InternalErrorUnexpectedInternal, InvalidParameterParam, OperationDenied, ResourceNotFound],
+        request: DowngradeEtcdInstanceRequest {
+            /// ID of the instance.
+            "InstanceId" instance_id: String => example("etcd-abcd1234");
+            /// Version to go back to, at most 32 characters. Must be listed by DescribeEtcdAvailableVersions.
+            "EtcdVersion" etcd_version: String => length(1, 32), example("v3.5.30");
+        }
+        response: DowngradeEtcdInstanceResponse {
+            /// The effects on backups and on automatic upgrades.
+            "Warnings" warnings: Vec<String>;
+        }
+        example_request: r#"{"InstanceId":"etcd-abcd1234","EtcdVersion":"v3.5.30"}"#,
+        example_response: r#"{"Response":{"Warnings":[],"RequestId":"51abd77d-f503-41e7-ab28-010083e02a78"}}"#,
     }
 }
 
