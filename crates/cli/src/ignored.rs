@@ -40,8 +40,7 @@ const fn warn(commands: Names, flags: Names, when: When, why: &'static str) -> R
 
 const RESTORE: Names = &["restore", "snapshot restore"];
 /// The commands that work on the files of the service on this machine.
-const ON_HOST: Names =
-    &["serve", "store", "account", "key", "doctor", "versions add", "versions import", "versions export"];
+const ON_HOST: Names = &["serve", "store", "account", "key", "versions add", "versions import", "versions export"];
 /// The commands that write files, which a dry run would write all the same.
 const WRITE_FILES: Names = &["report", "prometheus dashboards", "snapshot download"];
 const OWN_FILES: &str = "this command works on the service's files on this machine. Choose them with --data-dir";
@@ -59,7 +58,8 @@ const RULES: &[Rule] = &[
     refuse(&["ctl"], &["dry_run"], Always, "etcdctl has no dry run, and would make the change"),
     refuse(WRITE_FILES, &["dry_run"], Always, WRITES),
     refuse(&["credentials", "env"], &["dry_run"], With("write"), WRITES),
-    refuse(ON_HOST, &["endpoint"], Always, OWN_FILES),
+    refuse(ON_HOST, &["endpoint"], Without("data_dir"), OWN_FILES),
+    warn(ON_HOST, &["endpoint"], With("data_dir"), "this command works on the files in --data-dir"),
     warn(ON_HOST, &["region", "ca_file"], Always, "this command makes no API request"),
     refuse(
         &["migrate start"],

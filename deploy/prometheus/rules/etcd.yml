@@ -82,7 +82,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.member }} has used {{ $value | humanizePercentage }} of its database quota."
-          description: "Delete keys that you no longer need, and check that automatic compaction is enabled. To raise the quota, up to 8 GiB, run `cetcd settings {{ $labels.instance }} --disk-size GB`. `cetcd top {{ $labels.instance }} --keys` shows who writes the most."
+          description: "Delete keys that you no longer need, and check that automatic compaction is enabled. To raise the quota, run `cetcd settings {{ $labels.instance }} --disk-size GB`. `cetcd top {{ $labels.instance }} --keys` shows who writes the most."
           runbook: "docs/runbooks.md#etcdquotaat75"
       - alert: EtcdQuotaAt85
         expr: etcd:quota_used:ratio >= 0.85
@@ -90,7 +90,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "{{ $labels.member }} has used {{ $value | humanizePercentage }} of its database quota."
-          description: "Writes fail when the quota is reached. Delete keys now, or raise the quota with `cetcd settings {{ $labels.instance }} --disk-size GB`. The maximum quota is 8 GiB. `cetcd top {{ $labels.instance }} --keys` shows who writes the most."
+          description: "Writes fail when the quota is reached. Delete keys now, or raise the quota with `cetcd settings {{ $labels.instance }} --disk-size GB`. A quota above 8 GiB also needs `--option quota-backend-bytes=BYTES`. `cetcd top {{ $labels.instance }} --keys` shows who writes the most."
           runbook: "docs/runbooks.md#etcdquotaat85"
       - alert: EtcdSlowFsync
         expr: etcd:wal_fsync_seconds:p99 > 0.5

@@ -41,7 +41,7 @@ export const instances = {
   // Creation
   'create.asCode': 'Show this request as code',
   'create.backupHint': 'By default, a snapshot is taken every hour and 24 are kept.',
-  'create.diskHint': "The database quota is half the disk size, up to 8 GiB. Leave empty to use the server's default.",
+  'create.diskHint': "The database quota is half the disk size, by default up to 8 GiB. Leave empty to use the server's default.",
   'create.domainsHint': 'These names are added to the server certificate. Wildcards such as *.example.com are allowed.',
   'create.downloaded': '{version} (needs a download)',
   'create.duplicate':

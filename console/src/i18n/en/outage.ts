@@ -34,7 +34,7 @@ export const outage = {
     'The failing change will be cancelled, and the instance will return to its previous configuration.',
   'fix.hint.password': 'Enter the password that the cluster accepts now. cetcd needs it to manage the cluster.',
   'fix.hint.disk':
-    'The database quota is half the disk size, up to 8 GiB. Members restart one at a time to apply a new quota.',
+    'The database quota is half the disk size, by default up to 8 GiB. Members restart one at a time to apply a new quota.',
   'fix.months': 'Months to renew',
   'fix.password': 'Password of the etcd user root',
   'fix.diskNow': 'The disk size is {size} GB, and the database quota is {quota}.',

@@ -40,7 +40,7 @@ export const instances: Record<keyof typeof en, string> = {
 
   'create.asCode': '以代码形式查看此请求',
   'create.backupHint': '默认每小时创建一个快照，保留 24 份。',
-  'create.diskHint': '数据库配额为磁盘大小的一半，最多 8 GiB。留空则使用服务器的默认值。',
+  'create.diskHint': '数据库配额为磁盘大小的一半，默认最多 8 GiB。留空则使用服务器的默认值。',
   'create.domainsHint': '这些域名会加入服务端证书。支持 *.example.com 这样的通配符。',
   'create.downloaded': '{version}（需先下载）',
   'create.duplicate': '此地域已有名为“{name}”的实例。若再创建一个，之后只能通过 ID 区分它们。',

@@ -31,7 +31,7 @@ export const outage: Record<keyof typeof en, string> = {
   'fix.hint.defragment': '成员会逐个整理碎片。整理期间，该成员无法处理请求。',
   'fix.hint.cancel': '将取消正在失败的变更，实例会回到变更前的配置。',
   'fix.hint.password': '请输入集群当前接受的密码。cetcd 需要用它来管理集群。',
-  'fix.hint.disk': '数据库配额为磁盘大小的一半，最多 8 GiB。成员会逐个重启以应用新配额。',
+  'fix.hint.disk': '数据库配额为磁盘大小的一半，默认最多 8 GiB。成员会逐个重启以应用新配额。',
   'fix.months': '续费月数',
   'fix.password': 'etcd 用户 root 的密码',
   'fix.diskNow': '当前磁盘大小为 {size} GB，数据库配额为 {quota}。',
