@@ -121,6 +121,18 @@ def test_rendering_twice_gives_the_same_output(kube, values):
     assert rendered == render(kube, values) and not objects(kube, rendered, "Secret")
 
 
+def test_bucket_secrets_are_mounted_so_that_a_rotation_arrives(kube):
+    backup = {"secret": "own", "podSecret": "pods", "serverSideEncryption": "aws:kms", "kmsKeyId": "key", "checksum": False}
+    found = pods(kube, render(kube, {**EVERY_POD, "backup": {**BUCKET["backup"], **backup}}))
+    for pod in (found[kind]["spec"] for kind in ("Deployment", "Job")):
+        secrets = {volume["name"]: volume.get("secret", {}).get("secretName") for volume in pod["volumes"]}
+        for container in pod["containers"] + pod.get("initContainers", []):
+            variables = {one["name"].removeprefix("CETCD_BACKUP_"): one.get("value") for one in container["env"]}
+            mounted = {mount["mountPath"]: secrets[mount["name"]] for mount in container["volumeMounts"] if "subPath" not in mount}
+            assert [mounted[variables[name]] for name in ("CREDENTIALS_DIR", "POD_CREDENTIALS_DIR")] == ["own", "pods"]
+            assert [variables[name] for name in ("SERVER_SIDE_ENCRYPTION", "KMS_KEY_ID", "CHECKSUM")] == ["aws:kms", "key", "false"]
+
+
 def test_quickstart_values_name_an_official_image_for_every_version(kube):
     rendered = render(kube, EVERY_POD, "-f", CHART / "values-quickstart.yaml")
     (settings,) = objects(kube, rendered, "ConfigMap")

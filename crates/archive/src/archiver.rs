@@ -23,7 +23,7 @@ use std::{
     time::Duration,
 };
 
-use cetcd_backup::store::UploadGrant;
+use cetcd_backup::store::{UploadGrant, UploadOptions};
 use cetcd_core::{InstanceId, member::KeyPair};
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
@@ -77,9 +77,14 @@ pub enum Destination {
         url: String,
         /// The access key ID, the secret and the session token.
         credentials: Option<(String, String, Option<String>)>,
+        /// A directory with newer credentials, so that a rotation does not need the service.
+        credentials_dir: Option<PathBuf>,
+        /// How to upload.
+        #[serde(default)]
+        options: UploadOptions,
     },
     /// Permission to write this instance's archive, and to read the timeline's [`head`].
-    Grant(UploadGrant),
+    Grant(Box<UploadGrant>),
 }
 
 /// The name of the object that tells the next leader's archiver where to continue.

@@ -12,6 +12,7 @@ mod lineage;
 pub mod plan;
 mod reader;
 pub mod record;
+mod refusal;
 mod seal;
 mod segment;
 #[cfg(test)]
@@ -26,6 +27,7 @@ pub use cetcd_core::backup::timeline::{Point, Span};
 pub use cetcd_wal::Entry;
 pub use lineage::Lineage;
 pub use reader::Reader;
+pub use refusal::{RefusalCause, UploadRefusal};
 pub use seal::{ArchiveKey, FileKey};
 pub use segment::{Mark, Segment};
 pub use upkeep::Findings;

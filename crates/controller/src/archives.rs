@@ -100,6 +100,11 @@ impl Archives {
         if in_pods { self.parts.backups.grants_uploads() } else { self.parts.local.is_some() }
     }
 
+    /// See [`StoredBackups::try_archive_uploads`].
+    pub async fn try_uploads(&self, in_pods: bool, bucket: Option<&str>) -> Result<(), cetcd_archive::UploadRefusal> {
+        self.parts.backups.try_archive_uploads(in_pods, bucket).await
+    }
+
     /// The record from memory. On a replica that does not lead, it can be two seconds old.
     pub fn known(&self, id: &InstanceId) -> Option<ArchiveRecord> {
         let mut record = lock(&self.records).get(id).cloned()?;

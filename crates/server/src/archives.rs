@@ -96,6 +96,10 @@ impl cetcd_service::Archives for ForRequests {
         self.archives.can_run(in_pods)
     }
 
+    async fn try_uploads(&self, in_pods: bool, bucket: Option<&str>) -> Result<(), cetcd_archive::UploadRefusal> {
+        self.archives.try_uploads(in_pods, bucket).await
+    }
+
     fn is_default(&self) -> bool {
         self.is_default
     }

@@ -14,7 +14,6 @@ use cetcd_core::{
 use cetcd_recovery::{StoreCopies, fence};
 use cetcd_service::{AnalysisRequest, AnalysisState, BackupStorage, Transferred, Unverified};
 use cetcd_store::{Store, seal::Sealer};
-use secrecy::ExposeSecret;
 
 use crate::{
     analyses::Analyses, archives::ForRequests, settings::Settings, system::SystemEntropy, verifications::Verifications,
@@ -26,7 +25,7 @@ pub const WORK_DIR: &str = "backup-work";
 /// The storage that backups go to.
 pub fn storage(settings: &Settings, dir: &Path) -> Result<Arc<dyn ObjectStore>> {
     let (location, credentials) = place(settings, dir)?;
-    store::open_with(&location, credentials.as_ref()).context("`backup.url`")
+    store::open_rotating(&location, credentials, settings.backup.uploads()).context("`backup.url`")
 }
 
 /// Where that storage is.
@@ -39,15 +38,8 @@ pub fn location(settings: &Settings, dir: &Path) -> Result<Location> {
         .context("`backup.url`")
 }
 
-fn place(settings: &Settings, dir: &Path) -> Result<(Location, Option<store::Credentials>)> {
-    let location = location(settings, dir)?;
-    let keys = settings.backup.access_key_id.as_ref().zip(settings.backup.secret_access_key.as_ref());
-    let credentials = keys.map(|(id, secret)| store::Credentials {
-        access_key_id: id.clone(),
-        secret_access_key: secret.expose_secret().to_owned().into(),
-        session_token: settings.backup.session_token.as_ref().map(|token| token.expose_secret().to_owned().into()),
-    });
-    Ok((location, credentials))
+fn place(settings: &Settings, dir: &Path) -> Result<(Location, store::CredentialSource)> {
+    Ok((location(settings, dir)?, settings.backup.credentials()?))
 }
 
 /// Backups as the settings say: in the data directory unless they name another place.
@@ -69,6 +61,8 @@ pub fn backups(
         data_dir: dir.clone(),
         location,
         credentials,
+        pod_credentials: settings.backup.pod_credentials(),
+        uploads: settings.backup.uploads(),
         fence: Box::new(move |objects| fence::around(&copies, objects)),
         clock: Arc::new(SystemClock),
         entropy: Arc::new(SystemEntropy),

@@ -60,7 +60,7 @@ customResources: true
 # Application namespaces in which those resources are served, besides the networks' namespaces. They must already exist.
 # cetcd may get, create and patch Secrets and Services there. Their resources may use every network.
 resourceNamespaces: []
-# Let cetcd list and patch those resources in all namespaces. It can then explain why it does not serve one, and finish
+# Let cetcd read and patch those resources in all namespaces. It can then explain why it does not serve one, and finish
 # a resource's deletion while its namespace is being deleted. If null, this follows readNodes.
 clusterWideResources: null
 # Allow only pods with the label client.cetcd/ID=true to connect to the instance with that ID.
@@ -113,8 +113,17 @@ backup:
   # Where backups are stored: s3://BUCKET/PREFIX?… or cos://BUCKET/PREFIX?…
   # Required with several replicas. If empty, backups are stored on the PVC of the SQLite store.
   url: ""
-  # A Secret with CETCD_BACKUP_ACCESS_KEY_ID and CETCD_BACKUP_SECRET_ACCESS_KEY.
+  # A Secret with CETCD_BACKUP_ACCESS_KEY_ID and CETCD_BACKUP_SECRET_ACCESS_KEY. A change of them needs no restart.
   secret: ""
+  # A Secret with the same keys, for storage without POST uploads. Every archived member's pod gets these credentials, so
+  # allow them only to read and write PREFIX/archive/. If empty, a pod gets only a signed policy for its own archive.
+  podSecret: ""
+  # The server-side encryption that uploads to S3 request: AES256, aws:kms or aws:kms:dsse.
+  serverSideEncryption: ""
+  # The key for aws:kms and aws:kms:dsse. If empty, the storage chooses it.
+  kmsKeyId: ""
+  # Set this to false if the storage rejects uploads with a checksum. Object Lock needs one.
+  checksum: true
 
 # The chart generates the next two Secrets unless you name your own. You must name your own if the chart is rendered
 # without access to the cluster, as Argo CD does.

@@ -23,6 +23,7 @@ BUCKET = "backups-1250000000"
 PREFIX = "cetcd"
 ACCESS_KEY = "AKIDEXAMPLE"
 SECRET_KEY = "a-secret-for-tests"
+KMS_KEY = "test-key"
 
 
 class S3Error(Exception):
@@ -35,14 +36,16 @@ class Minio:
     """Starts with the empty bucket `BUCKET`. Use it in a `with` block, or call `end`.
 
     Objects survive `stop` and `start`. With `tls`, a pair of certificate and key files, it serves HTTPS.
+    With `kms`, it can encrypt objects with the key `KMS_KEY`.
     """
 
-    def __init__(self, secret=SECRET_KEY, tls=None):
+    def __init__(self, secret=SECRET_KEY, tls=None, kms=False):
         found = subprocess.run([str(ROOT / "scripts/test-env"), "minio"], capture_output=True, text=True, check=False)
         if found.returncode == 3:
             pytest.skip(found.stderr.strip())
         assert found.returncode == 0, found.stderr
         self.program, self.secret, self.tls = found.stdout.strip(), secret, tls
+        self.kms = {"MINIO_KMS_SECRET_KEY": f"{KMS_KEY}:{'A' * 43}="} if kms else {}
         self.folder = Path(tempfile.mkdtemp(prefix="cetcd-minio-"))
         self.port, self.process = free_port(), None
         self.endpoint = f"{'https' if tls else 'http'}://127.0.0.1:{self.port}"
@@ -71,6 +74,7 @@ class Minio:
             "MINIO_UPDATE": "off",
             "MINIO_BROWSER": "off",
             "MINIO_CALLHOME_ENABLE": "off",
+            **self.kms,
         }
         command = [
             self.program,

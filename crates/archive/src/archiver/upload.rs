@@ -4,7 +4,7 @@ use std::{fs, io, sync::Arc, time::Duration};
 
 use cetcd_backup::{
     Location, ObjectStore,
-    store::{self, Credentials, GrantedUploads},
+    store::{self, CredentialSource, Credentials, GrantedUploads},
 };
 use tokio::time::{Instant, sleep, timeout};
 
@@ -29,14 +29,18 @@ impl Sink {
     fn open(spool: &Spool) -> Result<Self> {
         let sealed = spool.paths.read(STORAGE_FILE).map_err(unusable)?;
         Ok(match spool.paths.unseal(STORAGE_FILE, sealed).map_err(unusable)? {
-            Destination::Grant(grant) => Self::Grant(Box::new(GrantedUploads::new(grant)?)),
-            Destination::Storage { url, credentials } => {
+            Destination::Grant(grant) => Self::Grant(Box::new(GrantedUploads::new(*grant)?)),
+            Destination::Storage { url, credentials, credentials_dir, options } => {
                 let credentials = credentials.map(|(access_key_id, secret, token)| Credentials {
                     access_key_id,
                     secret_access_key: secret.into(),
                     session_token: token.map(Into::into),
                 });
-                Self::Storage(store::open_with(&Location::parse(&url)?, credentials.as_ref())?)
+                let source = match credentials_dir {
+                    Some(directory) => CredentialSource::in_directory(credentials, &directory),
+                    None => CredentialSource::fixed(credentials),
+                };
+                Self::Storage(store::open_rotating(&Location::parse(&url)?, source, options)?)
             }
         })
     }

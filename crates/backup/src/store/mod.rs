@@ -1,12 +1,15 @@
 //! Object storage, as little of it as backups need.
 
 mod classify;
+mod credentials;
 mod grant;
 mod http;
 mod local;
+mod options;
 mod prefixed;
 mod probe;
 mod remote;
+mod rotating;
 mod uploads;
 
 use std::{fmt, sync::Arc};
@@ -16,11 +19,14 @@ use bytes::Bytes;
 use futures::stream::BoxStream;
 use jiff::Timestamp;
 
-pub use grant::{GrantedUploads, UploadGrant};
+pub use credentials::CredentialSource;
+pub use grant::{GrantScope, GrantedUploads, UploadGrant};
 pub use local::LocalStore;
+pub use options::UploadOptions;
 pub(crate) use prefixed::Prefixed;
 pub use probe::{ProbeFailure, probe};
 pub use remote::RemoteStore;
+pub use rotating::open_rotating;
 pub use uploads::wait_for_aborts;
 use zeroize::Zeroizing;
 
@@ -104,9 +110,18 @@ pub fn open(location: &Location) -> Result<Arc<dyn ObjectStore>> {
 /// Opens the storage at `location`. Nothing is asked yet, and a folder is made when it is first written to.
 /// A folder needs no credentials, COS does; for S3 those of the environment do where none are given.
 pub fn open_with(location: &Location, credentials: Option<&Credentials>) -> Result<Arc<dyn ObjectStore>> {
+    open_as(location, credentials, &UploadOptions::default())
+}
+
+/// Like [`open_with`], with options for uploads.
+pub fn open_as(
+    location: &Location,
+    credentials: Option<&Credentials>,
+    options: &UploadOptions,
+) -> Result<Arc<dyn ObjectStore>> {
     Ok(match location {
         Location::Folder(folder) => Arc::new(LocalStore::new(folder)),
-        Location::S3(bucket) => Arc::new(RemoteStore::s3(bucket, credentials)?),
+        Location::S3(bucket) => Arc::new(RemoteStore::s3(bucket, credentials, options)?),
         Location::Cos(bucket) => Arc::new(RemoteStore::cos(bucket, credentials)?),
     })
 }

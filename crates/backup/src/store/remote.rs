@@ -11,12 +11,15 @@ use opendal::{
     layers::{RetryLayer, TimeoutLayer},
     services::{Cos, S3},
 };
+use reqsign_core::ProvideCredentialChain;
 
 use super::{
-    Credentials, ObjectInfo, ObjectStore, ObjectWriter, checked,
+    Credentials, ObjectInfo, ObjectStore, ObjectWriter, UploadOptions, checked,
     classify::{classify, is_not_found},
+    credentials::Ambient,
     http::Transport,
     is_listed, most_listed,
+    options::Encrypting,
     uploads::{Signing, Uploads, spawn_abort},
 };
 use crate::{Error, Result, location::Bucket};
@@ -40,11 +43,12 @@ pub struct RemoteStore {
 impl RemoteStore {
     /// A bucket that speaks S3. Without credentials, those of its usual environment variables, files and
     /// machine roles are used; the last only for Amazon's own endpoint.
-    pub fn s3(bucket: &Bucket, credentials: Option<&Credentials>) -> Result<Self> {
+    pub fn s3(bucket: &Bucket, credentials: Option<&Credentials>, options: &UploadOptions) -> Result<Self> {
         let region = bucket.region.as_deref().unwrap_or("us-east-1");
-        // A bucket whose objects are locked by default takes none without a checksum.
-        let mut builder =
-            S3::default().bucket(&bucket.name).root(&bucket.prefix).region(region).checksum_algorithm("crc32c");
+        let mut builder = S3::default().bucket(&bucket.name).root(&bucket.prefix).region(region);
+        if !options.omits_checksum {
+            builder = builder.checksum_algorithm("crc32c");
+        }
         if bucket.virtual_host {
             builder = builder.enable_virtual_host_style();
         }
@@ -59,8 +63,10 @@ impl RemoteStore {
             if let Some(token) = &credentials.session_token {
                 builder = builder.session_token(token);
             }
+        } else {
+            builder = builder.credential_provider_chain(ProvideCredentialChain::new().push(Ambient::new(bucket)));
         }
-        Self::over(bucket, Operator::new(builder), |http| Signing::s3(bucket, region, credentials, http))
+        Self::over(bucket, Operator::new(builder), options, |http| Signing::s3(bucket, region, credentials, http))
     }
 
     /// A bucket of Tencent COS. Its credentials have to be given: the usual environment variables are those of
@@ -84,19 +90,26 @@ impl RemoteStore {
         if let Some(token) = &credentials.session_token {
             builder = builder.security_token(token);
         }
-        Self::over(bucket, Operator::new(builder), |_| Signing::cos(credentials))
+        Self::over(bucket, Operator::new(builder), &UploadOptions::default(), |_| Signing::cos(credentials))
     }
 
     fn over(
         bucket: &Bucket,
         operator: opendal::Result<Operator>,
+        options: &UploadOptions,
         signing: impl FnOnce(&HttpTransporter) -> Signing,
     ) -> Result<Self> {
         let bad = |reason: String| Error::Url { url: bucket.name.clone(), reason };
         let operator = operator.map_err(|error| bad(error.message().to_owned()))?;
         let transport = Transport::new(bucket).map_err(|error| bad(error.to_string()))?;
         let http = HttpTransporter::new(transport);
-        let context = operator.base_context().with_http_transport(http.clone());
+        let signing = signing(&http);
+        let transport = if options.encryption.is_some() {
+            HttpTransporter::new(Encrypting { http: http.clone(), signing: signing.clone(), options: options.clone() })
+        } else {
+            http.clone()
+        };
+        let context = operator.base_context().with_http_transport(transport);
         let retry = RetryLayer::new()
             .with_max_times(TRIES)
             .with_min_delay(FIRST_WAIT)
@@ -106,8 +119,7 @@ impl RemoteStore {
         // The limit is for each try.
         let limit = TimeoutLayer::new().with_timeout(LIMIT).with_io_timeout(LIMIT);
         let operator = operator.with_context(context).layer(limit).layer(retry);
-        let uploads =
-            Uploads { operator: operator.clone(), signing: signing(&http), http, root: bucket.prefix.clone() };
+        let uploads = Uploads { operator: operator.clone(), signing, http, root: bucket.prefix.clone() };
         Ok(Self { operator, uploads })
     }
 }

@@ -2,7 +2,7 @@
 
 use std::{sync::LazyLock, time::Duration};
 
-use http::{Method, Request, StatusCode};
+use http::{Method, Request, StatusCode, request::Parts};
 use jiff::Timestamp;
 use opendal::{Buffer, HttpTransporter, Operator};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
@@ -16,6 +16,7 @@ use tokio::sync::watch;
 use super::{
     Credentials,
     classify::{Response, classify},
+    credentials::Ambient,
 };
 use crate::{Error, Result, location::Bucket};
 
@@ -24,7 +25,7 @@ const LIMIT: Duration = Duration::from_secs(15);
 /// The most pages of uploads that one sweep reads.
 const MOST_PAGES: usize = 100;
 const QUERY: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.').remove(b'~');
-const PATH: &AsciiSet = &QUERY.remove(b'/');
+pub(super) const PATH: &AsciiSet = &QUERY.remove(b'/');
 
 /// Each abort that runs in the background holds a receiver.
 static ABORTS: LazyLock<watch::Sender<()>> = LazyLock::new(|| watch::Sender::new(()));
@@ -58,9 +59,7 @@ impl Signing {
         let context = Context::new().with_file_read(TokioFileRead).with_env(OsEnv).with_http_send(http.clone());
         let signer = aws::RequestSigner::new("s3", region);
         let Some(credentials) = credentials else {
-            let ambient = aws::DefaultCredentialProvider::builder();
-            let ambient = if bucket.endpoint.is_some() { ambient.no_imds() } else { ambient };
-            return Self::S3(Signer::new(context, ambient.build(), signer));
+            return Self::S3(Signer::new(context, Ambient::new(bucket), signer));
         };
         let mut given = aws::StaticCredentialProvider::new(&credentials.access_key_id, &credentials.secret_access_key);
         if let Some(token) = &credentials.session_token {
@@ -76,6 +75,13 @@ impl Signing {
             None => cos::StaticCredentialProvider::new(id, secret),
         };
         Self::Cos(Signer::new(Context::new(), given, cos::RequestSigner::new()))
+    }
+
+    pub async fn sign(&self, request: &mut Parts) -> reqsign_core::Result<()> {
+        match self {
+            Self::S3(signer) => signer.sign(request, None).await,
+            Self::Cos(signer) => signer.sign(request, None).await,
+        }
     }
 }
 
@@ -176,11 +182,7 @@ impl Uploads {
             Request::builder().method(method).uri(url).body(()).map_err(|error| unavailable(doing, &error))?;
         let (mut parts, ()) = request.into_parts();
         let sent = tokio::time::timeout(LIMIT, async {
-            let signed = match &self.signing {
-                Signing::S3(signer) => signer.sign(&mut parts, None).await,
-                Signing::Cos(signer) => signer.sign(&mut parts, None).await,
-            };
-            signed.map_err(|error| unavailable(doing, &error))?;
+            self.signing.sign(&mut parts).await.map_err(|error| unavailable(doing, &error))?;
             self.http.send(Request::from_parts(parts, Buffer::new())).await.map_err(|error| classify(doing, &error))
         });
         let response = sent.await.map_err(|error| unavailable(doing, &error))??;

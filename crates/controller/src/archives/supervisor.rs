@@ -8,6 +8,7 @@ use cetcd_archive::{
     plan::{self, is_archived},
     record::{ArchiveRecord, Current, Shipped},
 };
+use cetcd_backup::store::Credentials;
 use cetcd_core::{Backoff, Instance, InstanceId, Status, observed::Process, status::MemberRecord};
 use cetcd_driver::{Next, Task};
 use cetcd_runtime::{Files, Objects, OnChange, Workload, WorkloadId, WorkloadSpec, Workloads};
@@ -20,6 +21,8 @@ use crate::{Result, backups::source};
 
 /// How often access to storage is renewed. A grant ends with the temporary credentials that signed it.
 const RENEW_EVERY: Duration = Duration::from_secs(240);
+/// The same while an archiver fails, because the credentials of the environment may have been rotated.
+const RENEW_FAILING_EVERY: Duration = Duration::from_secs(15);
 /// How often reports are stored for other replicas.
 const SAVE_EVERY: Duration = Duration::from_secs(10);
 /// How long the start of an archiver waits for a listing.
@@ -33,8 +36,8 @@ pub(super) struct Supervisor {
     id: InstanceId,
     /// Keeps the connections to the agents in pods.
     pods: Option<Arc<dyn Objects>>,
-    /// The timeline and the time for which access to storage was encoded.
-    destination: Option<(String, Instant, Vec<u8>)>,
+    /// The timeline, the credentials and the time for which access to storage was encoded.
+    destination: Option<(String, Option<Credentials>, Instant, Vec<u8>)>,
     /// The workload that each site was last given.
     given: Vec<Option<WorkloadSpec>>,
     saved_at: Instant,
@@ -258,14 +261,18 @@ impl Supervisor {
         let Current { timeline, cluster_id, start, .. } =
             record.current.clone().ok_or_else(|| unavailable("no timeline is open"))?;
         let archives = &self.archives;
+        let credentials = archives.parts.backups.archiver_credentials(self.pods.is_some());
+        let life = if record.shipped.error.is_empty() { RENEW_EVERY } else { RENEW_FAILING_EVERY };
         let destination = match &self.destination {
-            Some((of, at, encoded)) if *of == timeline && at.elapsed() < RENEW_EVERY => encoded.clone(),
+            Some((of, with, at, encoded)) if *of == timeline && *with == credentials && at.elapsed() < life => {
+                encoded.clone()
+            }
             _ => {
                 let bucket = record.locations.first().and_then(|place| place.bucket.as_deref());
                 let backups = &archives.parts.backups;
                 let encoded =
                     encode(&backups.archive_destination(&self.id, self.pods.is_some(), bucket, &timeline).await?)?;
-                self.destination = Some((timeline.clone(), Instant::now(), encoded.clone()));
+                self.destination = Some((timeline.clone(), credentials, Instant::now(), encoded.clone()));
                 encoded
             }
         };

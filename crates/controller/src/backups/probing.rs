@@ -49,6 +49,7 @@ impl Task for Probing {
         if self.probe.backups.take_suspicion() || self.tick == 0 {
             self.working.clear();
         }
+        let was_working = self.working.contains(&None);
         self.tick = (self.tick + 1) % TICKS_BETWEEN_PROBES;
         self.probe.probe(&mut self.working).await;
         if !self.probed.is_cancelled() {
@@ -56,6 +57,12 @@ impl Task for Probing {
             if let Err(error) = self.probe.backups.forget_unused_locations().await {
                 tracing::warn!(%error, "cannot remove unused locations from the list of backup storage locations");
             }
+        }
+        if !was_working
+            && self.working.contains(&None)
+            && let Err(error) = self.probe.backups.renew_earlier_credentials().await
+        {
+            tracing::warn!(%error, "cannot renew the credentials of earlier backup storage locations");
         }
         Next::After(TICK)
     }

@@ -5,7 +5,9 @@ mod import;
 mod keys;
 mod moment;
 mod places;
+mod rotation;
 mod search;
+mod trial;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -14,7 +16,10 @@ use std::{
 };
 
 use async_trait::async_trait;
-use cetcd_backup::{About, Location, Manifest, ObjectStore, Progress, SnapshotId, jobs, store::Credentials};
+use cetcd_backup::{
+    About, Location, Manifest, ObjectStore, Progress, SnapshotId, jobs,
+    store::{CredentialSource, UploadOptions},
+};
 use cetcd_cluster::ClusterReader;
 use cetcd_core::{
     Clock, Entropy, Instance, InstanceId,
@@ -68,8 +73,12 @@ pub struct StorageDependencies {
     pub data_dir: PathBuf,
     /// Where backups go that name no bucket.
     pub location: Location,
-    /// What its service knows us by; for S3 what the environment knows where absent.
-    pub credentials: Option<Credentials>,
+    /// The credentials for that location. Without any, S3 uses those of the environment.
+    pub credentials: CredentialSource,
+    /// The credentials that archivers in pods get, if the owner has supplied any.
+    pub pod_credentials: Option<CredentialSource>,
+    /// How to upload to that location.
+    pub uploads: UploadOptions,
     /// Guards every write and deletion.
     pub fence: Fence,
     /// Tells the time.

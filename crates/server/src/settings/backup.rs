@@ -1,5 +1,9 @@
 //! Backups.
 
+mod access;
+
+use std::path::PathBuf;
+
 use anyhow::{Result, bail, ensure};
 use cetcd_backup::Location;
 use cetcd_core::backup::is_bucket_name;
@@ -7,6 +11,7 @@ use cetcd_service::AllowedBuckets;
 use secrecy::SecretString;
 use serde::Deserialize;
 
+pub(super) use self::access::{follow_file, unfollow};
 use super::load::{list, secret};
 
 /// Backups.
@@ -25,6 +30,18 @@ pub struct Backup {
     /// What belongs to a key that is good for some time only.
     #[serde(deserialize_with = "secret")]
     pub session_token: Option<SecretString>,
+    /// A directory with the credentials, one value in each file. It is read again while the service runs.
+    pub credentials_dir: Option<PathBuf>,
+    /// A settings file whose `[backup]` table is read again for the credentials.
+    pub credentials_file: Option<PathBuf>,
+    /// A directory like `credentials_dir`, with credentials that are given to the archivers in pods.
+    pub pod_credentials_dir: Option<PathBuf>,
+    /// The server-side encryption that uploads to S3 request. Empty for none.
+    pub server_side_encryption: String,
+    /// The KMS key of that encryption. Empty for the default key.
+    pub kms_key_id: String,
+    /// Whether uploads to S3 have a checksum.
+    pub checksum: bool,
     /// The buckets that accounts may name in `CosBucketName`, each as `ACCOUNT=BUCKET`.
     #[serde(deserialize_with = "list")]
     pub allowed_buckets: Vec<String>,
@@ -45,6 +62,12 @@ impl Default for Backup {
             access_key_id: None,
             secret_access_key: None,
             session_token: None,
+            credentials_dir: None,
+            credentials_file: None,
+            pod_credentials_dir: None,
+            server_side_encryption: String::new(),
+            kms_key_id: String::new(),
+            checksum: true,
             allowed_buckets: Vec::new(),
             archive: false,
             archive_interval_ms: 750,

@@ -16,7 +16,7 @@ use serde::{Deserialize, Deserializer};
 use toml::{Table, Value};
 
 use super::{
-    RecoveryPolicy, Settings, check,
+    RecoveryPolicy, Settings, backup, check,
     record::Source,
     refusal::plain,
     spelling::normalize,
@@ -55,6 +55,9 @@ pub fn load(
         None => Table::new(),
     };
     check_file(file, &mut table)?;
+    if let Some(file) = file {
+        backup::follow_file(file, &mut table);
+    }
     load_over(Source(table), environment, flags)
 }
 
@@ -64,7 +67,7 @@ pub fn load_over(
     environment: impl Iterator<Item = (impl AsRef<OsStr>, impl AsRef<OsStr>)>,
     flags: Flags,
 ) -> Result<Settings> {
-    let mut warnings = Vec::new();
+    let (mut warnings, mut applied) = (Vec::new(), Vec::new());
     for (name, text) in environment {
         let name = name.as_ref().to_string_lossy();
         let Some(key) = name.strip_prefix(variables::PREFIX).map(str::to_ascii_lowercase) else { continue };
@@ -74,7 +77,9 @@ pub fn load_over(
         };
         let text = text.as_ref().to_str().with_context(|| format!("{name} is invalid: it must be UTF-8 text"))?;
         table = with_variable(&table, setting, text).with_context(|| format!("{name} is invalid"))?;
+        applied.push(key);
     }
+    backup::unfollow(&applied, &mut table);
     if !warnings.is_empty() {
         // The log is not set up yet, and a closed stderr must not stop the command.
         WARNED.call_once(|| drop(writeln!(std::io::stderr().lock(), "{}", warnings.join("\n"))));

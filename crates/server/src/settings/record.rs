@@ -11,7 +11,7 @@ use std::{
 };
 
 use anyhow::{Context, Result, anyhow, bail};
-use cetcd_backup::Location;
+use cetcd_backup::{Location, store::Credentials};
 use cetcd_host::files::{private_dir, write_private};
 use cetcd_store::{
     seal::{MasterKey, Sealer},
@@ -64,6 +64,8 @@ fn portable(settings: &Settings, variable: impl Fn(&str) -> Option<String>) -> R
         set(&mut table, "recovery", "policy", policy.get_name());
     }
     let paths = [
+        ("backup", "credentials_dir", settings.backup.credentials_dir.clone()),
+        ("backup", "credentials_file", settings.backup.credentials_file.clone()),
         ("etcd", "versions_dir", settings.etcd.dir().ok()),
         ("kubernetes", "kubeconfig", settings.kubernetes.kubeconfig.clone()),
         ("runtime", "agent_certificates", settings.runtime.agent_certificates.clone()),
@@ -75,7 +77,14 @@ fn portable(settings: &Settings, variable: impl Fn(&str) -> Option<String>) -> R
             set(&mut table, section, key, &path.to_string_lossy());
         }
     }
-    if uses_aws_variables(settings, &variable)
+    // The directory may exist only while the service runs, as systemd's credentials do.
+    if let Some(Ok(Some(found))) = settings.backup.credentials_dir.as_deref().map(Credentials::read) {
+        set(&mut table, "backup", "access_key_id", &found.access_key_id);
+        set(&mut table, "backup", "secret_access_key", &found.secret_access_key);
+        if let Some(token) = &found.session_token {
+            set(&mut table, "backup", "session_token", token);
+        }
+    } else if uses_aws_variables(settings, &variable)
         && let (Some(id), Some(secret)) = (variable("AWS_ACCESS_KEY_ID"), variable("AWS_SECRET_ACCESS_KEY"))
     {
         set(&mut table, "backup", "access_key_id", &id);

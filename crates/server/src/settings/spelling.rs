@@ -9,7 +9,10 @@ const KEYWORDS: [&str; 6] =
     ["charging.on_expiry", "console.keys", "log.format", "networks.endpoint", "networks.runtime", "recovery.policy"];
 
 /// Settings whose value is a path on this machine.
-const PATHS: [&str; 14] = [
+const PATHS: [&str; 17] = [
+    "backup.credentials_dir",
+    "backup.credentials_file",
+    "backup.pod_credentials_dir",
     "data_dir",
     "etcd.versions_dir",
     "grafana.binary",

@@ -1,5 +1,7 @@
 //! Turning the WAL archive on and off, and describing, verifying and deleting it.
 
+mod uploads;
+
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -14,7 +16,7 @@ use cetcd_api::{
     structures::EtcdArchiveSpan,
 };
 use cetcd_archive::{
-    Archive, Catalog, Findings, Span,
+    Archive, Catalog, Findings, Span, UploadRefusal,
     record::{self, ArchiveRecord},
 };
 use cetcd_core::{
@@ -55,6 +57,9 @@ pub trait Archives: Send + Sync + 'static {
 
     /// Whether this server can run an archiver in pods, or beside process members.
     fn can_run(&self, in_pods: bool) -> bool;
+
+    /// Tries the uploads of an archive in `bucket`. Succeeds unless the storage refuses them.
+    async fn try_uploads(&self, in_pods: bool, bucket: Option<&str>) -> Result<(), UploadRefusal>;
 
     /// Whether new instances are archived.
     fn is_default(&self) -> bool;
@@ -154,7 +159,12 @@ impl Handler<EnableEtcdArchive> for Service {
         context: &Context,
         request: EnableEtcdArchiveRequest,
     ) -> Result<EnableEtcdArchiveResponse, Error> {
-        let id = self.stored(context, &request.instance_id).await?.value.id;
+        let present = self.stored(context, &request.instance_id).await?.value;
+        if present.spec.meta.archive_days.is_none() {
+            self.require_archiver(&present.spec)?;
+            self.require_archive_uploads(&present).await?;
+        }
+        let id = present.id;
         // A disabled archive still has its retention.
         let recorded = Some(self.archive_state(&id).await?.retention_days).filter(|days| *days > 0);
         let wanted = request.retention_days.and_then(|days| u32::try_from(days).ok());

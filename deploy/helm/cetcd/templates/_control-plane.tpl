@@ -113,7 +113,21 @@ env:
   {{- with $values.backup.url }}
   - {name: CETCD_BACKUP_URL, value: {{ quote . }}}
   {{- end }}
+  {{- with $values.backup.serverSideEncryption }}
+  - {name: CETCD_BACKUP_SERVER_SIDE_ENCRYPTION, value: {{ quote . }}}
+  {{- end }}
+  {{- with $values.backup.kmsKeyId }}
+  - {name: CETCD_BACKUP_KMS_KEY_ID, value: {{ quote . }}}
+  {{- end }}
+  {{- if eq (toString $values.backup.checksum) "false" }}
+  - {name: CETCD_BACKUP_CHECKSUM, value: "false"}
+  {{- end }}
+  {{- if $values.backup.podSecret }}
+  - {name: CETCD_BACKUP_POD_CREDENTIALS_DIR, value: /secrets/backup-pods}
+  {{- end }}
 {{- with $values.backup.secret }}
+  # The mounted files follow a rotation, and take precedence. The Secret may have other variables too.
+  - {name: CETCD_BACKUP_CREDENTIALS_DIR, value: /secrets/backup}
 envFrom: [{secretRef: {name: {{ . }}}}]
 {{- end }}
 resources: {{ toJson $values.resources }}
@@ -128,6 +142,12 @@ volumeMounts:
   {{- if include "cetcd.storeSecret" $root }}
   - {name: store, mountPath: /secrets/store}
   {{- end }}
+  {{- if $values.backup.secret }}
+  - {name: backup, mountPath: /secrets/backup}
+  {{- end }}
+  {{- if $values.backup.podSecret }}
+  - {name: backup-pods, mountPath: /secrets/backup-pods}
+  {{- end }}
 {{- end }}
 
 {{- /* The volumes of that container. Takes the root, and whether the data directory is on the claim. */}}
@@ -140,5 +160,11 @@ volumeMounts:
 - {name: tls, secret: {secretName: {{ include "cetcd.tlsSecret" $root }}, defaultMode: 0440}}
 {{- with include "cetcd.storeSecret" $root }}
 - {name: store, secret: {secretName: {{ . }}, defaultMode: 0440}}
+{{- end }}
+{{- with $root.Values.backup.secret }}
+- {name: backup, secret: {secretName: {{ quote . }}, defaultMode: 0440}}
+{{- end }}
+{{- with $root.Values.backup.podSecret }}
+- {name: backup-pods, secret: {secretName: {{ quote . }}, defaultMode: 0440}}
 {{- end }}
 {{- end }}

@@ -7,7 +7,10 @@ use cetcd_archive::{
     archiver::{Destination, head},
     record,
 };
-use cetcd_backup::{About, BackupKey, Location, SnapshotId, store::UploadGrant};
+use cetcd_backup::{
+    About, BackupKey, Location, SnapshotId,
+    store::{Credentials, GrantScope, UploadGrant, UploadOptions},
+};
 use cetcd_core::{Instance, InstanceId, backup::Origin};
 
 use super::{
@@ -79,7 +82,7 @@ impl StoredBackups {
         self.remember_configured().await
     }
 
-    /// Whether pods can upload to the configured storage without its credentials.
+    /// Whether pods can upload to the configured kind of storage.
     pub fn grants_uploads(&self) -> bool {
         matches!(self.dependencies.location, Location::S3(_))
     }
@@ -92,18 +95,36 @@ impl StoredBackups {
         bucket: Option<&str>,
         timeline: &str,
     ) -> Result<Destination, BackupError> {
-        let (location, credentials) =
-            (in_bucket(&self.dependencies.location, bucket)?, self.dependencies.credentials.as_ref());
+        let (location, options) = (in_bucket(&self.dependencies.location, bucket)?, self.dependencies.uploads.clone());
         if in_pods {
-            let (prefix, head) = (cetcd_archive::prefix(id), head(id, timeline));
-            let now = self.dependencies.clock.now();
-            return Ok(Destination::Grant(UploadGrant::sign(&location, credentials, &prefix, &head, now).await?));
+            let grant = self.grant(&location, &options, &cetcd_archive::prefix(id), &head(id, timeline)).await?;
+            return Ok(Destination::Grant(Box::new(grant)));
         }
+        let (credentials, directory) = (self.archiver_credentials(false), self.dependencies.credentials.directory());
         let credentials = credentials.map(|given| {
             let token = given.session_token.as_ref().map(|token| token.as_str().to_owned());
             (given.access_key_id.clone(), given.secret_access_key.as_str().to_owned(), token)
         });
-        Ok(Destination::Storage { url: location.to_string(), credentials })
+        let credentials_dir = directory.map(ToOwned::to_owned);
+        Ok(Destination::Storage { url: location.to_string(), credentials, credentials_dir, options })
+    }
+
+    /// The credentials that [`archive_destination`](Self::archive_destination) is made from.
+    pub fn archiver_credentials(&self, in_pods: bool) -> Option<Credentials> {
+        let of_pods = self.dependencies.pod_credentials.as_ref().filter(|_| in_pods);
+        of_pods.unwrap_or(&self.dependencies.credentials).current()
+    }
+
+    pub(super) async fn grant(
+        &self,
+        location: &Location,
+        options: &UploadOptions,
+        prefix: &str,
+        readable: &str,
+    ) -> cetcd_backup::Result<UploadGrant> {
+        let scope = GrantScope { prefix, readable, shares_credentials: self.dependencies.pod_credentials.is_some() };
+        let (credentials, now) = (self.archiver_credentials(true), self.dependencies.clock.now());
+        UploadGrant::sign(location, credentials.as_ref(), options, scope, now).await
     }
 
     /// Streams a base into an archive, throttled like any snapshot.

@@ -7,7 +7,7 @@ use std::{
 
 use cetcd_backup::{
     Location, ObjectStore, Repository,
-    store::{self, Credentials},
+    store::{self, Credentials, UploadOptions},
 };
 use cetcd_core::backup::{Snapshot, StorageFailure};
 use cetcd_store::{
@@ -17,7 +17,7 @@ use cetcd_store::{
 use serde::{Deserialize, Serialize};
 use zeroize::Zeroizing;
 
-use super::StoredBackups;
+use super::{StorageDependencies, StoredBackups};
 use crate::backups::{BackupError, Cause};
 
 /// Stands for the data directory in a recorded location. A moved or copied data directory then uses its own backups.
@@ -36,11 +36,12 @@ pub(super) struct Place {
     pub repository: Repository,
 }
 
-/// A value of `backup.url` that worked, with the credentials that it worked with.
+/// A value of `backup.url` that worked, with the credentials and options that it worked with.
 #[derive(Clone, PartialEq, Eq)]
 pub(super) struct Known {
     pub location: Location,
     pub credentials: Option<Credentials>,
+    pub uploads: UploadOptions,
 }
 
 /// The stored form of [`Known`]. The whole list is sealed.
@@ -49,17 +50,28 @@ struct Entry {
     url: String,
     /// The access key ID, the secret and the session token.
     credentials: Option<(String, String, Option<String>)>,
+    #[serde(default)]
+    uploads: UploadOptions,
 }
 
 impl StoredBackups {
     /// Opens a location. Every [`ObjectStore`] that backups use is opened here.
-    pub(super) fn open(&self, location: &Location, credentials: Option<&Credentials>) -> Result<Place, BackupError> {
-        let wanted = Known { location: location.clone(), credentials: credentials.cloned() };
+    pub(super) fn open(
+        &self,
+        location: &Location,
+        credentials: Option<&Credentials>,
+        uploads: &UploadOptions,
+    ) -> Result<Place, BackupError> {
+        let wanted = Known { location: location.clone(), credentials: credentials.cloned(), uploads: uploads.clone() };
         let mut opened = self.opened.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some((_, place)) = opened.iter().find(|(known, _)| *known == wanted) {
             return Ok(place.clone());
         }
-        let unfenced = store::open_with(location, credentials)?;
+        if wanted.credentials == self.dependencies.credentials.current() {
+            // Each rotation would otherwise leave a client behind.
+            opened.retain(|(known, _)| known.location != *location);
+        }
+        let unfenced = store::open_as(location, credentials, uploads)?;
         let objects = (self.dependencies.fence)(Arc::clone(&unfenced));
         let (clock, entropy) = (Arc::clone(&self.dependencies.clock), Arc::clone(&self.dependencies.entropy));
         let repository = Repository::new(Arc::clone(&objects), clock, entropy);
@@ -70,7 +82,8 @@ impl StoredBackups {
 
     /// Where new backups for `bucket` go.
     pub(super) fn place(&self, bucket: Option<&str>) -> Result<Place, BackupError> {
-        self.open(&in_bucket(&self.dependencies.location, bucket)?, self.dependencies.credentials.as_ref())
+        let Known { location, credentials, uploads } = self.current();
+        self.open(&in_bucket(&location, bucket)?, credentials.as_ref(), &uploads)
     }
 
     /// The name of the location that new backups for `bucket` go to.
@@ -116,15 +129,15 @@ impl StoredBackups {
         }
         let location = self.location_of(name)?;
         if matches!(location, Location::Folder(_)) {
-            return Ok(vec![self.open(&location, None)?]);
+            return Ok(vec![self.open(&location, None, &UploadOptions::default())?]);
         }
         let current = self.current();
         let own = known.iter().filter(|known| in_bucket(&known.location, bucket).is_ok_and(|own| own == location));
         let related = [&current].into_iter().chain(known).filter(|known| known.location.is_same_service(&location));
-        let mut tried = Vec::new();
-        for Known { credentials, .. } in own.chain(related) {
-            if !tried.contains(&credentials) {
-                tried.push(credentials);
+        let mut tried: Vec<&Known> = Vec::new();
+        for way in own.chain(related) {
+            if !tried.iter().any(|other| other.credentials == way.credentials) {
+                tried.push(way);
             }
         }
         if tried.is_empty() {
@@ -132,11 +145,12 @@ impl StoredBackups {
                 .to_owned();
             return Err(BackupError { reason, cause: Cause::Denied });
         }
-        tried.into_iter().map(|credentials| self.open(&location, credentials.as_ref())).collect()
+        tried.iter().map(|way| self.open(&location, way.credentials.as_ref(), &tried[0].uploads)).collect()
     }
 
-    fn current(&self) -> Known {
-        Known { location: self.dependencies.location.clone(), credentials: self.dependencies.credentials.clone() }
+    pub(super) fn current(&self) -> Known {
+        let StorageDependencies { location, credentials, uploads, .. } = &self.dependencies;
+        Known { location: location.clone(), credentials: credentials.current(), uploads: uploads.clone() }
     }
 
     /// The locations that were used, the latest first, and the revision of that list.
@@ -152,12 +166,12 @@ impl StoredBackups {
                 secret_access_key: secret.into(),
                 session_token: token.map(Into::into),
             });
-            Ok(Known { location: Location::parse(&entry.url)?, credentials })
+            Ok(Known { location: Location::parse(&entry.url)?, credentials, uploads: entry.uploads })
         };
         Ok((entries.into_iter().map(known).collect::<Result<_, BackupError>>()?, stored.mod_revision))
     }
 
-    async fn change_known(&self, change: impl Fn(&mut Vec<Known>) + Send + Sync) -> Result<(), BackupError> {
+    pub(super) async fn change_known(&self, change: impl Fn(&mut Vec<Known>) + Send + Sync) -> Result<(), BackupError> {
         for _ in 0..ATTEMPTS {
             let (before, revision) = self.known().await?;
             let mut after = before.clone();
@@ -167,6 +181,7 @@ impl StoredBackups {
             }
             let entry = |known: Known| Entry {
                 url: known.location.to_string(),
+                uploads: known.uploads,
                 credentials: known.credentials.map(|given| {
                     let token = given.session_token.map(|token| token.to_string());
                     (given.access_key_id, given.secret_access_key.to_string(), token)
@@ -212,6 +227,8 @@ impl StoredBackups {
     /// for the same storage service are used, or else the configured ones.
     pub async fn add_location(&self, location: Location, credentials: Option<Credentials>) -> Result<(), BackupError> {
         let (known, _) = self.known().await?;
+        let own = known.iter().find(|known| known.location == location);
+        let uploads = own.map(|known| known.uploads.clone()).unwrap_or_default();
         let related = known.into_iter().filter(|known| known.location.is_same_service(&location));
         let mut choices: Vec<Option<Credentials>> = match (&location, credentials) {
             (Location::Folder(_), _) => vec![None],
@@ -219,8 +236,8 @@ impl StoredBackups {
             (_, None) => [self.current()].into_iter().chain(related).map(|known| known.credentials).collect(),
         };
         while let Some(credentials) = choices.pop() {
-            match self.open(&location, credentials.as_ref())?.objects.list("probe/").await {
-                Ok(_) => return self.remember(Known { location, credentials }).await,
+            match self.open(&location, credentials.as_ref(), &uploads)?.objects.list("probe/").await {
+                Ok(_) => return self.remember(Known { location, credentials, uploads }).await,
                 Err(error) if choices.is_empty() => return Err(error.into()),
                 Err(_) => {}
             }

@@ -1,0 +1,68 @@
+//! A storage that is opened again when its credentials change.
+
+use std::sync::{Arc, Mutex, PoisonError};
+
+use async_trait::async_trait;
+use bytes::Bytes;
+use futures::stream::BoxStream;
+use jiff::Timestamp;
+
+use super::{CredentialSource, Credentials, ObjectInfo, ObjectStore, ObjectWriter, UploadOptions, open_as};
+use crate::{Location, Result};
+
+struct Rotating {
+    location: Location,
+    source: CredentialSource,
+    options: UploadOptions,
+    opened: Mutex<(Option<Credentials>, Arc<dyn ObjectStore>)>,
+}
+
+/// Opens a storage that follows rotations of its credentials. A transfer in progress keeps those that it started with.
+pub fn open_rotating(
+    location: &Location,
+    source: CredentialSource,
+    options: UploadOptions,
+) -> Result<Arc<dyn ObjectStore>> {
+    let credentials = source.current();
+    let objects = open_as(location, credentials.as_ref(), &options)?;
+    Ok(Arc::new(Rotating { location: location.clone(), source, options, opened: Mutex::new((credentials, objects)) }))
+}
+
+impl Rotating {
+    fn current(&self) -> Result<Arc<dyn ObjectStore>> {
+        let mut opened = self.opened.lock().unwrap_or_else(PoisonError::into_inner);
+        let credentials = self.source.current();
+        if opened.0 != credentials {
+            let objects = open_as(&self.location, credentials.as_ref(), &self.options)?;
+            *opened = (credentials, objects);
+        }
+        Ok(Arc::clone(&opened.1))
+    }
+}
+
+#[async_trait]
+impl ObjectStore for Rotating {
+    async fn create(&self, name: &str) -> Result<Box<dyn ObjectWriter>> {
+        self.current()?.create(name).await
+    }
+
+    async fn read(&self, name: &str, offset: u64) -> Result<BoxStream<'static, Result<Bytes>>> {
+        self.current()?.read(name, offset).await
+    }
+
+    async fn stat(&self, name: &str) -> Result<ObjectInfo> {
+        self.current()?.stat(name).await
+    }
+
+    async fn list(&self, prefix: &str) -> Result<Vec<ObjectInfo>> {
+        self.current()?.list(prefix).await
+    }
+
+    async fn delete(&self, name: &str) -> Result<()> {
+        self.current()?.delete(name).await
+    }
+
+    async fn sweep(&self, prefix: &str, before: Timestamp) -> Result<usize> {
+        self.current()?.sweep(prefix, before).await
+    }
+}

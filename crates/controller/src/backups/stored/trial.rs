@@ -1,0 +1,116 @@
+//! Tries the uploads of a WAL archive, and finds the cause of a refusal by trying other options.
+
+use std::time::Duration;
+
+use cetcd_archive::{RefusalCause, UploadRefusal};
+use cetcd_backup::{
+    Error, Location,
+    store::{self, GrantedUploads, UploadOptions},
+};
+use tokio::time::timeout;
+
+use super::{StoredBackups, places::in_bucket};
+
+/// Among the archives, so that the same bucket policy applies, but in none of them.
+const FOLDER: &str = "archive/probe/";
+const OBJECT: &str = "archive/probe/upload";
+const CONTENT: &[u8] = b"cetcd archive probe; safe to delete\n";
+/// The limit for one upload, for the search for a cause, and for the deletion.
+const LIMIT: Duration = Duration::from_secs(5);
+
+#[derive(Clone, Copy, PartialEq)]
+enum Uploader {
+    /// The service, which stores the bases, or an archiver on its host.
+    Service,
+    Pod,
+}
+
+impl StoredBackups {
+    /// Uploads a small object in each way that an archive in `bucket` would, and deletes it. Storage that does not answer
+    /// has refused nothing: the archiver waits for it.
+    pub async fn try_archive_uploads(&self, in_pods: bool, bucket: Option<&str>) -> Result<(), UploadRefusal> {
+        let location = in_bucket(&self.dependencies.location, bucket);
+        let Ok(location @ (Location::S3(_) | Location::Cos(_))) = location else { return Ok(()) };
+        let mut outcome = self.try_as(Uploader::Service, &location).await;
+        if outcome == Ok(false) {
+            return Ok(());
+        }
+        if in_pods && outcome.is_ok() {
+            outcome = self.try_as(Uploader::Pod, &location).await;
+        }
+        if let Ok(place) = self.place(bucket) {
+            // The storage probe reports a bucket that allows no deletion. The next trial overwrites the object.
+            let _ = timeout(LIMIT, place.objects.delete(OBJECT)).await;
+        }
+        outcome.map(drop)
+    }
+
+    /// Returns whether the storage has answered.
+    async fn try_as(&self, uploader: Uploader, location: &Location) -> Result<bool, UploadRefusal> {
+        let configured = &self.dependencies.uploads;
+        let response = match timeout(LIMIT, self.upload(uploader, location, configured)).await {
+            Ok(Err(Error::Refused { reason, .. })) => reason,
+            Ok(Err(Error::Full { reason, .. })) => {
+                return Err(UploadRefusal { response: reason, cause: RefusalCause::Unknown });
+            }
+            other => return Ok(matches!(other, Ok(Ok(())))),
+        };
+        let search = async {
+            for other in alternatives(configured).into_iter().filter(|_| matches!(location, Location::S3(_))) {
+                if self.upload(uploader, location, &other).await.is_ok() {
+                    return RefusalCause::Settings(settings(configured, &other));
+                }
+            }
+            match uploader {
+                Uploader::Service => RefusalCause::Unknown,
+                Uploader::Pod if self.dependencies.pod_credentials.is_some() => RefusalCause::PodCredentials,
+                Uploader::Pod => RefusalCause::NoFormUploads,
+            }
+        };
+        Err(UploadRefusal { response, cause: timeout(LIMIT, search).await.unwrap_or(RefusalCause::Unknown) })
+    }
+
+    async fn upload(&self, uploader: Uploader, location: &Location, options: &UploadOptions) -> Result<(), Error> {
+        if uploader == Uploader::Pod {
+            let grant = self.grant(location, options, FOLDER, OBJECT).await?;
+            return GrantedUploads::new(grant)?.put(OBJECT, CONTENT).await;
+        }
+        let objects = store::open_as(location, self.dependencies.credentials.current().as_ref(), options)?;
+        let mut object = (self.dependencies.fence)(objects).create(OBJECT).await?;
+        object.write(CONTENT.into()).await?;
+        object.finish().await
+    }
+}
+
+/// The other options to try, those with the fewest changes first.
+fn alternatives(configured: &UploadOptions) -> Vec<UploadOptions> {
+    let encrypted = |kind: Option<&str>| UploadOptions {
+        encryption: kind.map(str::to_owned),
+        kms_key_id: None,
+        ..configured.clone()
+    };
+    let mut all = Vec::new();
+    for one in [configured.clone(), encrypted(Some("AES256")), encrypted(Some("aws:kms")), encrypted(None)] {
+        for omits_checksum in [configured.omits_checksum, !configured.omits_checksum] {
+            let one = UploadOptions { omits_checksum, ..one.clone() };
+            if one != *configured && !all.contains(&one) {
+                all.push(one);
+            }
+        }
+    }
+    all.sort_by_key(|one| settings(configured, one).len());
+    all
+}
+
+/// The settings that lead from `configured` to `wanted`.
+fn settings(configured: &UploadOptions, wanted: &UploadOptions) -> Vec<String> {
+    let lines = |options: &UploadOptions| {
+        [
+            format!("backup.server_side_encryption = {:?}", options.encryption.as_deref().unwrap_or_default()),
+            format!("backup.kms_key_id = {:?}", options.kms_key_id.as_deref().unwrap_or_default()),
+            format!("backup.checksum = {}", !options.omits_checksum),
+        ]
+    };
+    let present = lines(configured);
+    lines(wanted).into_iter().filter(|line| !present.contains(line)).collect()
+}
