@@ -6,7 +6,7 @@ use cetcd_api::{
         DescribeEtcdConfigurationRequest, ModifyEtcdAttributeRequest, ModifyEtcdConfigurationRequest,
         ModifyEtcdSettingsRequest,
     },
-    structures::{EtcdAutoCompactionSettings, InstanceConfig},
+    structures::{EtcdAutoCompactionSettings, EtcdResources, InstanceConfig},
     values::AutoCompactionMode,
 };
 use clap::error::ErrorKind;
@@ -41,6 +41,13 @@ pub struct Settings {
     /// Memory per member in GiB
     #[arg(long, requires = "cpu", value_name = "GIB")]
     memory: Option<u64>,
+    /// CPU and memory reserved per member, such as cpu=500m,memory=512Mi. Together with --limits, replaces all current
+    /// requests and limits. An empty value sets none
+    #[arg(long, value_name = "AMOUNTS", value_parser = amounts, conflicts_with_all = ["cpu", "memory"])]
+    requests: Option<Amounts>,
+    /// CPU and memory that a member cannot exceed, such as cpu=2,memory=1Gi. A request that is not given equals its limit
+    #[arg(long, value_name = "AMOUNTS", value_parser = amounts, conflicts_with_all = ["cpu", "memory"])]
+    limits: Option<Amounts>,
     /// How much key history etcd keeps: a duration such as 2h or 7d, a number of revisions, or `all`
     #[arg(long, value_name = "RETENTION")]
     keep_history: Option<String>,
@@ -84,6 +91,26 @@ pub struct Settings {
     pods: Option<String>,
     #[command(flatten)]
     wait: Wait,
+}
+
+/// Kubernetes quantities, which the server checks.
+#[derive(Debug, Clone, Default)]
+struct Amounts {
+    cpu: Option<String>,
+    memory: Option<String>,
+}
+
+fn amounts(text: &str) -> Result<Amounts, &'static str> {
+    let mut all = Amounts::default();
+    for pair in cetcd_text::list(text) {
+        let (name, value) = pair.split_once('=').unwrap_or_default();
+        match cetcd_text::keyword(name).as_str() {
+            "cpu" if all.cpu.is_none() => all.cpu = Some(value.to_owned()),
+            "memory" if all.memory.is_none() => all.memory = Some(value.to_owned()),
+            _ => return Err("expected cpu and memory at most once each, such as cpu=500m,memory=512Mi"),
+        }
+    }
+    Ok(all)
 }
 
 /// Checks every change, then makes them one after another. Returns false if no change was named.
@@ -132,8 +159,19 @@ fn resources(client: &Client, settings: &Settings) -> Result<Option<ModifyEtcdCo
         None => None,
     };
     let auto_compaction_settings = settings.keep_history.as_deref().map(compaction);
-    Ok((instance_config.is_some() || auto_compaction_settings.is_some()).then(|| ModifyEtcdConfigurationRequest {
+    let resources = (settings.requests.is_some() || settings.limits.is_some()).then(|| {
+        let [requests, limits] = [&settings.requests, &settings.limits].map(|given| given.clone().unwrap_or_default());
+        EtcdResources {
+            cpu_request: requests.cpu,
+            cpu_limit: limits.cpu,
+            memory_request: requests.memory,
+            memory_limit: limits.memory,
+        }
+    });
+    let is_wanted = instance_config.is_some() || resources.is_some() || auto_compaction_settings.is_some();
+    Ok(is_wanted.then(|| ModifyEtcdConfigurationRequest {
         instance_id: id.into(),
+        resources,
         instance_config,
         auto_compaction_settings,
         ..Default::default()

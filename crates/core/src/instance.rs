@@ -1,12 +1,16 @@
 //! The desired state of an instance: what the API writes and the controller only reads.
 
+mod resources;
 mod spec;
 
 use ipnet::IpNet;
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
-pub use self::spec::{ClusterSpec, Hosting, Meta, Requests, Spec};
+pub use self::{
+    resources::{InvalidResources, Quantities, Resources},
+    spec::{ClusterSpec, Hosting, Meta, Requests, Spec},
+};
 use crate::{EtcdVersion, InstanceId, tuning::Tuning};
 
 /// The number of members if none is requested.
@@ -87,7 +91,7 @@ impl RunConfig {
     pub fn line(&self) -> String {
         let compaction = self.auto_compaction.as_ref();
         let compaction = compaction.map_or_else(String::new, |c| format!("{}:{}", c.mode.as_str(), c.retention));
-        let limits = self.resources.map_or_else(String::new, |r| format!("{}c{}g", r.cpu, r.memory_gib));
+        let limits = self.resources.map_or_else(String::new, Resources::word);
         // Nothing of the first CA: so it was written before there could be another.
         let trust = if self.trust == 0 { String::new() } else { format!(" trust={}", self.trust) };
         // So is what was not chosen.
@@ -255,15 +259,6 @@ impl Default for Charge {
     fn default() -> Self {
         Self { kind: "POSTPAID_BY_HOUR".to_owned(), period: None, renew_flag: None, paid_until: None }
     }
-}
-
-/// Limits of a member's process.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Resources {
-    /// Cores.
-    pub cpu: u32,
-    /// Memory in GiB.
-    pub memory_gib: u32,
 }
 
 /// DiskSize where the request names none, in GB.

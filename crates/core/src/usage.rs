@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use jiff::{Timestamp, civil::Date, tz::TimeZone};
 use serde::{Deserialize, Serialize};
 
-use crate::{Instance, Status, backup::Snapshot};
+use crate::{Instance, Status, backup::Snapshot, instance::Resources};
 
 /// How much of each resource an instance has, or, in a [`UsageRecord`], has had: then each unit counts once a second.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
@@ -13,9 +13,9 @@ use crate::{Instance, Status, backup::Snapshot};
 pub struct Amounts {
     /// Members that run or are to.
     pub members: u64,
-    /// Cores that all members together may use; 0 where none are limited.
+    /// The CPU limits of all members, or else their requests, rounded up to cores.
     pub cpu: u64,
-    /// GiB of memory that all members together may use; 0 where none are limited.
+    /// The same for memory, in GiB.
     pub memory_gib: u64,
     /// GB of storage of all members together.
     pub disk_gb: u64,
@@ -33,12 +33,12 @@ impl Amounts {
         let spec = &instance.spec;
         let members = status.map_or(0, |status| status.members.len() as u64);
         let running = if status.is_some_and(Status::is_asleep) { 0 } else { members };
-        let limits = spec.cluster.resources.unwrap_or(crate::instance::Resources { cpu: 0, memory_gib: 0 });
+        let each = spec.cluster.resources.map(Resources::ceiling).unwrap_or_default();
         let stored = snapshots.into_iter().filter_map(|snapshot| Some(snapshot.contents.as_ref()?.stored_bytes));
         Self {
             members: running,
-            cpu: running * u64::from(limits.cpu),
-            memory_gib: running * u64::from(limits.memory_gib),
+            cpu: (running * each.millicores.unwrap_or(0)).div_ceil(1000),
+            memory_gib: (running * each.memory_bytes.unwrap_or(0)).div_ceil(1 << 30),
             disk_gb: members * u64::from(spec.cluster.disk_size_gb),
             backup_mb: stored.sum::<u64>().div_ceil(1_000_000),
         }
@@ -115,7 +115,6 @@ mod tests {
     use super::*;
     use crate::{
         backup::testing::taken,
-        instance::Resources,
         testing::{instance, status},
     };
 
@@ -124,7 +123,7 @@ mod tests {
         let mut instance = instance(3);
         let without = Amounts::of(&instance, Some(&status(3)), []);
         assert_eq!(without, Amounts { members: 3, disk_gb: 60, ..Amounts::default() });
-        instance.spec.cluster.resources = Some(Resources { cpu: 2, memory_gib: 4 });
+        instance.spec.cluster.resources = Some(Resources::whole(2, 4));
         let used = Amounts::of(&instance, Some(&status(3)), [&taken("daily", 1)]);
         assert_eq!((used.cpu, used.memory_gib, used.backup_mb), (6, 12, 1));
         assert_eq!(Amounts::of(&instance, None, []), Amounts::default(), "nothing is there yet");

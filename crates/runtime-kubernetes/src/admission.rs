@@ -4,7 +4,7 @@ use cetcd_runtime::Error;
 use k8s_openapi::api::core::v1::ResourceRequirements;
 
 use crate::{
-    manifests::{MEMBER, TRIAL, amounts, name},
+    manifests::{MEMBER, TRIAL, amounts, name, resources_of},
     object::{Object, ROLE},
     runtime::Runtime,
 };
@@ -80,10 +80,12 @@ pub fn with_advice(message: String) -> String {
 /// The same pod with other resources, in the order in which they are tried. All containers get the same resources, which
 /// costs nothing: the init container does not run at the same time as the main one.
 fn alternatives(pod: &Object, (cpu, memory): (&str, &str)) -> Vec<Object> {
+    // The owner's requests must not be dropped, and the owner's pod gets no limit that the owner did not choose.
+    let is_chosen = resources_of(pod).is_some();
     let Object::Pod(pod) = pod else { return Vec::new() };
     let own = pod.spec.as_ref().and_then(|spec| spec.containers.first()?.resources.clone()).unwrap_or_default();
     let limits = Some(amounts(cpu, memory));
-    let choices = if own.limits.is_some() {
+    let choices = if is_chosen {
         vec![own]
     } else {
         vec![
@@ -113,8 +115,8 @@ impl Runtime {
         if refusal(&outcome) == Some(Refusal::QuotaExceeded) {
             return outcome;
         }
-        let of_members = self.instance().spec.cluster.resources.map_or(1, |resources| resources.memory_gib);
-        let memory = format!("{of_members}Gi");
+        let of_members = self.instance().spec.cluster.resources.and_then(|resources| resources.ceiling().memory());
+        let memory = of_members.unwrap_or_else(|| "1Gi".to_owned());
         // A restore test opens a database as large as a member's, and a trial stands in for a member.
         let is_like_member = object.label(ROLE) == MEMBER
             || ["test", "replay", TRIAL].iter().any(|job| object.name() == name(&self.id, job));

@@ -24,7 +24,7 @@ use serde_json::Value;
 
 pub use self::{owned::with_foreign_ports, safeguards::with_any_address};
 use crate::{
-    manifests::{MEMBER, Manifests, PROXY, SIZE, has_member_port, name, storage},
+    manifests::{MEMBER, Manifests, PROXY, SIZE, has_member_port, is_resizable, name, storage},
     object::{AGENT_IMAGE, DATA, IMAGE, Kind, NO_DATA, Nodes, Object, QUARANTINED, QUARANTINED_AT, SERVING, VALIDITY},
 };
 
@@ -296,7 +296,7 @@ impl Manifests<'_> {
 /// A member restarts with its old resources if a quota or a limit range refuses the new ones.
 fn retry_resize(found: &Object, wanted: &Object) -> Option<Change> {
     let resources = wanted.pod_spec()?.containers.first()?.resources.as_ref()?;
-    (resources.limits.is_some() && found.annotation(SIZE) != wanted.annotation(SIZE))
+    (found.annotation(SIZE) != wanted.annotation(SIZE) && is_resizable(found, wanted))
         .then(|| Verb::RetryResize(resources.clone(), wanted.annotation(SIZE).to_owned()).of(found))
 }
 
@@ -347,7 +347,7 @@ fn updated(found: &Object, wanted: &Object, answers: bool) -> Option<Change> {
     }
     let resources = wanted.pod_spec().and_then(|spec| spec.containers.first()?.resources.as_ref());
     let verb = match resources {
-        Some(resources) if answers && resources.limits.is_some() => {
+        Some(resources) if answers && is_resizable(found, wanted) => {
             Verb::Resize(resources.clone(), wanted.annotation(SIZE).to_owned())
         }
         _ => Verb::Delete,

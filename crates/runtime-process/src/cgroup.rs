@@ -87,9 +87,10 @@ impl Cgroups {
     }
 
     fn wanted(&self, member: &str, resources: Resources) -> Result<Vec<Wanted>, String> {
-        let quota = u64::from(resources.cpu) * PERIOD;
+        let quota = resources.limits.millicores.map(|millicores| millicores * PERIOD / 1000);
         let weight = weight(resources);
-        let bytes = u64::from(resources.memory_gib) << 30;
+        let bytes = resources.limits.memory_bytes;
+        let or = |limit: Option<u64>, none: &str| limit.map_or_else(|| none.to_owned(), |limit| limit.to_string());
         if let Ok(controllers) = fs::read_to_string(self.root.join("cgroup.controllers")) {
             if !has(&controllers, "cpu") || !has(&controllers, "memory") {
                 return Err("the cpu and memory cgroup controllers are not available on this machine".to_owned());
@@ -97,9 +98,9 @@ impl Cgroups {
             return Ok(vec![Wanted {
                 group: delegated(&self.root).join(&self.own).join(member),
                 settings: vec![
-                    ("cpu.max", format!("{quota} {PERIOD}")),
+                    ("cpu.max", format!("{} {PERIOD}", or(quota, "max"))),
                     ("cpu.weight", weight.to_string()),
-                    ("memory.max", bytes.to_string()),
+                    ("memory.max", or(bytes, "max")),
                 ],
                 is_unified: true,
             }]);
@@ -116,14 +117,14 @@ impl Cgroups {
                 group: hierarchy("cpu")?,
                 settings: vec![
                     ("cpu.cfs_period_us", PERIOD.to_string()),
-                    ("cpu.cfs_quota_us", quota.to_string()),
+                    ("cpu.cfs_quota_us", or(quota, "-1")),
                     ("cpu.shares", (weight * 1024 / 100).to_string()),
                 ],
                 is_unified: false,
             },
             Wanted {
                 group: hierarchy("memory")?,
-                settings: vec![("memory.limit_in_bytes", bytes.to_string())],
+                settings: vec![("memory.limit_in_bytes", or(bytes, "-1"))],
                 is_unified: false,
             },
         ])
@@ -183,9 +184,9 @@ fn has(controllers: &str, name: &str) -> bool {
     controllers.split_ascii_whitespace().any(|found| found == name)
 }
 
-/// A member's share of a busy processor or disk: the kernel's default for each of its cores, up to the kernel's most.
+/// A member's share of a busy processor or disk: the kernel's default for each requested core, up to the kernel's most.
 fn weight(resources: Resources) -> u64 {
-    (u64::from(resources.cpu) * 100).clamp(1, 10_000)
+    (resources.requests.millicores.unwrap_or(1000) / 10).clamp(1, 10_000)
 }
 
 /// A group is busy for a moment after its last process ended.
@@ -236,7 +237,7 @@ mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
 
-    const RESOURCES: Resources = Resources { cpu: 2, memory_gib: 3 };
+    const RESOURCES: Resources = Resources::whole(2, 3);
 
     /// A folder that looks like the mount of version 2; the files in it are plain.
     fn version_2() -> tempfile::TempDir {
@@ -247,6 +248,15 @@ mod tests {
 
     fn limit(cgroups: &Cgroups) -> Limits {
         cgroups.limit("etcd-abcd1234-etcd-0", 42, RESOURCES, |_| Ok(()))
+    }
+
+    #[test]
+    fn fractions_are_enforced_and_an_absent_limit_is_lifted() {
+        let of_cpu = |cpu| cetcd_core::instance::Quantities::parse(Some(cpu), None).unwrap();
+        let (root, resources) = (version_2(), Resources::new(of_cpu("250m"), of_cpu("500m")).unwrap().unwrap());
+        let limits = Cgroups::new(root.path(), Path::new("/data/runtime")).limit("member", 42, resources, |_| Ok(()));
+        let read = |file| fs::read_to_string(limits.groups[0].join(file)).unwrap();
+        assert_eq!([read("cpu.max"), read("cpu.weight"), read("memory.max")], ["50000 100000", "25", "max"]);
     }
 
     #[test]

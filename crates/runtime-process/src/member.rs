@@ -193,7 +193,7 @@ impl Member {
             self.file_check.cancel();
         }
         let resources = spec.run.resources.or(tools.default_resources);
-        let cpu = resources.map(|resources| resources.cpu);
+        let cpu = resources.and_then(|resources| resources.limits.cores());
         let pid = self.process.start(&command, tools.session_wrapper, cpu).await?;
         if let Some(pid) = pid.filter(|_| spec.skip_corruption_check) {
             cetcd_driver::spawn(write_back::while_catching_up(

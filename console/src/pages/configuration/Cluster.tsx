@@ -9,7 +9,6 @@ import { Field } from '../../ui/Field'
 import { Input } from '../../ui/Input'
 import { Alert } from '../../ui/Notice'
 import { Select } from '../../ui/Select'
-import { numberOf } from '../../ui/useForm'
 import { SIZES } from '../create/request'
 import { DiscardV2 } from '../external/DiscardV2'
 import { SubnetChoice } from '../SubnetChoice'
@@ -112,38 +111,45 @@ function VersionEditor({ version, targets }: { version: string; targets: string[
   )
 }
 
+const AMOUNTS = ['CpuRequest', 'CpuLimit', 'MemoryRequest', 'MemoryLimit'] as const
+
 export function Machines({ config }: State) {
   const t = useT()
-  const value =
-    config &&
-    (config.Cpu && config.Mem ? t('machines.value', { cpu: config.Cpu, memory: config.Mem }) : t('machines.none'))
+  const set = AMOUNTS.filter((name) => config?.Resources?.[name])
+  const shown = set.map((name) => `${t(`machines.${name}`)} ${config?.Resources?.[name]}`).join(' · ')
+  const value = config && (shown || t('machines.none'))
   return <Setting title={t('machines.title')} value={value} editor={config && <MachinesEditor config={config} />} />
 }
 
 function MachinesEditor({ config }: { config: Config }) {
   const t = useT()
-  const [cpu, setCpu] = useState(String(config.Cpu ?? ''))
-  const [memory, setMemory] = useState(String(config.Mem ?? ''))
-  // The request also sets the size. The member count would be wrong while a member is being replaced.
-  const InstanceConfig = { Cpu: numberOf(cpu), Mem: numberOf(memory), Size: config.Size }
-  const unchanged = InstanceConfig.Cpu === (config.Cpu ?? undefined) && InstanceConfig.Mem === (config.Mem ?? undefined)
+  const [amounts, setAmounts] = useState(config.Resources ?? {})
+  const given = AMOUNTS.map((name) => [name, amounts[name]?.trim() || undefined] as const)
+  const unchanged = given.every(([name, amount]) => amount === (config.Resources?.[name] ?? undefined))
   return (
     <Editor
       action="ModifyEtcdConfiguration"
-      request={{ InstanceConfig }}
+      request={{ Resources: Object.fromEntries(given) }}
       hint={t('machines.hint')}
       disabled={unchanged}
     >
-      {(form) => (
-        <div className="row">
-          <Field label={t('machines.cpu')} problem={form.problem('InstanceConfig.Cpu')}>
-            {(control) => <Input {...control} value={cpu} onChange={setCpu} inputMode="numeric" />}
-          </Field>
-          <Field label={t('machines.memory')} problem={form.problem('InstanceConfig.Mem')}>
-            {(control) => <Input {...control} value={memory} onChange={setMemory} inputMode="numeric" />}
-          </Field>
-        </div>
-      )}
+      {(form) =>
+        [AMOUNTS.slice(0, 2), AMOUNTS.slice(2)].map((names) => (
+          <div className="row" key={names[0]}>
+            {names.map((name) => (
+              <Field key={name} label={t(`machines.${name}`)} problem={form.problem(`Resources.${name}`)}>
+                {(control) => (
+                  <Input
+                    {...control}
+                    value={amounts[name] ?? ''}
+                    onChange={(amount) => setAmounts({ ...amounts, [name]: amount })}
+                  />
+                )}
+              </Field>
+            ))}
+          </div>
+        ))
+      }
     </Editor>
   )
 }

@@ -2,7 +2,8 @@
 
 use crate::format::Format;
 use crate::structures::{
-    ChargePrepaidConfig, EtcdAutoCompactionSettings, EtcdMonitorSettings, EtcdSecuritySettings, InstanceConfig,
+    ChargePrepaidConfig, EtcdAutoCompactionSettings, EtcdMonitorSettings, EtcdResources, EtcdSecuritySettings,
+    InstanceConfig,
 };
 use crate::values::{AutoUpgrade, ChargeType};
 
@@ -92,6 +93,9 @@ action! {
             /// Prepaid billing settings. CreateEtcdInstance calls this parameter ChargePrepaid. Time that is already
             /// paid for is kept, and a new period applies from the next renewal.
             "PrepaidConfig" prepaid_config: Option<ChargePrepaidConfig>;
+            /// Requests and limits per member, in place of InstanceConfig. Replaces all current ones, so an empty object
+            /// removes them. This parameter is a cetcd extension.
+            "Resources" resources: Option<EtcdResources>;
         }
         response: ModifyEtcdConfigurationResponse {}
         example_request: r#"{"InstanceId":"etcd-abcd1234","AutoCompactionSettings":{"AutoCompactionRetention":"2h","AutoCompactionMode":"periodic"},"MonitorSettings":{"ExistedPrometheusInstanceId":"prom-abcd1234"}}"#,
@@ -191,10 +195,12 @@ action! {
             "AutoCompactionSettings" auto_compaction_settings: Option<EtcdAutoCompactionSettings>;
             /// TLS and client certificate settings.
             "SecuritySettings" security_settings: Option<EtcdSecuritySettings>;
-            /// CPU limit per member in cores. Null if no limit is set.
+            /// CPU limit per member in cores, rounded up. Null if no limit is set.
             "Cpu" cpu: Option<u64> => example("2");
-            /// Memory limit per member in GiB. Null if no limit is set.
+            /// Memory limit per member in GiB, rounded up. Null if no limit is set.
             "Mem" mem: Option<u64> => example("4");
+            /// The exact requests and limits per member. Null if none is set.
+            "Resources" resources: Option<EtcdResources>;
             /// The desired number of members.
             "Size" size: u64 => example("3");
             /// IDs of the subnets to place the members in.

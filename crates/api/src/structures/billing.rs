@@ -27,6 +27,20 @@ structure! {
 }
 
 structure! {
+    /// The CPU and memory of each member, as Kubernetes quantities. This structure is a cetcd extension.
+    both EtcdResources {
+        /// CPU that is reserved, 10m to 128. Default: CpuLimit.
+        "CpuRequest" cpu_request: Option<String> => length(1, 32), example("500m");
+        /// CPU that cannot be exceeded, 10m to 128. Default: no limit.
+        "CpuLimit" cpu_limit: Option<String> => length(1, 32), example("2");
+        /// Memory that is reserved on Kubernetes, 64Mi to 1Ti. Default: MemoryLimit.
+        "MemoryRequest" memory_request: Option<String> => length(1, 32), example("512Mi");
+        /// Memory that cannot be exceeded, 64Mi to 1Ti. Default: no limit.
+        "MemoryLimit" memory_limit: Option<String> => length(1, 32), example("2Gi");
+    }
+}
+
+structure! {
     /// The resource usage of one instance on one day, or a total. This structure is a cetcd extension.
     out EtcdUsage {
         /// The day of the usage, in UTC. Empty in the response's `Total`, which sums all rows.

@@ -30,7 +30,7 @@ pub use archive::EtcdArchiveSpan;
 pub use backup::{
     EtcdBackup, EtcdBackupPolicy, EtcdDeletedInstance, EtcdPointInTime, EtcdRestoreTarget, EtcdRestoreTransfer,
 };
-pub use billing::{ChargePrepaidConfig, EtcdUsage, InstanceConfig};
+pub use billing::{ChargePrepaidConfig, EtcdResources, EtcdUsage, InstanceConfig};
 pub use busy::EtcdWriteLoad;
 pub use ca::{EtcdCa, EtcdCaInput};
 pub use clients::EtcdClient;

@@ -5,13 +5,14 @@ use cetcd_runtime::Layout;
 
 use super::Heard;
 use crate::{
-    manifests::{Manifests, name},
+    manifests::{Manifests, name, requests},
     object::{Kind, Object},
 };
 
 /// Whether a node may have room for `wanted` although it has none for `recorded`.
 fn asks_less(wanted: Option<Resources>, recorded: Option<Resources>) -> bool {
-    recorded.is_some_and(|has| wanted.is_none_or(|wants| wants.cpu < has.cpu || wants.memory_gib < has.memory_gib))
+    let (wants, has) = (requests(wanted), requests(recorded));
+    wants.millicores < has.millicores || wants.memory_bytes < has.memory_bytes
 }
 
 fn lacks_room(pod: &Object) -> bool {

@@ -208,11 +208,27 @@ fn evicted_pod_keeps_its_placement_until_it_is_unschedulable() {
 #[test]
 fn init_container_has_limits_if_the_member_has() {
     let mut world = World::new();
-    world.status.members[0].run.resources = Some(cetcd_core::instance::Resources { cpu: 1, memory_gib: 2 });
+    world.status.members[0].run.resources = Some(cetcd_core::instance::Resources::whole(1, 2));
     assert!(matches!(world.changes()[0].verb, Verb::RetryResize(..)));
     world.present.0.remove(&(Kind::Pod, FIRST.to_owned()));
     let pod = json!(world.changes()[0].object);
     assert_eq!(pod["spec"]["initContainers"][0]["resources"]["limits"], json!({ "cpu": "500m", "memory": "128Mi" }));
+}
+
+#[test]
+fn a_pod_reserves_only_its_requests_and_is_not_resized_to_lose_a_limit() {
+    use cetcd_core::instance::{Quantities, Resources};
+
+    let (mut world, of) = (World::new(), |cpu, memory| Quantities::parse(cpu, memory).unwrap());
+    world.edit(Kind::Pod, FIRST, |pod| pod["metadata"]["annotations"][SIZE] = json!(r#"{"cpu":1,"memory_gib":1}"#));
+    world.status.members[0].run.resources = Resources::new(of(Some("100m"), None), of(None, Some("512Mi"))).unwrap();
+    assert!(world.changes().iter().all(|change| !matches!(change.verb, Verb::RetryResize(..))));
+    world.present.0.remove(&(Kind::Pod, FIRST.to_owned()));
+    let pod = json!(world.changes()[0].object);
+    for (containers, memory) in [("containers", "512Mi"), ("initContainers", "128Mi")] {
+        let expected = json!({ "requests": { "cpu": "100m", "memory": memory }, "limits": { "memory": memory } });
+        assert_eq!(pod["spec"][containers][0]["resources"], expected);
+    }
 }
 
 #[test]

@@ -2,7 +2,12 @@
 
 use std::collections::BTreeMap;
 
-use cetcd_core::{Instance, Status, instance::Resources, member::METRICS_PORT, status::MemberRecord};
+use cetcd_core::{
+    Instance, Status,
+    instance::{Quantities, Resources},
+    member::METRICS_PORT,
+    status::MemberRecord,
+};
 use k8s_openapi::{
     api::core::v1::{
         Capabilities, Container, ContainerPort, EmptyDirVolumeSource, HTTPGetAction, PersistentVolumeClaimVolumeSource,
@@ -31,11 +36,58 @@ pub fn amounts(cpu: &str, memory: &str) -> BTreeMap<String, Quantity> {
     [("cpu", cpu), ("memory", memory)].map(|(name, amount)| (name.to_owned(), Quantity(amount.to_owned()))).into()
 }
 
-/// Without limits a member still requests something, so that it is not the first to be evicted.
-fn resources(limits: Option<Resources>) -> ResourceRequirements {
-    let limits = limits.map(|limits| amounts(&limits.cpu.to_string(), &format!("{}Gi", limits.memory_gib)));
-    let requests = Some(limits.clone().unwrap_or_else(|| amounts("50m", "128Mi")));
-    ResourceRequirements { requests, limits, claims: None }
+/// A member always requests something, so that it is not the first to be evicted.
+const LEAST: Quantities = Quantities { millicores: Some(50), memory_bytes: Some(128 << 20) };
+/// The most that the init container asks for.
+const INSTALL: Quantities = Quantities { millicores: Some(500), memory_bytes: Some(128 << 20) };
+
+fn list(quantities: Quantities) -> Option<BTreeMap<String, Quantity>> {
+    let all = [("cpu", quantities.cpu()), ("memory", quantities.memory())];
+    let all: BTreeMap<_, _> =
+        all.into_iter().filter_map(|(name, amount)| Some((name.to_owned(), Quantity(amount?)))).collect();
+    (!all.is_empty()).then_some(all)
+}
+
+/// The requests of a member's container.
+pub fn requests(resources: Option<Resources>) -> Quantities {
+    resources.map_or(LEAST, |resources| resources.requests.or(LEAST))
+}
+
+fn resources(resources: Option<Resources>) -> ResourceRequirements {
+    let limits = resources.and_then(|resources| list(resources.limits));
+    ResourceRequirements { requests: list(requests(resources)), limits, claims: None }
+}
+
+/// The resources of the init container, because a quota may require them of every container. They never exceed the
+/// member's: a pod reserves the larger of the two.
+fn install_resources(member: Resources) -> ResourceRequirements {
+    let capped = |amounts: Quantities| Quantities {
+        millicores: amounts.millicores.min(INSTALL.millicores),
+        memory_bytes: amounts.memory_bytes.min(INSTALL.memory_bytes),
+    };
+    resources(Some(Resources { requests: capped(member.requests), limits: capped(member.limits) }))
+}
+
+/// The resources that a member's pod or a trial was last given.
+pub fn resources_of(pod: &Object) -> Option<Resources> {
+    serde_json::from_str(pod.annotation(SIZE)).ok()
+}
+
+/// Whether a resize can give `found` the resources of `wanted`. It can neither remove a limit nor change the init container.
+pub fn is_resizable(found: &Object, wanted: &Object) -> bool {
+    let Some(new) = resources_of(wanted).filter(|new| new.limits != Quantities::default()) else { return false };
+    resources_of(found).is_none_or(|old| install_resources(old) == install_resources(new))
+}
+
+/// Gives the containers of a member's pod or a trial their resources.
+fn sized(mut spec: PodSpec, wanted: Option<Resources>) -> PodSpec {
+    for container in &mut spec.containers {
+        container.resources = Some(resources(wanted));
+    }
+    for container in spec.init_containers.iter_mut().flatten().filter(|_| wanted.is_some()) {
+        container.resources = wanted.map(install_resources);
+    }
+    spec
 }
 
 fn tcp_probe(port: u16, period_seconds: i32) -> Probe {
@@ -116,7 +168,6 @@ impl Manifests<'_> {
         // Checks this member alone. Clients need a full cluster too, to delete keys.
         let path = Some("/health?serializable=true&exclude=NOSPACE&exclude=CORRUPT".to_owned());
         let container = Container {
-            resources: Some(resources(record.run.resources)),
             ports: Some(vec![
                 port("client", CLIENT_PORT),
                 port("metrics", METRICS_PORT),
@@ -133,7 +184,8 @@ impl Manifests<'_> {
         };
         let claim = Some(PersistentVolumeClaimVolumeSource { claim_name: name.clone(), read_only: None });
         let data = Volume { name: "data".to_owned(), persistent_volume_claim: claim, ..Default::default() };
-        let mut spec = PodSpec { node_selector: self.zone(instance, record), ..self.pod_spec(&name, container, data) };
+        let spec = sized(self.pod_spec(&name, container, data), record.run.resources);
+        let mut spec = PodSpec { node_selector: self.zone(instance, record), ..spec };
         ignore_retired(&mut spec, status);
         let mut pod = self.pod(&name, MEMBER, image, spec, &self.profile_for_claim(instance, &name));
         pod.set_label(ORDINAL, &record.ordinal.to_string());
@@ -145,11 +197,8 @@ impl Manifests<'_> {
     pub fn trial(&self, instance: &Instance, record: &MemberRecord) -> Object {
         let name = name(self.id, TRIAL);
         let image = self.options.images.get(&record.run.version).map_or("", String::as_str);
-        let container = Container { resources: Some(resources(record.run.resources)), ..agent(JOB, image) };
-        let spec = PodSpec {
-            node_selector: self.zone(instance, record),
-            ..self.pod_spec(&name, container, empty_dir("data"))
-        };
+        let spec = sized(self.pod_spec(&name, agent(JOB, image), empty_dir("data")), record.run.resources);
+        let spec = PodSpec { node_selector: self.zone(instance, record), ..spec };
         let mut pod = self.pod(&name, JOB, image, spec, &self.profile(instance));
         pod.annotate(TRIAL_FOR, &record.ordinal.to_string());
         pod.annotate(SIZE, &json!(record.run.resources).to_string());
@@ -199,12 +248,7 @@ impl Manifests<'_> {
             self.present.get(Kind::PersistentVolumeClaim, name).is_some_and(|claim| claim.phase() == "Bound");
         let by_node = spread("kubernetes.io/hostname", if is_bound { "ScheduleAnyway" } else { "DoNotSchedule" });
         let command = ["/usr/bin/cetcd", "pod", "install", "/agent/cetcd"];
-        let mut install = container("install", &self.options.agent_image, &command, vec![mount("agent", false)]);
-        // A quota on limits requires them of every container. These are below those of any member.
-        if agent.resources.as_ref().is_some_and(|resources| resources.limits.is_some()) {
-            let limits = Some(amounts("500m", "128Mi"));
-            install.resources = Some(ResourceRequirements { requests: limits.clone(), limits, claims: None });
-        }
+        let install = container("install", &self.options.agent_image, &command, vec![mount("agent", false)]);
         let secret =
             SecretVolumeSource { secret_name: Some(name.to_owned()), default_mode: Some(0o440), ..Default::default() };
         let certificates = Volume { name: "certificates".to_owned(), secret: Some(secret), ..Default::default() };

@@ -1,5 +1,6 @@
 //! Translates an `EtcdInstance` to API requests. No I/O.
 
+mod resources;
 #[cfg(test)]
 pub mod tests;
 
@@ -17,7 +18,6 @@ use cetcd_api::{
     },
     structures::{
         EtcdAdvancedSettings, EtcdAutoCompactionSettings, EtcdBackupSettings, EtcdCaInput, EtcdRestoreTarget,
-        InstanceConfig,
     },
     values::AutoCompactionMode,
 };
@@ -231,10 +231,7 @@ fn differs(field: Field, spec: &InstanceSpec, has: &ClusterSpec) -> bool {
         Field::Size => is_other(spec.size, Some(has.size.into())),
         Field::DiskSize => is_other(spec.disk_size_gb, Some(has.disk_size_gb.into())),
         Field::Subnets => spec.subnet_ids.as_ref().is_some_and(|ids| *ids != has.subnet_ids),
-        Field::Resources => spec.resources.as_ref().is_some_and(|wanted| {
-            Some((wanted.cpu, wanted.memory_gib))
-                != has.resources.map(|has| (u64::from(has.cpu), u64::from(has.memory_gib)))
-        }),
+        Field::Resources => spec.resources.as_ref().is_some_and(|wanted| !wanted.describes(has.resources)),
         Field::Pods => spec
             .pods
             .as_ref()
@@ -361,11 +358,8 @@ fn member_changes(spec: &InstanceSpec, instance: &Instance) -> Vec<Request> {
     let resources = spec.resources.as_ref().filter(|_| is_new(Field::Resources));
     let mut request = ModifyEtcdConfigurationRequest {
         instance_id: id(),
-        instance_config: resources.map(|wanted| InstanceConfig {
-            cpu: wanted.cpu,
-            mem: wanted.memory_gib,
-            size: has.size.into(),
-        }),
+        instance_config: resources.and_then(|wanted| wanted.whole(has.size)),
+        resources: resources.and_then(super::schema::Resources::exact),
         auto_compaction_settings: spec.compaction.as_ref().map(compaction),
         ..Default::default()
     };

@@ -121,11 +121,22 @@ pub struct Archive {
     pub retention_days: Option<u32>,
 }
 
-#[derive(Debug, Serialize, Deserialize)]
+/// Either `cpu` and `memory_gib`, or `requests` and `limits`.
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
 pub struct Resources {
-    pub cpu: u64,
+    pub cpu: Option<u64>,
     #[serde(rename = "memoryGiB")]
-    pub memory_gib: u64,
+    pub memory_gib: Option<u64>,
+    pub requests: Amounts,
+    pub limits: Amounts,
+}
+
+/// Kubernetes quantities, as strings or numbers.
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub struct Amounts {
+    pub cpu: Option<Value>,
+    pub memory: Option<Value>,
 }
 
 #[derive(Debug, Serialize, Deserialize)]

@@ -175,7 +175,7 @@ async fn limits_that_cannot_be_enforced_are_reported_only_where_they_were_asked_
     fixture.ensure().await;
     assert_eq!(fixture.view().await.unlimited, None);
     let mut limited = MemberSpec { ordinal: 1, ..spec() };
-    limited.run.resources = Some(Resources { cpu: 1, memory_gib: 1 });
+    limited.run.resources = Some(Resources::whole(1, 1));
     fixture.members.ensure(&limited).await.unwrap();
     let view = fixture.members.observe(&instance()).await.unwrap();
     assert!(view.members[1].unlimited.is_some());

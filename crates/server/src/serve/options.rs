@@ -56,7 +56,7 @@ pub fn runtime_options(settings: &Settings, dir: &Path) -> Result<process::Optio
     options.internet = settings.internet.range()?;
     options.connections = settings.limits.connections_per_instance;
     options.default_resources = match (settings.runtime.member_cpu, settings.runtime.member_memory_gib) {
-        (Some(cpu), Some(memory_gib)) => Some(Resources { cpu, memory_gib }),
+        (Some(cpu), Some(memory_gib)) => Some(Resources::whole(cpu, memory_gib)),
         (None, None) => None,
         _ => bail!("`runtime.member_cpu` and `runtime.member_memory_gib` must be set together"),
     };

@@ -111,10 +111,7 @@ async fn a_configuration_change_sets_limits_and_size_together() {
     };
     bench.ask::<ModifyEtcdConfiguration>(request).await.unwrap();
     let spec = bench.instance(&id).await.spec;
-    assert_eq!(
-        (spec.cluster.resources.unwrap().cpu, spec.cluster.resources.unwrap().memory_gib, spec.cluster.size),
-        (2, 4, 5)
-    );
+    assert_eq!((spec.cluster.resources, spec.cluster.size), (Some(cetcd_core::instance::Resources::whole(2, 4)), 5));
     assert_eq!(open_task(&bench, &id), TaskKind::ModifyConfiguration);
 }
 

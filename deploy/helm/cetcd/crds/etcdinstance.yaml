@@ -55,12 +55,27 @@ spec:
                   items: {type: string}
                   x-kubernetes-list-type: set
                 resources:
-                  description: The request and limit of each member.
+                  description: The CPU and memory of each member, as requests and limits, or as cpu and memoryGiB for both.
                   type: object
-                  required: [cpu, memoryGiB]
+                  x-kubernetes-validations:
+                    - {rule: has(self.cpu) == has(self.memoryGiB), message: cpu and memoryGiB must be set together}
+                    - rule: "!has(self.cpu) || !(has(self.requests) || has(self.limits))"
+                      message: set either requests and limits, or cpu and memoryGiB
                   properties:
                     cpu: {description: Whole cores., type: integer, minimum: 1, maximum: 128}
                     memoryGiB: {type: integer, minimum: 1, maximum: 1024}
+                    requests:
+                      description: The reserved amounts. An absent one equals its limit.
+                      type: object
+                      properties:
+                        cpu: {description: "10m to 128, such as 500m.", x-kubernetes-preserve-unknown-fields: true}
+                        memory: {description: "64Mi to 1Ti, such as 512Mi.", x-kubernetes-preserve-unknown-fields: true}
+                    limits:
+                      description: The amounts that a member cannot exceed.
+                      type: object
+                      properties:
+                        cpu: {description: "10m to 128, such as 500m.", x-kubernetes-preserve-unknown-fields: true}
+                        memory: {description: "64Mi to 1Ti, such as 512Mi.", x-kubernetes-preserve-unknown-fields: true}
                 pods:
                   description: Settings of the instance's pods, in Kubernetes' form. The network must have instancePodSettings.
                   type: object

@@ -104,13 +104,25 @@ fn every_field_becomes_a_valid_request() {
 }
 
 #[test]
+fn requests_and_limits_are_compared_by_value() {
+    let mut instance = instance();
+    instance.spec.cluster.resources = Some(Resources::whole(2, 4));
+    let sent = |resources| requests(json!({ "resources": resources }), &instance, Some(&policy()), None);
+    assert!(sent(json!({ "limits": { "cpu": "2000m", "memory": "4096Mi" } })).is_empty());
+    let changed =
+        &sent(json!({ "requests": { "cpu": 0.5 }, "limits": { "memory": "4Gi" } }))[0].parameters["Resources"];
+    assert_eq!((&changed["CpuRequest"], &changed["CpuLimit"]), (&json!("0.5"), &Value::Null));
+    assert_eq!([sent(json!({})).len(), sent(json!({ "limits": { "cpu": "much" } })).len()], [1, 1]);
+}
+
+#[test]
 fn nothing_is_requested_once_every_field_matches_or_is_absent() {
     let (mut instance, mut policy) = (instance(), policy());
     instance.spec.meta.archive_days = Some(3);
     instance.spec.meta.window = Some(OwnWindow::parse("02:00-05:00").unwrap());
     let has = &mut instance.spec.cluster;
     (has.size, has.disk_size_gb, has.subnet_ids) = (3, 30, vec!["subnet-one".to_owned()]);
-    has.resources = Some(Resources { cpu: 2, memory_gib: 4 });
+    has.resources = Some(Resources::whole(2, 4));
     has.auto_compaction = Some(AutoCompaction { mode: CompactionMode::Periodic, retention: "1h".to_owned() });
     has.tuning = cetcd_core::tuning::Tuning {
         max_request_bytes: Some(2048),
@@ -224,7 +236,7 @@ fn compaction_is_turned_off_once() {
 fn only_an_edit_of_its_own_field_withdraws_a_task() {
     let mut before = instance().spec;
     let mut current = before.clone();
-    current.cluster.resources = Some(Resources { cpu: 2, memory_gib: 999 });
+    current.cluster.resources = Some(Resources::whole(2, 999));
     let is_withdrawn = |spec, before: &Spec| withdraws(&resource("shop", spec).spec, before, &current);
     assert!(!is_withdrawn(json!({}), &before), "an API user started the task");
     before.meta.owner = Some(cetcd_core::owner::Owner { fields: [Field::Resources].into(), ..Default::default() });

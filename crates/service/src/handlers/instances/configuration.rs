@@ -1,11 +1,19 @@
 //! ModifyEtcdConfiguration: compaction, sizing, billing and monitoring.
 
 use cetcd_api::{
-    Error,
+    Code, Error,
     actions::{ModifyEtcdConfiguration, ModifyEtcdConfigurationRequest, ModifyEtcdConfigurationResponse},
+    structures::EtcdResources,
     values::ChargeType,
 };
-use cetcd_core::{Instance, instance::Resources, lease, prometheus::wanted_by, reason::Fact, task::TaskKind};
+use cetcd_core::{
+    Instance,
+    instance::{Quantities, Resources},
+    lease,
+    prometheus::wanted_by,
+    reason::Fact,
+    task::TaskKind,
+};
 
 use super::parameters;
 use crate::{
@@ -29,13 +37,16 @@ impl Handler<ModifyEtcdConfiguration> for Service {
             let number = |n: u64, name: &str| {
                 u32::try_from(n).ok().filter(|n| *n > 0).ok_or_else(|| Error::wrong_value(n, name))
             };
-            let resources = Resources {
-                cpu: number(config.cpu, "InstanceConfig.Cpu")?,
-                memory_gib: number(config.mem, "InstanceConfig.Mem")?,
-            };
+            let resources =
+                Resources::whole(number(config.cpu, "InstanceConfig.Cpu")?, number(config.mem, "InstanceConfig.Mem")?);
             Ok::<_, Error>((resources, parameters::size(config.size, "InstanceConfig.Size")?))
         });
-        let sizing = sizing.transpose()?;
+        let (whole, size) = sizing.transpose()?.unzip();
+        let resources = match &request.resources {
+            Some(_) if whole.is_some() => return Err(two_sizes()),
+            Some(wanted) => Some(resources(wanted)?),
+            None => whole.map(Some),
+        };
         let charge = match (request.charge_type, request.prepaid_config) {
             (None, None) => None,
             // The settings of a period alone are about the way that the instance is paid for already.
@@ -46,7 +57,7 @@ impl Handler<ModifyEtcdConfiguration> for Service {
         let (id, kind) = (&request.instance_id, TaskKind::ModifyConfiguration);
         self.retry(id, || async {
             let mut with = ChangeOptions::default();
-            if sizing.is_some() && instance.spec.hosting.kubernetes().is_some() {
+            if resources.is_some() && instance.spec.hosting.kubernetes().is_some() {
                 with.intent = Intent::Resources;
             }
             let mut monitor = None;
@@ -66,10 +77,8 @@ impl Handler<ModifyEtcdConfiguration> for Service {
                 if let Some(compaction) = &compaction {
                     spec.cluster.auto_compaction.clone_from(compaction);
                 }
-                if let Some((resources, size)) = sizing {
-                    spec.cluster.resources = Some(resources);
-                    spec.cluster.size = size;
-                }
+                spec.cluster.resources = resources.unwrap_or(spec.cluster.resources);
+                spec.cluster.size = size.unwrap_or(spec.cluster.size);
                 if let Some(charge) = &charge {
                     spec.meta.charge = spec.meta.charge.changed_to(charge, instance.created_at, context.now);
                 }
@@ -83,6 +92,22 @@ impl Handler<ModifyEtcdConfiguration> for Service {
         })
         .await
     }
+}
+
+fn resources(wanted: &EtcdResources) -> Result<Option<Resources>, Error> {
+    let read = || {
+        let requests = Quantities::parse(wanted.cpu_request.as_deref(), wanted.memory_request.as_deref())?;
+        Resources::new(requests, Quantities::parse(wanted.cpu_limit.as_deref(), wanted.memory_limit.as_deref())?)
+    };
+    read().map_err(|error| Error::new(Code::InvalidParameterValue, error.english, error.chinese))
+}
+
+fn two_sizes() -> Error {
+    Error::new(
+        Code::InvalidParameterValue,
+        "`InstanceConfig` and `Resources` both set the CPU and memory. Send only one of them.",
+        "`InstanceConfig` 和 `Resources` 都会设置 CPU 和内存，请只传其中一个。",
+    )
 }
 
 fn is_same(current: &Instance, watch: &Watch) -> bool {

@@ -8,7 +8,7 @@ use cetcd_api::{
         DescribeEtcdConfiguration, DescribeEtcdConfigurationRequest, DescribeEtcdConfigurationResponse,
         ModifyEtcdSettings, ModifyEtcdSettingsRequest, ModifyEtcdSettingsResponse,
     },
-    structures::{EtcdAutoCompactionSettings, EtcdRestoreTarget, EtcdSecuritySettings},
+    structures::{EtcdAutoCompactionSettings, EtcdResources, EtcdRestoreTarget, EtcdSecuritySettings},
     values::{AutoCompactionMode, AutoUpgrade},
 };
 use cetcd_core::{
@@ -99,8 +99,14 @@ impl Handler<DescribeEtcdConfiguration> for Service {
             heartbeat_interval: tuning.heartbeat_interval.unwrap_or_default(),
             election_timeout: tuning.election_timeout.unwrap_or_default(),
             lease_checkpoints: Some(run.tuning.checkpoints_leases(&run.version)),
-            cpu: run.resources.map(|limits| limits.cpu.into()),
-            mem: run.resources.map(|limits| limits.memory_gib.into()),
+            cpu: run.resources.and_then(|all| all.limits.cores()).map(u64::from),
+            mem: run.resources.and_then(|all| all.limits.memory_gib()).map(u64::from),
+            resources: run.resources.map(|all| EtcdResources {
+                cpu_request: all.requests.cpu(),
+                cpu_limit: all.limits.cpu(),
+                memory_request: all.requests.memory(),
+                memory_limit: all.limits.memory(),
+            }),
             size: spec.cluster.size.into(),
             subnet_ids: spec.cluster.subnet_ids.clone(),
             service_subnet_id: spec.cluster.service_subnet_id.clone(),

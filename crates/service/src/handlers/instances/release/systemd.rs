@@ -16,11 +16,13 @@ pub(super) fn member(spec: &MemberSpec, site: &ProcessSite) -> Takeover {
     // Without its data, the member must not start under its old identity.
     let conditions = [format!("AssertPathIsDirectory={}", path(&site.dir.join("data/member")))];
     let mut settings = vec![format!("WorkingDirectory={}", path(&site.dir))];
-    if let Some(limits) = site.resources {
-        settings.push(format!("CPUQuota={}%", u64::from(limits.cpu) * 100));
-        settings.push(format!("MemoryMax={}G", limits.memory_gib));
-        settings.push(format!("Environment=GOMAXPROCS={}", limits.cpu.max(1)));
-    }
+    let limits = site.resources.map(|resources| resources.limits).unwrap_or_default();
+    settings.extend(limits.millicores.map(|millicores| format!("CPUQuota={}%", millicores.div_ceil(10))));
+    settings.extend(limits.memory_bytes.map(|bytes| match bytes % (1 << 30) {
+        0 => format!("MemoryMax={}G", bytes >> 30),
+        _ => format!("MemoryMax={bytes}"),
+    }));
+    settings.extend(limits.cores().map(|cores| format!("Environment=GOMAXPROCS={}", cores.max(1))));
     let text = unit(&format!("etcd member {name}"), &conditions, &settings, site, &site.arguments);
 
     let restart = vec![
