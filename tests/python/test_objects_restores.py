@@ -2,6 +2,7 @@
 
 import pytest
 from support import archive, processes
+from support.api_proxy import ApiProxy
 from support.changes import tasks_of
 from support.command import cetcd
 from support.kubectl import CHART
@@ -182,3 +183,18 @@ def test_recreated_resources_name_the_earlier_backups(orders):
     etcd("delete", "etcdinstance", "orders", "--timeout=2m")
     etcd.apply("EtcdInstance", "orders", {**spec, "bootstrap": bootstrap})
     etcd.condition("orders", "PredecessorRestored", type_="PredecessorRestored")
+
+
+def test_a_stale_cache_does_not_start_a_withdrawn_restore(kube, version, tmp_path):
+    with (
+        ApiProxy(kube.of_service, tmp_path) as proxy,
+        resource_server(kube, version, {"CETCD_KUBERNETES_KUBECONFIG": proxy.kubeconfig}) as (server, etcd),
+    ):
+        orders = Orders(server, etcd, version, tmp_path)
+        etcd.edit("orders", restore={"token": etcd.recovery("orders")["restoreToken"], "snapshot": "later"})
+        orders.outcome("RestorePending")
+        with proxy.stale():
+            etcd.edit("orders", restore=None)
+            cetcd(server, "snapshot", "create", orders.id, "later")
+            etcd.condition("orders", "Running", patience=120)
+        assert orders.restores() == []

@@ -1,16 +1,19 @@
 //! The custom resources `EtcdInstance` and `EtcdBackup`. They are translated to API requests, and the responses become their
 //! status. They have no logic of their own about clusters.
 //!
-//! `requests`, `advice`, `recovery` and `status` are pure. The other modules do the I/O for one resource.
+//! `requests`, `advice`, `recovery` and `status` are pure. `follow` keeps the `cache` current, and each resource has a
+//! `worker`. The other modules do the I/O for one resource.
 
 mod advice;
 mod backup;
 mod ca;
+mod cache;
 mod client;
 mod connection;
 mod data_loss;
 mod deletion;
 mod events;
+mod follow;
 mod instance;
 mod recovery;
 mod requests;
@@ -18,38 +21,32 @@ mod restore;
 mod schema;
 mod status;
 mod takeover;
+mod worker;
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    sync::Arc,
-    time::Duration,
+use std::sync::{
+    Arc,
+    atomic::{AtomicBool, Ordering},
 };
 
 use async_trait::async_trait;
+use cetcd_api::{Action, actions::CreateEtcdInstance};
 use cetcd_core::{
     EtcdVersion, Instance, InstanceId, Status,
     backup::{Policy, Snapshot},
     next_step::NextStep,
-    owner::{Owner, namespace_of},
+    owner::Owner,
 };
-use cetcd_driver::{Driver, Next, Task};
 use jiff::Timestamp;
-use kube::api::DynamicObject;
 use serde_json::Value;
-use tokio::{sync::Notify, time::Instant};
-use tokio_util::sync::CancellationToken;
 
+pub use self::worker::run;
 use self::{
+    cache::Seen,
     client::{Client, RequestError},
     requests::Request,
-    schema::{EtcdBackup, EtcdInstance, Kind},
+    schema::EtcdBackup,
 };
 use crate::Kubernetes;
-
-/// The pause between two rounds.
-const EVERY: Duration = Duration::from_secs(2);
-/// How long to list namespace by namespace after a cluster-wide list was forbidden.
-const RETRY_CLUSTER_WIDE: Duration = Duration::from_secs(60);
 
 /// Why a resource does not get what it describes. The text goes into its status.
 #[derive(Debug, thiserror::Error)]
@@ -157,6 +154,12 @@ pub enum Error {
         /// The version that the members run.
         running: String,
     },
+    /// The resource does not have the form that its CRD declares.
+    #[error("The resource cannot be read: {0}")]
+    Unreadable(#[from] serde_json::Error),
+    /// The cache is behind the API server. This is never shown: the step is repeated.
+    #[error("The resource has changed.")]
+    Outdated,
     /// A refusal, with the edit that resolves it.
     #[error("{cause} {advice}")]
     Advised {
@@ -226,56 +229,7 @@ pub trait Api: Send + Sync {
     }
 }
 
-/// Keeps instances as their resources describe them, until `stop` is cancelled.
-pub async fn run(kubernetes: Kubernetes, api: Arc<dyn Api>, stop: CancellationToken) {
-    let client = Client::new(kubernetes.0.cluster.client.clone());
-    // A retained instance is released only after its resource is gone, so a deletion starts a round at once.
-    let deleted = Arc::new(Notify::new());
-    let watch = stop.run_until_cancelled(client.clone().notify_of_deletions(Arc::clone(&deleted)));
-    let make = move || Resources {
-        kubernetes: kubernetes.clone(),
-        api: Arc::clone(&api),
-        client: client.clone(),
-        memories: BTreeMap::new(),
-        forbidden_at: BTreeMap::new(),
-        failures: BTreeSet::new(),
-    };
-    tokio::join!(watch, Driver::new("custom resources", make).woken_by(deleted).run(stop.clone()));
-}
-
-/// The background task. Each step is one round over all resources.
-struct Resources {
-    kubernetes: Kubernetes,
-    api: Arc<dyn Api>,
-    client: Client,
-    /// By the UID of an `EtcdInstance`.
-    memories: BTreeMap<String, instance::Memory>,
-    /// When a cluster-wide list was last forbidden.
-    forbidden_at: BTreeMap<Kind, Instant>,
-    /// The failures of the last round. Each is logged once.
-    failures: BTreeSet<String>,
-}
-
-/// The resources of one kind.
-#[derive(Default)]
-struct Listing {
-    objects: Vec<DynamicObject>,
-    /// The namespaces that were listed. `None` means all.
-    namespaces: Option<BTreeSet<String>>,
-}
-
-impl Listing {
-    /// Whether the resource `namespace/name` is known not to exist.
-    fn lacks(&self, owner: &str) -> bool {
-        let names = |object: &DynamicObject| {
-            object.metadata.namespace.as_deref().zip(object.metadata.name.as_deref()) == owner.split_once('/')
-        };
-        self.namespaces.as_ref().is_none_or(|listed| listed.contains(namespace_of(owner)))
-            && !self.objects.iter().any(names)
-    }
-}
-
-/// What the reconciliation of every resource in one round shares.
+/// The inputs of one reconciliation of one resource.
 #[derive(Clone, Copy)]
 struct Round<'a> {
     kubernetes: &'a Kubernetes,
@@ -284,97 +238,14 @@ struct Round<'a> {
     instances: &'a [Arc<Instance>],
     /// [`Api::deleted_instances`].
     deleted: &'a [(InstanceId, String)],
+    /// The backups that the resource names.
     backups: &'a [EtcdBackup],
-}
-
-impl Task for Resources {
-    async fn step(&mut self) -> Next {
-        let mut failures = BTreeSet::new();
-        if let Err(error) = self.round(&mut failures).await {
-            failures.insert(error.to_string());
-        }
-        for failure in failures.difference(&self.failures) {
-            tracing::warn!("{failure}");
-        }
-        self.failures = failures;
-        Next::After(EVERY)
-    }
-}
-
-impl Resources {
-    async fn round(&mut self, failures: &mut BTreeSet<String>) -> Result<(), Error> {
-        let listing = self.list(Kind::EtcdInstance, failures).await;
-        let instances = self.api.instances().await?;
-        // A resource that is merely absent never deletes data, whatever its policy was.
-        for instance in &instances {
-            let owner = instance.spec.meta.owner.as_ref().filter(|owner| !owner.released);
-            if let Some(owner) = owner.filter(|owner| listing.lacks(&owner.name)) {
-                let released = self.api.set_owner(instance, Owner { released: true, ..owner.clone() }).await;
-                if released.is_ok() {
-                    events::publish_retention(&self.client, &owner.name, &instance.id, self.kubernetes.0.clock.now())
-                        .await;
-                }
-                failures.extend(released.err().map(|error| format!("cannot release {}: {error}", instance.id)));
-            }
-        }
-        let resources: Vec<EtcdInstance> = schema::decode(listing.objects, failures);
-        let backups: Vec<EtcdBackup> = schema::decode(self.list(Kind::EtcdBackup, failures).await.objects, failures);
-        let round = Round {
-            kubernetes: &self.kubernetes,
-            api: &*self.api,
-            client: &self.client,
-            instances: &instances,
-            deleted: &self.api.deleted_instances(),
-            backups: &backups,
-        };
-        let mut earlier = std::mem::take(&mut self.memories);
-        for resource in &resources {
-            let mut memory = earlier.remove(resource.uid()).unwrap_or_default();
-            let outcome = instance::Reconciler { round, resource }.reconcile(&mut memory).await;
-            failures.extend(outcome.err().map(|error| format!("EtcdInstance {}: {error}", resource.key())));
-            self.memories.insert(resource.uid().to_owned(), memory);
-        }
-        for resource in &backups {
-            let outcome = backup::reconcile(round, resource).await;
-            failures.extend(outcome.err().map(|error| format!("EtcdBackup {}: {error}", resource.key())));
-        }
-        Ok(())
-    }
-
-    /// Lists cluster-wide if that is allowed, and otherwise in each served namespace.
-    async fn list(&mut self, kind: Kind, failures: &mut BTreeSet<String>) -> Listing {
-        let mut listing = Listing { objects: Vec::new(), namespaces: Some(BTreeSet::new()) };
-        let mut note = |error: RequestError| {
-            failures.insert(if error.is_not_found() {
-                format!("the CRD of {kind:?} is not installed; run `kubectl apply --server-side` on the chart's crds")
-            } else {
-                error.to_string()
-            });
-        };
-        if self.forbidden_at.get(&kind).is_none_or(|at| at.elapsed() >= RETRY_CLUSTER_WIDE) {
-            match self.client.list(kind, None).await {
-                Ok(objects) => return Listing { objects, namespaces: None },
-                Err(error) if error.is_forbidden() => self.forbidden_at.insert(kind, Instant::now()),
-                Err(error) => {
-                    // Without its CRD, no resource of the kind exists.
-                    let listing = if error.is_not_found() { Listing::default() } else { listing };
-                    note(error);
-                    return listing;
-                }
-            };
-        }
-        let options = &self.kubernetes.0.options;
-        for namespace in options.namespaces.union(&options.resource_namespaces) {
-            match self.client.list(kind, Some(namespace)).await {
-                Ok(objects) => {
-                    listing.objects.extend(objects);
-                    listing.namespaces.get_or_insert_default().insert(namespace.clone());
-                }
-                Err(error) => note(error),
-            }
-        }
-        listing
-    }
+    /// The resource and those backups, as the cache had them.
+    seen: &'a [Seen],
+    /// Set once the API server has shown that one of them has changed.
+    outdated: &'a AtomicBool,
+    /// Held while an empty instance is created. Creations share a quota, so concurrent ones would only repeat each other.
+    creating: &'a tokio::sync::Mutex<()>,
 }
 
 impl<'a> Round<'a> {
@@ -403,6 +274,25 @@ impl<'a> Round<'a> {
     /// Sends a change after a dry run of it. A change that is refused in every round would otherwise flood the logs.
     async fn change(self, owner: &str, request: Request) -> Result<(), Error> {
         self.check(owner, &request).await?;
+        self.confirm().await?;
+        let _turn =
+            if request.action == CreateEtcdInstance::INFO.name { Some(self.creating.lock().await) } else { None };
         self.api.call(owner, request.action, request.parameters).await.map(drop)
+    }
+
+    /// Fails unless the API server has exactly the objects that this round has seen. No change rests on the cache alone.
+    async fn confirm(self) -> Result<(), Error> {
+        for seen in self.seen {
+            if self.is_outdated() || !self.client.is_current(seen).await? {
+                self.outdated.store(true, Ordering::Relaxed);
+                return Err(Error::Outdated);
+            }
+        }
+        Ok(())
+    }
+
+    /// Whether the results of this round must be discarded.
+    fn is_outdated(self) -> bool {
+        self.outdated.load(Ordering::Relaxed)
     }
 }

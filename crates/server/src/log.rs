@@ -32,8 +32,9 @@ pub fn start(log: &Log) -> Result<Guard> {
             log.level
         )
     })?;
-    // It logs each failed request without saying which; the runtime reports them.
+    // These log each failed request without saying which; the runtime reports them.
     let filter = filter.add_directive("kube_client::client::builder=off".parse()?);
+    let filter = filter.add_directive("kube_runtime::watcher=off".parse()?);
     let lines = Lines::default();
     ensure!(log.traces_percent <= 100, "`log.traces_percent` must be 0 to 100 (got {})", log.traces_percent);
     ensure!(

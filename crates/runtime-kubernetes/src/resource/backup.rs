@@ -50,6 +50,9 @@ pub async fn reconcile(round: Round<'_>, resource: &EtcdBackup) -> Result<(), Er
         Some(source) => Ok(source),
         None => request(round, resource).await,
     };
+    if round.is_outdated() {
+        return Err(Error::Outdated);
+    }
     let (now, generation) = (round.kubernetes.0.clock.now(), resource.metadata.generation);
     let conditions = Conditions { before: &before.conditions, generation, now };
     let mut status = match source {

@@ -1,24 +1,26 @@
-//! The requests to Kubernetes that custom resources need. Nothing here is cached.
+//! The requests to Kubernetes that custom resources need. No read is answered from the cache.
 
-use std::{sync::Arc, time::Duration};
+use std::time::Duration;
 
 use futures::StreamExt;
 use k8s_openapi::api::core::v1::Namespace;
 use kube::{
     Api,
-    api::{DynamicObject, ListParams, Patch, PatchParams, PostParams},
+    api::{DynamicObject, ListParams, Patch, PatchParams, PostParams, WatchEvent, WatchParams},
     core::NamespaceResourceScope,
-    runtime::watcher::{self, Event},
 };
 use serde::{Serialize, de::DeserializeOwned};
 use serde_json::{Value, json};
-use tokio::sync::Notify;
+use tokio::sync::Semaphore;
 
-use super::schema::{Kind, Resource, Spec};
+use super::{
+    cache::{Cache, Key, Seen, identity},
+    schema::{Kind, Resource, Spec},
+};
 
 const TIMEOUT: Duration = Duration::from_secs(5);
-/// The pause before a failed watch is retried. cetcd may have no permission for it.
-const WATCH_RETRY: Duration = Duration::from_secs(60);
+/// The most requests in progress, apart from lists and watches.
+const MOST_AT_ONCE: usize = 64;
 
 /// A request to the Kubernetes API server failed.
 #[derive(Debug, thiserror::Error)]
@@ -31,14 +33,6 @@ pub struct RequestError {
 }
 
 impl RequestError {
-    pub(super) fn is_forbidden(&self) -> bool {
-        self.code == Some(403)
-    }
-
-    pub(super) fn is_not_found(&self) -> bool {
-        self.code == Some(404)
-    }
-
     pub(super) fn is_conflict(&self) -> bool {
         self.code == Some(409)
     }
@@ -58,38 +52,58 @@ impl Builtin for k8s_openapi::api::core::v1::Event {}
 impl Builtin for k8s_openapi::api::core::v1::Secret {}
 impl Builtin for k8s_openapi::api::core::v1::Service {}
 
-#[derive(Clone)]
-pub struct Client(kube::Client);
+pub struct Client {
+    kube: kube::Client,
+    slots: Semaphore,
+    /// Gets the custom resources that responses contain.
+    pub cache: Cache,
+}
 
 impl Client {
-    pub fn new(client: kube::Client) -> Self {
-        Self(client)
+    pub fn new(kube: kube::Client) -> Self {
+        Self { kube, slots: Semaphore::new(MOST_AT_ONCE), cache: Cache::default() }
     }
 
-    fn custom(&self, kind: Kind, namespace: Option<&str>) -> Api<DynamicObject> {
+    pub fn custom(&self, kind: Kind, namespace: Option<&str>) -> Api<DynamicObject> {
         match namespace {
-            Some(namespace) => Api::namespaced_with(self.0.clone(), namespace, &kind.resource()),
-            None => Api::all_with(self.0.clone(), &kind.resource()),
+            Some(namespace) => Api::namespaced_with(self.kube.clone(), namespace, &kind.resource()),
+            None => Api::all_with(self.kube.clone(), &kind.resource()),
         }
     }
 
-    /// Lists in all namespaces if `namespace` is `None`.
-    pub async fn list(&self, kind: Kind, namespace: Option<&str>) -> Result<Vec<DynamicObject>, RequestError> {
-        let doing = format!("list each {kind:?} in {}", namespace.unwrap_or("the cluster"));
-        Ok(ask(doing, self.custom(kind, namespace).list(&ListParams::default())).await?.items)
-    }
-
-    /// Notifies whenever an `EtcdInstance` is deleted. Never returns.
-    pub async fn notify_of_deletions(self, deleted: Arc<Notify>) {
-        let mut events = watcher::watcher(self.custom(Kind::EtcdInstance, None), watcher::Config::default()).boxed();
-        while let Some(event) = events.next().await {
-            match event {
-                Ok(Event::Delete(_)) => deleted.notify_one(),
-                Ok(_) => {}
-                // The next round notices the deletion anyway, and reports what it cannot list.
-                Err(_) => tokio::time::sleep(WATCH_RETRY).await,
+    /// Reads a resource as the API server has it now.
+    pub async fn read(&self, key: &Key) -> Result<Option<DynamicObject>, RequestError> {
+        let (namespace, name) = key.path.split_once('/').unwrap_or_default();
+        let api = self.custom(key.kind, Some(namespace));
+        let found = match self.ask(format!("read {key}"), api.get(name)).await {
+            // The roles of earlier releases allow only `list`.
+            Err(error) if error.code == Some(403) => {
+                let by_name = ListParams::default().fields(&format!("metadata.name={name}"));
+                self.ask(format!("read {key}"), api.list(&by_name)).await.map(|mut all| all.items.pop())
             }
+            found => found.map(Some),
+        };
+        found.or_else(|error| if error.code == Some(404) { Ok(None) } else { Err(error) })
+    }
+
+    /// Whether the API server still has what was seen. Corrects the cache if it does not.
+    pub async fn is_current(&self, seen: &Seen) -> Result<bool, RequestError> {
+        let current = self.read(&seen.key).await?;
+        let is_same = identity(current.as_ref()) == identity(seen.object.as_deref());
+        if !is_same {
+            self.cache.correct(seen, current);
         }
+        Ok(is_same)
+    }
+
+    /// Whether a kind can be watched in all namespaces.
+    pub async fn may_watch_all(&self, kind: Kind) -> bool {
+        let (api, nothing) = (self.custom(kind, None), WatchParams::default().fields("metadata.name=-").timeout(1));
+        // A refusal arrives as the first item. An accepted watch ends without any.
+        let first = async { api.watch(&nothing, "0").await?.boxed().next().await.transpose() };
+        self.ask(format!("watch each {kind:?}"), first)
+            .await
+            .is_ok_and(|event| !matches!(event, Some(WatchEvent::Error(_))))
     }
 
     /// Merges `metadata` into that of this very resource.
@@ -101,7 +115,10 @@ impl Client {
         metadata["uid"] = resource.uid().into();
         let (api, patch) = (self.custom(S::KIND, Some(resource.namespace())), json!({ "metadata": metadata }));
         let doing = format!("change {:?} {}", S::KIND, resource.key());
-        ask(doing, api.patch(resource.name(), &PatchParams::default(), &Patch::Merge(patch))).await.map(drop)
+        let written =
+            self.ask(doing, api.patch(resource.name(), &PatchParams::default(), &Patch::Merge(patch))).await?;
+        self.cache.written(S::KIND, written);
+        Ok(())
     }
 
     /// Merges `status` into that of this very resource. One that is not served must be unchanged since it was read,
@@ -119,44 +136,47 @@ impl Client {
         }
         let patch = Patch::Merge(json!({ "metadata": metadata, "status": status }));
         let doing = format!("write the status of {:?} {}", S::KIND, resource.key());
-        ask(doing, api.patch_status(resource.name(), &PatchParams::default(), &patch)).await.map(drop)
+        let written = self.ask(doing, api.patch_status(resource.name(), &PatchParams::default(), &patch)).await?;
+        self.cache.written(S::KIND, written);
+        Ok(())
     }
 
     pub async fn get<K: Builtin>(&self, namespace: &str, name: &str) -> Result<Option<K>, RequestError> {
-        let api = Api::<K>::namespaced(self.0.clone(), namespace);
-        ask(format!("read {} {namespace}/{name}", K::kind(&())), api.get_opt(name)).await
+        let api = Api::<K>::namespaced(self.kube.clone(), namespace);
+        self.ask(format!("read {} {namespace}/{name}", K::kind(&())), api.get_opt(name)).await
     }
 
     /// Fails with a conflict if the object exists.
     pub async fn create<K: Builtin>(&self, namespace: &str, object: &K) -> Result<(), RequestError> {
-        let api = Api::<K>::namespaced(self.0.clone(), namespace);
-        ask(doing("create", namespace, object), api.create(&PostParams::default(), object)).await.map(drop)
+        let api = Api::<K>::namespaced(self.kube.clone(), namespace);
+        self.ask(doing("create", namespace, object), api.create(&PostParams::default(), object)).await.map(drop)
     }
 
     /// Merges the fields that `object` sets into the object of that name.
     pub async fn merge<K: Builtin>(&self, namespace: &str, object: &K) -> Result<(), RequestError> {
-        let (api, name) = (Api::<K>::namespaced(self.0.clone(), namespace), object.meta().name.clone());
+        let (api, name) = (Api::<K>::namespaced(self.kube.clone(), namespace), object.meta().name.clone());
         let (name, how, patch) = (name.unwrap_or_default(), PatchParams::default(), Patch::Merge(object));
-        ask(doing("change", namespace, object), api.patch(&name, &how, &patch)).await.map(drop)
+        self.ask(doing("change", namespace, object), api.patch(&name, &how, &patch)).await.map(drop)
     }
 
     pub async fn is_terminating(&self, namespace: &str) -> Result<bool, RequestError> {
-        let api = Api::<Namespace>::all(self.0.clone());
-        let found = ask(format!("read Namespace {namespace}"), api.get(namespace)).await?;
+        let api = Api::<Namespace>::all(self.kube.clone());
+        let found = self.ask(format!("read Namespace {namespace}"), api.get(namespace)).await?;
         Ok(found.metadata.deletion_timestamp.is_some())
+    }
+
+    async fn ask<T>(&self, doing: String, request: impl Future<Output = kube::Result<T>>) -> Result<T, RequestError> {
+        let _slot = self.slots.acquire().await;
+        let (reason, code) = match tokio::time::timeout(TIMEOUT, request).await {
+            Ok(Ok(response)) => return Ok(response),
+            Ok(Err(kube::Error::Api(status))) => (status.message, Some(status.code)),
+            Ok(Err(error)) => (format!("the API server is unreachable: {error}"), None),
+            Err(_) => (format!("the API server did not respond within {} s", TIMEOUT.as_secs()), None),
+        };
+        Err(RequestError { doing, reason, code })
     }
 }
 
 fn doing<K: Builtin>(verb: &str, namespace: &str, object: &K) -> String {
     format!("{verb} {} {namespace}/{}", K::kind(&()), object.meta().name.as_deref().unwrap_or_default())
-}
-
-async fn ask<T>(doing: String, request: impl Future<Output = kube::Result<T>>) -> Result<T, RequestError> {
-    let (reason, code) = match tokio::time::timeout(TIMEOUT, request).await {
-        Ok(Ok(response)) => return Ok(response),
-        Ok(Err(kube::Error::Api(status))) => (status.message, Some(status.code)),
-        Ok(Err(error)) => (format!("the API server is unreachable: {error}"), None),
-        Err(_) => (format!("the API server did not respond within {} s", TIMEOUT.as_secs()), None),
-    };
-    Err(RequestError { doing, reason, code })
 }

@@ -28,6 +28,8 @@ const RECHECK: Duration = Duration::from_secs(10);
 pub struct Memory {
     /// When the Secret was last in order, and its data.
     secret: Option<(Instant, BTreeMap<String, String>)>,
+    /// When no other object was last found in the place of a Secret that is not needed yet.
+    unneeded: Option<Instant>,
     /// When the Service was last in order.
     service: Option<Instant>,
 }
@@ -73,6 +75,9 @@ impl Reconciler<'_> {
     /// Keeps the Secret current, including during a rotation. Pods wait for the Secret, so it is not created before the
     /// instance has served.
     pub async fn keep_secret(self, instance: &Instance, has_served: bool, memory: &mut Memory) -> Result<(), Error> {
+        if !has_served && memory.unneeded.is_some_and(|at| at.elapsed() < RECHECK) {
+            return Ok(());
+        }
         // The Secret follows every renewal, so it says nothing about the copies that users have.
         let request = DescribeEtcdCredentialsRequest { instance_id: instance.id.to_string(), temporary: Some(true) };
         let pair = self.read(&request).await?.credentials.into_iter().flatten().next();
@@ -96,6 +101,7 @@ impl Reconciler<'_> {
             return Err(Error::Foreign { kind: "Secret", name });
         }
         if !has_served || pair.is_none() {
+            memory.unneeded = Some(Instant::now());
             return Ok(());
         }
         let is_same = |found: &Secret| data.iter().all(|(key, value)| entry(found, key) == Some(value));

@@ -5,7 +5,8 @@ use std::time::Duration;
 use cetcd_api::{
     Action, RequestOf,
     actions::{
-        CancelEtcdTaskRequest, DescribeEtcdHealthRequest, DescribeEtcdInstancesRequest, RecoverEtcdInstanceRequest,
+        CancelEtcdTaskRequest, DescribeEtcdHealthRequest, DescribeEtcdInstancesRequest, EnableEtcdArchive,
+        RecoverEtcdInstanceRequest,
     },
     structures::EtcdSharedHost,
 };
@@ -38,6 +39,7 @@ pub struct Memory {
     status_written_at: Option<Instant>,
     ca: ca::Memory,
     restore: restore::Memory,
+    archive: restore::Memory,
     pub connection: connection::Memory,
     pub events: events::Memory,
 }
@@ -326,7 +328,9 @@ impl<'a> Reconciler<'a> {
         report.is_pending = !changes.is_empty();
         for request in changes.into_iter().filter(|request| is_idle || request.timing != Timing::Idle) {
             let (may_wait, field) = (!is_idle && request.timing == Timing::Early, request.field);
-            match self.send(request).await {
+            let tries_uploads = request.action == EnableEtcdArchive::INFO.name;
+            let sent = Box::pin(self.send(request));
+            match if tries_uploads { self.paced(&mut memory.archive, sent).await } else { sent.await } {
                 Ok(()) if is_idle || report.status.phase == "hibernated" => {
                     return "updating".clone_into(&mut report.status.phase);
                 }
@@ -378,6 +382,9 @@ impl<'a> Reconciler<'a> {
     /// Writes the status if it has changed or a heartbeat is due.
     pub async fn write(self, report: Report, memory: &mut Memory) -> Result<(), Error> {
         let Self { round, resource } = self;
+        if round.is_outdated() {
+            return Err(Error::Outdated);
+        }
         let (before, now) = (&resource.status, round.kubernetes.0.clock.now());
         let mut status = report.into_status(resource, now);
         if status::is_same(before, &status) && memory.status_written_at.is_some_and(|at| at.elapsed() < HEARTBEAT) {

@@ -15,10 +15,10 @@ use super::{
     status::{Note, RESTORE},
 };
 
-/// A request for a point in time reads the backup storage, so it is not repeated in every round.
+/// Requests for a point in time or for an archive use the backup storage, so they are not repeated in every round.
 const RETRY_AFTER: Duration = Duration::from_secs(30);
 
-/// The last refusal of a point in time, with the resource's generation.
+/// The last refusal of such a request, with the resource's generation.
 #[derive(Default)]
 pub struct Memory(Option<(Option<i64>, Instant, String)>);
 
@@ -78,7 +78,7 @@ impl<'a> Reconciler<'a> {
         }
     }
 
-    /// Makes an attempt that reads the storage, unless it failed recently and the resource is unchanged.
+    /// Makes an attempt that uses the storage, unless it failed recently and the resource is unchanged.
     pub async fn paced(
         self,
         memory: &mut Memory,
@@ -91,7 +91,8 @@ impl<'a> Reconciler<'a> {
             return Err(Error::Earlier(message.clone()));
         }
         let outcome = attempt.await;
-        memory.0 = outcome.as_ref().err().map(|error| (generation, Instant::now(), error.to_string()));
+        let refusal = outcome.as_ref().err().filter(|_| !self.round.is_outdated());
+        memory.0 = refusal.map(|error| (generation, Instant::now(), error.to_string()));
         outcome
     }
 

@@ -1,7 +1,5 @@
 //! The custom resources, as the chart's CRDs declare them. Values are passed to the API as they are, which validates them.
 
-use std::collections::BTreeSet;
-
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, ObjectMeta, Time};
 use kube::api::{ApiResource, DynamicObject, GroupVersionKind};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
@@ -67,20 +65,8 @@ impl<S: Spec> Resource<S> {
     }
 }
 
-/// Decodes each resource on its own, so that an unreadable one does not block the others.
-pub fn decode<S: Spec>(objects: Vec<DynamicObject>, failures: &mut BTreeSet<String>) -> Vec<Resource<S>> {
-    let mut resources = Vec::new();
-    for object in objects {
-        match serde_json::from_value(json!(object)) {
-            Ok(resource) => resources.push(resource),
-            Err(error) => {
-                let ObjectMeta { namespace, name, .. } = object.metadata;
-                let (namespace, name) = (namespace.unwrap_or_default(), name.unwrap_or_default());
-                failures.insert(format!("cannot read {:?} {namespace}/{name}: {error}", S::KIND));
-            }
-        }
-    }
-    resources
+pub fn decode<S: Spec>(object: &DynamicObject) -> serde_json::Result<Resource<S>> {
+    serde_json::from_value(json!(object))
 }
 
 /// An absent field leaves the instance's setting as it is.

@@ -61,7 +61,6 @@ kind: ClusterRole
 metadata: {name: {{ $name }}-resources}
 rules:
   {{- include "cetcd.resourceRules" . | nindent 2 }}
-  - {apiGroups: [cetcd.io], resources: [etcdinstances], verbs: [watch]}
   - {apiGroups: [""], resources: [namespaces], verbs: [get]}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
@@ -119,6 +118,6 @@ spec:
     namespaceSelector: {matchExpressions: [{key: kubernetes.io/metadata.name, operator: In, values: {{ include "cetcd.namespaces" . }}}]}
 {{- end }}
 {{- define "cetcd.resourceRules" -}}
-- {apiGroups: [cetcd.io], resources: [etcdinstances, etcdbackups], verbs: [list, patch]}
+- {apiGroups: [cetcd.io], resources: [etcdinstances, etcdbackups], verbs: [get, list, watch, patch]}
 - {apiGroups: [cetcd.io], resources: [etcdinstances/status, etcdbackups/status], verbs: [patch]}
 {{- end }}

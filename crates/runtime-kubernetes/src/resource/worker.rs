@@ -1,0 +1,250 @@
+//! Runs one task for each custom resource, so that a slow one delays no other.
+
+use std::{
+    collections::BTreeSet,
+    sync::{
+        Arc, Mutex,
+        atomic::{AtomicBool, AtomicUsize, Ordering},
+    },
+    time::Duration,
+};
+
+use cetcd_core::{Instance, InstanceId, owner::Owner};
+use cetcd_driver::{Next, OnStop, Queue, Stepped, Task};
+use kube::api::DynamicObject;
+use tokio::time::{Instant, MissedTickBehavior};
+use tokio_util::sync::CancellationToken;
+
+use super::{
+    Api, Error, Round, backup,
+    cache::{Key, Seen},
+    client::Client,
+    events,
+    follow::follow,
+    instance::{Memory, Reconciler},
+    schema::{EtcdBackup, EtcdInstance, Kind, decode},
+};
+use crate::{Kubernetes, lock};
+
+/// The pause between two steps of a resource. A step without an edit brings the instance's state into the status.
+const EVERY: Duration = Duration::from_secs(2);
+/// With many resources, the pause is this long for each of them, up to [`LONGEST_PAUSE`].
+const PAUSE_PER_RESOURCE: Duration = Duration::from_millis(20);
+const LONGEST_PAUSE: Duration = Duration::from_secs(15);
+/// How long after an edit a resource keeps the short pause.
+const ACTIVE_FOR: Duration = Duration::from_secs(60);
+/// The pause before a step is repeated with the API server's state.
+const AFTER_OUTDATED: Duration = Duration::from_millis(500);
+
+struct Shared {
+    kubernetes: Kubernetes,
+    api: Arc<dyn Api>,
+    client: Client,
+    workers: AtomicUsize,
+    creating: tokio::sync::Mutex<()>,
+    deleted: Mutex<Option<(Instant, Deleted)>>,
+}
+
+type Deleted = Arc<[(InstanceId, String)]>;
+
+impl Shared {
+    /// [`Api::deleted_instances`] reads the records of all snapshots, so the workers share a result for a second.
+    fn deleted_instances(&self) -> Deleted {
+        let mut known = lock(&self.deleted);
+        known.take_if(|(at, _)| at.elapsed() >= Duration::from_secs(1));
+        Arc::clone(&known.get_or_insert_with(|| (Instant::now(), self.api.deleted_instances().into())).1)
+    }
+}
+
+/// Keeps instances as their resources describe them, until `stop` is cancelled.
+pub async fn run(kubernetes: Kubernetes, api: Arc<dyn Api>, stop: CancellationToken) {
+    let client = Client::new(kubernetes.0.cluster.client.clone());
+    let shared = Arc::new(Shared {
+        kubernetes,
+        api,
+        client,
+        workers: AtomicUsize::new(0),
+        creating: tokio::sync::Mutex::default(),
+        deleted: Mutex::default(),
+    });
+    let (client, options) = (&shared.client, &shared.kubernetes.0.options);
+    let namespaces: BTreeSet<&str> =
+        options.namespaces.union(&options.resource_namespaces).map(String::as_str).collect();
+    let mut queue = Queue::default();
+    let (orphans, mut found) = tokio::sync::mpsc::channel(1);
+    let schedule = async {
+        loop {
+            let due = tokio::select! {
+                due = client.cache.due() => due,
+                Some(key) = found.recv() => [(key, false)].into(),
+                (key, stepped) = queue.next() => {
+                    // The resource may have been created again during its worker's last step.
+                    let is_back = || client.cache.get(&key).is_some_and(|seen| seen.object.is_some());
+                    if stepped != Stepped::Done || !is_back() {
+                        continue;
+                    }
+                    [(key, true)].into()
+                }
+            };
+            for (key, is_edited) in due {
+                let (shared, own) = (Arc::clone(&shared), key.clone());
+                queue.add(key.clone(), move |_| Worker::new(Arc::clone(&shared), own.clone()));
+                if is_edited {
+                    queue.wake(&key);
+                }
+            }
+        }
+    };
+    let all = async {
+        let instances = follow(client, Kind::EtcdInstance, &namespaces);
+        tokio::join!(instances, follow(client, Kind::EtcdBackup, &namespaces), find_orphans(&shared, orphans), schedule)
+    };
+    stop.run_until_cancelled(Box::pin(all)).await;
+    queue.stop(OnStop::Cancel).await;
+}
+
+fn unreleased(instance: &Instance) -> Option<&Owner> {
+    instance.spec.meta.owner.as_ref().filter(|owner| !owner.released)
+}
+
+/// Reports the owners that are gone, including those that were deleted while nobody watched. Never returns.
+async fn find_orphans(shared: &Shared, orphans: tokio::sync::mpsc::Sender<Key>) {
+    let mut ticks = tokio::time::interval(EVERY);
+    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    loop {
+        ticks.tick().await;
+        // The service logs why its store cannot be read.
+        let instances = shared.api.instances().await.unwrap_or_default();
+        for owner in instances.iter().map(AsRef::as_ref).filter_map(unreleased) {
+            let key = Key { kind: Kind::EtcdInstance, path: owner.name.clone() };
+            if shared.client.cache.get(&key).is_some_and(|seen| seen.object.is_none()) {
+                // The receiver lives as long as this loop.
+                let _ = orphans.send(key).await;
+            }
+        }
+    }
+}
+
+/// Reconciles the successive resources of one name, so that two of them never act on an instance at once.
+struct Worker {
+    shared: Arc<Shared>,
+    key: Key,
+    /// The UID of the resource that `memory` belongs to.
+    uid: String,
+    memory: Memory,
+    edited_at: Option<Instant>,
+    is_new: bool,
+    /// The failure of the last step, which is logged once.
+    failure: Option<String>,
+}
+
+impl Task for Worker {
+    async fn step(&mut self) -> Next {
+        // The resources of a first list take turns, and let edits go ahead.
+        if std::mem::take(&mut self.is_new) && self.edited_at.is_none() {
+            return Next::Steady(Duration::ZERO);
+        }
+        // A later list starts another worker.
+        let Some(seen) = self.shared.client.cache.get(&self.key) else { return Next::Done };
+        let (exists, outdated) = (seen.object.is_some(), AtomicBool::new(false));
+        let failure = self.reconcile(seen, &outdated).await.err().map(|error| error.to_string());
+        if outdated.into_inner() {
+            return Next::After(if exists { AFTER_OUTDATED } else { EVERY });
+        }
+        if let Some(failure) = failure.as_ref().filter(|_| failure != self.failure) {
+            tracing::warn!("{}: {failure}", self.key);
+        }
+        self.failure = failure;
+        if !exists && self.failure.is_none() {
+            return Next::Done;
+        }
+        let workers = u32::try_from(self.shared.workers.load(Ordering::Relaxed)).unwrap_or(u32::MAX);
+        let is_active = self.edited_at.is_some_and(|at| at.elapsed() < ACTIVE_FOR);
+        Next::Steady(if is_active { EVERY } else { (PAUSE_PER_RESOURCE * workers).clamp(EVERY, LONGEST_PAUSE) })
+    }
+
+    fn woken(&mut self) {
+        self.edited_at = Some(Instant::now());
+    }
+}
+
+impl Drop for Worker {
+    fn drop(&mut self) {
+        self.shared.workers.fetch_sub(1, Ordering::Relaxed);
+    }
+}
+
+impl Worker {
+    fn new(shared: Arc<Shared>, key: Key) -> Self {
+        shared.workers.fetch_add(1, Ordering::Relaxed);
+        Self {
+            shared,
+            key,
+            uid: String::new(),
+            memory: Memory::default(),
+            edited_at: None,
+            is_new: true,
+            failure: None,
+        }
+    }
+
+    async fn reconcile(&mut self, own: Seen, outdated: &AtomicBool) -> Result<(), Error> {
+        let Shared { kubernetes, api, client, .. } = &*self.shared;
+        let object = own.object.clone();
+        let of_kind = |kind| object.as_deref().filter(|_| self.key.kind == kind);
+        let instance: Option<EtcdInstance> = of_kind(Kind::EtcdInstance).map(decode).transpose()?;
+        let backup: Option<EtcdBackup> = of_kind(Kind::EtcdBackup).map(decode).transpose()?;
+        let mut seen = vec![own];
+        for key in instance.as_ref().map(named_backups).unwrap_or_default() {
+            seen.push(match client.cache.get(&key) {
+                Some(cached) => cached,
+                None => Seen { object: client.read(&key).await?.map(Arc::new), key },
+            });
+        }
+        let named = seen[1..].iter().filter_map(|one| one.object.as_deref());
+        let backups: Vec<EtcdBackup> = named.filter_map(|one: &DynamicObject| decode(one).ok()).collect();
+        let (instances, deleted) = (api.instances().await?, self.shared.deleted_instances());
+        let round = Round {
+            kubernetes,
+            api: &**api,
+            client,
+            instances: &instances,
+            deleted: &deleted,
+            backups: &backups,
+            seen: &seen,
+            creating: &self.shared.creating,
+            outdated,
+        };
+        match (&instance, &backup) {
+            (Some(resource), _) => {
+                if self.uid != resource.uid() {
+                    (self.uid, self.memory) = (resource.uid().to_owned(), Memory::default());
+                }
+                Reconciler { round, resource }.reconcile(&mut self.memory).await
+            }
+            (_, Some(resource)) => backup::reconcile(round, resource).await,
+            _ if self.key.kind == Kind::EtcdInstance => release(round, &self.key.path).await,
+            _ => Ok(()),
+        }
+    }
+}
+
+/// The backups that a resource restores. Its deletion does not depend on them.
+fn named_backups(resource: &EtcdInstance) -> BTreeSet<Key> {
+    let spec = &resource.spec;
+    let names = spec.bootstrap.iter().map(|one| &one.backup).chain(spec.restore.iter().map(|one| &one.backup));
+    let key = |name| Key { kind: Kind::EtcdBackup, path: format!("{}/{name}", resource.namespace()) };
+    names.flatten().filter(|_| !resource.is_terminating()).map(key).collect()
+}
+
+/// Takes the owner from the instances of a resource that is gone. An absent resource never deletes data, whatever its
+/// policy was.
+async fn release(round: Round<'_>, resource: &str) -> Result<(), Error> {
+    for instance in round.instances_of(resource) {
+        let Some(owner) = unreleased(instance) else { continue };
+        round.confirm().await?;
+        round.api.set_owner(instance, Owner { released: true, ..owner.clone() }).await?;
+        events::publish_retention(round.client, resource, &instance.id, round.now()).await;
+    }
+    Ok(())
+}
