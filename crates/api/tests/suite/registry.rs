@@ -68,7 +68,9 @@ const EXTENSION_PARAMETERS: [(&str, &str); 7] = [
     ("CreateEtcdInstance", "ClientCa"),
     ("CreateEtcdInstance", "PodSettings"),
     ("CreateEtcdInstance", "StorageClass"),
+    ("CreateEtcdInstance", "Archive"),
     ("CreateEtcdInstance", "Options"),
+    ("ModifyEtcdConfiguration", "Resources"),
     ("UpgradeEtcdInstance", "DiscardV2Data"),
     ("DescribeEtcdCredentials", "Temporary"),
 ];

@@ -8,7 +8,9 @@ mod keys;
 mod moment;
 mod places;
 mod rehearsal;
+mod rotation;
 mod search;
+mod trial;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -17,7 +19,10 @@ use std::{
 };
 
 use async_trait::async_trait;
-use cetcd_backup::{About, Location, Manifest, ObjectStore, Progress, SnapshotId, jobs, store::Credentials};
+use cetcd_backup::{
+    About, Location, Manifest, ObjectStore, Progress, SnapshotId, jobs,
+    store::{CredentialSource, UploadOptions},
+};
 use cetcd_cluster::ClusterReader;
 use cetcd_core::{
     Clock, Entropy, Instance, InstanceId,
@@ -76,8 +81,12 @@ pub struct StorageDependencies {
     pub data_dir: PathBuf,
     /// Where backups go that name no bucket.
     pub location: Location,
-    /// What its service knows us by; for S3 what the environment knows where absent.
-    pub credentials: Option<Credentials>,
+    /// The credentials for that location. Without any, S3 uses those of the environment.
+    pub credentials: CredentialSource,
+    /// The credentials that archivers in pods get, if the owner has supplied any.
+    pub pod_credentials: Option<CredentialSource>,
+    /// How to upload to that location.
+    pub uploads: UploadOptions,
     /// Guards every write and deletion.
     pub fence: Fence,
     /// Tells the time.

@@ -1,6 +1,6 @@
 //! The custom resources, as the chart's CRDs declare them. Values are passed to the API as they are, which validates them.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, ObjectMeta, Time};
 use kube::api::{ApiResource, DynamicObject, GroupVersionKind};
@@ -67,20 +67,8 @@ impl<S: Spec> Resource<S> {
     }
 }
 
-/// Decodes each resource on its own, so that an unreadable one does not block the others.
-pub fn decode<S: Spec>(objects: Vec<DynamicObject>, failures: &mut BTreeSet<String>) -> Vec<Resource<S>> {
-    let mut resources = Vec::new();
-    for object in objects {
-        match serde_json::from_value(json!(object)) {
-            Ok(resource) => resources.push(resource),
-            Err(error) => {
-                let ObjectMeta { namespace, name, .. } = object.metadata;
-                let (namespace, name) = (namespace.unwrap_or_default(), name.unwrap_or_default());
-                failures.insert(format!("cannot read {:?} {namespace}/{name}: {error}", S::KIND));
-            }
-        }
-    }
-    resources
+pub fn decode<S: Spec>(object: &DynamicObject) -> serde_json::Result<Resource<S>> {
+    serde_json::from_value(json!(object))
 }
 
 /// An absent field leaves the instance's setting as it is.
@@ -126,11 +114,22 @@ pub struct Archive {
     pub max_size_mib: Option<u64>,
 }
 
-#[derive(Debug, Serialize, Deserialize)]
+/// Either `cpu` and `memory_gib`, or `requests` and `limits`.
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
 pub struct Resources {
-    pub cpu: u64,
+    pub cpu: Option<u64>,
     #[serde(rename = "memoryGiB")]
-    pub memory_gib: u64,
+    pub memory_gib: Option<u64>,
+    pub requests: Amounts,
+    pub limits: Amounts,
+}
+
+/// Kubernetes quantities, as strings or numbers.
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub struct Amounts {
+    pub cpu: Option<Value>,
+    pub memory: Option<Value>,
 }
 
 #[derive(Debug, Serialize, Deserialize)]

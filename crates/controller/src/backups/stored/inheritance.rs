@@ -103,7 +103,7 @@ impl StoredBackups {
     /// The location that the settings name for `bucket`, if it belongs to another service.
     pub(super) fn inherited_place(&self, bucket: Option<&str>) -> Result<Option<Place>, BackupError> {
         let named = in_bucket(&self.dependencies.location, bucket)?;
-        self.is_foreign(&named).then(|| self.open(&named, self.dependencies.credentials.as_ref())).transpose()
+        self.is_foreign(&named).then(|| self.open_current(&named)).transpose()
     }
 
     /// Marks a store as recovered, before it is put in place. If it was read from a copy of its storage, its records then
