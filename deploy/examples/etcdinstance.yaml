@@ -6,3 +6,7 @@ metadata:
 spec:
   version: v3.6.17
   size: 3
+  # Keeps every write restorable for 7 days, once the service stores its backups in an S3 bucket.
+  archive:
+    enabled: true
+    optional: true

@@ -108,6 +108,12 @@ def test_a_foreign_secret_or_service_is_left_alone(shop):
     assert shop.get("service", "taken")["spec"]["externalName"] == "etcd.example.com"
 
 
+def test_an_optional_archive_does_not_need_a_bucket(shop):
+    shop.apply("EtcdInstance", "orders", {**SMALL, "archive": {"enabled": True, "optional": True}})
+    assert "s3://" in shop.condition("orders", "NoBucket", type_="ArchiveSupported")
+    assert "Refused" not in [one["reason"] for one in shop.status("orders")["conditions"]]
+
+
 def test_a_resource_that_is_not_served_says_why(kube, shop, api):
     elsewhere = Resources("default", kube.environment)
     elsewhere.apply("EtcdInstance", "orders", SMALL)

@@ -217,6 +217,9 @@ pub trait Api: Send + Sync {
     /// The instance's status and open task.
     fn progress(&self, instance: &Instance, now: Timestamp) -> Progress;
 
+    /// Whether the backup storage is of a kind that pods can archive to.
+    fn can_archive(&self) -> bool;
+
     /// The instance's default backup policy.
     fn default_policy(&self, id: &InstanceId) -> Option<Arc<Policy>>;
 

@@ -2,8 +2,8 @@
 
 use crate::format::Format;
 use crate::structures::{
-    ChargePrepaidConfig, EtcdAutoCompactionSettings, EtcdMonitorSettings, EtcdOption, EtcdResources, EtcdSecuritySettings,
-    InstanceConfig,
+    ChargePrepaidConfig, EtcdAutoCompactionSettings, EtcdMonitorSettings, EtcdOption, EtcdResources,
+    EtcdSecuritySettings, InstanceConfig,
 };
 use crate::values::{AutoUpgrade, ChargeType};
 

@@ -322,6 +322,12 @@ impl<'a> Reconciler<'a> {
         // After a failed upgrade, the instance still asks for the failed version, and a request for the running one is a no-op.
         let has_version = progress.status.version(&instance.spec).to_string() == self.resource.spec.version;
         changes.retain(|request| !has_version || request.field != Field::Version.path());
+        if self.resource.spec.archive.as_ref().is_some_and(|one| one.enabled && one.optional) && !api.can_archive() {
+            changes.retain(|request| request.action != EnableEtcdArchive::INFO.name);
+            let message =
+                "The archive is off, because the service's `backup.url` is not an `s3://` location.".to_owned();
+            report.notes.push(Note { kind: "ArchiveSupported", holds: false, reason: "NoBucket", message });
+        }
         changes.extend(self.way_out(instance, progress));
         changes.extend(super::data_loss::acceptance(self.resource, instance, &progress.status));
         report.advice = super::data_loss::with_advice(report.advice.take(), &progress.status);

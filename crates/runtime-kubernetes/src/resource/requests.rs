@@ -17,7 +17,8 @@ use cetcd_api::{
         RotateEtcdCredentialsRequest, UpgradeEtcdInstanceRequest, WakeEtcdInstanceRequest,
     },
     structures::{
-        EtcdAdvancedSettings, EtcdAutoCompactionSettings, EtcdBackupSettings, EtcdCaInput, EtcdOption, EtcdRestoreTarget,
+        EtcdAdvancedSettings, EtcdAutoCompactionSettings, EtcdBackupSettings, EtcdCaInput, EtcdOption,
+        EtcdRestoreTarget,
     },
     values::AutoCompactionMode,
 };

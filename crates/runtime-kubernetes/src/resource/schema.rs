@@ -109,6 +109,9 @@ impl Spec for InstanceSpec {
 #[serde(rename_all = "camelCase")]
 pub struct Archive {
     pub enabled: bool,
+    /// Whether the instance may run without an archive if the storage cannot take one.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub optional: bool,
     pub retention_days: Option<u32>,
     #[serde(rename = "maxSizeMiB")]
     pub max_size_mib: Option<u64>,

@@ -118,6 +118,10 @@ impl resource::Api for OwnApi {
         }
     }
 
+    fn can_archive(&self) -> bool {
+        self.gateway.service().can_archive(true)
+    }
+
     fn default_policy(&self, id: &InstanceId) -> Option<Arc<Policy>> {
         self.gateway.service().view.policies_of(id).into_iter().find(|policy| policy.name == DEFAULT_POLICY)
     }

@@ -141,7 +141,8 @@ impl Service {
         is_on.then(|| self.require_archiver(spec).map(|()| DEFAULT_DAYS)).transpose()
     }
 
-    pub(crate) fn can_archive(&self, in_pods: bool) -> bool {
+    /// Whether this server can archive instances in pods, or those that run as processes.
+    pub fn can_archive(&self, in_pods: bool) -> bool {
         self.storage.archives().is_none_or(|archives| archives.can_run(in_pods))
     }
 

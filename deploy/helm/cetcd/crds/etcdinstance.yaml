@@ -160,6 +160,9 @@ spec:
                   required: [enabled]
                   properties:
                     enabled: {type: boolean}
+                    optional:
+                      description: With any other backup.url, run without the archive instead of reporting a refusal.
+                      type: boolean
                     retentionDays: {type: integer, minimum: 1, maximum: 365}
                     maxSizeMiB:
                       description: Above this size the oldest moments are deleted early. 0 removes the limit.

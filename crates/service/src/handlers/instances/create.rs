@@ -210,6 +210,9 @@ impl Service {
         if let Some(internet) = &instance.spec.cluster.internet {
             self.require_public_address(&instance, internet)?;
         }
+        if wanted.archive == Some(true) {
+            self.require_archive_uploads(&instance).await?;
+        }
         let task = Task::accepted(self.entropy.uuid(), kind, &instance, context.now);
         let id = instance.id.clone();
         let mut txn = prepared
