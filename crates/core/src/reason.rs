@@ -1,5 +1,7 @@
 //! Why something is so, for people: facts with their evidence, each with its text in English and in Chinese.
 
+#[macro_use]
+mod declare;
 mod facts;
 mod units;
 mod value;
