@@ -13,7 +13,7 @@ use rustix::fs::FlockOperation;
 use crate::{Error, Result};
 
 /// The environment variable of a job's processes: the folder that they work in.
-pub(crate) const MARKER: &str = "CETCD_DRILL";
+pub const MARKER: &str = "CETCD_DRILL";
 const PREFIX: &str = "drill-";
 const LOCK: &str = "lock";
 

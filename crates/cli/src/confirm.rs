@@ -26,7 +26,7 @@ pub fn is_needed(action: &ActionInfo, parameters: &Map<String, Value>) -> bool {
 
 /// An interactive shell makes each command the leader of the terminal's foreground process group. A script that was
 /// started from a terminal leads that group itself, and its commands only inherit the terminal.
-fn is_run_by_a_person() -> bool {
+pub fn is_run_by_a_person() -> bool {
     io::stderr().is_terminal() && rustix::termios::tcgetpgrp(io::stdin()) == Ok(rustix::process::getpid())
 }
 

@@ -45,7 +45,7 @@ pub const GROUPS: [(&str, &[&str]); 9] = [
     ),
     (
         "Maintain and repair",
-        &["restart", "move-leader", "defrag", "compact", "disarm", "pause", "resume", "recover", "doctor"],
+        &["restart", "move-leader", "defrag", "compact", "disarm", "pause", "resume", "recover", "doctor", "shutdown"],
     ),
     (
         "Back up and monitor",

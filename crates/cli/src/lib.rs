@@ -59,6 +59,7 @@ mod relocate;
 mod report;
 mod restore;
 mod settings;
+mod shutdown;
 mod silence;
 mod slow;
 mod snapshot;
@@ -211,6 +212,8 @@ enum Command {
         #[command(flatten)]
         store: cetcd_server::settings::Store,
     },
+    /// Stop the server and all its clusters on this host, and keep their data (run on the server)
+    Shutdown(shutdown::Shutdown),
     /// Create an instance (an etcd cluster) and wait until it is running
     Create(create::Create),
     /// Create an instance from a snapshot or data directory of another etcd cluster
@@ -448,7 +451,12 @@ fn run(arguments: Arguments, commit: Option<&str>) -> Result<ExitCode> {
     let Arguments { global, command } = arguments;
     if matches!(
         command,
-        Command::Serve { .. } | Command::Store(_) | Command::Account(_) | Command::Key(_) | Command::Doctor(_)
+        Command::Serve { .. }
+            | Command::Store(_)
+            | Command::Account(_)
+            | Command::Key(_)
+            | Command::Doctor(_)
+            | Command::Shutdown(_)
     ) {
         global.require_own_files()?;
     }
@@ -470,6 +478,7 @@ fn run(arguments: Arguments, commit: Option<&str>) -> Result<ExitCode> {
                 Flags { data_dir: global.data_dir.clone(), listen, recovery_policy, store },
             )?;
         }
+        Command::Shutdown(wanted) => shutdown::run(&global, &wanted)?,
         Command::Completions { shell, names } => help::completions(shell, names)?,
         Command::Manual { dir } => help::manual(&dir)?,
         Command::Reference => reference::print()?,

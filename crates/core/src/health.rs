@@ -380,7 +380,7 @@ fn why_unobserved(member: &ObservedMember) -> Option<Fact> {
 fn readable(status: &Status, observed: &Observed) -> Found {
     let doubts = observed.members.iter().filter(|member| status.member(member.ordinal).is_some());
     let doubts = doubts.filter_map(|member| Some((member.ordinal, member.doubt()?)));
-    let unreadable = doubts.filter(|(_, doubt)| matches!(doubt, Doubt::Unreadable { .. }));
+    let unreadable = doubts.filter(|(_, doubt)| matches!(doubt, Doubt::Unreadable { .. } | Doubt::Displaced { .. }));
     let facts = unreadable.map(|(ordinal, doubt)| Fact::FilesUnreadable { ordinal, doubt: doubt.clone() });
     unless(ConditionKind::DataReadable, facts.collect::<Reason>())
 }

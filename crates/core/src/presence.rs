@@ -35,6 +35,11 @@ pub enum Doubt {
     },
     /// It was not found where it had been. That may be for a moment, so further observations have to confirm it.
     Unconfirmed,
+    /// The member runs on other files than those that its directory has now.
+    Displaced {
+        /// Its data directory.
+        path: PathBuf,
+    },
 }
 
 impl Presence {
@@ -80,6 +85,11 @@ impl fmt::Display for Doubt {
             Self::Unreadable { path, error } => write!(f, "{} cannot be read: {error}", path.display()),
             Self::Unobserved { since, error } => write!(f, "status checks have failed since {since:.0}: {error}"),
             Self::Unconfirmed => f.write_str("it was not found and is being checked again"),
+            Self::Displaced { path } => write!(
+                f,
+                "{} was replaced or mounted over, and the member still writes to the former files. Run `cetcd shutdown` on its host, then copy those files again",
+                path.display()
+            ),
         }
     }
 }

@@ -7,10 +7,12 @@
 mod directory;
 pub mod files;
 mod marked;
+mod open_files;
 mod processes;
 mod usage;
 
 pub use directory::sync_directory;
 pub use marked::Marked;
+pub use open_files::{FileId, OpenFile, holders, is_systemd_service, open_file};
 pub use processes::{boot_id, is_stopped, listening_loopback_blocks, listens, marked, start_time};
 pub use usage::{Usage, leave_freezer, usage};

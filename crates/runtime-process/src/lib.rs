@@ -41,6 +41,7 @@ mod quarantine;
 mod record;
 mod release;
 mod replace;
+pub mod residents;
 mod routes;
 mod space;
 mod spawn;

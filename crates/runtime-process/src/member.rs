@@ -31,7 +31,7 @@ use super::{
     file_check::FileCheck,
     files, kept,
     liveness::Sampler,
-    logs, quarantine, replace,
+    logs, quarantine, replace, residents,
     supervised::Supervised,
     write_back,
 };
@@ -390,8 +390,10 @@ impl Member {
         let dir = self.dir().to_owned();
         let at = paths(&dir).data;
         let certificates = Arc::clone(&self.certificates);
+        let pid = self.process.pid();
         let observed =
-            blocking(move || Ok(observe(&dir, &mut certificates.lock().unwrap_or_else(PoisonError::into_inner)))).await;
+            blocking(move || Ok(observe(&dir, pid, &mut certificates.lock().unwrap_or_else(PoisonError::into_inner))))
+                .await;
         let data_dir = at.clone();
         let space = blocking(move || Ok(super::space::observe(&data_dir))).await.ok().flatten();
         let OnDisk { data, restored, started_with, launched, doubt, presents, trusted } =
@@ -491,12 +493,15 @@ struct OnDisk {
     trusted: Option<Validity>,
 }
 
-fn observe(dir: &Path, certificates: &mut ParsedCertificates) -> OnDisk {
+fn observe(dir: &Path, pid: Option<i32>, certificates: &mut ParsedCertificates) -> OnDisk {
     let (paths, started_with) = (paths(dir), started_with_path(dir));
     // Whose data cannot be read whole is as unknown as whose folder cannot.
     let (restored, unread) = text(replace::made_by(&paths.data), &paths.data);
     let data = match (files::presence(&data(&paths.data)), unread) {
         (Presence::Present, Some(doubt)) => Presence::Unknown(doubt),
+        (Presence::Present, None) if pid.is_some_and(|pid| residents::uses_other_files(pid, dir)) => {
+            Presence::Unknown(Doubt::Displaced { path: paths.data.clone() })
+        }
         (data, _) => data,
     };
     let (line, doubt) = text(files::read_if_there(&started_with), &started_with);

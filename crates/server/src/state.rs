@@ -4,6 +4,7 @@
 #[cfg(feature = "kubernetes")]
 mod kubernetes;
 pub mod members;
+pub mod moved;
 pub mod shared;
 
 use std::{
@@ -58,8 +59,14 @@ impl DataDir {
 }
 
 /// Keeps others from running the members of a data directory: `serve` does, or an agent. They are ours for as long as the file
-/// is kept.
+/// is kept. Fails if they run on other files than those in `dir`.
 pub fn claim_members(dir: &Path) -> Result<File> {
+    let lock = lock_members(dir)?;
+    moved::require_own_files(dir)?;
+    Ok(lock)
+}
+
+fn lock_members(dir: &Path) -> Result<File> {
     let runtime = dir.join("runtime");
     private_dir(&runtime).with_context(|| format!("cannot create {}", runtime.display()))?;
     let path = runtime.join("members.lock");

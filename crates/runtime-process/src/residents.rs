@@ -1,0 +1,136 @@
+//! All processes that run for a data directory, found without a running service. See `docs/design/data-directory.md`.
+
+use std::{
+    io,
+    path::{Path, PathBuf},
+    time::{Duration, Instant},
+};
+
+use cetcd_host::{FileId, Marked, OpenFile};
+use rustix::process::Signal;
+
+use super::{handle::Handle, identity::Identity, member, record::Record, release, spawn};
+
+/// etcd keeps its WAL directory open for as long as it runs, and never replaces it.
+const WAL: &str = "member/wal";
+/// The programs that are started with a marker, apart from this one.
+const PROGRAMS: [&str; 6] = ["etcd", "etcdutl", "etcdctl", "cetcd", "prometheus", "grafana"];
+/// How long a killed process may take to exit.
+const AFTER_KILL: Duration = Duration::from_secs(10);
+const POLL_EVERY: Duration = Duration::from_millis(20);
+
+/// Whether the member `pid` writes to another WAL than the one that its directory `dir` has now. Blocks.
+pub(super) fn uses_other_files(pid: i32, dir: &Path) -> bool {
+    let here = FileId::of(&member::paths(dir).data.join(WAL));
+    here.is_some_and(|here| cetcd_host::open_file(pid, WAL).is_some_and(|open| open.id != here))
+}
+
+/// A process that was started for a data directory, or for the directory that it was copied or moved from.
+#[derive(Debug, Clone)]
+pub struct Resident {
+    /// Its process ID.
+    pub pid: i32,
+    /// The data directory that it was started for.
+    pub origin: PathBuf,
+    /// Its own directory, relative to the data directory.
+    pub place: PathBuf,
+    /// Whether it was started for this data directory. Otherwise this directory only has a copy of its record.
+    pub is_own: bool,
+    /// Whether it runs on other files than those in this data directory.
+    pub is_displaced: bool,
+    /// Whether it is a member that was released to its owner.
+    pub is_released: bool,
+    /// Why it is not taken for one of cetcd's processes, although it has the marker.
+    pub doubt: Option<String>,
+    wal: Option<OpenFile>,
+}
+
+impl Resident {
+    /// Whether it is an etcd member.
+    pub fn is_member(&self) -> bool {
+        self.place.starts_with("runtime/members")
+    }
+
+    /// Whether it is a member whose files were deleted, so that its data is lost when it exits.
+    pub fn has_deleted_files(&self) -> bool {
+        self.is_member() && self.wal.as_ref().is_some_and(|wal| wal.is_deleted)
+    }
+
+    fn of(marked: &Marked, data_dir: &Path, programs: &[&str]) -> Option<Self> {
+        let is_recorded = |dir: &Path| {
+            matches!(Record::read(&dir.join("process.json")),
+                Some(Record::Running { identity, .. }) if identity.pid == marked.pid && identity.runs())
+        };
+        let has_record =
+            |origin: &&Path| marked.dir.strip_prefix(origin).is_ok_and(|at| is_recorded(&data_dir.join(at)));
+        let is_inside = marked.dir.starts_with(data_dir);
+        let recorded =
+            if is_inside { Some(data_dir).filter(has_record) } else { marked.dir.ancestors().find(has_record) };
+        let origin = recorded.or(is_inside.then_some(data_dir))?;
+        let place = marked.dir.strip_prefix(origin).ok()?;
+        let dir = data_dir.join(place);
+        // The record proves more than the path: a mount may have changed what the process sees there.
+        let is_ours = recorded.is_some() || programs.iter().any(|program| marked.stranger(&dir, program).is_none());
+        let doubt = (!is_ours).then(|| marked.stranger(&dir, "").unwrap_or_else(|| "it is another program".to_owned()));
+        let is_own = is_inside || FileId::of(origin).is_some_and(|there| Some(there) == FileId::of(data_dir));
+        let mut found = Self {
+            pid: marked.pid,
+            origin: origin.to_owned(),
+            place: place.to_owned(),
+            is_own,
+            is_displaced: false,
+            is_released: false,
+            doubt,
+            wal: cetcd_host::open_file(marked.pid, WAL),
+        };
+        found.is_released = found.is_member() && dir.parent().is_some_and(|of| release::is_marked(of).unwrap_or(false));
+        found.is_displaced = is_ours && !found.is_released && (!is_own || uses_other_files(marked.pid, &dir));
+        Some(found)
+    }
+}
+
+/// Finds the members, the endpoint and the workloads of `data_dir`, and the processes that have one of `more_markers`.
+/// `data_dir` is absolute and has no links, and need not exist. Blocks.
+pub fn residents(data_dir: &Path, more_markers: &[&'static str]) -> io::Result<Vec<Resident>> {
+    let own = std::env::current_exe().unwrap_or_default();
+    let programs: Vec<&str> = PROGRAMS.into_iter().chain(own.file_name().and_then(|name| name.to_str())).collect();
+    let mut marked = spawn::marked()?;
+    for marker in more_markers {
+        marked.extend(cetcd_host::marked(marker)?);
+    }
+    // A directory that was moved away has no owner to compare a process's user with.
+    if rustix::process::geteuid().is_root() && !data_dir.try_exists()? {
+        for one in &mut marked {
+            one.user = None;
+        }
+    }
+    Ok(marked.iter().filter_map(|marked| Resident::of(marked, data_dir, &programs)).collect())
+}
+
+/// A running process. Signals reach it and never a later process with the same ID.
+pub struct Running(Handle);
+
+impl Running {
+    /// Returns `None` if the process has exited.
+    pub fn of(pid: i32) -> Option<Self> {
+        Some(Self(Handle::take(&Identity::of(pid)?)?.0))
+    }
+}
+
+/// Sends SIGTERM to all `processes`, and SIGKILL to those that are left after `grace`. Returns when all have exited. Blocks.
+pub fn stop_all(processes: &[Running], grace: Duration) -> io::Result<()> {
+    let left = || processes.iter().map(|process| &process.0).filter(|handle| handle.identity.runs());
+    for (signal, patience) in [(Signal::TERM, grace), (Signal::KILL, AFTER_KILL)] {
+        left().try_for_each(|handle| handle.signal(signal))?;
+        let began = Instant::now();
+        while left().next().is_some() && began.elapsed() < patience {
+            std::thread::park_timeout(POLL_EVERY);
+        }
+    }
+    left().next().map_or(Ok(()), |handle| {
+        Err(io::Error::new(
+            io::ErrorKind::TimedOut,
+            format!("process {} did not exit after SIGKILL", handle.identity.pid),
+        ))
+    })
+}

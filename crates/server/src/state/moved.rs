@@ -1,0 +1,126 @@
+//! Refuses a data directory whose processes still run on other files, and stops everything that runs for one.
+
+use std::{
+    collections::BTreeSet,
+    path::{Path, PathBuf},
+    time::Duration,
+};
+
+use anyhow::{Context, Result, bail, ensure};
+use cetcd_core::shell::quote;
+use cetcd_runtime_process::residents::{Resident, Running, residents, stop_all};
+
+/// How long `serve` may take to upload its last copy of the store.
+const SERVICE_GRACE: Duration = Duration::from_secs(30);
+/// How long the other processes may take to exit.
+const GRACE: Duration = Duration::from_secs(10);
+/// How many processes a message names.
+const MOST_NAMED: usize = 5;
+
+/// Fails if `dir` is a copy of a directory whose processes still run. They would be adopted, and their writes would never
+/// reach `dir`.
+pub(super) fn require_own_files(dir: &Path) -> Result<()> {
+    let all = residents(dir, &[]).context("cannot list the processes")?;
+    let displaced: Vec<&Resident> = all.iter().filter(|one| one.is_displaced).collect();
+    let Some(first) = displaced.first() else { return Ok(()) };
+    let (origin, here) = (first.origin.to_string_lossy(), dir.display());
+    let stop = format!("`cetcd --data-dir {} shutdown`", quote(&origin));
+    let steps = if displaced.iter().any(|one| one.has_deleted_files()) {
+        format!(
+            "Their files were deleted, so the writes since the copy exist only in those processes. First save them with \
+             `etcdctl snapshot save`. Then stop the processes with {stop}, start the service, and import that file"
+        )
+    } else if first.is_own {
+        format!(
+            "Stop them with {stop}. Then unmount or remove the copy, copy the original directory again, and start the service"
+        )
+    } else {
+        format!(
+            "Stop them with {stop}. If that directory still exists, replace {here} with a new copy of it. Then start the service"
+        )
+    };
+    bail!(
+        "{here} was copied or moved while its processes were running, and they still use the former files: {}. \
+         Their writes would be lost at their next restart, so the service did not start. {steps}",
+        named(&displaced)
+    )
+}
+
+/// Lists processes for a message.
+pub fn named(processes: &[&Resident]) -> String {
+    let name = |one: &&Resident| format!("{} (pid {})", one.origin.join(&one.place).display(), one.pid);
+    let names: Vec<String> = processes.iter().take(MOST_NAMED).map(name).collect();
+    match processes.len().saturating_sub(MOST_NAMED) {
+        0 => names.join(", "),
+        more => format!("{} and {more} more", names.join(", ")),
+    }
+}
+
+/// The processes of one data directory.
+pub struct Host {
+    /// The directory, without links. It may not exist any more.
+    pub dir: PathBuf,
+    /// Its `serve` and its agent.
+    pub services: Vec<i32>,
+    /// All other processes, also those that [`Self::stop`] leaves running.
+    pub residents: Vec<Resident>,
+}
+
+impl Host {
+    /// Finds the processes of `dir`. Blocks.
+    pub fn find(dir: &Path) -> Result<Self> {
+        let dir = without_links(dir).with_context(|| format!("cannot open the data directory {}", dir.display()))?;
+        let locks = [dir.join("serve.lock"), dir.join("runtime/members.lock")];
+        let services: BTreeSet<i32> =
+            locks.iter().flat_map(|lock| cetcd_host::holders(lock, &["serve", "agent"])).collect();
+        let residents = residents(&dir, &[cetcd_backup::jobs::MARKER]).context("cannot list the processes")?;
+        Ok(Self { dir, services: services.into_iter().collect(), residents })
+    }
+
+    /// The processes that [`Self::stop`] stops, apart from the services.
+    pub fn own(&self) -> impl Iterator<Item = &Resident> {
+        self.residents.iter().filter(|one| one.is_own && !one.is_released && one.doubt.is_none())
+    }
+
+    /// Fails if a supervisor would start everything again at once.
+    pub fn require_unsupervised(&self) -> Result<()> {
+        ensure!(
+            !self.services.iter().any(|pid| cetcd_host::is_systemd_service(*pid)),
+            "systemd runs the service and would start it again, so nothing was stopped. Run `systemctl stop cetcd` first"
+        );
+        Ok(())
+    }
+
+    /// Stops the services, then the endpoint and the members, then the rest. Returns what was running once the services had
+    /// stopped. Blocks.
+    pub fn stop(self) -> Result<Self> {
+        let services: Vec<Running> = self.services.iter().copied().filter_map(Running::of).collect();
+        stop_all(&services, SERVICE_GRACE).context("cannot stop the service")?;
+        // The lock keeps a new service from restarting members. It also fails for a service that could not be seen.
+        let _lock =
+            self.dir.join("runtime/members.lock").try_exists()?.then(|| super::lock_members(&self.dir)).transpose()?;
+        let found = Self { services: self.services, ..Self::find(&self.dir)? };
+        // Archivers stop last, so that they can read the members' last writes.
+        let (first, last): (Vec<_>, Vec<_>) =
+            found.own().partition(|one| one.is_member() || one.place.ends_with("endpoint"));
+        let held = [first, last].map(|group| group.iter().filter_map(|one| Running::of(one.pid)).collect::<Vec<_>>());
+        for group in &held {
+            stop_all(group, GRACE).context("cannot stop the processes")?;
+        }
+        let after = Self::find(&found.dir)?;
+        let left: Vec<&Resident> = after.own().collect();
+        ensure!(left.is_empty(), "another program restarted these processes: {}", named(&left));
+        Ok(found)
+    }
+}
+
+/// Resolves the part of `dir` that exists.
+fn without_links(dir: &Path) -> std::io::Result<PathBuf> {
+    let dir = std::path::absolute(dir)?;
+    match (dir.canonicalize(), dir.parent().zip(dir.file_name())) {
+        (Err(error), Some((parent, name))) if error.kind() == std::io::ErrorKind::NotFound => {
+            Ok(without_links(parent)?.join(name))
+        }
+        (resolved, _) => resolved,
+    }
+}
