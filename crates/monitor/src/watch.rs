@@ -160,7 +160,7 @@ impl Monitor {
     }
 
     /// Why the store takes no changes, while it does not.
-    pub(crate) fn trouble(&self) -> Option<Trouble> {
+    pub fn trouble(&self) -> Option<Trouble> {
         self.trouble.get()?.borrow().clone()
     }
 

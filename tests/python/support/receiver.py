@@ -11,6 +11,7 @@ class Receiver:
     def __init__(self, decode=json.loads):
         self.decode = decode
         self.bodies, self.tokens, self.port = [], [], 0
+        self.paths = []  # of GET requests
         self.server = None
         self.start()
 
@@ -28,6 +29,12 @@ class Receiver:
                 body = self.rfile.read(int(self.headers["Content-Length"]))
                 receiver.tokens.append(self.headers["Authorization"])
                 receiver.bodies.append(receiver.decode(body))
+                self.send_response(200)
+                self.end_headers()
+
+            def do_GET(self):
+                receiver.tokens.append(self.headers["Authorization"])
+                receiver.paths.append(self.path)
                 self.send_response(200)
                 self.end_headers()
 

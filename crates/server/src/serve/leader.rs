@@ -2,7 +2,7 @@
 
 use std::{sync::Arc, time::Duration};
 
-use cetcd_alert::Deliveries;
+use cetcd_alert::{Deliveries, Heartbeat};
 use cetcd_controller::{
     Controller, Metrics, World,
     archives::{ArchiveTests, Archives},
@@ -85,6 +85,9 @@ impl Leader {
         // Only now: what was recorded before may be long over.
         let webhooks = self.settings.alerts.receivers();
         work.spawn(Deliveries::new(self.alerts.clone(), webhooks, cetcd_alert::Options::default()).run(end.clone()));
+        if let Some(heartbeat) = self.heartbeat() {
+            work.spawn(Driver::new("heartbeat", move || heartbeat.clone()).run(end.clone()));
+        }
         let (view, backups) = (Arc::clone(&self.gateway.service().view), Arc::clone(&self.probe.backups));
         let interval = Duration::from_secs(self.settings.backup.archive_test_seconds);
         let tests = ArchiveTests::new(self.world.clone(), view, backups, interval);
@@ -95,6 +98,18 @@ impl Leader {
         }
         self.upkeep(end).await;
         work.join().await;
+    }
+
+    fn heartbeat(&self) -> Option<Heartbeat> {
+        let (alerts, service) = (&self.settings.alerts, self.gateway.service());
+        Some(Heartbeat::new(
+            alerts.heartbeat_url.clone()?,
+            Duration::from_secs(alerts.heartbeat_seconds.get().into()),
+            Arc::clone(&service.view),
+            Arc::clone(&service.monitor),
+            Arc::clone(&self.world.leadership),
+            Arc::clone(&self.world.clock),
+        ))
     }
 
     /// Deletes expired instances and starts patch upgrades until `end`.

@@ -1,6 +1,6 @@
 //! Where alerts are posted.
 
-use std::time::Duration;
+use std::{num::NonZeroU16, time::Duration};
 
 use cetcd_alert::Webhook;
 use secrecy::SecretString;
@@ -23,11 +23,23 @@ pub struct Alerts {
     pub bearer_token: Option<SecretString>,
     /// Seconds that something has to be wrong before it is reported; what heals by itself within them never is.
     pub after_seconds: u32,
+    /// The URL of an outside monitor, which is called while the service works. Its path is a secret.
+    #[serde(deserialize_with = "heartbeat_url")]
+    pub heartbeat_url: Option<Webhook>,
+    /// Seconds between two such calls.
+    pub heartbeat_seconds: NonZeroU16,
 }
 
 impl Default for Alerts {
     fn default() -> Self {
-        Self { webhooks: Vec::new(), alertmanager: None, bearer_token: None, after_seconds: 30 }
+        Self {
+            webhooks: Vec::new(),
+            alertmanager: None,
+            bearer_token: None,
+            after_seconds: 30,
+            heartbeat_url: None,
+            heartbeat_seconds: const { NonZeroU16::new(60).expect("60 is not zero") },
+        }
     }
 }
 
@@ -51,7 +63,15 @@ fn webhooks<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<Webhook>, 
 }
 
 fn alertmanager<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Webhook>, D::Error> {
+    optional_url(deserializer, "alertmanager")
+}
+
+fn heartbeat_url<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Webhook>, D::Error> {
+    optional_url(deserializer, "heartbeat_url")
+}
+
+fn optional_url<'de, D: Deserializer<'de>>(deserializer: D, key: &str) -> Result<Option<Webhook>, D::Error> {
     let url = Some(String::deserialize(deserializer)?).filter(|url| !url.is_empty());
-    let wrong = |error| serde::de::Error::custom(format_args!("`alerts.alertmanager`: {error}"));
+    let wrong = |error| serde::de::Error::custom(format_args!("`alerts.{key}`: {error}"));
     url.as_deref().map(Webhook::parse).transpose().map_err(wrong)
 }

@@ -1,0 +1,87 @@
+//! Calls an outside monitor while the service works. A dead host sends no alert, but the monitor notices the silence.
+
+use std::{sync::Arc, time::Duration};
+
+use bytes::Bytes;
+use cetcd_core::{
+    Clock,
+    condition::{Condition, ConditionKind},
+    epoch::Leadership,
+};
+use cetcd_driver::{Next, Task};
+use cetcd_monitor::Monitor;
+use cetcd_store::view::View;
+use http::Method;
+
+use crate::{Https, Webhook};
+
+/// How soon a skipped or failed heartbeat is tried again, unless the interval is shorter.
+const RETRY: Duration = Duration::from_secs(5);
+
+/// The task that sends the heartbeats. Run it only on the leader.
+#[derive(Clone)]
+pub struct Heartbeat {
+    url: Webhook,
+    every: Duration,
+    client: Arc<Https>,
+    view: Arc<View>,
+    monitor: Arc<Monitor>,
+    leadership: Arc<dyn Leadership>,
+    clock: Arc<dyn Clock>,
+    /// Why the last heartbeat was not delivered. Each cause is logged once.
+    trouble: Option<String>,
+}
+
+impl Heartbeat {
+    /// Calls `url` at the interval `every`. The URL is the only credential, so no bearer token is sent.
+    pub fn new(
+        url: Webhook,
+        every: Duration,
+        view: Arc<View>,
+        monitor: Arc<Monitor>,
+        leadership: Arc<dyn Leadership>,
+        clock: Arc<dyn Clock>,
+    ) -> Self {
+        let client = Arc::new(Https::new(std::slice::from_ref(&url), None));
+        Self { url, every, client, view, monitor, leadership, clock, trouble: None }
+    }
+
+    /// Why no heartbeat may be sent now.
+    fn obstacle(&self) -> Option<String> {
+        if self.leadership.epoch().is_none() {
+            return Some("this control plane does not lead".to_owned());
+        }
+        if self.monitor.trouble().is_some() {
+            return Some("the metadata store takes no changes".to_owned());
+        }
+        let now = self.clock.now();
+        self.view.instances_where(|instance| !instance.spec.requests.deleting).iter().find_map(|instance| {
+            if self.monitor.staleness(&instance.id).is_some() {
+                return Some(format!("{}: the controller has not observed it recently", instance.id));
+            }
+            let lagging = self.monitor.all_conditions(instance, now).into_iter().find(is_backup_behind)?;
+            Some(format!("{}: {}", instance.id, lagging.kind.trouble()[0]))
+        })
+    }
+}
+
+fn is_backup_behind(condition: &Condition) -> bool {
+    use ConditionKind::{ArchiveCurrent, BackupStorageUsable, BackupsRecent};
+    !condition.holds && matches!(condition.kind, BackupsRecent | ArchiveCurrent | BackupStorageUsable)
+}
+
+impl Task for Heartbeat {
+    async fn step(&mut self) -> Next {
+        let trouble = match self.obstacle() {
+            Some(obstacle) => Some(obstacle),
+            None => self.client.ask(Method::GET, &self.url, Bytes::new()).await.err().map(|error| error.to_string()),
+        };
+        match &trouble {
+            _ if trouble == self.trouble => {}
+            Some(reason) => tracing::warn!(monitor = self.url.origin(), reason, "heartbeats have stopped"),
+            None => tracing::info!(monitor = self.url.origin(), "heartbeats have resumed"),
+        }
+        self.trouble = trouble;
+        Next::Every(if self.trouble.is_some() { self.every.min(RETRY) } else { self.every })
+    }
+}
