@@ -8,9 +8,10 @@ use cetcd_client::Reply;
 use cetcd_core::{Clock, backup::Snapshot, clock::SystemClock, shell::quote};
 use cetcd_service::{
     AuditOptions,
-    audit::{self, Dropped, HostCommand},
+    accounts::ROOT_ACCOUNT,
+    audit::{self, Dropped, HostAttempt, HostCommand},
 };
-use clap::Subcommand;
+use clap::{ArgMatches, Subcommand};
 use serde_json::{Value, json};
 
 use super::{
@@ -155,12 +156,39 @@ pub fn record_snapshot(dir: &Path, name: &str, snapshot: &Snapshot) {
 }
 
 fn record_in(dir: &Path, name: &str, account: &str, region: &str, parameters: Value) {
-    let uid = rustix::process::getuid().as_raw();
-    let login =
-        ["SUDO_USER", "USER"].iter().find_map(|name| std::env::var(name).ok().filter(|login| !login.is_empty()));
-    let command =
-        HostCommand { name, account, region, parameters, uid, login: &login.unwrap_or_else(|| uid.to_string()) };
+    let (uid, login) = caller();
+    let command = HostCommand { name, account, region, parameters, uid, login: &login };
     if let Err(error) = command.record(&AuditOptions::new(dir.join(AUDIT_FILE)), &SystemEntropy, SystemClock.now()) {
         inform!("warning: cannot record this command in the audit log in {}: {error}", dir.display());
     }
+}
+
+fn caller() -> (u32, String) {
+    let uid = rustix::process::getuid().as_raw();
+    let login =
+        ["SUDO_USER", "USER"].iter().find_map(|name| std::env::var(name).ok().filter(|login| !login.is_empty()));
+    (uid, login.unwrap_or_else(|| uid.to_string()))
+}
+
+/// Notes a command that changes the state in `dir` before it runs, so that killing it cannot hide its effect. Keep the
+/// result until the command has finished. A failure is ignored, because [`record`] will warn about the same cause.
+pub fn attempt(dir: &Path, matches: &ArgMatches) -> Option<HostAttempt> {
+    let commands: Vec<_> = std::iter::successors(matches.subcommand(), |(_, inner)| inner.subcommand()).collect();
+    let [.., (group, _), (command, arguments)] = commands[..] else { return None };
+    let is_on_host = commands[0].0 != "access";
+    let changes = match group {
+        "account" | "key" => command != "list",
+        "store" => ["backup", "restore", "recover", "migrate", "rotate-key"].contains(&command),
+        "snapshot" => ["adopt", "move"].contains(&command),
+        _ => false,
+    };
+    let log = dir.join(AUDIT_FILE);
+    if !(is_on_host && changes && log.exists()) {
+        return None;
+    }
+    let given = |name| arguments.try_get_one::<String>(name).ok().flatten();
+    let parameters = json!({ "Account": given("account"), "SecretId": given("secret_id") });
+    let (name, (uid, login)) = (format!("{group} {command}"), caller());
+    let command = HostCommand { name: &name, account: ROOT_ACCOUNT, region: "", parameters, uid, login: &login };
+    command.attempt(&AuditOptions::new(log), &SystemEntropy, SystemClock.now()).ok()
 }

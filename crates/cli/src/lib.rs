@@ -435,6 +435,7 @@ enum Command {
 pub fn main(commit: Option<&str>) -> ExitCode {
     let (arguments, matches) = help::parse();
     let data_dir = arguments.global.data_dir();
+    let _attempt = audit::attempt(&data_dir, &matches);
     match run(arguments, commit) {
         Ok(code) => code,
         Err(error) if error.is::<output::NoReader>() => ExitCode::SUCCESS,

@@ -12,7 +12,7 @@ use cetcd_api::{
 use cetcd_core::{Clock, clock::SystemClock};
 use cetcd_service::{
     Access, Context, Credentials, Discovery, Dispatch, KeyPair, Outcome,
-    audit::{AuditLog, Caller, OK, Record, is_recorded},
+    audit::{Attempt, AuditLog, Caller, OK, Record, is_recorded},
 };
 use cetcd_signature::KeyCache;
 use futures::FutureExt;
@@ -400,9 +400,11 @@ impl<S: Dispatch> Gateway<S> {
             // Read the name first: the request may delete its own user.
             let caller = Caller::of(&context, &*inner.credentials);
             let admit = inner.replay.check(once, inner.replica.get(), &context).await;
+            let attempt = gateway.attempt(&context, &caller, action);
             let outcome = match &payload {
                 Ok(payload) => {
                     let answering = inner.service.dispatch(&context, action, payload.input(), admit);
+                    let answering = attempt.around(answering);
                     match std::panic::AssertUnwindSafe(answering).catch_unwind().await {
                         Ok(outcome) => outcome,
                         Err(_) => Outcome::failed(gateway.panicked(&context, action)),
@@ -411,10 +413,15 @@ impl<S: Dispatch> Gateway<S> {
                 Err(error) => Outcome::failed(error.clone()),
             };
             gateway.audit(&context, caller, action, &outcome, started).await;
+            attempt.finish();
             outcome.result
         });
         // The task catches panics itself, so this is one in the audit record, or the runtime shutting down.
         task.await.unwrap_or_else(|_| Err(self.panicked(&failed, action)))
+    }
+
+    pub(crate) fn attempt(&self, context: &Context, caller: &Caller, action: &ActionInfo) -> Attempt {
+        Attempt::new(self.inner.audit.clone(), Record::of_attempt(context, caller.clone(), action))
     }
 
     pub(crate) async fn audit(

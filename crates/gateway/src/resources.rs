@@ -21,10 +21,14 @@ impl Gateway<Service> {
         let action = cetcd_api::find(action).ok_or_else(Error::internal)?;
         let (context, started) = (self.service().as_resource(name, region, self.inner.clock.now()), Instant::now());
         let body = parameters.to_string();
-        let outcome = self.service().dispatch(&context, action, Input::Json(body.as_bytes()), || Ok(())).await;
+        let caller = Caller::of(&context, &*self.inner.credentials);
+        let attempt = self.attempt(&context, &caller, action);
+        let answering = self.service().dispatch(&context, action, Input::Json(body.as_bytes()), || Ok(()));
+        let outcome = attempt.around(answering).await;
         if action.changes && outcome.result.is_ok() {
-            self.audit(&context, Caller::of(&context, &*self.inner.credentials), action, &outcome, started).await;
+            self.audit(&context, caller, action, &outcome, started).await;
         }
+        attempt.finish();
         let answer = match outcome.result {
             Err(error) if error.code() == Code::DryRunOperation => return Ok(Value::Null),
             answer => answer?,

@@ -105,8 +105,11 @@ impl<S: Dispatch> Gateway<S> {
         let caller = Caller::of(&permit.context, &*inner.credentials);
         let size = body.lock().await.size_hint().exact();
         let file = FileUpload { chunks: chunks(body).boxed(), size };
+        let attempt = self.attempt(&permit.context, &caller, info);
+        attempt.note(None).await;
         let outcome = service.import(&uploads.imports, &permit, file, &*inner.clock).await;
         self.audit(&permit.context, caller, info, &outcome, started).await;
+        attempt.finish();
         Ok(outcome.result)
     }
 }

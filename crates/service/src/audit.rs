@@ -4,6 +4,7 @@
 //! Requests that are refused before they reach their action (signature, region, rate) are only in the request log. They
 //! belong to no account, or would let a caller write records faster than its rate limit.
 
+mod attempts;
 mod budget;
 mod chain;
 mod file;
@@ -22,8 +23,10 @@ use std::path::PathBuf;
 use cetcd_api::{ActionInfo, Class};
 use jiff::SignedDuration;
 
+pub use attempts::Attempt;
+pub(crate) use attempts::note_attempt;
 pub use chain::{Checked, check};
-pub use inbox::HostCommand;
+pub use inbox::{HostAttempt, HostCommand};
 pub use notice::{Dropped, Reason};
 pub use pending::{Pending, pending};
 pub(crate) use read::{Position, Wanted, read_back};
@@ -33,6 +36,12 @@ pub use writer::AuditLog;
 
 /// The outcome of a request that succeeded.
 pub const OK: &str = "OK";
+
+/// The outcome of a request or command that was interrupted. It may have taken effect.
+pub const UNKNOWN: &str = "Unknown";
+
+/// The message of such a record.
+const INTERRUPTED: &str = "It was interrupted before its outcome was recorded, and may have taken effect.";
 
 /// Whether requests for `action` are recorded.
 pub fn is_recorded(action: &ActionInfo) -> bool {

@@ -159,15 +159,20 @@ async fn run(
     };
     let context = &Context { action: Some(action), ..context.clone() };
     let parameters = audit::is_recorded(action).then(|| cetcd_api::redacted(action.request, &call.request().to_json()));
+    // An action that declares `DryRun` itself handles it too.
+    let is_preview = parameters.as_ref().is_some_and(|parameters| parameters[DRY_RUN.name] == true);
     let admitted = authorize::admit(context, call.request()).and_then(|()| admit());
     let result = match admitted.and_then(|()| screen.screen(context, call.request())) {
         Ok(()) if is_dry_run => Err(dry_run::check(call.handle(context)).await.as_listed(action)),
-        Ok(()) => call.handle(context).await.map_err(|error| error.as_listed(action)),
+        Ok(()) => {
+            if action.changes && !is_preview {
+                audit::note_attempt(parameters.as_ref()).await;
+            }
+            call.handle(context).await.map_err(|error| error.as_listed(action))
+        }
         Err(error) => Err(error),
     };
-    // An action that declares `DryRun` itself handles it too.
-    let is_dry_run = is_dry_run || parameters.as_ref().is_some_and(|parameters| parameters[DRY_RUN.name] == true);
-    Outcome { result, parameters, is_dry_run }
+    Outcome { result, parameters, is_dry_run: is_dry_run || is_preview }
 }
 
 macro_rules! dispatch_all {

@@ -89,7 +89,7 @@ structure! {
         "Time" time: String => example("2022-03-29T11:30:17.5Z");
         /// The action that was called, or the command that was run on the server, such as `key create`.
         "Action" action: String => example("DeleteEtcdInstance");
-        /// OK, or the error code.
+        /// OK, or the error code. Unknown if the request was interrupted, so that it may have taken effect.
         "Outcome" outcome: String => example("OK");
         /// The error message, if the request was refused.
         "Message" message: Option<String> => example("error");

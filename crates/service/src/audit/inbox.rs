@@ -11,7 +11,7 @@ use jiff::Timestamp;
 use serde_json::Value;
 
 use super::file::with_suffix;
-use super::{AuditOptions, OK, Record};
+use super::{AuditOptions, INTERRUPTED, OK, Record, UNKNOWN};
 use crate::accounts::ROOT_ACCOUNT;
 
 /// The most bytes that are read from one file.
@@ -36,9 +36,37 @@ pub struct HostCommand<'a> {
     pub login: &'a str,
 }
 
+/// The record of a running command. `serve` takes it only if the command is killed, which releases the lock on its file.
+#[derive(Debug)]
+pub struct HostAttempt {
+    path: PathBuf,
+    _lock: File,
+}
+
+impl Drop for HostAttempt {
+    fn drop(&mut self) {
+        let _ = fs::remove_file(&self.path);
+    }
+}
+
 impl HostCommand<'_> {
     /// Leaves the command's records for `serve`.
     pub fn record(&self, options: &AuditOptions, entropy: &dyn Entropy, now: Timestamp) -> io::Result<()> {
+        self.leave(options, entropy, now, true).map(drop)
+    }
+
+    /// Leaves a record with an unknown outcome until the result is dropped.
+    pub fn attempt(&self, options: &AuditOptions, entropy: &dyn Entropy, now: Timestamp) -> io::Result<HostAttempt> {
+        self.leave(options, entropy, now, false).map(|(path, lock)| HostAttempt { path, _lock: lock })
+    }
+
+    fn leave(
+        &self,
+        options: &AuditOptions,
+        entropy: &dyn Entropy,
+        now: Timestamp,
+        is_done: bool,
+    ) -> io::Result<(PathBuf, File)> {
         let mut random = [0; 16];
         entropy.fill(&mut random);
         let mut record = Record {
@@ -50,7 +78,8 @@ impl HostCommand<'_> {
             action: self.name.to_owned(),
             region: self.region.to_owned(),
             source_ip: "local".to_owned(),
-            outcome: OK.to_owned(),
+            outcome: if is_done { OK } else { UNKNOWN }.to_owned(),
+            message: (!is_done).then(|| INTERRUPTED.to_owned()),
             ..Record::default()
         };
         record.set_parameters(&self.parameters);
@@ -72,9 +101,12 @@ impl HostCommand<'_> {
             }
             file.write_all(content.as_bytes())?;
             file.sync_all()?;
-            fs::rename(&path, with_suffix(&path, "json"))
+            file.lock()?;
+            let published = with_suffix(&path, if is_done { "json" } else { "attempt" });
+            fs::rename(&path, &published).map(|()| published)
         };
-        publish().inspect_err(|_| drop(fs::remove_file(&path)))
+        let published = publish().inspect_err(|_| drop(fs::remove_file(&path)))?;
+        Ok((published, file))
     }
 }
 
@@ -89,7 +121,11 @@ pub(super) fn waiting(options: &AuditOptions) -> io::Result<Vec<PathBuf>> {
         entries => entries?,
     };
     let mut paths = entries.map(|entry| entry.map(|entry| entry.path())).collect::<io::Result<Vec<_>>>()?;
-    paths.retain(|path| path.extension().is_some_and(|extension| extension == "json"));
+    // A command that exits removes its attempt before it releases the lock.
+    let is_abandoned = |path: &Path| File::open(path).is_ok_and(|file| file.try_lock_shared().is_ok()) && path.exists();
+    paths.retain(|path| {
+        path.extension().is_some_and(|kind| kind == "json" || (kind == "attempt" && is_abandoned(path)))
+    });
     paths.sort();
     paths.truncate(AT_ONCE);
     Ok(paths)

@@ -7,7 +7,7 @@ use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::{OK, notice::Notice};
+use super::{INTERRUPTED, OK, UNKNOWN, notice::Notice};
 use crate::{Context, Credentials, KeyPair, Outcome, accounts::Session};
 
 /// The most bytes of parameters in the record of a successful request.
@@ -56,7 +56,7 @@ pub struct Record {
     pub(crate) task_instance: Option<String>,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(super) dry_run: bool,
-    /// `OK`, or the error code.
+    /// `OK`, `Unknown`, or the error code.
     pub(crate) outcome: String,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) message: Option<String>,
@@ -67,14 +67,14 @@ pub struct Record {
 }
 
 /// The names behind a request. Look them up before the request runs, because it may delete its own user or key pair.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub struct Caller {
     name: Option<String>,
     actor: Option<Actor>,
 }
 
 /// The user or OIDC identity that assumed a role.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 struct Actor {
     name: String,
     id: Option<String>,
@@ -108,6 +108,28 @@ impl Actor {
 }
 
 impl Record {
+    /// The record of a request whose outcome is not known, without its parameters.
+    pub fn of_attempt(context: &Context, caller: Caller, action: &ActionInfo) -> Self {
+        let (actor, actor_id) = caller.actor.map_or((None, None), |actor| (Some(actor.name), actor.id));
+        Self {
+            time: context.now,
+            request_id: context.request_id.to_string(),
+            account: context.account.to_string(),
+            user: context.user.to_string(),
+            user_name: caller.name,
+            secret_id: context.secret_id.to_string(),
+            session: context.access.session().map(|session| session.name.clone()),
+            actor,
+            actor_id,
+            action: action.name.to_owned(),
+            region: context.region.to_string(),
+            source_ip: context.source_ip.to_string(),
+            outcome: UNKNOWN.to_owned(),
+            message: Some(INTERRUPTED.to_owned()),
+            ..Self::default()
+        }
+    }
+
     /// The records of a finished request: one for the caller's account, and one for the account of a role that it assumed.
     ///
     /// A refused request is never recorded in another account, and so an unsigned one is not recorded at all. Otherwise a
@@ -130,27 +152,14 @@ impl Record {
         let body: Value = body.and_then(|body| serde_json::from_slice(body).ok()).unwrap_or_default();
         let actor =
             caller.actor.filter(|_| role_owner.is_none()).or_else(|| Actor::of_granted(&body["Response"], credentials));
-        let (actor, actor_id) = actor.map_or((None, None), |actor| (Some(actor.name), actor.id));
         let mut own = Self {
-            time: context.now,
-            request_id: context.request_id.to_string(),
-            account: context.account.to_string(),
-            user: context.user.to_string(),
-            user_name: caller.name,
-            secret_id: context.secret_id.to_string(),
-            session: context.access.session().map(|session| session.name.clone()),
-            actor,
-            actor_id,
-            action: action.name.to_owned(),
-            region: context.region.to_string(),
-            source_ip: context.source_ip.to_string(),
             decided: parameters.and_then(|parameters| context.allowed_by(parameters, failure)),
             created_instance: body["Response"]["InstanceId"].as_str().map(str::to_owned),
             dry_run: outcome.is_dry_run,
             outcome: failure.map_or(OK, |error| error.code().as_str()).to_owned(),
             message: failure.map(|error| shortened(error.message(Language::En), TEXT_CHARACTERS)),
             milliseconds: u64::try_from(duration.as_millis()).unwrap_or(u64::MAX),
-            ..Self::default()
+            ..Self::of_attempt(context, Caller { actor, name: caller.name }, action)
         };
         // The request is unsigned, so it is recorded for the user who was signed in.
         if is_sign_in && let Some(pair) = granted(&body["Response"], credentials) {
@@ -210,9 +219,9 @@ impl Record {
             || self.parameters.as_ref().is_some_and(|parameters| parameters[DRY_RUN.name] == true)
     }
 
-    /// Whether the request succeeded and was not a dry run.
+    /// Whether the request succeeded or may have, and was not a dry run.
     pub(crate) fn has_effect(&self) -> bool {
-        self.outcome == OK && !self.is_dry_run()
+        [OK, UNKNOWN].contains(&self.outcome.as_str()) && !self.is_dry_run()
     }
 }
 

@@ -10,6 +10,7 @@ use tokio::sync::mpsc::{self, error::SendTimeoutError};
 use tokio::sync::oneshot;
 use tokio::time::timeout;
 
+use super::attempts::{Entry, Journal};
 use super::log::Log;
 use super::notice::{Dropped, Reason};
 use super::{AuditOptions, Record, inbox};
@@ -23,11 +24,16 @@ const BACKLOG: usize = 1024;
 const QUEUED_WITHIN: Duration = Duration::from_secs(30);
 /// How long a response waits for its record to be written. A rotation or a slow disk must not stall the API.
 const WRITTEN_WITHIN: Duration = Duration::from_secs(1);
+/// How long a change waits for its attempt to be synced. A disk that hangs must not block a repair.
+const NOTED_WITHIN: Duration = Duration::from_secs(5);
+/// How many attempts share one sync at most.
+const SYNCED_TOGETHER: usize = 64;
 /// The time between two rounds of [`Writer::catch_up`].
 const TICK: Duration = Duration::from_secs(1);
 
 enum Message {
     Record(Box<Record>, oneshot::Sender<()>),
+    Attempt(Box<Entry>, oneshot::Sender<()>),
     CatchUp(Option<oneshot::Sender<()>>),
 }
 
@@ -64,14 +70,18 @@ impl AuditLog {
         clock: Arc<dyn Clock>,
         on_loss: impl Fn() + Send + Sync + 'static,
     ) -> Result<Self, Error> {
-        let log = Log::open(options.clone()).map_err(|source| Error::Audit { path: options.path.clone(), source })?;
+        let unusable = |source| Error::Audit { path: options.path.clone(), source };
+        let log = Log::open(options.clone()).map_err(unusable)?;
+        let (journal, interrupted) = Journal::open(&options).map_err(unusable)?;
         let losses = Arc::new(Losses { counts: Mutex::default(), on_loss: Box::new(on_loss) });
         let writer = Writer {
             log,
+            journal,
+            unsynced: Vec::new(),
             options,
             clock,
             losses: Arc::clone(&losses),
-            backlog: VecDeque::new(),
+            backlog: interrupted.into(),
             appended: BTreeSet::new(),
             is_synced: true,
             is_failing: false,
@@ -101,6 +111,16 @@ impl AuditLog {
         }
     }
 
+    /// Adds an attempt to the journal, and normally returns once it is synced.
+    pub(super) async fn attempt(&self, entry: Entry) {
+        let (line, (done, synced)) = (entry.record.line(), oneshot::channel());
+        let noted =
+            async { self.queue.send(Message::Attempt(Box::new(entry), done)).await.is_ok() && synced.await.is_ok() };
+        if timeout(NOTED_WITHIN, noted).await != Ok(true) {
+            tracing::warn!(line, "cannot note this attempt for the audit log; handling the request anyway");
+        }
+    }
+
     /// Waits until all earlier records are written and synced, including those of commands on the host.
     pub async fn flush(&self) {
         let (done, written) = oneshot::channel();
@@ -117,6 +137,9 @@ impl AuditLog {
 
 struct Writer {
     log: Log,
+    journal: Journal,
+    /// The requests that wait for the journal to be synced.
+    unsynced: Vec<oneshot::Sender<()>>,
     options: AuditOptions,
     clock: Arc<dyn Clock>,
     losses: Arc<Losses>,
@@ -132,21 +155,58 @@ struct Writer {
 impl Writer {
     fn run(mut self, mut messages: mpsc::Receiver<Message>) {
         while let Some(message) = messages.blocking_recv() {
-            let done = match message {
-                Message::Record(record, done) => {
-                    self.write(*record);
-                    Some(done)
-                }
-                Message::CatchUp(done) => {
-                    self.catch_up();
-                    done
-                }
-            };
-            if let Some(done) = done {
+            match message {
+                Message::CatchUp(done) => self.settle(&mut messages, done),
+                message => drop(self.take(message)),
+            }
+            if messages.is_empty() || self.unsynced.len() >= SYNCED_TOGETHER {
+                self.sync_journal();
+            }
+        }
+        self.settle(&mut messages, None);
+    }
+
+    /// Writes a record or an attempt. Returns the request that waits for a flush.
+    fn take(&mut self, message: Message) -> Option<oneshot::Sender<()>> {
+        match message {
+            Message::Record(record, done) => {
+                self.write(*record);
+                let _ = done.send(());
+            }
+            Message::Attempt(entry, done) => self.unsynced.extend(self.journal.add(*entry).is_ok().then_some(done)),
+            Message::CatchUp(done) => return done,
+        }
+        None
+    }
+
+    fn sync_journal(&mut self) {
+        let waiting = std::mem::take(&mut self.unsynced);
+        if !waiting.is_empty() && self.journal.sync().is_ok() {
+            for done in waiting {
                 let _ = done.send(());
             }
         }
+    }
+
+    /// Catches up, then removes the attempts from the journal whose records are synced.
+    fn settle(&mut self, messages: &mut mpsc::Receiver<Message>, done: Option<oneshot::Sender<()>>) {
+        for record in self.journal.take_abandoned() {
+            self.write(record);
+        }
+        // The record of a request that has just finished may still be in the queue.
+        let queued = (0..messages.len()).map_while(|_| messages.try_recv().ok());
+        let flushes: Vec<_> = queued.filter_map(|message| self.take(message)).chain(done).collect();
+        self.sync_journal();
         self.catch_up();
+        if self.is_synced
+            && self.backlog.is_empty()
+            && let Err(error) = self.journal.shrink()
+        {
+            tracing::debug!(%error, "cannot shrink the journal of the audit log");
+        }
+        for done in flushes {
+            let _ = done.send(());
+        }
     }
 
     fn write(&mut self, record: Record) {
