@@ -141,3 +141,23 @@ def test_the_api_certificate_warns_by_alert_metric_and_doctor(version, tmp_path)
             server.settings = plain
             server.start()
         until("the alert is resolved", lambda: "resolved" in receiver.heard("ApiCertificateValid"))
+
+
+@pytest.mark.variant
+def test_an_expired_certificate_warns_until_it_is_replaced_or_revoked(version):
+    in_the_past = {"LD_PRELOAD": prepared("libfaketime"), "FAKETIME": "-40d", "FAKETIME_DONT_FAKE_MONOTONIC": "1"}
+    with Server(remote=False) as server:
+        settings = server.settings
+        server.settings = settings | in_the_past
+        instance = cetcd(server.start(), "create", "old", "--size", "1", "--version", version, **in_the_past).strip()
+        for user in ("replaced", "dismissed"):
+            cetcd(server, "credentials", "issue", instance, "--user", user, "--days", "30", "--write", user, **in_the_past)
+        server.stop()
+        server.settings = settings
+        api = Sdk(server.start())
+        until("both are reported", lambda: (warning(api, instance) or "").count("expired at") == 2)
+        for user in ("replaced", "unrelated"):
+            cetcd(server, "credentials", "issue", instance, "--user", user, "--write", f"new-{user}")
+        until("only the other is reported", lambda: "user replaced" not in warning(api, instance))
+        cetcd(server, *warning(api, instance).split("`")[3].split()[1:], "--yes")
+        until("the warning clears", lambda: not warning(api, instance))

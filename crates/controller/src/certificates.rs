@@ -169,16 +169,10 @@ impl Read {
     pub fn with_clients(self, all: &InstanceCertificates, requested: &[IssuedCertificate]) -> Self {
         let authorities = [Some(&all.authority), all.outgoing.as_ref()].into_iter().flatten();
         let trusted: Vec<String> = authorities.map(|ca| user_ca::identity(all, ca)).collect();
-        let downloaded = all.downloaded.iter().map(|one| (one, Origin::Downloaded));
-        let requested = requested
-            .iter()
-            .map(|one| (one, Origin::Requested { user: one.common_name.clone(), revoked: one.revocation.is_some() }));
-        let clients = downloaded.chain(requested).filter(|(one, _)| trusted.contains(&one.authority));
-        let clients = clients.map(|(one, origin)| ClientCertificate {
-            serial: one.serial.clone(),
-            validity: Validity { from: one.issued_at, until: one.until },
-            origin,
-        });
+        let is_trusted = |one: &&IssuedCertificate| trusted.contains(&one.authority);
+        let downloaded = all.downloaded.iter().filter(is_trusted);
+        let downloaded = downloaded.map(|one| ClientCertificate { origin: Origin::Downloaded, ..one.as_client() });
+        let clients = downloaded.chain(requested.iter().filter(is_trusted).map(IssuedCertificate::as_client));
         Self { clients: clients.collect(), ..self }
     }
 

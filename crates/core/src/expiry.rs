@@ -66,21 +66,31 @@ impl ClientCertificate {
             && authority.is_none_or(|authority| authority.until != until)
     }
 
-    /// An earlier certificate for the same user probably belongs to another client, so only one that was issued during the
-    /// warning counts.
+    /// An earlier certificate for the same user probably belongs to another client, so only one that was issued since the
+    /// warning began counts.
     fn replaces(&self, old: &Self) -> bool {
         let is_same_user = matches!(
             (&self.origin, &old.origin),
             (Origin::Requested { user, revoked: false }, Origin::Requested { user: old_user, .. }) if user == old_user
         );
+        // A revoked certificate needs no replacement, so it must not claim those of later years.
+        let is_in_time = !old.is_revoked() || self.validity.from < old.validity.until;
         is_same_user
-            && (warning_start(old.validity)..old.validity.until).contains(&self.validity.from)
+            && is_in_time
+            && self.validity.from >= warning_start(old.validity)
             && self.validity.until > old.validity.until
     }
 
-    fn warning(&self, id: &InstanceId) -> Fact {
+    fn warning(&self, id: &InstanceId, now: Timestamp) -> Fact {
         let (serial, until, instance) = (self.serial.clone(), self.validity.until, id.to_string());
         match &self.origin {
+            Origin::Downloaded if until <= now => Fact::DownloadedCertificateExpired { serial, until, instance },
+            Origin::Requested { user: None, .. } if until <= now => {
+                Fact::UnnamedCertificateExpired { serial, until, instance }
+            }
+            Origin::Requested { user: Some(user), .. } if until <= now => {
+                Fact::UserCertificateExpired { user: crate::shell::quote(user), serial, until, instance }
+            }
             Origin::Downloaded => Fact::DownloadedCertificateExpires { serial, until, instance },
             Origin::Requested { user: None, .. } => Fact::UnnamedCertificateExpires { serial, until, instance },
             Origin::Requested { user: Some(user), .. } => {
@@ -90,20 +100,30 @@ impl ClientCertificate {
     }
 }
 
-/// Names the client certificates that expire soon and have no replacement, the earliest first. Empty if there are none.
-pub fn of_clients(id: &InstanceId, issued: &Issued, now: Timestamp) -> Reason {
-    let mut replacements: Vec<_> = issued.clients.iter().filter(|one| !one.is_short_lived(issued.authority)).collect();
+/// The client certificates that expire soon or have expired, and were neither replaced nor revoked. The earliest is first.
+pub fn unreplaced(
+    clients: &[ClientCertificate],
+    authority: Option<Validity>,
+    now: Timestamp,
+) -> Vec<&ClientCertificate> {
+    let mut replacements: Vec<_> = clients.iter().filter(|one| !one.is_short_lived(authority)).collect();
     let mut due: Vec<_> = replacements.iter().copied().filter(|one| warning_start(one.validity) <= now).collect();
     // Each new certificate replaces one old one. A revocation shows which one the user meant.
     due.sort_by_key(|one| (!one.is_revoked(), one.validity.until));
     replacements.sort_by_key(|one| one.validity.from);
     due.retain(|old| {
         let replacement = replacements.iter().position(|new| new.replaces(old)).map(|at| replacements.remove(at));
-        replacement.is_none() && !old.is_revoked() && now < old.validity.until
+        replacement.is_none() && !old.is_revoked()
     });
+    due
+}
+
+/// Names the [`unreplaced`] client certificates. Empty if there are none.
+pub fn of_clients(id: &InstanceId, issued: &Issued, now: Timestamp) -> Reason {
+    let due = unreplaced(&issued.clients, issued.authority, now);
     let count = due.len().saturating_sub(MOST_NAMED);
     let more = (count > 0).then(|| Fact::MoreCertificatesExpire { count, instance: id.to_string() });
-    due.iter().take(MOST_NAMED).map(|one| one.warning(id)).chain(more).collect()
+    due.iter().take(MOST_NAMED).map(|one| one.warning(id, now)).chain(more).collect()
 }
 
 /// Returns the warning about a user's CA and its severity. The warning is empty if the CA is cetcd's or expires much later.
@@ -164,11 +184,20 @@ mod tests {
     }
 
     #[test]
-    fn warning_lasts_from_thirty_days_before_expiry_until_expiry() {
+    fn warning_begins_thirty_days_before_expiry_and_outlasts_it() {
         let root = [ClientCertificate { origin: Origin::Downloaded, ..requested("#1", "root", 0, 365) }];
-        assert_eq!([334, 335, 364, 365].map(|today| warning(&root, today).is_empty()), [true, false, false, true]);
+        assert_eq!([334, 335, 365, 900].map(|today| warning(&root, today).is_empty()), [true, false, false, false]);
         let (text, command) = (warning(&root, 335), format!("cetcd credentials {} --write", testing::instance(1).id));
         assert!(text.contains("#1") && text.contains(&day(365).to_string()) && text.contains(&command), "{text}");
+    }
+
+    #[test]
+    fn expired_certificate_is_reported_until_replaced_or_revoked() {
+        let old = requested("#1", "app", 0, 365);
+        let text = warning(&[old.clone(), requested("#2", "other", 380, 745)], 400);
+        assert!(text.contains("#1") && text.contains("expired at") && text.contains("credentials revoke"), "{text}");
+        assert_eq!(warning(&[old, requested("#2", "app", 380, 745)], 400), "");
+        assert_eq!(warning(&[revoked("#1", 0, 365), requested("#2", "job", 358, 365)], 400), "");
     }
 
     #[test]

@@ -1,6 +1,11 @@
 //! Certificates that the owner of an instance had issued for programs.
 
-use cetcd_core::{InstanceId, grantor::Grantor};
+use cetcd_core::{
+    InstanceId,
+    certificates::Validity,
+    expiry::{ClientCertificate, Origin},
+    grantor::Grantor,
+};
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 use zeroize::Zeroizing;
@@ -27,6 +32,17 @@ pub struct IssuedCertificate {
     /// Who requested it. Absent for the `root` certificate, and in records of earlier releases.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub issued_by: Option<Grantor>,
+}
+
+impl IssuedCertificate {
+    /// The facts that its expiry warning depends on, if it was issued on request.
+    pub fn as_client(&self) -> ClientCertificate {
+        ClientCertificate {
+            serial: self.serial.clone(),
+            validity: Validity { from: self.issued_at, until: self.until },
+            origin: Origin::Requested { user: self.common_name.clone(), revoked: self.revocation.is_some() },
+        }
+    }
 }
 
 /// Prefix of those of an instance, which go with its other secrets.

@@ -193,7 +193,7 @@ export const words = {
   'problem.CertificatesFresh': 'Certificate renewal is overdue',
   'problem.ClaimsKept': "A member's volume claim was deleted",
   'problem.ClientCaValid': 'Your CA needs renewing',
-  'problem.ClientCertificatesValid': 'A client certificate expires soon',
+  'problem.ClientCertificatesValid': 'A client certificate needs replacing',
   'problem.HistoryKept': 'The cluster has lost data',
   'problem.AuthKept': 'Authentication is off after a restore',
   'problem.ClusterAccessible': 'cetcd cannot access the external cluster',

@@ -195,7 +195,7 @@ export const words: Record<keyof typeof en, string> = {
   'problem.CertificatesFresh': '证书未按时更换',
   'problem.ClaimsKept': '成员的存储卷声明已被删除',
   'problem.ClientCaValid': '你提供的 CA 需要续期',
-  'problem.ClientCertificatesValid': '有客户端证书即将到期',
+  'problem.ClientCertificatesValid': '有客户端证书需要更换',
   'problem.HistoryKept': '集群丢失了数据',
   'problem.AuthKept': '恢复后认证处于关闭状态',
   'problem.ClusterAccessible': 'cetcd 无法访问外部集群',

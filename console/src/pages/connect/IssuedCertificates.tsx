@@ -82,7 +82,8 @@ function CertificateTable({ certificates, onRevoke }: TableProps) {
           { title: t('certificates.expires'), cell: (row) => <Time at={row.ExpiresAt} /> },
         ]}
         actions={(row) =>
-          row.State === 'valid' && (
+          // Revoking an expired certificate dismisses its warning.
+          (row.State === 'valid' || row.State === 'expired') && (
             <RowButton
               danger
               aria-label={t('certificates.revokeOf', { name: nameOf(row) })}

@@ -364,12 +364,12 @@ conditions! {
         advice: "Renew it with `cetcd renew ID --months N`. For automatic renewal, call ModifyEtcdConfiguration with RenewFlag set to NOTIFY_AND_AUTO_RENEW. The setting `charging.on_expiry` determines whether an expired instance keeps serving or blocks clients until it is renewed."
             / "请执行 `cetcd renew ID --months N` 续费，或通过 ModifyEtcdConfiguration 将 RenewFlag 设为 NOTIFY_AND_AUTO_RENEW 自动续费。到期后实例继续运行，或在续费前拒绝客户端连接，取决于设置 `charging.on_expiry`。",
     }
-    /// No client certificate that a user downloaded or had issued is about to expire.
+    /// No client certificate that a user downloaded or had issued has expired or is about to.
     ClientCertificatesValid {
         Warning, alert: "EtcdClientCertificateExpiring", next: "cetcd status ID",
-        trouble: "a client certificate expires soon" / "有客户端证书即将到期",
-        advice: "Clients cannot connect with an expired certificate. Run the command shown in the reason, and give the new files to the clients. If an issued certificate is no longer in use, revoke it with `cetcd credentials revoke ID SERIAL`. The warning clears when the certificate is replaced, is revoked or expires."
-            / "证书过期后，客户端将无法连接。请执行原因中给出的命令，并将新文件分发给客户端。若签发的证书已不再使用，可用 `cetcd credentials revoke ID SERIAL` 吊销。证书被替换、吊销或到期后，该警告会自动解除。",
+        trouble: "a client certificate needs replacing" / "有客户端证书需要更换",
+        advice: "Clients cannot connect with an expired certificate. Run the command shown in the reason, and give the new files to the clients. If an issued certificate is no longer in use, revoke it with `cetcd credentials revoke ID SERIAL`. The warning stays until the certificate is replaced or revoked, also after it has expired."
+            / "证书过期后，客户端将无法连接。请执行原因中给出的命令，并将新文件分发给客户端。若签发的证书已不再使用，可用 `cetcd credentials revoke ID SERIAL` 吊销。该警告会持续到证书被替换或吊销，证书过期后也不会自动解除。",
     }
     /// The CA that the user supplied is valid and does not expire soon.
     ClientCaValid {

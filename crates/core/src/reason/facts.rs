@@ -450,9 +450,18 @@ facts! {
     UnnamedCertificateExpires { serial: String, until: Timestamp, instance: String }
         "the client certificate with serial number {serial} expires at {until}. Replace it with `cetcd credentials issue {instance} --write DIR`"
         / "序列号为 {serial} 的客户端证书将于 {until} 到期。请用 `cetcd credentials issue {instance} --write DIR` 签发新证书",
+    DownloadedCertificateExpired { serial: String, until: Timestamp, instance: String }
+        "the downloaded root client certificate (serial number {serial}) expired at {until}. Run `cetcd credentials {instance} --write DIR`, which also ends this warning, and give the new files to your clients"
+        / "已下载的 root 客户端证书（序列号 {serial}）已于 {until} 过期。请执行 `cetcd credentials {instance} --write DIR`（该警告随之解除），并将新文件分发给客户端",
+    UserCertificateExpired { user: String, serial: String, until: Timestamp, instance: String }
+        "the client certificate of user {user} expired at {until}. Replace it with `cetcd credentials issue {instance} --user={user} --write DIR`, or dismiss it with `cetcd credentials revoke {instance} {serial}`"
+        / "用户 {user} 的客户端证书已于 {until} 过期。请用 `cetcd credentials issue {instance} --user={user} --write DIR` 签发新证书；若不再需要，请执行 `cetcd credentials revoke {instance} {serial}`",
+    UnnamedCertificateExpired { serial: String, until: Timestamp, instance: String }
+        "a client certificate expired at {until}. Replace it with `cetcd credentials issue {instance} --write DIR`, or dismiss it with `cetcd credentials revoke {instance} {serial}`"
+        / "有客户端证书已于 {until} 过期。请用 `cetcd credentials issue {instance} --write DIR` 签发新证书；若不再需要，请执行 `cetcd credentials revoke {instance} {serial}`",
     MoreCertificatesExpire { count: usize, instance: String }
-        "other client certificates also expire soon ({count} more). List them with `cetcd credentials list {instance}`"
-        / "另有 {count} 份客户端证书即将到期，可用 `cetcd credentials list {instance}` 查看",
+        "other client certificates also need replacing ({count} more). List them with `cetcd credentials list {instance}`"
+        / "另有 {count} 份客户端证书需要更换，可用 `cetcd credentials list {instance}` 查看",
     ApiCertificateExpires { path: String, until: Timestamp }
         "the API's certificate {path} (`tls.cert`) expires at {until}" / "API 的证书 {path}（`tls.cert`）将于 {until} 到期",
     ApiCertificateExpired { path: String, until: Timestamp }

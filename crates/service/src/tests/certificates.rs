@@ -93,7 +93,11 @@ async fn it_is_valid_until_it_ends_and_is_forgotten_with_the_next_one_after_that
     assert_eq!(listed(&bench, &later(31), &id).await[0].state, "expired");
     bench.ask_as::<IssueEtcdCertificate>(&later(31), wanted(&id, Some("next"), 1)).await.unwrap();
     let names: Vec<_> = listed(&bench, &later(31), &id).await.into_iter().map(|one| one.common_name).collect();
-    assert_eq!(names, ["next"]);
+    assert_eq!(names, ["next", "app"], "its warning still needs the unreplaced one");
+    bench.ask_as::<IssueEtcdCertificate>(&later(32), wanted(&id, Some("app"), 30)).await.unwrap();
+    bench.ask_as::<IssueEtcdCertificate>(&later(33), wanted(&id, Some("last"), 1)).await.unwrap();
+    let names: Vec<_> = listed(&bench, &later(33), &id).await.into_iter().map(|one| one.common_name).collect();
+    assert_eq!(names, ["last", "app"]);
 }
 
 #[tokio::test]

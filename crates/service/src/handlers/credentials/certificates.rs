@@ -10,7 +10,7 @@ use cetcd_api::{
     },
     structures::{EtcdCertificate, EtcdCredential},
 };
-use cetcd_core::{Instance, InstanceId, grantor::Grantor, member::KeyPair};
+use cetcd_core::{Instance, InstanceId, expiry, grantor::Grantor, member::KeyPair};
 use cetcd_pki::Authority;
 use cetcd_store::{
     Compare, Txn,
@@ -62,7 +62,10 @@ impl Handler<IssueEtcdCertificate> for Service {
                 let is_gone = !trusted.contains(&known.authority) && !known.authority.starts_with(USER_CA_PREFIX);
                 known.until <= context.now || is_gone
             };
-            let (ended, good): (Vec<_>, Vec<_>) = self.issued(id).await?.into_iter().partition(has_ended);
+            let known = self.issued(id).await?;
+            let reported = still_reported(&known, &trusted, context.now);
+            let (mut ended, good): (Vec<_>, Vec<_>) = known.into_iter().partition(has_ended);
+            ended.retain(|one| !reported.contains(&one.serial));
             if good.iter().filter(|known| trusted.contains(&known.authority)).count() >= MOST {
                 return Err(too_many(id));
             }
@@ -88,6 +91,22 @@ impl Handler<IssueEtcdCertificate> for Service {
         })
         .await
     }
+}
+
+/// The serial numbers whose records the expiry warning still needs, also if they have expired. That is all of a user with
+/// an unreplaced certificate: without a replaced one, its replacement would count for another.
+fn still_reported(known: &[IssuedCertificate], trusted: &BTreeSet<String>, now: Timestamp) -> BTreeSet<String> {
+    let clients: Vec<_> =
+        known.iter().filter(|one| trusted.contains(&one.authority)).map(IssuedCertificate::as_client).collect();
+    let due: BTreeSet<&str> = expiry::unreplaced(&clients, None, now).iter().map(|one| one.serial.as_str()).collect();
+    let users: BTreeSet<_> =
+        known.iter().filter(|one| due.contains(one.serial.as_str())).map(|one| &one.common_name).collect();
+    let mut needed: Vec<_> =
+        known.iter().filter(|one| trusted.contains(&one.authority) && users.contains(&one.common_name)).collect();
+    needed.sort_by_key(|one| {
+        (!due.contains(one.serial.as_str()), std::cmp::Reverse(one.until.duration_since(one.issued_at)))
+    });
+    needed.into_iter().take(MOST).map(|one| one.serial.clone()).collect()
 }
 
 impl Handler<DescribeEtcdCertificates> for Service {
@@ -134,6 +153,7 @@ impl Service {
         };
         all.sort_by(|a, b| (b.issued_at, &b.serial).cmp(&(a.issued_at, &a.serial)));
         let state = |known: &IssuedCertificate| match known.revocation {
+            Some(_) if known.until <= now => revoke::state(true),
             _ if known.until <= now => "expired",
             _ if !trusted.contains(&known.authority) => "withdrawn",
             Some(number) => revoke::state(self.is_in_force(id, number)),
