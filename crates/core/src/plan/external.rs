@@ -36,7 +36,10 @@ fn defragment(inputs: &Inputs<'_>, operation: &Operation) -> Option<Plan> {
     let members = inputs.status.external_members();
     let serving = |member: &ExternalMember| inputs.observed.member(member.ordinal)?.serving();
     let pending = || members.iter().filter(|member| operation.awaits(inputs.status, member.ordinal));
-    let next = pending().min_by_key(|member| serving(member).is_some_and(|serving| serving.leader))?;
+    let Some(next) = pending().min_by_key(|member| serving(member).is_some_and(|serving| serving.leader)) else {
+        // The member list was never read, or no longer has the requested member.
+        return operation.progress(inputs.status).is_none().then(|| fail(Fact::NoMemberToDefragment));
+    };
     if let Some(member) = pending().find(|member| member.url.is_none() || member.phase.is_none()) {
         return Some(fail(Fact::NoDirectUrl { ordinal: member.ordinal, name: member.name.clone() }));
     }

@@ -40,6 +40,9 @@ facts! {
         / "成员 {ordinal}（{name}）的地址 {url} 上响应的是另一个集群",
     NoDirectUrl { ordinal: u32, name: String }
         "cetcd has no direct connection to member {ordinal} ({name})" / "cetcd 无法直接连接成员 {ordinal}（{name}）",
+    NoMemberToDefragment
+        "no member was defragmented, because cetcd has not read the cluster's member list or the requested member has left it"
+        / "未整理任何成员的碎片：cetcd 尚未读取到集群的成员列表，或指定的成员已不在列表中",
     TooFewMembersToDefragment { serving: usize, voters: usize }
         "defragmentation is not safe, because only {serving} of {voters} voting members are known to be healthy"
         / "{voters} 个投票成员中只有 {serving} 个确认健康，无法安全地整理碎片",

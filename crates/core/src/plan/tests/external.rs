@@ -185,3 +185,15 @@ fn only_reviewed_rules_apply_to_external_clusters() {
     let names: Vec<_> = RULES.iter().filter(|rule| rule.scope != Scope::Hosted).map(|rule| rule.name).collect();
     assert_eq!(names, ["observe", "detach", "finish-job", "await-maintenance", "backup-policy", "operate-external"]);
 }
+
+#[test]
+fn defragmentation_that_finds_no_member_fails() {
+    let listed = world(&[Member::Serving], Alarms::default());
+    let mut unlisted = world(&[Member::Down], Alarms::default());
+    unlisted.1.external.as_mut().unwrap().members.clear();
+    for (world, member) in [(unlisted, None), (listed, Some(7))] {
+        let (instance, status, observed) = requested(world, OperationKind::DefragmentMembers, member);
+        let step = eager().plan(&instance, &status, &observed, at(3600));
+        assert!(matches!(step, Step::Act(Action::FailOperation { .. })), "{step:?}");
+    }
+}
