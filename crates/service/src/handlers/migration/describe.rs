@@ -71,7 +71,9 @@ impl Handler<DescribeEtcdMigration> for Service {
             members.extend(status.members.iter().map(|record| of_hosted(&instance, progress, record)));
         }
         let activity = status.activity.as_ref().filter(|_| open.is_some());
-        let steps = progress.map(|progress| next_steps(state, &instance, &status, progress)).unwrap_or_default();
+        let public = self.open_public_endpoint(&instance);
+        let steps =
+            progress.map(|progress| next_steps(state, &instance, &status, progress, public)).unwrap_or_default();
         let clients =
             if request.count_clients == Some(true) { self.source_clients(&instance).await } else { Vec::new() };
         Ok(DescribeEtcdMigrationResponse {
@@ -111,7 +113,13 @@ fn of_hosted(instance: &Instance, progress: &MigrationStatus, record: &MemberRec
 }
 
 /// Each step in English and in Chinese.
-fn next_steps(state: State, instance: &Instance, status: &Status, progress: &MigrationStatus) -> Vec<[String; 2]> {
+fn next_steps(
+    state: State,
+    instance: &Instance,
+    status: &Status,
+    progress: &MigrationStatus,
+    public: Option<String>,
+) -> Vec<[String; 2]> {
     let id = &instance.id;
     if status.has_lost_history() && instance.spec.requests.migration.is_some() {
         return after_loss(state, instance, status, progress);
@@ -127,11 +135,23 @@ fn next_steps(state: State, instance: &Instance, status: &Status, progress: &Mig
         ]);
     }
     if state == State::Ready {
-        let endpoint = endpoint(instance, status).unwrap_or_default();
+        let is_local = public.is_none() && status.endpoint.is_some_and(|address| address.ip().is_loopback());
+        let endpoint = public.or_else(|| endpoint(instance, status)).unwrap_or_default();
+        if is_local {
+            steps.push([
+                format!("The hosted endpoint is reachable only from the cetcd server. For clients on other machines, first run `cetcd internet enable {id} --allow NETWORK`, and use the address that it prints."),
+                format!("托管入口目前只能从 cetcd 服务器本机访问。若客户端在其他机器上，请先执行 `cetcd internet enable {id} --allow NETWORK`，并使用它输出的地址。"),
+            ]);
+        }
+        let (clients, clients_zh) = if is_local {
+            ("clients on that server", "该服务器上的客户端")
+        } else {
+            ("the clients", "客户端")
+        };
         steps.push(if status.members.iter().any(|record| record.phase == MemberPhase::Running) {
             [
-                format!("Move the clients to {endpoint}, with the credentials from `cetcd credentials {id}`."),
-                format!("请将客户端切换到 {endpoint}，凭证可通过 `cetcd credentials {id}` 获取。"),
+                format!("Move {clients} to {endpoint}, with the credentials from `cetcd credentials {id}`."),
+                format!("请将{clients_zh}切换到 {endpoint}，凭证可通过 `cetcd credentials {id}` 获取。"),
             ]
         } else {
             [
