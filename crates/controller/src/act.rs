@@ -15,6 +15,7 @@ mod release;
 mod restore;
 mod staging;
 mod superseding;
+mod trim;
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
@@ -376,6 +377,7 @@ pub(crate) async fn forget(world: &World, subject: &Subject<'_>) -> Result<()> {
         .unless_changed()
         .delete(records::instance_key(id))
         .delete(records::status_key(id))
+        .delete(cetcd_store::holds::key(id))
         .delete_prefix(records::policies_prefix(id))
         .delete_prefix(events::prefix(id))
         .delete_prefix(records::secrets_prefix(id));
@@ -469,6 +471,17 @@ pub(crate) async fn write_status(world: &World, subject: &Subject<'_>, status: &
         .when(Compare::mod_revision(records::status_key(id), subject.status.revision))
         .then(records::put_status(id, status));
     settled(world.store.txn(txn).await?.succeeded, "the status")
+}
+
+/// Returns the transaction that writes `status` with an event, for a job whose event depends on its result.
+fn with_event(subject: &Subject<'_>, mut status: Status, event: cetcd_core::Event) -> Txn {
+    let id = &subject.instance.value.id;
+    let event = cetcd_core::Event { number: status.next_event, ..event };
+    status.next_event += 1;
+    Txn::new()
+        .when(Compare::mod_revision(records::status_key(id), subject.status.revision))
+        .then(events::put(id, &event))
+        .then(records::put_status(id, &status))
 }
 
 pub(crate) fn settled(succeeded: bool, what: &str) -> Result<()> {

@@ -18,6 +18,7 @@ use cetcd_core::{
     recovery,
     status::Phase,
     task::{TaskKind, TaskState},
+    trim,
 };
 use cetcd_store::{
     Compare, Txn, events,

@@ -295,14 +295,14 @@ pub(crate) const QUOTA_STEPS: [u64; 3] = [65, 75, 85];
 /// How full backends are. It is reported in steps: with each figure the record would be written anew.
 fn quota_left(status: &Status, observed: &Observed) -> Found {
     let full = status.members.iter().filter_map(|record| {
-        Some(Fact::QuotaNearlyUsed { ordinal: record.ordinal, percent: quota_step(record, observed)? })
+        Some(Fact::QuotaNearlyUsed { ordinal: record.ordinal, percent: quota_step(status, record, observed)? })
     });
     unless(ConditionKind::QuotaLeft, full.collect::<Reason>())
 }
 
 /// How urgent it is that backends are near their quota: more with each step.
 pub fn quota_grade(status: &Status, observed: &Observed) -> Option<Severity> {
-    status.members.iter().filter_map(|record| quota_step(record, observed)).max().map(quota_severity)
+    status.members.iter().filter_map(|record| quota_step(status, record, observed)).max().map(quota_severity)
 }
 
 pub(crate) fn quota_severity(percent: u64) -> Severity {
@@ -313,11 +313,11 @@ pub(crate) fn quota_severity(percent: u64) -> Severity {
     }
 }
 
-/// The last of the steps that the member's backend has passed.
-fn quota_step(record: &MemberRecord, observed: &Observed) -> Option<u64> {
+/// The last of the steps that the member's backend has passed, unless trimming its history keeps it below the quota.
+fn quota_step(status: &Status, record: &MemberRecord, observed: &Observed) -> Option<u64> {
     let used = observed.member(record.ordinal)?.serving()?.database_bytes;
     let passed = |percent: &u64| used * 100 >= record.run.quota_bytes * *percent;
-    QUOTA_STEPS.into_iter().rfind(passed)
+    QUOTA_STEPS.into_iter().rfind(passed).filter(|_| !crate::trim::keeps_room(status, used, record.run.quota_bytes))
 }
 
 /// Which backends hold so many free pages that a defragmentation is worth it.

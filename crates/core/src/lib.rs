@@ -61,6 +61,7 @@ pub mod status;
 pub mod task;
 #[cfg(test)]
 mod testing;
+pub mod trim;
 pub mod tuning;
 pub mod upgrade;
 pub mod usage;

@@ -92,6 +92,9 @@ pub struct Status {
     /// What was done about members that are out of space; absent where none is.
     #[serde(default)]
     pub relief: Option<Relief>,
+    /// The last attempt to trim the history before space ran out.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub trimmed: Option<crate::trim::Trimmed>,
     /// The password of root that the cluster was last given; absent before the first.
     #[serde(default)]
     pub root_password: Option<AppliedPassword>,

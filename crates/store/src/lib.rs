@@ -28,6 +28,7 @@ pub mod events;
 pub mod external;
 pub mod generation;
 pub mod guard;
+pub mod holds;
 pub mod imports;
 pub mod issued;
 pub mod kept_archive;

@@ -207,8 +207,8 @@ conditions! {
     QuotaLeft {
         Warning, alert: "EtcdQuotaNearlyUsed", next: "cetcd settings ID --disk-size GB",
         trouble: "the database is close to its quota" / "后端用量接近配额",
-        advice: "Writes are rejected once the quota is reached. `cetcd analyze ID` shows what takes the space, and `cetcd top ID --keys` who writes it. Delete keys and let automatic compaction run, or raise the quota with `cetcd settings ID --disk-size GB`."
-            / "配额用尽后将无法写入。`cetcd analyze ID` 可显示空间被什么占用，`cetcd top ID --keys` 可显示是谁在写入。请删除部分键并等待自动压缩，或用 `cetcd settings ID --disk-size GB` 提高配额。",
+        advice: "Writes are rejected once the quota is reached. `cetcd analyze ID` shows what takes the space, and `cetcd top ID --keys` who writes it. cetcd compacts the oldest history by itself from 80% of the quota on. If the current keys take the space, delete some, or raise the quota with `cetcd settings ID --disk-size GB`."
+            / "配额用尽后将无法写入。`cetcd analyze ID` 可显示空间被什么占用，`cetcd top ID --keys` 可显示是谁在写入。用量达到配额的 80% 后，cetcd 会自动压缩最早的历史版本。若空间被当前的键占用，请删除部分键，或用 `cetcd settings ID --disk-size GB` 提高配额。",
     }
     /// Little of the backends is free pages.
     Fragmentation {

@@ -13,7 +13,10 @@ pub(super) fn finish(inputs: &Inputs<'_>) -> Option<Plan> {
 pub(super) fn await_maintenance(inputs: &Inputs<'_>) -> Option<Plan> {
     let because = match inputs.defragmenting() {
         Some(ordinal) => Fact::Defragmenting { ordinal },
-        None => inputs.observed.job_like(&Action::Compact).map(|_| Fact::Compacting)?,
+        None => [Action::Compact, Action::TrimHistory]
+            .iter()
+            .find_map(|job| inputs.observed.job_like(job))
+            .map(|_| Fact::Compacting)?,
     };
     Some(Plan::wait(None, because))
 }

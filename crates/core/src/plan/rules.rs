@@ -281,6 +281,13 @@ pub const RULES: &[Rule] = &[
         space::relieve,
     ),
     rule(
+        "trim-history",
+        Hosted,
+        "Compacting the oldest history, because the quota or the disk is nearly full.",
+        "配额或磁盘即将用尽时，压缩最早的历史版本。",
+        space::trim,
+    ),
+    rule(
         "reopen-endpoint",
         Hosted,
         "Pointing the endpoint at healthy members, because none of its current members is healthy.",

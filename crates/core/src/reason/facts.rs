@@ -274,6 +274,11 @@ facts! {
         "writes are rejected because the backend quota is exhausted on {members}" / "{members}的后端配额已用尽，无法写入",
     QuotaNearlyUsed { ordinal: u32, percent: u64 }
         "member {ordinal} has used at least {percent}% of its backend quota" / "成员 {ordinal} 已使用至少 {percent}% 的后端配额",
+    HistoryFillsQuota "the database has nearly filled its backend quota" / "数据库即将用尽后端配额",
+    HistoryFillsDisk "the database has nearly filled its disk" / "数据库即将占满磁盘",
+    HistoryTrimmed { revision: i64 }
+        "the database was close to its quota or to the end of its disk space, so the revisions before {revision} were discarded"
+        / "数据库即将用尽配额或磁盘空间，因此丢弃了版本号 {revision} 之前的历史",
     SpaceIsBack "every member's database is below its quota again" / "所有成员的后端空间已恢复",
     SpaceNotFreed "not enough space could be freed, and cetcd will retry" / "未能释放足够的空间，将重试",
     Defragmenting { ordinal: u32 }

@@ -88,7 +88,8 @@ impl Status {
         let own = own.into_iter().flatten().chain(self.quorum.times()).chain(restored).chain(again);
         let defragmenting = self.defragmenting.as_mut().map(|running| &mut running.since);
         let hibernation = self.hibernation.as_mut().map(|hibernation| &mut hibernation.since);
-        let own = own.chain(hibernation).chain(self.woken_at.as_mut());
+        let trimmed = self.trimmed.as_mut().map(|trimmed| &mut trimmed.at);
+        let own = own.chain(hibernation).chain(self.woken_at.as_mut()).chain(trimmed);
         members.chain(own).chain(defragmenting).chain(conditions).chain(strangers).chain(quarantined)
     }
 }

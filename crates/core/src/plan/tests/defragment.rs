@@ -10,6 +10,7 @@ use crate::{
     plan::{Decision, Step, decide},
     status::Relief,
     testing::{Given, always_open, at, client},
+    trim::{Outcome, Trimmed},
 };
 
 type World = (Instance, Status, Observed);
@@ -26,6 +27,8 @@ fn serving(world: &mut World) -> impl Iterator<Item = &mut Serving> {
 fn with_database(size: u8, bytes: u64) -> World {
     let mut world = well(size);
     serving(&mut world).for_each(|serving| (serving.database_bytes, serving.database_bytes_in_use) = (bytes, LIVE));
+    // On a full disk, an attempt to trim the history comes first.
+    world.1.trimmed = Some(Trimmed { at: at(0), outcome: Outcome::Live { bytes: LIVE }, file: bytes });
     world
 }
 

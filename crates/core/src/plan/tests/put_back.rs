@@ -62,7 +62,7 @@ fn nothing_is_founded_while_it_is_not_known_whether_anything_was() {
     unseen.2.members[1].data = Presence::Unknown(Doubt::Unconfirmed);
     let mut untold = creation(&[]);
     untold.2.backed_up = None;
-    for (world, why) in [(unread, "of member 2"), (unseen, "member 1"), (untold, "backups")] {
+    for (world, why) in [(&unread, "of member 2"), (&unseen, "member 1"), (&untold, "backups")] {
         let reason = why_waits(&world.0, &world.1, &world.2, at(0));
         assert!(reason.contains(why), "{reason}");
     }

@@ -100,3 +100,37 @@ fn a_member_that_gets_more_storage_is_not_defragmented_for_what_the_others_could
     world.1.members[0].run.quota_bytes *= 2;
     assert!(!matches!(decided(&world), Step::Act(Action::Defragment { .. })), "{:?}", decided(&world));
 }
+
+/// No alarm is raised, and each member uses this much of its quota.
+fn filled(size: u8, percent: u64) -> (Instance, Status, Observed) {
+    let (instance, status, mut observed) = well(size);
+    for (record, member) in status.members.iter().zip(&mut observed.members) {
+        let Health::Serving(serving) = &mut member.health else { panic!("it serves") };
+        serving.database_bytes = record.run.quota_bytes / 100 * percent;
+        serving.database_bytes_in_use = serving.database_bytes;
+    }
+    (instance, status, observed)
+}
+
+#[test]
+fn history_is_trimmed_shortly_before_the_quota_or_the_disk_is_full() {
+    let trims = |world: &(Instance, Status, Observed)| decided(world) == Step::Act(Action::TrimHistory);
+    assert_eq!([79, 80].map(|percent| trims(&filled(3, percent))), [false, true]);
+    let mut world = filled(3, 20);
+    for (free_bytes, is_due) in [(10 << 30, false), (260 << 20, true)] {
+        world.2.members[1].space = Some(crate::observed::DataSpace { free_bytes, has_leftovers: false });
+        assert_eq!(trims(&world), is_due);
+    }
+}
+
+#[test]
+fn history_is_not_trimmed_in_a_paused_degraded_or_corrupt_cluster() {
+    let mut worlds = vec![filled(3, 90), filled(3, 90), filled(3, 90), filled(1, 90)];
+    worlds[0].0.spec.meta.pause = Some(crate::operation::Pause { since: at(0), note: String::new() });
+    worlds[1].2.members[0].health = Health::NotServing("timeout".to_owned());
+    worlds[2].2.corrupt = true;
+    worlds[3].2.snapshot_running = true;
+    for world in worlds {
+        assert_ne!(decided(&world), Step::Act(Action::TrimHistory));
+    }
+}

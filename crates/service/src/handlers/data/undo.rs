@@ -37,6 +37,8 @@ const PAGE: u16 = 1000;
 /// Requests to the cluster at a time.
 const AT_ONCE: usize = 32;
 const SHOWN_BYTES: usize = 4096;
+/// How long a request waits for the store to record the revisions that it needs.
+const HOLD_WITHIN: std::time::Duration = std::time::Duration::from_secs(2);
 
 /// Keys at an earlier revision.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -144,6 +146,7 @@ impl Handler<DescribeEtcdUndo> for Service {
             revision,
             preview_revision: request.preview_revision.unwrap_or(0),
         };
+        self.hold_source(context, &instance, &undo).await;
         let batch = compare(source, &instance.id, &self.answering(&instance).await?, &undo).await?;
         let changes = batch.differences.iter().map(|(key, difference)| {
             let outcome = if difference.is_lease_gone { Outcome::LeaseGone } else { Outcome::Done };
@@ -168,6 +171,7 @@ impl Handler<UndoEtcdKeys> for Service {
         self.require_key_access(context, &request.instance_id, KeyAccess::Write)?;
         let source = self.past.as_deref().ok_or_else(|| no_archive(&instance.id))?;
         let through = self.answering(&instance).await?;
+        self.hold_source(context, &instance, &request).await;
         let batch = compare(source, &instance.id, &through, &request).await?;
         let mut response =
             UndoEtcdKeysResponse { preparing: batch.is_preparing, next: batch.next, ..Default::default() };
@@ -208,6 +212,21 @@ async fn put_back(
 }
 
 impl Service {
+    /// Keeps the history from being trimmed past the two revisions that the undo compares. An undo must also work while the
+    /// store takes no changes, so a failure is only logged.
+    async fn hold_source(&self, context: &Context, instance: &Instance, undo: &UndoEtcdKeysRequest) {
+        let target = undo.timeline.as_deref().is_none_or(str::is_empty).then_some(undo.revision);
+        let revisions = target.into_iter().chain([undo.preview_revision]).filter(|revision| *revision > 0);
+        let revisions: Vec<i64> = revisions.map(u64::cast_signed).collect();
+        if dry_run::is_under_way() || !instance.spec.hosting.is_hosted() {
+            return;
+        }
+        let held = cetcd_store::holds::hold(self.store.as_ref(), &instance.id, &revisions, context.now);
+        if !matches!(self.within(HOLD_WITHIN, held).await, Some(Ok(true))) {
+            tracing::warn!(instance = %instance.id, "cannot record the revisions that an undo needs");
+        }
+    }
+
     /// Returns the revision at `time`, and its timeline unless the running cluster continues that one.
     async fn revision_at(
         &self,
