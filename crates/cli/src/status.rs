@@ -154,7 +154,13 @@ fn one(client: &Client, id: &str, format: Format) -> Result<()> {
     let is_outage = print_outage(&health)?;
     say!("")?;
     print_members(&members, format)?;
-    paragraph(&restorable(recovery.as_deref(), &backups.backups))?;
+    // An election or a restart loses no data, so the writes that a restore would lack are beside the point.
+    let is_data_safe = problems(&health).iter().any(|one| one.kind == QUORUM && one.title.is_some());
+    let relevant = recovery.as_deref().cloned().map(|mut recovery| {
+        recovery.omissions.retain(|omission| !(is_data_safe && omission.kind == "later_writes"));
+        recovery
+    });
+    paragraph(&restorable(relevant.as_ref(), &backups.backups))?;
     if let Some(migration) = super::migrate::summary(client, &id) {
         say!("\n{migration}")?;
     }

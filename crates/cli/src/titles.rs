@@ -1,7 +1,7 @@
 //! Readable titles for the API's names of tasks, steps and conditions. JSON and YAML output keep the API's names.
 
 use cetcd_api::structures::{EtcdCondition, EtcdTaskInfo};
-use cetcd_core::condition::ConditionKind;
+use cetcd_core::{condition::ConditionKind, reason::capitalized};
 
 /// The title of a task, from its `TaskType`.
 pub fn of_task(task: &EtcdTaskInfo) -> String {
@@ -78,6 +78,9 @@ pub fn of_state(life_state: &str) -> String {
 
 /// States the problem of a condition that is not met. `statuses` are those of its instance's members.
 pub fn of_problem(condition: &EtcdCondition, statuses: &[&str]) -> String {
+    if let Some(title) = &condition.title {
+        return capitalized(title);
+    }
     let name = &condition.kind;
     let Some(kind) = ConditionKind::ALL.into_iter().find(|kind| kind.as_str() == name) else {
         return format!("The {name} check failed");

@@ -73,7 +73,7 @@ impl Condition {
             [count @ (Fact::OneMemberDown { .. } | Fact::MembersDown { .. }), causes @ ..] => {
                 ([count.english(), count.chinese()], causes.iter().cloned().collect())
             }
-            _ => (self.kind.trouble().map(str::to_owned), self.reason.clone()),
+            _ => (exact_title(&self.reason).unwrap_or(self.kind.trouble()).map(str::to_owned), self.reason.clone()),
         }
     }
 
@@ -87,6 +87,16 @@ impl Condition {
                 ConditionKind::UpgradeSucceeded | ConditionKind::ClusterAccessible | ConditionKind::HistoryKept
             ),
         }
+    }
+}
+
+/// The title of a failing condition whose reason contradicts the usual title of its kind, in English and in Chinese.
+pub fn exact_title(reason: &Reason) -> Option<[&'static str; 2]> {
+    match reason.facts().first()? {
+        Fact::Electing { .. } => Some(["the cluster is electing a leader", "集群正在选举 Leader"]),
+        Fact::LeaderIsSlow { .. } => Some(["the cluster is not responding in time", "集群未能及时响应"]),
+        Fact::PlannedRestart { .. } => Some(["a member is being restarted", "有成员正在重启"]),
+        _ => None,
     }
 }
 

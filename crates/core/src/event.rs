@@ -11,7 +11,7 @@ use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
 pub use action::of_action;
-pub use change::{of_change, report_conditions};
+pub use change::{PLANNED, of_change, report_conditions};
 pub use steps::{AuthChange, AuthorityStep, RecoveryStep, RestoreStep};
 
 use crate::reason::Reason;
@@ -140,7 +140,7 @@ kinds! {
     ConditionCleared,
     /// A member became healthy.
     MemberServing,
-    /// A member stopped serving requests.
+    /// A member stopped serving requests. The message says so if cetcd caused that on purpose.
     MemberDown,
     /// A member was restarted.
     MemberRestarted,

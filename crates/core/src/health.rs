@@ -6,7 +6,7 @@ use crate::{
     Status, advisory,
     clock::is_over,
     condition::{ConditionKind, Severity},
-    divergence, expiry,
+    divergence, expiry, interruption,
     membership::{self, entry},
     observed::{Health, KeysHash, Observed, ObservedMember, Process},
     operation::Pause,
@@ -47,15 +47,18 @@ pub fn conditions(inputs: &Inputs<'_>) -> Vec<Found> {
     });
     let full = Some(observed.out_of_space.len()).filter(|members| *members > 0);
     let used_up = |members| Reason::from(Fact::QuotaUsedUp { members }).and(lack_of_room(observed, |_| true));
-    let quorum_reason = match status.quorum.loss() {
-        Some(loss) => {
+    let restart = interruption::planned_restart(inputs);
+    let quorum_reason = match (interruption::of_service(inputs), status.quorum.loss()) {
+        (Some(reason), _) => reason,
+        (None, Some(loss)) => {
             // The error of a running member only repeats that it does not respond.
             let silent = observed.members.iter().filter(|member| loss.unresponsive.contains(&member.ordinal));
             let stopped = silent.filter(|member| member.process != Process::Running);
             loss.describe_with(stopped.flat_map(|member| why_down(status, member, cluster_id).into_facts()).collect())
         }
-        None => Reason::from(Fact::VotersServe { serving: healthy, voters }).and(story_of_quorum(status)),
+        (None, None) => Reason::from(Fact::VotersServe { serving: healthy, voters }).and(story_of_quorum(status)),
     };
+    let members = restart.map_or_else(|| members_down(down, survivors, status.members.len()), Reason::from);
     let found = vec![
         unless(
             ConditionKind::DiskWithinLimit,
@@ -72,7 +75,7 @@ pub fn conditions(inputs: &Inputs<'_>) -> Vec<Found> {
         unless(ConditionKind::MembersObserved, unobserved(observed)),
         readable(status, observed),
         quarantine(inputs),
-        unless(ConditionKind::MembersHealthy, members_down(down, survivors, status.members.len()).and(missing(inputs))),
+        unless(ConditionKind::MembersHealthy, members.and(missing(inputs))),
         (ConditionKind::Quorum, healthy >= quorum(voters), quorum_reason),
         (ConditionKind::EndpointServing, observed.endpoint.serving, why_closed(observed)),
         unless(ConditionKind::ConnectionsLeft, crowded(observed)),

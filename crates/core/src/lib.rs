@@ -26,6 +26,7 @@ pub mod hibernation;
 pub mod id;
 pub mod instance;
 pub mod internet;
+pub mod interruption;
 pub mod job;
 pub mod lease;
 pub mod liveness;

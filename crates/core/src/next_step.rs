@@ -163,8 +163,11 @@ impl Situation<'_> {
             (_, true) => NextStep::CancelHibernation { task },
             _ => NextStep::Cancel { task },
         });
+        let is_restarting = status.is_interrupted(ConditionKind::MembersHealthy);
         let step = cancel.or(refused_member(status).map(|_| NextStep::AdmitPod));
-        step.or(is_restoring.then_some(NextStep::Wait)).or_else(|| self.after_fall())
+        step.or(is_restoring.then_some(NextStep::Wait))
+            .or_else(|| self.after_fall())
+            .or(is_restarting.then_some(NextStep::AwaitMembers))
     }
 
     fn after_fall(&self) -> Option<NextStep> {
@@ -267,6 +270,7 @@ impl NextStep {
             | Self::Unprotect
             | Self::Delete => is_about_cluster,
             Self::RestoreLostWrites { .. } | Self::AcceptLoss => kind == ConditionKind::HistoryKept,
+            Self::AwaitMembers => matches!(kind, ConditionKind::Quorum | ConditionKind::MembersHealthy),
             Self::Wait
             | Self::ReadLogs
             | Self::CheckLoad
@@ -381,8 +385,8 @@ impl NextStep {
                 "没有成员能够提供实例的数据。请执行 COMMAND 恢复最新的可用快照；若归档更新，则恢复归档。此后的写入将会丢失。",
             ],
             Self::RestoreAcceptingLoss { .. } => [
-                "No member can serve the instance's data, and the backups may have newer data than can be restored now. `cetcd status` gives the cause. Fix it if you can. To restore without that newer data, run COMMAND.",
-                "没有成员能够提供实例的数据，而备份中可能存在目前无法恢复的更新数据。`cetcd status` 会给出原因，请尽量先排除。若要放弃那些更新的数据并恢复，请执行 COMMAND。",
+                "No member can serve the instance's data, and the backups may have newer data than can be restored now. To restore without that newer data, run COMMAND. Without `--accept-loss`, that command changes nothing and lists the causes, which you may be able to fix.",
+                "没有成员能够提供实例的数据，而备份中可能存在目前无法恢复的更新数据。若要放弃那些更新的数据并恢复，请执行 COMMAND。去掉 `--accept-loss` 时，该命令不做任何更改，只列出原因，请尽量先排除。",
             ],
             Self::RestoreLostWrites { .. } => [
                 "To get the lost writes back, run COMMAND. It backs up the present data, and replaces it with the newest data from before the loss. To continue without those writes, run ACCEPT. Retention deletes no backup until you decide.",

@@ -10,7 +10,7 @@ import { addressesOf } from '../addresses'
 import { AddressList } from '../AddressList'
 import { BackupsCard } from '../backups/NewestData'
 import { isExternal } from '../external/external'
-import { problemTitle, reasonLines } from '../health'
+import { capitalized, problemTitle, reasonLines } from '../health'
 import { Reason } from '../Reason'
 import { Steps } from '../Steps'
 import { ChiefCharts } from './ChiefCharts'
@@ -159,7 +159,8 @@ function Activity({ activity }: { activity: EtcdActivity }) {
 function ConditionRow({ condition }: { condition: EtcdCondition }) {
   const t = useT()
   const members = useShownInstance().Members ?? []
-  const title = condition.Holds ? t.word('condition', condition.Type) : problemTitle(t, condition.Type, members)
+  const problem = condition.Title ? capitalized(condition.Title) : problemTitle(t, condition.Type, members)
+  const title = condition.Holds ? t.word('condition', condition.Type) : problem
   const reason = reasonLines(condition.Reason, title)
   return (
     <li className={condition.Holds ? 'condition' : 'condition condition-bad'} data-condition={condition.Type}>

@@ -215,7 +215,7 @@ action! {
             "FinalBackupComplete" final_backup_complete: Option<bool> => example("true");
         }
         example_request: r#"{"InstanceId":"etcd-abcd1234"}"#,
-        example_response: r#"{"Response":{"Healthy":true,"Conditions":[{"Type":"MembersHealthy","Holds":true,"Reason":"","Since":"2026-11-23T10:00:00Z","Advice":"","CausedBy":null}],"MainCondition":null,"Activity":null,"StaleSince":null,"DataLost":false,"SharedHosts":[],"Hibernation":null,"FinalBackup":null,"FinalBackupComplete":null,"RequestId":"51abd77d-f503-41e7-ab28-010083e02a78"}}"#,
+        example_response: r#"{"Response":{"Healthy":true,"Conditions":[{"Type":"MembersHealthy","Holds":true,"Reason":"","Since":"2026-11-23T10:00:00Z","Advice":"","CausedBy":null,"Title":null}],"MainCondition":null,"Activity":null,"StaleSince":null,"DataLost":false,"SharedHosts":[],"Hibernation":null,"FinalBackup":null,"FinalBackupComplete":null,"RequestId":"51abd77d-f503-41e7-ab28-010083e02a78"}}"#,
     }
 }
 

@@ -31,6 +31,8 @@ structure! {
         "Advice" advice: String => example("");
         /// Type of another failing condition, if this one merely follows from it. Otherwise null.
         "CausedBy" caused_by: Option<String> => example("Quorum");
+        /// The problem in a few words, if the usual title of the type would mislead, such as during an election. Otherwise null.
+        "Title" title: Option<String> => example("the cluster is electing a leader");
     }
 }
 

@@ -5,9 +5,10 @@ use jiff::Timestamp;
 use super::{Event, EventKind, Level};
 use crate::{
     Status,
-    condition::Severity,
+    condition::{ConditionKind, Severity},
     health::why_down,
-    observed::Observed,
+    observed::{Observed, Process},
+    planned_stop,
     status::{MemberPhase, MemberRecord, Phase},
 };
 
@@ -22,7 +23,7 @@ pub fn of_change(before: &Status, after: &Status, observed: &Observed, now: Time
                 events.push(Event::new(EventKind::MemberServing, now).member(record.ordinal));
             }
             MemberPhase::Unhealthy | MemberPhase::Stopped | MemberPhase::Pending if served => {
-                events.push(went_down(after, record, observed, now));
+                events.extend(went_down(before, after, record, observed, now));
             }
             _ => {}
         }
@@ -35,21 +36,41 @@ pub fn of_change(before: &Status, after: &Status, observed: &Observed, now: Time
     events
 }
 
-/// A member that is on its way from one configuration to the next, or whose data is being replaced, is not missed.
-fn went_down(status: &Status, record: &MemberRecord, observed: &Observed, now: Timestamp) -> Event {
+/// The detail of an event about a member that cetcd stopped on purpose.
+pub const PLANNED: &str = "planned";
+
+/// A member that is restarted, defragmented or restored is not missed. One that waits for an election is not down.
+fn went_down(
+    before: &Status,
+    status: &Status,
+    record: &MemberRecord,
+    observed: &Observed,
+    now: Timestamp,
+) -> Option<Event> {
     let event = Event::new(EventKind::MemberDown, now).member(record.ordinal);
-    let Some(member) = observed.member(record.ordinal) else { return event.level(Level::Warning) };
+    let Some(member) = observed.member(record.ordinal) else { return Some(event.level(Level::Warning)) };
+    let was_stopped = before.member(record.ordinal).is_some_and(|former| planned_stop::is_recent(former, now));
     let rolls = member.started_with.as_deref().is_some_and(|line| line != record.run.line());
-    let planned =
-        rolls || status.hibernation.is_some() || status.phase == Phase::Restoring || status.quorum.recovery().is_some();
+    let is_replaced =
+        status.restore.under_way().is_some_and(|begun| begun.committed) || status.quorum.recovery().is_some();
+    let is_defragmented = member.process == Process::Running && status.is_defragmenting(record.ordinal);
+    if was_stopped || is_replaced || is_defragmented || status.hibernation.is_some() {
+        return Some(event.detail(PLANNED));
+    }
+    let responds = observed.survivor_states.iter().any(|state| state.ordinal == record.ordinal && state.answers);
+    if responds && status.is_interrupted(ConditionKind::Quorum) {
+        return None;
+    }
     let why = status.cluster_id.map(|cluster_id| why_down(status, member, cluster_id)).unwrap_or_default();
-    event.level(if planned { Level::Info } else { Level::Warning }).reason(why)
+    Some(event.level(if rolls || status.phase == Phase::Restoring { Level::Info } else { Level::Warning }).reason(why))
 }
 
 /// Emits events for the conditions in `status` that were not reported as they are now, and notes that in them. While a change
-/// that was asked for goes on, what it may interrupt is not reported.
+/// that was asked for goes on, what it may interrupt is not reported. Neither is an election or a planned restart.
 pub fn report_conditions(status: &mut Status, now: Timestamp) -> Vec<Event> {
-    let calm = matches!(status.phase, Phase::Running | Phase::Abnormal);
+    let is_interrupted =
+        [ConditionKind::Quorum, ConditionKind::MembersHealthy].into_iter().any(|kind| status.is_interrupted(kind));
+    let calm = matches!(status.phase, Phase::Running | Phase::Abnormal) && !is_interrupted;
     let mut events = Vec::new();
     for condition in &mut status.conditions {
         let severity = condition.severity();

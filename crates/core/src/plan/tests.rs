@@ -17,6 +17,7 @@ mod halt;
 mod healing;
 mod hibernation;
 mod internet;
+mod interruption;
 mod jobs;
 mod last;
 mod lease;

@@ -351,6 +351,15 @@ facts! {
     NoneServes { since: Timestamp, answer: usize, voters: usize }
         "writes have failed since {since}, with {answer} of {voters} voting members reachable"
         / "自 {since} 起无法写入，{voters} 个投票成员中有 {answer} 个可以连接",
+    Electing { running: usize, voters: usize }
+        "{running} of {voters} voting members are running, which is a majority, and requests wait until they have elected a leader"
+        / "{voters} 个投票成员中有 {running} 个正在运行，已过半数，请求需等待选出 Leader",
+    LeaderIsSlow { since: Timestamp, running: usize, voters: usize }
+        "health checks have timed out since {since}, although {running} of {voters} voting members are reachable and a majority reports a leader"
+        / "自 {since} 起健康检查超时，但 {voters} 个投票成员中有 {running} 个可以连接，且过半成员已有 Leader",
+    PlannedRestart { ordinal: u32 }
+        "cetcd stopped member {ordinal} for a planned restart, and it is starting again"
+        / "cetcd 按计划停止了成员 {ordinal}，正在重新启动",
     QuorumNeeds { needed: usize as Members } "quorum requires {needed}" / "法定人数需要 {needed}",
     DataMissing { ordinals: Vec<u32> }
         "{ordinals} cannot come back: the data directory is missing or empty" / "成员 {ordinals} 无法恢复：数据目录已丢失或为空",

@@ -104,7 +104,8 @@ fn status_names_the_next_step_and_its_time() {
 #[test]
 fn restore_is_not_suggested_while_the_only_member_is_busy() {
     let suggested = |liveness| {
-        let (instance, mut status, observed) = with(none_serves(1, &[0], 600), 0, liveness);
+        let (instance, mut status, mut observed) = with(none_serves(1, &[0], 600), 0, liveness);
+        observed.survivor_states.clear();
         let (since, unresponsive) = (at(NOW - 600), vec![0]);
         let (lost, survivors, misplaced, joined_at, strangers) = Default::default();
         let outage = QuorumLoss {

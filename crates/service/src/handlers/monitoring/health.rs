@@ -181,6 +181,7 @@ fn shown(
     EtcdCondition {
         kind: condition.kind.as_str().to_owned(),
         holds: condition.holds,
+        title: condition::exact_title(&condition.reason).map(|title| context.language.of(title).to_owned()),
         caused_by: cause.map(|cause| cause.kind.as_str().to_owned()),
         reason: context.text(&condition.reason),
         since: time(condition.since),

@@ -3,8 +3,8 @@
 use cetcd_api::Language;
 use cetcd_core::{
     Event,
-    condition::ConditionKind,
-    event::{AuthChange, AuthorityStep, EventKind, RecoveryStep, RestoreStep},
+    condition::{ConditionKind, exact_title},
+    event::{AuthChange, AuthorityStep, EventKind, PLANNED, RecoveryStep, RestoreStep},
     reason::capitalized,
 };
 
@@ -12,7 +12,9 @@ use cetcd_core::{
 pub(super) fn message(language: Language, event: &Event, member: &str) -> String {
     let sentence = language.of(sentences(event).into());
     let about = match event.kind {
-        EventKind::ConditionRaised | EventKind::ConditionCleared => condition(language, &event.detail),
+        EventKind::ConditionRaised | EventKind::ConditionCleared => {
+            exact_title(&event.reason).map_or_else(|| condition(language, &event.detail), |title| language.of(title))
+        }
         EventKind::TaskBegun | EventKind::TaskDone | EventKind::TaskFailed => task(language, &event.detail),
         _ => &event.detail,
     };
@@ -35,6 +37,9 @@ fn sentences(event: &Event) -> (&'static str, &'static str) {
             _ => ("Resolved: {}.", "问题已解决：{}。"),
         },
         EventKind::MemberServing => ("{member} is healthy.", "{member} 已提供服务。"),
+        EventKind::MemberDown if detail == PLANNED => {
+            ("{member} was taken out of service for a planned operation.", "{member} 因计划内的操作暂停服务。")
+        }
         EventKind::MemberDown => ("{member} is down.", "{member} 停止提供服务。"),
         EventKind::MemberRestarted if detail.is_empty() => ("{member} was restarted.", "已重新启动 {member}。"),
         EventKind::MemberRestarted => ("Members {} were restarted.", "已重新启动成员 {}。"),

@@ -1,0 +1,68 @@
+//! The status during an election and during a planned restart.
+
+use super::healing::{NOW, none_serves, well};
+use crate::{
+    Instance, Status,
+    condition::{self, ConditionKind},
+    event::report_conditions,
+    health,
+    next_step::{NextStep, Outlook, Situation},
+    observed::{Health, Observed, Process},
+    recovery::assess,
+    status::Phase,
+    testing::{Given, at},
+};
+
+type World = (Instance, Status, Observed);
+
+/// Records an observation. Returns the title and the reason of the condition, and the next step.
+fn shown((instance, status, observed): &mut World, kind: ConditionKind, second: i64) -> (String, Option<NextStep>) {
+    let (now, given) = (at(NOW + second), Given::default());
+    status.quorum = assess(status, observed, now).into();
+    for (kind, holds, reason) in health::conditions(&given.inputs(instance, status, observed, now)) {
+        condition::set(&mut status.conditions, kind, holds, reason, now);
+    }
+    let ([title, _], cause) = status.conditions.iter().find(|one| one.kind == kind).unwrap().title_and_cause();
+    let step = Situation { instance, status, task: None, snapshots: &[], outlook: Outlook::default(), now }.next_step();
+    (format!("{title}: {cause}"), step)
+}
+
+#[test]
+fn election_becomes_a_lost_quorum_only_if_it_lasts() {
+    let mut world = none_serves(3, &[], 0);
+    world.1.phase = Phase::Abnormal;
+    let is_reported =
+        |status: &mut Status| report_conditions(status, at(NOW)).iter().any(|event| event.detail == "Quorum");
+    let (text, step) = shown(&mut world, ConditionKind::Quorum, 0);
+    assert!(text.starts_with("the cluster is electing a leader: 3 of 3") && !text.contains("recovery"), "{text}");
+    assert!(step == Some(NextStep::AwaitMembers) && !is_reported(&mut world.1));
+    let (text, step) = shown(&mut world, ConditionKind::Quorum, 15);
+    assert!(text.starts_with("the cluster has lost quorum"), "{text}");
+    assert!(step == Some(NextStep::Recover) && is_reported(&mut world.1));
+}
+
+#[test]
+fn slow_cluster_with_a_leader_has_not_lost_quorum() {
+    let mut world = none_serves(3, &[], 0);
+    world.2.survivor_states.iter_mut().for_each(|state| state.led = true);
+    let (text, step) = shown(&mut world, ConditionKind::Quorum, 0);
+    assert!(!text.contains("quorum") && !text.contains("recovery"), "{text}");
+    assert_eq!(step, Some(NextStep::CheckLoad));
+}
+
+#[test]
+fn planned_restart_is_not_a_member_that_is_down_until_it_crashes() {
+    let mut world = well(3);
+    world.1.members[0].stopped_healthy_at = Some(at(NOW));
+    world.2.members[0].health = Health::NotServing("refused".to_owned());
+    for (process, title) in [
+        (Process::Exited { at: at(NOW), quick_exits: 0 }, "a member is being restarted"),
+        (Process::Running, "a member is being restarted"),
+        (Process::Exited { at: at(NOW), quick_exits: 1 }, "1 of 3 members is down"),
+        (Process::Running, "1 of 3 members is down"),
+    ] {
+        world.2.members[0].process = process;
+        let (text, _) = shown(&mut world, ConditionKind::MembersHealthy, 1);
+        assert!(text.starts_with(title), "{text}");
+    }
+}
