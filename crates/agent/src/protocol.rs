@@ -78,6 +78,11 @@ pub enum Call {
         instance: InstanceId,
         ordinal: u32,
     },
+    ReadDatabase {
+        instance: InstanceId,
+        ordinal: u32,
+        offset: u64,
+    },
     RemoveLeftovers {
         instance: InstanceId,
         ordinal: u32,
@@ -235,6 +240,7 @@ impl Call {
             Self::Place { .. }
             | Self::V2Data { .. }
             | Self::Examine { .. }
+            | Self::ReadDatabase { .. }
             | Self::Log { .. }
             | Self::Observe { .. }
             | Self::Site { .. }

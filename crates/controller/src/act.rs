@@ -13,6 +13,7 @@ mod objects;
 mod recovery;
 mod release;
 mod restore;
+mod salvage;
 mod staging;
 mod superseding;
 mod trim;
@@ -135,6 +136,8 @@ pub(crate) async fn act(world: &World, subject: &Subject<'_>, action: &Action) -
         Action::RecordAddresses { addresses } => objects::record_addresses(world, subject, addresses).await,
         Action::InstallVersion
         | Action::AgeLog
+        | Action::TrimHistory
+        | Action::SalvageDatabase { .. }
         | Action::TakeUpgradeSnapshot
         | Action::TakeFinalBackup
         | Action::Compact

@@ -27,7 +27,7 @@ use cetcd_core::{
     backup::{Branch, Contents, Finding, Moment, Outline, RestoreTestReport, Snapshot},
     instance::Restore,
 };
-use cetcd_runtime::Software;
+use cetcd_runtime::{Members, Software};
 use jiff::Timestamp;
 
 pub use controller::{BackupController, BackupOutcome};
@@ -87,6 +87,16 @@ pub trait Backups: Send + Sync + 'static {
         Err(BackupError { reason: "this backup storage has no archives".to_owned(), cause: Cause::Refused })
     }
 
+    /// Stores the database of a stopped member as `snapshot`, after checking it.
+    async fn salvage(
+        &self,
+        _instance: &Instance,
+        _snapshot: &Snapshot,
+        _from: &StoppedMember<'_>,
+    ) -> Result<Taken, BackupError> {
+        Err(BackupError { reason: "this backup storage takes no database files".to_owned(), cause: Cause::Refused })
+    }
+
     /// The plain snapshot that `fetch` brought for this restore, to be made data of. Where it is gone it is brought again,
     /// and refused as `fetch` does.
     async fn fetched(&self, snapshot: &Snapshot, restore: &str) -> Result<PathBuf, BackupError>;
@@ -136,6 +146,20 @@ pub struct Source {
     pub database_bytes: u64,
     /// The instance's name and settings, which are stored with the snapshot.
     pub outline: Outline,
+}
+
+/// The member whose database file is stored.
+pub struct StoppedMember<'a> {
+    /// Reads the file.
+    pub members: &'a dyn Members,
+    /// Its number.
+    pub ordinal: u32,
+    /// Its cluster.
+    pub cluster_id: u64,
+    /// The version that wrote the file.
+    pub version: EtcdVersion,
+    /// The branch that the snapshot belongs to.
+    pub branch: Branch,
 }
 
 /// Why object storage, or the member, did not do it. In words for the owner of the instance: without secrets.

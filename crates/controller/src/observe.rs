@@ -114,6 +114,7 @@ pub(crate) async fn observe(
         seen => observed_endpoint(seen?, status),
     };
     let mut views: BTreeMap<u32, MemberView> = seen.members.into_iter().map(|m| (m.ordinal, m)).collect();
+    let intact_databases = views.values().filter_map(|view| Some((view.ordinal, view.intact_database?))).collect();
     let ordinals: std::collections::BTreeSet<u32> =
         views.keys().copied().chain(status.members.iter().map(|m| m.ordinal)).collect();
     let unseen = unobserved.as_ref().or(seen.unlisted.as_ref());
@@ -206,6 +207,7 @@ pub(crate) async fn observe(
         backup_policy,
         identities,
         survivor_states,
+        intact_databases,
         released: seen.released,
         quarantine: seen.quarantine,
         source,

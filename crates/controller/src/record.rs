@@ -15,7 +15,7 @@ use cetcd_core::{
     plan::{Decision, Inputs, Step, auth_is_as_wanted, has_leftovers, is_unresponsive, member_revocations, restore},
     planned_stop, progress, quarantine,
     reason::Reason,
-    recovery,
+    recovery, salvage,
     status::Phase,
     task::{TaskKind, TaskState},
     trim,
@@ -187,6 +187,8 @@ fn next_status(findings: &Findings<'_>, changing: Option<TaskKind>) -> Status {
     if observed.membership.is_some() && observed.out_of_space.is_empty() {
         next.relief = None;
     }
+    next.intact_databases = salvage::noted(&next, observed, now);
+    next.trimmed = trim::noted(&findings.inputs);
     if next.quorum.recovery().is_none() {
         next.quorum = recovery::assess(&next, observed, now).into();
     }

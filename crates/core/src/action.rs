@@ -144,6 +144,13 @@ pub enum Action {
     TakeUpgradeSnapshot,
     /// Compact to the current revision, since a member ran out of space.
     Compact,
+    /// Compact the oldest history, as far as needed to keep the database below its limit.
+    TrimHistory,
+    /// Store the database of a stopped member as a snapshot.
+    SalvageDatabase {
+        /// The member.
+        ordinal: u32,
+    },
     /// Defragment one member's backend.
     Defragment {
         /// Which.
@@ -308,7 +315,7 @@ impl Action {
     pub fn is_job(&self) -> bool {
         matches!(self, Self::InstallVersion | Self::TakeUpgradeSnapshot | Self::Compact | Self::Defragment { .. })
             || matches!(self, Self::FetchSnapshot | Self::BackUpReplaced | Self::StageRestore { .. })
-            || matches!(self, Self::AgeLog | Self::TakeFinalBackup)
+            || matches!(self, Self::AgeLog | Self::TakeFinalBackup | Self::TrimHistory | Self::SalvageDatabase { .. })
     }
 
     /// Whether it may take more than a moment: with the size of the data, or with what is brought from elsewhere.
@@ -351,6 +358,8 @@ impl Action {
             Self::RecordAddresses { .. } => "record_addresses",
             Self::TakeUpgradeSnapshot => "take_upgrade_snapshot",
             Self::Compact => "compact",
+            Self::TrimHistory => "trim_history",
+            Self::SalvageDatabase { .. } => "salvage_database",
             Self::Defragment { .. } => "defragment",
             Self::RemoveLeftovers { .. } => "remove_leftovers",
             Self::FailOperation { .. } => "fail_operation",

@@ -17,6 +17,7 @@ use crate::{
     quarantine,
     quorum::quorum,
     reason::{Fact, Reason},
+    salvage,
     status::MemberRecord,
 };
 
@@ -54,7 +55,8 @@ pub fn conditions(inputs: &Inputs<'_>) -> Vec<Found> {
             // The error of a running member only repeats that it does not respond.
             let silent = observed.members.iter().filter(|member| loss.unresponsive.contains(&member.ordinal));
             let stopped = silent.filter(|member| member.process != Process::Running);
-            loss.describe_with(stopped.flat_map(|member| why_down(status, member, cluster_id).into_facts()).collect())
+            let causes = stopped.flat_map(|member| why_down(status, member, cluster_id).into_facts());
+            salvage::instead_of_recovery(status, loss.describe_with(causes.collect()))
         }
         (None, None) => Reason::from(Fact::VotersServe { serving: healthy, voters }).and(story_of_quorum(status)),
     };

@@ -54,7 +54,7 @@ pub struct Restore {
     /// Set if the restore first builds the snapshot from the source's archive.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub moment: Option<Box<crate::backup::Moment>>,
-    /// The archive's last entry, if the restore takes the place of a forced recovery.
+    /// The last entry of the archive or of a salvaged database, if the restore takes the place of a forced recovery.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub recovery: Option<crate::recovery::LogEnd>,
 }

@@ -74,6 +74,12 @@ impl Purpose {
             Action::Compact => maintenance(Operation::under_way(instance, status).map(|request| request.generation)),
             // etcd cannot interrupt a defragmentation, so it is still observed after its task was cancelled.
             Action::AgeLog | Action::Defragment { .. } => maintenance(None),
+            // The owner may pause an instance to read its history, or to repair its files.
+            Action::TrimHistory => maintenance(None).filter(|_| instance.spec.meta.pause.is_none()),
+            Action::SalvageDatabase { ordinal } => {
+                let is_due = status.salvage().is_some_and(|found| found.ordinal == *ordinal);
+                maintenance(None).filter(|_| is_due && instance.spec.meta.pause.is_none())
+            }
             _ => None,
         }
     }

@@ -55,6 +55,7 @@ pub mod reason;
 pub mod recovery;
 pub mod release;
 pub mod restorable;
+pub mod salvage;
 pub mod shell;
 pub mod slots;
 pub mod starts;

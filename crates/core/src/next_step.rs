@@ -22,6 +22,12 @@ const MEMBERS_MAY_RETURN: SignedDuration = SignedDuration::from_secs(60);
 pub enum NextStep {
     /// Wait for the restore or the forced recovery that is running.
     Wait,
+    /// Wait for an election or a planned restart.
+    AwaitMembers,
+    /// Wait until the intact database of a damaged member is stored as a snapshot.
+    AwaitSalvage,
+    /// Restore that snapshot, which has the newest data.
+    RecoverSalvage,
     /// Find out why members that may still have data are down.
     ReadLogs,
     /// Find out why requests time out although the cluster has a leader.
@@ -91,6 +97,8 @@ pub struct Outlook {
     pub needs_acceptance: bool,
     /// The revision of the newest data, unless that was written after a rollback.
     pub before_fall: Option<i64>,
+    /// Whether the newest data is the snapshot of a [salvaged](crate::salvage) database.
+    pub is_salvaged: bool,
 }
 
 /// Everything that the next step depends on.
@@ -191,6 +199,19 @@ impl Situation<'_> {
             let is_hopeless = facts.any(|fact| matches!(fact, Fact::SurvivorLostItsData { .. }));
             return Some(if is_hopeless { self.without_data() } else { NextStep::Wait });
         };
+        if status.is_interrupted(ConditionKind::Quorum) {
+            return Some(NextStep::AwaitMembers);
+        }
+        match status.salvage().filter(|_| status.restore_under_way(instance).is_none()) {
+            Some(found) if found.snapshot.is_none() => return Some(NextStep::AwaitSalvage),
+            Some(_) if self.outlook.is_salvaged && !self.outlook.needs_acceptance => {
+                return Some(NextStep::RecoverSalvage);
+            }
+            Some(_) if loss.survivors.is_empty() && loss.unresponsive.len() == status.intact_databases.len() => {
+                return Some(self.without_data());
+            }
+            _ => {}
+        }
         // A forced recovery cannot start from damaged files.
         let is_damaged = |member: u32| {
             let mut facts = status.conditions.iter().flat_map(|condition| condition.reason.facts());
@@ -272,6 +293,8 @@ impl NextStep {
             Self::RestoreLostWrites { .. } | Self::AcceptLoss => kind == ConditionKind::HistoryKept,
             Self::AwaitMembers => matches!(kind, ConditionKind::Quorum | ConditionKind::MembersHealthy),
             Self::Wait
+            | Self::AwaitSalvage
+            | Self::RecoverSalvage
             | Self::ReadLogs
             | Self::CheckLoad
             | Self::Renew
@@ -288,8 +311,8 @@ impl NextStep {
     pub fn command(&self, id: &InstanceId) -> String {
         match self {
             Self::Wait => format!("cetcd tasks {id}"),
-            Self::ReadLogs | Self::CheckLoad => format!("cetcd logs {id}"),
-            Self::AdmitPod => format!("cetcd events {id}"),
+            Self::ReadLogs | Self::CheckLoad | Self::AwaitMembers => format!("cetcd logs {id}"),
+            Self::AdmitPod | Self::AwaitSalvage => format!("cetcd events {id}"),
             Self::ReadMigration => format!("cetcd migrate status {id}"),
             Self::Renew => format!("cetcd renew {id} --months 1"),
             Self::Resume => format!("cetcd resume {id}"),
@@ -297,7 +320,7 @@ impl NextStep {
             Self::Cancel { task } | Self::CancelRestore { task } | Self::CancelHibernation { task } => {
                 format!("cetcd cancel {task}")
             }
-            Self::Recover | Self::RecoverBeforeRestore => format!("cetcd recover {id}"),
+            Self::Recover | Self::RecoverBeforeRestore | Self::RecoverSalvage => format!("cetcd recover {id}"),
             Self::Restore => format!("cetcd snapshot restore {id} --latest --replace"),
             Self::RestoreWithoutBackup { snapshot } => {
                 format!(
@@ -331,6 +354,18 @@ impl NextStep {
             Self::Wait => [
                 "A restore or a forced recovery is in progress. Follow it with COMMAND. If it keeps failing, fix the cause or restore another snapshot, which replaces it.",
                 "正在从快照恢复或强制恢复，可用 COMMAND 查看进度。若持续失败，请排除原因，或恢复其他快照以取代它。",
+            ],
+            Self::AwaitMembers => [
+                "No action is needed, because this normally takes a few seconds. If it takes longer, COMMAND shows why.",
+                "通常几秒内即可结束，无需处理。若持续较久，可用 COMMAND 查看原因。",
+            ],
+            Self::AwaitSalvage => [
+                "Wait until the intact database is saved, and do not delete the member's files. If saving it fails, COMMAND shows why. It needs working backup storage and disk space for one copy.",
+                "请等待完好的数据库保存完成，不要删除该成员的文件。若保存失败，可用 COMMAND 查看原因。保存需要可用的备份存储，以及足够容纳一份副本的磁盘空间。",
+            ],
+            Self::RecoverSalvage => [
+                "That database is the newest data. Run COMMAND to restart the cluster from it. The command changes nothing until you add `--yes`, and keeps the damaged files in quarantine.",
+                "该数据库是最新的数据。请执行 COMMAND 以它重建集群。加上 `--yes` 之后才会正式执行，损坏的文件会被隔离保留。",
             ],
             Self::ReadLogs => [
                 "No member is reachable, but some may still have their data. Run COMMAND to see why they are down. If they are lost for good, restore a snapshot.",

@@ -78,6 +78,8 @@ pub struct Observed {
     pub identities: Vec<(u32, Identity)>,
     /// What members say of themselves while none serves, by ordinal; asked for only then.
     pub survivor_states: Vec<SurvivorState>,
+    /// The crash-looping members whose WAL is damaged and whose database passed the last check, by ordinal.
+    pub intact_databases: Vec<(u32, crate::salvage::DatabaseEnd)>,
     /// Whether the runtime has marked the members as released.
     pub released: bool,
     /// Data of its members that nothing starts from any more.

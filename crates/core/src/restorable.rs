@@ -47,12 +47,14 @@ pub struct Cluster {
     pub seen: Option<(u64, i64)>,
     /// The ID of the branch that began with a rollback, until the owner has accepted that.
     pub fallen: Option<String>,
+    /// The intact database of a damaged member, until it is stored as a snapshot: the member and its revision.
+    pub unsaved: Option<(u32, i64)>,
 }
 
 impl Cluster {
     /// A cluster of which only the state is known.
     pub fn new(state: State) -> Self {
-        Self { state, seen: None, fallen: None }
+        Self { state, seen: None, fallen: None, unsaved: None }
     }
 
     /// Reads the facts from the records. `instance` is absent if it was deleted.
@@ -76,6 +78,10 @@ impl Cluster {
             state,
             seen: status.cluster_id.map(|id| (id, status.history.highest.max(status.revision))),
             fallen: fallen.map(|id| Branch::id_of(instance, status, id)),
+            unsaved: status
+                .salvage()
+                .filter(|found| found.snapshot.is_none())
+                .map(|found| (found.ordinal, found.end.revision)),
         }
     }
 }
@@ -164,6 +170,13 @@ pub enum Cause {
     LaterWrites(i64),
     /// The archiver has later entries, and is still trying to upload them.
     Uploading,
+    /// A damaged member's database may have newer data, and is not stored as a snapshot yet.
+    Unsaved {
+        /// The member.
+        ordinal: u32,
+        /// The revision of the database.
+        revision: i64,
+    },
 }
 
 /// Data that the newest choice lacks or may lack.
@@ -215,6 +228,13 @@ impl Restorable {
         found.unreadable(sources);
         if archive.is_uploading && archive.unreadable.is_none() && cluster.state.is_down() {
             found.add(Cause::Uploading, true);
+        }
+        if let Some((ordinal, revision)) = cluster.unsaved {
+            let cluster_id = cluster.seen.map(|(id, _)| id);
+            // A forced recovery keeps the cluster ID and may lower the revision, so only the same revision is proof.
+            if newest.is_none_or(|(_, place)| place.cluster_id != cluster_id || place.revision != revision) {
+                found.add(Cause::Unsaved { ordinal, revision }, true);
+            }
         }
         found.archive(archive, &ranges, &is_fallen);
         found.snapshots(sources.snapshots, &is_fallen);

@@ -130,6 +130,9 @@ pub struct Status {
     /// Whether the cluster has a quorum, and what is being done where it has none.
     #[serde(flatten)]
     pub quorum: QuorumState,
+    /// While no member serves: the databases of members whose WAL is damaged.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub intact_databases: Vec<crate::salvage::IntactDatabase>,
     /// The last recovery by force that has ended.
     #[serde(default)]
     pub recovered: Option<Recovered>,

@@ -9,6 +9,7 @@ use std::{
     path::Path,
 };
 
+use cetcd_core::salvage::DatabaseEnd;
 use cetcd_wal::{Reader, Record};
 
 use crate::{bolt, pages};
@@ -50,6 +51,25 @@ pub fn find(data: &Path, cancelled: &dyn Fn() -> bool) -> io::Result<Option<Stri
             Ok(Some("the database file has a corrupt page".to_owned()))
         }
         Err(error) => Err(error),
+    }
+}
+
+/// Returns how far the database in `data` is, or `None` if it is missing, damaged or has applied no entry. Blocks, and
+/// fails like [`find`].
+pub fn intact_database(data: &Path, cancelled: &dyn Fn() -> bool) -> io::Result<Option<DatabaseEnd>> {
+    let proceed = || if cancelled() { Err(io::Error::other("the check was cancelled")) } else { Ok(()) };
+    let read = || {
+        let mut file = File::open(crate::replay::database(data))?;
+        let length = file.metadata()?.len();
+        if length == 0 || pages::used_bytes(&file, length)? > length {
+            return Ok(None);
+        }
+        let bolt::Contents { revision, consistent_index: index, .. } = read_database(&mut file, &proceed)?;
+        Ok::<_, io::Error>((index > 0).then_some(DatabaseEnd { revision, index }))
+    };
+    match read() {
+        Err(error) if matches!(error.kind(), ErrorKind::NotFound | ErrorKind::InvalidData) => Ok(None),
+        found => found,
     }
 }
 
@@ -151,6 +171,16 @@ mod tests {
         let mut flipped = wal();
         flipped[200] ^= 1;
         assert_eq!(damage(&database(), &[&flipped]), "the WAL file 0.wal has a corrupt record at offset 128");
+    }
+
+    #[test]
+    fn database_is_intact_whatever_the_wal_unless_a_page_is_bad() {
+        let intact = |database: &[u8]| intact_database(directory(database, &[&[]]).path(), &|| false).unwrap();
+        let mut file = database();
+        assert_eq!(intact(&file), Some(DatabaseEnd { revision: 2, index: 7 }));
+        assert_eq!([intact(&file[..8192]), intact(&[]), intact(&Database::default().file())], [None; 3]);
+        file[4 * 4096..5 * 4096].fill(0xff);
+        assert_eq!(intact(&file), None);
     }
 
     #[test]

@@ -6,7 +6,9 @@
 use std::{
     fs::File,
     io::{self, BufReader, ErrorKind},
+    os::unix::fs::FileExt,
     path::Path,
+    time::SystemTime,
 };
 
 use cetcd_core::observed::{MemberData, Peer};
@@ -35,6 +37,16 @@ pub fn read(data: &Path) -> io::Result<MemberData> {
     let mut peers: Vec<Peer> = entries.iter().map(|(_, text)| peer(text)).collect::<io::Result<_>>()?;
     peers.sort_by_key(|peer| peer.id);
     Ok(MemberData { cluster_id, member_id, index, revision, peers, log_end: crate::log_tail::end(data).ok() })
+}
+
+/// Reads up to 1 MiB of a stopped member's database from `offset`, without the unused space at its end. Also returns when
+/// the file was last changed.
+pub fn database_part(data: &Path, offset: u64) -> io::Result<(Vec<u8>, SystemTime)> {
+    let file = File::open(crate::replay::database(data))?;
+    let left = pages::used_bytes(&file, file.metadata()?.len())?.saturating_sub(offset);
+    let mut part = vec![0; usize::try_from(left.min(1 << 20)).map_err(io::Error::other)?];
+    file.read_exact_at(&mut part, offset)?;
+    Ok((part, file.metadata()?.modified()?))
 }
 
 /// A member as etcd keeps it.

@@ -141,6 +141,15 @@ impl Members for Runtime {
         self.member(ordinal)?.examine(id, ordinal).await
     }
 
+    async fn read_database(
+        &self,
+        id: &InstanceId,
+        ordinal: u32,
+        offset: u64,
+    ) -> Result<cetcd_runtime::DatabasePart, Error> {
+        self.member(ordinal)?.read_database(id, ordinal, offset).await
+    }
+
     async fn remove_leftovers(&self, id: &InstanceId, ordinal: u32) -> Result<(), Error> {
         self.member(ordinal)?.remove_leftovers(id, ordinal).await
     }

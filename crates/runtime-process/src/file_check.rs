@@ -6,7 +6,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use cetcd_core::observed::Process;
+use cetcd_core::{observed::Process, salvage::DatabaseEnd};
 use jiff::Timestamp;
 use tokio::sync::watch;
 
@@ -26,25 +26,33 @@ pub struct FileCheck(Mutex<Option<Check>>);
 struct Check {
     crashed_at: Timestamp,
     /// Dropping this cancels the check.
-    damage: watch::Receiver<Option<String>>,
+    findings: watch::Receiver<Findings>,
+}
+
+/// The result of a check, so far.
+#[derive(Clone, Default)]
+pub struct Findings {
+    pub damage: Option<String>,
+    /// Checked after the damage is reported, because reading a large database must not delay a replacement.
+    pub intact_database: Option<DatabaseEnd>,
 }
 
 impl FileCheck {
-    /// Returns the damage found since the latest crash, and starts a check if there has been none.
-    pub async fn damage(&self, process: Process, data: PathBuf, launcher: &Arc<dyn Launcher>) -> Option<String> {
+    /// Returns the findings since the latest crash, and starts a check if there has been none.
+    pub async fn findings(&self, process: Process, data: PathBuf, launcher: &Arc<dyn Launcher>) -> Findings {
         let Process::Exited { at, quick_exits: MIN_CRASHES.. } = process else {
             self.cancel();
-            return None;
+            return Findings::default();
         };
-        let mut damage = {
+        let mut findings = {
             let mut current = self.0.lock().unwrap_or_else(PoisonError::into_inner);
             if let Some(check) = current.as_ref().filter(|check| check.crashed_at == at) {
-                return check.damage.borrow().clone();
+                return check.findings.borrow().clone();
             }
-            current.insert(Check { crashed_at: at, damage: start(data, Arc::clone(launcher)) }).damage.clone()
+            current.insert(Check { crashed_at: at, findings: start(data, Arc::clone(launcher)) }).findings.clone()
         };
-        tokio::time::timeout(WAIT, damage.changed()).await.ok()?.ok()?;
-        damage.borrow().clone()
+        let _ = tokio::time::timeout(WAIT, async { while findings.changed().await.is_ok() {} }).await;
+        findings.borrow().clone()
     }
 
     /// Cancels the check and discards its result. Call this before the files can change.
@@ -53,14 +61,21 @@ impl FileCheck {
     }
 }
 
-fn start(data: PathBuf, launcher: Arc<dyn Launcher>) -> watch::Receiver<Option<String>> {
-    let (result, damage) = watch::channel(None);
+fn start(data: PathBuf, launcher: Arc<dyn Launcher>) -> watch::Receiver<Findings> {
+    let (result, findings) = watch::channel(Findings::default());
     tokio::task::spawn_blocking(move || {
         let started = Instant::now();
-        match launcher.find_damage(&data, &|| result.is_closed() || started.elapsed() > TIMEOUT) {
-            Ok(found) => drop(result.send_replace(found)),
-            Err(error) => tracing::debug!(data = %data.display(), %error, "cannot check the member's files"),
+        let cancelled = || result.is_closed() || started.elapsed() > TIMEOUT;
+        let check = || {
+            let Some(damage) = launcher.find_damage(&data, &cancelled)? else { return Ok(()) };
+            result.send_modify(|findings| findings.damage = Some(damage));
+            let intact = launcher.intact_database(&data, &cancelled)?;
+            result.send_modify(|findings| findings.intact_database = intact);
+            Ok::<_, std::io::Error>(())
+        };
+        if let Err(error) = check() {
+            tracing::debug!(data = %data.display(), %error, "cannot check the member's files");
         }
     });
-    damage
+    findings
 }

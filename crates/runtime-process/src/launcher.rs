@@ -68,6 +68,20 @@ pub trait Launcher: Send + Sync + 'static {
         Err(io::ErrorKind::Unsupported.into())
     }
 
+    /// Checks only the database, like [`Self::find_damage`]. Returns `None` if it is damaged or has no data. Blocks.
+    fn intact_database(
+        &self,
+        _data: &Path,
+        _cancelled: &dyn Fn() -> bool,
+    ) -> io::Result<Option<cetcd_core::salvage::DatabaseEnd>> {
+        Err(io::ErrorKind::Unsupported.into())
+    }
+
+    /// Reads the part of the database that begins at `offset`. Blocks.
+    fn read_database(&self, _data: &Path, _offset: u64) -> io::Result<cetcd_runtime::DatabasePart> {
+        Err(io::ErrorKind::Unsupported.into())
+    }
+
     /// Ends what still works on data of `instance` beside its members, and removes its files. Blocks until that is done.
     fn end_jobs(&self, _instance: &InstanceId) -> io::Result<()> {
         Ok(())

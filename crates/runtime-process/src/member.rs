@@ -28,7 +28,7 @@ use super::{
     certificates::ParsedCertificates,
     cgroup::{Cgroups, Limits},
     changes::Changes,
-    file_check::FileCheck,
+    file_check::{FileCheck, Findings},
     files, kept,
     liveness::Sampler,
     logs, quarantine, replace, residents,
@@ -110,6 +110,11 @@ impl Member {
     /// Finds its process after this program's start; false where it is worth a second observation.
     pub fn find(&self, marked: &[cetcd_host::Marked]) -> bool {
         self.process.find(marked)
+    }
+
+    /// Whether its process runs.
+    pub fn is_running(&self) -> bool {
+        self.process.pid().is_some()
     }
 
     /// Its output.
@@ -416,7 +421,7 @@ impl Member {
         } else {
             None
         };
-        let damage = self.file_check.damage(process, at, etcd).await;
+        let Findings { damage, intact_database } = self.file_check.findings(process, at, etcd).await;
         let liveness = self.liveness(cgroup_root).await;
         let advertised = self.advertised.lock().unwrap_or_else(PoisonError::into_inner).clone();
         let limits = self.limits.lock().unwrap_or_else(PoisonError::into_inner);
@@ -439,6 +444,7 @@ impl Member {
             unlimited: limits.unlimited.clone(),
             last_words,
             damage,
+            intact_database,
             liveness,
         }
     }

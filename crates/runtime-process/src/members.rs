@@ -197,6 +197,21 @@ impl Members for ProcessMembers {
         blocking(move || launcher.examine(&data)).await.map_err(failed)
     }
 
+    async fn read_database(
+        &self,
+        instance: &InstanceId,
+        ordinal: u32,
+        offset: u64,
+    ) -> Result<cetcd_runtime::DatabasePart, Error> {
+        if self.members().get(&(instance.clone(), ordinal)).is_some_and(|member| member.is_running()) {
+            return Err(Error::StillRunning { member: instance.member_name(ordinal) });
+        }
+        let data = member::paths(&self.instance_dir(instance).join(ordinal.to_string())).data;
+        let failed = Error::io(format!("read the database in {}", data.display()));
+        let launcher = Arc::clone(&self.launcher);
+        blocking(move || launcher.read_database(&data, offset)).await.map_err(failed)
+    }
+
     async fn remove_leftovers(&self, instance: &InstanceId, ordinal: u32) -> Result<(), Error> {
         let data = member::paths(&self.members_dir().join(instance.as_str()).join(ordinal.to_string())).data;
         let failed = Error::io(format!("remove temporary files in {}", data.display()));

@@ -28,7 +28,7 @@ pub use self::{
     endpoints::{EndpointSpec, EndpointView, Endpoints, Traffic},
     error::{Error, SystemError},
     fingerprint::Fingerprint,
-    members::{MemberView, Members, MembersView, NewData, PlainSnapshot, Stop},
+    members::{DatabasePart, MemberView, Members, MembersView, NewData, PlainSnapshot, Stop},
     orchestrator::{Layout, Objects, Orchestrated, Orchestrator},
     software::Software,
     workloads::{

@@ -64,6 +64,11 @@ pub trait Members: Send + Sync + 'static {
     /// Reads what the member's data says of it, without its process: for one that does not answer.
     async fn examine(&self, instance: &InstanceId, ordinal: u32) -> Result<MemberData, Error>;
 
+    /// Reads the next part of a stopped member's database, up to its last used page. Refused while its process runs.
+    async fn read_database(&self, _instance: &InstanceId, _ordinal: u32, _offset: u64) -> Result<DatabasePart, Error> {
+        Err(Error::io("read a database")(std::io::ErrorKind::Unsupported.into()))
+    }
+
     /// Removes the temporary files that a failed defragmentation left beside the member's database. A file that etcd is
     /// still writing is kept. Then syncs that directory, which makes a finished defragmentation durable.
     async fn remove_leftovers(&self, instance: &InstanceId, ordinal: u32) -> Result<(), Error>;
@@ -118,6 +123,28 @@ pub trait Members: Send + Sync + 'static {
     /// The instances of which a process ended from now on: the sign to observe them again. A receiver that falls behind
     /// has to observe all.
     fn changes(&self) -> broadcast::Receiver<InstanceId>;
+}
+
+/// A part of a member's database file.
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct DatabasePart {
+    /// Its content. Empty at the end of the database.
+    #[serde(with = "in_hex")]
+    pub bytes: Vec<u8>,
+    /// When the file was last changed. Parts fit together only if this is the same for all.
+    pub changed_at: std::time::SystemTime,
+}
+
+mod in_hex {
+    use serde::{Deserialize, Deserializer, Serializer, de::Error};
+
+    pub fn serialize<S: Serializer>(bytes: &[u8], serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.serialize_str(&hex::encode(bytes))
+    }
+
+    pub fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<u8>, D::Error> {
+        hex::decode(String::deserialize(deserializer)?).map_err(D::Error::custom)
+    }
 }
 
 /// How a process is ended.
@@ -223,6 +250,9 @@ pub struct MemberView {
     /// The damage that an offline check found in its files after its latest crash. An older agent never reports any.
     #[serde(default)]
     pub damage: Option<String>,
+    /// How far its database is, if that check found the damage only in the WAL.
+    #[serde(default)]
+    pub intact_database: Option<cetcd_core::salvage::DatabaseEnd>,
     /// Evidence of what its process is doing; `None` if that cannot be measured, and from an older agent.
     #[serde(default)]
     pub liveness: Option<Liveness>,
@@ -249,6 +279,7 @@ impl MemberView {
             unlimited: None,
             last_words: None,
             damage: None,
+            intact_database: None,
             liveness: None,
         }
     }

@@ -121,6 +121,19 @@ impl Launcher for HostSoftware {
         cetcd_etcd::damage::find(data, cancelled)
     }
 
+    fn intact_database(
+        &self,
+        data: &Path,
+        cancelled: &dyn Fn() -> bool,
+    ) -> io::Result<Option<cetcd_core::salvage::DatabaseEnd>> {
+        cetcd_etcd::damage::intact_database(data, cancelled)
+    }
+
+    fn read_database(&self, data: &Path, offset: u64) -> io::Result<cetcd_runtime::DatabasePart> {
+        let (bytes, changed_at) = offline::database_part(data, offset)?;
+        Ok(cetcd_runtime::DatabasePart { bytes, changed_at })
+    }
+
     fn end_jobs(&self, instance: &InstanceId) -> io::Result<()> {
         jobs::end_restore_tests(&self.restore_tests, instance).map_err(io::Error::other)
     }

@@ -310,6 +310,8 @@ impl Scenario {
         let newest = self.sim.state().restorable(&self.id).last().map(|one| one.name.clone()).unwrap_or_default();
         let (name, outcome) = match step {
             NextStep::Wait
+            | NextStep::AwaitMembers
+            | NextStep::AwaitSalvage
             | NextStep::ReadLogs
             | NextStep::CheckLoad
             | NextStep::ReadMigration
@@ -320,7 +322,9 @@ impl Scenario {
             NextStep::Cancel { .. } | NextStep::CancelRestore { .. } | NextStep::CancelHibernation { .. } => {
                 ("cancel", block_on(self.sim.client().cancel(&self.id)).map(drop))
             }
-            NextStep::Recover | NextStep::RecoverBeforeRestore => ("recover", self.ask(&Change::Recover)),
+            NextStep::Recover | NextStep::RecoverBeforeRestore | NextStep::RecoverSalvage => {
+                ("recover", self.ask(&Change::Recover))
+            }
             NextStep::Restore | NextStep::RestoreAcceptingLoss { skip_backup: false } => {
                 ("restore", self.ask(&Change::Restore(newest)))
             }

@@ -72,6 +72,15 @@ impl Members for Remote {
         self.call(Call::Examine { instance: instance.clone(), ordinal }).await
     }
 
+    async fn read_database(
+        &self,
+        instance: &InstanceId,
+        ordinal: u32,
+        offset: u64,
+    ) -> Result<cetcd_runtime::DatabasePart, Error> {
+        self.call(Call::ReadDatabase { instance: instance.clone(), ordinal, offset }).await
+    }
+
     async fn remove_leftovers(&self, instance: &InstanceId, ordinal: u32) -> Result<(), Error> {
         self.call(Call::RemoveLeftovers { instance: instance.clone(), ordinal }).await
     }

@@ -260,7 +260,7 @@ action! {
             "SkipArchive" skip_archive: Option<bool> => example("false");
         }
         response: RecoverEtcdInstanceResponse {
-            /// Whether the instance has lost quorum and has a surviving member to recover from.
+            /// Whether the instance has lost quorum and has a surviving member or a salvaged database to recover from.
             "Recoverable" recoverable: bool => example("true");
             /// Describes the failure, the data that recovery would keep and the writes that may be lost. If recovery is
             /// not possible, explains why.

@@ -269,6 +269,7 @@ impl cetcd_runtime::Members for Members {
                 unlimited: None,
                 last_words: None,
                 damage: None,
+                intact_database: None,
                 liveness: None,
             })
         };

@@ -1,8 +1,8 @@
 //! The three parts of a job. Only `begin` and `finish` may write the status, because `run` has an old copy of it.
 
-use cetcd_core::{action::Action, status::UpgradeSnapshot};
+use cetcd_core::{action::Action, backup::Snapshot, status::UpgradeSnapshot};
 
-use super::{Subject, hibernation, maintenance, staging};
+use super::{Subject, hibernation, maintenance, salvage, staging, trim};
 use crate::{Error, Result, World};
 
 /// The result of a job that succeeded.
@@ -10,6 +10,8 @@ pub(crate) enum Output {
     /// The next observation shows the result.
     Nothing,
     Restore(staging::Done),
+    Salvaged(Box<Snapshot>),
+    Trimmed(trim::Done),
     UpgradeSnapshot(UpgradeSnapshot),
     FinalBackup {
         name: String,
@@ -40,6 +42,8 @@ pub(crate) async fn run(world: &World, subject: &Subject<'_>, action: &Action) -
         Action::InstallVersion => install(world, subject).await,
         Action::TakeUpgradeSnapshot => maintenance::take_upgrade_snapshot(world, subject).await,
         Action::TakeFinalBackup => hibernation::back_up(world, subject).await,
+        Action::TrimHistory => trim::run(world, subject).await.map(Output::Trimmed),
+        Action::SalvageDatabase { ordinal } => salvage::run(world, subject, *ordinal).await.map(Output::Salvaged),
         Action::AgeLog => maintenance::age_log(world, subject).await,
         Action::Compact => maintenance::compact(world, subject).await,
         Action::Defragment { ordinal } => maintenance::defragment(world, subject, *ordinal).await,
@@ -59,6 +63,9 @@ pub(crate) async fn finish(
         (Err(error), Action::FetchSnapshot | Action::StageRestore { .. }) => {
             staging::note_failure(world, subject, error).await
         }
+        (Ok(Output::Trimmed(done)), _) => trim::note(world, subject, Some(done)).await,
+        (Err(_), Action::TrimHistory) => trim::note(world, subject, None).await,
+        (Ok(Output::Salvaged(snapshot)), _) => salvage::note(world, subject, snapshot).await,
         (Ok(Output::UpgradeSnapshot(snapshot)), _) => maintenance::note_snapshot(world, subject, snapshot).await,
         (Ok(Output::FinalBackup { name }), _) => hibernation::note_backup(world, subject, name).await,
         (Ok(Output::Compacted { revision }), _) => maintenance::note_compaction(world, subject, *revision).await,

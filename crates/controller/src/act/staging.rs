@@ -158,7 +158,8 @@ fn may_have_swapped(subject: &Subject<'_>, begun: &Restoring) -> bool {
             || member.data.doubt().is_some()
             || begun.has_made(member.restored.as_deref())
     };
-    begun.committed && (begun.again.is_some() || begun.is_recovery || subject.observed.members.iter().any(may_have))
+    let may_have_quarantined = begun.quarantines() && subject.status.value.cluster_id.is_some();
+    begun.committed && (begun.again.is_some() || may_have_quarantined || subject.observed.members.iter().any(may_have))
 }
 
 /// Records the point of no return. A cancel writes the instance and compares the status, so only one of the two succeeds.
@@ -170,9 +171,11 @@ pub(super) async fn commit(world: &World, subject: &Subject<'_>) -> Result<()> {
     // A restore of an earlier release has no Raft index, and gets one here.
     let is_ahead =
         revision.saturating_add_unsigned(LEAD) <= beginning(begun) && index.saturating_add(LEAD) <= begun.raft_index;
+    let was_down = subject.status.value.cluster_id.is_some() && subject.targets().is_empty();
     let mut status = changed(subject, |begun| {
         if is_ahead {
             begun.committed = true;
+            begun.is_recovery |= was_down && !begun.preparation.backed_up;
             (begun.preparation.failures, begun.preparation.failing_since) = (0, None);
         } else {
             begun.above = begun.above.max(revision);
@@ -211,7 +214,7 @@ pub(super) async fn swap(world: &World, subject: &Subject<'_>, ordinals: &[u32])
     Err(error)
 }
 
-/// Replaced data is deleted after the next backup, so a recovery quarantines it first.
+/// Replaced data is deleted after the next backup, so data without a safety backup is quarantined first.
 async fn swap_member(world: &World, subject: &Subject<'_>, begun: &Restoring, ordinal: u32) -> Result<()> {
     let id = &subject.instance.value.id;
     let is_earlier_attempt = |mark: &str| mark.split('.').next() == begun.token.split('.').next();
@@ -219,7 +222,7 @@ async fn swap_member(world: &World, subject: &Subject<'_>, begun: &Restoring, or
         .observed
         .member(ordinal)
         .is_some_and(|member| !member.data.is_absent() && !member.restored.as_deref().is_some_and(is_earlier_attempt));
-    if begun.is_recovery && has_old_data {
+    if begun.quarantines() && has_old_data {
         world.members.quarantine(id, ordinal, &label(world.clock.now())).await?;
     }
     Ok(world.members.swap_data(id, ordinal, &begun.token).await?)

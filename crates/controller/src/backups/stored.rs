@@ -5,6 +5,7 @@ mod import;
 mod keys;
 mod moment;
 mod places;
+mod salvage;
 mod search;
 
 use std::{
@@ -423,6 +424,15 @@ impl Backups for StoredBackups {
         software: &dyn Software,
     ) -> Result<Snapshot, BackupError> {
         self.snapshot_of(instance, restore, moment, software).await
+    }
+
+    async fn salvage(
+        &self,
+        instance: &Instance,
+        snapshot: &Snapshot,
+        from: &super::StoppedMember<'_>,
+    ) -> Result<Taken, BackupError> {
+        self.store_file_of(instance, snapshot, from).await
     }
 
     async fn fetched(&self, snapshot: &Snapshot, restore: &str) -> Result<PathBuf, BackupError> {

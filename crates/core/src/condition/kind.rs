@@ -193,8 +193,8 @@ conditions! {
     QuarantineSettled {
         Info, alert: "EtcdQuarantineHeld", next: "cetcd status ID",
         trouble: "quarantined data may contain lost writes" / "隔离数据可能含有丢失的写入",
-        advice: "This data was set aside by a forced recovery, or while the members' revisions differed. If you are missing writes, extract them from a copy of it, then delete it. It is never deleted automatically."
-            / "这些数据在强制恢复或成员修订版本不一致时被隔离。请先从其副本中取回缺失的内容，再将其删除；在此之前会一直保留。",
+        advice: "This data was set aside by a forced recovery, by the restore of a cluster that was down, or while the members' revisions differed. If you are missing writes, extract them from a copy of it, then delete it. It is never deleted automatically."
+            / "这些数据在强制恢复、恢复已停止服务的集群或成员修订版本不一致时被隔离。请先从其副本中取回缺失的内容，再将其删除；在此之前会一直保留。",
     }
     /// Every member runs as this release starts members.
     MembersRefreshed {

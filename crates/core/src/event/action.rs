@@ -107,6 +107,8 @@ pub fn of_action(
         Action::EndRecovery { forced } => recovery(if *forced { RecoveryStep::Done } else { RecoveryStep::NotNeeded }),
         Action::Place
         | Action::AgeLog
+        | Action::TrimHistory
+        | Action::SalvageDatabase { .. }
         | Action::DropMember { .. }
         | Action::AbandonMember { .. }
         | Action::ApplyObjects

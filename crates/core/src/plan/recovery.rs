@@ -79,6 +79,15 @@ fn gone(ordinal: u32) -> Plan {
     Plan::wait(None, Fact::SurvivorLostItsData { ordinal })
 }
 
+/// Stores the intact database of a member whose WAL is damaged. The member is not restarted meanwhile.
+pub(super) fn salvage(inputs: &Inputs<'_>) -> Option<Plan> {
+    let found = inputs.status.salvage().filter(|found| found.snapshot.is_none() && inputs.serving().is_empty())?;
+    let (ordinal, member) = (found.ordinal, inputs.observed.member(found.ordinal)?);
+    let because = Fact::DatabaseIsIntact { ordinal, revision: found.end.revision };
+    (!member.process.may_run() && member.data.is_present())
+        .then(|| Action::SalvageDatabase { ordinal }.because(because))
+}
+
 /// Begins a recovery, where no member has served for a while and it is desired: by policy only where no restart can help,
 /// on request wherever a member is left. Dead members have been restarted when this is asked.
 pub(super) fn begin(inputs: &Inputs<'_>) -> Option<Plan> {

@@ -12,7 +12,10 @@ pub const LONGEST_BACK_OFF: SignedDuration = SignedDuration::from_secs(60);
 pub(super) fn dead_members(inputs: &Inputs<'_>) -> Option<Plan> {
     let may_come_back = inputs.observed_members().filter(|(record, member)| {
         let has_data = member.data.is_present() && !super::restore::is_left_behind(inputs.status, member);
-        may_be_listed(inputs, record) && has_data && inputs.can_start(record)
+        // etcd writes to the database before it fails on the WAL.
+        let is_copied =
+            inputs.observed.jobs.iter().any(|job| job.action == Action::SalvageDatabase { ordinal: record.ordinal });
+        may_be_listed(inputs, record) && has_data && !is_copied && inputs.can_start(record)
     });
     let (ordinals, _) = due(inputs, may_come_back);
     let because = inputs.why_down(&ordinals);

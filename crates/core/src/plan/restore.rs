@@ -37,7 +37,7 @@ pub(super) fn go_on(inputs: &Inputs<'_>) -> Option<Plan> {
     if begun.committed {
         return Some(creation::prepare(inputs).unwrap_or_else(|| replace(inputs, wanted, begun)));
     }
-    if let Some(reason) = why_archive_is_outdated(inputs, wanted, begun) {
+    if let Some(reason) = why_recovery_is_outdated(inputs, wanted, begun) {
         return Some(Action::FailRestore { reason: reason.clone() }.because(reason));
     }
     // A forced recovery decides before `prepare_in_place` is asked.
@@ -87,15 +87,16 @@ fn prepare(inputs: &Inputs<'_>, wanted: &Restore, begun: &Restoring) -> Plan {
     wanted.recovery.and_then(|_| await_survivors(inputs)).unwrap_or_else(|| act(wanted, Action::CommitRestore))
 }
 
-/// A recovery from the archive is abandoned if the members turn out to have at least the same writes.
-fn why_archive_is_outdated(inputs: &Inputs<'_>, wanted: &Restore, begun: &Restoring) -> Option<Reason> {
-    let end = wanted.recovery?;
+/// A recovery from the archive or from a salvaged database is abandoned if the members turn out to have at least the same writes.
+fn why_recovery_is_outdated(inputs: &Inputs<'_>, wanted: &Restore, begun: &Restoring) -> Option<Reason> {
+    let (end, is_salvage) = (wanted.recovery?, wanted.moment.is_none());
     if begun.preparation.has_served || !inputs.serving().is_empty() {
-        return Some(Fact::ServedDuringRecovery.into());
+        return Some(if is_salvage { Fact::SalvageNotNeeded } else { Fact::ServedDuringRecovery }.into());
     }
     let loss = assess(inputs.status, inputs.observed, inputs.now)?;
     let ordinal = loss.choice().filter(|survivor| survivor.keeps(end))?.ordinal;
-    Some(Fact::SurvivorHasArchivedWrites { ordinal, id: inputs.instance.id.to_string() }.into())
+    let has_all = Fact::SurvivorHasArchivedWrites { ordinal, id: inputs.instance.id.to_string() };
+    Some(if is_salvage { Fact::SalvageNotNeeded } else { has_all }.into())
 }
 
 /// Gives members as long to return as a forced recovery does.

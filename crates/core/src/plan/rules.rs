@@ -386,6 +386,13 @@ pub const RULES: &[Rule] = &[
         restore::prepare_in_place,
     ),
     rule(
+        "salvage",
+        Hosted,
+        "Saving the intact database of a member whose WAL is damaged, because no other member has that data.",
+        "成员的 WAL 已损坏且其他成员没有这些数据时，保存其完好的数据库。",
+        recovery::salvage,
+    ),
+    rule(
         "await-maintenance",
         Any,
         "Waiting for a defragmentation or compaction to finish. Repairs continue, and other changes wait.",

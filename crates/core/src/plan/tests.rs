@@ -35,6 +35,7 @@ mod requested;
 mod rollback;
 mod rules;
 mod safety_backup;
+mod salvage;
 mod space;
 mod state;
 mod user_ca;

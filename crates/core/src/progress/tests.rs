@@ -47,6 +47,7 @@ fn well() -> (Instance, Status, Observed) {
     status.observed_generation = 1;
     let observed = Observed {
         comparisons: Vec::new(),
+        intact_databases: Vec::new(),
         may_replay_log: false,
         is_comparing_keys: false,
         users: None,

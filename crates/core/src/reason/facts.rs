@@ -370,6 +370,15 @@ facts! {
     DoNotFindEachOther { ordinals: Vec<u32> }
         "the peer URL was changed manually for {ordinals}, so members that restarted since then cannot reach each other"
         / "成员 {ordinals} 的 peer URL 被手动修改，此后启动的成员无法互相连接",
+    DatabaseIsIntact { ordinal: u32, revision: i64 }
+        "the WAL of member {ordinal} is damaged, but its database is intact at revision {revision} and is being saved as a snapshot"
+        / "成员 {ordinal} 的 WAL 已损坏，但其数据库完好（版本号 {revision}），正在将它保存为快照",
+    DatabaseSalvaged { ordinal: u32, revision: i64, snapshot: String }
+        "the WAL of member {ordinal} is damaged, but its database is intact at revision {revision} and was saved as the snapshot {snapshot}"
+        / "成员 {ordinal} 的 WAL 已损坏，但其数据库完好（版本号 {revision}），已保存为快照 {snapshot}",
+    SalvageNotNeeded
+        "members have returned with the salvaged writes, so the snapshot was not restored. No data was replaced"
+        / "已有成员返回且包含抢救出的写入，因此未恢复该快照。未替换任何数据",
     NoSurvivor
         "a forced recovery needs a reachable member that has its data. If none comes back, restore a snapshot"
         / "强制恢复需要一个可连接且数据完好的成员。若没有成员恢复，请从快照恢复",

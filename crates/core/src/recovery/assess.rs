@@ -44,8 +44,10 @@ pub fn assess(status: &Status, observed: &Observed, now: Timestamp) -> Option<Qu
         let data = member.is_some_and(|member| member.data.is_present());
         let doubt = member.is_some_and(|member| member.data.doubt().is_some());
         let runs = member.is_some_and(|member| member.process == Process::Running);
+        // A forced start would fail on that WAL too.
+        let has_damaged_wal = status.intact_databases.iter().any(|one| one.ordinal == record.ordinal);
         match survivor_state(record) {
-            Some(survivor_state) if data && !survivor_state.learner && !is_learner(record) => {
+            Some(survivor_state) if data && !has_damaged_wal && !survivor_state.learner && !is_learner(record) => {
                 loss.survivors.push(Survivor {
                     ordinal: record.ordinal,
                     index: survivor_state.index,

@@ -170,7 +170,11 @@ fn unavailable_version_cuts_its_moments_out_of_the_ranges() {
 fn rollback_offers_the_data_from_before_it() {
     let all = [snapshot(5, 1, 101), snapshot(9, 2, 2)];
     for (state, expected) in [(State::RolledBack, "p-5"), (State::Lost, "p-5 conflict")] {
-        let found = of(&all, &ArchiveSummary::default(), &Cluster { state, seen: None, fallen: Some(branch(2).id) });
+        let found = of(
+            &all,
+            &ArchiveSummary::default(),
+            &Cluster { state, unsaved: None, seen: None, fallen: Some(branch(2).id) },
+        );
         assert_eq!([verdict(&found), short(found.alternatives().next())], [expected, "p-9"]);
     }
 }
@@ -190,7 +194,16 @@ fn contradictory_snapshots_of_earlier_releases_are_a_conflict() {
 
 #[test]
 fn writes_after_the_newest_backup_are_reported_but_do_not_block() {
-    let cluster = Cluster { state: State::Lost, seen: Some((1, 8)), fallen: None };
+    let cluster = Cluster { seen: Some((1, 8)), ..Cluster::new(State::Lost) };
     let found = of(&[snapshot(5, 1, 5)], &ArchiveSummary::default(), &cluster);
     assert_eq!(found.omissions, [Omission { cause: Cause::LaterWrites(8), is_blocking: false }]);
+}
+
+#[test]
+fn intact_database_blocks_older_data_until_it_is_a_snapshot() {
+    let cluster = Cluster { seen: Some((1, 8)), unsaved: Some((0, 8)), ..Cluster::new(State::Lost) };
+    let found = of(&[snapshot(5, 1, 5)], &ArchiveSummary::default(), &cluster);
+    assert_eq!(found.omissions, [Omission { cause: Cause::Unsaved { ordinal: 0, revision: 8 }, is_blocking: true }]);
+    let found = of(&[snapshot(5, 1, 5), snapshot(9, 1, 8)], &ArchiveSummary::default(), &cluster);
+    assert_eq!((short(found.latest()), found.omissions), ("p-9".to_owned(), Vec::new()));
 }

@@ -41,7 +41,7 @@ impl Omission {
             Cause::SnapshotDamaged(_) => "snapshot_damaged",
             Cause::Version(_, Absence::Unavailable) => "version_missing",
             Cause::Version(_, Absence::NotInstalled) => "version_not_installed",
-            Cause::LaterWrites(_) | Cause::Uploading => "later_writes",
+            Cause::LaterWrites(_) | Cause::Uploading | Cause::Unsaved { .. } => "later_writes",
         }
     }
 
@@ -99,6 +99,10 @@ impl Omission {
             Cause::Uploading => [
                 "The archiver has later writes that it has not uploaded yet. Try again shortly. `cetcd archive status` shows its progress.".to_owned(),
                 "归档进程还有较新的写入尚未上传。请稍后重试，可用 `cetcd archive status` 查看进度。".to_owned(),
+            ],
+            Cause::Unsaved { ordinal, revision } => [
+                format!("Member {ordinal} has an intact database at revision {revision}, which is being saved as a snapshot. Try again shortly."),
+                format!("成员 {ordinal} 有完好的数据库（版本号 {revision}），正在保存为快照。请稍后重试。"),
             ],
             Cause::LaterWrites(revision) => [
                 format!("The cluster reached revision {revision}, and no backup has those last writes."),

@@ -97,7 +97,8 @@ pub struct Restoring {
     /// How often what it had made was bad or lost, and was made again: what it replaces is no longer in its place.
     #[serde(default)]
     pub again: Option<Replaced>,
-    /// Whether it recovers a lost quorum. The replaced data may then have writes that exist nowhere else.
+    /// Whether it replaces a cluster that was down, without a safety backup. The replaced data may then have writes that
+    /// exist nowhere else.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_recovery: bool,
 }
@@ -152,6 +153,11 @@ impl Restoring {
         !self.committed && self.again.is_none()
     }
 
+    /// Whether the replaced data goes to quarantine, because no backup has it. Otherwise the next backup deletes it.
+    pub fn quarantines(&self) -> bool {
+        self.is_recovery || !self.preparation.backed_up
+    }
+
     /// Returns the members whose staged data is valid for `founders`. After the commit, the old IDs no longer matter.
     pub fn staged_for(&self, founders: &[Founder]) -> &[u32] {
         let same = |(a, b): (&Founder, &Founder)| {
@@ -187,7 +193,8 @@ pub struct Restored {
     /// Members that may still have data of the replaced cluster. That data is quarantined before they rejoin.
     #[serde(default)]
     pub left_behind: Vec<u32>,
-    /// Whether it recovers a lost quorum. The replaced data may then have writes that exist nowhere else.
+    /// Whether it replaces a cluster that was down, without a safety backup. The replaced data may then have writes that
+    /// exist nowhere else.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_recovery: bool,
 }

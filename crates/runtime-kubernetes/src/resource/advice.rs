@@ -19,7 +19,10 @@ pub fn is_stuck(task: &Task, now: Timestamp) -> bool {
 /// Identifies the present loss of quorum, so that an annotation that stays in Git does not approve the next recovery.
 pub fn recovery_code(progress: &Progress) -> Option<String> {
     let lost = progress.status.conditions.iter().find(|one| one.kind == ConditionKind::Quorum && !one.holds)?;
-    let may_recover = matches!(progress.next_step, Some(NextStep::Recover | NextStep::RecoverBeforeRestore));
+    let may_recover = matches!(
+        progress.next_step,
+        Some(NextStep::Recover | NextStep::RecoverBeforeRestore | NextStep::RecoverSalvage)
+    );
     may_recover.then(|| format!("outage-{}", lost.since.as_second()))
 }
 
@@ -48,7 +51,7 @@ pub fn for_instance(instance: &Instance, progress: &Progress, restorable: &Recov
             "If the other members cannot come back, add the annotation `{RECOVER}: {code}` to restart the cluster from a \
              surviving member. The latest writes may be lost."
         );
-        if loss.is_final() {
+        if loss.is_final() || progress.next_step == Some(NextStep::RecoverSalvage) {
             return Some(recover);
         }
         // The members may only be restarting, or waiting for corrected pods.

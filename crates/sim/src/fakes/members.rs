@@ -532,6 +532,7 @@ impl State {
             }),
             unlimited: None,
             last_words: None,
+            intact_database: None,
             damage: (member.rotten && matches!(member.process, Run::Exited { quick_exits: 2.., .. }))
                 .then(|| "the database file has a corrupt page".to_owned()),
             liveness: member.tracker.as_ref().map(Tracker::liveness),

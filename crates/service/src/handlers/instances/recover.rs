@@ -1,6 +1,7 @@
 //! RecoverEtcdInstance: asks for a cluster without a quorum to go on with the best of its survivors.
 
 mod archive;
+mod salvage;
 
 use cetcd_api::{
     Code, Error,
@@ -14,6 +15,7 @@ use cetcd_core::{
     reason::{Fact, Reason},
     recovery::{QuorumState, Survivor},
     restorable::Choice,
+    salvage::instead_of_recovery,
     task::TaskKind,
 };
 use cetcd_store::{Compare, records};
@@ -32,6 +34,9 @@ impl Handler<RecoverEtcdInstance> for Service {
         context: &Context,
         request: RecoverEtcdInstanceRequest,
     ) -> Result<RecoverEtcdInstanceResponse, Error> {
+        if let Some(response) = Box::pin(self.recover_from_salvage(context, &request)).await? {
+            return Ok(response);
+        }
         if request.skip_archive != Some(true)
             && let Some(response) = Box::pin(self.recover_from_archive(context, &request)).await?
         {
@@ -127,7 +132,7 @@ fn story(instance: &Instance, status: Option<&Status>) -> Reason {
     if status.is_some_and(Status::is_stranded) {
         return Fact::OnlyLearnerIsLeft { id: instance.id.to_string() }.into();
     }
-    let story = status.and_then(|status| status.quorum.describe());
+    let story = status.and_then(|status| Some(instead_of_recovery(status, status.quorum.describe()?)));
     story.unwrap_or_else(|| Fact::NothingToRecover.into())
 }
 

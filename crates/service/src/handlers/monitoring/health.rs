@@ -133,6 +133,7 @@ impl Service {
             has_archive: is_archived || !found.ranges.is_empty(),
             needs_acceptance: found.newest.is_some() && found.needs_acceptance(),
             before_fall: found.newest.as_ref().filter(|_| !found.is_after_fall).map(Choice::revision),
+            is_salvaged: status.salvage().is_some_and(|salvage| salvage.is_latest(&found)),
         };
         let snapshots = &in_place.collect::<Vec<_>>();
         Situation { instance, status: &status, task: task.as_deref(), snapshots, outlook, now }.next_step()

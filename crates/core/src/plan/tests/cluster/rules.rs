@@ -242,6 +242,8 @@ fn rule(state: &State, plan: &Step) -> Result<(), &'static str> {
             Err("nobody asked to hibernate")
         }
         Action::AgeLog => Err("no member would replay the log"),
+        Action::TrimHistory => Err("next to no history is in use"),
+        Action::SalvageDatabase { .. } => Err("no database was found intact"),
         Action::Migrate(_) => Err("nobody asked for a migration"),
         Action::Release => Err("nobody asked for a release"),
         Action::RemoveEndpoint | Action::Forget => Err("only a deletion takes apart"),

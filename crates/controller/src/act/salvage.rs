@@ -1,0 +1,58 @@
+//! Stores the intact database of a member whose WAL is damaged.
+
+use cetcd_core::{
+    Event,
+    backup::{Origin, Snapshot},
+    event::EventKind,
+    reason::Fact,
+};
+use cetcd_store::{Compare, records};
+
+use super::{Subject, required, settled, with_event};
+use crate::{
+    Result, World,
+    backups::{StoppedMember, source},
+};
+
+/// Returns the stored snapshot, which has no record yet.
+pub(super) async fn run(world: &World, subject: &Subject<'_>, ordinal: u32) -> Result<Box<Snapshot>> {
+    let (instance, status) = (&subject.instance.value, &subject.status.value);
+    let cluster_id = required(status.cluster_id, "the cluster ID")?;
+    let record = required(status.member(ordinal), &instance.id.member_name(ordinal))?;
+    let from = StoppedMember {
+        members: world.members.as_ref(),
+        ordinal,
+        cluster_id,
+        version: record.run.version.clone(),
+        branch: source::branch(world, instance, status, cluster_id, Vec::new()).await?,
+    };
+    let now = world.clock.now();
+    let name = format!("salvaged-{}-{}", now.strftime("%Y%m%d-%H%M%S"), world.entropy.lowercase_alphanumeric(6));
+    // It may be the only copy, so retention must not remove it.
+    let mut snapshot =
+        Snapshot::wanted(instance, name, Origin::Manual, now, Snapshot::draw_object(world.entropy.as_ref()));
+    snapshot.begin(now);
+    let taken = world.backups.salvage(instance, &snapshot, &from).await?;
+    snapshot.location = Some(taken.location);
+    snapshot.succeed(taken.contents, world.clock.now());
+    Ok(Box::new(snapshot))
+}
+
+/// Records the snapshot together with the status, so that no reader sees one without the other.
+pub(super) async fn note(world: &World, subject: &Subject<'_>, snapshot: &Snapshot) -> Result<()> {
+    let mut status = subject.status.value.clone();
+    let found = required(status.salvage(), "the intact database")?;
+    let (ordinal, revision, name) = (found.ordinal, found.end.revision, &snapshot.name);
+    for one in status.intact_databases.iter_mut().filter(|one| one.ordinal == ordinal) {
+        one.snapshot = Some(name.clone());
+    }
+    let because = Fact::DatabaseSalvaged { ordinal, revision, snapshot: name.clone() };
+    let mut txn =
+        with_event(subject, status, Event::new(EventKind::BackupTaken, world.clock.now()).detail(name).reason(because));
+    // A scan of the storage may have registered it already.
+    let key = records::snapshot_key(&snapshot.instance, name);
+    if world.store.get(&key).await?.is_none() {
+        txn = txn.when(Compare::absent(key)).then(records::put_snapshot(snapshot));
+    }
+    settled(world.store.txn(txn).await?.succeeded, "the status")
+}

@@ -1,0 +1,84 @@
+//! Recovers a lost quorum from the salvaged database of a member, if that is the newest data.
+
+use cetcd_api::{
+    Code, Error,
+    actions::{RecoverEtcdInstanceRequest, RecoverEtcdInstanceResponse},
+    structures::EtcdSurvivor,
+};
+use cetcd_core::{instance::Restore, next_step::awaits_password, restorable::Omission};
+
+use super::{shown, story};
+use crate::{Context, Service};
+
+impl Service {
+    /// Returns `None` if the recovery is to continue with the archive or a survivor.
+    pub(super) async fn recover_from_salvage(
+        &self,
+        context: &Context,
+        request: &RecoverEtcdInstanceRequest,
+    ) -> Result<Option<RecoverEtcdInstanceResponse>, Error> {
+        let Some(instance) = self.find(context, &request.instance_id) else { return Ok(None) };
+        let (id, status) = (&instance.id, self.view.status(&instance.id).unwrap_or_default());
+        let is_busy = status.restore_under_way(&instance).is_some() || awaits_password(&status);
+        let Some(salvage) = status.salvage().filter(|_| !is_busy) else { return Ok(None) };
+        let (mut response, is_dry_run) = (shown(context, &instance, Some(&status)), request.dry_run == Some(true));
+        let (survey, _) = self.survey(context, id, true).await?;
+        let found = &survey.restorable;
+        let is_latest = salvage.is_latest(found);
+        let skips = request.skip_archive == Some(true);
+        // The survivor lacks writes, so continuing with it is the owner's explicit choice.
+        if response.recoverable && !is_latest && (skips || found.latest().is_some_and(|data| data.moment().is_some())) {
+            return Ok(None);
+        }
+        for survivor in response.survivors.iter_mut().flatten() {
+            survivor.chosen = false;
+        }
+        let snapshot = survey.snapshots.iter().find(|one| Some(&one.name) == salvage.snapshot.as_ref());
+        let Some(snapshot) = snapshot.filter(|_| is_latest && (skips || !found.needs_acceptance())) else {
+            let reason = story(&instance, Some(&status));
+            let mut texts = [reason.english() + ".", reason.chinese() + "。"];
+            let restore = [
+                format!("To restore it, run `cetcd snapshot restore {id} --latest --replace --skip-backup`."),
+                format!("如需恢复它，请执行 `cetcd snapshot restore {id} --latest --replace --skip-backup`。"),
+            ];
+            let instead = (salvage.snapshot.is_some() && found.latest().is_some()).then(|| [found.summary(), restore]);
+            for [en, zh] in instead.into_iter().flatten().chain(found.obstacles().map(Omission::text)) {
+                texts = [format!("{} {en}", texts[0]), format!("{}{zh}", texts[1])];
+            }
+            if !is_dry_run {
+                let [en, zh] = texts;
+                let (en, zh) =
+                    (format!("The instance `{id}` was not recovered: {en}"), format!("未恢复实例 `{id}`：{zh}"));
+                return Err(Error::new(Code::OperationDenied, en, zh));
+            }
+            return Ok(Some(RecoverEtcdInstanceResponse {
+                recoverable: false,
+                reason: context.language.of(texts),
+                ..response
+            }));
+        };
+        response.recoverable = true;
+        response.survivors.get_or_insert_default().push(EtcdSurvivor {
+            member: id.member_name(salvage.ordinal),
+            log_index: salvage.end.index,
+            revision: salvage.end.revision,
+            complete_until: None,
+            chosen: true,
+        });
+        if !is_dry_run {
+            let restore = Restore {
+                id: self.entropy.uuid(),
+                source: id.clone(),
+                snapshot: snapshot.name.clone(),
+                object: Some(snapshot.object.clone()),
+                // A safety backup needs a quorum.
+                skip_backup: true,
+                moment: None,
+                recovery: Some(salvage.end.entry()),
+            };
+            self.restore_in_place(context, id, snapshot.contents.as_ref().ok_or_else(Error::internal)?, &restore)
+                .await?;
+        }
+        Ok(Some(response))
+    }
+}
