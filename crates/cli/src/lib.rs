@@ -61,6 +61,7 @@ mod relocate;
 mod report;
 mod restore;
 mod settings;
+mod shutdown;
 mod silence;
 mod slow;
 mod snapshot;
@@ -213,6 +214,8 @@ enum Command {
         #[command(flatten)]
         store: cetcd_server::settings::Store,
     },
+    /// Stop the server and all its clusters on this host, and keep their data (run on the server)
+    Shutdown(shutdown::Shutdown),
     /// Create an instance (an etcd cluster) and wait until it is running
     Create(create::Create),
     /// Create an instance from a snapshot or data directory of another etcd cluster
@@ -436,7 +439,9 @@ enum Command {
 pub fn main(commit: Option<&str>) -> ExitCode {
     let (arguments, matches) = help::parse();
     let data_dir = arguments.global.data_dir();
-    match ignored::check(&matches).and_then(|()| run(arguments, commit)) {
+    let checked = ignored::check(&matches);
+    let _attempt = checked.is_ok().then(|| audit::attempt(&data_dir, &matches));
+    match checked.and_then(|()| run(arguments, commit)) {
         Ok(code) => code,
         Err(error) if error.is::<output::NoReader>() => ExitCode::SUCCESS,
         Err(mut error) => {
@@ -452,7 +457,12 @@ fn run(arguments: Arguments, commit: Option<&str>) -> Result<ExitCode> {
     let Arguments { global, command } = arguments;
     if matches!(
         command,
-        Command::Serve { .. } | Command::Store(_) | Command::Account(_) | Command::Key(_) | Command::Doctor(_)
+        Command::Serve { .. }
+            | Command::Store(_)
+            | Command::Account(_)
+            | Command::Key(_)
+            | Command::Doctor(_)
+            | Command::Shutdown(_)
     ) {
         global.require_own_files()?;
     }
@@ -474,6 +484,7 @@ fn run(arguments: Arguments, commit: Option<&str>) -> Result<ExitCode> {
                 Flags { data_dir: global.data_dir.clone(), listen, recovery_policy, store },
             )?;
         }
+        Command::Shutdown(wanted) => shutdown::run(&global, &wanted)?,
         Command::Completions { shell, names } => help::completions(shell, names)?,
         Command::Manual { dir } => help::manual(&dir)?,
         Command::Reference => reference::print()?,

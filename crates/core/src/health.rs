@@ -6,7 +6,7 @@ use crate::{
     Status, advisory,
     clock::is_over,
     condition::{ConditionKind, Severity},
-    divergence, expiry,
+    divergence, expiry, interruption,
     membership::{self, entry},
     observed::{Health, KeysHash, Observed, ObservedMember, Process},
     operation::Pause,
@@ -17,6 +17,7 @@ use crate::{
     quarantine,
     quorum::quorum,
     reason::{Fact, Reason},
+    salvage,
     status::MemberRecord,
 };
 
@@ -47,15 +48,19 @@ pub fn conditions(inputs: &Inputs<'_>) -> Vec<Found> {
     });
     let full = Some(observed.out_of_space.len()).filter(|members| *members > 0);
     let used_up = |members| Reason::from(Fact::QuotaUsedUp { members }).and(lack_of_room(observed, |_| true));
-    let quorum_reason = match status.quorum.loss() {
-        Some(loss) => {
+    let restart = interruption::planned_restart(inputs);
+    let quorum_reason = match (interruption::of_service(inputs), status.quorum.loss()) {
+        (Some(reason), _) => reason,
+        (None, Some(loss)) => {
             // The error of a running member only repeats that it does not respond.
             let silent = observed.members.iter().filter(|member| loss.unresponsive.contains(&member.ordinal));
             let stopped = silent.filter(|member| member.process != Process::Running);
-            loss.describe_with(stopped.flat_map(|member| why_down(status, member, cluster_id).into_facts()).collect())
+            let causes = stopped.flat_map(|member| why_down(status, member, cluster_id).into_facts());
+            salvage::instead_of_recovery(status, loss.describe_with(causes.collect()))
         }
-        None => Reason::from(Fact::VotersServe { serving: healthy, voters }).and(story_of_quorum(status)),
+        (None, None) => Reason::from(Fact::VotersServe { serving: healthy, voters }).and(story_of_quorum(status)),
     };
+    let members = restart.map_or_else(|| members_down(down, survivors, status.members.len()), Reason::from);
     let found = vec![
         unless(
             ConditionKind::DiskWithinLimit,
@@ -72,7 +77,7 @@ pub fn conditions(inputs: &Inputs<'_>) -> Vec<Found> {
         unless(ConditionKind::MembersObserved, unobserved(observed)),
         readable(status, observed),
         quarantine(inputs),
-        unless(ConditionKind::MembersHealthy, members_down(down, survivors, status.members.len()).and(missing(inputs))),
+        unless(ConditionKind::MembersHealthy, members.and(missing(inputs))),
         (ConditionKind::Quorum, healthy >= quorum(voters), quorum_reason),
         (ConditionKind::EndpointServing, observed.endpoint.serving, why_closed(observed)),
         unless(ConditionKind::ConnectionsLeft, crowded(observed)),
@@ -295,14 +300,14 @@ pub(crate) const QUOTA_STEPS: [u64; 3] = [65, 75, 85];
 /// How full backends are. It is reported in steps: with each figure the record would be written anew.
 fn quota_left(status: &Status, observed: &Observed) -> Found {
     let full = status.members.iter().filter_map(|record| {
-        Some(Fact::QuotaNearlyUsed { ordinal: record.ordinal, percent: quota_step(record, observed)? })
+        Some(Fact::QuotaNearlyUsed { ordinal: record.ordinal, percent: quota_step(status, record, observed)? })
     });
     unless(ConditionKind::QuotaLeft, full.collect::<Reason>())
 }
 
 /// How urgent it is that backends are near their quota: more with each step.
 pub fn quota_grade(status: &Status, observed: &Observed) -> Option<Severity> {
-    status.members.iter().filter_map(|record| quota_step(record, observed)).max().map(quota_severity)
+    status.members.iter().filter_map(|record| quota_step(status, record, observed)).max().map(quota_severity)
 }
 
 pub(crate) fn quota_severity(percent: u64) -> Severity {
@@ -313,11 +318,11 @@ pub(crate) fn quota_severity(percent: u64) -> Severity {
     }
 }
 
-/// The last of the steps that the member's backend has passed.
-fn quota_step(record: &MemberRecord, observed: &Observed) -> Option<u64> {
+/// The last of the steps that the member's backend has passed, unless trimming its history keeps it below the quota.
+fn quota_step(status: &Status, record: &MemberRecord, observed: &Observed) -> Option<u64> {
     let used = observed.member(record.ordinal)?.serving()?.database_bytes;
     let passed = |percent: &u64| used * 100 >= record.run.quota_bytes * *percent;
-    QUOTA_STEPS.into_iter().rfind(passed)
+    QUOTA_STEPS.into_iter().rfind(passed).filter(|_| !crate::trim::keeps_room(status, used, record.run.quota_bytes))
 }
 
 /// Which backends hold so many free pages that a defragmentation is worth it.
@@ -380,7 +385,7 @@ fn why_unobserved(member: &ObservedMember) -> Option<Fact> {
 fn readable(status: &Status, observed: &Observed) -> Found {
     let doubts = observed.members.iter().filter(|member| status.member(member.ordinal).is_some());
     let doubts = doubts.filter_map(|member| Some((member.ordinal, member.doubt()?)));
-    let unreadable = doubts.filter(|(_, doubt)| matches!(doubt, Doubt::Unreadable { .. }));
+    let unreadable = doubts.filter(|(_, doubt)| matches!(doubt, Doubt::Unreadable { .. } | Doubt::Displaced { .. }));
     let facts = unreadable.map(|(ordinal, doubt)| Fact::FilesUnreadable { ordinal, doubt: doubt.clone() });
     unless(ConditionKind::DataReadable, facts.collect::<Reason>())
 }

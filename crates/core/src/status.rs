@@ -95,6 +95,9 @@ pub struct Status {
     /// What was done about members that are out of space; absent where none is.
     #[serde(default)]
     pub relief: Option<Relief>,
+    /// The last attempt to trim the history before space ran out.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub trimmed: Option<crate::trim::Trimmed>,
     /// The password of root that the cluster was last given; absent before the first.
     #[serde(default)]
     pub root_password: Option<AppliedPassword>,
@@ -130,6 +133,9 @@ pub struct Status {
     /// Whether the cluster has a quorum, and what is being done where it has none.
     #[serde(flatten)]
     pub quorum: QuorumState,
+    /// While no member serves: the databases of members whose WAL is damaged.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub intact_databases: Vec<crate::salvage::IntactDatabase>,
     /// The last recovery by force that has ended.
     #[serde(default)]
     pub recovered: Option<Recovered>,

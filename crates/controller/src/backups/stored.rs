@@ -9,6 +9,7 @@ mod moment;
 mod places;
 mod rehearsal;
 mod rotation;
+mod salvage;
 mod search;
 mod trial;
 
@@ -471,6 +472,15 @@ impl Backups for StoredBackups {
         stager: Option<&dyn Stager>,
     ) -> Result<(Snapshot, bool), BackupError> {
         self.snapshot_of(instance, restore, moment, software, stager).await
+    }
+
+    async fn salvage(
+        &self,
+        instance: &Instance,
+        snapshot: &Snapshot,
+        from: &super::StoppedMember<'_>,
+    ) -> Result<Taken, BackupError> {
+        self.store_file_of(instance, snapshot, from).await
     }
 
     async fn fetched(&self, snapshot: &Snapshot, restore: &str) -> Result<PathBuf, BackupError> {

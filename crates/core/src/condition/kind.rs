@@ -193,8 +193,8 @@ conditions! {
     QuarantineSettled {
         Info, alert: "EtcdQuarantineHeld", next: "cetcd status ID",
         trouble: "quarantined data may contain lost writes" / "隔离数据可能含有丢失的写入",
-        advice: "This data was set aside by a forced recovery, or while the members' revisions differed. If you are missing writes, extract them from a copy of it, then delete it. It is never deleted automatically."
-            / "这些数据在强制恢复或成员修订版本不一致时被隔离。请先从其副本中取回缺失的内容，再将其删除；在此之前会一直保留。",
+        advice: "This data was set aside by a forced recovery, by the restore of a cluster that was down, or while the members' revisions differed. If you are missing writes, extract them from a copy of it, then delete it. It is never deleted automatically."
+            / "这些数据在强制恢复、恢复已停止服务的集群或成员修订版本不一致时被隔离。请先从其副本中取回缺失的内容，再将其删除；在此之前会一直保留。",
     }
     /// Every member runs as this release starts members.
     MembersRefreshed {
@@ -207,8 +207,8 @@ conditions! {
     QuotaLeft {
         Warning, alert: "EtcdQuotaNearlyUsed", next: "cetcd settings ID --disk-size GB",
         trouble: "the database is close to its quota" / "后端用量接近配额",
-        advice: "Writes are rejected once the quota is reached. `cetcd analyze ID` shows what takes the space, and `cetcd top ID --keys` who writes it. Delete keys and let automatic compaction run, or raise the quota with `cetcd settings ID --disk-size GB`."
-            / "配额用尽后将无法写入。`cetcd analyze ID` 可显示空间被什么占用，`cetcd top ID --keys` 可显示是谁在写入。请删除部分键并等待自动压缩，或用 `cetcd settings ID --disk-size GB` 提高配额。",
+        advice: "Writes are rejected once the quota is reached. `cetcd analyze ID` shows what takes the space, and `cetcd top ID --keys` who writes it. cetcd compacts the oldest history by itself from 80% of the quota on. If the current keys take the space, delete some, or raise the quota with `cetcd settings ID --disk-size GB`."
+            / "配额用尽后将无法写入。`cetcd analyze ID` 可显示空间被什么占用，`cetcd top ID --keys` 可显示是谁在写入。用量达到配额的 80% 后，cetcd 会自动压缩最早的历史版本。若空间被当前的键占用，请删除部分键，或用 `cetcd settings ID --disk-size GB` 提高配额。",
     }
     /// Little of the backends is free pages.
     Fragmentation {
@@ -371,12 +371,12 @@ conditions! {
         advice: "Renew it with `cetcd renew ID --months N`. For automatic renewal, call ModifyEtcdConfiguration with RenewFlag set to NOTIFY_AND_AUTO_RENEW. The setting `charging.on_expiry` determines whether an expired instance keeps serving or blocks clients until it is renewed."
             / "请执行 `cetcd renew ID --months N` 续费，或通过 ModifyEtcdConfiguration 将 RenewFlag 设为 NOTIFY_AND_AUTO_RENEW 自动续费。到期后实例继续运行，或在续费前拒绝客户端连接，取决于设置 `charging.on_expiry`。",
     }
-    /// No client certificate that a user downloaded or had issued is about to expire.
+    /// No client certificate that a user downloaded or had issued has expired or is about to.
     ClientCertificatesValid {
         Warning, alert: "EtcdClientCertificateExpiring", next: "cetcd status ID",
-        trouble: "a client certificate expires soon" / "有客户端证书即将到期",
-        advice: "Clients cannot connect with an expired certificate. Run the command shown in the reason, and give the new files to the clients. If an issued certificate is no longer in use, revoke it with `cetcd credentials revoke ID SERIAL`. The warning clears when the certificate is replaced, is revoked or expires."
-            / "证书过期后，客户端将无法连接。请执行原因中给出的命令，并将新文件分发给客户端。若签发的证书已不再使用，可用 `cetcd credentials revoke ID SERIAL` 吊销。证书被替换、吊销或到期后，该警告会自动解除。",
+        trouble: "a client certificate needs replacing" / "有客户端证书需要更换",
+        advice: "Clients cannot connect with an expired certificate. Run the command shown in the reason, and give the new files to the clients. If an issued certificate is no longer in use, revoke it with `cetcd credentials revoke ID SERIAL`. The warning stays until the certificate is replaced or revoked, also after it has expired."
+            / "证书过期后，客户端将无法连接。请执行原因中给出的命令，并将新文件分发给客户端。若签发的证书已不再使用，可用 `cetcd credentials revoke ID SERIAL` 吊销。该警告会持续到证书被替换或吊销，证书过期后也不会自动解除。",
     }
     /// The CA that the user supplied is valid and does not expire soon.
     ClientCaValid {

@@ -281,6 +281,13 @@ pub const RULES: &[Rule] = &[
         space::relieve,
     ),
     rule(
+        "trim-history",
+        Hosted,
+        "Compacting the oldest history, because the quota or the disk is nearly full.",
+        "配额或磁盘即将用尽时，压缩最早的历史版本。",
+        space::trim,
+    ),
+    rule(
         "reopen-endpoint",
         Hosted,
         "Pointing the endpoint at healthy members, because none of its current members is healthy.",
@@ -384,6 +391,13 @@ pub const RULES: &[Rule] = &[
         "Preparing a restore while the cluster serves. Repairs continue, and the restore can still be cancelled.",
         "在集群提供服务的同时准备恢复快照。期间故障修复照常进行，恢复仍可取消。",
         restore::prepare_in_place,
+    ),
+    rule(
+        "salvage",
+        Hosted,
+        "Saving the intact database of a member whose WAL is damaged, because no other member has that data.",
+        "成员的 WAL 已损坏且其他成员没有这些数据时，保存其完好的数据库。",
+        recovery::salvage,
     ),
     rule(
         "await-maintenance",

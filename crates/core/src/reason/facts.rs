@@ -13,60 +13,6 @@ use super::{
 };
 use crate::{EtcdVersion, certificates::Holder, presence::Doubt};
 
-macro_rules! facts {
-    ($($name:ident $({ $($field:ident: $type:ty $(as $unit:ident)?),+ })? $english:literal / $chinese:literal,)+) => {
-        /// A fact about an instance: what it is about and its evidence are fields, its texts say what they mean.
-        #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
-        #[allow(missing_docs, clippy::doc_markdown, reason = "a fact is documented by its text")]
-        pub enum Fact {
-            $(#[doc = $english] $name $({ $($field: $type),+ })?,)+
-        }
-
-        impl Fact {
-            /// Reads a stored fact. Returns `None` for one that only a newer release knows.
-            pub(super) fn from_json(name: &str, fields: &mut serde_json::Value) -> Option<Self> {
-                match name {
-                    $(stringify!($name) => Some(Self::$name $({ $($field: take(fields, stringify!($field))?),+ })?),)+
-                    _ => None,
-                }
-            }
-
-            /// Its name.
-            pub fn name(&self) -> &'static str {
-                match self {
-                    $(Self::$name $({ $($field: _),+ })? => stringify!($name),)+
-                }
-            }
-
-            /// Its text in English.
-            pub fn english(&self) -> String {
-                match self {
-                    $(Self::$name $({ $($field),+ })? => {
-                        $($(
-                            $(let $field = &$unit(*$field);)?
-                            let $field = Value::english($field);
-                        )+)?
-                        format!($english)
-                    })+
-                }
-            }
-
-            /// Its text in Chinese.
-            pub fn chinese(&self) -> String {
-                match self {
-                    $(Self::$name $({ $($field),+ })? => {
-                        $($(
-                            $(let $field = &$unit(*$field);)?
-                            let $field = Value::chinese($field);
-                        )+)?
-                        format!($chinese)
-                    })+
-                }
-            }
-        }
-    };
-}
-
 facts! {
     Words { words: String } "{words}" / "{words}",
 
@@ -94,6 +40,9 @@ facts! {
         / "成员 {ordinal}（{name}）的地址 {url} 上响应的是另一个集群",
     NoDirectUrl { ordinal: u32, name: String }
         "cetcd has no direct connection to member {ordinal} ({name})" / "cetcd 无法直接连接成员 {ordinal}（{name}）",
+    NoMemberToDefragment
+        "no member was defragmented, because cetcd has not read the cluster's member list or the requested member has left it"
+        / "未整理任何成员的碎片：cetcd 尚未读取到集群的成员列表，或指定的成员已不在列表中",
     TooFewMembersToDefragment { serving: usize, voters: usize }
         "defragmentation is not safe, because only {serving} of {voters} voting members are known to be healthy"
         / "{voters} 个投票成员中只有 {serving} 个确认健康，无法安全地整理碎片",
@@ -329,6 +278,11 @@ facts! {
         "writes are rejected because the backend quota is exhausted on {members}" / "{members}的后端配额已用尽，无法写入",
     QuotaNearlyUsed { ordinal: u32, percent: u64 }
         "member {ordinal} has used at least {percent}% of its backend quota" / "成员 {ordinal} 已使用至少 {percent}% 的后端配额",
+    HistoryFillsQuota "the database has nearly filled its backend quota" / "数据库即将用尽后端配额",
+    HistoryFillsDisk "the database has nearly filled its disk" / "数据库即将占满磁盘",
+    HistoryTrimmed { revision: i64 }
+        "the database was close to its quota or to the end of its disk space, so the revisions before {revision} were discarded"
+        / "数据库即将用尽配额或磁盘空间，因此丢弃了版本号 {revision} 之前的历史",
     SpaceIsBack "every member's database is below its quota again" / "所有成员的后端空间已恢复",
     SpaceNotFreed "not enough space could be freed, and cetcd will retry" / "未能释放足够的空间，将重试",
     Defragmenting { ordinal: u32 }
@@ -401,6 +355,15 @@ facts! {
     NoneServes { since: Timestamp, answer: usize, voters: usize }
         "writes have failed since {since}, with {answer} of {voters} voting members reachable"
         / "自 {since} 起无法写入，{voters} 个投票成员中有 {answer} 个可以连接",
+    Electing { running: usize, voters: usize }
+        "{running} of {voters} voting members are running, which is a majority, and requests wait until they have elected a leader"
+        / "{voters} 个投票成员中有 {running} 个正在运行，已过半数，请求需等待选出 Leader",
+    LeaderIsSlow { since: Timestamp, running: usize, voters: usize }
+        "health checks have timed out since {since}, although {running} of {voters} voting members are reachable and a majority reports a leader"
+        / "自 {since} 起健康检查超时，但 {voters} 个投票成员中有 {running} 个可以连接，且过半成员已有 Leader",
+    PlannedRestart { ordinal: u32 }
+        "cetcd stopped member {ordinal} for a planned restart, and it is starting again"
+        / "cetcd 按计划停止了成员 {ordinal}，正在重新启动",
     QuorumNeeds { needed: usize as Members } "quorum requires {needed}" / "法定人数需要 {needed}",
     DataMissing { ordinals: Vec<u32> }
         "{ordinals} cannot come back: the data directory is missing or empty" / "成员 {ordinals} 无法恢复：数据目录已丢失或为空",
@@ -411,6 +374,15 @@ facts! {
     DoNotFindEachOther { ordinals: Vec<u32> }
         "the peer URL was changed manually for {ordinals}, so members that restarted since then cannot reach each other"
         / "成员 {ordinals} 的 peer URL 被手动修改，此后启动的成员无法互相连接",
+    DatabaseIsIntact { ordinal: u32, revision: i64 }
+        "the WAL of member {ordinal} is damaged, but its database is intact at revision {revision} and is being saved as a snapshot"
+        / "成员 {ordinal} 的 WAL 已损坏，但其数据库完好（版本号 {revision}），正在将它保存为快照",
+    DatabaseSalvaged { ordinal: u32, revision: i64, snapshot: String }
+        "the WAL of member {ordinal} is damaged, but its database is intact at revision {revision} and was saved as the snapshot {snapshot}"
+        / "成员 {ordinal} 的 WAL 已损坏，但其数据库完好（版本号 {revision}），已保存为快照 {snapshot}",
+    SalvageNotNeeded
+        "members have returned with the salvaged writes, so the snapshot was not restored. No data was replaced"
+        / "已有成员返回且包含抢救出的写入，因此未恢复该快照。未替换任何数据",
     NoSurvivor
         "a forced recovery needs a reachable member that has its data. If none comes back, restore a snapshot"
         / "强制恢复需要一个可连接且数据完好的成员。若没有成员恢复，请从快照恢复",
@@ -508,9 +480,18 @@ facts! {
     UnnamedCertificateExpires { serial: String, until: Timestamp, instance: String }
         "the client certificate with serial number {serial} expires at {until}. Replace it with `cetcd credentials issue {instance} --write DIR`"
         / "序列号为 {serial} 的客户端证书将于 {until} 到期。请用 `cetcd credentials issue {instance} --write DIR` 签发新证书",
+    DownloadedCertificateExpired { serial: String, until: Timestamp, instance: String }
+        "the downloaded root client certificate (serial number {serial}) expired at {until}. Run `cetcd credentials {instance} --write DIR`, which also ends this warning, and give the new files to your clients"
+        / "已下载的 root 客户端证书（序列号 {serial}）已于 {until} 过期。请执行 `cetcd credentials {instance} --write DIR`（该警告随之解除），并将新文件分发给客户端",
+    UserCertificateExpired { user: String, serial: String, until: Timestamp, instance: String }
+        "the client certificate of user {user} expired at {until}. Replace it with `cetcd credentials issue {instance} --user={user} --write DIR`, or dismiss it with `cetcd credentials revoke {instance} {serial}`"
+        / "用户 {user} 的客户端证书已于 {until} 过期。请用 `cetcd credentials issue {instance} --user={user} --write DIR` 签发新证书；若不再需要，请执行 `cetcd credentials revoke {instance} {serial}`",
+    UnnamedCertificateExpired { serial: String, until: Timestamp, instance: String }
+        "a client certificate expired at {until}. Replace it with `cetcd credentials issue {instance} --write DIR`, or dismiss it with `cetcd credentials revoke {instance} {serial}`"
+        / "有客户端证书已于 {until} 过期。请用 `cetcd credentials issue {instance} --write DIR` 签发新证书；若不再需要，请执行 `cetcd credentials revoke {instance} {serial}`",
     MoreCertificatesExpire { count: usize, instance: String }
-        "other client certificates also expire soon ({count} more). List them with `cetcd credentials list {instance}`"
-        / "另有 {count} 份客户端证书即将到期，可用 `cetcd credentials list {instance}` 查看",
+        "other client certificates also need replacing ({count} more). List them with `cetcd credentials list {instance}`"
+        / "另有 {count} 份客户端证书需要更换，可用 `cetcd credentials list {instance}` 查看",
     ApiCertificateExpires { path: String, until: Timestamp }
         "the API's certificate {path} (`tls.cert`) expires at {until}" / "API 的证书 {path}（`tls.cert`）将于 {until} 到期",
     ApiCertificateExpired { path: String, until: Timestamp }

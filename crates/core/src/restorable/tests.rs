@@ -203,3 +203,12 @@ fn writes_before_a_hibernation_block_until_a_backup_has_them() {
     assert_eq!(omissions(5), [Omission { cause: Cause::FinalWrites(8), is_blocking: true }]);
     assert_eq!(omissions(8), []);
 }
+
+#[test]
+fn intact_database_blocks_older_data_until_it_is_a_snapshot() {
+    let cluster = Cluster { seen: Some((1, 8)), unsaved: Some((0, 8)), ..Cluster::new(State::Lost) };
+    let found = of(&[snapshot(5, 1, 5)], &ArchiveSummary::default(), &cluster);
+    assert_eq!(found.omissions, [Omission { cause: Cause::Unsaved { ordinal: 0, revision: 8 }, is_blocking: true }]);
+    let found = of(&[snapshot(5, 1, 5), snapshot(9, 1, 8)], &ArchiveSummary::default(), &cluster);
+    assert_eq!((short(found.latest()), found.omissions), ("p-9".to_owned(), Vec::new()));
+}

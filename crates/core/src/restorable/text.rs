@@ -41,7 +41,7 @@ impl Omission {
             Cause::SnapshotDamaged(_) => "snapshot_damaged",
             Cause::Version(_, Absence::Unavailable) => "version_missing",
             Cause::Version(_, Absence::NotInstalled) => "version_not_installed",
-            Cause::LaterWrites(_) | Cause::FinalWrites(_) | Cause::Uploading => "later_writes",
+            Cause::LaterWrites(_) | Cause::FinalWrites(_) | Cause::Uploading | Cause::Unsaved { .. } => "later_writes",
         }
     }
 
@@ -105,6 +105,10 @@ impl Omission {
                     "The cluster was hibernated at revision {revision}, and no backup here has those last writes. If the backups are being copied from another site, finish the copy."
                 ),
                 format!("集群休眠时的版本号为 {revision}，此处的备份都不含最后这些写入。若备份正从另一个站点复制，请先完成复制。"),
+            ],
+            Cause::Unsaved { ordinal, revision } => [
+                format!("Member {ordinal} has an intact database at revision {revision}, which is being saved as a snapshot. Try again shortly."),
+                format!("成员 {ordinal} 有完好的数据库（版本号 {revision}），正在保存为快照。请稍后重试。"),
             ],
             Cause::LaterWrites(revision) => [
                 format!("The cluster reached revision {revision}, and no backup has those last writes."),
