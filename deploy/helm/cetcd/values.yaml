@@ -17,7 +17,7 @@ networks:
     namespace: etcd
     # The storage class of the members' volumes. If empty, the default storage class is used.
     storageClass: ""
-    # `service` or `proxy`. `proxy` runs two proxy pods in front of each instance, so that no request fails during planned changes.
+    # `service` or `proxy`. `proxy` runs two proxy pods in front of each instance, which shortens the pause for clients during planned changes.
     endpoint: service
     # Give public Services node ports, which some load balancers need. The allowed networks do not protect a node port:
     # anyone who can reach a node can connect to it, and only the client certificate is then checked.
