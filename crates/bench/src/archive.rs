@@ -102,5 +102,5 @@ async fn open_backups(server: &Server, bucket: &Bucket) -> Result<StoredBackups>
     settings.backup.secret_access_key = Some(SECRET_KEY.to_owned().into());
     let state = state::open_present(server.data()).await?;
     let reader = Arc::new(ClusterClient::new(Options::default()));
-    storage::backups(&settings, server.data(), &state.store, &state.sealer, reader)
+    storage::backups(&settings, server.data(), &state.store, &state.sealer, reader).await
 }

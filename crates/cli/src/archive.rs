@@ -104,7 +104,8 @@ pub fn run(client: &Client, command: &Archive, format: Format) -> Result<()> {
     }
 }
 
-fn await_archiving(client: &Client, id: &str, timeout: Duration) -> Result<()> {
+/// Returns once new writes are being archived.
+pub fn await_archiving(client: &Client, id: &str, timeout: Duration) -> Result<()> {
     let (began, mut well_at) = (Instant::now(), Instant::now());
     let next = format!("cetcd keeps trying; see `cetcd archive status {}`", quote(id));
     inform!("Waiting for a base snapshot and the first archived entries.");

@@ -99,6 +99,12 @@ pub fn run(client: &Client, create: Create, format: Format) -> Result<()> {
     if !create.no_wait {
         watch(client, id, Duration::from_secs(create.timeout))?;
         inform!("{id} is running after {:.1} s", began.elapsed().as_secs_f64());
+        // The instance exists, so this must not make a script create it again.
+        if create.archive
+            && let Err(error) = super::archive::await_archiving(client, id, Duration::from_secs(create.timeout))
+        {
+            inform!("warning: the writes of {id} are not archived yet: {error:#}");
+        }
     }
     match format {
         Format::Table => say!("{id}")?,

@@ -63,7 +63,7 @@ fn fields_match(place: &str, spec: &Value, fields: &[FieldInfo]) {
 }
 
 /// Optional parameters that cetcd adds to published actions.
-const EXTENSION_PARAMETERS: [(&str, &str); 7] = [
+const EXTENSION_PARAMETERS: [(&str, &str); 9] = [
     ("CreateEtcdInstance", "AllowedNetworks"),
     ("CreateEtcdInstance", "ClientCa"),
     ("CreateEtcdInstance", "PodSettings"),

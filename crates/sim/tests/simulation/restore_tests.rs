@@ -143,7 +143,7 @@ async fn state(world: &World, id: &InstanceId, name: &str) -> Option<SnapshotSta
 
 #[tokio::test]
 async fn a_restore_test_gives_way_to_a_snapshot_that_someone_asks_for() {
-    let (world, client, id, begun) = with_endless_restore_test().await;
+    let (world, client, id, begun) = Box::pin(with_endless_restore_test()).await;
     let (changes, woken) = watch::channel(0);
     let mut controller = BackupController::new(world.clone(), id.clone()).woken_by(woken);
     let keeping = async {
@@ -163,7 +163,7 @@ async fn a_restore_test_gives_way_to_a_snapshot_that_someone_asks_for() {
 
 #[tokio::test]
 async fn an_instance_is_not_gone_while_a_restore_test_of_it_runs() {
-    let (world, client, id, begun) = with_endless_restore_test().await;
+    let (world, client, id, begun) = Box::pin(with_endless_restore_test()).await;
     // No change wakes it: only the deletion itself can end its restore test.
     let mut controller = BackupController::new(world.clone(), id.clone());
     let keeping = async {
@@ -189,7 +189,7 @@ async fn an_instance_is_not_gone_while_a_restore_test_of_it_runs() {
 /// Seconds from the start of the controller until a restore test that is due begins.
 #[expect(clippy::disallowed_methods, reason = "the time of the tests is paused")]
 async fn first_restore_test_after(software: Option<Arc<dyn Software>>) -> u64 {
-    let (mut world, _, _, begun) = with_endless_restore_test().await;
+    let (mut world, _, _, begun) = Box::pin(with_endless_restore_test()).await;
     world.software = software.unwrap_or(world.software);
     world.spawner = Arc::new(cetcd_controller::TokioSpawner::default());
     let (view, follow) = View::follow(Arc::clone(&world.store)).await.unwrap();

@@ -51,8 +51,8 @@ fn alarmed(size: u8) -> World {
     world
 }
 
-fn every_cause(size: u8) -> [World; 3] {
-    [requested(size), routine(size), alarmed(size)]
+fn every_cause(size: u8) -> Vec<World> {
+    vec![requested(size), routine(size), alarmed(size)]
 }
 
 fn decision(world: &World) -> Decision {
