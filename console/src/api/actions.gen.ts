@@ -47,6 +47,7 @@ import type {
   EtcdRecoveryOmission,
   EtcdRecoveryPoint,
   EtcdReleaseFile,
+  EtcdResources,
   EtcdRestoreTarget,
   EtcdRestoreTransfer,
   EtcdRole,
@@ -254,6 +255,7 @@ export interface CreateEtcdInstanceRequest {
   ClientCa?: EtcdCaInput | null
   PodSettings?: string | null
   StorageClass?: string | null
+  Archive?: boolean | null
   Options?: EtcdOption[] | null
   DryRun?: boolean | null
 }
@@ -652,6 +654,7 @@ export interface DescribeEtcdConfigurationResponse {
   SecuritySettings?: EtcdSecuritySettings | null
   Cpu?: number | null
   Mem?: number | null
+  Resources?: EtcdResources | null
   Size: number
   SubnetIds: string[]
   ServiceSubnetId: string
@@ -1536,6 +1539,7 @@ export interface ModifyEtcdConfigurationRequest {
   ChargeType?: string | null
   InstanceConfig?: InstanceConfig | null
   PrepaidConfig?: ChargePrepaidConfig | null
+  Resources?: EtcdResources | null
   DryRun?: boolean | null
 }
 

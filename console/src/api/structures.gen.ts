@@ -209,6 +209,7 @@ export interface EtcdCondition {
   Since: string
   Advice: string
   CausedBy?: string | null
+  Title?: string | null
 }
 
 export interface EtcdCredential {
@@ -448,6 +449,13 @@ export interface EtcdReleaseFile {
   Content: string
 }
 
+export interface EtcdResources {
+  CpuRequest?: string | null
+  CpuLimit?: string | null
+  MemoryRequest?: string | null
+  MemoryLimit?: string | null
+}
+
 export interface EtcdRestoreTarget {
   Name: string
   Region?: string | null
@@ -564,6 +572,7 @@ export interface EtcdSubnet {
   VpcId: string
   SubnetId: string
   Zone: string
+  ArchiveSupported?: boolean | null
 }
 
 export interface EtcdSurvivor {

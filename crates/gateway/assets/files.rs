@@ -13,7 +13,7 @@ pub(super) static FILES: &[File] = &[
     File {
         path: "/assets/index.js",
         content_type: "text/javascript; charset=utf-8",
-        etag: r#"W/"7f8db0fc83c0730e7d45a8e5288fe5d8""#,
+        etag: r#"W/"4ddf0d8d6e1e44464a5e84bbc31b6d45""#,
         brotli: include_bytes!("assets/index.js.br"),
         gzip: include_bytes!("assets/index.js.gz"),
     },
@@ -41,7 +41,7 @@ pub(super) static FILES: &[File] = &[
     File {
         path: "/assets/texts.js",
         content_type: "text/javascript; charset=utf-8",
-        etag: r#"W/"270eeccec544d2960bc0d44cd1ae45b9""#,
+        etag: r#"W/"104a25dfacba6add136cfa96d93e1104""#,
         brotli: include_bytes!("assets/texts.js.br"),
         gzip: include_bytes!("assets/texts.js.gz"),
     },
