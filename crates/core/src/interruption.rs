@@ -7,6 +7,7 @@ use crate::{
     clock::is_over,
     condition::ConditionKind,
     health::why_down,
+    liveness::Liveness,
     observed::{ObservedMember, Process},
     plan::Inputs,
     quorum::quorum,
@@ -30,8 +31,16 @@ pub fn of_service(inputs: &Inputs<'_>) -> Option<Reason> {
     }
     let failing = status.conditions.iter().find(|one| one.kind == ConditionKind::Quorum && !one.holds);
     let since = failing.map_or(loss.since, |one| one.since.min(loss.since));
+    // Members that start together respond only after their first election. Otherwise a silent member cannot vote.
+    let responding = || observed.survivor_states.iter().filter(|state| state.answers);
+    let may_vote = |member: &ObservedMember| {
+        responding().any(|state| state.ordinal == member.ordinal)
+            || (responding().next().is_none() && !member.liveness.is_some_and(Liveness::is_frozen))
+    };
     let is_up = |member: &&ObservedMember| {
-        member.process == Process::Running && loss.survivors.iter().any(|one| one.ordinal == member.ordinal)
+        member.process == Process::Running
+            && loss.survivors.iter().any(|one| one.ordinal == member.ordinal)
+            && may_vote(member)
     };
     let (up, away): (Vec<_>, Vec<_>) = observed.members.iter().partition(is_up);
     let (running, voters) = (up.len(), loss.voters);

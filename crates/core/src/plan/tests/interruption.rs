@@ -42,6 +42,14 @@ fn election_becomes_a_lost_quorum_only_if_it_lasts() {
 }
 
 #[test]
+fn silent_majority_is_no_election_unless_all_members_are_starting() {
+    let (text, _) = shown(&mut none_serves(3, &[0, 1], 0), ConditionKind::Quorum, 0);
+    assert!(text.starts_with("the cluster has lost quorum"), "{text}");
+    let (text, _) = shown(&mut none_serves(3, &[0, 1, 2], 0), ConditionKind::Quorum, 0);
+    assert!(text.starts_with("the cluster is electing a leader"), "{text}");
+}
+
+#[test]
 fn slow_cluster_with_a_leader_has_not_lost_quorum() {
     let mut world = none_serves(3, &[], 0);
     world.2.survivor_states.iter_mut().for_each(|state| state.led = true);

@@ -52,9 +52,9 @@ fn no_member_is_retired_before_its_time_or_without_a_quorum_or_while_it_serves()
     let mut serves = well(3);
     serves.2.members[0] =
         ObservedMember { health: serves.2.members[0].health.clone(), ..unreachable(1, 900).2.members.remove(0) };
-    for world in vec![unreachable(1, 299), unreachable(2, 900), serves] {
-        assert_eq!(action(&world), None);
-    }
+    assert_eq!(action(&unreachable(1, 299)), None);
+    assert_eq!(action(&unreachable(2, 900)), None);
+    assert_eq!(action(&serves), None);
 }
 
 #[test]
