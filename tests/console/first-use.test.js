@@ -30,7 +30,8 @@ chapter('the link signs in once, and its code is in no URL that is sent', async 
 chapter('one screen creates a healthy instance', async ({ page }) => {
   await page.getByRole('link', { name: 'Create instance' }).first().click();
   await page.getByLabel('Name').fill(NAME);
-  assert.equal(await page.locator('form').locator('input, select, textarea').count(), 3);
+  assert.equal(await page.locator('form').locator('input, select, textarea').count(), 4);
+  assert.ok(await page.locator('form').getByRole('checkbox').isChecked(), 'the archive is on by default');
   await page.getByLabel('Members').selectOption('1');
   await page.getByLabel('Who may connect').selectOption('networks');
   await page.getByLabel('Allowed networks').fill('127.0.0.0/8');

@@ -45,7 +45,7 @@ pub const GROUPS: [(&str, &[&str]); 9] = [
     ),
     (
         "Maintain and repair",
-        &["restart", "move-leader", "defrag", "compact", "disarm", "pause", "resume", "recover", "doctor", "shutdown"],
+        &["restart", "move-leader", "defrag", "compact", "disarm", "pause", "resume", "recover", "shutdown"],
     ),
     (
         "Back up and monitor",
@@ -54,7 +54,7 @@ pub const GROUPS: [(&str, &[&str]); 9] = [
     ("Move in and out", &["import", "attach", "migrate", "release"]),
     ("Control access", &["auth", "internet", "access", "account", "audit", "protect"]),
     ("Resources and billing", &["versions", "subnets", "quota", "usage", "renew"]),
-    ("Tools", &["ctl", "env", "context", "whoami", "api", "report", "completions", "version"]),
+    ("Tools", &["ctl", "env", "context", "whoami", "api", "doctor", "report", "completions", "version"]),
 ];
 
 /// The commands that the short help describes. It lists only the names of the others.

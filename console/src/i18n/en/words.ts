@@ -236,7 +236,7 @@ export const words = {
   'problem.other': 'The {type} check failed',
   'problem.ArchiveCurrent': 'New writes are not being archived',
   'problem.ArchiveIntact': 'The WAL archive has a gap or another fault',
-  'problem.ArchiveWindowKept': 'The size limit shortens the WAL archive',
+  'problem.ArchiveWindowKept': "The WAL archive's size limit shortens its retention",
   'problem.HistoryConfirmed': 'The attached cluster may have lost data',
   'problem.V2DataAbsent': 'The cluster has v2 data, which is not backed up',
   'origin.before_hibernation': 'Before hibernation',

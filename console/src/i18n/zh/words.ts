@@ -238,7 +238,7 @@ export const words: Record<keyof typeof en, string> = {
   'problem.other': '{type} 检查未通过',
   'problem.ArchiveCurrent': '新的写入未被归档',
   'problem.ArchiveIntact': 'WAL 归档存在缺口或其他问题',
-  'problem.ArchiveWindowKept': '大小上限缩短了 WAL 归档',
+  'problem.ArchiveWindowKept': 'WAL 归档的大小上限缩短了保留期',
   'problem.HistoryConfirmed': '已接入的集群可能丢失了数据',
   'problem.V2DataAbsent': '集群中有未被备份的 v2 数据',
   'origin.before_hibernation': '休眠前',

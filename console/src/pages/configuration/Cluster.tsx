@@ -112,11 +112,17 @@ function VersionEditor({ version, targets }: { version: string; targets: string[
 }
 
 const AMOUNTS = ['CpuRequest', 'CpuLimit', 'MemoryRequest', 'MemoryLimit'] as const
+const LABELS = {
+  CpuRequest: 'machines.CpuRequest',
+  CpuLimit: 'machines.CpuLimit',
+  MemoryRequest: 'machines.MemoryRequest',
+  MemoryLimit: 'machines.MemoryLimit',
+} as const
 
 export function Machines({ config }: State) {
   const t = useT()
   const set = AMOUNTS.filter((name) => config?.Resources?.[name])
-  const shown = set.map((name) => `${t(`machines.${name}`)} ${config?.Resources?.[name]}`).join(' · ')
+  const shown = set.map((name) => `${t(LABELS[name])} ${config?.Resources?.[name]}`).join(' · ')
   const value = config && (shown || t('machines.none'))
   return <Setting title={t('machines.title')} value={value} editor={config && <MachinesEditor config={config} />} />
 }
@@ -137,7 +143,7 @@ function MachinesEditor({ config }: { config: Config }) {
         [AMOUNTS.slice(0, 2), AMOUNTS.slice(2)].map((names) => (
           <div className="row" key={names[0]}>
             {names.map((name) => (
-              <Field key={name} label={t(`machines.${name}`)} problem={form.problem(`Resources.${name}`)}>
+              <Field key={name} label={t(LABELS[name])} problem={form.problem(`Resources.${name}`)}>
                 {(control) => (
                   <Input
                     {...control}
