@@ -1,5 +1,6 @@
 """A data directory that is copied or moved while its members run, and `cetcd shutdown`."""
 
+import re
 import shutil
 import subprocess
 from pathlib import Path
@@ -86,9 +87,25 @@ def test_member_on_deleted_files_is_reported_and_stopped_only_by_force(version: 
         wal.with_name("copy").rename(wal)
         until("the status has the cause", lambda: "former files" in health(Sdk(server), instance)["DataReadable"]["Reason"])
         assert server.stop() == 0
-        assert "etcdctl snapshot save" in refusal(server)
+        assert "shutdown --force" in refusal(server)
         assert "--force" in cetcd(server, "shutdown", code=1)
         with Client(etcd["Endpoint"], certificates) as client:
             assert client.answers(5)
-        cetcd(server, "shutdown", "--force")
+        cetcd(server, "shutdown", "--force", TMPDIR=str(tmp_path))
         server.start()
+
+
+@pytest.mark.variant
+def test_database_of_a_deleted_directory_is_saved_with_every_write(version: str, tmp_path: Path) -> None:
+    with Server(remote=False) as server:
+        _, etcd, certificates = made(server.start(), version, tmp_path, 1)
+        assert server.stop() == 0
+        copy(server.data_dir, server.home / "copy")
+        with Client(etcd["Endpoint"], certificates) as client:
+            client.put("after-the-copy", "value")
+        shutil.rmtree(server.data_dir)
+        (server.home / "copy").rename(server.data_dir)
+        [saved] = re.findall(r"cetcd import (\S+)", output_of(server, "shutdown", "--force", TMPDIR=str(tmp_path)))
+        assert Path(saved).stat().st_mode & 0o077 == 0
+        cetcd(server.start(), "import", saved, "--new", "rescued", "--size", "1")
+        assert cetcd(server, "kv", "get", "rescued", "after-the-copy").split()[-1] == "value"

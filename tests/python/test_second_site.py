@@ -62,7 +62,7 @@ class Sites:
 
     def type(self, operator, heading, block=0):
         """Returns the output of the block's last command."""
-        lines = blocks(heading, "sh", GUIDE)[block].replace(":backups/", f":{BUCKET}/").splitlines()
+        lines = blocks(heading, "sh", GUIDE)[block].replace(":backups/", f":{BUCKET}/").replace("&&\n", "&&").splitlines()
         return [operator.type(line) for line in lines][-1]
 
     def recover(self):

@@ -59,6 +59,7 @@ mod refusal;
 mod release;
 mod relocate;
 mod report;
+mod rescue;
 mod restore;
 mod settings;
 mod shutdown;

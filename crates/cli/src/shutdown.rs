@@ -9,12 +9,12 @@ use cetcd_server::{
 use cetcd_service::accounts::ROOT_ACCOUNT;
 use serde_json::json;
 
-use super::{Global, audit, confirm, output::inform};
+use super::{Global, audit, confirm, output::inform, rescue::Rescue};
 
 /// Stops the service and all its clusters.
 #[derive(Debug, clap::Args)]
 pub struct Shutdown {
-    /// Also stop members whose files were deleted. Their data is lost
+    /// Also stop members whose files were deleted. Their databases are saved in the temporary directory
     #[arg(long)]
     force: bool,
 }
@@ -32,10 +32,24 @@ pub fn run(global: &Global, shutdown: &Shutdown) -> Result<()> {
     let deleted: Vec<_> = own.iter().copied().filter(|one| one.has_deleted_files()).collect();
     ensure!(
         deleted.is_empty() || shutdown.force,
-        "these members run on deleted files, so their data would be lost: {}. Nothing was stopped. Save the data with \
-         `etcdctl snapshot save`, then add --force",
+        "these members run on deleted files, and etcd exits within 30 seconds of the deletion: {}. Nothing was stopped. \
+         Add --force at once to save their databases and stop them",
         named(&deleted)
     );
+    let mut rescues = Vec::new();
+    for member in deleted {
+        let Some(rescue) = Rescue::begin(member.pid)? else {
+            inform!("warning: {} has no database open, so none was saved.", named(&[member]));
+            continue;
+        };
+        let file = rescue.path.to_string_lossy();
+        inform!(
+            "Saved the database of {}. To use it, run `cetcd import {} --new NAME`.",
+            named(&[member]),
+            quote(&file)
+        );
+        rescues.push(rescue);
+    }
     let members = own.iter().filter(|one| one.is_member()).count();
     if members > 0 && !global.yes && confirm::is_run_by_a_person() {
         let question = format!("This stops all clusters of {} (members: {members}). Continue? [y/N]", dir.display());
@@ -44,7 +58,13 @@ pub fn run(global: &Global, shutdown: &Shutdown) -> Result<()> {
     if !(own.is_empty() && host.services.is_empty()) && dir.join(AUDIT_FILE).exists() {
         audit::record(&dir, "shutdown", ROOT_ACCOUNT, json!({ "Members": members }));
     }
-    report(&host.stop()?)
+    let stopped = host.stop();
+    for rescue in &mut rescues {
+        if let Err(error) = rescue.finish() {
+            inform!("warning: {} may lack the last writes: {error:#}.", rescue.path.display());
+        }
+    }
+    report(&stopped?)
 }
 
 fn report(host: &Host) -> Result<()> {

@@ -27,8 +27,10 @@ pub(super) fn require_own_files(dir: &Path) -> Result<()> {
     let stop = format!("`cetcd --data-dir {} shutdown`", quote(&origin));
     let steps = if displaced.iter().any(|one| one.has_deleted_files()) {
         format!(
-            "Their files were deleted, so the writes since the copy exist only in those processes. First save them with \
-             `etcdctl snapshot save`. Then stop the processes with {stop}, start the service, and import that file"
+            "Their files were deleted, so the writes since the copy exist only in those processes, which exit within 30 \
+             seconds of the deletion. Run `cetcd --data-dir {} shutdown --force` at once to save their databases. Then start \
+             the service and import those files",
+            quote(&origin)
         )
     } else if first.is_own {
         format!(
