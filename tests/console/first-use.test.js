@@ -63,7 +63,7 @@ chapter('a key is created in the tree and edited', async ({ page }) => {
   await page.locator('[data-folder="/config/app/"]').waitFor({ state: 'detached' });
 });
 
-chapter('the final snapshot brings a deleted instance back', async ({ page }) => {
+chapter('the newest backup brings a deleted instance back', async ({ page }) => {
   await tab('Configuration').click();
   await button('Delete instance').click();
   await dialog().locator('[data-newest]').waitFor();
@@ -72,7 +72,9 @@ chapter('the final snapshot brings a deleted instance back', async ({ page }) =>
   await inspect(page, 'first-delete');
   await confirmByName();
   await button(`Restore ${NAME}`).click();
-  await dialog().locator('[data-newest]').getByText('Snapshot final-').waitFor();
+  // Both have the last write.
+  const newest = /Snapshot final-|Archive, revision/;
+  await dialog().locator('[data-newest]').getByText(newest).waitFor();
   await dialog().getByLabel('Password of the etcd user root').waitFor();
   await inspect(page, 'first-restore');
   await page.getByTestId('confirm').click();

@@ -34,7 +34,9 @@ def test_earlier_moments_survive_the_deletion_of_the_old_location(state, version
         assert archive.verify(server, subject.id)["Problems"] == []
         with subject.copy(Revision=revision) as (copy, _):
             assert copy.get("key") == "before the move"
-        assert "WAL archive" not in output_of(server, "snapshot", "move") and not old.exists()
+        assert "WAL archive" not in output_of(server, "snapshot", "move")
+        # A restore test that began before the move may still store its result there.
+        assert [path for path in old.rglob("*") if path.is_file() and path.parent.name != "drills"] == []
 
 
 @pytest.mark.variant

@@ -60,7 +60,7 @@ class Operator:
             "-g cetcd": f"-g {os.getgid()}",
         }.items():
             line = line.replace(example, str(own))
-        line = re.sub(r"^cetcd ", f"{BINARY} ", line)
+        line = re.sub(r"(^|&& +)cetcd ", rf"\1{BINARY} ", line)
         environment = environment_of(server, AWS_EC2_METADATA_DISABLED="true", CETCD_MONITOR_LOW_DISK_MIB="256", **self.variables)
         done = subprocess.run(
             ["bash", "-c", line],

@@ -100,11 +100,12 @@ def test_database_of_a_deleted_directory_is_saved_with_every_write(version: str,
     with Server(remote=False) as server:
         _, etcd, certificates = made(server.start(), version, tmp_path, 1)
         assert server.stop() == 0
-        copy(server.data_dir, server.home / "copy")
+        members = server.data_dir / "runtime/members"
+        copy(members, server.home / "copy")
         with Client(etcd["Endpoint"], certificates) as client:
             client.put("after-the-copy", "value")
-        shutil.rmtree(server.data_dir)
-        (server.home / "copy").rename(server.data_dir)
+        shutil.rmtree(members)
+        (server.home / "copy").rename(members)
         [saved] = re.findall(r"cetcd import (\S+)", output_of(server, "shutdown", "--force", TMPDIR=str(tmp_path)))
         assert Path(saved).stat().st_mode & 0o077 == 0
         cetcd(server.start(), "import", saved, "--new", "rescued", "--size", "1")

@@ -151,7 +151,7 @@ def test_failing_storage_is_shown_instead_of_the_failed_backup(server, night):
 def test_a_failed_upgrade(server, night, version):
     instance, target = night.begin("failed-upgrade"), broken_patch(version)
     cetcd(server, "upgrade", instance, target, "--no-wait")
-    night.shows("UpgradeSucceeded", ("upgrade failed", "升级失败"), (f"did not become healthy on {target}", f"无法以 {target}"), f"cetcd logs {instance}")
+    night.shows("UpgradeSucceeded", ("upgrade or downgrade failed", "升级或降级失败"), (f"did not become healthy on {target}", f"无法以 {target}"), f"cetcd logs {instance}")
 
 
 def test_a_frozen_follower(server, night):

@@ -9,9 +9,11 @@ from pathlib import Path
 
 import pytest
 from support.alertmanager import alertmanager
+from support.clients import Sdk
 from support.command import cetcd
 from support.etcd import etcdctl
 from support.imports import Source
+from support.life import described
 from support.members import made
 from support.prometheus import found
 from support.server import BINARY, ROOT, VERSIONS, Server, free_port, version_to_test
@@ -24,7 +26,7 @@ ON_KUBERNETES = ("helm ", "kubectl ")  # test_chart.py types these
 ENVIRONMENT = ". .cetcd/env.sh"
 SDKS = "docs/guides/sdks.md"
 MIRROR = "etcdctl --endpoints OLD"  # it never ends, and has a test of its own
-TESTED_ELSEWHERE = ("disaster-recovery", "connect", "existing-clusters", "attach", "migrate", "migrate-deployments", "release")
+TESTED_ELSEWHERE = ("disaster-recovery", "connect", "existing-clusters", "attach", "migrate", "migrate-deployments", "release", "second-site")
 WITH_ARCHIVE = ("point-in-time", "history", "load")
 PAGES = ["README.md", *sorted(str(page.relative_to(ROOT)) for page in ROOT.glob("docs/guides/*.md") if ".zh-CN" not in page.name)]
 REFERENCE = sorted(str(page.relative_to(ROOT)) for page in ROOT.glob("docs/reference/*.md") if ".zh-CN" not in page.name)
@@ -93,6 +95,10 @@ class Shell:
         line = re.sub(r"\bprom-abcd1234\b", lambda _: self.prometheus(), line)
         line = line.replace("127.0.0.1:8379", self.server.host).replace("/elsewhere", f"{self.home}/elsewhere").replace("=…", "=correct-horse")
         line = line.replace("VERSION", version_to_test())
+        if line.startswith("cetcd downgrade"):  # the line before it upgrades to the next minor version
+            line = f"{line.rpartition(' ')[0]} {self.first_version}"
+        if line.startswith("cetcd upgrade"):
+            self.first_version = described(Sdk(self.server), line.split()[2])["Version"]
         if line.startswith("cetcd versions import"):  # on another host
             line = f"CETCD_ETCD_VERSIONS_DIR=elsewhere/versions {line}"
         if line.startswith("cetcd import"):  # the line before it saves the file from the old cluster
