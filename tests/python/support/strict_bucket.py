@@ -59,7 +59,8 @@ class StrictBucket(contextlib.ExitStack):
         method, (path, _, query) = request.command, request.path.partition("?")
         fields = {name.lower(): value for name, value in request.headers.items()}
         if method == "POST" and not query:
-            fields = {name.decode().lower(): value.decode(errors="replace") for name, value in re.findall(rb'name="([\w-]+)"\r\n\r\n(.*?)\r\n', sent)}
+            form = re.findall(rb'name="([\w-]+)"\r\n\r\n(.*?)\r\n', sent)
+            fields = {name.decode().lower(): value.decode(errors="replace") for name, value in form}
         is_write = method in ("PUT", "POST")
         refusal = is_write and self.rules.refusal(method, query, fields)
         if refusal:
