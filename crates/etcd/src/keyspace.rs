@@ -3,7 +3,6 @@
 mod continuity;
 mod diff;
 mod file;
-mod kubernetes;
 mod names;
 mod report;
 mod revisions;
@@ -21,7 +20,9 @@ use std::{
     sync::atomic::{AtomicBool, AtomicU64, Ordering},
 };
 
-use self::{continuity::Continuity, kubernetes::Roots, tally::Tally, tree::Tree};
+use cetcd_kube_storage::{layout::Roots, value::is_object};
+
+use self::{continuity::Continuity, tally::Tally, tree::Tree};
 pub use self::{
     diff::{Change, Diff, DiffPage, diff},
     file::open,
@@ -314,7 +315,7 @@ impl Counts {
         self.total += usage;
         self.prefixes.add(names::group(key, options), usage);
         if let Some(object) = roots.object(key) {
-            self.has_objects |= kubernetes::is_object(entry.value);
+            self.has_objects |= is_object(entry.value);
             self.resources.add(object.resource_prefix, usage);
             self.namespaces.add(object.namespace, usage);
             self.namespaced_resources.add(object.namespace_prefix, usage);

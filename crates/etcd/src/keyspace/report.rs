@@ -151,9 +151,9 @@ fn label(kind: Kind, name: &[u8], analysis: &Analysis) -> Row {
     let plain = Row { name: escape(name), ..Row::default() };
     let prefix = Some(plain.name.clone());
     match (kind, analysis.roots.object(name)) {
-        (Kind::Resources, Some(object)) => Row { name: object.resource(), prefix, ..plain },
+        (Kind::Resources, Some(object)) => Row { name: escape(&object.resource()), prefix, ..plain },
         (Kind::NamespacedResources, Some(object)) => {
-            Row { name: object.resource(), namespace: Some(escape(object.namespace)), prefix, ..plain }
+            Row { name: escape(&object.resource()), namespace: Some(escape(object.namespace)), prefix, ..plain }
         }
         (Kind::Prefixes, _) => Row { prefix, ..plain },
         (Kind::Leases, _) => {

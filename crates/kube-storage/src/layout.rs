@@ -1,6 +1,6 @@
 //! The layout of kube-apiserver's keys: `ROOT/[GROUP/]RESOURCE/[NAMESPACE/]NAME`.
 
-use super::names::{MAX_NAME_BYTES, escape};
+use crate::value::is_object;
 
 /// The default `--etcd-prefix`, and those of OpenShift.
 const KNOWN_ROOTS: [&[u8]; 3] = [b"/kubernetes.io/", b"/openshift.io/", b"/registry/"];
@@ -9,27 +9,23 @@ const MARKER: &[u8] = b"/namespaces/kube-system";
 /// The start of a Namespace in protobuf.
 const NAMESPACE_OBJECT: &[u8] = b"k8s\0\n\x0f\n\x02v1\x12\tNamespace";
 const MAX_ROOTS: usize = 64;
+/// The root, the resource and the namespace must end within this many bytes.
+const MAX_PREFIX_BYTES: usize = 512;
 
 /// The prefixes below which API servers store objects, longest first.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Roots(Vec<Vec<u8>>);
+pub struct Roots(Vec<Vec<u8>>);
 
 /// The parts of an object's key.
-pub(super) struct Object<'a> {
+pub struct Object<'a> {
     /// The key up to the end of the resource.
-    pub(super) resource_prefix: &'a [u8],
+    pub resource_prefix: &'a [u8],
     /// The key up to the end of the namespace. For a cluster-scoped object, the same as `resource_prefix`.
-    pub(super) namespace_prefix: &'a [u8],
+    pub namespace_prefix: &'a [u8],
     /// Empty for a cluster-scoped object.
-    pub(super) namespace: &'a [u8],
+    pub namespace: &'a [u8],
     first: &'a [u8],
     second: Option<&'a [u8]>,
-}
-
-/// Whether a value is protobuf, encrypted, JSON or CBOR as an API server writes it.
-pub(super) fn is_object(value: &[u8]) -> bool {
-    let starts: [&[u8]; 5] = [b"k8s\0", b"k8s:enc:", b"{\"apiVersion\"", b"{\"kind\"", b"\xd9\xd9\xf7"];
-    starts.iter().any(|start| value.starts_with(start))
 }
 
 impl Default for Roots {
@@ -40,8 +36,8 @@ impl Default for Roots {
 
 impl Roots {
     /// Adds the root of a cluster that has its own `--etcd-prefix`.
-    pub(super) fn detect(&mut self, key: &[u8], value: &[u8]) {
-        if !key.ends_with(MARKER) || key.len() > MAX_NAME_BYTES || !is_object(value) {
+    pub fn detect(&mut self, key: &[u8], value: &[u8]) {
+        if !key.ends_with(MARKER) || key.len() > MAX_PREFIX_BYTES || !is_object(value) {
             return;
         }
         let root = &key[..=key.len() - MARKER.len()];
@@ -53,8 +49,8 @@ impl Roots {
     }
 
     /// Splits a key, or a prefix of an [`Object`].
-    pub(super) fn object<'a>(&self, key: &'a [u8]) -> Option<Object<'a>> {
-        let key = &key[..key.len().min(MAX_NAME_BYTES)];
+    pub fn object<'a>(&self, key: &'a [u8]) -> Option<Object<'a>> {
+        let key = &key[..key.len().min(MAX_PREFIX_BYTES)];
         let root = self.0.iter().find(|root| key.starts_with(root))?;
         let segment = |start: usize| {
             let length = key[start..].iter().position(|byte| *byte == b'/')?;
@@ -78,16 +74,16 @@ impl Roots {
 
 impl Object<'_> {
     /// The name that kubectl uses. Some resources are stored under an older name.
-    pub(super) fn resource(&self) -> String {
+    pub fn resource(&self) -> Vec<u8> {
         match (self.first, self.second) {
-            (b"minions", _) => "nodes".to_owned(),
-            (b"controllers", _) => "replicationcontrollers".to_owned(),
-            (b"ingress", _) => "ingresses".to_owned(),
-            (b"podsecuritypolicy", _) => "podsecuritypolicies".to_owned(),
-            (b"services", Some(b"specs")) => "services".to_owned(),
-            (b"services", Some(resource)) | (resource, None) => escape(resource),
-            (b"oauth", Some(resource)) => format!("oauth{}", escape(resource)),
-            (group, Some(resource)) => format!("{}.{}", escape(resource), escape(group)),
+            (b"minions", _) => b"nodes".to_vec(),
+            (b"controllers", _) => b"replicationcontrollers".to_vec(),
+            (b"ingress", _) => b"ingresses".to_vec(),
+            (b"podsecuritypolicy", _) => b"podsecuritypolicies".to_vec(),
+            (b"services", Some(b"specs")) => b"services".to_vec(),
+            (b"services", Some(resource)) | (resource, None) => resource.to_vec(),
+            (b"oauth", Some(resource)) => [b"oauth", resource].concat(),
+            (group, Some(resource)) => [resource, b".", group].concat(),
         }
     }
 }

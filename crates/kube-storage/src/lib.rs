@@ -1,0 +1,4 @@
+//! How Kubernetes stores its objects in etcd. No I/O.
+
+pub mod layout;
+pub mod value;
