@@ -3,7 +3,11 @@
 use crate::value::is_object;
 
 /// The default `--etcd-prefix`, and those of OpenShift.
-const KNOWN_ROOTS: [&[u8]; 3] = [b"/kubernetes.io/", b"/openshift.io/", b"/registry/"];
+const KNOWN_ROOTS: [&[u8]; 3] = [OPENSHIFT[0], OPENSHIFT[1], DEFAULT_ROOT];
+/// The default `--etcd-prefix`.
+pub const DEFAULT_ROOT: &[u8] = b"/registry/";
+/// OpenShift keeps Kubernetes' resources below the first root, and its own below the second.
+pub const OPENSHIFT: [&[u8]; 2] = [b"/kubernetes.io/", b"/openshift.io/"];
 /// Every Kubernetes cluster has this key below its root.
 const MARKER: &[u8] = b"/namespaces/kube-system";
 /// The start of a Namespace in protobuf.
@@ -18,6 +22,8 @@ pub struct Roots(Vec<Vec<u8>>);
 
 /// The parts of an object's key.
 pub struct Object<'a> {
+    /// The root, with its closing slash.
+    pub root: &'a [u8],
     /// The key up to the end of the resource.
     pub resource_prefix: &'a [u8],
     /// The key up to the end of the namespace. For a cluster-scoped object, the same as `resource_prefix`.
@@ -26,6 +32,21 @@ pub struct Object<'a> {
     pub namespace: &'a [u8],
     first: &'a [u8],
     second: Option<&'a [u8]>,
+}
+
+/// The key that exists if an API server uses `root`.
+pub fn marker(root: &[u8]) -> Vec<u8> {
+    [root, &MARKER[1..]].concat()
+}
+
+/// All roots of the cluster whose main root is `root`, in key order.
+pub fn roots_of_cluster(root: &[u8]) -> Vec<&[u8]> {
+    if root == OPENSHIFT[0] { OPENSHIFT.to_vec() } else { vec![root] }
+}
+
+/// Whether the API server or a distribution keeps its own state in this key outside the root.
+pub fn is_internal_key(key: &[u8]) -> bool {
+    key == b"compact_rev_key" || key.starts_with(b"/bootstrap/") || key.starts_with(b"talos:v1")
 }
 
 impl Default for Roots {
@@ -43,7 +64,21 @@ impl Roots {
         let root = &key[..=key.len() - MARKER.len()];
         // Below a known root, the key may be that of any object named `kube-system` in a namespace named `namespaces`.
         let is_marker = value.starts_with(NAMESPACE_OBJECT) || self.object(key).is_none();
-        if self.0.len() < MAX_ROOTS && is_marker && !self.0.iter().any(|known| known == root) {
+        if is_marker {
+            self.add(root);
+        }
+    }
+
+    /// The known roots and `root`.
+    pub fn with(root: &[u8]) -> Self {
+        let mut roots = Self::default();
+        roots.add(root);
+        roots
+    }
+
+    /// Adds a root that ends with a slash.
+    pub fn add(&mut self, root: &[u8]) {
+        if self.0.len() < MAX_ROOTS && !self.0.iter().any(|known| known == root) {
             self.0.insert(self.0.partition_point(|known| known.len() >= root.len()), root.to_vec());
         }
     }
@@ -63,6 +98,7 @@ impl Roots {
         let end = second.map_or(end, |(_, end)| end);
         let (namespace, namespace_end) = segment(end).unwrap_or((&[], end));
         Some(Object {
+            root: &key[..root.len()],
             resource_prefix: &key[..end],
             namespace_prefix: &key[..namespace_end],
             namespace,

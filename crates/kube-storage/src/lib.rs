@@ -1,4 +1,8 @@
 //! How Kubernetes stores its objects in etcd. No I/O.
 
 pub mod layout;
+pub mod name;
+pub mod object;
+pub mod resources;
+pub mod undo;
 pub mod value;

@@ -1,0 +1,170 @@
+//! The resource, namespace and name of an object, and the keys of the objects that it refers to.
+
+use crate::{
+    layout::{OPENSHIFT, Roots},
+    resources::{self, DEFINITIONS},
+};
+
+/// An object as its key names it.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Name {
+    /// The main root of its cluster.
+    pub root: Vec<u8>,
+    /// The prefix of all objects of its resource.
+    pub folder: Vec<u8>,
+    /// As kubectl writes it: `deployments` or `widgets.example.com`.
+    pub resource: String,
+    /// Empty for a cluster-scoped object.
+    pub namespace: String,
+    /// The object's own name.
+    pub name: String,
+}
+
+impl Name {
+    /// Returns `None` for a key that is not below one of the roots.
+    pub fn of(roots: &Roots, key: &[u8]) -> Option<Self> {
+        let (object, text) = (roots.object(key)?, |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned());
+        Some(Self {
+            root: if object.root == OPENSHIFT[1] { OPENSHIFT[0] } else { object.root }.to_vec(),
+            folder: object.resource_prefix.to_vec(),
+            resource: text(&object.resource()),
+            namespace: text(object.namespace),
+            name: text(&key[object.namespace_prefix.len()..]),
+        })
+    }
+
+    /// The key of an object of a built-in resource in the same cluster.
+    pub fn key_of(&self, resource: &str, namespace: &str, name: &str) -> Vec<u8> {
+        key(&resources::folder(&self.root, resource), namespace, name)
+    }
+
+    /// The key of its Namespace.
+    pub fn namespace_key(&self) -> Option<Vec<u8>> {
+        (!self.namespace.is_empty()).then(|| self.key_of("namespaces", "", &self.namespace))
+    }
+
+    /// The key of its CRD, if it is a custom resource.
+    pub fn definition_key(&self) -> Option<Vec<u8>> {
+        self.is_custom().then(|| self.key_of(DEFINITIONS, "", &self.resource))
+    }
+
+    /// Whether its resource is not built into Kubernetes.
+    pub fn is_custom(&self) -> bool {
+        self.resource.contains('.') && resources::find(&self.resource).is_none()
+    }
+
+    /// Whether it is a Namespace or a CRD. Their deletion removes other objects first, and their own key last.
+    pub fn is_container(&self) -> bool {
+        matches!(self.resource.as_str(), "namespaces" | DEFINITIONS)
+    }
+
+    /// The namespace that it is in, or that it is.
+    pub fn home(&self) -> &str {
+        if self.resource == "namespaces" { &self.name } else { &self.namespace }
+    }
+
+    /// Whether it is state that controllers and kubelets keep current, so that an old copy is wrong.
+    pub fn is_transient(&self) -> bool {
+        let transient = [
+            "csinodes",
+            "csistoragecapacities",
+            "events",
+            "leasecandidates",
+            "leases",
+            "nodes",
+            "pods",
+            "resourceslices",
+            "volumeattachments",
+        ];
+        transient.contains(&self.resource.as_str())
+    }
+
+    /// Whether it is an allocation record or another key of the API server itself.
+    pub fn is_internal(&self) -> bool {
+        ["ipaddresses", "masterleases", "peerserverleases", "ranges"].contains(&self.resource.as_str())
+    }
+
+    /// `RESOURCE/NAME`, after the namespace if there is one.
+    pub fn label(&self) -> String {
+        let separator = if self.namespace.is_empty() { "" } else { " " };
+        format!("{}{separator}{}/{}", self.namespace, self.resource, self.name)
+    }
+}
+
+/// The key of an object below the folder of its resource.
+pub fn key(folder: &[u8], namespace: &str, name: &str) -> Vec<u8> {
+    let separator: &[u8] = if namespace.is_empty() { b"" } else { b"/" };
+    [folder, namespace.as_bytes(), separator, name.as_bytes()].concat()
+}
+
+/// `KIND` or `KIND/NAME`, as kubectl accepts them.
+#[derive(Debug, Clone, PartialEq, Eq, serde::Serialize)]
+pub struct Pattern {
+    /// A kind, a resource or a built-in short name in lower case, possibly followed by its API group.
+    pub kind: String,
+    /// The name of one object.
+    pub name: Option<String>,
+}
+
+impl Pattern {
+    /// Returns `None` if a part is empty, or there are more than two.
+    pub fn parse(text: &str) -> Option<Self> {
+        let (kind, name) = text.trim().split_once('/').map_or((text.trim(), None), |(kind, name)| (kind, Some(name)));
+        let is_valid = !kind.is_empty() && name.is_none_or(|name| !name.is_empty() && !name.contains('/'));
+        is_valid.then(|| Self { kind: kind.to_lowercase(), name: name.map(str::to_owned) })
+    }
+
+    /// The built-in resource that it names.
+    pub fn built_in(&self) -> Option<&'static str> {
+        resources::named(&self.kind).map(|resource| resource.name)
+    }
+
+    /// `kind` is the object's own kind, if its value can be read.
+    pub fn matches(&self, name: &Name, kind: &str) -> bool {
+        if self.name.as_ref().is_some_and(|wanted| *wanted != name.name) {
+            return false;
+        }
+        if let Some(resource) = self.built_in() {
+            return resource == name.resource;
+        }
+        let (wanted, wanted_group) = self.kind.split_once('.').unwrap_or((&self.kind, ""));
+        let (plural, group) = name.resource.split_once('.').unwrap_or((&name.resource, ""));
+        let is_kind = wanted == plural
+            || kind.eq_ignore_ascii_case(wanted)
+            || resources::plurals(wanted).iter().any(|guess| guess == plural);
+        is_kind && (wanted_group.is_empty() || wanted_group == group)
+    }
+}
+
+impl std::fmt::Display for Pattern {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str(&self.kind)?;
+        self.name.iter().try_for_each(|name| write!(f, "/{name}"))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn kinds_are_written_as_for_kubectl() {
+        let matches = |pattern, key: &str, kind| {
+            let name = Name::of(&Roots::default(), key.as_bytes()).expect("below the root");
+            Pattern::parse(pattern).expect("well formed").matches(&name, kind)
+        };
+        for pattern in ["Service/web", "svc", "services/web"] {
+            assert!(matches(pattern, "/registry/services/specs/shop/web", ""), "{pattern}");
+            assert!(!matches(pattern, "/registry/serving.knative.dev/services/shop/web", "Service"), "{pattern}");
+        }
+        for pattern in ["service.serving.knative.dev/web", "services.serving.knative.dev"] {
+            assert!(matches(pattern, "/registry/serving.knative.dev/services/shop/web", ""), "{pattern}");
+            assert!(!matches(pattern, "/registry/services/specs/shop/web", "Service"), "{pattern}");
+        }
+        assert!(matches("deployment.apps/web", "/registry/deployments/shop/web", ""));
+        assert!(matches("mouse", "/registry/example.com/mice/a", "Mouse"));
+        assert!(matches("crd/a.b", "/registry/apiextensions.k8s.io/customresourcedefinitions/a.b", ""));
+        assert!(!matches("cm/web", "/registry/configmaps/shop/website", ""));
+        assert_eq!(["", "/a", "a/", "a/b/c"].map(Pattern::parse), [None, None, None, None]);
+    }
+}

@@ -1,0 +1,150 @@
+//! The facts about an object that decide what controllers do with it. None of them is secret.
+
+mod json;
+mod protobuf;
+
+use crate::value::Stored;
+
+/// What an API server needs to read a value.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Format {
+    /// The provider and the name of the key.
+    Encrypted(String),
+    /// The `apiVersion`. Empty if cetcd cannot decode the value.
+    Plain(String),
+}
+
+/// A stored object.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Object {
+    /// Its encryption or its version.
+    pub format: Format,
+    /// Empty if the value is opaque.
+    pub kind: String,
+    /// `None` if the value is opaque: encrypted, in CBOR or damaged.
+    pub meta: Option<Meta>,
+    /// The fields that matter for its kind.
+    pub body: Body,
+}
+
+/// A part of `ObjectMeta`.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Meta {
+    /// Its UID.
+    pub uid: String,
+    /// Whether it has a `deletionTimestamp`.
+    pub is_deleting: bool,
+    /// Its `ownerReferences`.
+    pub owners: Vec<Reference>,
+}
+
+/// A reference to an owner or to a claim.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Reference {
+    /// The owner's `apiVersion`.
+    pub api_version: String,
+    /// The owner's kind.
+    pub kind: String,
+    /// The claim's namespace.
+    pub namespace: String,
+    /// The name.
+    pub name: String,
+    /// The UID. Empty if a volume is only reserved for a claim.
+    pub uid: String,
+}
+
+/// The fields of a kind. Names are empty if they are not set.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[expect(missing_docs, reason = "the fields are those of the Kubernetes API")]
+pub enum Body {
+    Volume {
+        claim: Option<Reference>,
+        reclaim_policy: String,
+    },
+    Claim {
+        volume: String,
+    },
+    /// `addresses` has its cluster IPs and its node ports.
+    Service {
+        addresses: Vec<String>,
+        has_node_port: bool,
+        has_selector: bool,
+    },
+    Definition {
+        kind: String,
+        versions: Vec<String>,
+        stored_versions: Vec<String>,
+    },
+    Job {
+        is_finished: bool,
+    },
+    /// A Secret that is a credential for the API server.
+    Token {
+        account: String,
+    },
+    Other,
+}
+
+impl Object {
+    /// Returns `None` if the value is not a Kubernetes object.
+    pub fn parse(value: &[u8]) -> Option<Self> {
+        let opaque = |format| Self { format, kind: String::new(), meta: None, body: Body::Other };
+        let parsed = match Stored::of(value) {
+            Some(Stored::Encrypted { provider, key }) => Some(opaque(Format::Encrypted(format!("{provider}:{key}")))),
+            Some(Stored::Protobuf(envelope)) => protobuf::parse(envelope),
+            Some(Stored::Json(text)) => json::parse(text),
+            Some(Stored::Cbor) => None,
+            // A custom resource can have a field that sorts before `apiVersion`.
+            None => return value.starts_with(b"{").then(|| json::parse(value)).flatten(),
+        };
+        Some(parsed.unwrap_or_else(|| opaque(Format::Plain(String::new()))))
+    }
+
+    /// Its UID, unless it is opaque.
+    pub fn uid(&self) -> Option<&str> {
+        self.meta.as_ref().map(|meta| meta.uid.as_str())
+    }
+
+    /// Whether it is known to be marked for deletion.
+    pub fn is_deleting(&self) -> bool {
+        self.meta.as_ref().is_some_and(|meta| meta.is_deleting)
+    }
+
+    /// Its known owners.
+    pub fn owners(&self) -> &[Reference] {
+        self.meta.as_ref().map_or(&[], |meta| &meta.owners)
+    }
+
+    /// Whether it may be the object with this UID.
+    pub fn may_be(&self, uid: &str) -> bool {
+        self.uid().is_none_or(|own| own == uid)
+    }
+}
+
+/// Whether a value is marked for deletion, or `None` if that cannot be seen. `start` may be only the start of the value.
+pub fn is_deleting(start: &[u8]) -> Option<bool> {
+    let Some(object) = Object::parse(start) else { return Some(false) };
+    object.meta.map(|meta| meta.is_deleting).or_else(|| json::is_deleting(start))
+}
+
+fn service(mut addresses: Vec<String>, ports: impl Iterator<Item = i64>, has_selector: bool) -> Body {
+    addresses.retain(|address| !address.is_empty() && address != "None");
+    let count = addresses.len();
+    addresses.extend(ports.filter(|port| *port > 0).map(|port| port.to_string()));
+    Body::Service { has_node_port: addresses.len() > count, addresses, has_selector }
+}
+
+fn secret(kind: &str, account: &str) -> Body {
+    match kind {
+        "kubernetes.io/service-account-token" | "bootstrap.kubernetes.io/token" => {
+            Body::Token { account: account.to_owned() }
+        }
+        _ => Body::Other,
+    }
+}
+
+fn ends_job(condition: &str, status: &str) -> bool {
+    matches!((condition, status), ("Complete" | "Failed", "True"))
+}
+
+const ACCOUNT_ANNOTATION: &str = "kubernetes.io/service-account.name";

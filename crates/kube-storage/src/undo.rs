@@ -1,0 +1,215 @@
+//! Plans an undo of Kubernetes objects. A write to etcd bypasses admission and validation, and controllers act on each key
+//! as it arrives. So some objects must be left out, and the others need an order. See `docs/design/undo.md`.
+
+mod judge;
+mod order;
+mod select;
+#[cfg(test)]
+mod tests;
+mod world;
+
+use serde::{Deserialize, Serialize};
+
+pub use self::{
+    order::{BEFORE_NAMESPACE, Guard, Place, STOP_STAGE},
+    select::{Selector, Subject},
+    world::Live,
+};
+use crate::{
+    name::{Name, Pattern},
+    object::{Body, Object},
+    resources,
+};
+
+/// An object that differs from its earlier state.
+#[derive(Debug, Clone)]
+pub struct Change {
+    /// Its key.
+    pub key: Vec<u8>,
+    /// The name in that key.
+    pub name: Name,
+    /// The earlier state. `None` deletes the key.
+    pub wanted: Option<Object>,
+    /// The live state.
+    pub current: Option<Object>,
+    /// The revisions at which the earlier state was created and last written.
+    pub revisions: (u64, u64),
+    /// Whether the live object is another one with the same name.
+    pub is_replaced: bool,
+    /// Whether the key is left alone for a reason outside Kubernetes, such as its lease.
+    pub is_held: bool,
+}
+
+/// Why an object is left out.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum Hazard {
+    /// The user left it out.
+    Excluded,
+    /// Controllers or kubelets keep it current.
+    StaleState,
+    /// It is the API server's own record.
+    Internal,
+    /// A live object has its name and another UID.
+    Conflict,
+    /// Its earlier state is marked for deletion.
+    BeingDeleted,
+    /// Its namespace or its CRD is being deleted.
+    Terminating,
+    /// No live value of its resource is encrypted in the same way.
+    Encryption,
+    /// The API server may not know its version.
+    Version,
+    /// Its namespace does not exist.
+    NamespaceMissing,
+    /// Its CRD does not exist.
+    DefinitionMissing,
+    /// None of its owners exists.
+    OwnerMissing,
+    /// It is a volume that would be reclaimed.
+    ClaimMissing,
+    /// It is a claim whose volume is gone.
+    VolumeMissing,
+    /// Its removal would make Kubernetes delete a volume's data, or leave a claim without its volume.
+    VolumeData,
+    /// Another Service has its cluster IP or its node port.
+    AddressInUse,
+}
+
+impl Hazard {
+    /// All of them.
+    pub const ALL: [Self; 15] = [
+        Self::Excluded,
+        Self::StaleState,
+        Self::Internal,
+        Self::Conflict,
+        Self::BeingDeleted,
+        Self::Terminating,
+        Self::Encryption,
+        Self::Version,
+        Self::NamespaceMissing,
+        Self::DefinitionMissing,
+        Self::OwnerMissing,
+        Self::ClaimMissing,
+        Self::VolumeMissing,
+        Self::VolumeData,
+        Self::AddressInUse,
+    ];
+
+    /// Its name in the API.
+    pub fn word(self) -> &'static str {
+        match self {
+            Self::Excluded => "excluded",
+            Self::StaleState => "stale-state",
+            Self::Internal => "internal",
+            Self::Conflict => "conflict",
+            Self::BeingDeleted => "being-deleted",
+            Self::Terminating => "terminating",
+            Self::Encryption => "encryption",
+            Self::Version => "version",
+            Self::NamespaceMissing => "namespace-missing",
+            Self::DefinitionMissing => "crd-missing",
+            Self::OwnerMissing => "owner-missing",
+            Self::ClaimMissing => "claim-missing",
+            Self::VolumeMissing => "volume-missing",
+            Self::VolumeData => "volume-data",
+            Self::AddressInUse => "address-in-use",
+        }
+    }
+}
+
+/// A consequence that a person should know before the undo.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum Caution {
+    /// A Job has not finished.
+    RunsAgain,
+    /// A role, a binding, an account or a token becomes valid again.
+    GrantsAccess,
+    /// A volume's object returns, or its deletion has begun. etcd does not have its data.
+    Disk,
+    /// The API server reserves a Service's node port again only later.
+    NodePort,
+    /// There is no live value that shows whether the API server can read it.
+    Unverified,
+    /// It is encrypted, and only may have belonged to the chosen object.
+    OwnerUnknown,
+    /// No controller will replace this Pod.
+    BarePod,
+    /// The garbage collector may remember that its owner was deleted.
+    Owned,
+    /// It is written before its owner, because the request asked for key order.
+    BeforeOwner,
+}
+
+/// The choices of the user.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct Rules<'a> {
+    /// Never replaces a live object.
+    pub only_deleted: bool,
+    /// Writes in the order of the keys.
+    pub in_key_order: bool,
+    /// The objects to leave out.
+    pub exclude: &'a [Pattern],
+    /// The hazards to accept.
+    pub allow: &'a [Hazard],
+}
+
+/// The decision about one [`Change`].
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Verdict {
+    /// Why it is left out.
+    pub hazard: Option<Hazard>,
+    /// Its consequences.
+    pub cautions: Vec<Caution>,
+    /// When it is written.
+    pub place: Place,
+    /// A condition to check just before it is written.
+    pub guard: Option<Guard>,
+}
+
+impl Change {
+    /// The earlier object, or else the live one.
+    fn object(&self) -> Option<&Object> {
+        self.wanted.as_ref().or(self.current.as_ref())
+    }
+
+    /// The kind, or the resource if the kind is unknown.
+    pub fn kind(&self) -> &str {
+        let own = self.object().map(|object| object.kind.as_str()).filter(|kind| !kind.is_empty());
+        own.or_else(|| Some(resources::find(&self.name.resource)?.kind)).unwrap_or(&self.name.resource)
+    }
+
+    /// Whether it takes the mark off an object that is being deleted.
+    pub fn stops_deletion(&self) -> bool {
+        let is_deleting = |object: &Option<Object>| object.as_ref().map(Object::is_deleting);
+        !self.is_replaced && is_deleting(&self.current) == Some(true) && is_deleting(&self.wanted) == Some(false)
+    }
+
+    /// Whether the live object ceases to exist.
+    fn removes(&self) -> bool {
+        self.current.is_some() && (self.wanted.is_none() || self.is_replaced)
+    }
+
+    /// The consequences that follow from the object alone.
+    fn cautions(&self) -> Vec<Caution> {
+        let Some(wanted) = &self.wanted else { return Vec::new() };
+        let is_new = self.current.is_none() || self.is_replaced;
+        let caution = match (self.name.resource.as_str(), &wanted.body) {
+            ("jobs", body) if is_new && *body != (Body::Job { is_finished: true }) => Some(Caution::RunsAgain),
+            // A controller would create it anyway.
+            ("serviceaccounts", _) if self.name.name == "default" => None,
+            ("roles" | "rolebindings" | "clusterroles" | "clusterrolebindings" | "serviceaccounts", _)
+            | (_, Body::Token { .. }) => Some(Caution::GrantsAccess),
+            ("persistentvolumes", _) if is_new || self.stops_deletion() => Some(Caution::Disk),
+            (_, Body::Service { has_node_port: true, .. }) if is_new => Some(Caution::NodePort),
+            _ => None,
+        };
+        caution.into_iter().chain((is_new && !wanted.owners().is_empty()).then_some(Caution::Owned)).collect()
+    }
+}
+
+/// Returns a verdict for each change. `changes` are in key order.
+pub fn plan<L: Live>(changes: &[Change], rules: Rules<'_>, live: &mut L) -> Result<Vec<Verdict>, L::Error> {
+    let mut verdicts = judge::judge(changes, rules, live)?;
+    order::arrange(changes, &mut verdicts, rules.in_key_order);
+    Ok(verdicts)
+}

@@ -1,0 +1,322 @@
+//! Decides which objects are left out.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::{
+    Caution, Change, Guard, Hazard, Live, Rules, Verdict,
+    world::{Owner, World},
+};
+use crate::{
+    layout::Roots,
+    name::Name,
+    object::{Body, Format, Object},
+    resources,
+};
+
+const CLAIMS: &str = "persistentvolumeclaims";
+const VOLUMES: &str = "persistentvolumes";
+
+struct Judge<'a, L> {
+    world: World<'a, L>,
+    rules: Rules<'a>,
+    /// For each root, the live Services that have each address.
+    addresses: BTreeMap<Vec<u8>, BTreeMap<String, Vec<Vec<u8>>>>,
+    /// For each root, the keys whose removal would make Kubernetes delete a volume's data. Reset in each round.
+    protected: BTreeMap<Vec<u8>, BTreeSet<Vec<u8>>>,
+}
+
+/// The findings about one change.
+#[derive(Default)]
+struct Findings {
+    hazards: Vec<Hazard>,
+    cautions: Vec<Caution>,
+    guard: Option<Guard>,
+}
+
+impl Findings {
+    fn flag(&mut self, hazard: Hazard, applies: bool) {
+        self.hazards.extend(applies.then_some(hazard));
+    }
+}
+
+/// Leaving an object out can endanger others, so the rounds continue until none is added.
+pub(super) fn judge<L: Live>(changes: &[Change], rules: Rules<'_>, live: &mut L) -> Result<Vec<Verdict>, L::Error> {
+    let world = World::new(changes, live);
+    let mut judge = Judge { world, rules, addresses: BTreeMap::new(), protected: BTreeMap::new() };
+    let mut verdicts = vec![Verdict::default(); changes.len()];
+    let mut is_settled = false;
+    while !is_settled {
+        is_settled = true;
+        judge.protected.clear();
+        for (position, (change, verdict)) in changes.iter().zip(&mut verdicts).enumerate() {
+            if verdict.hazard.is_some() {
+                continue;
+            }
+            let Findings { hazards, mut cautions, guard } = judge.examine(change)?;
+            verdict.hazard = hazards.into_iter().find(|hazard| !rules.allow.contains(hazard));
+            if verdict.hazard.is_some() {
+                (judge.world.is_written[position], is_settled) = (false, false);
+                let is_lost = change.current.is_none() && change.object().is_some_and(|pod| pod.owners().is_empty());
+                let is_bare = change.name.resource == "pods" && is_lost && verdict.hazard == Some(Hazard::StaleState);
+                (verdict.cautions, verdict.guard) = (is_bare.then_some(Caution::BarePod).into_iter().collect(), None);
+            } else if !change.is_held {
+                cautions.extend(change.cautions());
+                (verdict.cautions, verdict.guard) = (cautions, guard);
+            }
+        }
+    }
+    Ok(verdicts)
+}
+
+/// Whether Kubernetes destroys the data of a volume that loses its claim. That is assumed of an opaque volume.
+fn is_reclaimed(volume: &Object) -> bool {
+    !matches!(&volume.body, Body::Volume { reclaim_policy, .. } if matches!(reclaim_policy.as_str(), "Retain" | ""))
+}
+
+fn is_bound_to(volume: &Object, claim: &Object) -> bool {
+    match &volume.body {
+        Body::Volume { claim: Some(bound), .. } => bound.uid.is_empty() || claim.may_be(&bound.uid),
+        _ => true,
+    }
+}
+
+impl<L: Live> Judge<'_, L> {
+    fn examine(&mut self, change: &Change) -> Result<Findings, L::Error> {
+        let (mut found, name) = (Findings::default(), &change.name);
+        found.flag(Hazard::Excluded, self.rules.exclude.iter().any(|pattern| pattern.matches(name, change.kind())));
+        found.flag(Hazard::Internal, name.is_internal());
+        found.flag(Hazard::StaleState, name.is_transient() || self.is_managed_endpoint(change)?);
+        found.flag(Hazard::Conflict, change.is_replaced && self.rules.only_deleted);
+        if change.is_held || found.hazards.iter().any(|hazard| !self.rules.allow.contains(hazard)) {
+            return Ok(found);
+        }
+        if let Some(wanted) = &change.wanted {
+            let was_deleting = change.current.as_ref().is_some_and(Object::is_deleting) && !change.is_replaced;
+            found.flag(Hazard::BeingDeleted, wanted.is_deleting() && !was_deleting);
+            self.containers(change, wanted, &mut found)?;
+            self.readability(change, wanted, &mut found)?;
+            self.owners(change, wanted, &mut found)?;
+            self.references(change, wanted, &mut found)?;
+        }
+        if change.removes() {
+            self.removal(change, &mut found)?;
+        }
+        Ok(found)
+    }
+
+    /// The endpoints of a Service with a selector list its Pods. Others were written by a person.
+    fn is_managed_endpoint(&mut self, change: &Change) -> Result<bool, L::Error> {
+        let name = &change.name;
+        Ok(match name.resource.as_str() {
+            "endpointslices" => change.object().is_some_and(|slice| slice.meta.is_none() || !slice.owners().is_empty()),
+            "endpoints" => {
+                let service = self.world.after(&name.key_of("services", &name.namespace, &name.name))?;
+                !matches!(service, Some(Object { body: Body::Service { has_selector: false, .. }, .. }))
+            }
+            _ => false,
+        })
+    }
+
+    /// Checks the namespace and the CRD.
+    fn containers(&mut self, change: &Change, wanted: &Object, found: &mut Findings) -> Result<(), L::Error> {
+        let name = &change.name;
+        let containers =
+            [(name.namespace_key(), Hazard::NamespaceMissing), (name.definition_key(), Hazard::DefinitionMissing)];
+        for (key, missing) in containers.into_iter().filter_map(|(key, missing)| Some((key?, missing))) {
+            let Some(container) = self.world.after(&key)? else {
+                // An aggregated API server stores resources that have no CRD.
+                let is_served =
+                    missing == Hazard::DefinitionMissing && self.world.has_format(&name.folder, |_| true)?.is_some();
+                let is_aggregated =
+                    is_served || !name.folder.starts_with(&name.root) && missing == Hazard::DefinitionMissing;
+                found.flag(missing, change.current.is_none() && !is_aggregated && self.world.is_cluster(name)?);
+                continue;
+            };
+            // In key order, nothing waits for a running deletion to stop.
+            let is_running = self.rules.in_key_order && self.world.now(&key)?.is_some_and(|now| now.is_deleting());
+            found.flag(Hazard::Terminating, container.is_deleting() || is_running);
+            if let (Body::Definition { versions, .. }, Format::Plain(version)) = (&container.body, &wanted.format) {
+                let version = version.rsplit('/').next().unwrap_or_default();
+                found.flag(Hazard::Version, !version.is_empty() && !versions.iter().any(|known| known == version));
+            }
+        }
+        Ok(())
+    }
+
+    /// One value that the API server cannot read fails every list of its resource, in all namespaces.
+    fn readability(&mut self, change: &Change, wanted: &Object, found: &mut Findings) -> Result<(), L::Error> {
+        let name = &change.name;
+        let is_same_encryption = |format: &Format| match (format, &wanted.format) {
+            (Format::Plain(_), Format::Plain(_)) => true,
+            (live, wanted) => live == wanted,
+        };
+        let is_readable = self.world.has_format(&name.folder, is_same_encryption)?;
+        found.flag(Hazard::Encryption, is_readable == Some(false));
+        let is_opaque = wanted.meta.is_none();
+        let has_opaque_definition = match name.definition_key() {
+            Some(key) => self.world.after(&key)?.is_some_and(|definition| definition.meta.is_none()),
+            None => false,
+        };
+        if is_opaque && (is_readable.is_none() || name.is_custom()) || has_opaque_definition {
+            found.cautions.push(Caution::Unverified);
+        }
+        if !is_opaque && !name.is_custom() && is_readable == Some(true) {
+            let is_known = self.world.has_format(&name.folder, |format| *format == wanted.format)?;
+            // Kubernetes removes alpha and beta versions, and keeps the stable ones.
+            let is_unstable = matches!(&wanted.format, Format::Plain(version) if version.contains("alpha") || version.contains("beta"));
+            found.flag(Hazard::Version, is_unstable && is_known == Some(false));
+        }
+        if let (Body::Definition { versions, .. }, Some(Body::Definition { stored_versions, .. })) =
+            (&wanted.body, change.current.as_ref().map(|current| &current.body))
+        {
+            found.flag(Hazard::Version, stored_versions.iter().any(|stored| !versions.contains(stored)));
+        }
+        Ok(())
+    }
+
+    /// The garbage collector deletes an object whose owners are all gone.
+    fn owners(&mut self, change: &Change, wanted: &Object, found: &mut Findings) -> Result<(), L::Error> {
+        if wanted.owners().is_empty() {
+            return Ok(());
+        }
+        // Whether an owner exists after the undo, and already when the object is written in key order.
+        let (mut has_owner, mut is_in_time) = (false, false);
+        for owner in wanted.owners() {
+            let key = match self.world.owner(&change.name, owner)? {
+                Owner::At(key) => key,
+                Owner::Missing => continue,
+                Owner::Unknown => return Ok(()),
+            };
+            let is_it = |object: Option<Object>| {
+                object.is_some_and(|object| object.may_be(&owner.uid) && !object.is_deleting())
+            };
+            if is_it(self.world.after(&key)?) {
+                has_owner = true;
+                is_in_time |= key < change.key || is_it(self.world.now(&key)?);
+                if change.name.resource == CLAIMS {
+                    found.guard = Some(Guard { key, uid: Some(owner.uid.clone()) });
+                }
+            }
+        }
+        let is_early = has_owner && self.rules.in_key_order && !is_in_time;
+        found.cautions.extend(is_early.then_some(Caution::BeforeOwner));
+        // A claim that is collected takes its volume's data with it.
+        let is_harmful = is_early && change.name.resource == CLAIMS;
+        found.flag(Hazard::OwnerMissing, is_harmful || !has_owner && self.world.is_cluster(&change.name)?);
+        if is_early {
+            found.guard = None;
+        }
+        Ok(())
+    }
+
+    /// Checks the links that are not `ownerReferences`.
+    fn references(&mut self, change: &Change, wanted: &Object, found: &mut Findings) -> Result<(), L::Error> {
+        let name = &change.name;
+        match &wanted.body {
+            Body::Volume { claim: Some(claim), .. } if !claim.uid.is_empty() => {
+                let key = name.key_of(CLAIMS, &claim.namespace, &claim.name);
+                let has_claim =
+                    self.world.after(&key)?.is_some_and(|live| live.uid() == Some(&claim.uid) && !live.is_deleting());
+                found.flag(Hazard::ClaimMissing, !has_claim && is_reclaimed(wanted));
+                found.guard = (has_claim && is_reclaimed(wanted)).then(|| Guard { key, uid: Some(claim.uid.clone()) });
+            }
+            Body::Other if name.resource == VOLUMES => found.flag(Hazard::ClaimMissing, true),
+            Body::Claim { volume } if !volume.is_empty() && (change.current.is_none() || change.is_replaced) => {
+                let key = name.key_of(VOLUMES, "", volume);
+                let volume =
+                    self.world.after(&key)?.filter(|volume| is_bound_to(volume, wanted) && !volume.is_deleting());
+                found.flag(Hazard::VolumeMissing, volume.is_none());
+                found
+                    .cautions
+                    .extend(self.world.now(&key)?.is_some_and(|now| is_reclaimed(&now)).then_some(Caution::Disk));
+            }
+            Body::Token { account } if !account.is_empty() => {
+                let account = self.world.after(&name.key_of("serviceaccounts", &name.namespace, account))?;
+                found.flag(Hazard::OwnerMissing, account.is_none() && self.world.is_cluster(name)?);
+            }
+            Body::Service { addresses, .. } => {
+                for address in addresses {
+                    for other in self.services_with(name, address)?.into_iter().filter(|key| *key != change.key) {
+                        let body = self.world.after(&other)?.map(|service| service.body);
+                        let is_taken =
+                            matches!(body, Some(Body::Service { addresses, .. }) if addresses.contains(address));
+                        found.flag(Hazard::AddressInUse, is_taken);
+                    }
+                }
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+
+    fn services_with(&mut self, name: &Name, address: &str) -> Result<Vec<Vec<u8>>, L::Error> {
+        if !self.addresses.contains_key(&name.root) {
+            let mut all = BTreeMap::<String, Vec<Vec<u8>>>::new();
+            for key in self.world.list(&name.folder)? {
+                if let Some(Object { body: Body::Service { addresses, .. }, .. }) = self.world.now(&key)? {
+                    for address in addresses {
+                        all.entry(address).or_default().push(key.clone());
+                    }
+                }
+            }
+            self.addresses.insert(name.root.clone(), all);
+        }
+        Ok(self.addresses.get(&name.root).and_then(|all| all.get(address)).cloned().unwrap_or_default())
+    }
+
+    /// Checks the deletion or the replacement of a live object.
+    fn removal(&mut self, change: &Change, found: &mut Findings) -> Result<(), L::Error> {
+        let name = &change.name;
+        if !self.protected.contains_key(&name.root) {
+            let protected = self.protected_keys(name)?;
+            self.protected.insert(name.root.clone(), protected);
+        }
+        found.flag(Hazard::VolumeData, self.protected.get(&name.root).is_some_and(|keys| keys.contains(&change.key)));
+        match change.current.as_ref().map(|current| &current.body) {
+            Some(Body::Volume { claim: Some(claim), .. }) if change.wanted.is_none() => {
+                let after = self.world.after(&name.key_of(CLAIMS, &claim.namespace, &claim.name))?;
+                found.flag(Hazard::VolumeData, after.is_some_and(|live| live.may_be(&claim.uid)));
+            }
+            Some(Body::Claim { volume }) if !volume.is_empty() && change.wanted.is_none() => {
+                let key = name.key_of(VOLUMES, "", volume);
+                let is_dropped = self.world.now(&key)?.is_some() && self.world.after(&key)?.is_none();
+                found.guard = (is_dropped && !self.rules.in_key_order).then_some(Guard { key, uid: None });
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+
+    /// The live claims whose volume would be reclaimed, with their namespaces and all their direct and indirect owners.
+    fn protected_keys(&mut self, of: &Name) -> Result<BTreeSet<Vec<u8>>, L::Error> {
+        let (roots, mut open) = (Roots::with(&of.root), Vec::new());
+        for key in self.world.list(&resources::folder(&of.root, CLAIMS))? {
+            let Some(claim) = self.world.now(&key)? else { continue };
+            let is_endangered = match &claim.body {
+                Body::Claim { volume } => {
+                    let volume_key = of.key_of(VOLUMES, "", volume);
+                    let volume = self.world.now(&volume_key)?.filter(|volume| is_bound_to(volume, &claim));
+                    // Deletions come last, and begin with the volumes. A volume whose key is gone is not reclaimed.
+                    let are_dropped = self.world.after(&volume_key)?.is_none() && self.world.after(&key)?.is_none();
+                    volume.is_some_and(|volume| is_reclaimed(&volume))
+                        && (self.rules.in_key_order || !are_dropped || !claim.owners().is_empty())
+                }
+                _ => true,
+            };
+            open.extend(is_endangered.then_some(key));
+        }
+        let mut protected = BTreeSet::new();
+        while let Some(key) = open.pop() {
+            let (Some(name), Some(object)) = (Name::of(&roots, &key), self.world.now(&key)?) else { continue };
+            if protected.insert(key) {
+                open.extend(name.namespace_key());
+                for owner in object.owners() {
+                    if let Owner::At(key) = self.world.owner(&name, owner)? {
+                        open.push(key);
+                    }
+                }
+            }
+        }
+        Ok(protected)
+    }
+}

@@ -1,0 +1,181 @@
+//! Orders the writes, so that controllers find what an object needs when it arrives.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+use super::{Change, Verdict};
+use crate::{object::Body, resources::DEFINITIONS};
+
+/// The stage of the objects that controllers create, with new UIDs, as soon as a namespace is active.
+pub const BEFORE_NAMESPACE: u32 = 100;
+/// The stage that takes the mark off namespaces and CRDs that are being deleted. A pause must follow it.
+pub const STOP_STAGE: u32 = 150;
+
+// The other stages. The gaps leave room for objects that depend on several others.
+const CLUSTER: u32 = 200;
+const ACCOUNTS: u32 = 300;
+const POLICIES: u32 = 400;
+const DATA: u32 = 500;
+const VOLUMES: u32 = 600;
+const CUSTOM: u32 = 700;
+const SERVICES: u32 = 800;
+const WORKLOADS: u32 = 900;
+/// Custom resources, if there is encrypted data that must closely follow them.
+const LATE_CUSTOM: u32 = 1000;
+const WEBHOOKS: u32 = 1100;
+const DELETIONS: u32 = 2000;
+
+/// Stages run one after the other. The families of a stage are independent. Within a family, each generation directly
+/// follows the one before, because an operator that finds its resource without its data creates new data.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct Place {
+    /// 0 for a key that needs no order.
+    pub stage: u32,
+    /// 0 for a key that has no family.
+    pub family: u64,
+    /// The position within the family.
+    pub generation: u32,
+}
+
+/// A key that must have a certain object, or none, when another one is written.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Guard {
+    /// The key.
+    pub key: Vec<u8>,
+    /// The object's UID. `None` if the key must not exist.
+    pub uid: Option<String>,
+}
+
+/// The stage of an object without owners.
+pub(super) fn stage(name: &crate::name::Name) -> u32 {
+    match (name.resource.as_str(), name.name.as_str()) {
+        ("serviceaccounts", "default") | ("configmaps", "kube-root-ca.crt") => BEFORE_NAMESPACE,
+        ("serviceaccounts", _) => ACCOUNTS,
+        ("networkpolicies" | "limitranges" | "resourcequotas", _) => POLICIES,
+        ("secrets" | "configmaps" | "roles" | "rolebindings" | "persistentvolumeclaims", _) => DATA,
+        // A bound volume without its claim is reclaimed at once. A claim without its volume recovers.
+        ("persistentvolumes", _) => VOLUMES,
+        (
+            "deployments"
+            | "statefulsets"
+            | "daemonsets"
+            | "replicasets"
+            | "replicationcontrollers"
+            | "jobs"
+            | "cronjobs"
+            | "pods"
+            | "horizontalpodautoscalers",
+            _,
+        ) => WORKLOADS,
+        // Until their backends run, these make API requests fail.
+        (
+            "mutatingwebhookconfigurations" | "validatingwebhookconfigurations" | "apiservices.apiregistration.k8s.io",
+            _,
+        ) => WEBHOOKS,
+        _ if name.is_custom() => CUSTOM,
+        _ if name.namespace.is_empty() => CLUSTER,
+        _ => SERVICES,
+    }
+}
+
+/// Whether objects of this stage commonly own others.
+pub(super) fn is_active(stage: u32) -> bool {
+    (CUSTOM..WEBHOOKS).contains(&stage)
+}
+
+/// Volumes go before their claims, and owners before what their controllers would create again.
+fn deletion_stage(change: &Change) -> u32 {
+    let is_owned = change.object().is_some_and(|object| !object.owners().is_empty());
+    DELETIONS
+        + match change.name.resource.as_str() {
+            "persistentvolumes" => 0,
+            "namespaces" | DEFINITIONS => 3,
+            _ => 1 + u32::from(is_owned),
+        }
+}
+
+pub(super) fn arrange(changes: &[Change], verdicts: &mut [Verdict], in_key_order: bool) {
+    if in_key_order {
+        return;
+    }
+    let is_written = |position: usize| verdicts[position].hazard.is_none() && !changes[position].is_held;
+    let is_new = |position: &usize| {
+        let change = &changes[*position];
+        is_written(*position)
+            && change.wanted.is_some()
+            && (change.current.is_none() || change.is_replaced || change.stops_deletion())
+    };
+    let created: Vec<usize> = (0..changes.len()).filter(is_new).collect();
+    let is_opaque_data = |position: usize| {
+        let change = &changes[position];
+        stage(&change.name) == DATA && change.wanted.as_ref().is_some_and(|wanted| wanted.meta.is_none())
+    };
+    let custom = if created.iter().copied().any(is_opaque_data) { LATE_CUSTOM } else { CUSTOM };
+    let own_stage = |change: &Change| match stage(&change.name) {
+        _ if change.wanted.is_none() => deletion_stage(change),
+        _ if change.name.is_container() && change.stops_deletion() => STOP_STAGE,
+        CUSTOM => custom,
+        stage => stage,
+    };
+    let by_uid: BTreeMap<&str, usize> =
+        created.iter().filter_map(|position| Some((changes[*position].wanted.as_ref()?.uid()?, *position))).collect();
+    let by_key = |key: &[u8]| changes.binary_search_by(|change| change.key.as_slice().cmp(key)).ok().filter(is_new);
+    let mut active = BTreeMap::<&str, Vec<usize>>::new();
+    for position in created.iter().filter(|position| is_active(stage(&changes[**position].name))) {
+        active.entry(&changes[*position].name.namespace).or_default().push(*position);
+    }
+    let needs = |position: usize| {
+        let (change, name) = (&changes[position], &changes[position].name);
+        let Some(wanted) = change.wanted.as_ref().filter(|_| is_written(position)) else { return Vec::new() };
+        let mut needs: Vec<usize> =
+            wanted.owners().iter().filter_map(|owner| by_uid.get(owner.uid.as_str()).copied()).collect();
+        needs.extend(match &wanted.body {
+            Body::Volume { claim: Some(claim), .. } => {
+                by_key(&name.key_of("persistentvolumeclaims", &claim.namespace, &claim.name))
+            }
+            Body::Token { account } => by_key(&name.key_of("serviceaccounts", &name.namespace, account)),
+            _ => None,
+        });
+        if wanted.meta.is_none() && !name.is_container() && stage(name) >= DATA {
+            // The owners of an opaque object are unknown, but they were created before it was last written.
+            let scopes = [name.namespace.as_str(), ""].into_iter().filter_map(|scope| active.get(scope)).flatten();
+            let before = if is_active(stage(name)) { change.revisions.0 } else { change.revisions.1 };
+            needs.extend(scopes.filter(|other| changes[**other].revisions.0 < before));
+        }
+        needs
+    };
+    let mut places: Vec<Option<Place>> = vec![None; changes.len()];
+    let mut is_open = vec![false; changes.len()];
+    for first in 0..changes.len() {
+        // A search with its own stack, because a chain of owners can be long. An edge that closes a cycle is ignored.
+        let mut stack = vec![first];
+        while let Some(&position) = stack.last() {
+            if places[position].is_some() {
+                stack.pop();
+            } else if !std::mem::replace(&mut is_open[position], true) {
+                stack.extend(needs(position).into_iter().filter(|other| !is_open[*other]));
+            } else {
+                let change = &changes[position];
+                let own = Place { stage: own_stage(change), family: position as u64 + 1, generation: 0 };
+                let earlier: Vec<Place> = needs(position).into_iter().filter_map(|other| places[other]).collect();
+                places[position] = Some(after(own, &earlier, stage(&change.name) <= DATA));
+            }
+        }
+    }
+    for (verdict, place) in verdicts.iter_mut().zip(places) {
+        verdict.place = place.unwrap_or_default();
+    }
+}
+
+/// Places an object after those that it needs.
+fn after(own: Place, earlier: &[Place], is_data: bool) -> Place {
+    let Some(last) = earlier.iter().max() else { return own };
+    if last.stage < own.stage && !is_active(last.stage) || own.stage == WEBHOOKS && last.stage < WEBHOOKS {
+        return own;
+    }
+    if earlier.iter().any(|other| other.stage == last.stage && other.family != last.family) {
+        return Place { stage: last.stage + 1, ..own };
+    }
+    Place { generation: last.generation + if is_data { 1 } else { 2 }, ..*last }
+}

@@ -1,0 +1,144 @@
+//! Finds the objects that belong to a namespace or to an owner.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::Serialize;
+
+use super::order::{is_active, stage};
+use crate::{
+    name::{Name, Pattern},
+    object::Object,
+    resources::DEFINITIONS,
+};
+
+/// A namespace with its objects, or one object with all that it owns. A CRD includes its resources.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+pub enum Subject {
+    /// A namespace.
+    Namespace(String),
+    /// An object, and its namespace if the user gave one.
+    Object(Pattern, Option<String>),
+}
+
+impl Subject {
+    /// Returns `None` if both are absent.
+    pub fn new(object: Option<Pattern>, namespace: Option<String>) -> Option<Self> {
+        match object {
+            Some(object) if object.built_in() == Some("namespaces") => object.name.map(Self::Namespace),
+            Some(object) => Some(Self::Object(object, namespace)),
+            None => namespace.map(Self::Namespace),
+        }
+    }
+
+    /// The only namespace that can have its objects. Cluster-scoped objects can belong to it too.
+    pub fn namespace(&self) -> Option<&str> {
+        match self {
+            Self::Namespace(namespace) => Some(namespace),
+            Self::Object(object, _) if object.built_in() == Some(DEFINITIONS) => None,
+            Self::Object(_, namespace) => namespace.as_deref(),
+        }
+    }
+
+    /// Whether this is the object that the user named.
+    pub fn is(&self, name: &Name, kind: &str) -> bool {
+        match self {
+            Self::Namespace(namespace) => name.resource == "namespaces" && name.name == *namespace,
+            Self::Object(object, namespace) => {
+                let is_there = name.namespace.is_empty() || namespace.as_ref().is_none_or(|one| *one == name.namespace);
+                is_there && object.matches(name, kind)
+            }
+        }
+    }
+
+    fn contains(&self, name: &Name) -> bool {
+        match self {
+            Self::Namespace(namespace) => name.namespace == *namespace,
+            Self::Object(object, _) => {
+                object.built_in() == Some(DEFINITIONS) && object.name.as_ref() == Some(&name.resource)
+            }
+        }
+    }
+}
+
+struct Candidate {
+    key: Vec<u8>,
+    uid: Option<String>,
+    namespace: String,
+    /// The revisions of its creation and its last write.
+    revisions: (u64, u64),
+    is_active: bool,
+}
+
+/// Is shown every earlier object, and then names those of a [`Subject`].
+pub struct Selector<'a> {
+    subject: &'a Subject,
+    candidates: Vec<Candidate>,
+    seeds: Vec<usize>,
+    /// The labels of the objects that match the user's words.
+    named: Vec<String>,
+    by_owner: BTreeMap<String, Vec<usize>>,
+    opaque: Vec<usize>,
+}
+
+impl<'a> Selector<'a> {
+    /// Starts with no objects.
+    pub fn new(subject: &'a Subject) -> Self {
+        Self {
+            subject,
+            candidates: Vec::new(),
+            seeds: Vec::new(),
+            named: Vec::new(),
+            by_owner: BTreeMap::new(),
+            opaque: Vec::new(),
+        }
+    }
+
+    /// Adds an object, and returns false if it cannot belong to the subject.
+    pub fn add(&mut self, key: &[u8], name: &Name, object: &Object, revisions: (u64, u64)) -> bool {
+        let (position, is_named) = (self.candidates.len(), self.subject.is(name, &object.kind));
+        self.named.extend(is_named.then(|| name.label()));
+        if is_named || self.subject.contains(name) {
+            self.seeds.push(position);
+        } else if object.meta.is_none() && !name.namespace.is_empty() && !name.is_transient() {
+            self.opaque.push(position);
+        } else if object.owners().is_empty() {
+            return false;
+        }
+        for owner in object.owners() {
+            self.by_owner.entry(owner.uid.clone()).or_default().push(position);
+        }
+        let (key, uid, namespace) = (key.to_vec(), object.uid().map(str::to_owned), name.namespace.clone());
+        self.candidates.push(Candidate { key, uid, namespace, revisions, is_active: is_active(stage(name)) });
+        true
+    }
+
+    /// Returns each key, and whether it is only a guess because the owners of its object are encrypted. Fails with the labels
+    /// of the objects if the user's words match several.
+    pub fn finish(mut self) -> Result<BTreeMap<Vec<u8>, bool>, Vec<String>> {
+        if self.named.len() > 1 {
+            return Err(self.named);
+        }
+        let mut chosen = BTreeSet::new();
+        while let Some(position) = self.seeds.pop() {
+            if chosen.insert(position) {
+                let owned = self.candidates[position].uid.as_ref().and_then(|uid| self.by_owner.get(uid));
+                self.seeds.extend(owned.into_iter().flatten());
+            }
+        }
+        // The oldest possible owner in each namespace. A cluster-scoped one can own objects in all.
+        let mut oldest = BTreeMap::<&str, u64>::new();
+        for owner in chosen.iter().map(|position| &self.candidates[*position]).filter(|owner| owner.is_active) {
+            let created = oldest.entry(&owner.namespace).or_insert(u64::MAX);
+            *created = owner.revisions.0.min(*created);
+        }
+        let may_be_owned = |one: &&Candidate| {
+            [one.namespace.as_str(), ""]
+                .iter()
+                .filter_map(|scope| oldest.get(scope))
+                .any(|created| *created < one.revisions.1)
+        };
+        let guesses = self.opaque.iter().map(|position| &self.candidates[*position]).filter(may_be_owned);
+        let certain = chosen.iter().map(|position| (self.candidates[*position].key.clone(), false));
+        Ok(guesses.map(|one| (one.key.clone(), true)).chain(certain).collect())
+    }
+}

@@ -1,0 +1,173 @@
+//! The cluster as it is, and as it will be after the undo.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::Change;
+use crate::{
+    layout,
+    name::{self, Name},
+    object::{Body, Format, Object, Reference},
+    resources::{self, DEFINITIONS},
+};
+
+/// Reads the cluster at the revision of the preview.
+pub trait Live {
+    /// Why it cannot be read.
+    type Error;
+
+    /// Returns the value of a key.
+    fn get(&mut self, key: &[u8]) -> Result<Option<Vec<u8>>, Self::Error>;
+
+    /// Passes the keys with a prefix and their values to `visit`, until that returns false.
+    fn scan(&mut self, prefix: &[u8], visit: &mut dyn FnMut(&[u8], &[u8]) -> bool) -> Result<(), Self::Error>;
+}
+
+/// An owner, as far as it can be found.
+pub(super) enum Owner {
+    At(Vec<u8>),
+    Missing,
+    /// Its resource is unknown. It may belong to another API server.
+    Unknown,
+}
+
+/// Reads each key and each folder once.
+pub(super) struct World<'a, L> {
+    live: &'a mut L,
+    changes: &'a [Change],
+    /// For each change, whether it is still going to be written.
+    pub is_written: Vec<bool>,
+    objects: BTreeMap<Vec<u8>, Option<Object>>,
+    folders: BTreeMap<Vec<u8>, Vec<Vec<u8>>>,
+    /// The formats that were seen in a folder, and whether those are all.
+    formats: BTreeMap<Vec<u8>, (BTreeSet<Format>, bool)>,
+    /// The resource of each `apiVersion` and kind.
+    resources: BTreeMap<(Vec<u8>, String, String), Vec<String>>,
+}
+
+impl<'a, L: Live> World<'a, L> {
+    pub fn new(changes: &'a [Change], live: &'a mut L) -> Self {
+        Self {
+            live,
+            changes,
+            is_written: changes.iter().map(|change| !change.is_held).collect(),
+            objects: BTreeMap::new(),
+            folders: BTreeMap::new(),
+            formats: BTreeMap::new(),
+            resources: BTreeMap::new(),
+        }
+    }
+
+    fn position(&self, key: &[u8]) -> Option<usize> {
+        self.changes.binary_search_by(|change| change.key.as_slice().cmp(key)).ok()
+    }
+
+    pub fn now(&mut self, key: &[u8]) -> Result<Option<Object>, L::Error> {
+        if let Some(position) = self.position(key) {
+            return Ok(self.changes[position].current.clone());
+        }
+        if let Some(known) = self.objects.get(key) {
+            return Ok(known.clone());
+        }
+        let object = self.live.get(key)?.and_then(|value| Object::parse(&value));
+        self.objects.insert(key.to_vec(), object.clone());
+        Ok(object)
+    }
+
+    pub fn after(&mut self, key: &[u8]) -> Result<Option<Object>, L::Error> {
+        match self.position(key) {
+            Some(position) if self.is_written[position] => Ok(self.changes[position].wanted.clone()),
+            _ => self.now(key),
+        }
+    }
+
+    /// Whether an API server uses the root. Other programs may keep copies of single objects.
+    pub fn is_cluster(&mut self, name: &Name) -> Result<bool, L::Error> {
+        Ok(self.after(&layout::marker(&name.root))?.is_some())
+    }
+
+    /// The keys of the live objects in a folder.
+    pub fn list(&mut self, folder: &[u8]) -> Result<Vec<Vec<u8>>, L::Error> {
+        if let Some(keys) = self.folders.get(folder) {
+            return Ok(keys.clone());
+        }
+        let (objects, mut keys) = (&mut self.objects, Vec::new());
+        self.live.scan(folder, &mut |key, value| {
+            objects.insert(key.to_vec(), Object::parse(value));
+            keys.push(key.to_vec());
+            true
+        })?;
+        self.folders.insert(folder.to_vec(), keys.clone());
+        Ok(keys)
+    }
+
+    /// Whether a live value in the folder has a format that `is_wanted`. `None` if the folder is empty.
+    pub fn has_format(&mut self, folder: &[u8], is_wanted: impl Fn(&Format) -> bool) -> Result<Option<bool>, L::Error> {
+        let (seen, is_complete) = self.formats.entry(folder.to_vec()).or_default();
+        let mut is_found = seen.iter().any(&is_wanted);
+        if !is_found && !*is_complete {
+            self.live.scan(folder, &mut |_, value| {
+                if let Some(object) = Object::parse(value) {
+                    is_found = is_wanted(&object.format);
+                    seen.insert(object.format);
+                }
+                !is_found
+            })?;
+            *is_complete = !is_found;
+        }
+        Ok((!seen.is_empty()).then_some(is_found))
+    }
+
+    /// Finds the key at which an owner is before or after the undo.
+    pub fn owner(&mut self, of: &Name, owner: &Reference) -> Result<Owner, L::Error> {
+        let resources = self.resources_of(of, owner)?;
+        for resource in &resources {
+            for namespace in [of.namespace.as_str(), ""] {
+                let key = of.key_of(resource, namespace, &owner.name);
+                if self.after(&key)?.into_iter().chain(self.now(&key)?).any(|object| object.may_be(&owner.uid)) {
+                    return Ok(Owner::At(key));
+                }
+            }
+        }
+        Ok(if resources.is_empty() { Owner::Unknown } else { Owner::Missing })
+    }
+
+    /// The resources that an owner may belong to.
+    fn resources_of(&mut self, of: &Name, owner: &Reference) -> Result<Vec<String>, L::Error> {
+        let group = owner.api_version.rsplit_once('/').map_or("", |(group, _)| group);
+        let (id, kind) = ((of.root.clone(), group.to_owned(), owner.kind.clone()), owner.kind.to_lowercase());
+        if let Some(known) = self.resources.get(&id) {
+            return Ok(known.clone());
+        }
+        let found = if let Some(resource) = resources::named(&format!("{kind}.{group}")) {
+            vec![resource.name.to_owned()]
+        } else if !group.contains('.') {
+            resources::plurals(&kind)
+        } else {
+            self.custom_resource(of, group, &owner.kind)?.into_iter().collect()
+        };
+        self.resources.insert(id, found.clone());
+        Ok(found)
+    }
+
+    fn custom_resource(&mut self, of: &Name, group: &str, kind: &str) -> Result<Option<String>, L::Error> {
+        let suffix = format!(".{group}");
+        let changed =
+            self.changes.iter().find(|change| change.name.resource.ends_with(&suffix) && change.kind() == kind);
+        if let Some(change) = changed {
+            return Ok(Some(change.name.resource.clone()));
+        }
+        let folder = resources::folder(&of.root, DEFINITIONS);
+        let guesses = resources::plurals(&kind.to_lowercase()).into_iter();
+        let mut keys: Vec<_> = guesses.map(|plural| name::key(&folder, "", &format!("{plural}{suffix}"))).collect();
+        for is_last in [false, true] {
+            for key in keys.iter().filter(|key| key.ends_with(suffix.as_bytes())) {
+                if matches!(self.after(key)?, Some(Object { body: Body::Definition { kind: own, .. }, .. }) if own == kind)
+                {
+                    return Ok(Some(String::from_utf8_lossy(&key[folder.len()..]).into_owned()));
+                }
+            }
+            keys = if is_last { Vec::new() } else { self.list(&folder)? };
+        }
+        Ok(None)
+    }
+}
