@@ -30,6 +30,7 @@ mod replay;
 mod report;
 mod scale;
 mod server;
+mod undo;
 
 use std::{
     fs,
@@ -128,6 +129,7 @@ enum Part {
     Archive,
     Defrag,
     History,
+    Undo,
     Import,
     Analyze,
 }
@@ -148,6 +150,7 @@ impl Part {
             Self::Archive => "archive",
             Self::Defrag => "defrag",
             Self::History => "history",
+            Self::Undo => "undo",
             Self::Import => "import",
             Self::Analyze => "analyze",
         }
@@ -168,6 +171,7 @@ impl Part {
             Self::Archive => archive::measure(bench).await,
             Self::Defrag => defrag::measure(bench).await,
             Self::History => history::measure(bench).await,
+            Self::Undo => undo::measure(bench).await,
             Self::Import => import::measure(bench).await,
             Self::Analyze => analyze::measure(bench).await,
         }
