@@ -139,7 +139,9 @@ def test_history_ends_with_the_deletion_of_its_archive(server, version, tmp_path
     cetcd(server, "archive", "disable", instance)
     assert len(history(server, instance, "/k")["Changes"]) == 1
     Sdk(server).extension("DeleteEtcdArchive", {"InstanceId": instance})
-    assert "no WAL archive" in cetcd(server, "history", instance, "/k", code=REFUSED)
+    listed = cetcd(server, "history", instance, "/k", "--output", "json")
+    assert "no WAL archive" in listed["Coverage"]["Warnings"][0]
+    assert [(one["Time"], one["Timeline"]) for one in listed["Changes"]] == [("", "current")], "only etcd's own revisions remain"
 
 
 @pytest.mark.variant

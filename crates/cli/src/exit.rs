@@ -17,6 +17,18 @@ pub enum Exit {
     Differs = 6,
 }
 
+/// An invalid command line that clap cannot recognise.
+#[derive(Debug)]
+pub struct Misuse(pub &'static str);
+
+impl std::fmt::Display for Misuse {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str(self.0)
+    }
+}
+
+impl std::error::Error for Misuse {}
+
 impl Exit {
     /// Every code with its meaning, for the help.
     pub const ALL: [(Self, &str); 7] = [
@@ -37,6 +49,7 @@ impl Exit {
             Some(Error::DryRun { .. }) => Self::Done,
             Some(Error::Unreachable { .. } | Error::Interrupted { .. } | Error::Untrusted { .. }) => Self::Unreachable,
             None if error.is::<super::kv::NoSuchKey>() => Self::NotFound,
+            None if error.is::<Misuse>() => Self::Usage,
             Some(Error::Mismatch { .. }) | None => Self::Failed,
         }
     }

@@ -12,6 +12,7 @@ use jiff::Timestamp;
 
 use super::{
     client::Client,
+    exit::Misuse,
     output::{Format, inform, one_line, print, say, size},
     progress::Progress,
 };
@@ -22,11 +23,16 @@ pub struct History {
     /// Name or ID of the instance
     id: String,
     /// The key. Write any byte as \xNN, and a backslash as \\
-    #[arg(required_unless_present = "prefix", value_parser = clap::builder::NonEmptyStringValueParser::new())]
+    #[arg(required_unless_present_any = ["prefix", "namespace", "deleted"])]
+    #[arg(value_parser = clap::builder::NonEmptyStringValueParser::new())]
     key: Option<String>,
-    /// List the changes of all keys with this prefix
-    #[arg(long, conflicts_with = "key")]
-    prefix: Option<String>,
+    /// List the changes of all keys with this prefix. Without a value, KEY is the prefix
+    #[arg(long)]
+    #[expect(clippy::option_option, reason = "clap's form of a flag with an optional value")]
+    prefix: Option<Option<String>>,
+    /// List the changes of the Kubernetes objects in this namespace
+    #[arg(long, conflicts_with = "key", value_parser = clap::builder::NonEmptyStringValueParser::new())]
+    namespace: Option<String>,
     /// Start of the period, such as 24h, "2 hours ago" or 2026-01-01T03:00:00Z
     #[arg(long, visible_alias = "since", value_name = "TIME", value_parser = start)]
     from: Option<String>,
@@ -52,12 +58,29 @@ pub fn start(text: &str) -> Result<String, String> {
     crate::moment::time(text).or_else(|error| crate::moment::time(&format!("{text} ago")).map_err(|_| error))
 }
 
+/// Returns the key and the prefix for `KEY`, `--prefix PREFIX` or `KEY --prefix`.
+pub fn key_or_prefix(
+    key: Option<&String>,
+    prefix: Option<&Option<String>>,
+) -> Result<(Option<String>, Option<String>)> {
+    match (key.cloned(), prefix.cloned()) {
+        (key, None) => Ok((key, None)),
+        (None, Some(Some(prefix))) | (Some(prefix), Some(None)) => Ok((None, Some(prefix))),
+        (None, Some(None)) => Err(Misuse("--prefix needs a prefix, such as --prefix /config/").into()),
+        (Some(_), Some(Some(_))) => Err(Misuse("give either a key or --prefix PREFIX").into()),
+    }
+}
+
 /// Prints one page of changes, newest first.
 pub fn run(client: &Client, history: &History, format: Format) -> Result<()> {
-    let request = DescribeEtcdHistoryRequest {
+    let (key, prefix) = key_or_prefix(history.key.as_ref(), history.prefix.as_ref())?;
+    let mut request = DescribeEtcdHistoryRequest {
         instance_id: history.id.clone(),
-        key: history.key.clone(),
-        prefix: history.prefix.clone(),
+        key,
+        prefix,
+        namespace: history.namespace.clone(),
+        without_routine: None,
+        include_uncompacted: Some(true),
         from: history.from.clone(),
         to: history.to.clone(),
         only_deletions: Some(history.deleted),
@@ -65,7 +88,13 @@ pub fn run(client: &Client, history: &History, format: Format) -> Result<()> {
         limit: history.limit.map(u64::from),
         after: history.after.clone(),
     };
-    let reply = when_ready(|| client.call(&request), |reply| !reply.coverage.indexing)?;
+    let reply = loop {
+        let reply = when_ready(|| client.call(&request), |reply| !reply.coverage.indexing)?;
+        if !reply.changes.is_empty() || reply.next.is_none() {
+            break reply;
+        }
+        request.after.clone_from(&reply.next);
+    };
     if format == Format::Table && reply.changes.is_empty() {
         say!("No changes were found.")?;
     } else if format == Format::Table && history.values {
@@ -80,11 +109,9 @@ pub fn run(client: &Client, history: &History, format: Format) -> Result<()> {
     if let Some(next) = &reply.next {
         inform!("For older changes, add --after {}", quote(next));
     }
-    if reply
-        .changes
-        .iter()
-        .any(|change| change.user.is_none() && change.possible_users.is_empty() && change.cause != "lease")
-    {
+    if reply.changes.iter().any(|change| {
+        !change.time.is_empty() && change.user.is_none() && change.possible_users.is_empty() && change.cause != "lease"
+    }) {
         inform!("etcd records a user only for a client with a certificate or a password.");
     }
     print_coverage(&reply.coverage);
@@ -99,7 +126,7 @@ pub fn when_ready<T>(call: impl Fn() -> Result<T>, is_ready: impl Fn(&T) -> bool
         if is_ready(&reply) {
             return Ok(reply);
         }
-        progress.show("Reading the archive. This can take as long as a restore.");
+        progress.show("Reading earlier keys. From the archive or a snapshot, this can take as long as a restore.");
         std::thread::park_timeout(Duration::from_millis(100));
     }
 }
@@ -142,7 +169,11 @@ fn row(change: &EtcdKeyChange) -> Vec<String> {
         .map(|user| if user.is_empty() { "-" } else { user.as_str() })
         .collect();
     vec![
-        if is_vague { format!("{} to {}", change.not_before, change.time) } else { change.time.clone() },
+        match change.time.as_str() {
+            "" => "-".to_owned(),
+            time if is_vague => format!("{} to {time}", change.not_before),
+            time => time.to_owned(),
+        },
         change.revision.to_string(),
         change.operation.clone(),
         change.cause.clone(),

@@ -1,221 +1,188 @@
 //! `cetcd undo`: puts keys back as they were.
 
-use std::{collections::BTreeMap, io};
+mod arguments;
+mod preview;
+
+use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
 use cetcd_api::{
     actions::{DescribeEtcdUndoRequest, UndoEtcdKeysRequest},
-    structures::EtcdKeyUndo,
+    structures::{EtcdKeyUndo, EtcdUndoSummary},
 };
-use cetcd_core::shell::quote;
-use clap::builder::NonEmptyStringValueParser;
-use serde_json::json;
+use serde::Serialize;
 
+pub use self::arguments::Undo;
+use self::{
+    arguments::command,
+    preview::{Preview, line},
+};
 use super::{
     client::Client,
-    confirm::is_interactive,
-    history::{print_values, when_ready},
+    confirm::{agrees, is_interactive},
+    history::when_ready,
     output::{Format, inform, print_data, say},
     progress::Progress,
 };
 
-/// Puts keys back.
-#[derive(Debug, clap::Args)]
-pub struct Undo {
-    /// Name or ID of the instance
-    id: String,
-    /// The key. Write any byte as \xNN, and a backslash as \\
-    #[arg(required_unless_present = "prefix", value_parser = NonEmptyStringValueParser::new())]
-    key: Option<String>,
-    /// Put back all keys with this prefix
-    #[arg(long, conflicts_with = "key", value_parser = NonEmptyStringValueParser::new())]
-    prefix: Option<String>,
-    /// A revision, or a time such as "10 minutes ago". A time or a compacted revision needs the WAL archive
-    #[arg(long, value_name = "TIME|REVISION", value_parser = target)]
-    to: Target,
-    /// The archive's timeline [default: the newest that has the time or revision]
-    #[arg(long)]
-    timeline: Option<String>,
-    /// Do not delete keys that were created later
-    #[arg(long)]
-    keep_new: bool,
-    /// Also write keys whose lease is gone. They get no lease, and never expire
-    #[arg(long)]
-    drop_leases: bool,
-    /// Apply an earlier preview, and skip the keys that changed after it
-    #[arg(long, value_name = "REVISION")]
-    preview_revision: Option<u64>,
-    /// Show the values in the preview
-    #[arg(long)]
-    values: bool,
-    /// Number of keys to list in the preview. It does not limit the undo
-    #[arg(long, value_name = "N", default_value_t = 100)]
-    show: usize,
+/// The time that Kubernetes' controllers get to remove an object again.
+const SETTLE: Duration = Duration::from_secs(5);
+/// The most further undos of objects that a deletion removed before it stopped.
+const MAX_ROUNDS: usize = 5;
+
+/// The JSON output.
+#[derive(Serialize)]
+#[serde(rename_all = "PascalCase")]
+struct Report<'a> {
+    revision: u64,
+    timeline: Option<&'a str>,
+    preview_revision: u64,
+    changes: &'a [EtcdKeyUndo],
+    total_count: u64,
+    done_count: u64,
+    skipped: &'a [EtcdKeyUndo],
+    summary: &'a EtcdUndoSummary,
+    /// The objects that Kubernetes removed again.
+    removed: &'a [EtcdKeyUndo],
 }
 
-#[derive(Debug, Clone)]
-enum Target {
-    Revision(u64),
-    Time(String),
-}
-
-fn target(text: &str) -> Result<Target, String> {
-    text.parse().map(Target::Revision).or_else(|_| crate::moment::time(text).map(Target::Time))
-}
-
-struct Preview {
-    /// The request that applies it.
-    request: UndoEtcdKeysRequest,
-    shown: Vec<EtcdKeyUndo>,
-    /// The number of keys for each operation.
-    counts: BTreeMap<String, u64>,
+#[derive(Default)]
+struct Outcome {
+    done: u64,
+    skipped: Vec<EtcdKeyUndo>,
+    removed: Vec<EtcdKeyUndo>,
 }
 
 /// Previews the difference, asks a person, and applies it.
 pub fn run(client: &Client, undo: &Undo, format: Format) -> Result<()> {
-    let Preview { request, shown, counts } = preview(client, undo)?;
-    for change in shown.iter().filter(|_| format == Format::Table) {
-        say!("{}", line(change))?;
-        if undo.values {
-            print_values(change.current.as_ref(), change.wanted.as_ref())?;
-        }
-    }
-    let [create, update, delete, skip] =
-        ["create", "update", "delete", "skip"].map(|name| counts.get(name).copied().unwrap_or(0));
-    let total = create + update + delete;
-    if total + skip > shown.len() as u64 {
-        inform!("Showing {} of {} keys. Use --show for more.", shown.len(), total + skip);
-    }
-    inform!("To return to revision {}: {create} to create, {update} to update, {delete} to delete.", request.revision);
-    if skip > 0 {
-        inform!("Skipping {skip} whose lease is gone. --drop-leases writes such keys without a lease.");
-    }
-    let mut data = json!({
-        "Revision": request.revision, "Timeline": request.timeline, "PreviewRevision": request.preview_revision,
-        "Changes": shown, "TotalCount": total + skip,
-    });
-    let (command, mut done, mut skipped) = (command(&request), 0, Vec::new());
+    let preview = Preview::read(client, undo.request()?, undo.show)?;
+    preview.print(undo, format)?;
+    let (request, total) = (&preview.request, preview.total());
+    let (command, mut outcome) = (command(request), Outcome::default());
     let pinned = format!("{command} --preview-revision {}", request.preview_revision);
-    if total > 0 {
-        if client.is_dry_run() {
-            inform!("Nothing was changed. To apply this preview, run: {pinned}");
-        } else {
-            confirm(client)?;
-            inform!("If this is interrupted, continue with: {pinned}");
-            (done, skipped) = apply(client, request.clone(), total)
-                .with_context(|| format!("the undo is incomplete (`{command}` previews the rest)"))?;
-            inform!("Put back {done} of {total} keys.");
+    if total > 0 && preview.summary.lacks_room {
+        inform!("When there is room, apply this preview with: {pinned}");
+        // The server's refusal has the reason and the exit code.
+        if !client.is_dry_run() {
+            outcome = apply(client, &preview)?;
         }
+    } else if total > 0 && client.is_dry_run() {
+        inform!("Nothing was changed. To apply this preview, run: {pinned}");
+    } else if total > 0 {
+        ensure!(!is_interactive(client) || agrees("Make these changes? [y/N]"), "nothing was changed");
+        inform!("If this is interrupted, continue with: {pinned}");
+        outcome =
+            apply(client, &preview).with_context(|| format!("the undo is incomplete. To continue, run `{pinned}`"))?;
     }
-    (data["DoneCount"], data["Skipped"]) = (json!(done), json!(skipped));
+    let is_complete = outcome.done >= total;
+    if outcome.done > 0 && preview.summary.needs_check {
+        settle(client, &preview, &mut outcome)
+            .context("the keys were put back, but the check that they stayed failed")?;
+    }
     if format == Format::Table {
-        skipped.iter().filter(|change| !shown.contains(change)).try_for_each(|change| say!("{}", line(change)))?;
+        let unexpected = outcome.skipped.iter().filter(|change| preview.is_unexpected(change));
+        unexpected.chain(&outcome.removed).try_for_each(|change| say!("{}", line(change)))?;
     } else {
-        print_data(format, &data)?;
+        let report = Report {
+            revision: request.revision,
+            timeline: request.timeline.as_deref(),
+            preview_revision: request.preview_revision,
+            changes: &preview.shown,
+            total_count: total + preview.left_out(),
+            done_count: outcome.done,
+            skipped: &outcome.skipped,
+            summary: &preview.summary,
+            removed: &outcome.removed,
+        };
+        print_data(format, &serde_json::to_value(report)?)?;
     }
     if client.is_dry_run() {
-        // Checks that the user may also apply it.
-        return client.call(&request).map(drop);
+        // Checks that the user may also apply it, and that there is room.
+        return client.call(request).map(drop);
     }
-    ensure!(done >= total, "some previewed keys were skipped. To preview them again, run: {command} --dry-run");
+    ensure!(
+        !preview.is_refused(),
+        "nothing was put back, because that would do harm. The notes above give the reasons"
+    );
+    ensure!(is_complete, "some previewed keys were skipped. To preview them again, run: {command} --dry-run");
+    ensure!(
+        outcome.removed.is_empty(),
+        "Kubernetes removed {} of the objects again. If the target lies within their deletion, choose an earlier one. Otherwise \
+         restart kube-controller-manager, stop any other program that deletes them, and run: {command}",
+        outcome.removed.len()
+    );
     Ok(())
 }
 
-fn preview(client: &Client, undo: &Undo) -> Result<Preview> {
-    let mut request = DescribeEtcdUndoRequest {
-        instance_id: undo.id.clone(),
-        key: undo.key.clone(),
-        prefix: undo.prefix.clone(),
-        keep_new: Some(undo.keep_new),
-        drop_leases: Some(undo.drop_leases),
-        timeline: undo.timeline.clone(),
-        preview_revision: undo.preview_revision,
-        ..Default::default()
-    };
-    match &undo.to {
-        Target::Revision(revision) => request.revision = Some(*revision),
-        Target::Time(time) => request.time = Some(time.clone()),
-    }
-    let (mut shown, mut counts, mut progress) = (Vec::new(), BTreeMap::<String, u64>::new(), Progress::default());
-    loop {
-        request.with_values = Some(undo.values && shown.len() < undo.show);
-        let page = when_ready(|| client.call(&request), |page| !page.preparing)?;
-        for change in &page.changes {
-            *counts.entry(operation(change).to_owned()).or_default() += 1;
-        }
-        shown.extend(page.changes.iter().take(undo.show - shown.len()).cloned());
-        if page.next.is_none() {
-            let request = UndoEtcdKeysRequest {
-                instance_id: request.instance_id,
-                key: request.key,
-                prefix: request.prefix,
-                keep_new: request.keep_new,
-                drop_leases: request.drop_leases,
-                after: None,
-                timeline: page.timeline.clone(),
-                revision: page.revision,
-                preview_revision: page.preview_revision,
-            };
-            return Ok(Preview { request, shown, counts });
-        }
-        (request.time, request.revision, request.preview_revision) =
-            (None, Some(page.revision), Some(page.preview_revision));
-        (request.timeline, request.after) = (page.timeline.clone(), page.next.clone());
-        progress.show_with("Comparing keys", &format!(": {} differ", counts.values().sum::<u64>()));
-    }
-}
-
-fn confirm(client: &Client) -> Result<()> {
-    if !is_interactive(client) {
-        return Ok(());
-    }
-    inform!("Make these changes? [y/N]");
-    let mut typed = String::new();
-    io::stdin().read_line(&mut typed)?;
-    ensure!(matches!(typed.trim().to_lowercase().as_str(), "y" | "yes"), "nothing was changed");
-    Ok(())
-}
-
-/// Returns the number of keys that were put back, and the skipped ones.
-fn apply(client: &Client, mut request: UndoEtcdKeysRequest, total: u64) -> Result<(u64, Vec<EtcdKeyUndo>)> {
-    let (mut done, mut skipped, mut progress) = (0, Vec::new(), Progress::default());
+fn apply(client: &Client, preview: &Preview) -> Result<Outcome> {
+    let (mut request, total) = (preview.request.clone(), preview.total());
+    let (mut outcome, mut progress) = (Outcome::default(), Progress::default());
     loop {
         let batch = when_ready(|| client.call(&request), |batch| !batch.preparing)?;
-        done += batch.done_count;
-        skipped.extend_from_slice(&batch.skipped);
+        outcome.done += batch.done_count;
+        outcome.skipped.extend_from_slice(&batch.skipped);
         request.after.clone_from(&batch.next);
         if request.after.is_none() {
-            return Ok((done, skipped));
+            break;
         }
-        progress.show(&format!("{done} of {total} keys"));
+        progress.show(&format!("{} of {total} keys", outcome.done));
     }
+    inform!("Put back {} of {total} keys.", outcome.done);
+    if outcome.done > 0 {
+        let reverse = request.reverse.is_none().then_some(request.preview_revision);
+        inform!("To reverse this, run: {}", command(&UndoEtcdKeysRequest { reverse, ..request }));
+    }
+    Ok(outcome)
 }
 
-/// The same undo with a revision, because a relative time moves on.
-fn command(request: &UndoEtcdKeysRequest) -> String {
-    let mut words = vec![format!("cetcd undo {}", quote(&request.instance_id))];
-    // A key that starts with a dash would be taken for an option.
-    let argument =
-        |key: &String| quote(&key.strip_prefix('-').map_or_else(|| key.clone(), |rest| format!(r"\x2d{rest}")));
-    words.extend(request.key.as_ref().map(argument));
-    words.extend(request.prefix.as_ref().map(|prefix| format!("--prefix {}", argument(prefix))));
-    words.push(format!("--to {}", request.revision));
-    words.extend(request.timeline.as_ref().map(|timeline| format!("--timeline {}", quote(timeline))));
-    words.extend((request.keep_new == Some(true)).then(|| "--keep-new".to_owned()));
-    words.extend((request.drop_leases == Some(true)).then(|| "--drop-leases".to_owned()));
-    words.join(" ")
-}
-
-fn operation(change: &EtcdKeyUndo) -> &str {
-    if change.skip_reason.is_some() { "skip" } else { &change.operation }
-}
-
-fn line(change: &EtcdKeyUndo) -> String {
-    let reason = match change.skip_reason.as_deref() {
-        Some("changed") => "  (it changed after the preview)",
-        Some("lease-gone") => "  (its lease is gone)",
-        Some("too-large") => "  (it exceeds etcd's max-request-bytes)",
-        _ => "",
+/// Waits for the controllers, puts back what a stopped deletion still removed, and finds the objects that did not stay.
+fn settle(client: &Client, first: &Preview, outcome: &mut Outcome) -> Result<()> {
+    let mut applied = vec![first.request.clone()];
+    let unpinned = DescribeEtcdUndoRequest {
+        preview_revision: None,
+        only_deleted: Some(true),
+        ..preview::describing(&first.request)?
     };
-    format!("{:6}  {}{reason}", operation(change), change.key)
+    loop {
+        let (began, mut progress) = (Instant::now(), Progress::default());
+        progress.show("Checking that the objects stay");
+        while let Some(left) = SETTLE.checked_sub(began.elapsed()) {
+            std::thread::park_timeout(left);
+        }
+        drop(progress);
+        if !first.summary.stops_deletion || first.request.reverse.is_some() {
+            break;
+        }
+        let again = Preview::read(client, unpinned.clone(), 0)?;
+        if again.total() == 0 {
+            break;
+        }
+        ensure!(
+            applied.len() <= MAX_ROUNDS,
+            "objects are still being deleted. Wait a minute, and run: {}",
+            command(&first.request)
+        );
+        inform!("The deletion removed {} more before it stopped.", again.total());
+        outcome.done += apply(client, &again)?.done;
+        applied.push(again.request);
+    }
+    for request in &applied {
+        let mut check = DescribeEtcdUndoRequest { check: Some(true), ..preview::describing(request)? };
+        loop {
+            let page = when_ready(|| client.call(&check), |page| !page.preparing)?;
+            let is_new = |change: &&EtcdKeyUndo| {
+                outcome.skipped.iter().chain(&outcome.removed).all(|known| known.key != change.key)
+            };
+            let removed: Vec<EtcdKeyUndo> = page.changes.iter().filter(is_new).cloned().collect();
+            outcome.removed.extend(removed);
+            check.after.clone_from(&page.next);
+            if check.after.is_none() {
+                break;
+            }
+        }
+    }
+    if outcome.removed.is_empty() {
+        inform!("After {} seconds, the objects that were put back are still there.", SETTLE.as_secs());
+    }
+    Ok(())
 }

@@ -64,7 +64,7 @@ impl KeyRange {
     }
 
     /// The end of all keys that begin with `prefix`.
-    fn end_of(prefix: &[u8]) -> Vec<u8> {
+    pub fn end_of(prefix: &[u8]) -> Vec<u8> {
         let kept = prefix.iter().rposition(|byte| *byte != u8::MAX).map_or(0, |place| place + 1);
         let mut end = prefix[..kept].to_vec();
         match end.last_mut() {
@@ -74,8 +74,8 @@ impl KeyRange {
         end
     }
 
-    /// The key right behind `key`.
-    fn behind(key: &[u8]) -> Vec<u8> {
+    /// The key that directly follows `key`.
+    pub fn behind(key: &[u8]) -> Vec<u8> {
         let mut next = key.to_vec();
         next.push(0);
         next

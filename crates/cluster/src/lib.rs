@@ -26,6 +26,7 @@ mod metrics;
 mod operate;
 mod pace;
 mod peer;
+pub mod recent;
 mod session;
 mod snapshot;
 mod target;

@@ -1,19 +1,26 @@
 //! Reads keys at an earlier revision, and writes them back.
 
+use std::{ops::RangeInclusive, time::Duration};
+
 use async_trait::async_trait;
 use etcd_client::{Compare, CompareOp, PutOptions, Txn, TxnOp, TxnOpResponse};
+use futures::future::join_all;
+use tokio::time::timeout;
 
 use crate::{
-    ClusterClient, Error, Result, Target,
+    ClusterClient, ClusterReader, Error, MemberStatus, Result, Target,
     answers::Kind,
     browse::{KeyPage, KeyRange, found},
     large::MAX_RESPONSE_BYTES,
     messages::GetLease,
+    recent::Visit,
     session::{CHANGE_TIMEOUT, Session},
 };
 
 /// A larger page is requested again with fewer keys.
 const MAX_PAGE_BYTES: usize = 16 << 20;
+/// The size of a member that does not respond in this time is left out.
+const SIZE_WITHIN: Duration = Duration::from_millis(500);
 
 /// Gives a key an earlier state, unless it has changed. It has no `Debug`, because a value may be a secret.
 pub struct PutBack<'a> {
@@ -23,6 +30,21 @@ pub struct PutBack<'a> {
     pub state: Option<(&'a [u8], i64)>,
     /// The key's expected revision, or 0 if it must not exist.
     pub mod_revision: u64,
+    /// Another key, and the revision at which it must have been created, or 0 if it must not exist.
+    pub guard: Option<(&'a [u8], u64)>,
+}
+
+/// The size of the fullest member's database.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Space {
+    /// The size of the file, which the quota limits.
+    pub file: u64,
+    /// The part of it that is not free for new writes.
+    pub used: u64,
+    /// The quota that a member of an attached cluster reports.
+    pub quota: Option<u64>,
+    /// Whether NOSPACE is raised.
+    pub is_full: bool,
 }
 
 /// The result of a [`PutBack`].
@@ -44,6 +66,15 @@ pub trait Revisions: Send + Sync + 'static {
     /// Reads keys at `revision`, or at the current one if that is 0. A page of large values has fewer than the limit.
     async fn keys_at(&self, through: &[Target], range: &KeyRange, revision: u64) -> Result<KeyPage>;
 
+    /// The cluster's ID and its current revision.
+    async fn head(&self, through: &[Target]) -> Result<(u64, u64)>;
+
+    /// Measures the members' databases.
+    async fn space(&self, through: &[Target]) -> Result<Space>;
+
+    /// Passes each change in `revisions` to `visit`, possibly twice. Returns the first revision that was not compacted.
+    async fn changes(&self, through: &[Target], revisions: &RangeInclusive<u64>, visit: &Visit<'_>) -> Result<u64>;
+
     /// Whether a lease exists.
     async fn has_lease(&self, through: &[Target], id: i64) -> Result<bool>;
 
@@ -56,6 +87,39 @@ impl Revisions for ClusterClient {
     async fn keys_at(&self, through: &[Target], range: &KeyRange, revision: u64) -> Result<KeyPage> {
         self.at_first(through, |member| async move { member.page_at(range.clone(), revision.cast_signed()).await })
             .await
+    }
+
+    async fn head(&self, through: &[Target]) -> Result<(u64, u64)> {
+        self.at_first(through, |member| async move {
+            let revision = member.page_at(KeyRange::one(vec![0]), 0).await?.revision;
+            Ok((member.status().await?.cluster_id, revision))
+        })
+        .await
+    }
+
+    async fn space(&self, through: &[Target]) -> Result<Space> {
+        let quick: Vec<_> = through.iter().map(|target| timeout(SIZE_WITHIN, self.status(target))).collect();
+        let mut members: Vec<MemberStatus> = join_all(quick).await.into_iter().flatten().flatten().collect();
+        if members.is_empty() {
+            members.push(self.at_first(through, |member| async move { member.status().await }).await?);
+        }
+        let mut quota = None;
+        for target in through.iter().filter(|target| target.external.is_some()) {
+            if quota.is_none() {
+                quota = self.metrics(target).await.ok().and_then(|text| crate::external::quota(&text));
+            }
+        }
+        let largest = |of: fn(&MemberStatus) -> u64| members.iter().map(of).max().unwrap_or(0);
+        Ok(Space {
+            file: largest(|member| member.database_bytes),
+            used: largest(|member| member.database_bytes_in_use.unwrap_or(member.database_bytes)),
+            quota,
+            is_full: members.iter().flat_map(|member| &member.errors).any(|error| error.contains("NOSPACE")),
+        })
+    }
+
+    async fn changes(&self, through: &[Target], revisions: &RangeInclusive<u64>, visit: &Visit<'_>) -> Result<u64> {
+        self.at_first(through, |member| async move { member.recent_changes(revisions, visit).await }).await
     }
 
     async fn has_lease(&self, through: &[Target], id: i64) -> Result<bool> {
@@ -90,14 +154,17 @@ impl Session {
     }
 
     async fn put_back(&self, change: &PutBack<'_>) -> Result<Outcome> {
-        let PutBack { key, state, mod_revision } = *change;
+        let PutBack { key, state, mod_revision, guard } = *change;
         let send = || async {
             let operation = match state {
                 Some((value, lease)) => TxnOp::put(key, value, Some(PutOptions::new().with_lease(lease))),
                 None => TxnOp::delete(key, None),
             };
             let unchanged = Compare::mod_revision(key, CompareOp::Equal, mod_revision.cast_signed());
-            let txn = Txn::new().when([unchanged]).and_then([operation]).or_else([TxnOp::get(key, None)]);
+            let guard =
+                guard.map(|(key, created)| Compare::create_revision(key, CompareOp::Equal, created.cast_signed()));
+            let conditions: Vec<Compare> = std::iter::once(unchanged).chain(guard).collect();
+            let txn = Txn::new().when(conditions).and_then([operation]).or_else([TxnOp::get(key, None)]);
             self.client.kv_client().max_decoding_message_size(MAX_RESPONSE_BYTES).txn(txn).await
         };
         let response = match self.ask(CHANGE_TIMEOUT, send).await {

@@ -28,7 +28,7 @@ pub use self::{
     file::open,
     names::{escape, group, unescape},
     report::{Growth, Kind, Report, Row, Table},
-    revisions::{Revision, revisions},
+    revisions::{Revision, compacted_revision, revisions},
     tally::Usage,
 };
 use cetcd_wal::proto::{Value, fields, number};
@@ -80,6 +80,11 @@ impl Control {
     /// Makes the analysis fail at its next page.
     pub fn cancel(&self) {
         self.is_cancelled.store(true, Ordering::Relaxed);
+    }
+
+    /// Whether [`Self::cancel`] was called.
+    pub fn is_cancelled(&self) -> bool {
+        self.is_cancelled.load(Ordering::Relaxed)
     }
 }
 

@@ -2,6 +2,7 @@
 
 use std::{collections::BinaryHeap, fmt, ops::Range};
 
+use cetcd_kube_storage::{layout::Roots, name::Name};
 use jiff::Timestamp;
 use rusqlite::OptionalExtension;
 
@@ -14,13 +15,24 @@ use crate::{
 /// A busy prefix fills its page from the newest changes. This many are tried for each wanted one.
 const SCAN_FACTOR: usize = 50;
 
-/// One key, or all keys with a prefix.
+/// One key, all keys with a prefix, or Kubernetes objects.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Keys {
     /// Exactly this key.
     One(Vec<u8>),
     /// The keys with this prefix.
     Prefix(Vec<u8>),
+    /// The keys of Kubernetes objects. A namespace includes its own object.
+    Objects {
+        /// The roots that the keys are below.
+        roots: Roots,
+        /// A prefix of the keys.
+        prefix: Vec<u8>,
+        /// Their namespace, if only one is wanted.
+        namespace: Option<String>,
+        /// Their name, if only one is wanted.
+        name: Option<String>,
+    },
 }
 
 impl Keys {
@@ -29,13 +41,25 @@ impl Keys {
         match self {
             Self::One(one) => key == one.as_slice(),
             Self::Prefix(prefix) => key.starts_with(prefix),
+            Self::Objects { roots, prefix, namespace, name } => {
+                let is_wanted = |object: Name| {
+                    namespace.as_ref().is_none_or(|one| one == object.home())
+                        && name.as_ref().is_none_or(|one| *one == object.name)
+                };
+                key.starts_with(prefix) && Name::of(roots, key).is_some_and(is_wanted)
+            }
         }
     }
 
     /// The lowest possible key.
     pub fn first(&self) -> &[u8] {
-        let (Self::One(first) | Self::Prefix(first)) = self;
+        let (Self::One(first) | Self::Prefix(first) | Self::Objects { prefix: first, .. }) = self;
         first
+    }
+
+    /// Whether `key`, which is not below the first, is at or before the last possible key.
+    fn reaches(&self, key: &[u8]) -> bool {
+        if let Self::One(one) = self { key == one.as_slice() } else { key.starts_with(self.first()) }
     }
 }
 
@@ -51,9 +75,12 @@ pub struct Period {
 /// Names a change in the index of any replica.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Cursor {
-    timeline: String,
-    revision: u64,
-    sub: u32,
+    /// The timeline.
+    pub timeline: String,
+    /// The revision.
+    pub revision: u64,
+    /// The position within the revision.
+    pub sub: u32,
 }
 
 impl Cursor {
@@ -145,7 +172,7 @@ impl Index {
             range.end =
                 range.end.min(position(self.timeline(&after.timeline)?.unwrap_or(0), after.revision, after.sub));
         }
-        let mut found = if matches!(query.keys, Keys::Prefix(_)) { self.scan(query, &range)? } else { Vec::new() };
+        let mut found = if matches!(query.keys, Keys::One(_)) { Vec::new() } else { self.scan(query, &range)? };
         if found.len() <= query.limit {
             found = self.merge(query, &range)?;
         }
@@ -189,8 +216,12 @@ impl Index {
         let mut keys = self.database.prepare("SELECT id, name FROM keys WHERE name >= ? ORDER BY name")?;
         let (mut rows, mut heads) = (keys.query([query.keys.first()])?, Vec::new());
         while let Some(row) = rows.next()?
-            && query.keys.contains(&row.get::<_, Vec<u8>>(1)?)
+            && let name = row.get::<_, Vec<u8>>(1)?
+            && query.keys.reaches(&name)
         {
+            if !query.keys.contains(&name) {
+                continue;
+            }
             heads.extend(newest(row.get(0)?, range.end)?);
             // Only the most recently changed keys can be on the page.
             if heads.len() > 4 * (query.limit + 1) {

@@ -1,4 +1,4 @@
-//! The errors of this crate. Callers get them as text, in `Indexing::Failed` and `PastState::Failed`.
+//! The errors of this crate. Callers get them as text, in `Indexing::Failed` and `cetcd_undo::Error::Source`.
 
 use cetcd_core::InstanceId;
 
@@ -28,6 +28,10 @@ pub(crate) enum Error {
     NoArchive(InstanceId),
     #[error("the archive does not have it (see `cetcd archive status {0}`)")]
     NotArchived(InstanceId),
+    #[error("the snapshot no longer exists")]
+    NoSnapshot,
+    #[error("the snapshot has no revision before {0}")]
+    CompactedSnapshot(u64),
 }
 
 pub(crate) type Result<T, E = Error> = std::result::Result<T, E>;

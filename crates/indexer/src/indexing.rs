@@ -41,6 +41,15 @@ impl Listing {
     }
 }
 
+/// Stops a blocking scan if the future that waits for it is dropped.
+pub(crate) struct CancelOnDrop(pub Arc<Control>);
+
+impl Drop for CancelOnDrop {
+    fn drop(&mut self) {
+        self.0.cancel();
+    }
+}
+
 /// Cuts each unbroken span of the log at its bases.
 fn parts(timeline: &Timeline) -> Vec<Part> {
     let mut parts: Vec<Part> = Vec::new();
@@ -126,7 +135,7 @@ impl Histories {
         Ok(self.with_index(id, move |index| index.pending(&part)).await?)
     }
 
-    fn work_dir(&self) -> Result<PathBuf> {
+    pub(crate) fn work_dir(&self) -> Result<PathBuf> {
         let dir = self.sources.work_dir.clone();
         DirBuilder::new().recursive(true).mode(0o700).create(&dir)?;
         Ok(dir)
@@ -176,14 +185,6 @@ impl Histories {
         part: &Part,
         read: impl FnOnce(&File, &Path, &Control) -> cetcd_history::Result<T> + Send + 'static,
     ) -> Result<T> {
-        /// Stops the blocking scan if this future is dropped.
-        struct CancelOnDrop(Arc<Control>);
-        impl Drop for CancelOnDrop {
-            fn drop(&mut self) {
-                self.0.cancel();
-            }
-        }
-
         let _turn = self.replays.acquire().await;
         let sources = &self.sources;
         let software = match sources.view.instance(id) {

@@ -33,6 +33,8 @@ const UPKEEP_EVERY: Duration = Duration::from_secs(3600);
 /// cluster could start one slow job after another.
 const SLOW_JOB: Duration = Duration::from_secs(4);
 const REUSE: Duration = Duration::from_secs(3);
+/// A restore can index the archive of a deleted instance. That index is kept this long after its last use.
+const KEPT_FOR_RESTORE: Duration = Duration::from_secs(600);
 
 /// The dependencies of [`Histories`].
 pub struct Sources {
@@ -61,6 +63,8 @@ pub struct Sources {
 pub struct Histories {
     sources: Arc<Sources>,
     jobs: Arc<Mutex<HashMap<InstanceId, watch::Receiver<Indexing>>>>,
+    /// When the index of each deleted instance was last asked for.
+    wanted: Arc<Mutex<HashMap<InstanceId, Instant>>>,
     /// One replay runs at a time, because each needs the memory and the disk space of a member.
     replays: Arc<Semaphore>,
     /// Bounds the memory of reading and writing indexes.
@@ -71,7 +75,7 @@ impl Histories {
     /// Starts nothing until a query or [`Self::run`].
     pub fn new(sources: Sources) -> Self {
         let (replays, readers) = (Arc::new(Semaphore::new(1)), Arc::new(Semaphore::new(4)));
-        Self { sources: Arc::new(sources), jobs: Arc::default(), replays, readers }
+        Self { sources: Arc::new(sources), jobs: Arc::default(), wanted: Arc::default(), replays, readers }
     }
 
     /// Indexes finished parts of the archives and applies their retention, until the service stops.
@@ -108,6 +112,9 @@ impl Histories {
     }
 
     fn find_or_start(&self, id: &InstanceId) -> watch::Receiver<Indexing> {
+        if self.sources.view.instance(id).is_none() {
+            self.wanted.lock().unwrap_or_else(PoisonError::into_inner).insert(id.clone(), Instant::now());
+        }
         let mut jobs = self.jobs();
         jobs.retain(|_, job| job.has_changed().is_ok());
         let start = || {
@@ -153,6 +160,23 @@ impl Histories {
         Ok(())
     }
 
+    /// Removes the indexes of deleted instances, each after its last job.
+    async fn remove_deleted(&self) {
+        for id in past::folders(&self.sources.index_dir) {
+            let is_wanted = {
+                let mut wanted = self.wanted.lock().unwrap_or_else(PoisonError::into_inner);
+                wanted.retain(|_, at| at.elapsed() < KEPT_FOR_RESTORE);
+                wanted.contains_key(&id) || self.jobs().get(&id).is_some_and(|job| job.has_changed().is_ok())
+            };
+            if !is_wanted
+                && self.sources.view.instance(&id).is_none()
+                && let Err(error) = self.remove(&id).await
+            {
+                tracing::warn!(instance = %id, "cannot remove the history index: {error}");
+            }
+        }
+    }
+
     async fn remove(&self, id: &InstanceId) -> Result<()> {
         match tokio::fs::remove_dir_all(self.dir_of(id)).await {
             Err(error) if error.kind() != std::io::ErrorKind::NotFound => Err(error.into()),
@@ -166,16 +190,14 @@ impl Task for Histories {
         let archived = self.sources.view.instances_where(|instance| instance.spec.meta.archive_days.is_some());
         let mut ids: std::collections::BTreeSet<InstanceId> =
             archived.iter().map(|instance| instance.id.clone()).collect();
-        for entry in std::fs::read_dir(&self.sources.index_dir).into_iter().flatten().flatten() {
-            ids.extend(entry.file_name().to_str().and_then(InstanceId::parse));
-        }
+        ids.extend(
+            past::folders(&self.sources.index_dir).into_iter().filter(|id| self.sources.view.instance(id).is_some()),
+        );
         for id in ids {
             if self.jobs().get(&id).is_some_and(|job| job.has_changed().is_ok()) {
                 continue;
             }
-            let exists = self.sources.view.instance(&id).is_some();
-            let result = if exists { self.upkeep(&id).await } else { self.remove(&id).await };
-            if let Err(error) = result {
+            if let Err(error) = self.upkeep(&id).await {
                 tracing::warn!(instance = %id, "cannot maintain the history index: {error}");
             }
         }

@@ -1,119 +1,201 @@
-//! Rebuilds compacted keys from the archive, and keeps them while an undo reads them.
+//! Plans undos in the background, from the cluster, the archive or a snapshot.
 
 use std::{
     fs::File,
-    path::Path,
+    path::{Path, PathBuf},
     sync::{Arc, Mutex, MutexGuard, PoisonError},
     time::Duration,
 };
 
 use async_trait::async_trait;
-use cetcd_cluster::{
-    browse::{FoundKey, KeyPage, KeyRange},
-    undo::Revisions,
-};
-use cetcd_etcd::keyspace::Control;
+use cetcd_backup::Progress;
+use cetcd_cluster::undo::Revisions;
+use cetcd_core::InstanceId;
+use cetcd_driver::{Driver, Next, Task};
+use cetcd_etcd::keyspace::{Control, compacted_revision};
 use cetcd_history::{Part, Past, Point};
-use cetcd_service::{PastKeys, PastRequest, PastState};
+use cetcd_service::{PastKeys, UndoJob};
+use cetcd_undo::{Builder, Earlier, Error as UndoError, Page, Scope, Shelf, Source, Summary};
 use tokio::{
+    runtime::Handle,
     sync::{Notify, watch},
+    task::spawn_blocking,
     time::timeout,
 };
 
-use crate::{Error, Histories, Result};
+use crate::{Error, Histories, Result, indexing::CancelOnDrop};
 
 const WAIT: Duration = Duration::from_secs(5);
-/// A rebuild is cancelled if nobody asks for it for this long.
+/// A job is cancelled if nobody asks for it for this long.
 const ABANDONED_AFTER: Duration = Duration::from_secs(30);
-/// Its result waits this long for a person who reads the preview.
-const KEPT_FOR: Duration = Duration::from_secs(600);
+/// Its result waits this long for the next request. A later preview must compare with the keys of its own time.
+const KEPT_FOR: Duration = Duration::from_secs(10);
 const MAX_JOBS: usize = 4;
-const MAX_PAGE_BYTES: usize = 16 << 20;
+const SWEEP_EVERY: Duration = Duration::from_secs(5);
 
-type Built = Result<Arc<Mutex<Past>>, String>;
+type Built = Result<Summary, Arc<UndoError>>;
 
 struct Job {
-    request: PastRequest,
+    undo: UndoJob,
     result: watch::Sender<Option<Built>>,
     asked: Notify,
-    displaced: Notify,
+    cancelled: Notify,
 }
 
-impl Job {
-    async fn unused_for(&self, duration: Duration) {
-        while timeout(duration, self.asked.notified()).await.is_ok() {}
-    }
-}
-
-/// The rebuilt keys of this process. Clones share them.
+/// The plans of this replica, and the jobs that build them. Clones share both.
 #[derive(Clone)]
 pub struct Pasts {
     histories: Histories,
-    /// The least recently used first.
+    shelf: Arc<Shelf>,
     jobs: Arc<Mutex<Vec<Arc<Job>>>>,
 }
 
 impl Pasts {
-    /// Shares the replays of `histories`.
-    pub fn new(histories: Histories) -> Self {
-        Self { histories, jobs: Arc::default() }
+    /// Keeps the plans in `dir`, and shares the replays of `histories`.
+    pub fn new(histories: Histories, dir: PathBuf) -> Self {
+        let shelf = Arc::new(Shelf::new(dir, histories.sources.sealer.clone()));
+        Self { histories, shelf, jobs: Arc::default() }
+    }
+
+    /// Removes expired plans, and the plans and indexes of deleted instances, until the service stops.
+    pub async fn sweep(self) {
+        let stop = self.histories.sources.stop.clone();
+        Driver::new("undo", move || self.clone()).run(stop).await;
     }
 
     fn jobs(&self) -> MutexGuard<'_, Vec<Arc<Job>>> {
         self.jobs.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    async fn on_shelf<T: Send + 'static>(
+        &self,
+        undo: &UndoJob,
+        work: impl FnOnce(&Shelf, &str, &cetcd_undo::Request) -> cetcd_undo::Result<T> + Send + 'static,
+    ) -> cetcd_undo::Result<T> {
+        let (plans, id, request) = (Arc::clone(&self.shelf), undo.instance.clone(), undo.request.clone());
+        spawn_blocking(move || work(&plans, id.as_str(), &request)).await.map_err(std::io::Error::from)?
+    }
+
     /// Returns `None` while the most jobs are running.
-    fn find_or_start(&self, request: &PastRequest) -> Option<Arc<Job>> {
+    fn find_or_start(&self, undo: &UndoJob) -> Option<Arc<Job>> {
         let mut jobs = self.jobs();
-        if let Some(position) = jobs.iter().position(|job| job.request == *request) {
-            jobs[position..].rotate_left(1);
-            return jobs.last().cloned();
+        if let Some(job) =
+            jobs.iter().find(|job| job.undo.instance == undo.instance && job.undo.request == undo.request)
+        {
+            return Some(Arc::clone(job));
         }
-        if jobs.len() == MAX_JOBS {
-            let finished = jobs.iter().position(|job| job.result.borrow().is_some())?;
-            jobs.remove(finished).displaced.notify_one();
+        if jobs.iter().filter(|job| job.result.borrow().is_none()).count() >= MAX_JOBS {
+            return None;
         }
-        let (asked, displaced) = (Notify::new(), Notify::new());
-        let job = Arc::new(Job { request: request.clone(), result: watch::Sender::new(None), asked, displaced });
+        let (asked, cancelled) = (Notify::new(), Notify::new());
+        let job = Arc::new(Job { undo: undo.clone(), result: watch::Sender::new(None), asked, cancelled });
         jobs.push(Arc::clone(&job));
         tokio::spawn(self.clone().run(Arc::clone(&job)));
         Some(job)
     }
 
-    async fn run(self, job: Arc<Job>) {
-        let work = async {
-            let built = tokio::select! {
-                built = Box::pin(self.build(job.request.clone())) => built,
-                () = job.unused_for(ABANDONED_AFTER) => return,
-            };
-            job.result
-                .send_replace(Some(built.map(|past| Arc::new(Mutex::new(past))).map_err(|error| error.to_string())));
-            job.unused_for(KEPT_FOR).await;
-        };
-        tokio::select! {
-            () = work => {}
-            () = job.displaced.notified() => {}
-            () = self.histories.sources.stop.cancelled() => {}
-        }
-        self.jobs().retain(|other| !Arc::ptr_eq(other, &job));
+    fn forget(&self, job: &Arc<Job>) {
+        self.jobs().retain(|other| !Arc::ptr_eq(other, job));
     }
 
-    async fn build(&self, request: PastRequest) -> Result<Past> {
-        let PastRequest { instance, timeline, revision, keys } = request;
-        let listing = self.histories.listing(&instance).await?.filter(|listing| !listing.parts.is_empty());
+    async fn run(self, job: Arc<Job>) {
+        let abandoned = async { while timeout(ABANDONED_AFTER, job.asked.notified()).await.is_ok() {} };
+        tokio::select! {
+            built = Box::pin(self.build(&job.undo)) => {
+                job.result.send_replace(Some(built.map_err(Arc::new)));
+                tokio::time::sleep(KEPT_FOR).await;
+            }
+            () = abandoned => {}
+            () = job.cancelled.notified() => {}
+            () = self.histories.sources.stop.cancelled() => {}
+        }
+        self.forget(&job);
+    }
+
+    async fn build(&self, undo: &UndoJob) -> cetcd_undo::Result<Summary> {
+        let Some(request) = undo.request.reversed() else { return self.build_from_source(undo).await };
+        let reversed = UndoJob { request, ..undo.clone() };
+        let mut plan = self.on_shelf(&reversed, Shelf::applied).await?;
+        // Another replica may have applied it.
+        if plan.is_none() {
+            self.build_from_source(&reversed).await?;
+            plan = self.on_shelf(&reversed, Shelf::open).await?;
+        }
+        self.compare(undo, Earlier::Reversed(plan.ok_or(UndoError::Damaged)?)).await
+    }
+
+    async fn build_from_source(&self, undo: &UndoJob) -> cetcd_undo::Result<Summary> {
+        if undo.request.source == Source::Cluster {
+            match self.compare(undo, Earlier::Cluster).await {
+                Err(UndoError::Compacted) => {}
+                built => return built,
+            }
+        }
+        if let Some(plan) = self.on_shelf(undo, Shelf::with_source_of).await? {
+            return self.compare(undo, Earlier::Plan(plan)).await;
+        }
+        let copy = match undo.request.source {
+            Source::Snapshot(_) => Box::pin(self.read_snapshot(undo)).await,
+            Source::Cluster | Source::Timeline(_) => Box::pin(self.read_archive(undo)).await,
+        };
+        self.compare(undo, Earlier::Copy(copy.map_err(|error| UndoError::Source(error.to_string()))?)).await
+    }
+
+    async fn compare(&self, undo: &UndoJob, earlier: Earlier) -> cetcd_undo::Result<Summary> {
+        let (client, through, runtime) =
+            (Arc::clone(&self.histories.sources.client), undo.through.clone(), Handle::current());
+        let control = Arc::new(Control::default());
+        let _cancel = CancelOnDrop(Arc::clone(&control));
+        self.on_shelf(undo, move |shelf, instance, request| {
+            let builder = Builder {
+                live: client.as_ref(),
+                through: &through,
+                runtime: &runtime,
+                control: &control,
+                shelf,
+                instance,
+            };
+            builder.build(request, &earlier)
+        })
+        .await
+    }
+
+    async fn read_archive(&self, undo: &UndoJob) -> Result<Past> {
+        let (instance, revision) = (&undo.instance, undo.request.revision);
+        let listing = self.histories.listing(instance).await?.filter(|listing| !listing.parts.is_empty());
         let listing = listing.ok_or_else(|| Error::NoArchive(instance.clone()))?;
-        let part = listing.parts.iter().rfind(|part| {
-            timeline.as_ref().is_none_or(|timeline| *timeline == part.timeline)
-                && (part.from.revision..=part.to.revision).contains(&revision)
-        });
+        let is_source = |timeline: &String| match &undo.request.source {
+            Source::Timeline(wanted) => wanted == timeline,
+            _ => !undo.other_timelines.contains(timeline),
+        };
+        let part = listing
+            .parts
+            .iter()
+            .rfind(|part| is_source(&part.timeline) && (part.from.revision..=part.to.revision).contains(&revision));
         let part = part.ok_or_else(|| Error::NotArchived(instance.clone()))?;
         let reached =
             listing.timeline(part)?.segments.iter().find(|segment| segment.revision >= revision.cast_signed());
         let index = reached.map_or(part.to.index, |segment| segment.last.clamp(part.from.index, part.to.index));
-        let part = Part { to: Point { index, ..part.to }, ..part.clone() };
-        let read = move |file: &File, dir: &Path, control: &Control| Past::read(file, &keys, revision, dir, control);
-        self.histories.replay(&instance, &listing, &part, read).await
+        let (part, scope) =
+            (Part { to: Point { index, ..part.to }, ..part.clone() }, Scope::of(&undo.request.selection));
+        let read = move |file: &File, dir: &Path, control: &Control| {
+            Past::read(file, &|key| scope.contains(key), revision, dir, control)
+        };
+        self.histories.replay(instance, &listing, &part, read).await
+    }
+
+    async fn read_snapshot(&self, undo: &UndoJob) -> Result<Past> {
+        let snapshot = undo.snapshot.as_ref().ok_or(Error::NoSnapshot)?;
+        let file = self.histories.sources.backups.open_plain(snapshot, &Progress::default()).await?;
+        let (dir, scope, revision) =
+            (self.histories.work_dir()?, Scope::of(&undo.request.selection), undo.request.revision);
+        let control = Arc::new(Control::default());
+        let _cancel = CancelOnDrop(Arc::clone(&control));
+        let read = move || match compacted_revision(&file, &control)? {
+            compacted if revision < compacted => Err(Error::CompactedSnapshot(compacted)),
+            _ => Ok(Past::read(&file, &|key| scope.contains(key), revision, &dir, &control)?),
+        };
+        spawn_blocking(read).await?
     }
 }
 
@@ -123,40 +205,56 @@ impl PastKeys for Pasts {
         self.histories.sources.client.as_ref()
     }
 
-    async fn archived(&self, request: &PastRequest, range: &KeyRange) -> PastState {
-        let Some(job) = self.find_or_start(request) else {
+    async fn plan(&self, undo: &UndoJob) -> Result<Option<Summary>, Arc<UndoError>> {
+        if let Some(plan) = self.on_shelf(undo, Shelf::open).await? {
+            return Ok(Some(plan.summary));
+        }
+        let Some(job) = self.find_or_start(undo) else {
             tokio::time::sleep(WAIT).await;
-            return PastState::Preparing;
+            return Ok(None);
         };
         job.asked.notify_one();
         let _ = timeout(WAIT, job.result.subscribe().wait_for(Option::is_some)).await;
         let built = job.result.borrow().clone();
-        let page = match built {
-            None => return PastState::Preparing,
-            Some(Err(reason)) => Err(reason),
-            Some(Ok(past)) => page(past, range.clone()).await.map_err(|error| error.to_string()),
-        };
-        page.inspect_err(|_| job.displaced.notify_one()).map_or_else(PastState::Failed, PastState::Ready)
+        built.inspect(|_| self.forget(&job)).transpose()
+    }
+
+    async fn page(&self, undo: &UndoJob, after: Option<Vec<u8>>) -> cetcd_undo::Result<(Page, u64)> {
+        self.on_shelf(undo, move |shelf, id, request| {
+            let plan = shelf.open(id, request)?.ok_or(UndoError::PreviewGone(request.preview.unwrap_or(0)))?;
+            Ok((plan.page(after.as_deref(), !request.options.by_dependencies)?, shelf.progress(id, request)))
+        })
+        .await
+    }
+
+    async fn record(&self, undo: &UndoJob, spent: u64) -> cetcd_undo::Result<()> {
+        self.on_shelf(undo, move |shelf, id, request| shelf.record(id, request, spent)).await
     }
 }
 
-async fn page(past: Arc<Mutex<Past>>, range: KeyRange) -> Result<KeyPage> {
-    let read = move || {
-        let (mut keys, mut bytes) = (Vec::new(), 0);
-        let more = past.lock().unwrap_or_else(PoisonError::into_inner).visit(&range.from, |key, value, lease| {
-            let has_room = keys.len() < range.limit as usize && bytes < MAX_PAGE_BYTES;
-            bytes += key.len() + value.len();
-            keys.extend(has_room.then_some(FoundKey {
-                key,
-                value,
-                lease,
-                version: 0,
-                create_revision: 0,
-                mod_revision: 0,
-            }));
-            has_room
-        })?;
-        Ok(KeyPage { keys, more, ..KeyPage::default() })
-    };
-    tokio::task::spawn_blocking(read).await?
+/// The instances that have a folder in `dir`.
+pub(crate) fn folders(dir: &Path) -> Vec<InstanceId> {
+    let entries = std::fs::read_dir(dir).into_iter().flatten().flatten();
+    entries.filter_map(|entry| InstanceId::parse(entry.file_name().to_str()?)).collect()
+}
+
+impl Task for Pasts {
+    async fn step(&mut self) -> Next {
+        let (plans, view) = (Arc::clone(&self.shelf), Arc::clone(&self.histories.sources.view));
+        for job in self.jobs().iter().filter(|job| view.instance(&job.undo.instance).is_none()) {
+            job.cancelled.notify_one();
+        }
+        let sweep = move || {
+            for id in folders(plans.dir()) {
+                let result =
+                    if view.instance(&id).is_some() { plans.expire(id.as_str()) } else { plans.remove(id.as_str()) };
+                if let Err(error) = result {
+                    tracing::warn!(instance = %id, "cannot remove the files of undos: {error}");
+                }
+            }
+        };
+        let _ = spawn_blocking(sweep).await;
+        self.histories.remove_deleted().await;
+        Next::After(SWEEP_EVERY)
+    }
 }

@@ -185,8 +185,8 @@ pub async fn serve(settings: Settings, reload: Arc<Notify>, stop: CancellationTo
     let for_handlers = Arc::new(ForHandlers::new(backups, ForRequests::new(Arc::clone(&archives), &base.settings)));
     let service = service(&base, (world.clusters(), hosts), for_handlers, &monitor, &accounts)?;
     let service = Service { sites: Some(sites), clients: Some(clients), ..service };
-    let past = Arc::new(cetcd_indexer::Pasts::new(histories.clone()));
-    let service = Service { past: Some(past), history: Some(Arc::new(histories.clone())), ..service };
+    let past = cetcd_indexer::Pasts::new(histories.clone(), base.dir.join("undo"));
+    let service = Service { past: Some(Arc::new(past.clone())), history: Some(Arc::new(histories.clone())), ..service };
     let streams = EventStreams::new(Arc::clone(&base.view), Arc::clone(&service.tickets), stop.clone());
     let (store, view) = (base.fenced(), Arc::clone(&base.view));
     let meter = Meter::new(store, view, Arc::clone(&base.clock), base.settings.charging.usage_months, &mut registry);
@@ -263,6 +263,7 @@ pub async fn serve(settings: Settings, reload: Arc<Notify>, stop: CancellationTo
     }
     background.spawn(imports.sweep(gateway.clone(), stop.clone()));
     background.spawn(supervisor::warn_of_kill_mode());
+    background.spawn(past.sweep());
     if base.settings.console.keys != Some(cetcd_service::KeyAccess::Off) {
         background.spawn(histories.run());
     }

@@ -53,7 +53,7 @@ pub use handlers::{
     data::history::{Indexing, KeyHistory},
     data::keys::KeyAccess,
     data::keyspace::{AnalysisRequest, AnalysisState, keyspace_of, keyspace_options},
-    data::undo::{PastKeys, PastRequest, PastState},
+    data::undo::{PastKeys, UndoJob},
     instances::release::{
         MemberSites, SiteError,
         snapshot::{RELEASE_SNAPSHOT_PATH, SnapshotPermit},

@@ -7,7 +7,7 @@ action! {
     /// seconds for new changes to be indexed. The server setting `console.keys` must allow reading keys.
     reads DescribeEtcdHistory in "etcd" {
         access: Secret on Instance("InstanceId"),
-        states: RECORDS except [External],
+        states: RECORDS,
         effects: [READS_KEY_NAMES by ["InstanceId"]],
         extension: true,
         errors: [
@@ -29,6 +29,13 @@ action! {
             "OnlyDeletions" only_deletions: Option<bool> => example("false");
             /// Also returns the first 64 KiB of each value. Default: false.
             "WithValues" with_values: Option<bool> => example("false");
+            /// Returns only the Kubernetes objects of this namespace.
+            "Namespace" namespace: Option<String> => length(0, 63), example("shop");
+            /// Leaves out keys with a lease, and state that Kubernetes keeps current, such as Pods. Default: false.
+            "WithoutRoutine" without_routine: Option<bool> => example("false");
+            /// If the instance has no archive, returns the changes that etcd has not compacted. Their Time and NotBefore are
+            /// empty, and From and To do not apply. A page can be empty although more follow. Default: false.
+            "IncludeUncompacted" include_uncompacted: Option<bool> => example("false");
             /// Maximum number of changes to return, 1 to 1000. A page of large values has fewer. Default: 50.
             "Limit" limit: Option<u64> => range(1, 1000), example("50");
             /// To get the next page, pass the Next value of the previous response.

@@ -1,11 +1,32 @@
 //! Putting keys back.
 
-use crate::structures::EtcdKeyUndo;
+use crate::structures::{EtcdKeyUndo, EtcdUndoSummary};
+
+/// The checks that `Allow` can override.
+const ALLOWABLE: &[&str] = &[
+    "no-room",
+    "live-lease",
+    "lock",
+    "stale-state",
+    "internal",
+    "conflict",
+    "being-deleted",
+    "terminating",
+    "encryption",
+    "version",
+    "namespace-missing",
+    "crd-missing",
+    "owner-missing",
+    "claim-missing",
+    "volume-missing",
+    "volume-data",
+    "address-in-use",
+];
 
 action! {
-    /// Previews an undo: compares up to 1000 keys with their state at an earlier time or revision. For further pages and
-    /// for UndoEtcdKeys, pass the Revision, Timeline and PreviewRevision of the first page. A time or a compacted revision
-    /// needs the WAL archive. The server setting `console.keys` must allow reading keys.
+    /// Previews an undo: lists up to 1000 keys that differ from their earlier state. For further pages and for UndoEtcdKeys,
+    /// pass the Revision, Timeline and PreviewRevision of the first page. A time needs the WAL archive, and a compacted
+    /// revision needs the archive or a snapshot. The server setting `console.keys` must allow reading keys.
     reads DescribeEtcdUndo in "etcd" {
         access: Secret on Instance("InstanceId"),
         states: MEMBERS,
@@ -28,9 +49,29 @@ action! {
             "DropLeases" drop_leases: Option<bool> => example("false");
             /// To continue, pass the Next value of the previous response.
             "After" after: Option<String> => length(0, 2_200_000), example("L2E=");
-            /// The archive's timeline that Revision belongs to. Default: the newest that has it.
+            /// Puts back the deleted objects of this Kubernetes namespace. Prefix can then name the API server's
+            /// `--etcd-prefix`.
+            "Namespace" namespace: Option<String> => length(0, 63), example("shop");
+            /// Puts back one Kubernetes object, as KIND/NAME, with what it owned. A CRD includes its resources.
+            "Object" object: Option<String> => length(0, 1024), example("deployment/web");
+            /// Kubernetes objects to leave out, each as KIND or KIND/NAME.
+            "Exclude" exclude: Option<Vec<String>> => items(0, 100), length(1, 1024), example("[\"jobs\"]");
+            /// Only creates keys that are missing. Default: false.
+            "OnlyDeleted" only_deleted: Option<bool> => example("false");
+            /// Reads the earlier keys from this snapshot of the instance.
+            "SnapshotName" snapshot_name: Option<String> => length(0, 256), example("nightly");
+            /// `dependencies` writes Kubernetes objects after their owners and after what else they need. Namespace and
+            /// Object always use it. Default: `keys`.
+            "Order" order: Option<String> => values(&["keys", "dependencies"]), example("dependencies");
+            /// Checks to override: `no-room`, or a SkipReason. Each of them can cause an outage or lose data.
+            "Allow" allow: Option<Vec<String>> => items(0, 32), values(ALLOWABLE), example("[\"conflict\"]");
+            /// Reverses the undo that had these parameters and this PreviewRevision.
+            "Reverse" reverse: Option<u64> => range(1, 9_223_372_036_854_775_807), example("1001");
+            /// The archive's timeline that Revision belongs to, or `current` for the running cluster. It is required if
+            /// several have that revision.
             "Timeline" timeline: Option<String> => length(0, 64), example("1-k2x9ab");
-            /// The revision to return to.
+            /// The revision to return to. With SnapshotName, the default is the snapshot's. With OnlyDeleted, Namespace or
+            /// Object, it is the one before the most recent deletion began.
             "Revision" revision: Option<u64> => range(1, 9_223_372_036_854_775_807), example("1000");
             /// A time (RFC 3339) in place of Revision.
             "Time" time: Option<String> => length(0, 64), example("2026-01-01T03:00:00Z");
@@ -38,29 +79,34 @@ action! {
             "PreviewRevision" preview_revision: Option<u64> => range(1, 9_223_372_036_854_775_807), example("1001");
             /// Also returns the first 4 KiB of each value. Default: false.
             "WithValues" with_values: Option<bool> => example("false");
+            /// After UndoEtcdKeys: lists only the objects that Kubernetes has removed again. Default: false.
+            "Check" check: Option<bool> => example("false");
         }
         response: DescribeEtcdUndoResponse {
-            /// Whether the earlier keys are still being rebuilt from the archive. If so, repeat the request.
+            /// Whether the earlier keys are still being read. If so, repeat the request.
             "Preparing" preparing: bool => example("false");
             /// Value to pass as After to continue. Null after the last key.
             "Next" next: Option<String> => example("L2E=");
-            /// The revision to return to.
+            /// The revision to return to. 0 while it is not known yet.
             "Revision" revision: u64 => example("1000");
-            /// Its timeline, if it must be read from the archive.
+            /// Its timeline, if the revision alone does not name it.
             "Timeline" timeline: Option<String> => example("1-k2x9ab");
             /// The revision that it was compared with.
             "PreviewRevision" preview_revision: u64 => example("1001");
-            /// The keys that differ, in key order. A page can be empty although more follow.
+            /// The keys that differ, in the order of their writes. A page can be empty although more follow.
             "Changes" changes: Vec<EtcdKeyUndo>;
+            /// The totals of the whole undo. Only the first page has them.
+            "Summary" summary: Option<EtcdUndoSummary>;
         }
         example_request: r#"{"InstanceId":"etcd-abcd1234","Prefix":"/config/","Revision":1000}"#,
-        example_response: r#"{"Response":{"Preparing":false,"Next":null,"Revision":1000,"Timeline":null,"PreviewRevision":1001,"Changes":[],"RequestId":"84d7d7eb-ba89-45fa-b1ee-9d45698ed2b2"}}"#,
+        example_response: r#"{"Response":{"Preparing":false,"Next":null,"Revision":1000,"Timeline":null,"PreviewRevision":1001,"Changes":[],"Summary":null,"RequestId":"84d7d7eb-ba89-45fa-b1ee-9d45698ed2b2"}}"#,
     }
 }
 
 action! {
     /// Puts up to 1000 keys back as DescribeEtcdUndo previewed, each in its own transaction. A key that changed after the
-    /// preview is skipped. A request is safe to repeat. The server setting `console.keys` must allow changing keys.
+    /// preview is skipped. The request is refused if the rest of the undo does not fit the quota. It is safe to repeat. The
+    /// server setting `console.keys` must allow changing keys.
     changes UndoEtcdKeys in "etcd" {
         access: Secret on Instance("InstanceId"),
         states: KEY_WRITE,
@@ -83,7 +129,26 @@ action! {
             "DropLeases" drop_leases: Option<bool> => example("false");
             /// To continue, pass the Next value of the previous response.
             "After" after: Option<String> => length(0, 2_200_000), example("L2E=");
-            /// The archive's timeline that Revision belongs to. Default: the newest that has it.
+            /// Puts back the deleted objects of this Kubernetes namespace. Prefix can then name the API server's
+            /// `--etcd-prefix`.
+            "Namespace" namespace: Option<String> => length(0, 63), example("shop");
+            /// Puts back one Kubernetes object, as KIND/NAME, with what it owned. A CRD includes its resources.
+            "Object" object: Option<String> => length(0, 1024), example("deployment/web");
+            /// Kubernetes objects to leave out, each as KIND or KIND/NAME.
+            "Exclude" exclude: Option<Vec<String>> => items(0, 100), length(1, 1024), example("[\"jobs\"]");
+            /// Only creates keys that are missing. Default: false.
+            "OnlyDeleted" only_deleted: Option<bool> => example("false");
+            /// Reads the earlier keys from this snapshot of the instance.
+            "SnapshotName" snapshot_name: Option<String> => length(0, 256), example("nightly");
+            /// `dependencies` writes Kubernetes objects after their owners and after what else they need. Namespace and
+            /// Object always use it. Default: `keys`.
+            "Order" order: Option<String> => values(&["keys", "dependencies"]), example("dependencies");
+            /// Checks to override: `no-room`, or a SkipReason. Each of them can cause an outage or lose data.
+            "Allow" allow: Option<Vec<String>> => items(0, 32), values(ALLOWABLE), example("[\"conflict\"]");
+            /// Reverses the undo that had these parameters and this PreviewRevision.
+            "Reverse" reverse: Option<u64> => range(1, 9_223_372_036_854_775_807), example("1001");
+            /// The archive's timeline that Revision belongs to, or `current` for the running cluster. It is required if
+            /// several have that revision.
             "Timeline" timeline: Option<String> => length(0, 64), example("1-k2x9ab");
             /// The Revision of the preview.
             "Revision" revision: u64 => range(1, 9_223_372_036_854_775_807), example("1000");
@@ -91,7 +156,7 @@ action! {
             "PreviewRevision" preview_revision: u64 => range(1, 9_223_372_036_854_775_807), example("1001");
         }
         response: UndoEtcdKeysResponse {
-            /// Whether the earlier keys are still being rebuilt from the archive. If so, repeat the request.
+            /// Whether the earlier keys are still being read. If so, repeat the request.
             "Preparing" preparing: bool => example("false");
             /// Value to pass as After to continue. Null after the last key.
             "Next" next: Option<String> => example("L2E=");

@@ -7,7 +7,7 @@ structure! {
         "Time" time: String => example("2026-01-01T03:00:00.250Z");
         /// Its last observation before the change. That is usually 250 ms earlier, but more if the archiver was down.
         "NotBefore" not_before: String => example("2026-01-01T03:00:00.000Z");
-        /// The timeline in the archive.
+        /// The timeline in the archive, or `current` for a change that was read from the cluster.
         "Timeline" timeline: String => example("1-k2x9ab");
         /// The Raft index of the request. Null if several requests may have made the change.
         "Index" index: Option<u64> => example("1042");
@@ -23,6 +23,10 @@ structure! {
         "Key" key: String => example("/config/a");
         /// The exact key, base64-encoded.
         "Encoded" encoded: String => example("L2NvbmZpZy9h");
+        /// The Kubernetes object, as RESOURCE/NAME. Only a request with Namespace or WithoutRoutine gets it.
+        "Object" object: Option<String> => example("configmaps/settings");
+        /// The namespace that this object is in, or that it is.
+        "Namespace" namespace: Option<String> => example("shop");
         /// The etcd user, written as in Key. Null if the log names none, as without authentication or for an expired lease.
         "User" user: Option<String> => example("alice");
         /// If several users sent equivalent requests at once, their names, and User is null. An empty name is no user.

@@ -61,4 +61,4 @@ pub use settings::{
 pub use slow::{EtcdSlowClient, EtcdSlowGroup};
 pub use snapshot::{EtcdBackupSettings, EtcdSnapshot, EtcdSnapshotPolicy};
 pub use task::{EtcdTaskInfo, TaskStepInfo};
-pub use undo::EtcdKeyUndo;
+pub use undo::{EtcdKeyUndo, EtcdUndoGroup, EtcdUndoSummary};

@@ -2,6 +2,30 @@
 
 use super::EtcdValue;
 
+const SKIP_REASONS: &[&str] = &[
+    "lease-gone",
+    "changed",
+    "too-large",
+    "live-lease",
+    "lock",
+    "removed",
+    "excluded",
+    "stale-state",
+    "internal",
+    "conflict",
+    "being-deleted",
+    "terminating",
+    "encryption",
+    "version",
+    "namespace-missing",
+    "crd-missing",
+    "owner-missing",
+    "claim-missing",
+    "volume-missing",
+    "volume-data",
+    "address-in-use",
+];
+
 structure! {
     /// A key that differs from its earlier state. This structure is a cetcd extension.
     out EtcdKeyUndo {
@@ -9,12 +33,52 @@ structure! {
         "Key" key: String => example("/config/a");
         /// The change that puts it back.
         "Operation" operation: String => values(&["create", "update", "delete"]), example("create");
-        /// Why the key is left alone: its earlier lease no longer exists, it changed after the preview, or it exceeds
-        /// etcd's limit for a request. Otherwise null.
-        "SkipReason" skip_reason: Option<String> => values(&["lease-gone", "changed", "too-large"]), example("changed");
+        /// Why the key is left alone, or null. The reference on undo explains each reason.
+        "SkipReason" skip_reason: Option<String> => values(SKIP_REASONS), example("changed");
         /// The value at the preview. Null if the key did not exist.
         "Current" current: Option<EtcdValue>;
         /// The earlier value. Null if the key did not exist.
         "Wanted" wanted: Option<EtcdValue>;
+    }
+}
+
+structure! {
+    /// The totals of an undo. This structure is a cetcd extension.
+    out EtcdUndoSummary {
+        /// The selected keys at either revision, including those that do not differ.
+        "MatchedCount" matched_count: u64 => example("12");
+        /// The keys that differ.
+        "Groups" groups: Vec<EtcdUndoGroup>;
+        /// Sentences about the target, the keys that are left out, and the consequences.
+        "Notes" notes: Vec<String> => example("[]");
+        /// The snapshot that the earlier keys are from.
+        "SnapshotName" snapshot_name: Option<String> => example("nightly");
+        /// When that was taken, RFC 3339 in UTC.
+        "SnapshotTime" snapshot_time: Option<String> => example("2026-01-01T03:00:00Z");
+        /// The estimated growth of the database.
+        "NeededBytes" needed_bytes: u64 => example("4096");
+        /// The part of the quota that the undo may use. Null if the quota is unknown.
+        "FreeBytes" free_bytes: Option<u64> => example("1073741824");
+        /// Whether UndoEtcdKeys would be refused, because the undo does not fit the quota.
+        "LacksRoom" lacks_room: bool => example("false");
+        /// Whether it stops the deletion of a namespace or a CRD. That deletion can still remove objects for some seconds, so
+        /// preview the undo again afterwards.
+        "StopsDeletion" stops_deletion: bool => example("false");
+        /// Whether it writes Kubernetes objects. Some seconds after the undo, `Check` shows whether they stayed.
+        "NeedsCheck" needs_check: bool => example("false");
+    }
+}
+
+structure! {
+    /// The keys of an undo that have one kind, one change and one outcome. This structure is a cetcd extension.
+    out EtcdUndoGroup {
+        /// Their Kubernetes kind. Null for other keys.
+        "Kind" kind: Option<String> => example("ConfigMap");
+        /// The change that puts them back.
+        "Operation" operation: String => values(&["create", "update", "delete"]), example("create");
+        /// Why they are left alone, or null.
+        "SkipReason" skip_reason: Option<String> => values(SKIP_REASONS), example("conflict");
+        /// Their number.
+        "Count" count: u64 => example("3");
     }
 }

@@ -30,3 +30,16 @@ pub fn revisions(
         visit(Revision { main, sub, is_tombstone: name.len() == TOMBSTONE_BYTES, message })
     })
 }
+
+/// The revision of the last compaction in a plain snapshot or database, or 0. Blocks.
+pub fn compacted_revision(file: &File, control: &Control) -> io::Result<u64> {
+    let mut tree = Tree::open(file, control).map_err(io::Error::other)?;
+    let (meta, mut compacted) = (tree.buckets()?.remove(b"meta".as_slice()).ok_or_else(broken)?, 0);
+    tree.walk(&meta, &mut |name, value| {
+        if matches!(name, b"scheduledCompactRev" | b"finishedCompactRev") {
+            compacted = compacted.max(u64::from_be_bytes(array(value, 0)?));
+        }
+        Ok(())
+    })?;
+    Ok(compacted)
+}

@@ -1,7 +1,9 @@
 //! Requests that reach a live cluster: its members, keys, leases, users and roles.
 
 pub(crate) mod busy;
+mod changes;
 pub(crate) mod clusters;
+mod deletion;
 pub(crate) mod edit;
 pub(crate) mod etcd_users;
 pub(crate) mod history;

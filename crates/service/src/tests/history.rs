@@ -4,12 +4,14 @@ use cetcd_api::structures::EtcdPointInTime;
 use cetcd_cluster::{
     Target,
     browse::{KeyPage, KeyRange},
-    undo::{Outcome, PutBack, Revisions},
+    recent::Visit,
+    undo::{Outcome, PutBack, Revisions, Space},
 };
 use cetcd_history::{Busy, BusyQuery, Change, Coverage, Cursor, Effect, Gap, Origin, Period, Query};
+use cetcd_undo::{Page, Summary};
 
 use super::*;
-use crate::{Indexing, KeyHistory, PastKeys, PastRequest, PastState};
+use crate::{Indexing, KeyHistory, PastKeys, UndoJob};
 
 /// The history of one key in a cluster that is empty now. Its times run backwards, so only revisions give the order.
 #[derive(Default)]
@@ -62,8 +64,16 @@ impl PastKeys for FakeHistory {
         self
     }
 
-    async fn archived(&self, _: &PastRequest, _: &KeyRange) -> PastState {
-        PastState::Ready(KeyPage::default())
+    async fn plan(&self, _: &UndoJob) -> Result<Option<Summary>, Arc<cetcd_undo::Error>> {
+        Ok(Some(Summary { matched: 1, ..Summary::default() }))
+    }
+
+    async fn page(&self, _: &UndoJob, _: Option<Vec<u8>>) -> cetcd_undo::Result<(Page, u64)> {
+        Ok(Default::default())
+    }
+
+    async fn record(&self, _: &UndoJob, _: u64) -> cetcd_undo::Result<()> {
+        Ok(())
     }
 }
 
@@ -71,6 +81,23 @@ impl PastKeys for FakeHistory {
 impl Revisions for FakeHistory {
     async fn keys_at(&self, _: &[Target], _: &KeyRange, _: u64) -> cetcd_cluster::Result<KeyPage> {
         Ok(KeyPage::default())
+    }
+
+    async fn head(&self, _: &[Target]) -> cetcd_cluster::Result<(u64, u64)> {
+        Ok((1, 1))
+    }
+
+    async fn space(&self, _: &[Target]) -> cetcd_cluster::Result<Space> {
+        Ok(Space::default())
+    }
+
+    async fn changes(
+        &self,
+        _: &[Target],
+        _: &std::ops::RangeInclusive<u64>,
+        _: &Visit<'_>,
+    ) -> cetcd_cluster::Result<u64> {
+        Ok(2)
     }
 
     async fn has_lease(&self, _: &[Target], _: i64) -> cetcd_cluster::Result<bool> {

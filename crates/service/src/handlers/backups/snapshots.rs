@@ -216,7 +216,7 @@ impl Service {
     }
 
     /// Lets `change` alter the record of the caller's snapshot.
-    async fn change_snapshot(
+    pub(crate) async fn change_snapshot(
         &self,
         context: &Context,
         id: &str,

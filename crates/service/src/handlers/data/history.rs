@@ -1,6 +1,6 @@
 //! DescribeEtcdHistory: who changed a key. See `docs/design/history.md`.
 
-use std::time::Duration;
+use std::{ops::RangeInclusive, time::Duration};
 
 use async_trait::async_trait;
 use base64::{Engine, prelude::BASE64_STANDARD};
@@ -9,19 +9,31 @@ use cetcd_api::{
     actions::{DescribeEtcdHistory, DescribeEtcdHistoryRequest, DescribeEtcdHistoryResponse},
     structures::{EtcdHistoryCoverage, EtcdKeyChange, EtcdPointInTime, EtcdValue},
 };
-use cetcd_core::InstanceId;
+use cetcd_core::{Instance, InstanceId};
 use cetcd_etcd::keyspace::{escape, unescape};
 use cetcd_history::{Busy, BusyQuery, Change, Coverage, Cursor, Keys, Period, Query};
+use cetcd_kube_storage::{
+    layout::{DEFAULT_ROOT, OPENSHIFT, Roots},
+    name::Name,
+};
 use jiff::Timestamp;
 
-use super::{etcd_users::invalid, keys::Shown};
+use super::{
+    changes::{CURRENT, Cluster, Listed, Log, MAX_DEPTH},
+    clusters::unresponsive,
+    deletion::{first_cause, is_deletion, is_routine, start},
+    etcd_users::invalid,
+    keys::Shown,
+};
 use crate::{Context, Handler, Service, handlers::lookup::positions};
 
 /// How long a query waits for the index.
-const WAIT: Duration = Duration::from_secs(5);
+pub(super) const WAIT: Duration = Duration::from_secs(5);
 /// How long a restore waits for it.
 const RESTORE_WAIT: Duration = Duration::from_secs(20);
 const SHOWN_GAPS: usize = 20;
+/// The most pages that one request reads while it leaves out routine changes.
+const FILTERED_PAGES: usize = 10;
 
 /// The outcome of bringing an index up to date.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -65,7 +77,7 @@ impl Handler<DescribeEtcdHistory> for Service {
         self.require_key_names(context, &request.instance_id)?;
         let bad_cursor = || invalid("After", "must be the `Next` value of a response", "应为响应中 `Next` 的值");
         let after = request.after.filter(|after| !after.is_empty());
-        let query = Query {
+        let mut query = Query {
             keys: selection(request.key.as_deref(), request.prefix.as_deref())?,
             period: period(request.from.as_deref(), request.to.as_deref())?,
             after: after.map(|after| Cursor::parse(&after).ok_or_else(bad_cursor)).transpose()?,
@@ -73,13 +85,76 @@ impl Handler<DescribeEtcdHistory> for Service {
             with_values: request.with_values == Some(true),
             limit: positions(None, request.limit, 50, 1000).end,
         };
-        let (history, coverage) = self.indexed(context, &instance.id, query.period).await?;
-        let (changes, has_more) = history.changes(&instance.id, query).await.map_err(unreadable)?;
+        let (namespace, is_filtered) =
+            (request.namespace.filter(|name| !name.is_empty()), request.without_routine == Some(true));
+        let found = if namespace.is_some() || is_filtered {
+            self.roots_in(&instance, query.keys.first()).await
+        } else {
+            Vec::new()
+        };
+        let mut roots = Roots::default();
+        for root in &found {
+            roots.add(root);
+        }
+        if namespace.is_some() {
+            let prefix = match (query.keys, found.as_slice()) {
+                (Keys::One(_), _) => return Err(Error::mutually_exclusive("Key", "Namespace")),
+                (keys, [root]) if keys.first().is_empty() && root != OPENSHIFT[0] => root.clone(),
+                (keys, _) => keys.first().to_vec(),
+            };
+            query.keys = Keys::Objects { roots: roots.clone(), prefix, namespace: namespace.clone(), name: None };
+        }
+        let name = |key: &[u8]| Name::of(&roots, key).filter(|_| namespace.is_some() || !found.is_empty());
+        let is_shown = |change: &Change| !is_filtered || !is_routine(&change.effect, name(&change.effect.key).as_ref());
+        let is_of_cluster = query.after.as_ref().is_some_and(|after| after.timeline == CURRENT);
+        let index = if is_of_cluster { None } else { self.index_if_any(context, &instance.id, query.period).await? };
+        let (listed, coverage) = match (index, self.past.as_deref()) {
+            (Some((history, coverage)), _) => {
+                (filtered(Log::Index(history, &instance.id), query, FILTERED_PAGES, &is_shown).await?, coverage)
+            }
+            (None, Some(past)) if request.include_uncompacted == Some(true) => {
+                let (id, live, through) = (&instance.id, past.live(), &self.answering(&instance).await?);
+                let (_, current) = live.head(through).await.map_err(|error| unresponsive(id, &error))?;
+                let has_period = query.period != Period::default();
+                let listed =
+                    filtered(Log::Live(Cluster { id, live, through, current }, MAX_DEPTH), query, 1, &is_shown).await?;
+                let warnings = self.without_archive(context, id, listed.first..=current, has_period);
+                (listed, EtcdHistoryCoverage { warnings, ..EtcdHistoryCoverage::default() })
+            }
+            (None, _) => return Err(no_archive(&instance.id)),
+        };
+        let describe = |change: Change| {
+            let name = name(&change.effect.key);
+            EtcdKeyChange {
+                object: name.as_ref().map(|name| format!("{}/{}", name.resource, name.name)),
+                namespace: name.map(|name| name.home().to_owned()).filter(|namespace| !namespace.is_empty()),
+                ..described(change)
+            }
+        };
         Ok(DescribeEtcdHistoryResponse {
-            next: changes.last().filter(|_| has_more).map(|last| last.cursor().to_string()),
-            changes: changes.into_iter().map(described).collect(),
+            next: listed.next.as_ref().map(Cursor::to_string),
+            changes: listed.changes.into_iter().map(describe).collect(),
             coverage,
         })
+    }
+}
+
+/// Reads up to `pages` pages until one has a change to show.
+async fn filtered(
+    log: Log<'_>,
+    mut query: Query,
+    pages: usize,
+    is_shown: &(dyn Fn(&Change) -> bool + Sync),
+) -> Result<Listed, Error> {
+    let mut read = 0;
+    loop {
+        let mut listed = log.page(&query).await?;
+        listed.changes.retain(is_shown);
+        read += 1;
+        if !listed.changes.is_empty() || listed.next.is_none() || read == pages {
+            return Ok(listed);
+        }
+        query.after = listed.next;
     }
 }
 
@@ -91,14 +166,71 @@ impl Service {
         id: &InstanceId,
         wanted: Period,
     ) -> Result<(&dyn KeyHistory, EtcdHistoryCoverage), Error> {
-        let history = self.history.as_deref().ok_or_else(|| no_archive(id))?;
+        self.index_if_any(context, id, wanted).await?.ok_or_else(|| no_archive(id))
+    }
+
+    /// The roots of Kubernetes that `prefix` is below, or else all. Empty if there is none, or the cluster does not respond.
+    async fn roots_in(&self, instance: &Instance, prefix: &[u8]) -> Vec<Vec<u8>> {
+        let (Some(past), Ok(through)) = (self.past.as_deref(), self.answering(instance).await) else {
+            return Vec::new();
+        };
+        let search = async {
+            match cetcd_undo::roots::of_key(past.live(), &through, prefix).await? {
+                Some(root) => Ok(vec![root]),
+                None => cetcd_undo::roots::find(past.live(), &through).await,
+            }
+        };
+        self.within(WAIT, search).await.and_then(Result::ok).unwrap_or_default()
+    }
+
+    /// The warnings for changes that were read from the cluster.
+    fn without_archive(
+        &self,
+        context: &Context,
+        id: &InstanceId,
+        read: RangeInclusive<u64>,
+        has_period: bool,
+    ) -> Vec<String> {
+        let (first, last) = read.into_inner();
+        let (range, chinese_range) = if first > last {
+            (
+                format!("etcd has compacted all changes up to revision {last}"),
+                format!("etcd 已压缩修订版本 {last} 及之前的所有变更"),
+            )
+        } else {
+            (format!("Changes before revision {first} are not listed"), format!("修订版本 {first} 之前的变更未列出"))
+        };
+        let mut warnings = vec![[
+            format!(
+                "The instance has no WAL archive, so there are no times or users. {range}. `cetcd archive enable {id}` records changes from now on."
+            ),
+            format!(
+                "该实例没有 WAL 归档，因此没有时间和用户信息。{chinese_range}。`cetcd archive enable {id}` 可记录此后的变更。"
+            ),
+        ]];
+        warnings.extend(has_period.then(|| ["The period was not applied.".to_owned(), "未按时段筛选。".to_owned()]));
+        warnings.extend(self.snapshot_advice(id, None).filter(|_| first > 2));
+        warnings
+            .into_iter()
+            .map(|[english, chinese]| if context.language == Language::Zh { chinese } else { english })
+            .collect()
+    }
+
+    /// Like [`Self::indexed`], but returns `None` if the instance has no archive.
+    async fn index_if_any(
+        &self,
+        context: &Context,
+        id: &InstanceId,
+        wanted: Period,
+    ) -> Result<Option<(&dyn KeyHistory, EtcdHistoryCoverage)>, Error> {
+        let Some(history) = self.history.as_deref() else { return Ok(None) };
         let indexing = history.refresh(id, WAIT).await;
         let Coverage { period, gaps, repeated } = history.coverage(id).await.map_err(unreadable)?;
         let mut warnings = Vec::new();
         let mut warn =
             |english, chinese| warnings.push(if context.language == Language::Zh { chinese } else { english });
         match (&indexing, period.from) {
-            (Indexing::Done | Indexing::Behind, None) => return Err(no_archive(id)),
+            (Indexing::Done | Indexing::Behind, None) => return Ok(None),
             (Indexing::Failed(reason), None) => return Err(unreadable(reason)),
             (Indexing::Failed(reason), _) => {
                 warn(
@@ -141,10 +273,10 @@ impl Service {
             );
         }
         let (earliest, latest) = (period.from.map(precise), period.to.map(precise));
-        Ok((history, EtcdHistoryCoverage { indexing: indexing == Indexing::Running, earliest, latest, warnings }))
+        Ok(Some((history, EtcdHistoryCoverage { indexing: indexing == Indexing::Running, earliest, latest, warnings })))
     }
 
-    /// Replaces `BeforeDeleteOf` by the revision before that key's latest deletion.
+    /// Replaces `BeforeDeleteOf` by the revision before that key's latest deletion began.
     pub(crate) async fn resolve_deletion(
         &self,
         context: &Context,
@@ -156,7 +288,8 @@ impl Service {
             return Err(Error::mutually_exclusive("PointInTime.BeforeDeleteOf", "PointInTime.Timeline"));
         }
         self.require_key_names(context, id.as_str())?;
-        let newest = Query::newest(Keys::One(unescaped("BeforeDeleteOf", key)?), 1);
+        let key = unescaped("BeforeDeleteOf", key)?;
+        let newest = Query { with_values: true, ..Query::newest(Keys::One(key.clone()), 1) };
         let query = Query { only_deletions: true, ..newest.clone() };
         let history = self.history.as_deref().ok_or_else(|| no_archive(id))?;
         // An incomplete index could name an earlier deletion, and the restore would lose more than intended.
@@ -176,7 +309,24 @@ impl Service {
         if coverage.period.from.is_none() {
             return Err(no_archive(id));
         }
-        let deletion = history.changes(id, query.clone()).await.map_err(unreadable)?.0.pop().ok_or_else(|| {
+        let log = Log::Index(history, id);
+        let last = log.page(&newest).await?.changes.pop();
+        let is_object = |change: &Change| {
+            change.effect.values.iter().flatten().any(|value| cetcd_kube_storage::value::is_object(value))
+        };
+        let mut roots = Roots::default();
+        if roots.object(&key).is_none() && last.as_ref().is_some_and(is_object) {
+            let found = match self.find(context, id.as_str()) {
+                Some(instance) => self.roots_in(&instance, &key).await,
+                None => Vec::new(),
+            };
+            // Without a cluster to ask, the key's first folder is the likely root.
+            let folder = key.iter().skip(1).position(|byte| *byte == b'/').map_or(DEFAULT_ROOT, |end| &key[..end + 2]);
+            roots.add(found.first().map_or(folder, Vec::as_slice));
+        }
+        // An object that a finalizer holds is marked, and not removed yet.
+        let marked = last.filter(|last| roots.object(&key).is_some() && is_deletion(&last.effect));
+        let deletion = marked.or(log.page(&query).await?.changes.pop()).ok_or_else(|| {
             invalid(
                 "BeforeDeleteOf",
                 &format!("history has no deletion of this key. `cetcd history {id} --prefix PREFIX --deleted` lists deletions"),
@@ -195,9 +345,35 @@ impl Service {
                 return Err(maybe_deleted_again(&deletion, gap.period.start));
             }
         }
-        let revision = Some(deletion.effect.revision.cast_signed() - 1);
+        let deletion = Box::pin(first_cause(log, &roots, deletion, true)).await?;
+        let revision = Some(began(log, &roots, &deletion).await?.0.cast_signed() - 1);
         Ok(EtcdPointInTime { revision, timeline: Some(deletion.timeline), before_delete_of: None, ..wanted.clone() })
     }
+}
+
+/// The revision at which a deletion began, and whether that was seen. For an object that is deleted at once unless it has
+/// finalizers, the removal is the best guess. For a namespace or a CRD, it would be too late.
+pub(super) async fn began(log: Log<'_>, roots: &Roots, deletion: &Change) -> Result<(u64, bool), Error> {
+    if let Some(revision) = start(log, roots, deletion).await? {
+        return Ok((revision, true));
+    }
+    let effect = &deletion.effect;
+    let was_marked =
+        effect.values.iter().flatten().any(|value| cetcd_kube_storage::object::is_deleting(value) == Some(true));
+    if !was_marked && !Name::of(roots, &effect.key).is_some_and(|name| name.is_container()) {
+        return Ok((effect.revision, false));
+    }
+    let (key, revision) = (escape(&effect.key), effect.revision);
+    Err(Error::new(
+        Code::OperationDenied,
+        format!(
+            "The deletion of {key} began before revision {revision}, but its start cannot be seen, because the object is \
+             encrypted or that part of history is gone. Give a time or a revision before the deletion, or a snapshot."
+        ),
+        format!(
+            "{key} 的删除在修订版本 {revision} 之前已经开始，但该对象已加密或那段历史已不存在，无法确定起点。请指定删除之前的时间或修订版本，或使用快照。"
+        ),
+    ))
 }
 
 fn maybe_deleted_again(deletion: &Change, gap: Timestamp) -> Error {
@@ -264,11 +440,14 @@ pub(super) fn value_of(size: u64, start: Option<&[u8]>) -> EtcdValue {
 
 fn described(Change { timeline, effect, mut origin }: Change) -> EtcdKeyChange {
     let content = |which: usize| effect.values.as_ref().map(|values| values[which].as_slice());
+    let time = |time| if timeline == CURRENT { String::new() } else { precise(time) };
     let user = if origin.users.len() == 1 { origin.users.pop() } else { None };
     EtcdKeyChange {
-        time: precise(origin.time),
-        not_before: precise(origin.not_before),
+        time: time(origin.time),
+        not_before: time(origin.not_before),
         timeline,
+        object: None,
+        namespace: None,
         index: origin.index,
         revision: effect.revision,
         operation: if effect.size.is_some() { "put" } else { "delete" }.to_owned(),

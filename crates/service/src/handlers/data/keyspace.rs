@@ -152,7 +152,7 @@ fn diff_response(diff: &Diff) -> DescribeEtcdSnapshotDiffResponse {
 }
 
 /// The named snapshot, if it is stored or still being taken.
-fn find(snapshots: &[Arc<Snapshot>], id: &InstanceId, name: &str) -> Result<Arc<Snapshot>, Error> {
+pub(super) fn find(snapshots: &[Arc<Snapshot>], id: &InstanceId, name: &str) -> Result<Arc<Snapshot>, Error> {
     let snapshot = snapshots.iter().find(|snapshot| snapshot.name == name && !snapshot.deleting);
     let snapshot = snapshot.ok_or_else(|| not_found(id, name))?;
     match &snapshot.trouble {

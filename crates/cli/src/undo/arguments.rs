@@ -1,0 +1,141 @@
+//! The arguments of `cetcd undo`, and the command that repeats a request.
+
+use anyhow::Result;
+use cetcd_api::actions::{DescribeEtcdUndoRequest, UndoEtcdKeysRequest};
+use cetcd_core::shell::quote;
+use clap::builder::{NonEmptyStringValueParser, PossibleValuesParser};
+
+use crate::history::key_or_prefix;
+
+/// Puts keys back.
+#[derive(Debug, clap::Args)]
+#[expect(clippy::struct_excessive_bools, reason = "they are independent flags")]
+pub struct Undo {
+    /// Name or ID of the instance
+    id: String,
+    /// The key. Write any byte as \xNN, and a backslash as \\
+    #[arg(required_unless_present_any = ["prefix", "namespace", "object"], value_parser = NonEmptyStringValueParser::new())]
+    key: Option<String>,
+    /// Put back all keys with this prefix. Without a value, KEY is the prefix
+    #[arg(long, value_parser = NonEmptyStringValueParser::new())]
+    #[expect(clippy::option_option, reason = "clap's form of a flag with an optional value")]
+    prefix: Option<Option<String>>,
+    /// Bring back a deleted Kubernetes namespace with its objects. With --object, the object's namespace
+    #[arg(long, short = 'n', conflicts_with = "key", value_parser = NonEmptyStringValueParser::new())]
+    namespace: Option<String>,
+    /// Bring back a deleted Kubernetes object with what it owned, or a CRD with its resources
+    #[arg(long, value_name = "KIND/NAME", conflicts_with = "key", value_parser = NonEmptyStringValueParser::new())]
+    object: Option<String>,
+    /// Put back only missing keys, and change nothing else
+    #[arg(long)]
+    deleted: bool,
+    /// A revision, or a time such as "10 minutes ago", which needs the archive [default with --deleted, --namespace or
+    /// --object: before the most recent deletion]
+    #[arg(long, value_name = "TIME|REVISION", value_parser = target)]
+    #[arg(required_unless_present_any = ["deleted", "namespace", "object", "from_snapshot"])]
+    to: Option<Target>,
+    /// Read the earlier keys from this snapshot of the instance, or from the latest
+    #[arg(long, value_name = "NAME", conflicts_with = "timeline", value_parser = NonEmptyStringValueParser::new())]
+    from_snapshot: Option<String>,
+    /// The archive's timeline, or current for the running cluster. Needed if several have the revision
+    #[arg(long, requires = "to")]
+    timeline: Option<String>,
+    /// Leave out a Kubernetes kind, or one object (repeatable)
+    #[arg(long, value_name = "KIND[/NAME]", value_delimiter = ',')]
+    exclude: Vec<String>,
+    /// Do not delete keys that were created later
+    #[arg(long)]
+    keep_new: bool,
+    /// Also write keys whose lease is gone. They get no lease, and never expire
+    #[arg(long)]
+    drop_leases: bool,
+    /// Override a safety check that the preview names (repeatable). This can cause an outage or lose data
+    #[arg(long, value_name = "REASON", value_delimiter = ',', value_parser = allowable())]
+    allow: Vec<String>,
+    /// Apply an earlier preview, and skip the keys that changed after it
+    #[arg(long, value_name = "REVISION")]
+    preview_revision: Option<u64>,
+    /// Reverse the undo with these arguments and this preview revision. Every undo prints that command
+    #[arg(long, value_name = "REVISION", requires = "to")]
+    reverse: Option<u64>,
+    /// Show the values in the preview
+    #[arg(long)]
+    pub(super) values: bool,
+    /// Number of keys to list in the preview. It does not limit the undo
+    #[arg(long, value_name = "N", default_value_t = 100)]
+    pub(super) show: usize,
+}
+
+#[derive(Debug, Clone)]
+enum Target {
+    Revision(u64),
+    Time(String),
+}
+
+fn target(text: &str) -> Result<Target, String> {
+    text.trim().parse().map(Target::Revision).or_else(|_| crate::moment::time(text).map(Target::Time))
+}
+
+fn allowable() -> PossibleValuesParser {
+    let field = UndoEtcdKeysRequest::FIELDS.iter().filter(|field| field.name == "Allow");
+    PossibleValuesParser::new(field.flat_map(|field| field.values.iter().copied()))
+}
+
+impl Undo {
+    /// The request for the first page of the preview.
+    pub(super) fn request(&self) -> Result<DescribeEtcdUndoRequest> {
+        let (key, prefix) = key_or_prefix(self.key.as_ref(), self.prefix.as_ref())?;
+        let list = |items: &[String]| (!items.is_empty()).then(|| items.to_vec());
+        let mut request = DescribeEtcdUndoRequest {
+            instance_id: self.id.clone(),
+            key,
+            prefix,
+            keep_new: Some(self.keep_new),
+            drop_leases: Some(self.drop_leases),
+            namespace: self.namespace.clone(),
+            object: self.object.clone(),
+            exclude: list(&self.exclude),
+            only_deleted: self.deleted.then_some(true),
+            snapshot_name: self.from_snapshot.clone(),
+            order: Some("dependencies".to_owned()),
+            allow: list(&self.allow),
+            reverse: self.reverse,
+            timeline: self.timeline.clone(),
+            preview_revision: self.preview_revision,
+            with_values: Some(self.values),
+            ..Default::default()
+        };
+        match &self.to {
+            Some(Target::Revision(revision)) => request.revision = Some(*revision),
+            Some(Target::Time(time)) => request.time = Some(time.clone()),
+            None => {}
+        }
+        Ok(request)
+    }
+}
+
+/// The same undo with a revision, because a relative time and the most recent deletion move on.
+pub(super) fn command(request: &UndoEtcdKeysRequest) -> String {
+    // A key that starts with a dash would be taken for an option.
+    let key = |key: &String| quote(&key.strip_prefix('-').map_or_else(|| key.clone(), |rest| format!(r"\x2d{rest}")));
+    let valued = |flag: &str, value: Option<&String>| value.map(|value| format!("--{flag} {}", quote(value)));
+    let switch = |flag: &str, value: Option<bool>| (value == Some(true)).then(|| format!("--{flag}"));
+    let has_subject = request.namespace.is_some() || request.object.is_some();
+    let mut words = vec![
+        Some(format!("cetcd undo {}", quote(&request.instance_id))),
+        request.key.as_ref().map(key),
+        request.prefix.as_ref().map(|prefix| format!("--prefix {}", key(prefix))),
+        valued("namespace", request.namespace.as_ref()),
+        valued("object", request.object.as_ref()),
+        switch("deleted", request.only_deleted.filter(|_| !has_subject)),
+        valued("from-snapshot", request.snapshot_name.as_ref()),
+        Some(format!("--to {}", request.revision)),
+        valued("timeline", request.timeline.as_ref()),
+        switch("keep-new", request.keep_new),
+        switch("drop-leases", request.drop_leases),
+    ];
+    words.extend(request.exclude.iter().flatten().map(|pattern| valued("exclude", Some(pattern))));
+    words.extend(request.allow.iter().flatten().map(|reason| valued("allow", Some(reason))));
+    words.push(request.reverse.map(|revision| format!("--reverse {revision}")));
+    words.into_iter().flatten().collect::<Vec<_>>().join(" ")
+}

@@ -1,0 +1,136 @@
+//! Reads and prints the preview of an undo.
+
+use anyhow::{Context, Result};
+use cetcd_api::{
+    actions::{DescribeEtcdUndoRequest, UndoEtcdKeysRequest},
+    structures::{EtcdKeyUndo, EtcdUndoGroup, EtcdUndoSummary},
+};
+
+use super::Undo;
+use crate::{
+    client::Client,
+    confirm::tell,
+    history::{print_values, when_ready},
+    output::{Format, inform, one_line, say},
+};
+
+/// Keys are left out for these reasons in an undo that does what its user wants.
+const EXPECTED: [&str; 4] = ["lease-gone", "live-lease", "lock", "excluded"];
+/// The same holds for these, unless nothing else was selected.
+const ROUTINE: [&str; 2] = ["stale-state", "internal"];
+
+pub(super) struct Preview {
+    /// The request that applies it.
+    pub request: UndoEtcdKeysRequest,
+    /// The first keys.
+    pub shown: Vec<EtcdKeyUndo>,
+    pub summary: EtcdUndoSummary,
+}
+
+/// The two requests have the same names for the parameters that they share.
+fn converted<T: serde::de::DeserializeOwned>(request: &impl serde::Serialize) -> Result<T> {
+    Ok(serde_json::from_value(serde_json::to_value(request)?)?)
+}
+
+/// The request that previews `request` again.
+pub(super) fn describing(request: &UndoEtcdKeysRequest) -> Result<DescribeEtcdUndoRequest> {
+    converted(request)
+}
+
+impl Preview {
+    /// Reads the totals, and the first `show` keys.
+    pub fn read(client: &Client, mut request: DescribeEtcdUndoRequest, show: usize) -> Result<Self> {
+        let (mut shown, mut summary) = (Vec::new(), None);
+        loop {
+            let page = when_ready(|| client.call(&request), |page| !page.preparing)?;
+            shown.extend(page.changes.iter().take(show - shown.len()).cloned());
+            let totals =
+                summary.take().or_else(|| page.summary.clone()).context("the server is older than this command")?;
+            (request.time, request.revision, request.preview_revision) =
+                (None, Some(page.revision), Some(page.preview_revision));
+            request.timeline.clone_from(&page.timeline);
+            request.snapshot_name = totals.snapshot_name.clone().or(request.snapshot_name);
+            if page.next.is_none() || shown.len() == show {
+                request.after = None;
+                return Ok(Self { request: converted(&request)?, shown, summary: totals });
+            }
+            (request.after, summary) = (page.next.clone(), Some(totals));
+        }
+    }
+
+    fn count(&self, is_counted: impl Fn(&EtcdUndoGroup) -> bool) -> u64 {
+        self.summary.groups.iter().filter(|group| is_counted(group)).map(|group| group.count).sum()
+    }
+
+    /// The number of keys to change.
+    pub fn total(&self) -> u64 {
+        self.count(|group| group.skip_reason.is_none())
+    }
+
+    pub fn left_out(&self) -> u64 {
+        self.count(|group| group.skip_reason.is_some())
+    }
+
+    /// Whether all keys that differ are left out, and some of them because they would do harm.
+    pub fn is_refused(&self) -> bool {
+        let has_others = self.summary.matched_count > self.left_out();
+        let is_harm = |reason: &str| !(EXPECTED.contains(&reason) || (has_others && ROUTINE.contains(&reason)));
+        self.total() == 0 && self.count(|group| group.skip_reason.as_deref().is_some_and(is_harm)) > 0
+    }
+
+    /// Whether a skipped key is worth a line after the undo.
+    pub fn is_unexpected(&self, change: &EtcdKeyUndo) -> bool {
+        let is_routine = change.skip_reason.as_deref().is_some_and(|reason| ROUTINE.contains(&reason));
+        !is_routine
+            && !self.shown.iter().any(|shown| (&shown.key, &shown.skip_reason) == (&change.key, &change.skip_reason))
+    }
+
+    pub fn print(&self, undo: &Undo, format: Format) -> Result<()> {
+        for change in self.shown.iter().filter(|_| format == Format::Table) {
+            say!("{}", line(change))?;
+            if undo.values {
+                print_values(change.current.as_ref(), change.wanted.as_ref())?;
+            }
+        }
+        let (summary, all) = (&self.summary, self.total() + self.left_out());
+        if all > self.shown.len() as u64 {
+            inform!("Showing {} of {all} keys. Use --show for more.", self.shown.len());
+        }
+        let kinds = || summary.groups.iter().filter_map(|group| Some((one_line(group.kind.as_ref()?), group)));
+        let width = kinds().map(|(kind, _)| kind.len()).max().unwrap_or(0);
+        for (kind, group) in kinds() {
+            let outcome = group
+                .skip_reason
+                .as_ref()
+                .map_or_else(|| format!("to {}", group.operation), |reason| format!("left out ({reason})"));
+            inform!("  {kind:width$}  {:>5} {outcome}", group.count);
+        }
+        if let Some((name, time)) = summary.snapshot_name.as_ref().zip(summary.snapshot_time.as_ref()) {
+            inform!("The snapshot {} was taken {} ({time}).", one_line(name), crate::duration::ago(time));
+        }
+        for note in &summary.notes {
+            tell(&one_line(note));
+        }
+        let [create, update, delete] = ["create", "update", "delete"]
+            .map(|name| self.count(|group| group.skip_reason.is_none() && group.operation == name));
+        let goal = self
+            .request
+            .reverse
+            .map_or_else(|| format!("return to revision {}", self.request.revision), |_| "reverse the undo".to_owned());
+        inform!("To {goal}: {create} to create, {update} to update, {delete} to delete.");
+        Ok(())
+    }
+}
+
+pub(super) fn line(change: &EtcdKeyUndo) -> String {
+    let Some(reason) = change.skip_reason.as_deref() else { return format!("{:6}  {}", change.operation, change.key) };
+    let (word, reason) = match reason {
+        "changed" => ("skip", "it changed after the preview"),
+        "lease-gone" => ("skip", "its lease is gone"),
+        "live-lease" => ("skip", "it has a live lease"),
+        "too-large" => ("skip", "it exceeds etcd's max-request-bytes"),
+        "removed" => ("lost", "Kubernetes removed it again"),
+        other => ("skip", other),
+    };
+    format!("{word:6}  {}  ({reason})", change.key)
+}

@@ -1,0 +1,245 @@
+//! The sentences of a preview.
+
+use cetcd_etcd::keyspace::escape;
+use cetcd_history::Change;
+use cetcd_kube_storage::undo::{Caution, Hazard};
+use cetcd_undo::{Request, Sample, Skip, Summary, room::Room};
+
+use super::{
+    super::{changes::CURRENT, history::precise},
+    Sentence,
+};
+
+pub(super) fn deletion(change: &Change, revision: u64, is_seen: bool) -> Sentence {
+    let key = escape(&change.effect.key);
+    let has_time = change.timeline != CURRENT && change.effect.revision == revision;
+    let time = if has_time { format!(" ({})", precise(change.origin.time)) } else { String::new() };
+    if is_seen {
+        [
+            format!("The deletion of {key} began at revision {revision}{time}."),
+            format!("{key} 的删除始于修订版本 {revision}{time}。"),
+        ]
+    } else {
+        [
+            format!(
+                "{key} was removed at revision {revision}{time}. Its value cannot be read, so its deletion may have begun earlier."
+            ),
+            format!("{key} 在修订版本 {revision}{time} 被移除。其值无法读取，删除可能开始得更早。"),
+        ]
+    }
+}
+
+pub(super) fn nearby(count: usize, revision: u64) -> Sentence {
+    [
+        format!("Deletions shortly before it are not included ({count}). To include them, add `--to {revision}`."),
+        format!("在此之前不久的 {count} 次删除未包含在内。如需包含，请加上 `--to {revision}`。"),
+    ]
+}
+
+pub(super) fn start_unseen() -> Sentence {
+    [
+        "The start of the deletion cannot be seen, so the given target is used. Earlier, deliberate deletions may return.".to_owned(),
+        "无法确定删除的起点，因此使用给定的目标。此前有意删除的内容可能会一并恢复。".to_owned(),
+    ]
+}
+
+pub(super) fn moved(given: u64, began: u64) -> Sentence {
+    [
+        format!(
+            "At revision {given}, the deletion was already under way. The undo returns to before its start at {began}."
+        ),
+        format!("在修订版本 {given} 时删除已在进行。撤销将回到其起点 {began} 之前。"),
+    ]
+}
+
+pub(super) fn earlier_target(began: u64) -> Sentence {
+    [
+        format!(
+            "The deletion began only at revision {began}. Earlier, deliberate deletions may return, and later edits are missing. \
+             Without --to, the undo returns to just before it."
+        ),
+        format!(
+            "删除直到修订版本 {began} 才开始。此前有意删除的内容可能会一并恢复，而目标之后的修改不会包含。不带 --to 时，撤销会回到删除开始前的一刻。"
+        ),
+    ]
+}
+
+fn names(sample: &Sample) -> String {
+    let more = if sample.count > sample.names.len() as u64 { ", …" } else { "" };
+    format!("{}{more}", sample.names.join(", "))
+}
+
+fn skipped(skip: Skip, sample: &Sample) -> Sentence {
+    let (count, names, word) = (sample.count, names(sample), skip.word());
+    let (english, chinese) = match skip {
+        Skip::LeaseGone => {
+            return [
+                format!("Skipping {count} whose lease is gone. --drop-leases writes such keys without a lease."),
+                format!("跳过 {count} 个租约已不存在的键。--drop-leases 可不带租约写回这些键。"),
+            ];
+        }
+        Skip::LiveLease => (
+            "A client holds such a key with a live lease, as for a lock or a leader election.",
+            "客户端正通过有效的租约持有这类键，例如锁或领导者选举。",
+        ),
+        Skip::Lock => (
+            "Such a key is a lock or a candidacy that its client has released, and would not release again.",
+            "这类键是客户端已经释放的锁或候选资格，写回后不会再被释放。",
+        ),
+        Skip::Changed => ("Such a key has changed since the undo wrote it.", "这类键在撤销写入之后又发生了变化。"),
+        Skip::TooLarge => ("Such a key exceeds etcd's limit for a request.", "这类键超出了 etcd 的请求大小上限。"),
+        Skip::Removed => ("Kubernetes removed such an object again.", "Kubernetes 再次移除了这类对象。"),
+        Skip::Kubernetes(Hazard::Excluded) => ("They were excluded.", "这些对象已被排除。"),
+        Skip::Kubernetes(Hazard::StaleState) => (
+            "Controllers and kubelets keep Pods, endpoints, Events, Leases and Nodes current, so an old copy would be wrong.",
+            "Pod、端点、Event、Lease 和 Node 由控制器和 kubelet 实时维护，旧副本与实际不符。",
+        ),
+        Skip::Kubernetes(Hazard::Internal) => (
+            "The API server or the distribution maintains these records itself.",
+            "这些记录由 API 服务器或发行版自行维护。",
+        ),
+        Skip::Kubernetes(Hazard::Conflict) => (
+            "Conflict: a live object has the same name and another UID, because it was created again. It is kept.",
+            "冲突：已有同名但 UID 不同的对象（被重新创建过），该对象会保留。",
+        ),
+        Skip::Kubernetes(Hazard::BeingDeleted) => (
+            "At the target, such an object was already marked for deletion, so Kubernetes would delete it again. Choose an earlier target.",
+            "这类对象在目标时刻已被标记删除，写回后会再次被 Kubernetes 删除。请选择更早的目标。",
+        ),
+        Skip::Kubernetes(Hazard::Terminating) => (
+            "The namespace or the CRD is Terminating, so Kubernetes would delete the objects again. `--namespace NAME` or `--object crd/NAME` stops that deletion first.",
+            "命名空间或 CRD 处于 Terminating 状态，对象写回后会再次被删除。`--namespace NAME` 或 `--object crd/NAME` 会先中止该删除。",
+        ),
+        Skip::Kubernetes(Hazard::Encryption) => (
+            "No live object of that kind has the same encryption key, so the key may have been retired. One value that the API server cannot decrypt fails every list of the kind. Add the key to its encryption configuration first.",
+            "同类的现有对象都没有使用相同的加密密钥，该密钥可能已停用。只要有一个值无法解密，该类型的所有列表请求都会失败。请先把密钥加回 API 服务器的加密配置。",
+        ),
+        Skip::Kubernetes(Hazard::Version) => (
+            "The CRD or the API server would not have the version that objects are stored in. One such object fails every list of its kind. Add the version to the CRD first.",
+            "CRD 或 API 服务器将不支持对象的存储版本。只要有一个这样的对象，该类型的所有列表请求都会失败。请先把该版本加回 CRD。",
+        ),
+        Skip::Kubernetes(Hazard::NamespaceMissing) => (
+            "The namespace does not exist. `--namespace NAME` brings it back with its objects.",
+            "命名空间不存在。`--namespace NAME` 可将其连同对象一起恢复。",
+        ),
+        Skip::Kubernetes(Hazard::DefinitionMissing) => (
+            "The CRD does not exist. `--object crd/NAME` brings it back with its resources.",
+            "CRD 不存在。`--object crd/NAME` 可将其连同资源一起恢复。",
+        ),
+        Skip::Kubernetes(Hazard::OwnerMissing) => (
+            "The owner would not exist, so the garbage collector would delete such an object. `--object KIND/NAME` brings back an owner with what it owned.",
+            "其所有者将不存在，这类对象会被垃圾回收器删除。`--object KIND/NAME` 可将所有者连同其拥有的对象一起恢复。",
+        ),
+        Skip::Kubernetes(Hazard::ClaimMissing) => (
+            "The volume's claim is missing or cannot be checked. Without it, Kubernetes would delete the volume's data at once. Put back the claim in the same undo.",
+            "卷的 PVC 不存在或无法核实。缺少 PVC 时，Kubernetes 会立即删除卷中的数据。请在同一次撤销中恢复该 PVC。",
+        ),
+        Skip::Kubernetes(Hazard::VolumeMissing) => (
+            "The claim's volume was deleted or has another claim. etcd cannot bring back a deleted volume's data. If the disk still exists, put back the claim together with its volume.",
+            "PVC 对应的卷已被删除或已绑定其他 PVC。etcd 无法恢复已删除卷中的数据。如果磁盘仍在，请将 PVC 与卷一起恢复。",
+        ),
+        Skip::Kubernetes(Hazard::VolumeData) => (
+            "Removing such an object would make Kubernetes delete a volume's data, or leave a claim without its volume.",
+            "移除这类对象会导致 Kubernetes 删除卷中的数据，或使 PVC 失去其卷。",
+        ),
+        Skip::Kubernetes(Hazard::AddressInUse) => (
+            "Another Service has its node port or its cluster IP. Change or delete that Service first.",
+            "其节点端口或集群 IP 已被另一个 Service 占用。请先修改或删除那个 Service。",
+        ),
+    };
+    let [flag, chinese_flag] = if Skip::allowable().any(|allowable| allowable == skip) {
+        [format!(" `--allow {word}` overrides this."), format!("`--allow {word}` 可强制执行。")]
+    } else {
+        Default::default()
+    };
+    [
+        format!("Leaving out {count} ({names}). {english}{flag}"),
+        format!("跳过 {count} 个（{names}）。{chinese}{chinese_flag}"),
+    ]
+}
+
+fn caution(caution: Caution, sample: &Sample) -> Sentence {
+    let [english, advice, chinese, chinese_advice] = match caution {
+        Caution::RunsAgain => [
+            "Unfinished Jobs would run again",
+            "`--exclude jobs` leaves them out.",
+            "未完成的 Job 会再次运行",
+            "`--exclude jobs` 可将其排除。",
+        ],
+        Caution::GrantsAccess => [
+            "Roles, bindings, accounts and tokens would be valid again",
+            "If one was deleted to end access, leave it out with `--exclude KIND/NAME`.",
+            "角色、绑定、账号和令牌将重新生效",
+            "如果其中有为收回权限而删除的，请用 `--exclude KIND/NAME` 排除。",
+        ],
+        Caution::Disk => [
+            "etcd cannot bring back a deleted volume's data",
+            "Check that the disk still exists.",
+            "etcd 无法恢复已删除卷中的数据",
+            "请确认磁盘仍然存在。",
+        ],
+        Caution::NodePort => [
+            "The API server reserves node ports again only after some minutes",
+            "Until then, a new Service can take them.",
+            "API 服务器要过几分钟才会重新预留节点端口",
+            "在此之前，新的 Service 可能占用这些端口。",
+        ],
+        Caution::Unverified => [
+            "It is unknown whether the API server can read these objects, because there is nothing to compare their encryption key or version with",
+            "If listing their kind fails afterwards, reverse the undo.",
+            "没有可供比对加密密钥或版本的对象，因此无法确定 API 服务器能否读取这些对象",
+            "如果之后该类型的列表请求失败，请反向执行此次撤销。",
+        ],
+        Caution::OwnerUnknown => [
+            "The owners of encrypted objects are unknown, so these are included because they have been deleted since",
+            "`--exclude KIND/NAME` leaves one out.",
+            "加密对象的所有者无法得知；以下对象在目标时刻之后被删除，因此一并恢复",
+            "`--exclude KIND/NAME` 可排除其中某个。",
+        ],
+        Caution::BarePod => [
+            "No controller will replace Pods without an owner",
+            "`--values` shows them, so that you can create them again.",
+            "没有所有者的 Pod 不会由控制器重建",
+            "`--values` 可显示其内容，以便重新创建。",
+        ],
+        Caution::Owned => [
+            "The garbage collector remembers deleted owners, and may collect their objects later",
+            "Restart kube-controller-manager after the undo.",
+            "垃圾回收器会记住已删除的所有者，之后可能回收其对象",
+            "请在撤销之后重启 kube-controller-manager。",
+        ],
+        Caution::BeforeOwner => [
+            "In key order, the garbage collector may delete objects that arrive before their owners",
+            "Use the Order `dependencies`.",
+            "按键的顺序写入时，先于所有者写入的对象可能被垃圾回收器删除",
+            "请将 Order 设为 `dependencies`。",
+        ],
+    };
+    let (count, names) = (sample.count, names(sample));
+    [format!("{english} ({count}: {names}). {advice}"), format!("{chinese}（{count} 个：{names}）。{chinese_advice}")]
+}
+
+pub(super) fn of_plan(summary: &Summary, request: &Request, room: Room) -> Vec<Sentence> {
+    let sentence =
+        |applies: bool, english: &str, chinese: &str| applies.then(|| [english.to_owned(), chinese.to_owned()]);
+    let general = [
+        sentence(
+            summary.matched == 0 && request.reverse.is_none(),
+            "No key matched, neither now nor at the target. Check the key or the prefix.",
+            "无论现在还是在目标时刻，都没有匹配的键。请检查键或前缀。",
+        ),
+        sentence(
+            summary.stops_deletion,
+            "The deletion is still under way, and the undo stops it first. Do not remove finalizers to finish it: that may delete volumes.",
+            "删除仍在进行，撤销会先将其中止。请勿通过移除 finalizer 来完成删除，那样可能会删除卷。",
+        ),
+        sentence(
+            room.free.is_none() && room.needed > 0,
+            "The cluster's quota is unknown, so the room for this undo was not checked.",
+            "集群的配额未知，因此未检查此次撤销所需的空间。",
+        ),
+    ];
+    let skipped = summary.skipped.iter().map(|(skip, sample)| skipped(*skip, sample));
+    let cautions = summary.cautions.iter().map(|(kind, sample)| caution(*kind, sample));
+    general.into_iter().flatten().chain(skipped).chain(cautions).collect()
+}

@@ -1,0 +1,141 @@
+//! Reads the parameters that both actions have.
+
+use cetcd_api::{
+    Error,
+    actions::{DescribeEtcdUndoRequest, UndoEtcdKeysRequest},
+};
+use cetcd_history::Keys;
+use cetcd_kube_storage::{layout::DEFAULT_ROOT, name::Pattern, undo::Subject};
+use cetcd_undo::{Options, Selection, Skip};
+
+use super::super::{changes::Cluster, clusters::unresponsive, etcd_users::invalid, history};
+
+/// The request that applies a preview. A revision that is not given is 0.
+pub(super) fn of_preview(request: &DescribeEtcdUndoRequest) -> UndoEtcdKeysRequest {
+    let request = request.clone();
+    UndoEtcdKeysRequest {
+        instance_id: request.instance_id,
+        key: request.key,
+        prefix: request.prefix,
+        keep_new: request.keep_new,
+        drop_leases: request.drop_leases,
+        after: request.after,
+        namespace: request.namespace,
+        object: request.object,
+        exclude: request.exclude,
+        only_deleted: request.only_deleted,
+        snapshot_name: request.snapshot_name,
+        order: request.order,
+        allow: request.allow,
+        reverse: request.reverse,
+        timeline: request.timeline,
+        revision: request.revision.unwrap_or(0),
+        preview_revision: request.preview_revision.unwrap_or(0),
+    }
+}
+
+/// An empty text counts as absent.
+pub(super) fn given(text: Option<&String>) -> Option<&str> {
+    text.map(String::as_str).filter(|text| !text.is_empty())
+}
+
+fn allows(request: &UndoEtcdKeysRequest, word: &str) -> bool {
+    request.allow.iter().flatten().any(|allowed| allowed == word)
+}
+
+pub(super) fn allows_no_room(request: &UndoEtcdKeysRequest) -> bool {
+    allows(request, "no-room")
+}
+
+pub(super) async fn selection(request: &UndoEtcdKeysRequest, cluster: Cluster<'_>) -> Result<Selection, Error> {
+    let bad_object =
+        || invalid("Object", "must be KIND/NAME, such as deployment/web", "应为 KIND/NAME，例如 deployment/web");
+    let object = given(request.object.as_ref())
+        .map(|text| Pattern::parse(text).filter(|one| one.name.is_some()).ok_or_else(bad_object));
+    let namespace = given(request.namespace.as_ref()).map(str::to_owned);
+    if namespace.as_ref().is_some_and(|name| name.contains('/')) {
+        return Err(invalid(
+            "Namespace",
+            "must be the name of a namespace, such as shop",
+            "应为命名空间的名称，例如 shop",
+        ));
+    }
+    let subject = Subject::new(object.transpose()?, namespace);
+    match (subject, history::selection(request.key.as_deref(), request.prefix.as_deref())?) {
+        (None, Keys::One(key)) => Ok(Selection::Key(key)),
+        (None, keys) if keys.first().is_empty() => Err(invalid(
+            "Prefix",
+            "give a key, a prefix that is not empty, a namespace or an object",
+            "请提供键、非空的前缀、命名空间或对象",
+        )),
+        (None, keys) => Ok(Selection::Prefix(keys.first().to_vec())),
+        (Some(_), Keys::One(_)) => Err(invalid(
+            "Key",
+            "cannot be combined with `Namespace` or `Object`",
+            "不能与 `Namespace` 或 `Object` 同时使用",
+        )),
+        (Some(subject), keys) => Ok(Selection::Objects(subject, root(keys.first(), cluster).await?)),
+    }
+}
+
+/// The root that `prefix` names, or else the cluster's only one.
+async fn root(prefix: &[u8], cluster: Cluster<'_>) -> Result<Vec<u8>, Error> {
+    let Cluster { id, live, through, .. } = cluster;
+    if !prefix.is_empty() {
+        let root = [prefix.strip_suffix(b"/").unwrap_or(prefix), b"/"].concat();
+        let above = cetcd_undo::roots::of_key(live, through, &root).await.map_err(|error| unresponsive(id, &error))?;
+        if above.is_some_and(|above| above != root) {
+            return Err(invalid(
+                "Prefix",
+                "with a namespace or an object, it can only be the API server's --etcd-prefix. To leave out objects, use --exclude",
+                "与命名空间或对象同时使用时，只能是 API 服务器的 --etcd-prefix。如需排除对象，请使用 --exclude",
+            ));
+        }
+        return Ok(root);
+    }
+    let mut roots = cetcd_undo::roots::find(live, through).await.map_err(|error| unresponsive(id, &error))?;
+    if roots.len() > 1 {
+        let names = roots.iter().take(10).map(|root| cetcd_etcd::keyspace::escape(root)).collect::<Vec<_>>().join(", ");
+        return Err(invalid(
+            "Prefix",
+            &format!("several Kubernetes clusters use this instance. Choose one with --prefix: {names}"),
+            &format!("有多个 Kubernetes 集群使用此实例，请用 --prefix 选择其一：{names}"),
+        ));
+    }
+    Ok(roots.pop().unwrap_or_else(|| DEFAULT_ROOT.to_vec()))
+}
+
+pub(super) fn options(request: &UndoEtcdKeysRequest, selection: &Selection) -> Result<Options, Error> {
+    let bad_pattern = || {
+        invalid(
+            "Exclude",
+            "must be KIND or KIND/NAME, such as jobs or secret/old",
+            "应为 KIND 或 KIND/NAME，例如 jobs 或 secret/old",
+        )
+    };
+    let has_subject = matches!(selection, Selection::Objects(..));
+    Ok(Options {
+        keep_new: request.keep_new == Some(true),
+        drop_leases: request.drop_leases == Some(true),
+        only_deleted: has_subject || request.only_deleted == Some(true),
+        by_dependencies: has_subject || request.order.as_deref() == Some("dependencies"),
+        exclude: request
+            .exclude
+            .iter()
+            .flatten()
+            .map(|text| Pattern::parse(text).ok_or_else(bad_pattern))
+            .collect::<Result<_, _>>()?,
+        allow: Skip::allowable().filter(|skip| allows(request, skip.word())).collect(),
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_api_declares_every_reason_that_can_be_overridden() {
+        let declared = UndoEtcdKeysRequest::FIELDS.iter().find(|field| field.name == "Allow").expect("declared").values;
+        assert_eq!(declared, ["no-room"].into_iter().chain(Skip::allowable().map(Skip::word)).collect::<Vec<_>>());
+    }
+}

@@ -1,0 +1,127 @@
+//! Writes the steps of a page, and checks later that Kubernetes kept them.
+
+use cetcd_cluster::{
+    Result, Target,
+    browse::{FoundKey, KeyRange},
+    undo::{Outcome, PutBack, Revisions},
+};
+use cetcd_kube_storage::{object::Object, undo::BEFORE_NAMESPACE};
+use futures::{StreamExt, TryStreamExt, future::BoxFuture, stream};
+
+use crate::{Skip, Step};
+
+/// Requests to the cluster at a time.
+const AT_ONCE: usize = 32;
+/// Fewer families run at a time, so that owned data reaches etcd before an operator can react to its owner.
+const FAMILIES_AT_ONCE: usize = 4;
+
+async fn in_order<T>(tasks: Vec<BoxFuture<'_, Result<T>>>, at_once: usize) -> Result<Vec<T>> {
+    stream::iter(tasks).buffered(at_once).try_collect().await
+}
+
+async fn get(live: &dyn Revisions, through: &[Target], key: &[u8]) -> Result<Option<FoundKey>> {
+    Ok(live.keys_at(through, &KeyRange::one(key.to_vec()), 0).await?.keys.pop())
+}
+
+/// Returns for each step why it was left alone, if it was. Safe to repeat.
+pub async fn apply(live: &dyn Revisions, through: &[Target], steps: &[Step]) -> Result<Vec<Option<Skip>>> {
+    // In key order there are no stages, but a guarded key still waits for those of other kinds.
+    let is_same_stage = |a: &Step, b: &Step| {
+        a.place.stage == b.place.stage
+            && (b.place.stage != 0 || b.decision.guard.is_none() || a.decision.kind == b.decision.kind)
+    };
+    let (stages, mut outcomes): (Vec<&[Step]>, _) = (steps.chunk_by(is_same_stage).collect(), Vec::new());
+    for stage in stages {
+        let mut families: Vec<BoxFuture<'_, _>> = Vec::new();
+        for family in stage.chunk_by(|a, b| a.place.family != 0 && a.place.family == b.place.family) {
+            families.push(Box::pin(write_family(live, through, family)));
+        }
+        let at_once = if families.len() < stage.len() { FAMILIES_AT_ONCE } else { AT_ONCE };
+        outcomes.extend(in_order(families, at_once).await?.into_iter().flatten());
+    }
+    Ok(outcomes)
+}
+
+async fn write_family(live: &dyn Revisions, through: &[Target], family: &[Step]) -> Result<Vec<Option<Skip>>> {
+    if let [only] = family {
+        return Ok(vec![write(live, through, only).await?]);
+    }
+    let generations: Vec<&[Step]> = family.chunk_by(|a, b| a.place.generation == b.place.generation).collect();
+    let mut outcomes = Vec::new();
+    for generation in generations {
+        let mut writes: Vec<BoxFuture<'_, _>> = Vec::new();
+        for step in generation {
+            writes.push(Box::pin(write(live, through, step)));
+        }
+        outcomes.extend(in_order(writes, AT_ONCE).await?);
+    }
+    Ok(outcomes)
+}
+
+/// Each key gets a revision of its own, because Kubernetes uses revisions to resume watches.
+async fn write(live: &dyn Revisions, through: &[Target], step: &Step) -> Result<Option<Skip>> {
+    if step.decision.skip.is_some() {
+        return Ok(step.decision.skip);
+    }
+    let mut guard = None;
+    if let Some(wanted) = &step.decision.guard {
+        let found = get(live, through, &wanted.key).await?;
+        let object = found.as_ref().and_then(|found| Object::parse(&found.value));
+        let is_met = match &wanted.uid {
+            Some(uid) => object.is_some_and(|object| object.may_be(uid) && !object.is_deleting()),
+            None => found.is_none(),
+        };
+        if !is_met {
+            return Ok(Some(Skip::Changed));
+        }
+        guard = Some((wanted.key.as_slice(), found.map_or(0, |found| found.create_revision)));
+    }
+    let mod_revision = step.current.as_ref().map_or(0, |current| current.written);
+    Ok(match live.put_back(through, &PutBack { key: &step.key, state: step.written(), mod_revision, guard }).await? {
+        Outcome::Done => None,
+        // If the undo is repeated, a controller has already updated the status of an object that it created.
+        Outcome::Changed if step.current.is_none() && is_in_place(live, through, step).await? == Some(true) => None,
+        Outcome::Changed => Some(Skip::Changed),
+        Outcome::LeaseGone => Some(Skip::LeaseGone),
+        Outcome::TooLarge => Some(Skip::TooLarge),
+    })
+}
+
+/// Whether the step's object exists and is not being deleted. `None` if that is unknown, or the key is no object.
+async fn is_in_place(live: &dyn Revisions, through: &[Target], step: &Step) -> Result<Option<bool>> {
+    let wanted = step.wanted.as_ref().filter(|_| step.decision.kind.is_some());
+    let Some(wanted) = wanted.and_then(|wanted| Object::parse(&wanted.value)) else { return Ok(None) };
+    let Some(found) = get(live, through, &step.key).await?.and_then(|found| Object::parse(&found.value)) else {
+        return Ok(Some(false));
+    };
+    Ok(wanted.uid().zip(found.uid()).map(|(then, now)| then == now && (wanted.is_deleting() || !found.is_deleting())))
+}
+
+/// Writes the objects that precede a namespace once more. Before its deletion stopped, that may have removed them, and a
+/// controller then creates empty ones. Only such an untouched copy is replaced.
+pub async fn reinstate(live: &dyn Revisions, through: &[Target], steps: &[Step]) -> Result<()> {
+    for step in steps {
+        if step.place.stage != BEFORE_NAMESPACE || step.decision.skip.is_some() || step.current.is_some() {
+            continue;
+        }
+        let found = get(live, through, &step.key).await?;
+        let is_own = |found: &FoundKey| step.written().is_some_and(|(value, _)| value == found.value);
+        if found.as_ref().is_none_or(|found| found.version == 1 && !is_own(found)) {
+            let mod_revision = found.map_or(0, |found| found.mod_revision);
+            live.put_back(through, &PutBack { key: &step.key, state: step.written(), mod_revision, guard: None })
+                .await?;
+        }
+    }
+    Ok(())
+}
+
+/// Returns for each step whether Kubernetes has removed or replaced the object that it wrote.
+pub async fn check(live: &dyn Revisions, through: &[Target], steps: &[Step]) -> Result<Vec<bool>> {
+    let mut reads: Vec<BoxFuture<'_, _>> = Vec::new();
+    for step in steps {
+        reads.push(Box::pin(async move {
+            Ok(step.decision.skip.is_none() && is_in_place(live, through, step).await? == Some(false))
+        }));
+    }
+    in_order(reads, AT_ONCE).await
+}

@@ -1,0 +1,76 @@
+//! Which history a bare revision means. A restore without a revision bump, a forced recovery and a rebuilt cluster all use
+//! revisions again for other data. No I/O.
+
+use std::ops::RangeInclusive;
+
+use crate::Source;
+
+/// A copy of a history that the running cluster does not continue.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Copy {
+    /// The ID of that history.
+    pub branch: String,
+    /// The timeline or the snapshot.
+    pub source: Source,
+    /// The revisions that it has, or that its history had.
+    pub revisions: RangeInclusive<u64>,
+}
+
+/// The histories of an instance.
+#[derive(Debug, Clone, Default)]
+pub struct Branches {
+    /// The cluster's revision.
+    pub current: u64,
+    /// The revision at which the cluster's own history began. Earlier ones are inherited, or were skipped.
+    pub fork: u64,
+    /// The copies of other histories, the most suitable first.
+    pub others: Vec<Copy>,
+}
+
+impl Branches {
+    /// Returns the only source of `revision`, or fails with one source for each history that has it.
+    pub fn choose(&self, revision: u64) -> Result<Source, Vec<Source>> {
+        let is_own = self.fork < revision && revision <= self.current;
+        let mut found: Vec<&Copy> = Vec::new();
+        for copy in self.others.iter().filter(|copy| copy.revisions.contains(&revision)) {
+            // A snapshot does not show where its history began, so it counts only against the running cluster.
+            let counts = is_own || matches!(copy.source, Source::Timeline(_));
+            if counts && found.iter().all(|other| other.branch != copy.branch) {
+                found.push(copy);
+            }
+        }
+        match found.as_slice() {
+            [] => Ok(Source::Cluster),
+            _ if revision > self.current => Ok(Source::Cluster),
+            [only] if !is_own => Ok(only.source.clone()),
+            all => Err(is_own
+                .then_some(Source::Cluster)
+                .into_iter()
+                .chain(all.iter().map(|copy| copy.source.clone()))
+                .collect()),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_revision_in_two_histories_is_refused() {
+        let (old, safety) = (Source::Timeline("1-a".to_owned()), Source::Snapshot("before-restore".to_owned()));
+        let copy = |source: &Source, revisions| Copy { branch: "a".to_owned(), source: source.clone(), revisions };
+        let archived = Branches { current: 30, fork: 10, others: vec![copy(&old, 1..=20), copy(&safety, 0..=20)] };
+        assert_eq!(archived.choose(5), Ok(old.clone()));
+        assert_eq!(archived.choose(15), Err(vec![Source::Cluster, old.clone()]));
+        assert_eq!(archived.choose(25), Ok(Source::Cluster));
+
+        let unarchived = Branches { others: vec![copy(&safety, 0..=20)], ..archived.clone() };
+        assert_eq!(
+            (unarchived.choose(5), unarchived.choose(15)),
+            (Ok(Source::Cluster), Err(vec![Source::Cluster, safety]))
+        );
+        let bumped = Branches { current: 1_000_000_020, fork: 1_000_000_010, ..archived };
+        assert_eq!(bumped.choose(15), Ok(old));
+    }
+}

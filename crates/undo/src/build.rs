@@ -1,0 +1,116 @@
+//! Compares the earlier keys with the cluster, and stores the plan. Every function blocks.
+
+mod planning;
+
+use std::{cmp::Ordering, collections::VecDeque};
+
+use cetcd_cluster::{Target, browse::KeyRange, undo::Revisions};
+use cetcd_etcd::keyspace::Control;
+use cetcd_history::Past;
+use tokio::runtime::Handle;
+
+use self::planning::Planning;
+use crate::{
+    Plan, Request, Result, Scope, Shelf, State, Step, Summary,
+    reader::{Keys, PAGE_BYTES, View},
+};
+
+/// The place that the earlier keys are read from.
+pub enum Earlier {
+    /// The running cluster.
+    Cluster,
+    /// A copy from the archive or a snapshot.
+    Copy(Past),
+    /// Another plan with the same source.
+    Plan(Plan),
+    /// The plan of the undo that is reversed.
+    Reversed(Plan),
+}
+
+/// The dependencies of a build.
+pub struct Builder<'a> {
+    /// The clusters.
+    pub live: &'a dyn Revisions,
+    /// The members of the instance.
+    pub through: &'a [Target],
+    /// The runtime that sends the requests.
+    pub runtime: &'a Handle,
+    /// Cancels the build.
+    pub control: &'a Control,
+    /// Keeps the plan.
+    pub shelf: &'a Shelf,
+    /// The instance's ID.
+    pub instance: &'a str,
+}
+
+impl Builder<'_> {
+    /// Builds and stores the plan.
+    pub fn build(&self, request: &Request, earlier: &Earlier) -> Result<Summary> {
+        let Self { live, through, runtime, control, .. } = *self;
+        let past = View { live, through, runtime, control, revision: request.revision, is_preview: false };
+        let any_key = KeyRange::one(vec![0]);
+        if matches!(earlier, Earlier::Cluster) {
+            past.page(&any_key)?;
+        }
+        let preview = View { revision: request.preview.unwrap_or(0), is_preview: true, ..past };
+        let preview = View { revision: preview.page(&any_key)?.revision, ..preview };
+        let scope = Scope::of(&request.selection);
+        let only_wanted = |(key, state)| Step { key, wanted: Some(state), ..Step::default() };
+        let mut earlier_keys: Box<dyn Iterator<Item = Result<Step>>> = match earlier {
+            Earlier::Cluster => Box::new(Keys::new(past, &scope).map(|found| found.map(only_wanted))),
+            Earlier::Copy(copy) => Box::new(copied(copy).map(|found| found.map(only_wanted))),
+            Earlier::Plan(plan) => {
+                Box::new(plan.rows(false).filter(|row| !row.as_ref().is_ok_and(|row| row.wanted.is_none())))
+            }
+            Earlier::Reversed(plan) => {
+                Box::new(plan.rows(true).filter(|row| !row.as_ref().is_ok_and(|row| row.decision.skip.is_some())))
+            }
+        };
+        let mut current_keys = Keys::new(preview, &scope);
+        let mut planning = Planning::new(request, earlier, preview, self.shelf.draft()?);
+        let (mut then, mut now) = (earlier_keys.next().transpose()?, current_keys.next().transpose()?);
+        loop {
+            let order = match (&then, &now) {
+                (None, None) => break,
+                (Some(then), Some((key, _))) => then.key.cmp(key),
+                (Some(_), None) => Ordering::Less,
+                (None, Some(_)) => Ordering::Greater,
+            };
+            let row = if order.is_le() { std::mem::replace(&mut then, earlier_keys.next().transpose()?) } else { None };
+            let current =
+                if order.is_ge() { std::mem::replace(&mut now, current_keys.next().transpose()?) } else { None };
+            match (row, current) {
+                (Some(row), current) if request.reverse.is_some() => {
+                    planning.reverse(row, current.map(|(_, state)| state))?;
+                }
+                (Some(row), current) => planning.add(row.key, row.wanted, current.map(|(_, state)| state))?,
+                (None, Some((key, state))) if request.reverse.is_none() => planning.add(key, None, Some(state))?,
+                (None, _) => {}
+            }
+        }
+        let (summary, file) = planning.finish()?;
+        self.shelf.keep(self.instance, request, preview.revision, file)?;
+        Ok(summary)
+    }
+}
+
+/// The keys of a copy, in order.
+fn copied(copy: &Past) -> impl Iterator<Item = Result<(Vec<u8>, State)>> {
+    let (mut first, mut page) = (Vec::new(), VecDeque::new());
+    let mut next = move || {
+        if page.is_empty() {
+            let mut bytes = 0;
+            copy.visit(&first, |pair| {
+                let (created, written) = (pair.create_revision, pair.mod_revision);
+                page.push_back((
+                    pair.key.to_vec(),
+                    State { value: pair.value.to_vec(), lease: pair.lease, created, written },
+                ));
+                bytes += 100 + pair.key.len() + pair.value.len();
+                bytes < PAGE_BYTES
+            })?;
+        }
+        Ok(page.pop_front().inspect(|(key, _)| first = KeyRange::behind(key)))
+    };
+    std::iter::from_fn(move || next().transpose())
+}

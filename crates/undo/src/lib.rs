@@ -1,0 +1,85 @@
+//! Puts keys back. See `docs/design/undo.md`.
+//!
+//! ```text
+//! etcd, the archive or a snapshot ──┐
+//!                                   ├──► build ──► Plan (a sealed file) ──► apply
+//! etcd at the preview's revision ───┘
+//! ```
+//!
+//! A plan has every value that it writes, so no compaction can stop an undo that has begun.
+
+mod apply;
+pub mod branches;
+mod build;
+mod compare;
+mod plan;
+mod reader;
+mod request;
+pub mod room;
+pub mod roots;
+mod scope;
+mod shelf;
+mod step;
+mod summary;
+
+pub use apply::{apply, check, reinstate};
+pub use build::{Builder, Earlier};
+pub use plan::{Page, Plan};
+pub use request::{Options, Request, Selection, Source};
+pub use scope::Scope;
+pub use shelf::Shelf;
+pub use step::{Decision, Operation, Skip, State, Step};
+pub use summary::{Group, Sample, Summary};
+
+/// The most Kubernetes objects that one undo can change. Their metadata is in memory.
+pub const MAX_OBJECTS: usize = 1_000_000;
+
+/// Why an undo cannot be planned or read.
+#[derive(Debug, thiserror::Error)]
+pub enum Error {
+    /// etcd has compacted the earlier revision.
+    #[error("etcd has compacted it")]
+    Compacted,
+    /// The archive or the snapshot cannot give the earlier keys, for this reason.
+    #[error("{0}")]
+    Source(String),
+    /// The cluster has not reached the earlier revision.
+    #[error("the cluster has not reached it")]
+    Future,
+    /// etcd does not have the revision of the preview.
+    #[error("etcd does not have the preview's revision {0}")]
+    PreviewGone(u64),
+    /// The user's words match these objects.
+    #[error("several objects match")]
+    Ambiguous(Vec<String>),
+    /// A kind to leave out is not built in, and matches no object.
+    #[error("the kind {0} is unknown")]
+    UnknownKind(String),
+    /// More than [`MAX_OBJECTS`] differ.
+    #[error("more than {MAX_OBJECTS} Kubernetes objects differ. Undo them in parts")]
+    TooMany,
+    /// The position to continue at is not in the plan.
+    #[error("the position is not in the plan")]
+    UnknownCursor,
+    /// Nobody waits for the plan any more.
+    #[error("it was cancelled")]
+    Cancelled,
+    /// A request to the cluster failed.
+    #[error(transparent)]
+    Cluster(#[from] cetcd_cluster::Error),
+    /// A file cannot be read or written.
+    #[error(transparent)]
+    Io(#[from] std::io::Error),
+    /// SQLite failed.
+    #[error("cannot use the undo's file: {0}")]
+    Database(#[from] rusqlite::Error),
+    /// The file is damaged, or was sealed under another master key.
+    #[error("the undo's file cannot be decrypted")]
+    Damaged,
+    /// The copy of the earlier keys failed.
+    #[error(transparent)]
+    Past(#[from] cetcd_history::Error),
+}
+
+/// A result of this crate.
+pub type Result<T, E = Error> = std::result::Result<T, E>;

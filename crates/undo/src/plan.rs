@@ -1,0 +1,224 @@
+//! A plan in an SQLite file. Values and totals are sealed, and key names are not. Every function blocks.
+
+use std::{collections::VecDeque, fs::File, path::Path};
+
+use cetcd_cluster::browse::KeyRange;
+use cetcd_kube_storage::undo::{Place, STOP_STAGE};
+use cetcd_store::seal::Sealer;
+use rusqlite::{Connection, OpenFlags, OptionalExtension, Row, params};
+use serde::{Serialize, de::DeserializeOwned};
+use tempfile::NamedTempFile;
+
+use crate::{Error, Result, State, Step, Summary, reader::PAGE_BYTES, step::Decision};
+
+/// `states` has the large columns, so that a change of `steps` does not copy them. A key that does not differ has no step.
+/// `sequence` numbers the steps, each with the cost of all up to it.
+const SCHEMA: &str = "
+    PRAGMA journal_mode = OFF; PRAGMA synchronous = OFF;
+    CREATE TABLE states (id INTEGER PRIMARY KEY, key BLOB UNIQUE, wanted BLOB, current BLOB);
+    CREATE TABLE steps (id INTEGER PRIMARY KEY, decision BLOB, cost, stage, family, generation);
+    CREATE TABLE sequence (position INTEGER PRIMARY KEY, id INTEGER UNIQUE, spent);
+    CREATE TABLE summary (sealed BLOB);
+    BEGIN";
+const COLUMNS: &str = "key, wanted, current, decision, stage, family, generation";
+const SEAL_CONTEXT: &str = "undo";
+const PAGE_STEPS: usize = 1000;
+/// Free disk space is checked after this many written bytes.
+const CHECK_EVERY: usize = 16 << 20;
+
+/// A finished plan.
+pub struct Plan {
+    database: Connection,
+    sealer: Sealer,
+    /// Its totals.
+    pub summary: Summary,
+}
+
+/// Consecutive steps.
+#[derive(Default)]
+pub struct Page {
+    /// In the order of their writes.
+    pub steps: Vec<Step>,
+    /// Whether more follow.
+    pub has_more: bool,
+    /// Whether the step before them stopped the deletion of a namespace or a CRD.
+    pub follows_stop: bool,
+    /// The cost of all steps before them, and of all up to their end.
+    pub spent: (u64, u64),
+}
+
+/// A plan that is being built. Dropping it deletes its file.
+pub(crate) struct Draft {
+    database: Connection,
+    file: NamedTempFile,
+    sealer: Sealer,
+    unchecked: usize,
+}
+
+fn encode(value: &impl Serialize) -> Vec<u8> {
+    serde_json::to_vec(value).expect("plain data has a JSON form")
+}
+
+fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T> {
+    serde_json::from_slice(bytes).map_err(|_| Error::Damaged)
+}
+
+impl Draft {
+    pub fn new(dir: &Path, sealer: Sealer) -> Result<Self> {
+        let file = NamedTempFile::new_in(dir)?;
+        let database = Connection::open(file.path())?;
+        database.execute_batch(SCHEMA)?;
+        Ok(Self { database, file, sealer, unchecked: 0 })
+    }
+
+    /// Stores the two states of a key, and returns its ID. Keys must come in order.
+    pub fn add(&mut self, key: &[u8], wanted: Option<&State>, current: Option<&State>) -> Result<i64> {
+        let seal = |state: &State| {
+            let numbers = [state.lease.to_be_bytes(), state.created.to_be_bytes(), state.written.to_be_bytes()];
+            self.sealer.seal(SEAL_CONTEXT, &[numbers.as_flattened(), &state.value].concat())
+        };
+        let (wanted, current) = (wanted.map(seal), current.map(seal));
+        self.unchecked += 200 + 2 * key.len() + wanted.iter().chain(&current).map(Vec::len).sum::<usize>();
+        if self.unchecked > CHECK_EVERY {
+            self.unchecked = 0;
+            cetcd_host::files::require_room_beside(self.file.as_file(), 2 * CHECK_EVERY as u64)?;
+        }
+        let mut insert = self.database.prepare_cached("INSERT INTO states VALUES (NULL, ?, ?, ?)")?;
+        Ok(insert.insert((key, wanted, current))?)
+    }
+
+    /// Makes a stored key a step.
+    pub fn decide(&self, id: i64, decision: &Decision, cost: u64, place: Place) -> Result<()> {
+        let decision = (*decision != Decision::default()).then(|| encode(decision));
+        let row = params![id, decision, cost, place.stage, place.family, place.generation];
+        self.database.prepare_cached("INSERT INTO steps VALUES (?, ?, ?, ?, ?, ?)")?.execute(row)?;
+        Ok(())
+    }
+
+    pub fn forget(&self, key: &[u8]) -> Result<()> {
+        self.database.prepare_cached("DELETE FROM states WHERE key = ?")?.execute([key])?;
+        Ok(())
+    }
+
+    /// Numbers the steps, and returns the file once it is on the disk.
+    pub fn finish(self, summary: &mut Summary) -> Result<NamedTempFile> {
+        {
+            let mut ordered =
+                self.database.prepare("SELECT id, cost FROM steps ORDER BY stage, family, generation, id")?;
+            let mut insert = self.database.prepare("INSERT INTO sequence VALUES (NULL, ?, ?)")?;
+            let mut rows = ordered.query([])?;
+            while let Some(row) = rows.next()? {
+                summary.cost += row.get::<_, u64>(1)?;
+                insert.execute((row.get::<_, i64>(0)?, summary.cost))?;
+            }
+        }
+        self.database.execute("INSERT INTO summary VALUES (?)", [self.sealer.seal(SEAL_CONTEXT, &encode(summary))])?;
+        self.database.execute_batch("COMMIT")?;
+        self.database.close().map_err(|(_, error)| error)?;
+        self.file.as_file().sync_all()?;
+        Ok(self.file)
+    }
+}
+
+impl Plan {
+    pub(crate) fn open(path: &Path, sealer: Sealer) -> Result<Self> {
+        // SQLite does not tell a missing file from other failures.
+        drop(File::open(path)?);
+        let database = Connection::open_with_flags(path, OpenFlags::SQLITE_OPEN_READ_ONLY)?;
+        let totals: Vec<u8> = database.query_row("SELECT sealed FROM summary", [], |row| row.get(0))?;
+        let summary = decode(&sealer.open(SEAL_CONTEXT, &totals).map_err(|_| Error::Damaged)?)?;
+        Ok(Self { database, sealer, summary })
+    }
+
+    fn state(&self, sealed: Option<Vec<u8>>) -> Result<Option<State>> {
+        let Some(sealed) = sealed else { return Ok(None) };
+        let plain = self.sealer.open(SEAL_CONTEXT, &sealed).map_err(|_| Error::Damaged)?;
+        let (numbers, value) = plain.split_at_checked(24).ok_or(Error::Damaged)?;
+        let [lease, created, written] = *numbers.as_chunks().0 else { return Err(Error::Damaged) };
+        let (created, written) = (u64::from_be_bytes(created), u64::from_be_bytes(written));
+        Ok(Some(State { value: value.to_vec(), lease: i64::from_be_bytes(lease), created, written }))
+    }
+
+    /// Reads [`COLUMNS`].
+    fn step(&self, row: &Row<'_>) -> Result<Step> {
+        Ok(Step {
+            key: row.get(0)?,
+            wanted: self.state(row.get(1)?)?,
+            current: self.state(row.get(2)?)?,
+            decision: row
+                .get::<_, Option<Vec<u8>>>(3)?
+                .map_or_else(|| Ok(Decision::default()), |bytes| decode(&bytes))?,
+            place: Place {
+                stage: row.get::<_, Option<u32>>(4)?.unwrap_or(0),
+                family: row.get::<_, Option<u64>>(5)?.unwrap_or(0),
+                generation: row.get::<_, Option<u32>>(6)?.unwrap_or(0),
+            },
+        })
+    }
+
+    /// Returns the steps after the one for the key `after`. In key order, that can be any key.
+    pub fn page(&self, after: Option<&[u8]>, in_key_order: bool) -> Result<Page> {
+        let last =
+            "SELECT position, spent, stage, key FROM states CROSS JOIN sequence USING (id) CROSS JOIN steps USING (id)
+                    WHERE key <= ? ORDER BY key DESC LIMIT 1";
+        let before: Option<(u64, u64, u32, Vec<u8>)> = match after {
+            Some(key) => self.database.query_row(last, [key], |row| row.try_into()).optional()?,
+            None => None,
+        };
+        if !in_key_order && after != before.as_ref().map(|(.., key)| key.as_slice()) {
+            return Err(Error::UnknownCursor);
+        }
+        let (position, spent, stage, _) = before.unwrap_or_default();
+        let mut select = self.database.prepare(&format!(
+            "SELECT {COLUMNS}, spent FROM sequence CROSS JOIN steps USING (id) CROSS JOIN states USING (id)
+             WHERE position > ? ORDER BY position"
+        ))?;
+        let (mut rows, mut steps, mut bytes) = (select.query([position])?, Vec::<(Step, u64)>::new(), 0);
+        let mut following = None;
+        while let Some(row) = rows.next()? {
+            let step = self.step(row)?;
+            let ends_stop =
+                steps.last().is_some_and(|(last, _)| last.place.stage == STOP_STAGE) && step.place.stage != STOP_STAGE;
+            if steps.len() == PAGE_STEPS || bytes > 2 * PAGE_BYTES || ends_stop {
+                following = Some(step.place);
+                break;
+            }
+            bytes +=
+                step.key.len() + step.wanted.iter().chain(&step.current).map(|state| state.value.len()).sum::<usize>();
+            steps.push((step, row.get(7)?));
+        }
+        // A family stays in one page if it can, because the time between two requests is unknown.
+        if let Some(next) = following.filter(|next| next.family != 0)
+            && let Some(other) = steps.iter().rposition(|(step, _)| step.place.family != next.family)
+        {
+            steps.truncate(other + 1);
+        }
+        Ok(Page {
+            spent: (spent, steps.last().map_or(spent, |(_, spent)| *spent)),
+            // The request after a stop has work of its own.
+            has_more: following.is_some() || steps.last().is_some_and(|(last, _)| last.place.stage == STOP_STAGE),
+            steps: steps.into_iter().map(|(step, _)| step).collect(),
+            follows_stop: stage == STOP_STAGE,
+        })
+    }
+
+    /// All stored keys in order, or only those that are steps.
+    pub(crate) fn rows(&self, only_steps: bool) -> impl Iterator<Item = Result<Step>> {
+        let (mut first, mut page) = (Vec::new(), VecDeque::new());
+        let join = if only_steps { "CROSS JOIN" } else { "LEFT JOIN" };
+        let mut next = move || {
+            if page.is_empty() {
+                let query = format!(
+                    "SELECT {COLUMNS} FROM states {join} steps USING (id) WHERE key >= ? ORDER BY key LIMIT 16"
+                );
+                let mut select = self.database.prepare_cached(&query)?;
+                let mut rows = select.query([&first])?;
+                while let Some(row) = rows.next()? {
+                    page.push_back(self.step(row)?);
+                }
+            }
+            Ok(page.pop_front().inspect(|step: &Step| first = KeyRange::behind(&step.key)))
+        };
+        std::iter::from_fn(move || next().transpose())
+    }
+}

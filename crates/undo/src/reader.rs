@@ -1,0 +1,129 @@
+//! Reads a cluster at one revision, from a thread that may block.
+
+use std::collections::VecDeque;
+
+use cetcd_cluster::{
+    Error as ClusterError, Target,
+    browse::{FoundKey, KeyPage, KeyRange},
+    undo::Revisions,
+};
+use cetcd_etcd::keyspace::Control;
+use cetcd_kube_storage::undo::Live;
+use tokio::runtime::Handle;
+
+use crate::{Error, Result, Scope, State};
+
+/// etcd reads all values of a page before a client can refuse the response. So pages start small, and then grow with what
+/// is known about the values.
+const FIRST_PAGE: u32 = 8;
+const MAX_PAGE: u32 = 500;
+pub(crate) const PAGE_BYTES: usize = 8 << 20;
+
+/// A cluster at one revision.
+#[derive(Clone, Copy)]
+pub(crate) struct View<'a> {
+    pub live: &'a dyn Revisions,
+    pub through: &'a [Target],
+    pub runtime: &'a Handle,
+    pub control: &'a Control,
+    /// 0 is the current revision.
+    pub revision: u64,
+    /// Whether it is the revision of the preview, and not the earlier one.
+    pub is_preview: bool,
+}
+
+impl View<'_> {
+    pub fn page(&self, range: &KeyRange) -> Result<KeyPage> {
+        if self.control.is_cancelled() {
+            return Err(Error::Cancelled);
+        }
+        self.runtime.block_on(self.live.keys_at(self.through, range, self.revision)).map_err(|error| match error {
+            ClusterError::Compacted { .. } | ClusterError::FutureRevision { .. } if self.is_preview => {
+                Error::PreviewGone(self.revision)
+            }
+            ClusterError::Compacted { .. } => Error::Compacted,
+            ClusterError::FutureRevision { .. } => Error::Future,
+            error => error.into(),
+        })
+    }
+}
+
+impl Live for View<'_> {
+    type Error = Error;
+
+    fn get(&mut self, key: &[u8]) -> Result<Option<Vec<u8>>> {
+        Ok(self.page(&KeyRange::one(key.to_vec()))?.keys.pop().map(|found| found.value))
+    }
+
+    fn scan(&mut self, prefix: &[u8], visit: &mut dyn FnMut(&[u8], &[u8]) -> bool) -> Result<()> {
+        let scope = Scope::prefix(prefix);
+        let mut keys = Keys::new(*self, &scope);
+        while keys.next().transpose()?.is_some_and(|(key, state)| visit(&key, &state.value)) {}
+        Ok(())
+    }
+}
+
+/// The keys of a scope, in order.
+pub(crate) struct Keys<'a> {
+    view: View<'a>,
+    scope: &'a Scope,
+    /// The ranges that are not read yet.
+    ranges: VecDeque<KeyRange>,
+    page: VecDeque<FoundKey>,
+    sizing: Sizing,
+}
+
+impl<'a> Keys<'a> {
+    pub fn new(view: View<'a>, scope: &'a Scope) -> Self {
+        let sizing = Sizing { limit: FIRST_PAGE, held_for: 0 };
+        Self { view, scope, ranges: scope.ranges.clone().into(), page: VecDeque::new(), sizing }
+    }
+
+    fn read(&mut self, range: KeyRange) -> Result<()> {
+        let KeyPage { keys, more, .. } = self.view.page(&KeyRange { limit: self.sizing.limit, ..range.clone() })?;
+        if let Some(last) = keys.last().filter(|_| more) {
+            let jump = self.scope.jump(&last.key);
+            self.sizing.adapt(keys.iter().map(|one| one.key.len() + one.value.len()));
+            if jump.is_some() {
+                self.sizing.limit = self.sizing.limit.min(FIRST_PAGE);
+            }
+            let from = jump.unwrap_or_else(|| KeyRange::behind(&last.key));
+            if range.to == [0] || from < range.to {
+                self.ranges.push_front(KeyRange { from, ..range });
+            }
+        }
+        self.page.extend(keys.into_iter().filter(|one| self.scope.contains(&one.key)));
+        Ok(())
+    }
+}
+
+impl Iterator for Keys<'_> {
+    type Item = Result<(Vec<u8>, State)>;
+
+    fn next(&mut self) -> Option<Self::Item> {
+        while self.page.is_empty() {
+            let range = self.ranges.pop_front()?;
+            if let Err(error) = self.read(range) {
+                return Some(Err(error));
+            }
+        }
+        self.page.pop_front().map(|found| Ok(State::of(found)))
+    }
+}
+
+struct Sizing {
+    limit: u32,
+    /// The number of pages for which the limit does not grow. Large values are near if a page was too large.
+    held_for: u32,
+}
+
+impl Sizing {
+    /// Takes the sizes of a page that was not the last.
+    fn adapt(&mut self, sizes: impl ExactSizeIterator<Item = usize>) {
+        let count = u32::try_from(sizes.len()).unwrap_or(MAX_PAGE);
+        // The client has asked again for fewer keys. The values that did not fit are within the first request's range.
+        self.held_for = if count < self.limit { self.limit / count.max(1) } else { self.held_for.saturating_sub(1) };
+        let fitting = u32::try_from(PAGE_BYTES / sizes.max().unwrap_or(0).max(1)).unwrap_or(MAX_PAGE);
+        self.limit = fitting.min(if self.held_for > 0 { count } else { count * 4 }).clamp(1, MAX_PAGE);
+    }
+}

@@ -1,0 +1,101 @@
+//! Everything that decides a plan. Equal requests give equal plans on every replica.
+
+use cetcd_kube_storage::{
+    name::Pattern,
+    undo::{Hazard, Subject},
+};
+use serde::Serialize;
+use sha2::{Digest, Sha256};
+
+use crate::Skip;
+
+/// The keys to put back.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+pub enum Selection {
+    /// One key.
+    Key(Vec<u8>),
+    /// The keys with a prefix.
+    Prefix(Vec<u8>),
+    /// Deleted Kubernetes objects, and the root of their cluster.
+    Objects(Subject, Vec<u8>),
+}
+
+/// The place of the earlier keys.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+pub enum Source {
+    /// The running cluster, or its archive if the revision was compacted.
+    Cluster,
+    /// This timeline of the archive.
+    Timeline(String),
+    /// The snapshot with this name.
+    Snapshot(String),
+}
+
+/// The user's choices.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
+#[expect(clippy::struct_excessive_bools, reason = "they are independent flags")]
+pub struct Options {
+    /// Deletes no key.
+    pub keep_new: bool,
+    /// Writes keys whose lease is gone without a lease.
+    pub drop_leases: bool,
+    /// Only creates missing keys.
+    pub only_deleted: bool,
+    /// Writes Kubernetes objects in the order that controllers need, and not in key order.
+    pub by_dependencies: bool,
+    /// The Kubernetes objects to leave out.
+    pub exclude: Vec<Pattern>,
+    /// The reasons for which no key is left out. Sorted.
+    pub allow: Vec<Skip>,
+}
+
+/// An undo of one instance.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Request {
+    /// The keys.
+    pub selection: Selection,
+    /// Where their earlier state is.
+    pub source: Source,
+    /// The revision of that state.
+    pub revision: u64,
+    /// The history that the cluster has now. After a restore, a revision may name other data.
+    pub branch: String,
+    /// The user's choices.
+    pub options: Options,
+    /// The revision to compare with. `None` is the one at which the earlier keys are ready.
+    pub preview: Option<u64>,
+    /// Reverses the undo that had this preview revision.
+    pub reverse: Option<u64>,
+}
+
+impl Options {
+    pub(crate) fn allows(&self, skip: Skip) -> bool {
+        self.allow.contains(&skip)
+    }
+
+    pub(crate) fn hazards(&self) -> Vec<Hazard> {
+        Hazard::ALL.into_iter().filter(|hazard| self.allows(Skip::Kubernetes(*hazard))).collect()
+    }
+}
+
+impl Request {
+    /// The undo that this one reverses.
+    pub fn reversed(&self) -> Option<Self> {
+        self.reverse.map(|preview| Self { preview: Some(preview), reverse: None, ..self.clone() })
+    }
+
+    /// The start of the name of every plan with the same earlier keys.
+    pub(crate) fn source_name(&self) -> String {
+        format!("{}-", digest(&(&self.selection, &self.source, self.revision, &self.branch, self.reverse)))
+    }
+
+    /// The name of its plan at a preview revision.
+    pub(crate) fn plan_name(&self, preview: u64) -> String {
+        format!("{}{preview}-{}", self.source_name(), digest(&self.options))
+    }
+}
+
+/// The first element is the version of the file's format.
+fn digest(value: &impl Serialize) -> String {
+    hex::encode(&Sha256::digest(serde_json::to_vec(&(1, value)).expect("plain data has a JSON form"))[..12])
+}

@@ -1,0 +1,59 @@
+//! Whether an undo fits a cluster's quota. No I/O.
+
+use cetcd_cluster::undo::Space;
+
+/// bbolt's page, and the part of it that etcd fills.
+const PAGE: u64 = 4096;
+const FILLED: u64 = PAGE * 9 / 10;
+/// The revision, the other fields of etcd's record, and bbolt's element.
+const OVERHEAD: u64 = 70;
+
+/// Estimates the bytes that the database grows by when a key is written or deleted.
+pub(crate) fn cost(key: &[u8], value: &[u8]) -> u64 {
+    let record = (key.len() + value.len()) as u64 + OVERHEAD;
+    // A leaf has at least two records, and takes whole pages.
+    let records = (FILLED / record).max(2);
+    let leaves = (records * record + 16).next_multiple_of(PAGE) / records;
+    leaves + leaves / 20
+}
+
+/// The space that an undo still needs, and the space that it may use.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Room {
+    /// In bytes.
+    pub needed: u64,
+    /// In bytes. `None` if the quota is unknown.
+    pub free: Option<u64>,
+}
+
+impl Room {
+    /// A large undo leaves 5% of the quota to the clients. A small one leaves as much as it takes.
+    pub fn new(needed: u64, space: Space, quota: Option<u64>) -> Self {
+        let free = |quota: u64| {
+            let limit = quota.saturating_sub(needed.min(quota / 20));
+            // etcd compares the file's size with the quota, even if the file has free pages.
+            if space.file > limit { 0 } else { limit.saturating_sub(space.used) }
+        };
+        Self { needed, free: if space.is_full { Some(0) } else { quota.or(space.quota).map(free) } }
+    }
+
+    /// An unknown quota does not stop an undo, because its source is safe and it can continue later.
+    pub fn is_enough(self) -> bool {
+        self.free.is_none_or(|free| self.needed <= free)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_undo_leaves_a_reserve_that_suits_its_size() {
+        let fits =
+            |needed, file, used| Room::new(needed, Space { file, used, ..Space::default() }, Some(1000)).is_enough();
+        assert!(fits(450, 500, 500) && !fits(451, 500, 500));
+        assert!(fits(700, 900, 200), "free pages are used again");
+        assert!(!fits(100, 990, 200) && fits(5, 990, 990));
+        assert!(!Room::new(1, Space { is_full: true, ..Space::default() }, None).is_enough());
+    }
+}

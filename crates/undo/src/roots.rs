@@ -1,0 +1,60 @@
+//! Finds the prefixes below which API servers keep their objects.
+
+use cetcd_cluster::{Result, Target, browse::KeyRange, undo::Revisions};
+use cetcd_kube_storage::{
+    layout::{DEFAULT_ROOT, OPENSHIFT, marker},
+    value::is_object,
+};
+
+/// The most folders in a root that is found from a key, and in one that is searched for.
+const DEPTH_OF_KEY: usize = 4;
+const DEPTH_OF_SEARCH: usize = 2;
+/// The most folders that a search looks at.
+const MAX_FOLDERS: usize = 128;
+
+async fn is_root(live: &dyn Revisions, through: &[Target], root: &[u8]) -> Result<bool> {
+    Ok(live.keys_at(through, &KeyRange::one(marker(root)), 0).await?.keys.iter().any(|found| is_object(&found.value)))
+}
+
+/// The folders of `key` that can be its root, shortest first.
+pub(crate) fn candidates(key: &[u8]) -> impl Iterator<Item = &[u8]> {
+    (0..key.len()).filter(|end| key[*end] == b'/').map(|end| &key[..=end]).take(DEPTH_OF_KEY + 1)
+}
+
+/// The root that `key` is below, if an API server uses it.
+pub async fn of_key(live: &dyn Revisions, through: &[Target], key: &[u8]) -> Result<Option<Vec<u8>>> {
+    let candidates: Vec<&[u8]> = candidates(key).collect();
+    for root in candidates {
+        if is_root(live, through, root).await? {
+            return Ok(Some(root.to_vec()));
+        }
+    }
+    Ok(None)
+}
+
+/// The usual root if it is in use, and otherwise the roots of the clusters that have their own `--etcd-prefix`.
+pub async fn find(live: &dyn Revisions, through: &[Target]) -> Result<Vec<Vec<u8>>> {
+    for root in [DEFAULT_ROOT, OPENSHIFT[0]] {
+        if is_root(live, through, root).await? {
+            return Ok(vec![root.to_vec()]);
+        }
+    }
+    let (mut found, mut parents, mut requests) = (Vec::new(), vec![b"/".to_vec()], 0);
+    for _ in 0..DEPTH_OF_SEARCH {
+        for parent in std::mem::take(&mut parents) {
+            let mut range = KeyRange::page(parent.clone(), None, 1);
+            while requests < MAX_FOLDERS && range.from < range.to {
+                requests += 1;
+                let Some(first) = live.keys_at(through, &range, 0).await?.keys.pop() else { break };
+                let Some(length) = first.key[parent.len()..].iter().position(|byte| *byte == b'/') else {
+                    range.from = KeyRange::behind(&first.key);
+                    continue;
+                };
+                let folder = first.key[..=parent.len() + length].to_vec();
+                range.from = KeyRange::end_of(&folder);
+                (if is_root(live, through, &folder).await? { &mut found } else { &mut parents }).push(folder);
+            }
+        }
+    }
+    Ok(found)
+}

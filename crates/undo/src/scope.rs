@@ -1,0 +1,68 @@
+//! The keys that must be read for a selection. No I/O.
+
+use cetcd_cluster::browse::KeyRange;
+use cetcd_kube_storage::layout::{Roots, roots_of_cluster};
+
+use crate::Selection;
+
+/// Ranges of keys, of which only one namespace may be wanted.
+#[derive(Debug, Clone)]
+pub struct Scope {
+    /// In key order.
+    pub(crate) ranges: Vec<KeyRange>,
+    /// Limits the namespaced objects. Cluster-scoped ones are all read, because they can be owned too.
+    namespace: Option<(Roots, String)>,
+}
+
+impl Scope {
+    /// The keys that `selection` can include.
+    pub fn of(selection: &Selection) -> Self {
+        match selection {
+            Selection::Key(key) => Self { ranges: vec![KeyRange::one(key.clone())], namespace: None },
+            Selection::Prefix(prefix) => Self::prefix(prefix),
+            Selection::Objects(subject, root) => Self {
+                ranges: roots_of_cluster(root).into_iter().flat_map(|root| Self::prefix(root).ranges).collect(),
+                namespace: subject.namespace().map(|namespace| (Roots::with(root), namespace.to_owned())),
+            },
+        }
+    }
+
+    pub(crate) fn prefix(prefix: &[u8]) -> Self {
+        Self { ranges: vec![KeyRange { values: true, ..KeyRange::page(prefix.to_vec(), None, 0) }], namespace: None }
+    }
+
+    /// Whether the key must be read.
+    pub fn contains(&self, key: &[u8]) -> bool {
+        let is_within = |range: &KeyRange| *range.from <= *key && (range.to == [0] || *key < *range.to);
+        self.ranges.iter().any(is_within) && self.jump(key).is_none()
+    }
+
+    /// For a key that is not wanted, returns the next one that may be.
+    pub(crate) fn jump(&self, key: &[u8]) -> Option<Vec<u8>> {
+        let (roots, namespace) = self.namespace.as_ref()?;
+        let object = roots.object(key)?;
+        if object.namespace.is_empty() || object.namespace == namespace.as_bytes() {
+            return None;
+        }
+        let wanted = [object.resource_prefix, namespace.as_bytes(), b"/"].concat();
+        Some(if *key < *wanted { wanted } else { KeyRange::end_of(object.resource_prefix) })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use cetcd_kube_storage::undo::Subject;
+
+    use super::*;
+
+    #[test]
+    fn other_namespaces_are_skipped_without_losing_a_key() {
+        let scope = Scope::of(&Selection::Objects(Subject::Namespace("shop".to_owned()), b"/registry/".to_vec()));
+        let jump = |key: &str| scope.jump(key.as_bytes()).map(|next| String::from_utf8_lossy(&next).into_owned());
+        assert_eq!(jump("/registry/pods/shop-2/a").as_deref(), Some("/registry/pods/shop/"));
+        assert_eq!(jump("/registry/pods/shopping/a").as_deref(), Some("/registry/pods0"));
+        assert_eq!(jump("/registry/services/endpoints/z/a").as_deref(), Some("/registry/services/endpoints0"));
+        assert!(scope.contains(b"/registry/services/specs/shop/a") && scope.contains(b"/registry/persistentvolumes/a"));
+        assert!(!scope.contains(b"/registry0") && !scope.contains(b"/registry/pods/other/shop"));
+    }
+}

@@ -1,0 +1,161 @@
+//! The plans on this machine, with a folder for each instance. Every function blocks.
+
+use std::{
+    collections::HashMap,
+    fs::{self, File},
+    path::{Path, PathBuf},
+    sync::{Mutex, MutexGuard, PoisonError},
+    time::{Duration, Instant},
+};
+
+use cetcd_host::files::{absent_is_fine, private_dir, remove, write_atomically};
+use cetcd_store::seal::Sealer;
+use tempfile::NamedTempFile;
+
+use crate::{Error, Plan, Request, Result, plan::Draft};
+
+/// How long a plan is kept after its last use, and how many of an instance are kept: of previews, and of undos that began.
+const PREVIEWS: (Duration, usize) = (Duration::from_secs(3600), 8);
+const BEGUN: (Duration, usize) = (Duration::from_secs(24 * 3600), 64);
+const DRAFTS: &str = "drafts";
+const PLAN: &str = "db";
+/// A plan that began has a second file, with the cost of the steps that are done.
+const PROGRESS: &str = "done";
+
+/// The folder of all plans.
+pub struct Shelf {
+    dir: PathBuf,
+    sealer: Sealer,
+    /// The last use of each plan in this process. A wall clock could jump, and delete the only copy of a source.
+    used: Mutex<HashMap<PathBuf, Instant>>,
+}
+
+impl Shelf {
+    /// Removes the drafts of an earlier process.
+    pub fn new(dir: PathBuf, sealer: Sealer) -> Self {
+        let _ = fs::remove_dir_all(dir.join(DRAFTS));
+        Self { dir, sealer, used: Mutex::default() }
+    }
+
+    /// The folder that has one for each instance.
+    pub fn dir(&self) -> &Path {
+        &self.dir
+    }
+
+    fn used(&self) -> MutexGuard<'_, HashMap<PathBuf, Instant>> {
+        self.used.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn path(&self, instance: &str, request: &Request, preview: u64) -> PathBuf {
+        self.dir.join(instance).join(request.plan_name(preview)).with_extension(PLAN)
+    }
+
+    pub(crate) fn draft(&self) -> Result<Draft> {
+        private_dir(&self.dir)?;
+        private_dir(&self.dir.join(DRAFTS))?;
+        Draft::new(&self.dir.join(DRAFTS), self.sealer.clone())
+    }
+
+    pub(crate) fn keep(&self, instance: &str, request: &Request, preview: u64, file: NamedTempFile) -> Result<()> {
+        let (dir, path) = (self.dir.join(instance), self.path(instance, request, preview));
+        private_dir(&dir)?;
+        file.persist(&path).map_err(|error| error.error)?;
+        for dir in [&dir, &self.dir] {
+            File::open(dir)?.sync_all()?;
+        }
+        self.used().insert(path, Instant::now());
+        self.expire(instance)
+    }
+
+    /// A plan that cannot be read counts as absent, so that it is built again. It stays until it is replaced or expires.
+    fn open_path(&self, path: PathBuf) -> Result<Option<Plan>> {
+        match Plan::open(&path, self.sealer.clone()) {
+            Err(Error::Damaged | Error::Database(_)) => Ok(None),
+            Err(Error::Io(error)) => Ok(absent_is_fine(Err(error))?),
+            opened => {
+                self.used().insert(path, Instant::now());
+                opened.map(Some)
+            }
+        }
+    }
+
+    /// The plan of a request that has a preview revision.
+    pub fn open(&self, instance: &str, request: &Request) -> Result<Option<Plan>> {
+        request.preview.map_or(Ok(None), |preview| self.open_path(self.path(instance, request, preview)))
+    }
+
+    fn plans(&self, instance: &str) -> Result<Vec<PathBuf>> {
+        let entries = absent_is_fine(fs::read_dir(self.dir.join(instance)).map(Some))?;
+        let mut paths = entries.into_iter().flatten().map(|entry| Ok(entry?.path())).collect::<Result<Vec<_>>>()?;
+        paths.retain(|path| path.extension().is_some_and(|extension| extension == PLAN));
+        Ok(paths)
+    }
+
+    fn find(&self, instance: &str, start: &str, is_wanted: impl Fn(&Path, &Plan) -> bool) -> Result<Option<Plan>> {
+        for path in self.plans(instance)? {
+            if path.file_name().is_some_and(|name| name.as_encoded_bytes().starts_with(start.as_bytes()))
+                && let Some(plan) = self.open_path(path.clone())?.filter(|plan| is_wanted(&path, plan))
+            {
+                return Ok(Some(plan));
+            }
+        }
+        Ok(None)
+    }
+
+    /// Another plan that has all earlier keys of the request.
+    pub fn with_source_of(&self, instance: &str, request: &Request) -> Result<Option<Plan>> {
+        self.find(instance, &request.source_name(), |_, plan| plan.summary.is_whole)
+    }
+
+    /// The plan that was applied at the request's preview revision, whatever its options were.
+    pub fn applied(&self, instance: &str, request: &Request) -> Result<Option<Plan>> {
+        let start = format!("{}{}-", request.source_name(), request.preview.unwrap_or(0));
+        self.find(instance, &start, |path, _| path.with_extension(PROGRESS).exists())
+    }
+
+    /// The cost of the steps that are known to be done.
+    pub fn progress(&self, instance: &str, request: &Request) -> u64 {
+        let path = self.path(instance, request, request.preview.unwrap_or(0)).with_extension(PROGRESS);
+        fs::read_to_string(path).ok().and_then(|text| text.parse().ok()).unwrap_or(0)
+    }
+
+    /// Records that the undo has begun, and that the steps up to the cost `spent` are done.
+    pub fn record(&self, instance: &str, request: &Request, spent: u64) -> Result<()> {
+        let path = self.path(instance, request, request.preview.unwrap_or(0)).with_extension(PROGRESS);
+        let is_first = !path.exists();
+        if is_first || spent > self.progress(instance, request) {
+            write_atomically(&path, spent.to_string().as_bytes(), is_first)?;
+        }
+        Ok(())
+    }
+
+    /// Removes the plans of an instance that are too old or too many.
+    pub fn expire(&self, instance: &str) -> Result<()> {
+        let plans = self.plans(instance)?;
+        let mut plans: Vec<(Instant, PathBuf)> = {
+            let mut used = self.used();
+            plans.into_iter().map(|path| (*used.entry(path.clone()).or_insert_with(Instant::now), path)).collect()
+        };
+        plans.sort_by(|a, b| b.cmp(a));
+        let mut kept = [0, 0];
+        for (used, path) in plans {
+            let progress = path.with_extension(PROGRESS);
+            let has_begun = progress.try_exists()?;
+            let ((lifetime, most), kept) = if has_begun { (BEGUN, &mut kept[0]) } else { (PREVIEWS, &mut kept[1]) };
+            *kept += 1;
+            if used.elapsed() > lifetime || *kept > most {
+                remove(&path)?;
+                remove(&progress)?;
+                self.used().remove(&path);
+            }
+        }
+        Ok(())
+    }
+
+    /// Removes all plans of an instance.
+    pub fn remove(&self, instance: &str) -> Result<()> {
+        let dir = self.dir.join(instance);
+        self.used().retain(|path, _| !path.starts_with(&dir));
+        Ok(absent_is_fine(fs::remove_dir_all(dir))?)
+    }
+}

@@ -1,0 +1,133 @@
+//! One key of an undo.
+
+use cetcd_cluster::browse::FoundKey;
+use cetcd_kube_storage::undo::{Guard, Hazard, Place};
+use serde::{Deserialize, Serialize};
+
+/// A key at one revision. It has no `Debug`, because the value may be a secret.
+#[derive(Clone, Default, PartialEq, Eq)]
+pub struct State {
+    /// The value.
+    pub value: Vec<u8>,
+    /// The lease, or 0.
+    pub lease: i64,
+    /// The revision of its creation.
+    pub created: u64,
+    /// The revision of its last write.
+    pub written: u64,
+}
+
+impl State {
+    pub(crate) fn of(found: FoundKey) -> (Vec<u8>, Self) {
+        let FoundKey { key, value, lease, create_revision, mod_revision, .. } = found;
+        (key, Self { value, lease, created: create_revision, written: mod_revision })
+    }
+}
+
+/// The change that puts a key back.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum Operation {
+    /// The key is missing.
+    Create,
+    /// It has another value or lease.
+    Update,
+    /// It was created later.
+    Delete,
+}
+
+impl Operation {
+    /// Its name in the API.
+    pub fn word(self) -> &'static str {
+        match self {
+            Self::Create => "create",
+            Self::Update => "update",
+            Self::Delete => "delete",
+        }
+    }
+}
+
+/// Why a key does not get its earlier state.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum Skip {
+    /// Its earlier lease no longer exists.
+    LeaseGone,
+    /// A client holds it with a live lease.
+    LiveLease,
+    /// It is a released lock or a resigned candidate.
+    Lock,
+    /// It changed after the preview, or after the undo that is reversed.
+    Changed,
+    /// It exceeds etcd's limit for a request.
+    TooLarge,
+    /// It was written, and Kubernetes removed it again.
+    Removed,
+    /// Writing it would do harm in Kubernetes.
+    Kubernetes(Hazard),
+}
+
+impl Skip {
+    /// Its name in the API.
+    pub fn word(self) -> &'static str {
+        match self {
+            Self::LeaseGone => "lease-gone",
+            Self::LiveLease => "live-lease",
+            Self::Lock => "lock",
+            Self::Changed => "changed",
+            Self::TooLarge => "too-large",
+            Self::Removed => "removed",
+            Self::Kubernetes(hazard) => hazard.word(),
+        }
+    }
+
+    /// The reasons that a user can override.
+    pub fn allowable() -> impl Iterator<Item = Self> {
+        let hazards = Hazard::ALL.into_iter().filter(|hazard| *hazard != Hazard::Excluded);
+        [Self::LiveLease, Self::Lock].into_iter().chain(hazards.map(Self::Kubernetes))
+    }
+}
+
+/// The decisions about a key that differs.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Decision {
+    /// Why it is left alone.
+    pub skip: Option<Skip>,
+    /// Whether it is written without its earlier lease.
+    pub drops_lease: bool,
+    /// The kind of a Kubernetes object.
+    pub kind: Option<String>,
+    /// A condition on another key.
+    pub guard: Option<Guard>,
+}
+
+/// A key that differs from its earlier state.
+#[derive(Clone, Default)]
+pub struct Step {
+    /// The key.
+    pub key: Vec<u8>,
+    /// Its earlier state.
+    pub wanted: Option<State>,
+    /// Its state at the preview.
+    pub current: Option<State>,
+    /// What is done with it.
+    pub decision: Decision,
+    /// When it is written.
+    pub place: Place,
+}
+
+impl Step {
+    /// The change that puts it back.
+    pub fn operation(&self) -> Operation {
+        match (&self.current, &self.wanted) {
+            (None, _) => Operation::Create,
+            (_, None) => Operation::Delete,
+            _ => Operation::Update,
+        }
+    }
+
+    /// The value and the lease that are written.
+    pub(crate) fn written(&self) -> Option<(&[u8], i64)> {
+        self.wanted
+            .as_ref()
+            .map(|wanted| (wanted.value.as_slice(), if self.decision.drops_lease { 0 } else { wanted.lease }))
+    }
+}

@@ -1,0 +1,98 @@
+//! The totals of a plan.
+
+use cetcd_kube_storage::undo::Caution;
+use serde::{Deserialize, Serialize};
+
+use crate::{Operation, Skip};
+
+const NAMED: usize = 5;
+/// Further kinds are counted without their names.
+const MAX_GROUPS: usize = 1000;
+
+/// The keys with one kind, one operation and one outcome.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct Group {
+    /// Why they are left alone.
+    pub skip: Option<Skip>,
+    /// Their Kubernetes kind.
+    pub kind: Option<String>,
+    /// Their change.
+    pub operation: Operation,
+    /// Their number.
+    pub count: u64,
+}
+
+/// A number of keys, and the names of the first few.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Sample {
+    /// Their number.
+    pub count: u64,
+    /// Printable names.
+    pub names: Vec<String>,
+}
+
+/// The totals of a plan.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Summary {
+    /// The revision that the earlier keys were compared with.
+    pub preview: u64,
+    /// The selected keys at either revision, including those that do not differ.
+    pub matched: u64,
+    /// The keys that differ.
+    pub groups: Vec<Group>,
+    /// The keys that are left alone.
+    pub skipped: Vec<(Skip, Sample)>,
+    /// The objects that a person should know about.
+    pub cautions: Vec<(Caution, Sample)>,
+    /// The estimated growth of the database.
+    pub cost: u64,
+    /// Whether it stops the deletion of a namespace or a CRD.
+    pub stops_deletion: bool,
+    /// Whether it writes objects that controllers can remove again.
+    pub needs_check: bool,
+    /// Whether the plan has all earlier keys of its selection, so that it can be the source of another.
+    pub is_whole: bool,
+}
+
+fn sample<T: PartialEq>(samples: &mut Vec<(T, Sample)>, reason: T, name: &dyn Fn() -> String) {
+    let position = samples.iter().position(|(known, _)| *known == reason).unwrap_or_else(|| {
+        samples.push((reason, Sample::default()));
+        samples.len() - 1
+    });
+    let sample = &mut samples[position].1;
+    sample.count += 1;
+    if sample.names.len() < NAMED {
+        sample.names.push(name());
+    }
+}
+
+impl Summary {
+    pub(crate) fn count(
+        &mut self,
+        kind: Option<&str>,
+        operation: Operation,
+        skip: Option<Skip>,
+        name: &dyn Fn() -> String,
+    ) {
+        let kind = kind.filter(|_| self.groups.len() < MAX_GROUPS);
+        let is_it =
+            |group: &&mut Group| (group.kind.as_deref(), group.operation, group.skip) == (kind, operation, skip);
+        match self.groups.iter_mut().rfind(is_it) {
+            Some(group) => group.count += 1,
+            None => self.groups.push(Group { skip, kind: kind.map(str::to_owned), operation, count: 1 }),
+        }
+        if let Some(skip) = skip {
+            sample(&mut self.skipped, skip, name);
+        }
+    }
+
+    pub(crate) fn caution(&mut self, caution: Caution, name: &dyn Fn() -> String) {
+        sample(&mut self.cautions, caution, name);
+    }
+
+    pub(crate) fn sort(&mut self) {
+        self.groups.sort();
+        self.skipped.sort_by_key(|(skip, _)| *skip);
+        self.cautions.sort_by_key(|(caution, _)| *caution);
+    }
+}
