@@ -56,6 +56,23 @@ chapter('an undo skips the key that changed after its preview', async ({ page })
   assert.match(kv('get', '/config/b'), /newer/);
 });
 
+chapter('a recent deletion is previewed, undone and reversed', async ({ page }) => {
+  kv('put', '/orders/1', 'one');
+  kv('put', '/orders/2', 'two');
+  kv('del', '/orders/', '--prefix');
+  kv('put', '/orders/3', 'later');
+  await button('Recently deleted').click();
+  await region('Recently deleted').getByRole('row').filter({ hasText: '/orders/' }).getByRole('button', { name: 'Undo' }).click();
+  await dialog().getByText('Keys to change: 2, of which 0 will be deleted.').waitFor();
+  await inspect(page, 'recently-deleted');
+  await button('Put keys back').click();
+  await dialog().getByText('Keys put back: 2.').waitFor();
+  assert.match(kv('get', '/orders/', '--prefix'), /one[\s\S]*two[\s\S]*later/);
+  await button('Reverse this undo').click();
+  await dialog().getByText('Keys to change: 2, of which 2 will be deleted.').waitFor();
+  await button('Close').click();
+});
+
 chapter('the load page lists clients and busy keys', async ({ page }) => {
   await tab('Load').click();
   await region('Clients')

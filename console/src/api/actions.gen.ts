@@ -61,6 +61,7 @@ import type {
   EtcdSurvivor,
   EtcdTaskInfo,
   EtcdTaskStep,
+  EtcdUndoSummary,
   EtcdUsage,
   EtcdUser,
   EtcdWriteLoad,
@@ -745,6 +746,9 @@ export interface DescribeEtcdHistoryRequest {
   To?: string | null
   OnlyDeletions?: boolean | null
   WithValues?: boolean | null
+  Namespace?: string | null
+  WithoutRoutine?: boolean | null
+  IncludeUncompacted?: boolean | null
   Limit?: number | null
   After?: string | null
 }
@@ -1048,11 +1052,20 @@ export interface DescribeEtcdUndoRequest {
   KeepNew?: boolean | null
   DropLeases?: boolean | null
   After?: string | null
+  Namespace?: string | null
+  Object?: string | null
+  Exclude?: string[] | null
+  OnlyDeleted?: boolean | null
+  SnapshotName?: string | null
+  Order?: string | null
+  Allow?: string[] | null
+  Reverse?: number | null
   Timeline?: string | null
   Revision?: number | null
   Time?: string | null
   PreviewRevision?: number | null
   WithValues?: boolean | null
+  Check?: boolean | null
 }
 
 export interface DescribeEtcdUndoResponse {
@@ -1062,6 +1075,7 @@ export interface DescribeEtcdUndoResponse {
   Timeline?: string | null
   PreviewRevision: number
   Changes: EtcdKeyUndo[]
+  Summary?: EtcdUndoSummary | null
   RequestId: string
 }
 
@@ -1879,6 +1893,14 @@ export interface UndoEtcdKeysRequest {
   KeepNew?: boolean | null
   DropLeases?: boolean | null
   After?: string | null
+  Namespace?: string | null
+  Object?: string | null
+  Exclude?: string[] | null
+  OnlyDeleted?: boolean | null
+  SnapshotName?: string | null
+  Order?: string | null
+  Allow?: string[] | null
+  Reverse?: number | null
   Timeline?: string | null
   Revision: number
   PreviewRevision: number

@@ -296,6 +296,8 @@ export interface EtcdKeyChange {
   Cause: string
   Key: string
   Encoded: string
+  Object?: string | null
+  Namespace?: string | null
   User?: string | null
   PossibleUsers: string[]
   LeaseId?: string | null
@@ -598,6 +600,26 @@ export interface EtcdTaskStep {
   StartAt?: string | null
   EndAt?: string | null
   FailedMsg?: string | null
+}
+
+export interface EtcdUndoGroup {
+  Kind?: string | null
+  Operation: string
+  SkipReason?: string | null
+  Count: number
+}
+
+export interface EtcdUndoSummary {
+  MatchedCount: number
+  Groups: EtcdUndoGroup[]
+  Notes: string[]
+  SnapshotName?: string | null
+  SnapshotTime?: string | null
+  NeededBytes: number
+  FreeBytes?: number | null
+  LacksRoom: boolean
+  StopsDeletion: boolean
+  NeedsCheck: boolean
 }
 
 export interface EtcdUsage {

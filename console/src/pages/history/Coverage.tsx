@@ -26,6 +26,18 @@ export function WithArchive({ id, children }: { id: string; children: ReactNode 
   )
 }
 
+/** Leads to the archive's switch, if the instance is known to have no archive. */
+export function ArchiveOffer({ id }: { id: string }) {
+  const t = useT()
+  const { data } = useArchive(id)
+  if (data?.State !== 'disabled' || data.Earliest) return null
+  return (
+    <Link to="/instances/$id/backups" params={{ id }}>
+      {t('archive.enable')}
+    </Link>
+  )
+}
+
 export function Coverage({ coverage }: { coverage: EtcdHistoryCoverage }) {
   const t = useT()
   return (

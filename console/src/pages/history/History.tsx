@@ -1,21 +1,19 @@
 // The timeline of the selected key, or of all keys with the prefix.
 
-import { useInfiniteQuery } from '@tanstack/react-query'
 import { useState } from 'react'
-import { call } from '../../api/client'
 import type { DescribeEtcdHistoryRequest, EtcdKeyChange } from '../../api/types'
 import { useT } from '../../i18n'
-import { useSession } from '../../session'
 import { Failure, Waiting } from '../../ui/States'
 import { Scrolling, Table, useDisclosure } from '../../ui/Table'
 import { ExactTime } from '../../ui/Time'
 import { Button, Checkbox, RowButton } from '../../ui/td'
 import { given } from '../../ui/useForm'
-import { isExternal } from '../external/external'
 import { useShownInstance } from '../instance/context'
 import { encoded, escaped } from '../keys/value'
-import { Coverage, WithArchive } from './Coverage'
+import { ArchiveOffer, Coverage } from './Coverage'
+import { Deleted } from './Deleted'
 import { Difference } from './Difference'
+import { Earlier, useChanges } from './pages'
 import { Undo, type UndoTarget } from './Undo'
 
 const PAGE = 20
@@ -33,7 +31,8 @@ export function History({ prefix, selected, writable }: Props) {
   const t = useT()
   const instance = useShownInstance()
   const id = instance.InstanceId
-  const [isOpen, setOpen] = useState(false)
+  const [view, setView] = useState<'changes' | 'deleted'>()
+  const toggle = (one: typeof view) => setView(view === one ? undefined : one)
   const [showsAll, setShowsAll] = useState(false)
   const [onlyDeletions, setOnlyDeletions] = useState(false)
   const [undoing, setUndoing] = useState<UndoTarget>()
@@ -46,17 +45,17 @@ export function History({ prefix, selected, writable }: Props) {
       moment: { kind: 'Revision', text: String(change.Revision - 1) },
       timeline: change.Timeline,
     })
-  if (isExternal(instance) && !writable) return null
   return (
     <section className="card stack" aria-labelledby="history">
       <div className="bar">
         <h2 id="history">{t('history.title')}</h2>
         <div className="inline">
-          {!isExternal(instance) && (
-            <Button size="small" variant="outline" onClick={() => setOpen(!isOpen)}>
-              {t(isOpen ? 'history.hide' : 'history.show')}
-            </Button>
-          )}
+          <Button size="small" variant="outline" aria-pressed={view === 'deleted'} onClick={() => toggle('deleted')}>
+            {t('deleted.title')}
+          </Button>
+          <Button size="small" variant="outline" onClick={() => toggle('changes')}>
+            {t(view === 'changes' ? 'history.hide' : 'history.show')}
+          </Button>
           {writable && (
             <Button
               size="small"
@@ -68,8 +67,10 @@ export function History({ prefix, selected, writable }: Props) {
           )}
         </div>
       </div>
-      {isOpen && (
-        <WithArchive id={id}>
+      {view && <ArchiveOffer id={id} />}
+      {view === 'deleted' && <Deleted id={id} writable={writable} />}
+      {view === 'changes' && (
+        <>
           <div className="choices">
             {selected && (
               <Checkbox checked={!showsAll} onChange={(only) => setShowsAll(!only)}>
@@ -84,7 +85,7 @@ export function History({ prefix, selected, writable }: Props) {
             request={{ InstanceId: id, OnlyDeletions: onlyDeletions, ...given({ [isPrefix ? 'Prefix' : 'Key']: key }) }}
             onUndo={writable ? undo : undefined}
           />
-        </WithArchive>
+        </>
       )}
       {undoing && <Undo id={id} target={undoing} onClose={() => setUndoing(undefined)} />}
     </section>
@@ -99,21 +100,7 @@ interface TimelineProps {
 function Timeline({ request, onUndo }: TimelineProps) {
   const t = useT()
   const { isOpen, disclose } = useDisclosure()
-  const read = useInfiniteQuery({
-    queryKey: [useSession()?.region, 'history', request],
-    queryFn: ({ pageParam, signal }) =>
-      call(
-        'DescribeEtcdHistory',
-        { ...request, WithValues: true, Limit: PAGE, ...given({ After: pageParam }) },
-        signal,
-      ),
-    initialPageParam: '',
-    getNextPageParam: (page) => page.Next ?? undefined,
-    refetchInterval: ({ state }) => (!state.error && state.data?.pages[0]?.Coverage.Indexing ? 1000 : false),
-    refetchOnWindowFocus: false,
-  })
-  const coverage = read.data?.pages[0]?.Coverage
-  const changes = read.data?.pages.flatMap((page) => page.Changes) ?? []
+  const { read, coverage, changes } = useChanges({ ...request, WithValues: true, Limit: PAGE })
   const idOf = (change: EtcdKeyChange) => `${change.Timeline}/${change.Revision}/${change.Encoded}`
   const operation = (change: EtcdKeyChange) =>
     t(change.Operation === 'delete' ? 'history.deleted' : change.Previous ? 'history.changed' : 'history.created')
@@ -153,23 +140,13 @@ function Timeline({ request, onUndo }: TimelineProps) {
           />
         </Scrolling>
       )}
-      {read.hasNextPage && (
-        <div className="pages">
-          <Button
-            variant="outline"
-            size="small"
-            loading={read.isFetchingNextPage}
-            onClick={() => void read.fetchNextPage()}
-          >
-            {t('history.more')}
-          </Button>
-        </div>
-      )}
+      <Earlier read={read} />
     </>
   )
 }
 
 function When({ change }: { change: EtcdKeyChange }) {
+  if (!change.Time) return '–'
   return (
     <span>
       {Date.parse(change.Time) - Date.parse(change.NotBefore) > UNCERTAIN && (

@@ -1,9 +1,9 @@
 // Puts keys back as they were, after a preview.
 
 import { useQueryClient } from '@tanstack/react-query'
-import { useState } from 'react'
+import { type ReactNode, useEffect, useState } from 'react'
 import { useMounted } from '../../api/repeat'
-import type { EtcdKeyUndo } from '../../api/types'
+import type { DescribeEtcdUndoRequest, EtcdKeyUndo, EtcdUndoSummary } from '../../api/types'
 import { useT } from '../../i18n'
 import { Dialog } from '../../ui/Dialog'
 import { Field } from '../../ui/Field'
@@ -11,10 +11,12 @@ import { Input } from '../../ui/Input'
 import { Alert } from '../../ui/Notice'
 import { Failure } from '../../ui/States'
 import { Table, useDisclosure } from '../../ui/Table'
-import { Button, Checkbox } from '../../ui/td'
+import { ExactTime } from '../../ui/Time'
+import { Button, Checkbox, RowButton } from '../../ui/td'
+import { Warnings } from '../../ui/Warnings'
 import { MomentFields } from '../archive/MomentFields'
 import { type Moment, parametersOf } from '../archive/moment'
-import { apply, type Preview, preview, type Totals } from './batches'
+import { type Applied, apply, type Preview, preview } from './batches'
 import { Difference } from './Difference'
 
 export interface UndoTarget {
@@ -26,22 +28,17 @@ export interface UndoTarget {
   timeline?: string
 }
 
-export function Undo({ id, target, onClose }: { id: string; target: UndoTarget; onClose: () => void }) {
-  const t = useT()
+/** The reasons that no checkbox overrides. */
+const FINAL = ['lease-gone', 'changed', 'too-large', 'excluded']
+
+/** The state of one preview and its undo. */
+function useUndo() {
   const queries = useQueryClient()
   const isMounted = useMounted()
-  const [draft, setDraft] = useState({ ...target, keepNew: false, dropLeases: false })
   const [previewed, setPreviewed] = useState<Preview>()
-  const [applied, setApplied] = useState<Totals>()
+  const [applied, setApplied] = useState<Applied>()
   const [busy, setBusy] = useState(false)
   const [error, setError] = useState<unknown>()
-  const edit = (change: Partial<typeof draft>) => {
-    // The form must keep describing the requests that are running.
-    if (busy) return
-    setDraft({ ...draft, ...change })
-    setPreviewed(undefined)
-    setApplied(undefined)
-  }
   async function run<T>(batches: AsyncGenerator<T>, show: (totals: T) => void) {
     setBusy(true)
     setError(undefined)
@@ -55,80 +52,221 @@ export function Undo({ id, target, onClose }: { id: string; target: UndoTarget; 
     }
     setBusy(false)
   }
-  const moment = parametersOf(draft.moment)
-  const showPreview = () => {
-    edit({})
-    const scope = { InstanceId: id, [draft.isPrefix ? 'Prefix' : 'Key']: draft.key, Timeline: draft.timeline }
-    void run(preview({ ...scope, ...moment, KeepNew: draft.keepNew, DropLeases: draft.dropLeases }), setPreviewed)
+  const reset = () => {
+    setPreviewed(undefined)
+    setApplied(undefined)
+  }
+  const show = (request: DescribeEtcdUndoRequest) => {
+    reset()
+    void run(preview({ ...request, Order: 'dependencies' }), setPreviewed)
   }
   const putBack = async () => {
-    if (previewed) await run(apply(previewed.request), setApplied)
+    if (previewed) await run(apply(previewed), setApplied)
     await queries.invalidateQueries()
   }
-  const canApply = !busy && previewed?.isComplete && previewed.count > 0 && !applied?.isComplete
+  return { previewed, applied, busy, error, reset, show, putBack }
+}
+
+type State = ReturnType<typeof useUndo>
+
+export function Undo({ id, target, onClose }: { id: string; target: UndoTarget; onClose: () => void }) {
+  const t = useT()
+  const undo = useUndo()
+  const [draft, setDraft] = useState({ ...target, keepNew: false, dropLeases: false, onlyDeleted: false, snapshot: '' })
+  const edit = (change: Partial<typeof draft>) => {
+    // The form must keep describing the requests that are running.
+    if (undo.busy) return
+    setDraft({ ...draft, ...change })
+    undo.reset()
+  }
+  const moment = parametersOf(draft.moment)
+  const snapshot = draft.snapshot.trim()
+  const hasTarget = draft.moment.text ? !!moment : draft.onlyDeleted || !!snapshot
+  const request = {
+    InstanceId: id,
+    [draft.isPrefix ? 'Prefix' : 'Key']: draft.key,
+    ...moment,
+    ...(snapshot ? { SnapshotName: snapshot } : { Timeline: draft.timeline }),
+    KeepNew: draft.keepNew,
+    DropLeases: draft.dropLeases,
+    OnlyDeleted: draft.onlyDeleted,
+  }
+  return (
+    <Frame title={t('undo.title')} undo={undo} request={hasTarget && draft.key ? request : undefined} writable onClose={onClose}>
+      <p className="quiet">{t('undo.hint')}</p>
+      <Field label={t('undo.key')}>
+        {(control) => (
+          <Input {...control} className="mono" value={draft.key} onChange={(key) => edit({ key })} spellCheck={false} />
+        )}
+      </Field>
+      <MomentFields
+        kinds={['Time', 'Revision']}
+        value={draft.moment}
+        onChange={(next) => edit({ moment: next, timeline: undefined })}
+      />
+      <Field label={t('undo.snapshot')} hint={t('undo.snapshotHint')}>
+        {(control) => <Input {...control} value={draft.snapshot} onChange={(name) => edit({ snapshot: name })} spellCheck={false} />}
+      </Field>
+      <div className="choices">
+        <Checkbox checked={draft.isPrefix} onChange={(isPrefix) => edit({ isPrefix })}>
+          {t('undo.prefix')}
+        </Checkbox>
+        <Checkbox checked={draft.onlyDeleted} onChange={(onlyDeleted) => edit({ onlyDeleted })}>
+          {t('undo.onlyDeleted')}
+        </Checkbox>
+        <Checkbox checked={draft.keepNew} onChange={(keepNew) => edit({ keepNew })}>
+          {t('undo.keepNew')}
+        </Checkbox>
+        <Checkbox checked={draft.dropLeases} onChange={(dropLeases) => edit({ dropLeases })}>
+          {t('undo.dropLeases')}
+        </Checkbox>
+      </div>
+    </Frame>
+  )
+}
+
+interface DeletionProps {
+  name: string
+  request: DescribeEtcdUndoRequest
+  writable: boolean
+  onClose: () => void
+}
+
+/** Opens with the preview of one group of deleted keys. */
+export function UndoDeletion({ name, request, writable, onClose }: DeletionProps) {
+  const t = useT()
+  const undo = useUndo()
+  // biome-ignore lint/correctness/useExhaustiveDependencies: the first preview is requested once
+  useEffect(() => undo.show(request), [])
+  return (
+    <Frame title={t('deleted.undo', { name })} undo={undo} request={request} writable={writable} onClose={onClose}>
+      <p className="quiet">{t('deleted.hint')}</p>
+    </Frame>
+  )
+}
+
+interface FrameProps {
+  title: string
+  undo: State
+  /** Absent while the form is incomplete. */
+  request: DescribeEtcdUndoRequest | undefined
+  writable: boolean
+  onClose: () => void
+  children: ReactNode
+}
+
+function Frame({ title, undo, request, writable, onClose, children }: FrameProps) {
+  const t = useT()
+  const { previewed, applied, busy, error } = undo
+  const canApply = !busy && !!previewed?.count && !previewed.summary.LacksRoom && !applied?.isComplete
   const totals = applied ?? previewed
   const figures = totals && { count: totals.count, deleted: totals.deleted, skipped: totals.skipped }
+  const reverse = () => {
+    if (!previewed) return
+    const { PreviewRevision, ...same } = previewed.request
+    undo.show({ ...same, Reverse: same.Reverse ? undefined : PreviewRevision })
+  }
   return (
     <Dialog
       wide
-      title={t('undo.title')}
+      title={title}
       onClose={onClose}
       footer={
         <>
           <Button variant="outline" onClick={onClose}>
             {t('common.close')}
           </Button>
-          <Button variant="outline" disabled={busy || !moment || !draft.key} onClick={showPreview}>
+          {applied?.isComplete && applied.count > 0 && (
+            <Button variant="outline" onClick={reverse}>
+              {t('undo.reverse')}
+            </Button>
+          )}
+          <Button variant="outline" disabled={busy || !request} onClick={() => request && undo.show(request)}>
             {t('undo.preview')}
           </Button>
-          <Button theme="danger" disabled={!canApply} onClick={() => void putBack()}>
-            {t('undo.apply')}
-          </Button>
+          {writable && (
+            <Button theme="danger" disabled={!canApply} onClick={() => void undo.putBack()}>
+              {t('undo.apply')}
+            </Button>
+          )}
         </>
       }
     >
       <div className="stack">
-        <p className="quiet">{t('undo.hint')}</p>
-        <Field label={t('undo.key')}>
-          {(control) => (
-            <Input
-              {...control}
-              className="mono"
-              value={draft.key}
-              onChange={(key) => edit({ key })}
-              spellCheck={false}
-            />
-          )}
-        </Field>
-        <MomentFields
-          kinds={['Time', 'Revision']}
-          value={draft.moment}
-          onChange={(next) => edit({ moment: next, timeline: undefined })}
-        />
-        <div className="choices">
-          <Checkbox checked={draft.isPrefix} onChange={(isPrefix) => edit({ isPrefix })}>
-            {t('undo.prefix')}
-          </Checkbox>
-          <Checkbox checked={draft.keepNew} onChange={(keepNew) => edit({ keepNew })}>
-            {t('undo.keepNew')}
-          </Checkbox>
-          <Checkbox checked={draft.dropLeases} onChange={(dropLeases) => edit({ dropLeases })}>
-            {t('undo.dropLeases')}
-          </Checkbox>
-        </div>
+        {children}
         {busy && <p role="status">{t('undo.busy')}</p>}
         {error !== undefined && <Failure error={error} />}
         {error !== undefined && canApply && <p>{t('undo.interrupted')}</p>}
-        {totals && (totals.isComplete || totals.count > 0) && (
+        {totals && (
           <Alert
             role="status"
             theme={totals.skipped > 0 ? 'warning' : applied?.isComplete ? 'success' : 'info'}
             message={t(applied ? 'undo.applied' : 'undo.previewed', figures)}
           />
         )}
+        {applied?.removed === 0 && <p>{t('undo.stayed')}</p>}
+        {!!applied?.removed && <Alert theme="error" message={t('undo.removed', { count: applied.removed })} />}
+        {previewed && !applied && <Kinds preview={previewed} show={undo.show} />}
+        {previewed && <Warnings texts={previewed.summary.Notes} />}
         {totals && <Changes rows={totals.rows} total={totals.skipped + (applied ? 0 : totals.count)} />}
       </div>
     </Dialog>
+  )
+}
+
+/** The objects by kind. Leaving out a kind, or overriding a check, gives a new preview. */
+function Kinds({ preview: { request, summary }, show }: { preview: Preview; show: State['show'] }) {
+  const t = useT()
+  const change = (name: 'Exclude' | 'Allow', word: string) => {
+    const words = request[name] ?? []
+    const toggled = words.includes(word) ? words.filter((one) => one !== word) : [...words, word]
+    show({ ...request, PreviewRevision: undefined, [name]: toggled })
+  }
+  const groups = summary.Groups.filter((group) => group.Kind)
+  const reasons = summary.Groups.flatMap(({ SkipReason }) => (SkipReason && !FINAL.includes(SkipReason) ? [SkipReason] : []))
+  const allowed: string[] = request.Allow ?? []
+  type Group = EtcdUndoSummary['Groups'][number]
+  return (
+    <>
+      {summary.SnapshotTime && (
+        <p>
+          {t('undo.taken')} <ExactTime at={summary.SnapshotTime} />
+        </p>
+      )}
+      {groups.length > 0 && (
+        <Table
+          rows={groups}
+          id={(group: Group) => `kind-${groups.indexOf(group)}`}
+          columns={[
+            { title: t('deleted.kind'), cell: (group) => group.Kind },
+            { title: t('deleted.keys'), cell: (group) => group.Count },
+            {
+              title: t('history.change'),
+              cell: (group) => (group.SkipReason ? t.word('skipped', group.SkipReason) : t.word('undoing', group.Operation)),
+            },
+          ]}
+          actions={({ Kind, SkipReason }) =>
+            (!SkipReason || SkipReason === 'excluded') && (
+              <RowButton className="row-link" onClick={() => change('Exclude', Kind ?? '')}>
+                {t(SkipReason ? 'undo.include' : 'undo.exclude')}
+              </RowButton>
+            )
+          }
+        />
+      )}
+      {reasons.length + allowed.length > 0 && (
+        <details>
+          <summary>{t('undo.override')}</summary>
+          <div className="choices">
+            {[...new Set([...allowed, ...reasons])].map((reason) => (
+              <Checkbox key={reason} checked={allowed.includes(reason)} onChange={() => change('Allow', reason)}>
+                {t.word('skipped', reason)}
+              </Checkbox>
+            ))}
+          </div>
+        </details>
+      )}
+    </>
   )
 }
 

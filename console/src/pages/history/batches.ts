@@ -1,10 +1,14 @@
-// The requests of an undo. Each generator yields its totals after every batch.
+// The requests of an undo.
 
 import { call } from '../../api/client'
 import { pause } from '../../api/repeat'
-import type { DescribeEtcdUndoRequest, EtcdKeyUndo, UndoEtcdKeysRequest } from '../../api/types'
+import type { DescribeEtcdUndoRequest, EtcdKeyUndo, EtcdUndoSummary, UndoEtcdKeysRequest } from '../../api/types'
 
 const MOST_ROWS = 100
+/** The time that Kubernetes' controllers get to remove an object again, in milliseconds. */
+const SETTLE = 5000
+/** The most further undos of objects that a deletion removed before it stopped. */
+const MOST_ROUNDS = 5
 
 export interface Totals {
   /** Keys that are put back. */
@@ -20,44 +24,50 @@ export interface Totals {
 export interface Preview extends Totals {
   /** The request that applies this preview. */
   request: UndoEtcdKeysRequest
+  summary: EtcdUndoSummary
 }
 
-const NONE: Totals = { count: 0, deleted: 0, skipped: 0, rows: [], isComplete: false }
+export interface Applied extends Totals {
+  /** The objects that Kubernetes removed again, once that was checked. */
+  removed?: number
+}
 
-export async function* preview(first: DescribeEtcdUndoRequest): AsyncGenerator<Preview> {
+/** Yields `undefined` while the server reads the earlier keys. */
+export async function* preview(first: DescribeEtcdUndoRequest): AsyncGenerator<Preview | undefined> {
   const { Time: _, ...scope } = first
-  let next = first
-  let totals = NONE
-  while (!totals.isComplete) {
-    const page = await call('DescribeEtcdUndo', { ...next, WithValues: totals.rows.length < MOST_ROWS })
-    const request = {
-      ...scope,
-      Revision: page.Revision,
-      PreviewRevision: page.PreviewRevision,
-      Timeline: page.Timeline ?? undefined,
-    }
-    if (page.Preparing) {
-      await pause()
-    } else {
-      const changed = page.Changes.filter(({ SkipReason }) => !SkipReason)
-      totals = {
-        count: totals.count + changed.length,
-        deleted: totals.deleted + changed.filter(({ Operation }) => Operation === 'delete').length,
-        skipped: totals.skipped + page.Changes.length - changed.length,
-        rows: [...totals.rows, ...page.Changes].slice(0, MOST_ROWS),
-        isComplete: !page.Next,
+  for (;;) {
+    const page = await call('DescribeEtcdUndo', { ...first, WithValues: true })
+    const summary = page.Summary
+    if (summary) {
+      const sum = (isCounted: (group: EtcdUndoSummary['Groups'][number]) => boolean) =>
+        summary.Groups.filter(isCounted).reduce((total, group) => total + group.Count, 0)
+      yield {
+        count: sum((group) => !group.SkipReason),
+        deleted: sum((group) => !group.SkipReason && group.Operation === 'delete'),
+        skipped: sum((group) => !!group.SkipReason),
+        rows: page.Changes.slice(0, MOST_ROWS),
+        isComplete: true,
+        summary,
+        request: {
+          ...scope,
+          Revision: page.Revision,
+          PreviewRevision: page.PreviewRevision,
+          Timeline: page.Timeline ?? undefined,
+        },
       }
-      next = { ...request, After: page.Next }
+      return
     }
-    yield { ...totals, request }
+    yield undefined
+    await pause()
   }
 }
 
-export async function* apply(request: UndoEtcdKeysRequest): AsyncGenerator<Totals> {
-  let next = request
-  let totals = NONE
-  while (!totals.isComplete) {
-    const batch = await call('UndoEtcdKeys', next)
+/** Yields the totals after every batch. */
+async function* write(request: UndoEtcdKeysRequest, before: Applied): AsyncGenerator<Applied, Applied> {
+  let totals = before
+  let after: string | undefined
+  for (;;) {
+    const batch = await call('UndoEtcdKeys', { ...request, After: after })
     if (batch.Preparing) {
       await pause()
     } else {
@@ -66,10 +76,46 @@ export async function* apply(request: UndoEtcdKeysRequest): AsyncGenerator<Total
         count: totals.count + batch.DoneCount,
         skipped: totals.skipped + batch.Skipped.length,
         rows: [...totals.rows, ...batch.Skipped].slice(0, MOST_ROWS),
-        isComplete: !batch.Next,
       }
-      next = { ...request, After: batch.Next }
+      if (!batch.Next) return totals
+      after = batch.Next
     }
     yield totals
   }
+}
+
+async function removedBy(request: UndoEtcdKeysRequest): Promise<EtcdKeyUndo[]> {
+  const removed: EtcdKeyUndo[] = []
+  let after: string | undefined
+  for (;;) {
+    const page = await call('DescribeEtcdUndo', { ...request, Check: true, After: after })
+    if (page.Preparing) {
+      await pause()
+      continue
+    }
+    removed.push(...page.Changes)
+    if (!page.Next) return removed
+    after = page.Next
+  }
+}
+
+/** Writes the keys, puts back what a stopped deletion still removed, and checks that Kubernetes keeps its objects. */
+export async function* apply({ request, summary }: Preview): AsyncGenerator<Applied> {
+  let totals: Applied = yield* write(request, { count: 0, deleted: 0, skipped: 0, rows: [], isComplete: false })
+  yield totals
+  if (summary.NeedsCheck && totals.count > 0) {
+    const applied = [request]
+    while (applied.length <= MOST_ROUNDS) {
+      await new Promise((resolve) => setTimeout(resolve, SETTLE))
+      if (!summary.StopsDeletion || request.Reverse) break
+      let again: Preview | undefined
+      for await (const step of preview({ ...request, PreviewRevision: undefined, OnlyDeleted: true })) again = step
+      if (!again?.count) break
+      totals = { ...totals, count: (yield* write(again.request, totals)).count }
+      applied.push(again.request)
+    }
+    const removed = (await Promise.all(applied.map(removedBy))).flat()
+    totals = { ...totals, removed: removed.length, rows: [...removed, ...totals.rows].slice(0, MOST_ROWS) }
+  }
+  yield { ...totals, isComplete: true }
 }
