@@ -42,6 +42,21 @@ def test_any_bytes_are_written_as_they_are(cluster, key, value):
     assert cluster.read(key)["Value"] == encoded(value)
 
 
+def test_prefix_is_deleted_only_as_it_was_listed(cluster):
+    for key in ("/f/a", "/f/b", "/f0"):
+        cluster.ctl("put", key, "v")
+    listed = cluster.call("DescribeEtcdKeys", Prefix="/f/", WithValues=True, Limit=1)
+    assert [key["Value"] for key in listed["Keys"]] == ["v"] and listed["Next"]
+    cluster.ctl("put", "/f/c", "v")
+    folder = {"Key": encoded(b"/f/"), "AsPrefix": True, "ModRevision": listed["Revision"]}
+    for dry_run in (True, False):
+        assert cluster.refusal("DeleteEtcdKey", **folder, DryRun=dry_run) == "ResourceInUse"
+    folder["ModRevision"] += 1
+    assert cluster.refusal("DeleteEtcdKey", **folder, DryRun=True) == "DryRunOperation" and cluster.read(b"/f/a")
+    assert cluster.refusal("DeleteEtcdKey", **folder) is None
+    assert cluster.ctl("get", "/f", "--prefix", "--keys-only").split() == ["/f0"]
+
+
 def test_a_newer_write_is_neither_overwritten_nor_deleted(cluster):
     cluster.ctl("put", "a", "seen")
     seen = {"Key": encoded(b"a"), "ModRevision": cluster.read(b"a")["ModRevision"]}

@@ -1,9 +1,10 @@
-//! Changing one key or lease, for a person who corrects it.
+//! Changes that a person makes by hand to a key, a folder or a lease.
 
-use etcd_client::{Compare, CompareOp, PutOptions, Txn, TxnOp};
+use etcd_client::{Compare, CompareOp, DeleteOptions, PutOptions, Txn, TxnOp};
 
 use crate::{
     Result,
+    browse::KeyRange,
     session::{CHANGE_TIMEOUT, Session},
 };
 
@@ -18,6 +19,13 @@ pub enum Edit {
         value: Option<Vec<u8>>,
         /// When it was last written; 0 for one that does not exist.
         mod_revision: u64,
+    },
+    /// Deletes all keys with a prefix, unless one of them was written after `revision`.
+    DeletePrefix {
+        /// The prefix.
+        prefix: Vec<u8>,
+        /// The revision at which the keys were listed.
+        revision: u64,
     },
     /// Ends the lease with this ID, and with it its keys.
     Revoke(i64),
@@ -34,6 +42,17 @@ impl Session {
             self.client.kv_client().txn(txn).await
         };
         Ok(self.ask(CHANGE_TIMEOUT, swap).await?.succeeded())
+    }
+
+    pub async fn delete_prefix(&self, prefix: &[u8], revision: u64) -> Result<bool> {
+        let Ok(next) = i64::try_from(revision.saturating_add(1)) else { return Ok(false) };
+        let KeyRange { from, to, .. } = KeyRange::page(prefix.to_vec(), None, 0);
+        let delete = || async {
+            let unchanged = Compare::mod_revision(from.clone(), CompareOp::Less, next).with_range(to.clone());
+            let deletion = TxnOp::delete(from.clone(), Some(DeleteOptions::new().with_range(to.clone())));
+            self.client.kv_client().txn(Txn::new().when([unchanged]).and_then([deletion])).await
+        };
+        Ok(self.ask(CHANGE_TIMEOUT, delete).await?.succeeded())
     }
 
     pub async fn revoke(&self, lease: i64) -> Result<()> {

@@ -277,6 +277,7 @@ impl DataWriter for ClusterClient {
         self.at_first(through, |member| async move {
             match edit {
                 Edit::Key { key, value, mod_revision } => member.swap(key, value.as_deref(), *mod_revision).await,
+                Edit::DeletePrefix { prefix, revision } => member.delete_prefix(prefix, *revision).await,
                 Edit::Revoke(lease) => member.revoke(*lease).await.map(|()| true),
             }
         })

@@ -3,8 +3,8 @@
 use crate::structures::{EtcdKey, EtcdLease};
 
 action! {
-    /// Lists the keys of an instance in key order, one page at a time and without values, or returns a single key with
-    /// its value. Requires the server setting `console.keys` to allow reading.
+    /// Lists the keys of an instance in key order, one page at a time, or returns a single key with its value.
+    /// Requires the server setting `console.keys` to allow reading.
     reads DescribeEtcdKeys in "etcd" {
         access: Secret on Instance("InstanceId"),
         states: MEMBERS,
@@ -28,6 +28,8 @@ action! {
             "Key" key: Option<String> => length(0, 2_200_000), example("L2E=");
             /// Maximum number of keys to return, 1 to 100. Default: 50.
             "Limit" limit: Option<u64> => range(1, 100), example("50");
+            /// Also returns the values of the listed keys. Cannot be combined with Delimiter. Default: false.
+            "WithValues" with_values: Option<bool> => example("false");
         }
         response: DescribeEtcdKeysResponse {
             /// The keys.
@@ -77,7 +79,8 @@ action! {
 }
 
 action! {
-    /// Deletes a key if it has not changed since you read it. Requires the server setting `console.keys` to allow writing.
+    /// Deletes a key, or all keys with a prefix, unless one was written since you read it. Requires the server setting
+    /// `console.keys` to allow writing.
     changes DeleteEtcdKey in "etcd" {
         access: Secret on Instance("InstanceId"),
         states: KEY_WRITE,
@@ -92,8 +95,10 @@ action! {
             "InstanceId" instance_id: String => example("etcd-abcd1234");
             /// The base64-encoded key, at most 4096 characters.
             "Key" key: String => length(1, 4096), example("L2E=");
-            /// The ModRevision that the key had when you read it.
+            /// The ModRevision that the key had when you read it. With AsPrefix, the Revision at which you listed the keys.
             "ModRevision" mod_revision: u64 => example("2");
+            /// Deletes all keys that start with Key, in one transaction. Default: false.
+            "AsPrefix" as_prefix: Option<bool> => example("false");
         }
         response: DeleteEtcdKeyResponse {}
         example_request: r#"{"InstanceId":"etcd-abcd1234","Key":"L2E=","ModRevision":2}"#,
@@ -125,7 +130,7 @@ action! {
             "TotalCount" total_count: u64 => example("1");
         }
         example_request: r#"{"InstanceId":"etcd-abcd1234"}"#,
-        example_response: r#"{"Response":{"Leases":[{"Lease":"694d7c1e","GrantedSeconds":60,"RemainingSeconds":42,"KeyCount":1,"Keys":["/a"]}],"TotalCount":1,"RequestId":"84d7d7eb-ba89-45fa-b1ee-9d45698ed2b2"}}"#,
+        example_response: r#"{"Response":{"Leases":[{"Lease":"694d7c1e","GrantedSeconds":60,"RemainingSeconds":42,"KeyCount":1,"Keys":["/a"],"EncodedKeys":["L2E="]}],"TotalCount":1,"RequestId":"84d7d7eb-ba89-45fa-b1ee-9d45698ed2b2"}}"#,
     }
 }
 

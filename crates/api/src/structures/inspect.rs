@@ -71,7 +71,7 @@ structure! {
         "ModRevision" mod_revision: u64 => example("2");
         /// ID of the key's lease, in hexadecimal. Null if the key has no lease.
         "Lease" lease: Option<String> => example("694d8f2c9c3a1b02");
-        /// The value, truncated to 65,536 bytes. Null when keys are listed.
+        /// The value, truncated to 65,536 bytes. Null when keys are listed without WithValues.
         "Value" value: Option<String> => example("1");
         /// Encoding of Value: utf-8, or base64 for binary data.
         "ValueEncoding" value_encoding: Option<String> => example("utf-8");
@@ -160,5 +160,7 @@ structure! {
         "KeyCount" key_count: u64 => example("1");
         /// The first five attached keys, as text.
         "Keys" keys: Vec<String> => example("[\"/a\"]");
+        /// The same keys exactly, base64-encoded.
+        "EncodedKeys" encoded_keys: Option<Vec<String>> => example("[\"L2E=\"]");
     }
 }

@@ -1,5 +1,5 @@
-//! Looking at keys and leases of an instance, where the operator of the service allows that. Nothing is written, pages
-//! are short and have no values, and of a value only so much is shown: no request costs a cluster more than a small read.
+//! Reads the keys and leases of an instance, if the operator of the service allows that. Pages are short, and long values
+//! are cut.
 
 use base64::{Engine, prelude::BASE64_STANDARD};
 use cetcd_api::{
@@ -16,6 +16,7 @@ use serde::Deserialize;
 
 use super::{
     clusters::{part, unresponsive},
+    etcd_users::invalid,
     key_tree::Level,
 };
 use crate::{Context, Handler, Service};
@@ -94,7 +95,8 @@ impl Handler<DescribeEtcdKeys> for Service {
         let instance = self.visible(context, &request.instance_id)?;
         self.require_key_access(context, &request.instance_id, KeyAccess::Read)?;
         let writable = self.key_access_to(context, &request.instance_id) == KeyAccess::Write;
-        let with_value = request.key.as_deref().is_some_and(|key| !key.is_empty());
+        let is_single = request.key.as_deref().is_some_and(|key| !key.is_empty());
+        let with_value = is_single || request.with_values == Some(true);
         let range = if let Some(key) = request.key.as_deref().filter(|key| !key.is_empty()) {
             KeyRange::one(decoded("Key", key)?)
         } else {
@@ -102,6 +104,13 @@ impl Handler<DescribeEtcdKeys> for Service {
             let after = after.map(|key| decoded("After", key)).transpose()?;
             let limit = request.limit.and_then(|limit| u32::try_from(limit).ok()).unwrap_or(PAGE);
             if let Some(delimiter) = request.delimiter.as_deref().filter(|delimiter| !delimiter.is_empty()) {
+                if with_value {
+                    return Err(invalid(
+                        "WithValues",
+                        "cannot be combined with `Delimiter`",
+                        "不能与 `Delimiter` 同时使用",
+                    ));
+                }
                 let level = Level { prefix: request.prefix.as_deref().unwrap_or_default(), delimiter };
                 let listing = self.list_level(&instance, &level, after, limit).await?;
                 return Ok(DescribeEtcdKeysResponse {
@@ -113,11 +122,12 @@ impl Handler<DescribeEtcdKeys> for Service {
                     writable,
                 });
             }
-            KeyRange::page(request.prefix.unwrap_or_default().into_bytes(), after.as_deref(), limit)
+            let prefix = request.prefix.unwrap_or_default().into_bytes();
+            KeyRange { values: with_value, ..KeyRange::page(prefix, after.as_deref(), limit) }
         };
         let page = self.clusters.reader.keys(&self.answering(&instance).await?, &range).await;
         let page = page.map_err(|reason| unresponsive(&instance.id, &reason))?;
-        let next = page.keys.last().filter(|_| page.more && !with_value).map(|last| BASE64_STANDARD.encode(&last.key));
+        let next = page.keys.last().filter(|_| page.more && !is_single).map(|last| BASE64_STANDARD.encode(&last.key));
         Ok(DescribeEtcdKeysResponse {
             keys: Some(page.keys.into_iter().map(|key| shown(key, with_value)).collect()),
             prefixes: None,
@@ -146,6 +156,7 @@ impl Handler<DescribeEtcdLeases> for Service {
             remaining_seconds: lease.remaining_seconds,
             key_count: lease.key_count as u64,
             keys: lease.keys.iter().map(|key| String::from_utf8_lossy(key).into_owned()).collect(),
+            encoded_keys: Some(lease.keys.iter().map(|key| BASE64_STANDARD.encode(key)).collect()),
         };
         Ok(DescribeEtcdLeasesResponse {
             leases: Some(page.items.into_iter().map(shown).collect()),
