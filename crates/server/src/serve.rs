@@ -2,6 +2,7 @@
 
 pub mod assembly;
 mod election;
+mod first_step;
 #[cfg(feature = "kubernetes")]
 mod kubernetes;
 mod leader;
@@ -216,6 +217,9 @@ pub async fn serve(settings: Settings, reload: Arc<Notify>, stop: CancellationTo
         tracing::warn!("the settings could not be recorded, so commands on this host need --config: {error:#}");
     }
     let url = announce(&base.dir, address, tls.is_some())?;
+    if base.view.instance_count() == 0 {
+        first_step::suggest(&base.dir);
+    }
     let reached = {
         let (settings, dir, tls) = (base.settings.clone(), base.dir.clone(), tls.is_some());
         move || watching::service(&settings, &dir, address, tls)

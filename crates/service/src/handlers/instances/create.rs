@@ -171,7 +171,7 @@ impl Service {
         self.require_view(revision).await?;
         let limit = self.limits.instances_per_region;
         if self.view.count_of(&context.account, &context.region) >= limit {
-            return Err(quota_reached(limit, &context.region));
+            return Err(quota_reached(limit, &self.in_region(&context.region)));
         }
         Ok((quota_key, revision))
     }
@@ -239,12 +239,12 @@ impl Service {
     }
 }
 
-fn quota_reached(limit: usize, region: &str) -> Error {
+fn quota_reached(limit: usize, [en, zh]: &[String; 2]) -> Error {
     Error::new(
         Code::LimitExceededQuotaEtcdLimit,
         format!(
-            "The account has reached its quota of {limit} etcd instances in the region `{region}`. Delete an instance, or ask the server's operator to raise the quota."
+            "The account has reached its quota of {limit} etcd instances{en}. Delete an instance, or ask the server's operator to raise the quota."
         ),
-        format!("账号在地域 `{region}` 的 etcd 实例数已达到配额 {limit}。请删除实例，或联系服务运维人员提高配额。"),
+        format!("账号{zh}的 etcd 实例数已达到配额 {limit}。请删除实例，或联系服务运维人员提高配额。"),
     )
 }

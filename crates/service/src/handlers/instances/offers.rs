@@ -49,6 +49,15 @@ impl Handler<DescribeEtcdRegions> for Service {
 }
 
 impl Service {
+    /// The words that name a region in a message, in English and in Chinese. They are empty for the default region of a
+    /// server without configured regions.
+    pub(crate) fn in_region(&self, region: &str) -> [String; 2] {
+        if self.regions == cetcd_api::REGIONS && region == "ap-guangzhou" {
+            return Default::default();
+        }
+        [format!(" in the region `{region}`"), format!("在地域 `{region}` ")]
+    }
+
     /// Returns a JSON object of the features that depend on the server's settings. They are the same in every region.
     fn feature_gates(&self) -> String {
         let has_kubernetes = !self.images.is_empty();

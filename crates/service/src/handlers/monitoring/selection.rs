@@ -163,15 +163,14 @@ impl Service {
         let most = self.limits.instances_per_region;
         let count = self.view.prometheus().iter().filter(|record| is_callers(context, record)).count();
         if count >= most {
+            let [en, zh] = self.in_region(&context.region);
             return Err(Error::new(
                 Code::ResourceInsufficient,
                 format!(
-                    "The account has {count} Prometheus instances in the region `{}`, and the limit is {most}. Use an existing one in `ExistedPrometheusInstanceId`, or delete one with DeleteEtcdPrometheus.",
-                    context.region
+                    "The account has {count} Prometheus instances{en}, and the limit is {most}. Use an existing one in `ExistedPrometheusInstanceId`, or delete one with DeleteEtcdPrometheus."
                 ),
                 format!(
-                    "账号在地域 `{}` 已有 {count} 个 Prometheus 实例，上限为 {most}。请在 `ExistedPrometheusInstanceId` 中指定已有实例，或通过 DeleteEtcdPrometheus 删除。",
-                    context.region
+                    "账号{zh}已有 {count} 个 Prometheus 实例，上限为 {most}。请在 `ExistedPrometheusInstanceId` 中指定已有实例，或通过 DeleteEtcdPrometheus 删除。"
                 ),
             ));
         }
