@@ -53,7 +53,7 @@ def test_a_life_by_the_command_line(server, version, tmp_path):
 
 def test_authentication_is_turned_on_and_off_without_a_password_on_the_command_line(server, version):
     instance = cetcd(server, "create", "guarded", "--size", "1", "--version", version).strip()
-    assert "`Password`" in cetcd(server, "auth", "enable", instance, code=3)
+    assert "--password-stdin" in cetcd(server, "auth", "enable", instance, code=3)
     assert "CETCD_ROOT_PASSWORD" in cetcd(server, "auth", "password", instance, code=1)
     cetcd(server, "auth", "password", instance, CETCD_ROOT_PASSWORD="first")
     cetcd(server, "auth", "enable", instance)

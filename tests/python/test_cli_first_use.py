@@ -85,7 +85,7 @@ def serving(handler, tls=None):
 def test_create_ends_with_the_endpoint_and_the_next_command(server, created, orders):
     endpoint = cetcd(server, "get", orders, "-o", "json")["Endpoint"]
     assert f"Endpoint: {endpoint} (reachable only from the server itself)" in created
-    assert f"cetcd internet enable {orders} --allow" in created
+    assert "cetcd internet enable orders --allow" in created
     cetcd(server, *created.splitlines()[-1].split("cetcd ", 1)[1].split())
     assert cetcd(server, "ctl", orders, "--", "get", "hello").split() == ["hello", "world"]
     (row,) = (line.split() for line in cetcd(server, "list").splitlines() if orders in line)

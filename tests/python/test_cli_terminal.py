@@ -144,7 +144,7 @@ def test_quorum_loss_shows_its_cause_and_one_next_step(server, version):
     for columns in WIDTHS:
         screen = on_screen(server, "status", "down", columns=columns)
         assert screen.lines[1].startswith("The cluster has lost quorum") and not screen.too_wide
-        assert re.findall("`(cetcd .*?)`", "\n".join(screen.lines)) == [f"cetcd recover {instance}"]
+        assert re.findall("`(cetcd .*?)`", "\n".join(screen.lines)) == ["cetcd recover down"]
         assert screen.text.count("Data lost") == 2 and "automatically" not in screen.text and "Also:" not in screen.text
     members = cetcd(server, "members", instance, "-o", "json")
     assert sorted((one["Status"], one["DataLost"]) for one in members) == [("Stopped", True), ("Stopped", True), ("Unhealthy", False)]

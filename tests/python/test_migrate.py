@@ -170,7 +170,7 @@ def test_one_member_with_authentication_and_a_supplied_certificate(elsewhere, tm
         ]
         printed = output_of(server, "migrate", "start", "prod", *flags, "--max-request-bytes=2000000", "--max-txn-ops=256", "--size=1")
         assert "stays a learner" in printed and "JWT" in printed
-        assert f"cetcd internet enable {instance}" in cetcd(server, "migrate", "status", "prod")
+        assert "cetcd internet enable prod" in cetcd(server, "migrate", "status", "prod")
         address = cetcd(server, "internet", "enable", "prod", "--allow", "10.0.0.0/24").strip()
         advice = cetcd(server, "migrate", "status", "prod")
         assert f"{address} serves clients" in advice and "internet enable" not in advice

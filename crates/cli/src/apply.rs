@@ -164,7 +164,8 @@ fn check(client: &Client, apply: &Apply) -> Result<(Vec<Checked>, Option<anyhow:
     let folded = |name: &str| name.to_lowercase().replace(scalar::is_blank, "");
     let by_folded_name: HashMap<_, _> = existing.iter().map(|one| (folded(&one.name), &one.name)).collect();
     let (mut all, mut creations) = (Vec::new(), HashMap::new());
-    for (desired, found) in documents.into_iter().zip(&found) {
+    for (mut desired, found) in documents.into_iter().zip(&found) {
+        complete_version(client, &mut desired.document, found.map(|index| existing[index]))?;
         let Desired { name, line, .. } = &desired;
         let checked = if let Some(index) = found {
             check_existing(client, &desired.document, &instances[*index])
@@ -182,6 +183,17 @@ fn check(client: &Client, apply: &Apply) -> Result<(Vec<Checked>, Option<anyhow:
     }
     let new = found.iter().filter(|found| found.is_none()).count();
     Ok((all, exceeded_quota(client, instances.len(), new)?))
+}
+
+/// A minor version accepts any of its patches that the instance runs, and otherwise stands for the newest one.
+fn complete_version(client: &Client, document: &mut Value, instance: Option<&Etcd>) -> Result<()> {
+    if let Some(Value::String(wanted)) = document.get_mut(VERSION) {
+        *wanted = match instance.filter(|instance| crate::version::is_minor_of(wanted, &instance.version)) {
+            Some(instance) => instance.version.clone(),
+            None => crate::version::complete(client, wanted)?,
+        };
+    }
+    Ok(())
 }
 
 /// Gives IDs of VPCs and subnets the letter case that they have in the service's settings.

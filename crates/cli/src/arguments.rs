@@ -1,6 +1,6 @@
 //! Makes flags and their environment variables accept values as people write them.
 
-use std::{any::TypeId, convert::Infallible, ffi::OsStr, path::PathBuf};
+use std::{any::TypeId, convert::Infallible, ffi::OsStr, num::ParseIntError, path::PathBuf};
 
 use cetcd_text::{keyword, trim};
 use clap::{
@@ -9,7 +9,7 @@ use clap::{
 };
 use ipnet::IpNet;
 
-/// Ignores letter case in every choice, expands `~` in every path and checks every network, in all subcommands.
+/// Ignores letter case in every choice, expands `~` in every path, checks every network and accepts units in sizes, in all subcommands.
 pub fn tolerant(command: Command) -> Command {
     command.mut_args(tolerant_argument).mut_subcommands(tolerant)
 }
@@ -21,6 +21,8 @@ fn tolerant_argument(argument: Arg) -> Arg {
         argument.value_parser(PathBufValueParser::new().try_map(expand))
     } else if kind == TypeId::of::<IpNet>() {
         argument.value_parser(network)
+    } else if let Some(units) = size_units(&argument).filter(|_| kind == TypeId::of::<u64>()) {
+        argument.value_parser(move |text: &str| size(text, units))
     } else if choices.is_empty() || !argument.get_action().takes_values() {
         argument
     } else if kind == TypeId::of::<String>() {
@@ -28,6 +30,25 @@ fn tolerant_argument(argument: Arg) -> Arg {
     } else {
         argument.ignore_case(true)
     }
+}
+
+type Units = &'static [(&'static str, u64)];
+
+/// The units that a size may have, with their factors. A disk is measured in decimal units, and all else in binary ones.
+fn size_units(argument: &Arg) -> Option<Units> {
+    match argument.get_value_names().and_then(|names| names.first()).map(clap::builder::Str::as_str) {
+        _ if argument.get_id() == "disk_size" => Some(&[("gb", 1), ("g", 1), ("tb", 1000)]),
+        Some("GIB") => Some(&[("gib", 1), ("gi", 1)]),
+        Some("BYTES") => Some(&[("kib", 1 << 10), ("mib", 1 << 20), ("gib", 1 << 30)]),
+        _ => None,
+    }
+}
+
+fn size(text: &str, units: Units) -> Result<u64, ParseIntError> {
+    let word = keyword(text);
+    let scaled =
+        |(unit, factor): &(&str, u64)| word.strip_suffix(unit)?.trim_end().parse::<u64>().ok()?.checked_mul(*factor);
+    units.iter().find_map(scaled).map_or_else(|| text.parse(), Ok)
 }
 
 /// Returns the declared spelling of a choice. With `ignore_case`, clap would return the spelling that was typed.

@@ -35,7 +35,7 @@ pub enum Audit {
         /// Show only requests made by the user with this name or numeric ID, also through a role
         #[arg(long)]
         user: Option<String>,
-        /// Show only requests made before this time, such as 2026-12-24T18:00:00Z
+        /// Show only requests made before this time, such as 24h or 2026-12-24T18:00:00Z
         #[arg(long, value_name = "TIME")]
         before: Option<String>,
         /// Maximum number of records to show
@@ -53,7 +53,8 @@ pub fn run(global: &Global, command: &Audit) -> Result<ExitCode> {
             let request = DescribeEtcdAuditLogRequest {
                 instance_id: instance.clone(),
                 user: user.clone(),
-                before: before.clone(),
+                // Other text may be the position of the next page.
+                before: before.clone().map(|text| crate::moment::time(&text).unwrap_or(text)),
                 limit: None,
             };
             list(&Client::open(global)?, request, (*limit).into(), global.output)?;

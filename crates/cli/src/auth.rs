@@ -1,5 +1,6 @@
 //! `cetcd auth`: etcd's own authentication. A password is never an argument, which everybody on the machine can read.
 
+pub mod status;
 mod users;
 
 use std::io::IsTerminal;
@@ -49,6 +50,11 @@ pub enum Auth {
         #[command(flatten)]
         wait: Wait,
     },
+    /// Show whether etcd authentication is on
+    Status {
+        /// Name or ID of the instance
+        id: String,
+    },
     /// Manage etcd users
     #[command(subcommand)]
     User(users::Users),
@@ -79,6 +85,7 @@ pub fn run(client: &Client, auth: &Auth, format: Format) -> Result<()> {
             let missing = || format!("no password was given. Set {VARIABLE}, or use --password-stdin");
             (id, wait, Some(password.with_context(missing)?))
         }
+        Auth::Status { id } => return status::run(client, id, format),
         Auth::User(command) => return users::run(client, command, format),
         Auth::Role(command) => return users::run_roles(client, command, format),
     };

@@ -22,10 +22,9 @@ use serde_json::json;
 
 use super::{
     client::{Client, filter},
-    create::offered_versions,
     output::{Format, inform, say, set_outcome},
     progress::{self, Progress},
-    titles,
+    titles, version,
 };
 
 /// Changes the number of members.
@@ -44,7 +43,7 @@ pub struct Resize {
 pub struct Upgrade {
     /// Name or ID of the instance
     id: String,
-    /// Version to upgrade to, such as v3.5.30. Must be in the same or the next minor version [default: the newest such
+    /// Version to upgrade to, such as v3.5.30 or 3.5. Must be in the same or the next minor version [default: the newest such
     /// version that is installed]
     version: Option<String>,
     /// Let an upgrade to 3.6 delete the v2 data that a migration brought
@@ -99,7 +98,7 @@ pub fn upgrade(client: &Client, upgrade: &Upgrade) -> Result<()> {
     let instance = client.instance(&upgrade.id).ok();
     let is_external = instance.as_deref().is_some_and(super::attach::is_external);
     let version = match &upgrade.version {
-        Some(version) => Some(version.clone()),
+        Some(text) => Some(version::complete(client, text)?),
         // The service refuses this, so no upgrade is announced.
         None if is_external => instance.as_ref().map(|instance| instance.version.clone()),
         None => successor(client, &upgrade.id)?,
@@ -119,7 +118,8 @@ pub fn upgrade(client: &Client, upgrade: &Upgrade) -> Result<()> {
 /// Downgrades and waits.
 pub fn downgrade(client: &Client, Downgrade { id, version, wait }: &Downgrade) -> Result<()> {
     let before = Before::of(client, id)?;
-    let request = DowngradeEtcdInstanceRequest { instance_id: id.clone(), etcd_version: version.clone() };
+    let request =
+        DowngradeEtcdInstanceRequest { instance_id: id.clone(), etcd_version: version::complete(client, version)? };
     let reply = client.call(&request).inspect_err(|error| {
         if let Some(cetcd_client::Error::DryRun { warnings }) = error.downcast_ref() {
             super::recovery::warn(warnings);
@@ -147,7 +147,7 @@ pub fn warn_about_upgrade(name: &str, from: &str, to: &str) {
 fn successor(client: &Client, id: &str) -> Result<Option<String>> {
     let present: EtcdVersion = client.instance(id)?.version.parse().map_err(anyhow::Error::msg)?;
     let follows = |version: &EtcdVersion| *version > present && check(&present, version).is_ok();
-    let offered = offered_versions(client)?;
+    let offered = version::offered(client)?;
     let newest = |installed| {
         let of_kind = offered.iter().filter(|(_, is_installed)| *is_installed == installed);
         of_kind.filter_map(|(version, _)| version.parse().ok()).filter(follows).max()
@@ -209,6 +209,7 @@ pub fn trouble(client: &Client, task: &EtcdTaskInfo) -> Result<String> {
     let answer = client.call(&DescribeEtcdTaskStepsRequest { task_id: task.task_id.clone() })?;
     let failure = answer.steps.iter().flatten().rev().find_map(|step| {
         let message = step.failed_msg.as_deref().filter(|message| !message.is_empty())?;
+        let message = super::wording::with_commands(message, Some(&task.resource_id));
         Some(format!("{}: {message}", titles::of_step(&step.step)))
     });
     Ok(failure.unwrap_or_default())

@@ -11,7 +11,7 @@ use std::{
 use anyhow::{Context, Result};
 use cetcd_api::{
     Action, ActionInfo, RequestOf,
-    actions::DescribeEtcdInstancesRequest,
+    actions::{DeleteEtcdInstance, DescribeEtcdInstancesRequest, DescribeEtcdRegionsRequest, ReleaseEtcdInstance},
     structures::{Etcd, Filter},
 };
 pub use cetcd_client::Error;
@@ -19,7 +19,10 @@ use cetcd_client::{Document, Key, Paged, Reply};
 use secrecy::SecretString;
 use serde_json::{Map, Value};
 
-use super::{Global, confirm, context, names, output::set_outcome};
+use super::{Global, confirm, context, names, output::set_outcome, wording};
+
+/// The region of a key pair that was saved without one.
+pub const DEFAULT_REGION: &str = "ap-guangzhou";
 
 /// Calls one service, as one user, in one region.
 pub struct Client {
@@ -89,6 +92,16 @@ impl Client {
         &self.api.region
     }
 
+    /// The region, if the user chose one or the server has regions configured. Otherwise messages leave it out.
+    pub fn chosen_region(&self) -> Option<&str> {
+        let is_configured = || {
+            let reply = self.api.call(&DescribeEtcdRegionsRequest {}).ok()?;
+            let gates = reply.items(|f| f.regions).first()?.json_of(|f| f.feature_gates).as_str()?.parse::<Value>();
+            gates.ok()?["CustomRegions"].as_bool()
+        };
+        (self.region() != DEFAULT_REGION || is_configured() == Some(true)).then(|| self.region())
+    }
+
     /// The public half of its key pair.
     pub fn secret_id(&self) -> &str {
         &self.api.key.secret_id
@@ -138,6 +151,9 @@ impl Client {
         if action.changes {
             set_outcome(response.clone());
         }
+        if [DeleteEtcdInstance::INFO.name, ReleaseEtcdInstance::INFO.name].contains(&action.name) {
+            wording::keep_ids();
+        }
         Ok(response)
     }
 
@@ -183,8 +199,8 @@ impl Client {
         let answer =
             self.call(&DescribeEtcdInstancesRequest { instance_ids: Some(vec![id.into()]), ..Default::default() })?;
         answer.items(|f| f.etcds).into_iter().next().ok_or_else(|| {
-            let message =
-                format!("instance {id} does not exist in {}. List the instances with `cetcd list`", self.region());
+            let region = self.chosen_region().map(|region| format!(" in {region}")).unwrap_or_default();
+            let message = format!("instance {id} does not exist{region}. List the instances with `cetcd list`");
             not_found(message, answer.request_id())
         })
     }

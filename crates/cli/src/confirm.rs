@@ -35,6 +35,9 @@ pub fn is_run_by_a_person() -> bool {
 pub fn name_reuse(client: &Client, name: &str, renamed: Option<&str>) -> Result<()> {
     let own = renamed.and_then(|renamed| client.names().get(renamed).cloned());
     let mut others = unless_refused(names::existing(client, name))?.unwrap_or_default();
+    if renamed.is_some() || !others.is_empty() {
+        super::wording::keep_ids();
+    }
     if others.is_empty() || own.is_some_and(|own| others.contains(&own)) {
         return Ok(());
     }

@@ -150,6 +150,13 @@ impl Context {
                     Err(error) if error.is_not_found() => format!("{} has no {CREDENTIALS_FILE}", dir.display()),
                     Err(error) => error.to_string(),
                 };
+                if global.endpoint.is_none() && file.as_ref().is_err_and(TextError::is_not_found) {
+                    return format!(
+                        "no key pair found: {cause}.\nTo start a server here, run `cetcd serve`. To use one that runs \
+                         already, run `cetcd login URL`, pass its data directory with --data-dir, or set \
+                         TENCENTCLOUD_SECRET_ID and TENCENTCLOUD_SECRET_KEY"
+                    );
+                }
                 format!(
                     "no key pair found: {cause}. Set TENCENTCLOUD_SECRET_ID and TENCENTCLOUD_SECRET_KEY, run \
                      `cetcd login URL`, or pass the service's data directory with --data-dir"

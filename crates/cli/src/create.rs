@@ -4,10 +4,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail};
 use cetcd_api::{
-    actions::{
-        CreateEtcdInstance, DescribeEtcdAvailableVersionsRequest, DescribeEtcdCreatingProgressRequest,
-        DescribeEtcdSubnetsRequest,
-    },
+    actions::{CreateEtcdInstance, DescribeEtcdCreatingProgressRequest, DescribeEtcdSubnetsRequest},
     structures::TaskStepInfo,
     values::StepState,
 };
@@ -22,7 +19,7 @@ use super::{
     options::OptionFlags,
     output::{Format, cell, inform, items, print_data, say},
     progress::{self, Progress},
-    titles,
+    titles, version, wording,
 };
 
 /// Makes an instance.
@@ -34,7 +31,7 @@ pub struct Create {
     /// Number of members: 1, 3, 5, 7 or 9 [default: 3]
     #[arg(long)]
     size: Option<u64>,
-    /// etcd version, such as v3.5.16 [default: the newest installed version]
+    /// etcd version, such as v3.5.16, or 3.5 for its newest installed patch [default: the newest installed version]
     #[arg(long)]
     version: Option<String>,
     /// ID of the VPC [default: the first VPC]
@@ -96,6 +93,9 @@ pub fn run(client: &Client, create: Create, format: Format) -> Result<()> {
     let began = Instant::now();
     let answer = client.call(&parameters)?;
     let id = &answer.instance_id;
+    if super::names::existing(client, &create.name).is_ok_and(|ids| ids == [id.as_str()]) {
+        wording::use_name(id, &create.name);
+    }
     if !create.no_wait {
         watch(client, id, Duration::from_secs(create.timeout))?;
         inform!("{id} is running after {:.1} s", began.elapsed().as_secs_f64());
@@ -179,6 +179,9 @@ pub fn completed(
     }
     if parameters.get(|f| f.etcd_version).is_null() {
         parameters.set(|f| f.etcd_version, newest_installed(client)?);
+    } else if let Some(text) = parameters.get(|f| f.etcd_version).as_str() {
+        let version = version::complete(client, text)?;
+        parameters.set(|f| f.etcd_version, version);
     }
     if parameters.get(|f| f.vpc_id).is_null() {
         let (all, given) = (subnets()?, items(parameters.get(|f| f.subnet_ids)));
@@ -198,17 +201,8 @@ pub fn completed(
     Ok(parameters)
 }
 
-/// The versions on offer, the newest first, each with whether it is installed: a download may take long.
-pub fn offered_versions(client: &Client) -> Result<Vec<(String, bool)>> {
-    let answer = client.call(&DescribeEtcdAvailableVersionsRequest {})?;
-    let versions = answer.versions.iter().flatten();
-    Ok(versions
-        .map(|one| (one.version.clone().unwrap_or_default(), one.remark.as_deref() == Some("installed")))
-        .collect())
-}
-
 fn newest_installed(client: &Client) -> Result<String> {
-    let offered = offered_versions(client)?;
+    let offered = version::offered(client)?;
     let newest = offered.iter().find(|(_, is_installed)| *is_installed).or(offered.first());
     newest.map(|(version, _)| version.clone()).context(
         "the service has no etcd version. On its host, run `cetcd versions import BUNDLE` or put the binaries in \
@@ -218,7 +212,10 @@ fn newest_installed(client: &Client) -> Result<String> {
 
 /// Shows the steps of a creation until all are passed.
 pub fn watch(client: &Client, id: &str, limit: Duration) -> Result<()> {
-    inform!("Creating {id}");
+    match wording::with_names(id) {
+        name if name == id => inform!("Creating {id}"),
+        name => inform!("Creating {name} ({id})"),
+    }
     let mut display = Display::default();
     let began = Instant::now();
     loop {

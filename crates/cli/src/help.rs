@@ -9,7 +9,7 @@ use clap_complete::{ArgValueCandidates, CompleteEnv, CompletionCandidate, Shell,
 use super::{
     Arguments, Exit,
     client::Client,
-    names,
+    guesses, names,
     output::{self, Format, say},
     values,
 };
@@ -53,7 +53,7 @@ pub const GROUPS: [(&str, &[&str]); 9] = [
     ),
     ("Move in and out", &["import", "attach", "migrate", "release"]),
     ("Control access", &["auth", "internet", "access", "account", "audit", "protect"]),
-    ("Resources and billing", &["versions", "subnets", "quota", "usage", "renew"]),
+    ("Resources", &["versions", "subnets", "quota", "usage", "renew"]),
     ("Tools", &["ctl", "env", "context", "whoami", "api", "doctor", "report", "completions", "version"]),
 ];
 
@@ -120,7 +120,7 @@ pub fn parse() -> (Arguments, ArgMatches) {
     let matches = if std::env::args_os().skip(1).eq(["help", "--all"]) {
         command().try_get_matches_from(["cetcd", "--help"])
     } else {
-        with_short_help(command()).try_get_matches()
+        guesses::parse(&with_short_help(command()), std::env::args_os().collect())
     };
     let matches = matches.unwrap_or_else(|error| values::explain(error).exit());
     (Arguments::from_arg_matches(&matches).unwrap_or_else(|error| error.exit()), matches)

@@ -118,7 +118,7 @@ pub fn run(global: &Global, import: &Import) -> Result<()> {
     let new_instance = EtcdRestoreTarget {
         name: import.new.clone(),
         size: import.size,
-        etcd_version: import.version.clone(),
+        etcd_version: super::version::complete_flag(&client, import.version.as_deref())?,
         disk_size: import.disk_size,
         options: import.options.parameter(),
         vpc_id: import.vpc.clone(),

@@ -1,11 +1,14 @@
 //! `cetcd kv`: reads, writes and watches keys, with the instance's credentials and without etcdctl.
 
 mod connection;
+mod file;
+mod folder;
+mod import;
 
 use std::{
     ffi::OsString,
     io::{self, IsTerminal, Read},
-    os::unix::ffi::OsStrExt,
+    os::unix::ffi::{OsStrExt, OsStringExt},
     time::Duration,
 };
 
@@ -13,7 +16,10 @@ use anyhow::{Context, Result, bail, ensure};
 use base64::{Engine, engine::general_purpose::STANDARD};
 use cetcd_api::structures::{Etcd, EtcdCredential};
 use cetcd_core::shell::quote;
-use etcd_client::{DeleteOptions, EventType, GetOptions, GetResponse, KeyValue, ResponseHeader, WatchOptions};
+use etcd_client::{
+    DeleteOptions, EventType, GetOptions, GetResponse, KeyValue, PutOptions, ResponseHeader, WatchOptions,
+};
+use serde::Serialize;
 use serde_json::{Value, json};
 use tokio::runtime::Runtime;
 
@@ -23,6 +29,7 @@ use super::{
     client::Client,
     confirm::{self, Backups},
     credentials, ctl,
+    key_text::{Escaped, printed, printed_word},
     output::{self, Format, inform, one_line, print_data, print_streamed, say, set_outcome},
 };
 
@@ -47,7 +54,17 @@ pub enum Kv {
         /// The value [default: all of standard input, byte for byte]
         #[arg(allow_negative_numbers = true)]
         value: Option<OsString>,
+        /// Delete the key after this time, such as 60s or 24h. The key gets a lease of its own
+        #[arg(long, value_name = "DURATION", value_parser = ttl)]
+        ttl: Option<i64>,
     },
+    /// List the keys and folders directly under a prefix. A folder ends with /
+    #[command(visible_alias = "list")]
+    Ls(folder::List),
+    /// Print the keys with a prefix and their values as JSON, for `kv import`
+    Export(folder::Export),
+    /// Write the keys of a file from `kv export` or `etcdctl get -w json`, after a preview. Deletes nothing
+    Import(import::Import),
     /// Delete a key, or all keys with a prefix
     #[command(visible_alias = "delete")]
     Del(Keys),
@@ -68,6 +85,8 @@ pub struct Target {
     id: String,
     /// The key
     key: OsString,
+    #[command(flatten)]
+    escaped: Escaped,
     /// Address of the instance to connect to [default: the one that this machine can reach]
     #[arg(long, value_enum)]
     address: Option<Choice>,
@@ -101,19 +120,68 @@ pub struct Get {
 
 /// The key to read does not exist.
 #[derive(Debug, thiserror::Error)]
-#[error("the key {0} does not exist. To list the keys that start with it, add --prefix")]
+#[error("the key {0} does not exist. To list the keys that start with it, add --prefix{hint}", hint = escape_hint(.0))]
 pub struct NoSuchKey(String);
+
+fn escape_hint(printed: &str) -> &'static str {
+    if printed.contains(r"\\") { ". If you copied it from cetcd's output, add --escaped" } else { "" }
+}
+
+/// The outcome of a change, for programs.
+#[derive(Default, Serialize)]
+#[serde(rename_all = "PascalCase")]
+struct Changed {
+    #[serde(skip_serializing_if = "Option::is_none")]
+    deleted: Option<i64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    found: Option<i64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    revision: Option<i64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    lease: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    ttl_seconds: Option<i64>,
+}
+
+impl Changed {
+    fn report(self) -> Result<()> {
+        set_outcome(serde_json::to_value(self)?);
+        Ok(())
+    }
+}
+
+fn ttl(text: &str) -> Result<i64, String> {
+    const ETCD_LIMIT: i64 = 9_000_000_000;
+    let seconds = i64::try_from(crate::duration::seconds(text)?).ok();
+    seconds.filter(|seconds| (1..=ETCD_LIMIT).contains(seconds)).ok_or(format!("expected 1 to {ETCD_LIMIT} seconds"))
+}
+
+impl Target {
+    /// Replaces the argument with the key that it stands for.
+    fn decode(&mut self) -> Result<()> {
+        self.key = OsString::from_vec(self.escaped.read(self.key.as_bytes())?);
+        Ok(())
+    }
+}
+
+/// The first key and the end of the range of all keys with a prefix, as etcd takes them.
+fn prefix_range(prefix: &[u8]) -> (Vec<u8>, Vec<u8>) {
+    let last = prefix.iter().rposition(|byte| *byte < u8::MAX);
+    let end = last.map_or_else(|| vec![0], |last| [&prefix[..last], &[prefix[last] + 1]].concat());
+    (if prefix.is_empty() { vec![0] } else { prefix.to_vec() }, end)
+}
+
+/// The number of keys to read next, so that a page of keys like these has about [`PAGE_BYTES`].
+fn page_keys_after(page: &[KeyValue]) -> Result<i64> {
+    let largest = page.iter().map(|pair| pair.key().len() + pair.value().len()).max();
+    Ok(i64::try_from((PAGE_BYTES / largest.unwrap_or(1).max(1)).clamp(1, PAGE_KEYS))?)
+}
 
 impl Keys {
     /// The first key and the end of the range, as etcd takes them.
     fn range(&self) -> (Vec<u8>, Vec<u8>) {
         let key = self.target.key.as_bytes();
-        if !self.prefix {
-            return (key.to_vec(), Vec::new());
-        }
-        let last = key.iter().rposition(|byte| *byte < u8::MAX);
-        let end = last.map_or_else(|| vec![0], |last| [&key[..last], &[key[last] + 1]].concat());
-        (if key.is_empty() { vec![0] } else { key.to_vec() }, end)
+        if self.prefix { prefix_range(key) } else { (key.to_vec(), Vec::new()) }
     }
 }
 
@@ -122,20 +190,31 @@ struct Session {
     etcd: etcd_client::Client,
     runtime: Runtime,
     instance: Etcd,
+    /// The instance as the user named it, quoted for a shell.
+    name: String,
     endpoint: String,
     credential: Option<EtcdCredential>,
 }
 
 /// Runs one of the commands.
-pub fn run(client: &Client, command: &Kv, format: Format) -> Result<()> {
-    match command {
-        Kv::Get(get) => Session::open(client, &get.keys.target)?.get(get, format),
-        Kv::Put { target, value } => {
+pub fn run(client: &Client, mut command: Kv, format: Format) -> Result<()> {
+    match &mut command {
+        Kv::Get(Get { keys, .. }) | Kv::Del(keys) | Kv::Watch { keys, .. } => keys.target.decode()?,
+        Kv::Put { target, .. } => target.decode()?,
+        Kv::Ls(_) | Kv::Export(_) | Kv::Import(_) => {}
+    }
+    let open = |target: &Target| Session::open(client, &target.id, target.address);
+    match &command {
+        Kv::Get(get) => open(&get.keys.target)?.get(get, format),
+        Kv::Put { target, value, ttl } => {
             let value = value.as_ref().map_or_else(value_from_stdin, |value| Ok(value.as_bytes().to_vec()))?;
-            Session::open(client, target)?.put(client, target.key.as_bytes(), value)
+            open(target)?.put(client, target.key.as_bytes(), value, *ttl)
         }
-        Kv::Del(keys) => Session::open(client, &keys.target)?.delete(client, keys),
-        Kv::Watch { keys, rev } => Session::open(client, &keys.target)?.watch(keys, *rev, format),
+        Kv::Ls(list) => folder::list(client, list, format),
+        Kv::Export(export) => folder::export(client, export, format),
+        Kv::Import(import) => import::run(client, import, format),
+        Kv::Del(keys) => open(&keys.target)?.delete(client, keys),
+        Kv::Watch { keys, rev } => open(&keys.target)?.watch(keys, *rev, format),
     }
 }
 
@@ -150,16 +229,17 @@ fn value_from_stdin() -> Result<Vec<u8>> {
 }
 
 impl Session {
-    fn open(client: &Client, target: &Target) -> Result<Self> {
-        let id = &target.id;
+    fn open(client: &Client, id: &str, address: Option<Choice>) -> Result<Self> {
         let instance = Etcd::clone(&*ctl::connectable(client, id)?);
-        let endpoint = Addresses::of(client, &instance)?.require_reachable(target.address)?;
+        let endpoint = Addresses::of(client, &instance)?.require_reachable(address)?;
         let credential = credentials::fetch(client, id, true)?.credentials.iter().flatten().next().cloned();
         // The worker answers etcd's pings while this thread waits for a person or a slow pipe.
         let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build()?;
         let etcd = runtime.block_on(connection::open(&endpoint, credential.as_ref()));
         let etcd = etcd.with_context(|| format!("cannot use {id} at {endpoint} (see `cetcd status {}`)", quote(id)))?;
-        Ok(Self { etcd, runtime, instance, endpoint, credential })
+        // Later messages quote keys, and a key may look like the instance's ID.
+        super::wording::keep_ids();
+        Ok(Self { etcd, runtime, instance, name: quote(id), endpoint, credential })
     }
 
     fn read(&self, key: &[u8], options: GetOptions) -> Result<GetResponse> {
@@ -181,15 +261,15 @@ impl Session {
             let page = self.read(&from, if keys_only { options.with_keys_only() } else { options })?;
             revision = revision.or(page.header().map(ResponseHeader::revision));
             if page.kvs().is_empty() && !get.keys.prefix {
-                return Err(NoSuchKey(shown(&from)).into());
+                return Err(NoSuchKey(printed(&from)).into());
             }
             for pair in page.kvs() {
                 if is_data {
                     all.push(data(pair, !keys_only));
                 } else if keys_only {
-                    say!("{}", shown(pair.key()))?;
+                    say!("{}", printed(pair.key()))?;
                 } else if get.keys.prefix {
-                    say!("{}\n{}", shown(pair.key()), shown(pair.value()))?;
+                    say!("{}\n{}", printed(pair.key()), shown(pair.value()))?;
                 } else if io::stdout().is_terminal() {
                     say!("{}", readable(pair.value()))?;
                 } else {
@@ -203,44 +283,47 @@ impl Session {
                 break;
             }
             from = [last.key(), &[0]].concat();
-            let largest = page.kvs().iter().map(|pair| pair.key().len() + pair.value().len()).max();
-            page_keys = i64::try_from((PAGE_BYTES / largest.unwrap_or(1).max(1)).clamp(1, PAGE_KEYS))?;
+            page_keys = page_keys_after(page.kvs())?;
         }
         if is_data { print_data(format, &Value::Array(all)) } else { Ok(()) }
     }
 
-    fn put(&mut self, client: &Client, key: &[u8], value: Vec<u8>) -> Result<()> {
+    fn put(&mut self, client: &Client, key: &[u8], value: Vec<u8>, ttl: Option<i64>) -> Result<()> {
         if client.is_dry_run() {
             self.read(key, GetOptions::new().with_count_only())?;
-            inform!("Dry run: {} was not written.", shown(key));
+            inform!("Dry run: {} was not written.", printed(key));
             return Ok(());
         }
-        let reply = self.runtime.block_on(self.etcd.put(key, value, None)).map_err(plain).map_err(|error| {
-            if ["request is too large", "larger than max"].iter().any(|text| error.to_string().contains(text)) {
-                let id = &self.instance.instance_id;
-                return anyhow::anyhow!(
-                    "{error}. To raise the limit, run `cetcd settings {id} --max-request-bytes BYTES`"
-                );
-            }
-            error
-        })?;
+        // If the write fails, its lease is left to expire: after a timeout, the key may be attached to it.
+        let lease =
+            ttl.map(|ttl| self.runtime.block_on(self.etcd.lease_grant(ttl, None))).transpose().map_err(plain)?;
+        let options = lease.as_ref().map(|lease| PutOptions::new().with_lease(lease.id()));
+        let reply = self.runtime.block_on(self.etcd.put(key, value, options));
+        let reply = reply.map_err(|error| self.with_limit_hint(plain(error)))?;
         let revision = reply.header().map_or(0, ResponseHeader::revision);
-        inform!("Wrote {} at revision {revision}.", shown(key));
-        set_outcome(json!({ "Revision": revision }));
-        Ok(())
+        // etcd raises a TTL that is shorter than an election.
+        let (lease, ttl_seconds) = lease.map(|lease| (format!("{:x}", lease.id()), lease.ttl())).unzip();
+        let expiry = ttl_seconds.map(|seconds| format!(" It expires in {seconds} s.")).unwrap_or_default();
+        inform!("Wrote {} at revision {revision}.{expiry}", printed(key));
+        Changed { revision: Some(revision), lease, ttl_seconds, ..Changed::default() }.report()
+    }
+
+    fn with_limit_hint(&self, error: anyhow::Error) -> anyhow::Error {
+        if !is_too_large(&error) {
+            return error;
+        }
+        anyhow::anyhow!("{error}. To raise the limit, run `cetcd settings {} --max-request-bytes BYTES`", self.name)
     }
 
     fn delete(&mut self, client: &Client, keys: &Keys) -> Result<()> {
         let (from, end) = keys.range();
-        let counted = |count: i64| format!("{count} key{}", if count == 1 { "" } else { "s" });
         if client.is_dry_run() || (keys.prefix && confirm::is_interactive(client)) {
             let count = self.read(&from, GetOptions::new().with_range(end.clone()).with_count_only())?.count();
             if client.is_dry_run() || count == 0 {
                 inform!("Found {}. Nothing was deleted.", counted(count));
-                set_outcome(json!({ "Deleted": 0, "Found": count }));
-                return Ok(());
+                return Changed { deleted: Some(0), found: Some(count), ..Changed::default() }.report();
             }
-            let (prefix, subject) = (shown(keys.target.key.as_bytes()), confirm::subject(&self.instance));
+            let (prefix, subject) = (printed(keys.target.key.as_bytes()), confirm::subject(&self.instance));
             let backup = Backups::of(client, &self.instance.instance_id).last();
             confirm::explain(
                 client,
@@ -252,9 +335,10 @@ impl Session {
         }
         let deletion = self.etcd.delete(from, Some(DeleteOptions::new().with_range(end)));
         let reply = self.runtime.block_on(deletion).map_err(plain)?;
-        inform!("Deleted {}.", counted(reply.deleted()));
-        set_outcome(json!({ "Deleted": reply.deleted(), "Revision": reply.header().map(ResponseHeader::revision) }));
-        Ok(())
+        let hint = if reply.deleted() == 0 { escape_hint(&printed(keys.target.key.as_bytes())) } else { "" };
+        inform!("Deleted {}{hint}.", counted(reply.deleted()));
+        let revision = reply.header().map(ResponseHeader::revision);
+        Changed { deleted: Some(reply.deleted()), revision, ..Changed::default() }.report()
     }
 
     fn revision(&self, keys: &Keys) -> Result<i64> {
@@ -313,10 +397,10 @@ async fn follow(etcd: &etcd_client::Client, keys: &Keys, next: &mut i64, format:
         for event in response.events() {
             let Some(pair) = event.kv() else { continue };
             let is_put = event.event_type() == EventType::Put;
-            let (mut item, key) = (data(pair, is_put), shown(pair.key()));
+            let (mut item, key) = (data(pair, is_put), printed_word(pair.key()));
             item["Type"] = Value::from(if is_put { "PUT" } else { "DELETE" });
             match format {
-                Format::Name => say!("{key}")?,
+                Format::Name => say!("{}", printed(pair.key()))?,
                 _ if is_put => print_streamed(format, &item, &format!("PUT {key} {}", shown(pair.value())))?,
                 _ => print_streamed(format, &item, &format!("DELETE {key}"))?,
             }
@@ -324,6 +408,16 @@ async fn follow(etcd: &etcd_client::Client, keys: &Keys, next: &mut i64, format:
         }
     }
     Ok(())
+}
+
+fn counted<N: std::fmt::Display + PartialEq + From<u8> + Copy>(count: N) -> String {
+    format!("{count} key{}", if count == N::from(1) { "" } else { "s" })
+}
+
+/// Whether etcd refused a request for its size or its number of operations.
+fn is_too_large(error: &anyhow::Error) -> bool {
+    let message = error.to_string();
+    ["request is too large", "larger than max", "too many operations"].iter().any(|text| message.contains(text))
 }
 
 /// Writes the bytes that are not UTF-8 as `\xNN`.

@@ -28,6 +28,7 @@ mod env;
 mod events;
 mod exit;
 mod follow;
+mod guesses;
 mod help;
 mod hibernate;
 mod history;
@@ -35,9 +36,11 @@ mod ignored;
 mod import;
 mod instances;
 mod internet;
+mod key_text;
 mod keys;
 mod kv;
 mod login;
+mod logs;
 mod members;
 mod migrate;
 mod moment;
@@ -75,6 +78,8 @@ mod top;
 mod undo;
 mod usage;
 mod values;
+mod version;
+mod wording;
 
 use std::{
     ffi::OsString,
@@ -240,7 +245,7 @@ enum Command {
     Get(instances::Get),
     /// Show, save, issue or rotate the TLS credentials of an instance
     Credentials(credentials::Credentials),
-    /// Get, put, delete or watch the keys of an instance
+    /// Read, write, list, watch, export or import the keys of an instance
     #[command(subcommand)]
     Kv(kv::Kv),
     /// Print the variables that point etcdctl at an instance: eval "$(cetcd env ID)"
@@ -267,7 +272,7 @@ enum Command {
     Downgrade(change::Downgrade),
     /// Show or change an instance's name, resources, history retention and etcd settings
     Settings(settings::Settings),
-    /// Extend the period of a prepaid instance
+    /// Extend the period of an instance that expires
     Renew(change::Renew),
     /// Show the daily usage and cost of instances
     Usage(usage::Usage),
@@ -294,7 +299,8 @@ enum Command {
     Snapshot(snapshot::Snapshots),
     /// Take a snapshot and wait until it is stored (same as `snapshot create`)
     #[command(
-        after_help = "`cetcd backup list [ID]` lists snapshots. To test, compare or delete them, see `cetcd snapshot --help`."
+        after_help = "`cetcd backup create`, `list`, `ls`, `restore` and `delete` run those commands of `cetcd snapshot`, \
+            unless an instance has that name. For more, see `cetcd snapshot --help`."
     )]
     Backup(snapshot::Create),
     /// Restore a snapshot in place or into a new instance (same as `snapshot restore`)
@@ -522,7 +528,7 @@ fn run(arguments: Arguments, commit: Option<&str>) -> Result<ExitCode> {
         Command::History(wanted) => history::run(&Client::open(&global)?, &wanted, global.output)?,
         Command::Undo(wanted) => undo::run(&Client::open(&global)?, &wanted, global.output)?,
         Command::Analyze(wanted) => analyze::run(&global, &wanted)?,
-        Command::Kv(command) => kv::run(&Client::open(&global)?, &command, global.output)?,
+        Command::Kv(command) => kv::run(&Client::open(&global)?, command, global.output)?,
         Command::Env(wanted) => env::run(&Client::open(&global)?, &wanted, global.output)?,
         Command::Ctl(ctl) => return ctl::run(&global, &ctl),
         Command::Resize(resize) => change::resize(&Client::open(&global)?, &resize)?,
@@ -546,7 +552,7 @@ fn run(arguments: Arguments, commit: Option<&str>) -> Result<ExitCode> {
         Command::Tasks(tasks) => tasks::run(&Client::open(&global)?, &tasks, global.output)?,
         Command::Events(events) => events::run(&Client::open(&global)?, &events, global.output)?,
         Command::Snapshot(command) => snapshot::run(&global, &command)?,
-        Command::Backup(create) => snapshot::backup(&global, &create)?,
+        Command::Backup(create) => snapshot::run(&global, &snapshot::Snapshots::Create(create))?,
         Command::Restore(restore) => restore::run(&global, &restore)?,
         Command::BackupPolicy(command) | Command::Policy(command) => {
             policy::run(&Client::open(&global)?, &command, global.output)?;

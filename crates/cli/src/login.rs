@@ -12,13 +12,10 @@ use serde_json::json;
 
 use super::{
     Global, address,
-    client::{Client, Error},
+    client::{Client, DEFAULT_REGION, Error},
     context::{self, Context, variable},
     output::{Format, cells, inform, print, print_data, say, set_outcome},
 };
-
-/// The region of a server's first key pair, unless its `regions` setting leaves this one out.
-const DEFAULT_REGION: &str = "ap-guangzhou";
 
 /// Signs in to a server.
 #[derive(Debug, clap::Args)]
@@ -63,7 +60,8 @@ pub fn login(global: &Global, login: &Login) -> Result<()> {
     check_region(&client)?;
     let name = login.name.as_deref().unwrap_or_else(|| endpoint.split('/').nth(2).unwrap_or(&endpoint));
     context::save_as_default(name, context)?;
-    inform!("Signed in to {endpoint} (account {account}, region {}). The default context is {name}.", client.region());
+    let region = client.chosen_region().map(|region| format!(", region {region}")).unwrap_or_default();
+    inform!("Signed in to {endpoint} (account {account}{region}). The default context is {name}.");
     if global.names_a_service() {
         inform!(
             "CETCD_ENDPOINT and CETCD_DATA_DIR override the default context. Unset them, or pass --context {name}."

@@ -1,11 +1,10 @@
-//! `cetcd members`, `logs`, `top` and `alarm`: a closer look at an instance's members.
+//! `cetcd members`, `top` and `alarm`: a closer look at an instance's members.
 
-use std::{collections::BTreeMap, io::IsTerminal};
+use std::io::IsTerminal;
 
 use anyhow::Result;
 use cetcd_api::actions::{
-    DescribeEtcdHealthRequest, DescribeEtcdMemberLogRequest, DescribeEtcdMembersRequest, DescribeEtcdMembersResponse,
-    DescribeEtcdMetricsRequest,
+    DescribeEtcdHealthRequest, DescribeEtcdMembersRequest, DescribeEtcdMembersResponse, DescribeEtcdMetricsRequest,
 };
 use cetcd_client::Reply;
 use cetcd_core::reason::Fact;
@@ -13,13 +12,9 @@ use serde_json::{Value, json};
 
 use super::{
     client::Client,
-    follow::repeat,
     names,
     output::{self, Format, cells, items, print, print_items, print_streamed, say, size, text},
 };
-
-/// The largest page of DescribeEtcdMemberLog.
-const PAGE: u64 = 1000;
 
 /// What `top` shows: the metric, its heading, and what its values are multiplied by for that.
 const USAGE: [(&str, &str, Unit); 5] = [
@@ -57,7 +52,7 @@ pub enum Inspect {
         id: String,
     },
     /// Print the logs of one member or all members
-    Logs(Logs),
+    Logs(super::logs::Logs),
     /// Show the resource usage of members, or the busiest clients or keys
     Top(super::top::Top),
     /// Show etcd alarms. cetcd disarms those of a hosted instance once their cause is resolved
@@ -67,28 +62,13 @@ pub enum Inspect {
     },
 }
 
-/// Prints logs.
-#[derive(Debug, clap::Args)]
-pub struct Logs {
-    /// Name or ID of the instance, or the name of a member
-    id: String,
-    /// Number or name of the member
-    member: Option<String>,
-    /// Keep printing new lines
-    #[arg(long, short)]
-    follow: bool,
-    /// Number of recent lines to show
-    #[arg(long, short = 'n', default_value_t = 100, value_parser = super::values::up_to::<1000>)]
-    tail: u16,
-}
-
 /// Runs one of them.
 pub fn run(client: &Client, command: &Inspect, format: Format) -> Result<()> {
     match command {
         Inspect::Members { id } => {
             print_members(&client.call(&DescribeEtcdMembersRequest { instance_id: id.into() })?, format)
         }
-        Inspect::Logs(wanted) => logs(client, wanted, format),
+        Inspect::Logs(wanted) => super::logs::run(client, wanted, format),
         Inspect::Top(top) => super::top::run(client, top, format),
         Inspect::Alarm { id } => alarms(client, id, format),
     }
@@ -121,35 +101,6 @@ pub fn print_members(answer: &Reply<DescribeEtcdMembersResponse>, format: Format
             [name, status, role, lag, member.database_size.map_or_else(|| "unknown".to_owned(), size), version, zone]
         },
     )
-}
-
-fn logs(client: &Client, logs: &Logs, format: Format) -> Result<()> {
-    let (id, only) = names::member(client, &logs.id, logs.member.as_deref())?;
-    let mut next: BTreeMap<String, u64> = BTreeMap::new();
-    repeat(logs.follow, || {
-        let members = match only {
-            Some(member) => vec![member.to_owned()],
-            None => client.instance(id)?.members.iter().flatten().map(|member| member.name.clone()).collect(),
-        };
-        for member in members {
-            let from = next.get(&member).copied();
-            let limit = Some(if from.is_none() { logs.tail.into() } else { PAGE });
-            let page = client.call(&DescribeEtcdMemberLogRequest {
-                instance_id: id.into(),
-                member: member.clone(),
-                from,
-                limit,
-            })?;
-            next.insert(member.clone(), page.next);
-            for line in &page.lines {
-                // A log may quote what a client wrote, which must not steer the terminal.
-                let plain = line.replace(char::is_control, " ");
-                let shown = if only.is_some() { plain } else { format!("{member}  {plain}") };
-                print_streamed(format, &json!({ "Member": member, "Line": line }), &shown)?;
-            }
-        }
-        Ok(())
-    })
 }
 
 pub fn top(client: &Client, id: Option<&str>, is_watching: bool, format: Format) -> Result<()> {

@@ -191,7 +191,7 @@ fn start(client: &Client, start: &Start) -> Result<()> {
         size: start.size,
         vpc_id: start.vpc.clone(),
         subnet_ids: Some(start.subnets.clone()).filter(|all| !all.is_empty()),
-        etcd_version: start.version.clone(),
+        etcd_version: super::version::complete_flag(client, start.version.as_deref())?,
         disk_size: start.disk_size,
         options: start.options.parameter(),
         client_ca: start.client_ca.read()?,
@@ -268,7 +268,7 @@ fn status(client: &Client, id: &str, format: Format) -> Result<()> {
         say!("Warning: {}", one_line(warning))?;
     }
     for step in reply.next_steps.iter().filter(|_| is_table) {
-        say!("Next: {}", one_line(step))?;
+        say!("Next: {}", one_line(&super::wording::with_names(step)))?;
     }
     Ok(())
 }

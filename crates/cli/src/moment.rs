@@ -1,16 +1,27 @@
-//! Moments in an instance's archive, as people write them.
+//! Moments as people and programs write them. Every flag that takes one reads it here.
 
-use cetcd_api::structures::EtcdPointInTime;
+mod calendar;
+
+use std::time::{Duration, Instant};
+
+use anyhow::ensure;
+use cetcd_api::{
+    actions::{DescribeEtcdArchiveRequest, DescribeEtcdMembersRequest},
+    structures::EtcdPointInTime,
+};
 use cetcd_text::keyword;
-use jiff::{Span, SpanRelativeTo, Timestamp};
+use jiff::{SignedDuration, Span, SpanRelativeTo, Timestamp, tz::TimeZone};
+
+use super::client::{Client, unless_refused};
 
 const LATEST: &str = "latest";
+const NOW: &str = "now";
 
 /// The flags that choose a moment.
 #[derive(Debug, clap::Args)]
 #[group(id = "moment", multiple = false)]
 pub struct Moment {
-    /// Restore the archive up to this time: 2026-11-29T20:15:00Z, "10 minutes ago", or latest
+    /// Restore the archive up to this time: 2026-11-29T20:15:00Z, 10m (ago), now or latest
     #[arg(long, value_name = "TIME")]
     at: Option<String>,
     /// Restore the archive up to this revision
@@ -27,7 +38,7 @@ pub struct Moment {
 impl Moment {
     /// The requested moment, if any flag is given.
     pub fn request(&self, timeline: Option<String>) -> Option<EtcdPointInTime> {
-        let is_latest = self.at.as_deref().is_some_and(|text| keyword(text) == LATEST);
+        let is_latest = self.at.as_deref().is_some_and(|text| [LATEST, NOW].contains(&keyword(text).as_str()));
         let point = EtcdPointInTime {
             // The service refuses an unclear time, and can name the usable ones.
             time: self.at.clone().filter(|_| !is_latest).map(|text| time(&text).unwrap_or(text)),
@@ -39,36 +50,149 @@ impl Moment {
         };
         (point != EtcdPointInTime::default()).then_some(EtcdPointInTime { timeline, ..point })
     }
+
+    /// For `--at now`, waits until the archive has the writes that the members have now.
+    pub fn await_archive(&self, client: &Client, id: &str) -> anyhow::Result<()> {
+        const PATIENCE: Duration = Duration::from_secs(90);
+        if self.at.as_deref().is_none_or(|text| keyword(text) != NOW) {
+            return Ok(());
+        }
+        // A deleted instance has no members, and its archive is final.
+        let members = unless_refused(client.call(&DescribeEtcdMembersRequest { instance_id: id.into() }))?;
+        let newest = members.and_then(|reply| reply.members.iter().flatten().filter_map(|one| one.revision).max());
+        let (wanted, began) = (i64::try_from(newest.unwrap_or(0))?, Instant::now());
+        loop {
+            let archive = client.call(&DescribeEtcdArchiveRequest { instance_id: id.into() })?;
+            if archive.latest_revision >= wanted {
+                return Ok(());
+            }
+            ensure!(
+                ["starting", "archiving"].contains(&archive.state.as_str()) && began.elapsed() < PATIENCE,
+                "the archive of {id} is {} and lacks the newest writes. Use `--at latest` for the data that it has, \
+                 or take a snapshot",
+                archive.state
+            );
+            std::thread::park_timeout(Duration::from_millis(250));
+        }
+    }
 }
 
-/// Converts a time with a zone, or one such as `10 minutes ago`, to RFC 3339.
+/// Converts a moment to RFC 3339. `docs/reference/cli.md` lists the forms.
 pub fn time(text: &str) -> Result<String, String> {
-    let time = parse(text, Timestamp::now()).map(|time| time.to_string());
-    time.ok_or_else(|| "expected a time with a zone, such as 2026-11-29T20:15:00Z, or \"10 minutes ago\"".to_owned())
+    timestamp(text).map(|time| time.to_string())
+}
+
+/// Reads a moment.
+pub fn timestamp(text: &str) -> Result<Timestamp, String> {
+    parse(text, Timestamp::now()).ok_or_else(|| {
+        "expected a time with UTC or an offset, such as 2026-11-29T20:15:00Z or \"2026-11-30 04:15:00 +0800\", an age \
+         such as 10m, `now`, or @ and epoch seconds"
+            .to_owned()
+    })
+}
+
+/// Reads the start of a period that ends now, and returns its length in seconds. A bare number is in seconds.
+pub fn seconds_since(text: &str) -> Result<u64, String> {
+    super::duration::seconds(text).or_else(|_| {
+        let seconds = Timestamp::now().duration_since(timestamp(text)?).as_secs();
+        u64::try_from(seconds + 1).map_err(|_| "expected a time in the past".to_owned())
+    })
+}
+
+/// Returns the day of a moment in UTC. Other text, such as a date, is left for the server to read.
+pub fn day(text: &str) -> String {
+    timestamp(text).map_or_else(|_| text.to_owned(), |time| time.to_zoned(TimeZone::UTC).date().to_string())
 }
 
 fn parse(text: &str, now: Timestamp) -> Option<Timestamp> {
-    let text = keyword(text);
-    if text.ends_with(" ago") {
-        let back = text.parse::<Span>().ok()?.to_duration(SpanRelativeTo::days_are_24_hours()).ok()?;
-        return now.checked_add(back).ok();
+    if let Ok(time) = cetcd_text::trim(text).parse() {
+        return Some(time);
     }
-    text.replace(" utc", "z").replace(" +", "+").replace(" -", "-").parse().ok()
+    let text = keyword(text);
+    if text == NOW {
+        return Some(now);
+    }
+    if let Some(seconds) = text.strip_prefix('@') {
+        let is_number = seconds.bytes().all(|byte| byte.is_ascii_digit() || byte == b'.');
+        let since_epoch = format!("{seconds}s").parse::<SignedDuration>().ok().filter(|_| is_number)?;
+        return Timestamp::from_duration(since_epoch).ok();
+    }
+    // jiff would read a time of day, such as 20:15:00, as a duration.
+    if !text.contains(':') && !text.starts_with('+') {
+        let age = text.parse::<Span>().ok()?.to_duration(SpanRelativeTo::days_are_24_hours()).ok()?;
+        return now.checked_sub(age.abs()).ok();
+    }
+    text.parse().ok().or_else(|| calendar::parse(&text))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
+    fn parsed(text: &str) -> Option<String> {
+        parse(text, "2026-12-30T14:22:00Z".parse().unwrap()).map(|time| time.to_string())
+    }
+
     #[test]
-    fn times_need_a_zone_or_the_word_ago() {
-        let parsed = |text| parse(text, "2026-11-29T20:25:00Z".parse().unwrap()).map(|time| time.to_string());
-        for text in
-            ["10 minutes ago", "10m ago", "2026-11-29 20:15:00 UTC", "2026-11-30 04:15:00 +0800", "2026-11-29T20:15Z"]
-        {
-            assert_eq!(parsed(text).as_deref(), Some("2026-11-29T20:15:00Z"), "{text}");
+    fn every_form_gives_the_same_moment() {
+        for text in [
+            "10m",
+            "10 minutes",
+            "10 minutes ago",
+            "9min 60s ago",
+            "-10m",
+            "@1798639920",
+            "2026-12-30T14:12Z",
+            "2026-12-30t14:12:00z",
+            "2026-12-30T22:12:00+0800",
+            "2026-12-30T22:12:00,000000000+08:00",
+            "2026-12-30 22:12:00 +0800",
+            "2026-12-30T14:12:00 UTC",
+            "Wed Dec 30 14:12:00 UTC 2026",
+            "Wed Dec 30 02:12:00 PM UTC 2026",
+            "Wed 30 Dec 2026 02:12:00 PM GMT",
+            "Wed Dec 30 12:12:00 AM -14 2026",
+            "Wed Dec 30 15:12:00 CET 2026",
+            "Wed Dec 30 19:42:00 2026 +0530",
+            "Wed, 30 Dec 2026 09:12:00 -0500",
+            "Wed 2026-12-30 14:12:00 UTC",
+            "Wed 2026-12-30 14:12:00 UTC; 10min ago",
+            "2026-12-30 14:12:00 +0000 UTC",
+            "2026-12-30 22:12:00 +0800 CST m=+0.000021",
+            "2026-12-30 22:12:00 +0800 +08",
+            "2026年 12月 30日 星期三 14:12:00 UTC",
+        ] {
+            assert_eq!(parsed(text).as_deref(), Some("2026-12-30T14:12:00Z"), "{text}");
         }
-        for text in ["10 minutes", "2026-11-29 20:15:00", "2026-11-29 20:15:00 CST", "20:15", ""] {
+        assert_eq!(parsed("NOW").as_deref(), Some("2026-12-30T14:22:00Z"));
+        assert_eq!(parsed("@1798639920.25").as_deref(), Some("2026-12-30T14:12:00.25Z"));
+        assert_eq!(parsed("Thu Dec  3 14:12:00.5 UTC 2026").as_deref(), Some("2026-12-03T14:12:00.5Z"));
+    }
+
+    #[test]
+    fn unclear_and_contradictory_moments_are_refused() {
+        for text in [
+            "",
+            "204",
+            "1798639920",
+            "@1798639920000",
+            "@5m",
+            "+5m",
+            "1mo",
+            "20:15",
+            "20:15:00",
+            "2026-12-30",
+            "2026-12-30 14:12:00",
+            "2026-12-30 14:12:00 CST",
+            "2026-12-30 14:12:00 UTC+8",
+            "2026-12-30 14:12:00 +0800 UTC",
+            "Wed Dec 30 14:12:00 PST 2026",
+            "Thu Dec 30 14:12:00 UTC 2026",
+            "Wed Dec 30 14:12:00 AM UTC 2026",
+            "Dec 30 14:12:00 UTC",
+            "30 Dec 26 14:12 UTC",
+            "01/02/2026 14:12:00 UTC",
+        ] {
             assert_eq!(parsed(text), None, "{text}");
         }
     }

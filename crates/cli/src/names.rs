@@ -23,6 +23,7 @@ use serde_json::{Map, Value};
 use super::{
     client::{Client, unless_refused},
     output::inform,
+    wording,
 };
 
 /// The parameter that names the instance, in every action that is about one.
@@ -93,6 +94,9 @@ fn existing_or_warn(client: &Client, name: &str) -> Result<Vec<String>> {
 /// Binds `name` to the only one of `ids`, for the rest of the command.
 fn remember(client: &Client, name: &str, ids: Vec<String>) -> Result<Option<String>> {
     let id = only(name, ids)?;
+    if let Some(id) = id.as_deref().filter(|id| *id != name) {
+        wording::use_name(id, name);
+    }
     client.names().extend(id.clone().map(|id| (name.to_owned(), id)));
     Ok(id)
 }
@@ -118,6 +122,8 @@ pub fn include_deleted(client: &Client, name: &str) -> Result<()> {
         if deleted.iter().any(|one| one.instance_id == name) {
             ids = vec![name.to_owned()];
         } else if ids.is_empty() {
+            // Only some commands accept the name of a deleted instance.
+            wording::keep_ids();
             let named = deleted.iter().filter(|one| one.name.as_deref() == Some(name));
             ids.extend(named.map(|one| one.instance_id.clone()));
         }

@@ -19,6 +19,7 @@ use super::{
     Global,
     client::Client,
     output::{Format, cells, inform, print, print_items},
+    version::Wanted,
 };
 use cetcd_server::{bundle, serve, settings::Settings};
 
@@ -40,15 +41,15 @@ enum OnHost {
         put it in the setting `etcd.sums` first.\n\n`cetcd create` uses the newest installed version by default. \
         Instances with automatic patching upgrade to the newest installed patch of their minor version.")]
     Add {
-        /// Version to install, such as v3.6.18
-        version: EtcdVersion,
+        /// Version to install, such as v3.6.18, or 3.6 for the newest patch that this release of cetcd knows
+        version: Wanted,
     },
     /// Pack etcd versions into a bundle for an offline host
     Export {
         /// The .tar.gz file to write
         file: PathBuf,
         /// Versions to include. Missing ones are downloaded [default: all installed versions]
-        versions: Vec<EtcdVersion>,
+        versions: Vec<Wanted>,
         /// Extra file to add to the offline bundle, such as the cetcd package or Prometheus (repeatable)
         #[arg(long, value_name = "FILE")]
         with: Vec<PathBuf>,
@@ -70,7 +71,10 @@ pub fn versions(global: &Global, command: &Versions) -> Result<()> {
     global.require_own_files()?;
     let settings = global.settings(command.config.as_deref())?;
     let versions = match on_host {
-        OnHost::Add { version } => add(&settings, version).map(|()| vec![version.clone()])?,
+        OnHost::Add { version } => {
+            let version = version.among(&serve::versions(&settings)?.available())?;
+            add(&settings, &version).map(|()| vec![version])?
+        }
         OnHost::Import { file } => {
             let dir = settings.etcd.dir()?;
             super::permissions::create_for_service(&dir, &settings.data_dir)?;
@@ -84,7 +88,10 @@ pub fn versions(global: &Global, command: &Versions) -> Result<()> {
         }
         OnHost::Export { file, versions, with } => {
             let installer = serve::versions(&settings)?;
-            let mut versions = if versions.is_empty() { installer.installed() } else { versions.clone() };
+            let present = installer.installed();
+            let chosen = versions.iter().map(|one| one.among(&present).or_else(|_| one.among(&installer.available())));
+            let chosen = chosen.collect::<Result<Vec<_>>>()?;
+            let mut versions = if chosen.is_empty() { present } else { chosen };
             versions.sort();
             versions.dedup();
             versions

@@ -81,10 +81,10 @@ pub fn write_bytes(bytes: &[u8]) -> Result<()> {
     }
 }
 
-/// Says on stderr how far it is. A closed stderr is no error: progress is not the result.
+/// Prints a message on stderr, with the names that the user typed. A closed stderr is no error, because it has no results.
 pub fn note(text: fmt::Arguments<'_>) {
     super::progress::erase();
-    let _ = writeln!(io::stderr().lock(), "{}", printable(&text.to_string()));
+    let _ = writeln!(io::stderr().lock(), "{}", printable(&super::wording::with_names(&text.to_string())));
 }
 
 /// Replaces characters with escapes such as `\n` and `\u001b`. These keep their meaning inside a JSON or YAML string.

@@ -2,7 +2,7 @@
 
 use clap::{Arg, ArgMatches, Command, CommandFactory, parser::ValueSource};
 
-use super::{Arguments, client::Error, duration};
+use super::{Arguments, client::Error, duration, wording};
 
 /// The IDs of the arguments that can set a parameter, unless the ID is simply the parameter's name in snake case. The first
 /// one that was typed is used, or else the first that the command has.
@@ -29,12 +29,16 @@ const ARGUMENTS: &[(&str, &[&str])] = &[
     ("NewInstance.Name", &["new"]),
     ("NewInstance.Region", &["into_region"]),
     ("OverlapSeconds", &["overlap"]),
+    ("PeerAllowedCidrs", &["peer_allow"]),
+    ("PeerCredentials", &["peer_ca"]),
+    ("PeerCredentials.Ca", &["peer_ca"]),
     ("PeerCredentials.Certificate", &["peer_cert"]),
     ("Period", &["months"]),
     ("PodSettings", &["pod_settings", "pods"]),
     ("PointInTime", &["at"]),
     ("PointInTime.Time", &["at"]),
     ("PolicyName", &["name"]),
+    ("PrometheusCreationParam", &["new"]),
     ("ProveEvery", &["test_every", "prove_every"]),
     ("ResourceId", &["resource"]),
     ("RoleArn", &["arn"]),
@@ -56,22 +60,6 @@ const ARGUMENTS: &[(&str, &[&str])] = &[
     ("VpcId", &["vpc"]),
 ];
 
-/// The commands for the actions that refusals recommend.
-const COMMANDS: &[(&str, &str)] = &[
-    ("DeleteEtcdInstance", "delete ID"),
-    ("DeleteEtcdPrometheus", "prometheus delete ID"),
-    ("DeleteEtcdSnapshot", "snapshot delete ID NAME"),
-    ("DescribeEtcdBackups", "snapshot list ID"),
-    ("DescribeEtcdCertificates", "credentials list ID"),
-    ("DescribeEtcdCreatingProgress", "status ID"),
-    ("DescribeEtcdPrometheus", "prometheus list"),
-    ("DescribeEtcdTasks", "tasks"),
-    ("DisableEtcdInstanceDeletionProtection", "protect ID --off"),
-    ("DisableEtcdInternet", "internet disable ID"),
-    ("RenewEtcdInstance", "renew ID"),
-    ("RotateEtcdCredentials", "credentials rotate ID"),
-];
-
 /// Users of these commands write the API's parameters themselves.
 const VERBATIM: [&str; 3] = ["api", "apply", "diff"];
 
@@ -80,8 +68,8 @@ pub fn name_flags(error: &mut anyhow::Error, matches: &ArgMatches) {
     if let Some(Error::Refused { code, message, .. }) = error.downcast_mut() {
         *message = reword(message, matches);
         // A denied permission has the action's name in policies.
-        if !code.contains("Unauthorized") && matches.subcommand_name() != Some("api") {
-            *message = name_commands(message);
+        if !code.contains("Unauthorized") && !matches!(matches.subcommand_name(), Some("api" | "access")) {
+            *message = wording::with_commands(message, instance(matches));
         }
     } else if let Some(invalid) = error.downcast_ref::<cetcd_api::Error>().filter(|_| error.source().is_none()) {
         let message = reword(invalid.message(cetcd_api::Language::En), matches);
@@ -89,14 +77,15 @@ pub fn name_flags(error: &mut anyhow::Error, matches: &ArgMatches) {
     }
 }
 
-/// Replaces the actions that a refusal recommends with their commands.
-fn name_commands(message: &str) -> String {
-    COMMANDS.iter().fold(message.to_owned(), |message, (action, command)| {
-        let phrases = ["with {} ", "with {}.", "from {}.", "{} shows ", "通过 {} ", "用 {} "];
-        phrases.iter().fold(message, |message, phrase| {
-            message.replace(&phrase.replace("{}", action), &phrase.replace("{}", &format!("`cetcd {command}`")))
-        })
-    })
+/// The instance as the user wrote it, if the command is about one.
+fn instance(matches: &ArgMatches) -> Option<&str> {
+    let (name, below) = matches.subcommand()?;
+    // The ID of these commands is not that of an etcd instance.
+    if name == "prometheus" {
+        return None;
+    }
+    let own = ["id", "instance"].into_iter().find_map(|id| below.try_get_one::<String>(id).ok().flatten());
+    own.map(String::as_str).or_else(|| instance(below))
 }
 
 /// The API puts the names of parameters in backticks, in both languages.
@@ -215,15 +204,6 @@ mod tests {
         assert_eq!(reworded("cetcd silence add a --note n --for 40d", "`3456000`"), "`40d` (3456000 s)");
         assert_eq!(reworded("cetcd settings a --election-timeout 90s", "`90000`"), "`90s` (90000 ms)");
         assert_eq!(reworded("cetcd settings a --election-timeout 90000", "`90000`"), "`90000`");
-    }
-
-    #[test]
-    fn recommended_actions_become_valid_commands() {
-        for (action, command) in COMMANDS {
-            assert_eq!(name_commands(&format!("Do it with {action}.")), format!("Do it with `cetcd {command}`."));
-            assert!(cetcd_api::find(action).is_some(), "{action}");
-            Arguments::command().try_get_matches_from(format!("cetcd {command}").split(' ')).unwrap();
-        }
     }
 
     #[test]

@@ -22,7 +22,7 @@ use super::{
     output::{Format, inform, say},
     password, recovery,
     snapshot::{backup_overview, show},
-    stored,
+    stored, version,
 };
 
 /// Restores a snapshot.
@@ -116,7 +116,11 @@ pub fn run(global: &Global, wanted: &Restore) -> Result<()> {
     if let Some(name) = &wanted.new {
         super::confirm::name_reuse(there, name, None)?;
     }
-    let request = request(wanted, id, client_ca, root_password);
+    let mut request = request(wanted, id, client_ca, root_password);
+    if let Some(new) = &mut request.new_instance {
+        new.etcd_version = version::complete_flag(there, wanted.version.as_deref())?;
+    }
+    wanted.point.await_archive(&here, id)?;
     if wanted.latest && here.is_dry_run() {
         recovery::preview(&here, id);
     }
@@ -170,7 +174,7 @@ pub fn run(global: &Global, wanted: &Restore) -> Result<()> {
 fn require_unchanged(client: &Client, id: &str, wanted: &Restore) -> Result<()> {
     if let Some(version) = &wanted.version {
         let runs = client.instance(id)?.version.clone();
-        if runs.trim_start_matches('v') != version.trim_start_matches('v') {
+        if runs.trim_start_matches('v') != version.trim_start_matches('v') && !version::is_minor_of(version, &runs) {
             bail!(
                 "--version cannot be used here: a restore in place keeps etcd {runs}. To restore with {version}, use \
                  --new NAME. To change the version and keep the data, use `cetcd downgrade` or `cetcd upgrade`. Nothing \
@@ -224,7 +228,6 @@ fn request(
         name: new.clone(),
         region: wanted.into_region.clone(),
         size: wanted.size,
-        etcd_version: wanted.version.clone(),
         vpc_id: wanted.vpc.clone(),
         storage_class: wanted.storage_class.clone(),
         pod_settings: wanted.pod_settings.clone(),

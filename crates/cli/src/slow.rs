@@ -14,8 +14,8 @@ use super::{
 pub struct Slow {
     /// Name or ID of the instance
     id: String,
-    /// How far to look back [default: 1h]
-    #[arg(long, value_name = "DURATION", value_parser = crate::duration::seconds)]
+    /// Start of the period, such as 24h or 2026-01-01T03:00:00Z [default: 1h]
+    #[arg(long, value_name = "TIME", value_parser = crate::moment::seconds_since)]
     since: Option<u64>,
     /// Count only requests whose first key has this prefix. Write any byte as \xNN
     #[arg(long)]

@@ -32,6 +32,7 @@ pub enum Snapshots {
     /// Take a snapshot and wait until it is stored
     Create(Create),
     /// List the snapshots of an instance, newest first. Also works for deleted instances
+    #[command(visible_alias = "ls")]
     List {
         /// Name or ID of the instance [default: all instances, including deleted ones]
         id: Option<String>,
@@ -155,18 +156,6 @@ pub fn run(global: &Global, command: &Snapshots) -> Result<()> {
         Snapshots::Adopt(adopt) => stored::adopt(global, adopt),
         Snapshots::Move(wanted) => relocate::run(global, wanted),
     }
-}
-
-/// `cetcd backup`: takes a snapshot. `cetcd backup list` lists them, unless an instance is named `list`.
-pub fn backup(global: &Global, create: &Create) -> Result<()> {
-    let client = Client::open(global)?;
-    if create.id == "list" {
-        if names::existing(&client, &create.id)?.is_empty() {
-            return list(&client, create.name.as_deref(), global.output);
-        }
-        inform!("Backing up the instance named list. To list snapshots, run `cetcd snapshot list`.");
-    }
-    take(&client, create, global.output)
 }
 
 /// The policies, running restore and storage state of an instance, with at most one of its backups.

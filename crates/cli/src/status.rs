@@ -20,13 +20,14 @@ use serde_json::{Value, json};
 
 use super::{
     attach::marked,
+    auth,
     change::{tasks, trouble},
     client::{Client, unless_refused},
     members::print_members,
     names::instances,
     output::{Format, cells, inform, print, print_data, say, wrapped},
     progress::Progress,
-    recovery, titles,
+    recovery, titles, wording,
 };
 
 /// Shows how instances are.
@@ -133,21 +134,32 @@ fn fleet(client: &Client, format: Format) -> Result<()> {
     Ok(())
 }
 
+/// The status of one instance for programs, with the responses as the server sent them.
+#[derive(serde::Serialize)]
+#[serde(rename_all = "PascalCase")]
+struct Details<'a> {
+    instance: &'a Value,
+    health: &'a Value,
+    members: &'a Value,
+    backups: &'a Value,
+    recovery: Option<&'a Value>,
+    auth_enabled: Option<bool>,
+}
+
 fn one(client: &Client, id: &str, format: Format) -> Result<()> {
     let instance = client.instance(id)?;
     let health = client.call(&DescribeEtcdHealthRequest { instance_id: id.into() })?;
     let members = client.call(&DescribeEtcdMembersRequest { instance_id: id.into() })?;
     let backups = client.call(&DescribeEtcdBackupsRequest { instance_id: id.into(), ..Default::default() })?;
     let recovery = unless_refused(recovery::ask(client, id, false))?;
+    // Without a quorum, the question would only wait for its timeout.
+    let serves = health.conditions.iter().flatten().any(|one| one.kind == QUORUM && one.holds);
+    let auth_enabled = serves.then(|| auth::status::is_enabled(client, id)).flatten();
     if format != Format::Table {
-        let all = json!({
-            "Instance": instance,
-            "Health": health,
-            "Members": members.json_of(|f| f.members),
-            "Backups": backups.json_of(|f| f.backups),
-            "Recovery": recovery,
-        });
-        return print_data(format, &all);
+        let (members, backups) = (members.json_of(|f| f.members), backups.json_of(|f| f.backups));
+        let (instance, health, recovery) = (instance.json(), health.json(), recovery.as_ref().map(Reply::json));
+        let all = Details { instance, health, members, backups, recovery, auth_enabled };
+        return print_data(format, &serde_json::to_value(all)?);
     }
     let [name, id, state, version] = cells!(instance; name, instance_id, status, version);
     say!("{name} ({id}) is {state}, {}", marked(&instance, &version))?;
@@ -161,8 +173,11 @@ fn one(client: &Client, id: &str, format: Format) -> Result<()> {
         recovery
     });
     paragraph(&restorable(relevant.as_ref(), &backups.backups))?;
+    if serves {
+        paragraph(auth::status::sentence(auth_enabled))?;
+    }
     if let Some(migration) = super::migrate::summary(client, &id) {
-        say!("\n{migration}")?;
+        say!("\n{}", wording::with_names(&migration))?;
     }
     if is_outage {
         return print_other_problems(&health);
@@ -170,7 +185,8 @@ fn one(client: &Client, id: &str, format: Format) -> Result<()> {
     let failed = last_change(client, &id)?.filter(|task| task.life_state == "failed");
     if let Some(task) = &failed {
         let (kind, at) = (titles::of_task(task), &task.updated_at);
-        say!("\nThe last change ({kind}) failed at {at}\n  {}\n  Next: cetcd events {id}", trouble(client, task)?)?;
+        let why = trouble(client, task)?;
+        say!("\nThe last change ({kind}) failed at {at}\n  {}", plain(&format!("{why}\n  Next: cetcd events {id}")))?;
     }
     let statuses: Vec<&str> = members.members.iter().flatten().map(|member| member.status.as_str()).collect();
     if print_health(&id, &health, &statuses)? && failed.is_none() { say!("\nNo problems found.") } else { Ok(()) }
@@ -187,7 +203,7 @@ pub fn print_health(id: &str, health: &DescribeEtcdHealthResponse, statuses: &[&
         return print_other_problems(health).map(|()| false);
     }
     if let Some(hibernated) = super::hibernate::describe(id, health) {
-        say!("\n{hibernated}")?;
+        say!("\n{}", plain(&hibernated))?;
     }
     for host in health.shared_hosts.iter().flatten() {
         paragraph(&host.summary)?;
@@ -241,7 +257,12 @@ fn print_other_problems(health: &DescribeEtcdHealthResponse) -> Result<()> {
 }
 
 fn paragraph(text: &str) -> Result<()> {
-    say!("\n{}", wrapped(text, &console::Term::stdout()))
+    say!("\n{}", wrapped(&plain(text), &console::Term::stdout()))
+}
+
+/// A text of the server in the user's terms.
+fn plain(text: &str) -> String {
+    wording::with_names(&wording::with_commands(text, None))
 }
 
 /// Says what can be restored, and how the newest snapshot fared in its restore test.
@@ -282,7 +303,7 @@ pub fn wait(client: &Client, wait: &Wait) -> Result<()> {
         if let Some(EtcdCondition { reason, advice, .. }) = &condition
             && unexplained_since.take_if(|since| since.elapsed() > EXPLAIN_AFTER).is_some()
         {
-            inform!("{}", wrapped(&format!("  Cause: {reason}\n  Next: {advice}"), &console::Term::stderr()));
+            inform!("{}", wrapped(&plain(&format!("  Cause: {reason}\n  Next: {advice}")), &console::Term::stderr()));
         }
         let missing = condition.map_or(summary, |condition| condition.reason);
         if began.elapsed() > Duration::from_secs(wait.timeout) {

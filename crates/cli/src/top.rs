@@ -28,7 +28,7 @@ pub struct Top {
     #[arg(long, group = "list", requires = "id", conflicts_with = "watch")]
     keys: bool,
     /// With --keys, the start of the period, such as 24h or "2 hours ago" [default: 15 minutes before its end]
-    #[arg(long, visible_alias = "since", value_name = "TIME", value_parser = crate::history::start, requires = "list", conflicts_with = "clients")]
+    #[arg(long, visible_alias = "since", value_name = "TIME", value_parser = crate::moment::time, requires = "list", conflicts_with = "clients")]
     from: Option<String>,
     /// With --keys, the end of the period [default: now]
     #[arg(long, value_name = "TIME", value_parser = crate::moment::time, requires = "list", conflicts_with = "clients")]

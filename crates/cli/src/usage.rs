@@ -32,8 +32,8 @@ pub struct Usage {
 /// Prints it.
 pub fn run(client: &Client, usage: &Usage, format: Format) -> Result<()> {
     let answer = client.pages(&DescribeEtcdUsageRequest {
-        from: usage.from.clone(),
-        to: usage.to.clone(),
+        from: usage.from.as_deref().map(crate::moment::day),
+        to: usage.to.as_deref().map(crate::moment::day),
         instance_ids: usage.id.clone().map(|id| vec![id]),
         ..Default::default()
     })?;

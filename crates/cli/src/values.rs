@@ -77,7 +77,7 @@ mod tests {
             ("cetcd silence add a --note n --for 1y", "a duration in whole seconds, such as 90s, 24h or 7d"),
             ("cetcd create a --size two", "1, 3, 5, 7 or 9"),
             ("cetcd resize a two", "1, 3, 5, 7 or 9"),
-            ("cetcd create a --disk-size 20G", "a whole number of GB, such as 20"),
+            ("cetcd create a --disk-size 20GiB", "a whole number of GB, such as 20"),
             ("cetcd wait a --timeout soon", "a duration in whole seconds"),
             ("cetcd renew a --months=-1", "a whole number of months, such as 12"),
             ("cetcd backup-policy create a b --keep=-1", "a whole number without a sign or unit"),

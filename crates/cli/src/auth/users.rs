@@ -3,6 +3,7 @@
 use std::{fmt, str::FromStr};
 
 use anyhow::{Context, Result};
+use base64::{Engine, engine::general_purpose::STANDARD};
 use cetcd_api::{
     actions::{
         DeleteEtcdRoleRequest, DeleteEtcdUserRequest, DescribeEtcdRolesRequest, DescribeEtcdUsersRequest,
@@ -17,6 +18,7 @@ use secrecy::ExposeSecret;
 use super::{from_terminal, new_from_stdin};
 use crate::{
     client::Client,
+    key_text::{Escaped, printed_word},
     output::{Format, inform, print_all},
 };
 
@@ -76,6 +78,8 @@ pub enum Roles {
         /// Grant access to a single key, such as read=/app/config (repeatable)
         #[arg(long = "key", value_name = "TYPE=KEY")]
         keys: Vec<Grant>,
+        #[command(flatten)]
+        escaped: Escaped,
     },
     /// Delete an etcd role and revoke it from its users
     Delete {
@@ -104,13 +108,13 @@ impl FromStr for Grant {
 }
 
 impl Grant {
-    fn with(&self, scope: &str) -> EtcdPermission {
-        EtcdPermission {
-            kind: self.kind.clone(),
-            key: self.key.clone(),
-            scope: Some(scope.to_owned()),
-            ..Default::default()
-        }
+    fn with(&self, scope: &str, escaped: Escaped) -> Result<EtcdPermission> {
+        let (key, encoding) = match String::from_utf8(escaped.read(self.key.as_bytes())?) {
+            Ok(text) if !text.contains(char::is_control) => (text, None),
+            Ok(text) => (STANDARD.encode(text), Some("base64".to_owned())),
+            Err(binary) => (STANDARD.encode(binary.as_bytes()), Some("base64".to_owned())),
+        };
+        Ok(EtcdPermission { kind: self.kind.clone(), key, scope: Some(scope.to_owned()), range_end: None, encoding })
     }
 }
 
@@ -119,12 +123,17 @@ struct Shown<'a>(&'a EtcdPermission);
 
 impl fmt::Display for Shown<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let EtcdPermission { kind, key, scope, range_end, .. } = self.0;
-        write!(f, "{kind} {key}")?;
+        let EtcdPermission { kind, key, scope, range_end, encoding } = self.0;
+        let printed = |key: &str| {
+            let binary = STANDARD.decode(key).ok().filter(|_| encoding.as_deref() == Some("base64"));
+            // A final `*` marks a prefix.
+            printed_word(binary.as_deref().unwrap_or(key.as_bytes())).replace('*', r"\x2a")
+        };
+        write!(f, "{kind} {}", printed(key))?;
         match scope.as_deref() {
             Some("prefix") => write!(f, "*"),
             Some("onward") => write!(f, " and all later keys"),
-            Some("range") => write!(f, " up to {}", range_end.as_deref().unwrap_or_default()),
+            Some("range") => write!(f, " up to {}", printed(range_end.as_deref().unwrap_or_default())),
             _ => Ok(()),
         }
     }
@@ -196,9 +205,10 @@ pub fn run_roles(client: &Client, command: &Roles, format: Format) -> Result<()>
             };
             print_all(format, &roles, ["name", "allows"], |role| [role.name.clone(), allowed(role)])
         }
-        Roles::Set { id, name, prefixes, keys } => {
-            let prefixes = prefixes.iter().map(|grant| grant.with("prefix"));
-            let permissions = prefixes.chain(keys.iter().map(|grant| grant.with("key"))).collect();
+        Roles::Set { id, name, prefixes, keys, escaped } => {
+            let prefixes = prefixes.iter().map(|grant| grant.with("prefix", *escaped));
+            let permissions =
+                prefixes.chain(keys.iter().map(|grant| grant.with("key", *escaped))).collect::<Result<_>>()?;
             client.call(&SetEtcdRoleRequest { instance_id: id.into(), name: name.clone(), permissions }).map(drop)
         }
         Roles::Delete { id, name } => {

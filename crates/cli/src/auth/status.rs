@@ -1,0 +1,45 @@
+//! `cetcd auth status`.
+
+use anyhow::Result;
+use cetcd_api::actions::DescribeEtcdUsersRequest;
+use serde::Serialize;
+
+use crate::{
+    client::Client,
+    output::{Format, print_data, say},
+};
+
+#[derive(Serialize)]
+#[serde(rename_all = "PascalCase")]
+struct Status {
+    auth_enabled: bool,
+    user_count: u64,
+}
+
+fn read(client: &Client, id: &str) -> Result<Status> {
+    let reply = client.call(&DescribeEtcdUsersRequest { instance_id: id.into(), offset: None, limit: Some(1) })?;
+    Ok(Status { auth_enabled: reply.auth_enabled, user_count: reply.total_count })
+}
+
+/// Asks the cluster whether authentication is on. `None` if it does not respond, or the caller may not ask.
+pub fn is_enabled(client: &Client, id: &str) -> Option<bool> {
+    read(client, id).ok().map(|status| status.auth_enabled)
+}
+
+/// The state of authentication in a sentence.
+pub fn sentence(is_enabled: Option<bool>) -> &'static str {
+    match is_enabled {
+        Some(true) => "Authentication is on.",
+        Some(false) => "Authentication is off: every client that can connect has full access.",
+        None => "The state of authentication is unknown.",
+    }
+}
+
+/// Prints the state of authentication.
+pub fn run(client: &Client, id: &str, format: Format) -> Result<()> {
+    let status = read(client, id)?;
+    match format {
+        Format::Table => say!("{}\netcd users: {}", sentence(Some(status.auth_enabled)), status.user_count),
+        _ => print_data(format, &serde_json::to_value(status)?),
+    }
+}

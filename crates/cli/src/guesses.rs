@@ -1,0 +1,115 @@
+//! Command lines that people guess: verbs after `cetcd backup`, and misspelled commands.
+
+use std::ffi::OsString;
+
+use anyhow::Result;
+use clap::{
+    Arg, ArgMatches, Command, FromArgMatches,
+    error::{ContextKind, ContextValue, ErrorKind},
+};
+
+use super::{
+    Global,
+    client::{Client, unless_refused},
+    names,
+    output::inform,
+};
+
+/// The commands of `cetcd snapshot` that `cetcd backup` also runs.
+const VERBS: [&str; 5] = ["create", "delete", "list", "ls", "restore"];
+
+/// Parses a command line. `backup VERB` stands for `snapshot VERB`, unless an instance is named VERB.
+pub fn parse(command: &Command, words: Vec<OsString>) -> Result<ArgMatches, clap::Error> {
+    let parse = |words| command.clone().try_get_matches_from(words).map_err(|error| public_only(command, error));
+    let Some((verb, rewritten)) = as_snapshot_command(command, &words) else { return parse(words) };
+    let (literal, guessed) = (parse(words), parse(rewritten));
+    match guessed.as_ref().or(literal.as_ref()).map(|matches| is_instance(matches, verb)) {
+        Ok(Ok(true)) => {
+            inform!("`{verb}` is the name of an instance here. For the command, run `cetcd snapshot {verb}`.");
+            literal
+        }
+        // The instance may exist, so a valid command line keeps its meaning.
+        Ok(Err(_)) => literal.or(guessed),
+        Ok(Ok(false)) | Err(_) => guessed,
+    }
+}
+
+fn is_instance(matches: &ArgMatches, name: &str) -> Result<bool> {
+    let client = Client::open(&Global::from_arg_matches(matches)?)?;
+    // A caller who may not list instances cannot use their names.
+    Ok(unless_refused(names::existing(&client, name))?.is_some_and(|ids| !ids.is_empty()))
+}
+
+/// If `words` are `backup VERB …`, returns the verb and the words for `snapshot VERB …`.
+fn as_snapshot_command(root: &Command, words: &[OsString]) -> Option<(&'static str, Vec<OsString>)> {
+    let options: Vec<&Arg> = root.get_arguments().chain(root.find_subcommand("backup")?.get_arguments()).collect();
+    let backup = next_positional(&options, words, 1).filter(|at| words[*at] == "backup")?;
+    let place = next_positional(&options, words, backup + 1)?;
+    let verb = VERBS.into_iter().find(|verb| words[place] == *verb)?;
+    let mut rewritten = words.to_vec();
+    rewritten.remove(place);
+    rewritten.splice(backup..=backup, ["snapshot".into(), verb.into()]);
+    Some((verb, rewritten))
+}
+
+/// The place of the first word from `at` on that is neither an option nor its value. Words after `--` are never verbs.
+fn next_positional(options: &[&Arg], words: &[OsString], mut at: usize) -> Option<usize> {
+    loop {
+        let word = words.get(at)?.to_str().filter(|word| *word != "--")?;
+        let Some(option) = word.strip_prefix('-') else { return Some(at) };
+        let is_meant = |argument: &Arg| match option.strip_prefix('-') {
+            Some(long) => argument.get_long() == Some(long),
+            None => option.len() == 1 && argument.get_short().is_some_and(|short| option.starts_with(short)),
+        };
+        at += if options.iter().any(|one| is_meant(one) && one.get_action().takes_values()) { 2 } else { 1 };
+    }
+}
+
+/// Removes the commands that only cetcd itself runs from clap's suggestions.
+fn public_only(root: &Command, mut error: clap::Error) -> clap::Error {
+    let is_alias = |command: &Command| command.get_about().is_some_and(|text| text.to_string().starts_with("Same as"));
+    let is_internal = |name: &str| root.find_subcommand(name).is_some_and(|one| one.is_hide_set() && !is_alias(one));
+    if error.kind() == ErrorKind::InvalidSubcommand
+        && let Some(ContextValue::Strings(mut names)) = error.remove(ContextKind::SuggestedSubcommand)
+    {
+        names.retain(|name| !is_internal(name));
+        if !names.is_empty() {
+            error.insert(ContextKind::SuggestedSubcommand, ContextValue::Strings(names));
+        }
+    }
+    error
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::help;
+
+    fn words(line: &str) -> Vec<OsString> {
+        line.split(' ').map(OsString::from).collect()
+    }
+
+    #[test]
+    fn verb_is_found_among_options() {
+        let rewritten = |line| as_snapshot_command(&help::command(), &words(line)).map(|(_, words)| words);
+        for (line, meant) in [
+            ("cetcd backup ls", "cetcd snapshot ls"),
+            ("cetcd -o json -y backup --timeout 5s create a", "cetcd -o json -y snapshot create --timeout 5s a"),
+            ("cetcd --context backup backup delete a b", "cetcd --context backup snapshot delete a b"),
+        ] {
+            assert_eq!(rewritten(line), Some(words(meant)), "{line}");
+        }
+        for line in ["cetcd backup a list", "cetcd backup --user list a", "cetcd backup -- ls", "cetcd get backup ls"] {
+            assert_eq!(rewritten(line), None, "{line}");
+        }
+    }
+
+    #[test]
+    fn internal_commands_are_never_suggested() {
+        let refusal = |line| parse(&help::command(), words(line)).unwrap_err().to_string();
+        for (line, internal) in [("cetcd endpoints", "'endpoint'"), ("cetcd archives", "'archiver'")] {
+            assert!(!refusal(line).contains(internal), "{line}");
+        }
+        assert!(refusal("cetcd archives").contains("'archive'"));
+    }
+}

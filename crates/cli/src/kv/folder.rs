@@ -1,0 +1,179 @@
+//! `cetcd kv ls` and `cetcd kv export`: the keys under a prefix, all at one revision.
+
+use std::{ffi::OsString, os::unix::ffi::OsStrExt};
+
+use anyhow::Result;
+use base64::{Engine, engine::general_purpose::STANDARD};
+use etcd_client::{GetOptions, ResponseHeader};
+use serde::Serialize;
+
+use super::{Session, counted, data, escape_hint, page_keys_after, prefix_range};
+use crate::{
+    address::Choice,
+    client::Client,
+    key_text::{Escaped, printed},
+    output::{self, Format, inform, print_data, say},
+};
+
+const SEPARATOR: u8 = b'/';
+/// Keys in a page of a listing. Most of a page may belong to one folder.
+const LIST_KEYS: i64 = 500;
+
+/// The keys with a prefix.
+#[derive(Debug, clap::Args)]
+struct Folder {
+    /// Name or ID of the instance
+    id: String,
+    /// The start of the keys [default: all keys]
+    #[arg(value_name = "PREFIX")]
+    key: Option<OsString>,
+    /// Accepted as in `kv get`. The argument is always a prefix
+    #[arg(long = "prefix", hide = true)]
+    _prefix: bool,
+    #[command(flatten)]
+    escaped: Escaped,
+    /// Read at this revision [default: the current one]
+    #[arg(long, value_name = "REVISION", value_parser = clap::value_parser!(i64).range(1..))]
+    rev: Option<i64>,
+    /// Address of the instance to connect to [default: the one that this machine can reach]
+    #[arg(long, value_enum)]
+    address: Option<Choice>,
+}
+
+/// Lists keys.
+#[derive(Debug, clap::Args)]
+pub struct List {
+    #[command(flatten)]
+    folder: Folder,
+    /// List the keys in all folders instead of the folders
+    #[arg(long, short)]
+    recursive: bool,
+    /// Print at most this many keys and folders
+    #[arg(long, value_name = "COUNT")]
+    limit: Option<std::num::NonZeroUsize>,
+}
+
+/// Exports keys.
+#[derive(Debug, clap::Args)]
+pub struct Export {
+    #[command(flatten)]
+    folder: Folder,
+}
+
+/// A key or a folder for programs.
+#[derive(Serialize)]
+#[serde(rename_all = "PascalCase")]
+struct Listed {
+    #[serde(skip_serializing_if = "Option::is_none")]
+    key: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    key_base64: Option<String>,
+    is_folder: bool,
+}
+
+/// A key or a folder.
+struct Entry {
+    name: Vec<u8>,
+    is_folder: bool,
+}
+
+impl Folder {
+    fn open(&self, client: &Client) -> Result<(Vec<u8>, Session)> {
+        let prefix = self.escaped.read(self.key.as_ref().map_or(&[], |key| key.as_bytes()))?;
+        Ok((prefix, Session::open(client, &self.id, self.address)?))
+    }
+}
+
+fn report_none(prefix: &[u8]) {
+    match printed(prefix).as_str() {
+        "" => inform!("The instance has no keys."),
+        prefix => inform!("No key starts with {prefix}{}.", escape_hint(prefix)),
+    }
+}
+
+/// Prints the keys and folders under a prefix.
+pub fn list(client: &Client, list: &List, format: Format) -> Result<()> {
+    let (prefix, session) = list.folder.open(client)?;
+    let limit = list.limit.map_or(usize::MAX, std::num::NonZero::get);
+    let read = |prefix: &[u8]| session.level(prefix, list, limit.saturating_add(1));
+    let mut entries = read(&prefix)?;
+    // `/config` means the folder `/config/`, unless other keys start with it too.
+    let own_folder = [&prefix[..], &[SEPARATOR]].concat();
+    if !prefix.ends_with(&[SEPARATOR]) && matches!(&entries[..], [only] if only.is_folder && only.name == own_folder) {
+        entries = read(&own_folder)?;
+    }
+    let (has_more, is_empty) = (entries.len() > limit, entries.is_empty());
+    entries.truncate(limit);
+    if matches!(format, Format::Json | Format::Yaml) {
+        let listed = entries.into_iter().map(|Entry { name, is_folder }| match String::from_utf8(name) {
+            Ok(text) => Listed { key: Some(text), key_base64: None, is_folder },
+            Err(binary) => Listed { key: None, key_base64: Some(STANDARD.encode(binary.as_bytes())), is_folder },
+        });
+        print_data(format, &serde_json::to_value(listed.collect::<Vec<_>>())?)?;
+    } else {
+        entries.iter().try_for_each(|entry| say!("{}", printed(&entry.name)))?;
+    }
+    if has_more {
+        inform!("More keys match. Raise --limit to see them.");
+    } else if is_empty {
+        report_none(&prefix);
+    }
+    Ok(())
+}
+
+impl Session {
+    /// Reads the entries under `prefix`, until it has at least `enough`. The keys in a folder are skipped.
+    fn level(&self, prefix: &[u8], list: &List, enough: usize) -> Result<Vec<Entry>> {
+        let ((mut from, end), mut revision) = (prefix_range(prefix), list.folder.rev);
+        let mut entries: Vec<Entry> = Vec::new();
+        loop {
+            let options = GetOptions::new().with_range(end.clone()).with_keys_only().with_limit(LIST_KEYS);
+            let page = self.read(&from, options.with_revision(revision.unwrap_or(0)))?;
+            revision = revision.or(page.header().map(ResponseHeader::revision));
+            for key in page.kvs().iter().map(etcd_client::KeyValue::key) {
+                let separator = key[prefix.len()..].iter().position(|byte| *byte == SEPARATOR && !list.recursive);
+                let name = separator.map_or(key, |at| &key[..=prefix.len() + at]);
+                if entries.last().is_none_or(|last| last.name != name) {
+                    entries.push(Entry { name: name.to_vec(), is_folder: separator.is_some() });
+                }
+            }
+            from = match entries.last().filter(|_| page.more() && entries.len() < enough) {
+                Some(entry) if entry.is_folder => prefix_range(&entry.name).1,
+                Some(entry) => [&entry.name[..], &[0]].concat(),
+                None => return Ok(entries),
+            };
+        }
+    }
+}
+
+/// Prints a JSON array with one key on each line. The output of a failed export is not valid JSON.
+pub fn export(client: &Client, export: &Export, format: Format) -> Result<()> {
+    if matches!(format, Format::Yaml | Format::Name) {
+        inform!("warning: --output is ignored: an export is always JSON");
+    }
+    let (prefix, session) = export.folder.open(client)?;
+    let ((mut from, end), mut revision) = (prefix_range(&prefix), export.folder.rev);
+    let (mut count, mut leased, mut page_keys) = (0_usize, 0_usize, 16);
+    loop {
+        let options = GetOptions::new().with_range(end.clone()).with_limit(page_keys);
+        let page = session.read(&from, options.with_revision(revision.unwrap_or(0)))?;
+        revision = revision.or(page.header().map(ResponseHeader::revision));
+        for pair in page.kvs() {
+            output::write(format_args!("{}\n{}", if count == 0 { "[" } else { "," }, data(pair, true)))?;
+            count += 1;
+            leased += usize::from(pair.lease() != 0);
+        }
+        let Some(last) = page.kvs().last().filter(|_| page.more()) else { break };
+        (from, page_keys) = ([last.key(), &[0]].concat(), page_keys_after(page.kvs())?);
+    }
+    if count == 0 {
+        report_none(&prefix);
+        return say!("[]");
+    }
+    say!("\n]")?;
+    inform!("Exported {} at revision {}.", counted(count), revision.unwrap_or_default());
+    if leased > 0 {
+        inform!("Keys with a lease: {leased}. `cetcd kv import` skips them unless you add --drop-leases.");
+    }
+    Ok(())
+}
