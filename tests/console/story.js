@@ -98,7 +98,19 @@ const members = () => story.page.locator('[data-member]');
 const running = () => story.page.locator('[data-member][data-status=Running]');
 /** A row of the Configuration tab. */
 const setting = (name) => story.page.getByRole('group', { name, exact: true });
-const tab = (name) => story.page.getByRole('navigation', { name: 'Instance tabs' }).getByRole('link', { name });
+/** The tabs of the views that have no tab of their own. */
+const TAB_OF = { Space: 'Keys', 'etcd users': 'Connect', Metrics: 'Monitoring', Load: 'Monitoring', Logs: 'Monitoring', Tasks: 'Activity', Events: 'Activity' };
+
+/** The link to a view. Its `click` opens the view's tab first. */
+function tab(name) {
+  const link = (row, text) => story.page.getByRole('navigation', { name: row }).getByRole('link', { name: text });
+  if (!TAB_OF[name]) return link('Instance tabs', name);
+  const click = async () => {
+    await link('Instance tabs', TAB_OF[name]).click();
+    await link('Views of this tab', name).click();
+  };
+  return Object.assign(link('Views of this tab', name), { click });
+}
 
 /** Types the name that a dialog asks for, confirms, and waits until the server has accepted it. */
 async function confirmByName(name = NAME) {

@@ -23,3 +23,10 @@ def test_from_the_link_to_an_edited_key_and_back_from_a_deletion(server, version
 @needs_own_members
 def test_archive_history_undo_and_load(server, version):
     visit(server, version, "history.test.js", CETCD_BIN=str(BINARY))
+
+
+@pytest.mark.timeout(600)
+@pytest.mark.variant
+@needs_own_members
+def test_tabs_folders_and_an_outage(server, version):
+    visit(server, version, "folders.test.js", CETCD_BIN=str(BINARY))

@@ -5,7 +5,8 @@ import { useEffect } from 'react'
 export function useTitle(): void {
   useEffect(() => {
     const name = () => {
-      const parts = ['.subnav [aria-current=page]', 'h1'].map((where) => document.querySelector(where)?.textContent)
+      const text = (selector: string) => document.querySelector(selector)?.textContent
+      const parts = [text('.views [aria-current=page]') ?? text('.subnav [aria-current=page]'), text('h1')]
       const title = [...parts, 'cetcd'].filter(Boolean).join(' · ')
       if (document.title !== title) document.title = title
     }

@@ -12,8 +12,8 @@ chapter('a lost quorum is recovered from through the dialog, which tells first w
   const names = await members().evaluateAll((all) => all.map((one) => one.dataset.member));
   const survivor = names.find((name) => name !== leader);
   lose(names.filter((name) => name !== survivor));
-  await page.locator('[data-condition=Quorum].condition-bad').getByText('The cluster has lost quorum', { exact: true }).waitFor();
   const banner = page.locator('[data-trouble]');
+  await banner.getByText('The cluster has lost quorum', { exact: true }).waitFor();
   await banner.getByText('of 3 voting members').waitFor();
   await banner.getByRole('button', { name: 'Force recovery' }).waitFor();
   await page.locator('[data-condition=Quorum] .advice code').first().waitFor();

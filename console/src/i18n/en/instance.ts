@@ -3,12 +3,15 @@
 export const instance = {
   // An instance
   'instance.access': 'etcd users',
+  'instance.activity': 'Activity',
   'instance.configuration': 'Configuration',
   'instance.connect': 'Connect',
   'instance.events': 'Events',
   'instance.gone': 'Instance {id} not found',
   'instance.goneHint': 'The instance may be in another region. If it was deleted, the list of instances offers its remaining backups.',
   'instance.keys': 'Keys',
+  'instance.monitoring': 'Monitoring',
+  'instance.tabViews': 'Views of this tab',
   'instance.overview': 'Overview',
   'instance.backups': 'Backups',
   'instance.tasks': 'Tasks',

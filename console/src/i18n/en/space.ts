@@ -32,6 +32,8 @@ export const space = {
   'space.newest': 'Newest',
   'space.noComparison': 'No comparison',
   'space.noPrefix': '(no prefix)',
+  'space.none': 'No snapshot to analyze yet',
+  'space.noneHint': 'The analysis reads a snapshot to show which keys take the space.',
   'space.of': 'Snapshot {name}',
   'space.old': 'Old size',
   'space.oldRevisions': 'Old revisions',

@@ -4,12 +4,15 @@ import type { instance as en } from '../en/instance'
 
 export const instance: Record<keyof typeof en, string> = {
   'instance.access': 'etcd 用户',
+  'instance.activity': '活动',
   'instance.configuration': '配置',
   'instance.connect': '连接',
   'instance.events': '事件',
   'instance.gone': '未找到实例 {id}',
   'instance.goneHint': '该实例可能在其他地域。如果已被删除，可在实例列表中找到其保留的备份。',
   'instance.keys': '键',
+  'instance.monitoring': '监控',
+  'instance.tabViews': '此标签页的视图',
   'instance.overview': '概览',
   'instance.backups': '备份',
   'instance.tasks': '任务',
@@ -51,7 +54,7 @@ export const instance: Record<keyof typeof en, string> = {
   'recover.member': '幸存成员',
   'recover.title': '强制恢复 {name}？',
 
-  'instance.metrics': '监控',
+  'instance.metrics': '指标',
   'metrics.alerts': 'Prometheus 告警',
   'metrics.grafana': 'Grafana 仪表盘',
   'metrics.hint': 'cetcd 采集每个成员的指标（默认每 10 秒一次），并保留最近两小时的数据。',

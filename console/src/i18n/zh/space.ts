@@ -32,6 +32,8 @@ export const space: Record<keyof typeof en, string> = {
   'space.newest': '最新',
   'space.noComparison': '不比较',
   'space.noPrefix': '（无前缀）',
+  'space.none': '还没有可分析的快照',
+  'space.noneHint': '分析会读取快照，显示哪些键占用了空间。',
   'space.of': '快照 {name}',
   'space.old': '历史版本大小',
   'space.oldRevisions': '历史版本',

@@ -1,6 +1,5 @@
 import { Link, Outlet, useParams } from '@tanstack/react-router'
 import { useInstance, useSummaries } from '../../api/queries'
-import { useHasAction } from '../../api/schema'
 import { useT } from '../../i18n'
 import { Copyable } from '../../ui/Copy'
 import { Empty, Failure, Waiting } from '../../ui/States'
@@ -11,12 +10,12 @@ import { MigrationNotice } from '../external/MigrationNotice'
 import { Banner, Hibernated } from '../outage/Banner'
 import { InstanceContext } from './context'
 import { FailedTask } from './FailedTask'
+import { InstanceTabs } from './InstanceTabs'
 
 export function InstancePage() {
   const t = useT()
   const { id } = useParams({ from: '/shell/instances/$id' })
   const instance = useInstance(id)
-  const tellsEvents = useHasAction('DescribeEtcdEvents')
   const health = useSummaries(id)?.[0]
   const shown = instance.data
   if (instance.isPending) return <Waiting />
@@ -64,54 +63,7 @@ export function InstancePage() {
         <MigrationNotice />
         <RestoreWarnings id={id} />
       </div>
-      <nav className="subnav" aria-label={t('instance.views')}>
-        <Link to="/instances/$id" params={{ id }} activeOptions={{ exact: true }}>
-          {t('instance.overview')}
-        </Link>
-        {isHosted && (
-          <Link to="/instances/$id/connect" params={{ id }}>
-            {t('instance.connect')}
-          </Link>
-        )}
-        <Link to="/instances/$id/metrics" params={{ id }} search={{}}>
-          {t('instance.metrics')}
-        </Link>
-        {isHosted && (
-          <Link to="/instances/$id/load" params={{ id }}>
-            {t('load.title')}
-          </Link>
-        )}
-        <Link to="/instances/$id/configuration" params={{ id }}>
-          {t('instance.configuration')}
-        </Link>
-        {isHosted && (
-          <Link to="/instances/$id/access" params={{ id }}>
-            {t('instance.access')}
-          </Link>
-        )}
-        <Link to="/instances/$id/keys" params={{ id }} search={{}}>
-          {t('instance.keys')}
-        </Link>
-        <Link to="/instances/$id/space" params={{ id }}>
-          {t('space.title')}
-        </Link>
-        <Link to="/instances/$id/backups" params={{ id }}>
-          {t('instance.backups')}
-        </Link>
-        <Link to="/instances/$id/tasks" params={{ id }}>
-          {t('instance.tasks')}
-        </Link>
-        {tellsEvents && (
-          <Link to="/instances/$id/events" params={{ id }} search={{}}>
-            {t('instance.events')}
-          </Link>
-        )}
-        {isHosted && (
-          <Link to="/instances/$id/logs" params={{ id }}>
-            {t('logs.title')}
-          </Link>
-        )}
-      </nav>
+      <InstanceTabs id={id} isHosted={isHosted} />
       <FailedTask key={id} id={id} />
       <Outlet />
     </InstanceContext>

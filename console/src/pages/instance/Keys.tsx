@@ -16,9 +16,12 @@ import { Tabs } from '../../ui/Tabs'
 import { Button } from '../../ui/td'
 import { History } from '../history/History'
 import { DeleteKey, EditKey } from '../keys/dialogs'
+import { DeleteFolder, ExportFolder, ImportKeys } from '../keys/folders'
 import { KeyTree, useLevel } from '../keys/KeyTree'
 import { Leases } from '../keys/Leases'
-import { shown, visible } from '../keys/value'
+import { printedKey } from '../keys/names'
+import { savePlace } from '../keys/place'
+import { shown } from '../keys/value'
 import { bytes } from '../snapshots/backups'
 import { useShownInstance } from './context'
 
@@ -33,6 +36,10 @@ export function Keys() {
   const navigate = useNavigate({ from: '/instances/$id/keys' })
   const [typed, setTyped] = useState(prefix)
   const [adding, setAdding] = useState(false)
+  const [importing, setImporting] = useState(false)
+  const [exporting, setExporting] = useState<string>()
+  const [deleting, setDeleting] = useState<string>()
+  useEffect(() => savePlace(id, { search: { ...(prefix ? { prefix } : {}), ...(key ? { key } : {}) } }), [id, prefix, key])
   useEffect(() => {
     if (typed === prefix) return
     const timer = setTimeout(() => void navigate({ search: typed ? { prefix: typed } : {}, replace: true }), REST)
@@ -52,11 +59,23 @@ export function Keys() {
           <span className="quiet small">
             {first && t('keys.count', { count: first.Count, revision: first.Revision })}
           </span>
-          {first?.Writable && (
-            <Button size="small" variant="outline" onClick={() => setAdding(true)}>
-              {t('keys.new')}
-            </Button>
-          )}
+          <div className="inline">
+            {first?.Writable && (
+              <>
+                <Button size="small" variant="outline" onClick={() => setAdding(true)}>
+                  {t('keys.new')}
+                </Button>
+                <Button size="small" variant="outline" onClick={() => setImporting(true)}>
+                  {t('folder.import')}
+                </Button>
+              </>
+            )}
+            {first && first.Count > 0 && (
+              <Button size="small" variant="outline" onClick={() => setExporting(prefix)}>
+                {t('folder.export')}
+              </Button>
+            )}
+          </div>
         </div>
         <div className="search">
           <Input
@@ -77,13 +96,25 @@ export function Keys() {
         {first?.Count === 0 && (
           <Empty title={t(prefix ? 'keys.noMatch' : 'keys.none')}>{t(prefix ? 'keys.noMatchHint' : 'keys.noneHint')}</Empty>
         )}
-        {first && <KeyTree key={prefix} id={id} prefix={prefix} selected={key} />}
+        {first && (
+          <KeyTree
+            key={`${id} ${prefix}`}
+            id={id}
+            prefix={prefix}
+            selected={key}
+            onExport={setExporting}
+            onDelete={first.Writable ? setDeleting : undefined}
+          />
+        )}
       </section>
       <section className="card stack" aria-labelledby="value">
         {key ? <Value key={key} id={id} encoded={key} /> : <Empty title={t('keys.choose')}>{t('keys.chooseHint')}</Empty>}
       </section>
       <History prefix={prefix} selected={key} writable={first?.Writable === true} />
       {first && <Leases id={id} writable={first.Writable} />}
+      {importing && <ImportKeys onClose={() => setImporting(false)} />}
+      {exporting !== undefined && <ExportFolder prefix={exporting} onClose={() => setExporting(undefined)} />}
+      {deleting !== undefined && <DeleteFolder prefix={deleting} onClose={() => setDeleting(undefined)} />}
       {adding && (
         <EditKey
           id={id}
@@ -106,7 +137,7 @@ function Value({ id, encoded }: { id: string; encoded: string }) {
   return (
     <>
       <h2 id="value" className="mono wrap">
-        {visible(found.Key)}
+        {printedKey(found.Encoded)}
       </h2>
       <Facts found={found} kind={t(`keys.kind.${kind}`)} />
       {read.data.Writable && <Changes id={id} found={found} />}

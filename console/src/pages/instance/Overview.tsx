@@ -1,5 +1,5 @@
 import { useFeature } from '../../api/features'
-import { useCreation, useHealth, useInternet, useTasks } from '../../api/queries'
+import { useCreation, useHealth, useInternet, useSummaries, useTasks } from '../../api/queries'
 import type { Etcd, EtcdActivity, EtcdCondition } from '../../api/types'
 import { useT } from '../../i18n'
 import { Alert } from '../../ui/Notice'
@@ -102,6 +102,9 @@ function Health({ id }: { id: string }) {
   const bad = conditions
     .filter((condition) => !condition.Holds && !condition.CausedBy)
     .sort((a, b) => Number(b.Type === current?.MainCondition) - Number(a.Type === current?.MainCondition))
+  // The banner above the tabs already has the title and the cause of an outage.
+  const hasBanner = Boolean(useSummaries(id)?.[0]?.Trouble)
+  const isOutage = hasBanner && conditions.some((condition) => condition.Type === 'Quorum' && !condition.Holds)
   const good = conditions.filter((condition) => condition.Holds)
   return (
     <section className="card" aria-labelledby="health" data-healthy={current?.Healthy}>
@@ -113,10 +116,14 @@ function Health({ id }: { id: string }) {
         <Alert theme="warning" message={t('health.stale', { time: new Date(current.StaleSince).toLocaleString(t.language) })} />
       )}
       {current?.Hibernation && <p className="status status-idle">{t.word('hibernation', current.Hibernation)}</p>}
-      {current?.Activity && <Activity activity={current.Activity} />}
+      {current?.Activity && !(isOutage && current.Activity.Waiting) && <Activity activity={current.Activity} />}
       <ul className="conditions" aria-live="polite">
         {bad.map((condition) => (
-          <ConditionRow key={condition.Type} condition={condition} />
+          <ConditionRow
+            key={condition.Type}
+            condition={condition}
+            onlyAdvice={isOutage && condition.Type === current?.MainCondition && condition.Advice !== ''}
+          />
         ))}
       </ul>
       {good.length > 0 && (
@@ -156,7 +163,7 @@ function Activity({ activity }: { activity: EtcdActivity }) {
   )
 }
 
-function ConditionRow({ condition }: { condition: EtcdCondition }) {
+function ConditionRow({ condition, onlyAdvice = false }: { condition: EtcdCondition; onlyAdvice?: boolean }) {
   const t = useT()
   const members = useShownInstance().Members ?? []
   const problem = condition.Title ? capitalized(condition.Title) : problemTitle(t, condition.Type, members)
@@ -164,16 +171,18 @@ function ConditionRow({ condition }: { condition: EtcdCondition }) {
   const reason = reasonLines(condition.Reason, title)
   return (
     <li className={condition.Holds ? 'condition' : 'condition condition-bad'} data-condition={condition.Type}>
-      <div className="inline">
-        <span className={`status status-${condition.Holds ? 'good' : 'bad'}`}>
-          {title}
-          {condition.Holds && <span className="hidden"> {t('health.holds')}</span>}
-        </span>
-        <span className="quiet small">
-          <Time at={condition.Since} />
-        </span>
-      </div>
-      {reason && <div className="cause small"><Reason text={reason} /></div>}
+      {!onlyAdvice && (
+        <div className="inline">
+          <span className={`status status-${condition.Holds ? 'good' : 'bad'}`}>
+            {title}
+            {condition.Holds && <span className="hidden"> {t('health.holds')}</span>}
+          </span>
+          <span className="quiet small">
+            <Time at={condition.Since} />
+          </span>
+        </div>
+      )}
+      {reason && !onlyAdvice && <div className="cause small"><Reason text={reason} /></div>}
       {condition.Advice && (
         <div className="small advice">
           <strong>{t('health.advice')}</strong> <Prose text={condition.Advice} />

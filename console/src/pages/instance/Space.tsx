@@ -58,6 +58,13 @@ function SpaceOf({ id }: { id: string }) {
   const stored = (useBackups(id).data?.snapshots ?? []).filter(
     ({ Name, State }) => State === 'done' || Name === form.SnapshotName,
   )
+  const lacksSnapshot = error instanceof ApiError && error.code === 'OperationDenied' && !options.SnapshotName
+  // A scheduled snapshot may be stored while the page is open.
+  const [seen, setSeen] = useState(stored.length)
+  if (lacksSnapshot && seen !== stored.length) {
+    setSeen(stored.length)
+    setOptions({ ...options })
+  }
   const snapshots = (none: string) => [
     { value: '', label: none },
     ...stored.map(({ Name }) => ({ value: Name, label: Name })),
@@ -83,6 +90,23 @@ function SpaceOf({ id }: { id: string }) {
         <Prose text={error.message} />
       </Empty>
     )
+  if (lacksSnapshot) {
+    return (
+      <div className="stack">
+        <Empty
+          title={t('space.none')}
+          action={
+            <Button theme="primary" onClick={takeSnapshot}>
+              {t('space.fresh')}
+            </Button>
+          }
+        >
+          {t('space.noneHint')}
+        </Empty>
+        {refusal !== undefined && <Failure error={refusal} />}
+      </div>
+    )
+  }
   const analysis = answer?.Analysis
   return (
     <div className="stack">

@@ -2,14 +2,16 @@
 
 import { useInfiniteQuery } from '@tanstack/react-query'
 import { Link } from '@tanstack/react-router'
-import { useState } from 'react'
+import { useEffect, useState } from 'react'
 import { call } from '../../api/client'
 import { useT } from '../../i18n'
 import { useSession } from '../../session'
 import { Failure, Waiting } from '../../ui/States'
-import { Button } from '../../ui/td'
+import { Button, RowButton } from '../../ui/td'
 import { given } from '../../ui/useForm'
-import { decoded, visible } from './value'
+import { printed, printedKey } from './names'
+import { placeOf, savePlace } from './place'
+import { decoded } from './value'
 
 const PAGE = 50
 /** A folder without siblings opens by itself, down to this depth. */
@@ -39,21 +41,29 @@ interface Props {
   /** The selected key, in base64. */
   selected: string | undefined
   depth?: number
+  onExport: (folder: string) => void
+  /** Absent if the user may not change keys. */
+  onDelete: ((folder: string) => void) | undefined
 }
 
-export function KeyTree({ id, prefix, selected, depth = 0 }: Props) {
+export function KeyTree(props: Props) {
+  const { id, prefix, selected, depth = 0, onExport, onDelete } = props
   const t = useT()
   const level = useLevel(id, prefix)
   const [toggled, setToggled] = useState<Record<string, boolean>>({})
+  const [before] = useState(() => placeOf(id).folders)
+  useEffect(() => savePlace(id, { folders: { ...placeOf(id).folders, ...toggled } }), [id, toggled])
+  const isOpen = (folder: string) => (toggled[folder] ?? before[folder]) === true
   const folders = level.data?.pages.flatMap((page) => page.Prefixes ?? []) ?? []
   const keys = level.data?.pages.flatMap((page) => page.Keys ?? []) ?? []
   const isAlone = folders.length === 1 && keys.length === 0 && depth < OPEN_DEPTH
   // A folder that opened by itself stays open when the selection or its siblings change.
   const opening = folders.find(
-    (folder) => !(folder in toggled) && (isAlone || decoded(selected ?? '').startsWith(folder)),
+    (folder) =>
+      !(folder in toggled) && ((isAlone && !(folder in before)) || decoded(selected ?? '').startsWith(folder)),
   )
   if (opening) setToggled({ ...toggled, [opening]: true })
-  const label = (name: string) => visible((depth > 0 && name.slice(prefix.length)) || name)
+  const label = (name: string) => printed((depth > 0 && name.slice(prefix.length)) || name)
   return (
     <div>
       {level.isPending && <Waiting />}
@@ -66,13 +76,29 @@ export function KeyTree({ id, prefix, selected, depth = 0 }: Props) {
                 type="button"
                 className="disclose"
                 data-folder={folder}
-                aria-expanded={toggled[folder] === true}
-                onClick={() => setToggled({ ...toggled, [folder]: !toggled[folder] })}
+                aria-expanded={isOpen(folder)}
+                onClick={() => setToggled({ ...toggled, [folder]: !isOpen(folder) })}
               >
                 {label(folder)}
               </button>
+              {isOpen(folder) && (
+                <span className="folder-actions">
+                  <RowButton aria-label={`${t('folder.export')} ${printed(folder)}`} onClick={() => onExport(folder)}>
+                    {t('folder.export')}
+                  </RowButton>
+                  {onDelete && (
+                    <RowButton
+                      danger
+                      aria-label={`${t('folder.delete')} ${printed(folder)}`}
+                      onClick={() => onDelete(folder)}
+                    >
+                      {t('folder.delete')}
+                    </RowButton>
+                  )}
+                </span>
+              )}
             </div>
-            {toggled[folder] && <KeyTree id={id} prefix={folder} selected={selected} depth={depth + 1} />}
+            {isOpen(folder) && <KeyTree {...props} prefix={folder} depth={depth + 1} />}
           </li>
         ))}
         {keys.map((one) => (
@@ -84,7 +110,7 @@ export function KeyTree({ id, prefix, selected, depth = 0 }: Props) {
               className={one.Encoded === selected ? 'mono active' : 'mono'}
               data-key={one.Key}
             >
-              {label(one.Key)}
+              {printedKey(one.Encoded, depth > 0 ? prefix : '')}
             </Link>
             <span className="quiet small" title={t('keys.modified')}>
               {one.ModRevision}

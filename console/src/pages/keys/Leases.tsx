@@ -9,6 +9,7 @@ import { Pager } from '../../ui/Pager'
 import { Failure, Waiting } from '../../ui/States'
 import { Table } from '../../ui/Table'
 import { Button } from '../../ui/td'
+import { printedKey } from './names'
 
 const PAGE = 20
 
@@ -20,7 +21,8 @@ export function Leases({ id, writable }: { id: string; writable: boolean }) {
   const read = useRead('DescribeEtcdLeases', { InstanceId: id, Offset: page * PAGE, Limit: PAGE }, { interval: CALM })
   const leases = read.data?.Leases ?? []
   const pages = Math.max(page + 1, Math.ceil((read.data?.TotalCount ?? 0) / PAGE))
-  const keysOf = ({ Keys, KeyCount }: EtcdLease) => Keys.join(', ') + (KeyCount > Keys.length ? ` … (${KeyCount})` : '')
+  const keysOf = ({ Keys, EncodedKeys, KeyCount }: EtcdLease) =>
+    (EncodedKeys?.map((key) => printedKey(key)) ?? Keys).join(', ') + (KeyCount > Keys.length ? ` … (${KeyCount})` : '')
   const revoke = (lease: EtcdLease) => (
     <Button size="small" variant="text" theme="danger" onClick={() => setRevoking(lease)}>
       {t('leases.revoke')}

@@ -9,6 +9,7 @@ import { Field } from '../../ui/Field'
 import { FormDialog } from '../../ui/FormDialog'
 import { Input, Textarea } from '../../ui/Input'
 import { useForm } from '../../ui/useForm'
+import { printedKey } from './names'
 import { editable, encoded } from './value'
 
 interface Props {
@@ -31,7 +32,7 @@ export function EditKey({ id, seen, onSaved, onClose }: Props & { onSaved?: (key
   }
   const form = useForm('SetEtcdKey', request, () => request.Key && onSaved?.(request.Key))
   return (
-    <FormDialog title={seen?.Key ?? t('keys.new')} form={form} submit={t('keys.save')} onClose={onClose}>
+    <FormDialog title={seen ? printedKey(seen.Encoded) : t('keys.new')} form={form} submit={t('keys.save')} onClose={onClose}>
       {!seen && (
         <Field label={t('keys.key')} problem={form.problem('Key')} required>
           {(control) => <Input {...control} className="mono" value={name} onChange={setName} spellCheck={false} />}
@@ -50,7 +51,7 @@ export function DeleteKey({ id, seen, onClose }: Required<Props>) {
   const remove = () => change('DeleteEtcdKey', { InstanceId: id, Key: seen.Encoded, ModRevision: seen.ModRevision })
   return (
     <Confirm title={t('keys.delete')} action={t('keys.delete')} danger onConfirm={remove} onClose={onClose}>
-      <p className="wrap">{t('keys.deleteHint', { key: seen.Key })}</p>
+      <p className="wrap">{t('keys.deleteHint', { key: printedKey(seen.Encoded) })}</p>
     </Confirm>
   )
 }

@@ -1,0 +1,82 @@
+// An instance's tabs. A tab with several views shows them in a second row, and each view has its own address.
+
+import { Link, useLocation } from '@tanstack/react-router'
+import { useHasAction } from '../../api/schema'
+import { type Key, useT } from '../../i18n'
+import { placeOf } from '../keys/place'
+
+type Path =
+  | '/instances/$id'
+  | `/instances/$id/${'keys' | 'space' | 'connect' | 'access' | 'metrics' | 'load' | 'logs' | 'backups' | 'tasks' | 'events' | 'configuration'}`
+
+interface View {
+  to: Path
+  title: Key
+  /** The view is left out if this is false. */
+  shown?: boolean
+}
+
+export function InstanceTabs({ id, isHosted }: { id: string; isHosted: boolean }) {
+  const t = useT()
+  const { pathname } = useLocation()
+  const hasEvents = useHasAction('DescribeEtcdEvents')
+  const all: { title?: Key; views: View[] }[] = [
+    { views: [{ to: '/instances/$id', title: 'instance.overview' }] },
+    {
+      views: [
+        { to: '/instances/$id/keys', title: 'instance.keys' },
+        { to: '/instances/$id/space', title: 'space.title' },
+      ],
+    },
+    {
+      views: [
+        { to: '/instances/$id/connect', title: 'instance.connect', shown: isHosted },
+        { to: '/instances/$id/access', title: 'instance.access', shown: isHosted },
+      ],
+    },
+    {
+      title: 'instance.monitoring',
+      views: [
+        { to: '/instances/$id/metrics', title: 'instance.metrics' },
+        { to: '/instances/$id/load', title: 'load.title', shown: isHosted },
+        { to: '/instances/$id/logs', title: 'logs.title', shown: isHosted },
+      ],
+    },
+    { views: [{ to: '/instances/$id/backups', title: 'instance.backups' }] },
+    {
+      title: 'instance.activity',
+      views: [
+        { to: '/instances/$id/tasks', title: 'instance.tasks' },
+        { to: '/instances/$id/events', title: 'instance.events', shown: hasEvents },
+      ],
+    },
+    { views: [{ to: '/instances/$id/configuration', title: 'instance.configuration' }] },
+  ]
+  const tabs = all.map((tab) => ({ ...tab, views: tab.views.filter((view) => view.shown !== false) }))
+  const isOpen = (view: View) => pathname.replace(/\/$/, '').endsWith(view.to.replace('$id', id))
+  const open = tabs.find((tab) => tab.views.some(isOpen))
+  const link = (view: View, title: Key, isCurrentTab = false) => (
+    <Link
+      key={view.to}
+      to={view.to}
+      params={{ id }}
+      search={view.to !== '/instances/$id/keys' ? {} : isOpen(view) ? true : placeOf(id).search}
+      activeOptions={{ exact: true, includeSearch: false }}
+      inactiveProps={isCurrentTab ? { className: 'active', 'aria-current': true } : {}}
+    >
+      {t(title)}
+    </Link>
+  )
+  return (
+    <>
+      <nav className="subnav" aria-label={t('instance.views')}>
+        {tabs.map((tab) => tab.views[0] && link(tab.views[0], tab.title ?? tab.views[0].title, tab === open))}
+      </nav>
+      {open && open.views.length > 1 && (
+        <nav className="views" aria-label={t('instance.tabViews')}>
+          {open.views.map((view) => link(view, view.title))}
+        </nav>
+      )}
+    </>
+  )
+}

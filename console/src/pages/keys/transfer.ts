@@ -1,0 +1,126 @@
+// The requests that export and import keys.
+
+import { type ActionName, ApiError, call, type RequestOf, type ResponseOf } from '../../api/client'
+import { pause } from '../../api/repeat'
+import type { EtcdKey } from '../../api/types'
+import { given } from '../../ui/useForm'
+import { contentOf, Refusal, type Stored } from './file'
+import { printedKey, textOf } from './names'
+
+/** The limits of the console. The CLI handles more. */
+const EXPORT_KEYS = 10_000
+const IMPORT_KEYS = 1000
+const VALUE_BYTES = 64 << 10
+export const FILE_BYTES = 64 << 20
+const PAGE = 100
+const ATTEMPTS = 3
+
+export interface Step extends Stored {
+  verdict: 'create' | 'update' | 'unchanged' | 'hadLease' | 'hasLease' | 'changed'
+  /** In the preview. It is 0 if the key did not exist. */
+  modRevision: number
+}
+
+export const isWrite = ({ verdict }: Step) => verdict === 'create' || verdict === 'update'
+
+/** Calls an action, and waits while the rate limit refuses it. */
+async function patiently<A extends ActionName>(
+  action: A,
+  request: RequestOf<A>,
+  signal: AbortSignal,
+): Promise<ResponseOf<A>> {
+  for (;;) {
+    signal.throwIfAborted()
+    try {
+      return await call(action, request, signal)
+    } catch (error) {
+      if (!(error instanceof ApiError && error.code.startsWith('RequestLimitExceeded'))) throw error
+      await pause()
+    }
+  }
+}
+
+async function* pages(id: string, prefix: string, signal: AbortSignal) {
+  let after: string | null | undefined = ''
+  while (after != null) {
+    const request = { InstanceId: id, Limit: PAGE, WithValues: true, ...given({ Prefix: prefix, After: after }) }
+    const page: ResponseOf<'DescribeEtcdKeys'> = await patiently('DescribeEtcdKeys', request, signal)
+    yield page
+    after = page.Next
+  }
+}
+
+/** Reads all keys with a prefix, as they were at one revision. */
+export async function readFolder(id: string, prefix: string, signal: AbortSignal): Promise<EtcdKey[]> {
+  for (let attempt = 0; attempt < ATTEMPTS; attempt++) {
+    const keys: EtcdKey[] = []
+    let first: { Count: number; Revision: number } | undefined
+    let bytes = 0
+    for await (const page of pages(id, prefix, signal)) {
+      first ??= page
+      for (const key of page.Keys ?? []) {
+        if (key.Truncated) throw new Refusal('folder.largeValue', { key: printedKey(key.Encoded) })
+        bytes += key.ValueSize ?? 0
+        keys.push(key)
+      }
+      if (Math.max(first.Count, keys.length) > EXPORT_KEYS || bytes > FILE_BYTES)
+        throw new Refusal('folder.tooMany', { count: EXPORT_KEYS })
+    }
+    // A write after the first page shows as a newer key, and a deletion as a missing one.
+    const revision = first?.Revision ?? 0
+    if (keys.length === first?.Count && keys.every((key) => key.ModRevision <= revision)) return keys
+  }
+  throw new Refusal('folder.busy')
+}
+
+/** The longest folder that has all the keys. */
+function commonFolder(stored: Stored[]): string {
+  const names = stored.map(({ key }) => textOf(key) ?? '')
+  const parts = (names[0] ?? '').match(/[^/\p{Cc}]*\//guy) ?? []
+  while (!names.every((name) => name.startsWith(parts.join(''))) || parts.join('').length > 1024) parts.pop()
+  return parts.join('')
+}
+
+/** Compares the keys of a file with those of the cluster. */
+export async function compare(id: string, stored: Stored[], signal: AbortSignal): Promise<Step[]> {
+  if (stored.length > IMPORT_KEYS) throw new Refusal('folder.tooMany', { count: IMPORT_KEYS })
+  const large = stored.find(({ value }) => atob(value).length > VALUE_BYTES)
+  if (large) throw new Refusal('folder.largeValue', { key: printedKey(large.key) })
+  const [prefix, current] = [commonFolder(stored), new Map<string, EtcdKey>()]
+  const keep = (keys: EtcdKey[] | null | undefined) => {
+    for (const key of keys ?? []) current.set(key.Encoded, key)
+  }
+  const { Count } = await patiently(
+    'DescribeEtcdKeys',
+    { InstanceId: id, Limit: 1, ...given({ Prefix: prefix }) },
+    signal,
+  )
+  // Pages are faster, unless most of their keys are not in the file.
+  if (Count <= 10 * stored.length) {
+    for await (const page of pages(id, prefix, signal)) keep(page.Keys)
+  } else {
+    for (const { key } of stored) keep((await patiently('DescribeEtcdKeys', { InstanceId: id, Key: key }, signal)).Keys)
+  }
+  return stored.map((one) => {
+    const found = current.get(one.key)
+    return { ...one, verdict: verdictOf(one, found), modRevision: found?.ModRevision ?? 0 }
+  })
+}
+
+function verdictOf({ value, hadLease }: Stored, found: EtcdKey | undefined): Step['verdict'] {
+  if (found && !found.Truncated && contentOf(found) === value) return 'unchanged'
+  if (found?.Lease) return 'hasLease'
+  if (hadLease) return 'hadLease'
+  return found ? 'update' : 'create'
+}
+
+/** Writes a key. Returns false if it changed after the preview. */
+export async function write(id: string, { key, value, modRevision }: Step, signal: AbortSignal): Promise<boolean> {
+  try {
+    await patiently('SetEtcdKey', { InstanceId: id, Key: key, Content: value, ModRevision: modRevision }, signal)
+    return true
+  } catch (error) {
+    if (error instanceof ApiError && error.code === 'ResourceInUse') return false
+    throw error
+  }
+}
