@@ -1,5 +1,6 @@
-"""The recipes of the guide to existing clusters work as written."""
+"""The recipes for attaching and migrating each kind of deployment work together, as written."""
 
+import re
 import shlex
 
 import pytest
@@ -17,8 +18,10 @@ DEPLOYMENTS = ["kubeadm", "k3s", "bitnami", "patroni"]
 @pytest.mark.parametrize("deployment", DEPLOYMENTS)
 @pytest.mark.variant
 def test_recipe_attaches_and_starts_a_migration(deployment, tmp_path, version):
-    lines = [line for line in commands("docs/guides/existing-clusters.md") if line.startswith("cetcd ")]
-    recipes = dict(zip(DEPLOYMENTS, zip(lines[::2], lines[1::2], strict=True), strict=True))
+    attaches = [line for line in commands("docs/guides/existing-clusters.md") if line.startswith("cetcd attach ")]
+    page, name = ("migrate", "prod") if deployment == "kubeadm" else ("migrate-deployments", deployment)
+    *_, start = (line for line in commands(f"docs/guides/{page}.md") if line.startswith(f"cetcd migrate start {name} "))
+    recipe = [dict(zip(DEPLOYMENTS, attaches, strict=True))[deployment], start.replace(f" {name} ", " prod ")]
     with another_machine(prepared("ip")) as prefix:
         if deployment == "k3s":
             source, folder = K3s(tmp_path, version, HOSTS[:1], prefix), tmp_path
@@ -28,13 +31,12 @@ def test_recipe_attaches_and_starts_a_migration(deployment, tmp_path, version):
             flags = [jwt_flag(tmp_path / "jwt.pem")] if deployment == "bitnami" else []
             source = Source(tmp_path, version, HOSTS[:1], prefix=prefix, tls=deployment == "kubeadm", flags=flags)
             folder = tmp_path / "pki/etcd"
-        values = {"URLS": source.urls[0], "IP": "10.0.0.5", "POD_CIDR": "10.0.0.0/24"}
         with source, served() as server:
             if deployment == "bitnami":
                 source.enable_auth("backup", "first")
             before = source.state()
-            for line in recipes[deployment]:
-                words = [values.get(word, word).replace("$T", str(folder)) for word in shlex.split(line)[1:]]
-                cetcd(server, *words, stdin="password-of-root\n")
+            for line in recipe:
+                local = re.sub(r"\$TLS|\$T|/etc/kubernetes/pki/etcd", str(folder), line.replace("URLS", source.urls[0]))
+                cetcd(server, *shlex.split(local)[1:], stdin="password-of-root\n")
             cetcd(server, "migrate", "abort", "prod")
             assert source.state() == before
