@@ -392,6 +392,7 @@ export interface DeleteEtcdKeyRequest {
   InstanceId: string
   Key: string
   ModRevision: number
+  AsPrefix?: boolean | null
   DryRun?: boolean | null
 }
 
@@ -790,6 +791,7 @@ export interface DescribeEtcdKeysRequest {
   After?: string | null
   Key?: string | null
   Limit?: number | null
+  WithValues?: boolean | null
 }
 
 export interface DescribeEtcdKeysResponse {

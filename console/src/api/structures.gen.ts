@@ -334,6 +334,7 @@ export interface EtcdLease {
   RemainingSeconds: number
   KeyCount: number
   Keys: string[]
+  EncodedKeys?: string[] | null
 }
 
 export interface EtcdMember {
