@@ -393,6 +393,7 @@ export interface DeleteEtcdKeyRequest {
   InstanceId: string
   Key: string
   ModRevision: number
+  AsPrefix?: boolean | null
   DryRun?: boolean | null
 }
 
@@ -794,6 +795,7 @@ export interface DescribeEtcdKeysRequest {
   After?: string | null
   Key?: string | null
   Limit?: number | null
+  WithValues?: boolean | null
 }
 
 export interface DescribeEtcdKeysResponse {

@@ -336,6 +336,7 @@ export interface EtcdLease {
   RemainingSeconds: number
   KeyCount: number
   Keys: string[]
+  EncodedKeys?: string[] | null
 }
 
 export interface EtcdMember {
