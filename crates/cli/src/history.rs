@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use anyhow::Result;
+use base64::{Engine, prelude::BASE64_STANDARD};
 use cetcd_api::{
     actions::DescribeEtcdHistoryRequest,
     structures::{EtcdHistoryCoverage, EtcdKeyChange, EtcdValue},
@@ -34,7 +35,7 @@ pub struct History {
     #[arg(long, conflicts_with = "key", value_parser = clap::builder::NonEmptyStringValueParser::new())]
     namespace: Option<String>,
     /// Start of the period, such as 24h, "2 hours ago" or 2026-01-01T03:00:00Z
-    #[arg(long, visible_alias = "since", value_name = "TIME", value_parser = start)]
+    #[arg(long, visible_alias = "since", value_name = "TIME", value_parser = crate::moment::time)]
     from: Option<String>,
     /// End of the period
     #[arg(long, value_name = "TIME", value_parser = crate::moment::time)]
@@ -51,11 +52,6 @@ pub struct History {
     /// Continue after the previous page, which prints this value
     #[arg(long, value_name = "CURSOR")]
     after: Option<String>,
-}
-
-/// Reads the start of a period: a time, or a duration that ends now.
-pub fn start(text: &str) -> Result<String, String> {
-    crate::moment::time(text).or_else(|error| crate::moment::time(&format!("{text} ago")).map_err(|_| error))
 }
 
 /// Returns the key and the prefix for `KEY`, `--prefix PREFIX` or `KEY --prefix`.
@@ -179,6 +175,10 @@ fn row(change: &EtcdKeyChange) -> Vec<String> {
         change.cause.clone(),
         if users.is_empty() { "-".to_owned() } else { users.join(" or ") },
         change.value.as_ref().map_or_else(|| "-".to_owned(), |value| size(value.size)),
-        change.key.clone(),
+        // The API cuts a long key, which could then not be given to another command.
+        match BASE64_STANDARD.decode(&change.encoded) {
+            Ok(key) if change.key.ends_with('…') => crate::key_text::printed_word(&key),
+            _ => change.key.clone(),
+        },
     ]
 }

@@ -1,0 +1,81 @@
+"""The guide "Undo for your Kubernetes cluster", on a plain etcd with kubeadm's TLS flags and encrypted Secrets."""
+
+import json
+import re
+import shlex
+
+import pytest
+from support.apiserver import apiserver
+from support.command import cetcd, output_of
+from support.kubectl import Kubectl
+from support.light_bed import needs_light_bed
+from support.server import Server, free_port
+from support.shop import CONTROLLERS, CRD, collect_garbage, create, definition, encryption, pods, populate, thing, uids
+from support.source import Source
+from support.waiting import until
+from test_readme import commands
+
+pytestmark = [*needs_light_bed, pytest.mark.variant, pytest.mark.timeout(900)]
+
+HOSTS = ["127.0.0.1", "127.0.0.2", "127.0.0.3"]
+
+
+def test_a_namespace_comes_back_on_an_attached_cluster(version, tmp_path):
+    settings = {"CETCD_EXTERNAL_ALLOWED_NETWORKS": "127.0.0.0/8", "CETCD_LIMITS_REQUESTS_PER_SECOND": "0"}
+    attach, status, history, preview, undo, one_object, crd = commands("docs/guides/kubernetes-undo.md")
+    with Source(tmp_path / "etcd", version, HOSTS, ports=(free_port(), free_port())) as source, Server(settings, remote=False) as server:
+        pki = source.pki.folder
+        source.pki.issue("apiserver-etcd-client")
+        files = {"cafile": "ca.crt", "certfile": "apiserver-etcd-client.crt", "keyfile": "apiserver-etcd-client.key"}
+        flags = [f"--etcd-servers={','.join(source.urls)}", *(f"--etcd-{flag}={pki / name}" for flag, name in files.items())]
+
+        def typed(line):
+            line = re.sub(r"https://10\S+", ",".join(source.urls), line).replace("/etc/kubernetes/pki/etcd", str(pki))
+            return output_of(server, *shlex.split(line)[1:])
+
+        def compact():
+            revision = json.loads(source.etcdctl("put", "/marker", "1", "-w", "json").stdout)["header"]["revision"]
+            # Kubernetes compacts only what is five minutes old.
+            until("it is archived", lambda: cetcd(server, "archive", "status", "prod", "-o", "json")["LatestRevision"] >= revision, 60)
+            source.etcdctl("compact", str(revision), "--physical")
+
+        server.start()
+        with apiserver(tmp_path, version, "shop", [*flags, encryption(tmp_path)], CONTROLLERS) as (shop, _):
+            typed(attach)
+            assert "archiving" in typed(status)
+            other = Kubectl("default", shop.environment)
+            create(other, definition(), thing("Secret", "edited"))
+            other("wait", "--for=condition=Established", "crd", CRD)
+            populate(shop, tmp_path / "disk")
+            create(shop, thing("Deployment", "web", "apps/v1", spec={"selector": {"matchLabels": {"app": "web"}}, "template": pods("web")}))
+            until("it has a ReplicaSet", lambda: shop.get("replicasets", "-l", "app=web")["items"], 60)
+            before = uids(shop)
+            assert "k8s:enc:aescbc" in source.etcdctl("get", "/registry/secrets/shop/secret-0", "-w", "fields").stdout
+            shop("delete", "namespace", "shop")
+            other("label", "secret", "edited", "later=yes")
+            compact()
+
+            assert "/registry/namespaces/shop" in typed(history)
+            assert re.search(r"Secret +30 to create", typed(preview))
+            assert not shop.get("namespace", "shop")
+            typed(undo)
+            collect_garbage(shop)
+            assert uids(shop) == before
+            assert shop.get("secret", "secret-7")["data"] == {"password": "c2hvcC03"}
+            assert other.get("secret", "edited")["metadata"]["labels"] == {"later": "yes"}
+
+            shop("delete", "deployment", "web", "--cascade=foreground")
+            typed(one_object)
+            shop("delete", "crd", CRD)
+            until("the widgets' ConfigMaps are collected", lambda: len(uids(shop, "configmaps")) == 110, 120)
+            compact()
+            typed(crd)
+            collect_garbage(shop)
+            assert uids(shop) == before
+
+            cetcd(server, "snapshot", "create", "prod", "nightly")
+            shop("delete", "namespace", "shop")
+            compact()
+            typed(f"{undo} --from-snapshot latest")
+            collect_garbage(shop)
+            assert uids(shop) == before
