@@ -3,19 +3,19 @@
 import json
 import os
 import re
+import shlex
 import signal
 
 import pytest
 from support.command import cetcd, output_of
 from support.members import member_processes, wipe
-from support.server import NO_RATE_LIMIT, server_fixture
+from support.server import BINARY, NO_RATE_LIMIT, server_fixture
 from support.terminal import on_screen
 from support.waiting import until
 
 server = server_fixture(NO_RATE_LIMIT, scope="module")
 WIDTHS = (80, 120)
 AGE = r"last good backup is \S+, taken \d+ (second|minute)s? ago"
-# Each prompt is declined, so the command need not be possible in the instance's state.
 ABOUT_AN_INSTANCE = {
     "delete orders --no-final-snapshot": "and all its keys",
     "delete orders --unprotect": "and all its keys",
@@ -26,22 +26,36 @@ ABOUT_AN_INSTANCE = {
     "policy delete orders nightly": "scheduled backups stop",
     "auth user delete orders app": "etcd user app",
     "auth role delete orders app": "etcd role app",
-    "disarm orders CORRUPT": "CORRUPT alarm",
     "release orders --write released": "no longer repairs",
     "kv del orders / --prefix": "deletes 1 key with",
     'api call RecoverEtcdInstance --json {"InstanceId":"orders"}': "one surviving member",
-    'api call FinishEtcdMigration --json {"InstanceId":"orders"}': "removes the source's members",
-    'api call AbortEtcdMigration --json {"InstanceId":"orders"}': "deletes the hosted members",
 }
 OTHERS = {
     "snapshot delete orders first": "no other backup",
     "restore --all": "each instance that has lost all its data",
-    "prometheus delete prom-abcd1234": "all its metrics",
+    "auth disable orders": "turns off authentication",
+    "credentials rotate orders --overlap 0": "locked out",
+    "credentials rotate orders --end-overlap": "locked out",
     "access user delete ann": "key pairs stop working",
-    "access key delete ann AKIDexample": "key pair AKIDexample",
-    "access role delete ci": "sessions lose all access",
-    'api call DeleteGroup --json {"GroupId":1}': "policies no longer apply",
-    'api call DeletePolicy --json {"PolicyId":[1]}': "no longer allows or denies",
+    "access key delete ann KEY": "Programs that use it are refused",
+    "access group delete team": "policies no longer apply",
+}
+# These would be refused, so nobody is asked.
+IMPOSSIBLE = {
+    "delete nothing": 4,
+    "snapshot delete orders nothing": 4,
+    "restore orders nothing --replace": 4,
+    "policy delete orders nothing": 4,
+    "prometheus delete prom-abcd1234": 4,
+    "access role delete ci": 4,
+    "auth user delete orders root": 3,
+    "auth user set orders app --role nothing --password": 4,
+    "auth enable nothing": 4,
+    "credentials revoke orders 00ff": 4,
+    "create orders --size 2": 3,
+    "disarm orders CORRUPT": 3,
+    'api call FinishEtcdMigration --json {"InstanceId":"orders"}': 3,
+    'api call AbortEtcdMigration --json {"InstanceId":"orders"}': 3,
 }
 
 
@@ -58,6 +72,7 @@ def orders(server, version):
     instance = create(server, version, "orders")
     cetcd(server, "backup", "orders", "first")
     cetcd(server, "access", "user", "create", "ann")
+    cetcd(server, "access", "group", "create", "team")
     return instance
 
 
@@ -72,12 +87,35 @@ def test_tables_keep_ids_and_urls_whole(server, orders, columns):
 
 @pytest.mark.parametrize("columns", WIDTHS)
 def test_each_destructive_prompt_says_what_is_lost(server, orders, columns):
+    (key,) = cetcd(server, "access", "key", "list", "ann", "-o", "name").split()
+    cetcd(server, "policy", "create", orders, "nightly", "--interval", "30d")
     for command, loss in {**OTHERS, **ABOUT_AN_INSTANCE}.items():
-        screen = on_screen(server, *command.split(), columns=columns, answers=["wrong"], code=1)
+        screen = on_screen(server, *command.replace("KEY", key).split(), columns=columns, answers=["wrong"], code=1)
         assert loss in screen.text and "nothing was changed" in screen.text and not screen.too_wide
         assert "Etcd" not in screen.text
         assert command in OTHERS or (orders in screen.text and re.search(AGE, screen.text))
+    cetcd(server, "policy", "delete", orders, "nightly")
     assert cetcd(server, "kv", "get", orders, "/key") == "orders"
+
+
+def test_command_that_would_be_refused_asks_nothing(server, orders):
+    for command, code in IMPOSSIBLE.items():
+        assert on_screen(server, *command.split(), code=code).lines[-1].startswith("cetcd: "), command
+
+
+@pytest.mark.parametrize("wrapper", ["runuser -u root --", "timeout 100 runuser -u root --", "su root -c", "runuser root -c"])
+@pytest.mark.skipif(os.geteuid() != 0, reason="runuser and su need root")
+def test_person_is_asked_through_wrappers_and_script_is_not(server, orders, wrapper, tmp_path):
+    def wrapped(*words):
+        return [*wrapper.split(), *([shlex.join(words)] if wrapper.endswith("-c") else words)]
+
+    typed = wrapped(str(BINARY), "delete", orders, "--no-final-snapshot")
+    assert "nothing was changed" in on_screen(server, wrapper=typed, answers=["wrong"], code=1).text
+    harmless = [str(BINARY), "auth", "role", "delete", orders, "absent"]
+    (tmp_path / "inner").write_text(f"{shlex.join(harmless)}\nexit $?\n")
+    (tmp_path / "outer").write_text(f"{shlex.join(wrapped(*harmless))}\nexit $?\n")
+    on_screen(server, wrapper=wrapped("sh", str(tmp_path / "inner")))
+    on_screen(server, wrapper=["sh", tmp_path / "outer"])
 
 
 def test_deletion_takes_a_final_snapshot_by_default(server, version):

@@ -10,7 +10,7 @@ use std::{
 
 use anyhow::{Context, Result};
 use cetcd_api::{
-    Action, ActionInfo, RequestOf,
+    Action, ActionInfo, DRY_RUN, RequestOf,
     actions::DescribeEtcdInstancesRequest,
     structures::{Etcd, Filter},
 };
@@ -106,10 +106,20 @@ impl Client {
 
     fn confirm_once(&self, info: &ActionInfo, parameters: &Map<String, Value>) -> Result<()> {
         let is_only_checked = self.is_dry_run() && info.takes_dry_run();
-        if !is_only_checked && confirm::is_needed(info, parameters) && !self.is_confirmed.swap(true, Ordering::Relaxed)
-        {
-            confirm::ask(self, info, parameters)?;
+        if is_only_checked || !confirm::is_needed(info, parameters) || !confirm::is_asked(self.is_confirmed()) {
+            return Ok(());
         }
+        // Nobody is asked to confirm a request that will be refused. A question about several requests has no parameters.
+        if !parameters.is_empty() {
+            let mut trial = parameters.clone();
+            trial.insert(DRY_RUN.name.to_owned(), true.into());
+            match self.api.call_raw(info.name, trial) {
+                Ok(_) | Err(Error::DryRun { .. }) => {}
+                Err(error) => return Err(error.into()),
+            }
+        }
+        confirm::ask(self, info, parameters)?;
+        self.set_confirmed();
         Ok(())
     }
 
@@ -207,4 +217,9 @@ pub fn unless_refused<T>(result: Result<T>) -> Result<Option<T>> {
 #[allow(clippy::unnecessary_wraps, reason = "it is the type of the requests' field")]
 pub fn filter(name: &str, values: &[&str]) -> Option<Vec<Filter>> {
     Some(vec![Filter { name: name.to_owned(), values: values.iter().map(|&value| value.to_owned()).collect() }])
+}
+
+/// Whether the service refused a request with this code.
+pub fn is_refusal(error: &anyhow::Error, wanted: cetcd_api::Code) -> bool {
+    matches!(error.downcast_ref(), Some(Error::Refused { code, .. }) if code == wanted.as_str())
 }

@@ -1,11 +1,19 @@
-//! A person at a terminal types the name of what a command destroys. Which commands do follows from the class of their action.
+//! A person at a terminal types the name of what a command destroys. [`is_asked`] decides for every prompt.
 
 mod losses;
+mod person;
 
-use std::io::{self, IsTerminal, Write};
+use std::io::{self, Write};
 
 use anyhow::{Result, ensure};
-use cetcd_api::{ActionInfo, Class, DRY_RUN, Record, actions::RestoreEtcdSnapshotRequest, structures::Etcd};
+use cetcd_api::{
+    Action, ActionInfo, Class, DRY_RUN, Record,
+    actions::{
+        DisableEtcdAuth, RestoreEtcdSnapshotRequest, RevokeEtcdCertificate, RotateEtcdCredentials,
+        RotateEtcdCredentialsRequest,
+    },
+    structures::Etcd,
+};
 use serde_json::{Map, Value};
 
 pub use self::losses::{Backups, of_deletion};
@@ -16,23 +24,33 @@ use super::{
     output::{inform, one_line, wrapped},
 };
 
-/// Whether the request destroys something, and there is a person to ask. Scripts are not asked.
+/// Whether a request needs confirmation: it destroys data, locks clients out at once, or opens the data to every client.
 pub fn is_needed(action: &ActionInfo, parameters: &Map<String, Value>) -> bool {
     let get = |name: &str| parameters.get(name).unwrap_or(&Value::Null);
-    let is_into_new_instance = !get(RestoreEtcdSnapshotRequest::FIELD.new_instance.name).is_null();
-    let destroys = action.class == Class::Destroy && *get(DRY_RUN.name) != true && !is_into_new_instance;
-    destroys && is_run_by_a_person()
+    let rotation = RotateEtcdCredentialsRequest::FIELD;
+    let is_drastic = if action.name == RotateEtcdCredentials::INFO.name {
+        *get(rotation.overlap_seconds.name) == 0 || *get(rotation.end_overlap.name) == true
+    } else if action.class == Class::Destroy {
+        get(RestoreEtcdSnapshotRequest::FIELD.new_instance.name).is_null()
+    } else {
+        [DisableEtcdAuth::INFO.name, RevokeEtcdCertificate::INFO.name].contains(&action.name)
+    };
+    is_drastic && *get(DRY_RUN.name) != true
 }
 
-/// An interactive shell makes each command the leader of the terminal's foreground process group. A script that was
-/// started from a terminal leads that group itself, and its commands only inherit the terminal.
-pub fn is_run_by_a_person() -> bool {
-    io::stderr().is_terminal() && rustix::termios::tcgetpgrp(io::stdin()) == Ok(rustix::process::getpid())
+/// Whether to ask for confirmation: `--yes` or an earlier answer has not given it, and a person typed the command.
+pub fn is_asked(is_confirmed: bool) -> bool {
+    !is_confirmed && person::typed_the_command()
 }
 
-/// Warns if another instance has `name` already, and asks a person whether to continue. `renamed` is the name or ID of
-/// the instance that gets the name, if that instance exists.
-pub fn name_reuse(client: &Client, name: &str, renamed: Option<&str>) -> Result<()> {
+/// Warns if another instance has `name` already, and asks a person whether to continue once `check` has accepted the
+/// command. `renamed` is the name or ID of the instance that gets the name, if that instance exists.
+pub fn name_reuse(
+    client: &Client,
+    name: &str,
+    renamed: Option<&str>,
+    check: impl FnOnce() -> Result<()>,
+) -> Result<()> {
     let own = renamed.and_then(|renamed| client.names().get(renamed).cloned());
     let mut others = unless_refused(names::existing(client, name))?.unwrap_or_default();
     if others.is_empty() || own.is_some_and(|own| others.contains(&own)) {
@@ -43,16 +61,19 @@ pub fn name_reuse(client: &Client, name: &str, renamed: Option<&str>) -> Result<
         "warning: the name {name} is already used by {}. Commands need an ID to tell such instances apart.",
         others.join(" and ")
     );
-    ensure!(
-        !is_interactive(client) || agrees("Use the name again? [y/N]"),
-        "nothing was changed. Choose another name, or use --yes to skip this prompt"
-    );
+    if is_interactive(client) {
+        check()?;
+        ensure!(
+            agrees("Use the name again? [y/N]"),
+            "nothing was changed. Choose another name, or use --yes to skip this prompt"
+        );
+    }
     Ok(())
 }
 
 /// Whether a change is about to be made, and there is a person who has not confirmed it.
 pub fn is_interactive(client: &Client) -> bool {
-    !client.is_confirmed() && !client.is_dry_run() && is_run_by_a_person()
+    !client.is_dry_run() && is_asked(client.is_confirmed())
 }
 
 /// Says what the request destroys, and fails unless the person types the name of its subject.

@@ -92,7 +92,8 @@ const POLL_EVERY: Duration = Duration::from_millis(150);
 /// Makes the instance and waits.
 pub fn run(client: &Client, create: Create, format: Format) -> Result<()> {
     let parameters = parameters(client, &create)?;
-    super::confirm::name_reuse(client, parameters.get(|f| f.name).as_str().unwrap_or_default(), None)?;
+    let name = parameters.get(|f| f.name).as_str().unwrap_or_default();
+    super::confirm::name_reuse(client, name, None, || client.check(&parameters))?;
     let began = Instant::now();
     let answer = client.call(&parameters)?;
     let id = &answer.instance_id;

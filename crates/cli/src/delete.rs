@@ -4,6 +4,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Result, bail};
 use cetcd_api::{
+    Code,
     actions::{
         DeleteEtcdInstanceRequest, DescribeEtcdBackupsRequest, DescribeEtcdHealthRequest,
         DisableEtcdInstanceDeletionProtectionRequest, EnableEtcdInstanceDeletionProtectionRequest,
@@ -14,7 +15,7 @@ use cetcd_api::{
 use super::{
     address,
     attach::is_external,
-    client::{Client, Error, filter},
+    client::{Client, Error, filter, is_refusal},
     confirm::{self, Backups},
     output::inform,
     progress::Progress,
@@ -94,13 +95,19 @@ fn confirm_and_request(client: &Client, delete: &Delete, instance: Option<&Etcd>
         discard_data: delete.discard_data.then_some(true),
         ..Default::default()
     };
+    let final_name = || jiff::Timestamp::now().strftime("final-%Y%m%d-%H%M%S").to_string();
     // Nobody is asked to confirm a deletion that will be refused.
-    if is_interactive && (is_protected || instance.is_none()) && !delete.unprotect {
-        client.check(&request)?;
+    if is_interactive && delete.unprotect && is_protected {
+        client.check(&DisableEtcdInstanceDeletionProtectionRequest { instance_id: delete.id.clone() })?;
+    } else if is_interactive {
+        request.final_snapshot_name = delete.final_snapshot.then(final_name);
+        // The deletion waits for a backup that is still being verified.
+        client
+            .check(&request)
+            .or_else(|error| is_refusal(&error, Code::ResourceUnavailable).then_some(()).ok_or(error))?;
     }
     let wants_snapshot = if is_interactive { ask(client, delete, instance)? } else { delete.final_snapshot };
-    request.final_snapshot_name =
-        wants_snapshot.then(|| jiff::Timestamp::now().strftime("final-%Y%m%d-%H%M%S").to_string());
+    request.final_snapshot_name = wants_snapshot.then(final_name);
     if delete.unprotect {
         client.call(&DisableEtcdInstanceDeletionProtectionRequest { instance_id: delete.id.clone() })?;
     }

@@ -114,7 +114,6 @@ pub fn run(global: &Global, import: &Import) -> Result<()> {
     // A pipe that has already ended has a known size too.
     let file_size = source.size().or((source.read_bytes < START_BYTES).then_some(source.read_bytes));
     let client = Client::open(global)?;
-    super::confirm::name_reuse(&client, &import.new, None)?;
     let new_instance = EtcdRestoreTarget {
         name: import.new.clone(),
         size: import.size,
@@ -127,6 +126,7 @@ pub fn run(global: &Global, import: &Import) -> Result<()> {
         ..Default::default()
     };
     let request = ImportEtcdSnapshotRequest { new_instance, file_size, file_start: Some(STANDARD.encode(&start)) };
+    super::confirm::name_reuse(&client, &import.new, None, || client.check(&request))?;
     let ticket = client.api().call(&request)?;
 
     let bar = file_size.map_or_else(counter, stored::bar);

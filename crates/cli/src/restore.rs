@@ -113,10 +113,10 @@ pub fn run(global: &Global, wanted: &Restore) -> Result<()> {
     }
     let there = wanted.into_region.as_deref().map(|region| here.in_region(region));
     let there = there.as_ref().unwrap_or(&here);
-    if let Some(name) = &wanted.new {
-        super::confirm::name_reuse(there, name, None)?;
-    }
     let request = request(wanted, id, client_ca, root_password);
+    if let Some(name) = &wanted.new {
+        super::confirm::name_reuse(there, name, None, || here.check(&request))?;
+    }
     if wanted.latest && here.is_dry_run() {
         recovery::preview(&here, id);
     }

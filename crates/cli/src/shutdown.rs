@@ -51,7 +51,7 @@ pub fn run(global: &Global, shutdown: &Shutdown) -> Result<()> {
         rescues.push(rescue);
     }
     let members = own.iter().filter(|one| one.is_member()).count();
-    if members > 0 && !global.yes && confirm::is_run_by_a_person() {
+    if members > 0 && confirm::is_asked(global.yes) {
         let question = format!("This stops all clusters of {} (members: {members}). Continue? [y/N]", dir.display());
         ensure!(confirm::agrees(&question), "nothing was stopped");
     }

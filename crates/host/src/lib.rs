@@ -4,6 +4,7 @@
 //! processes is made here: the system shows a process that was just started only in part, and one that is overlooked
 //! runs on for good or is started a second time.
 
+mod ancestry;
 mod directory;
 pub mod files;
 mod marked;
@@ -11,6 +12,7 @@ mod open_files;
 mod processes;
 mod usage;
 
+pub use ancestry::{Ancestor, ancestry};
 pub use directory::sync_directory;
 pub use marked::Marked;
 pub use open_files::{FileId, OpenFile, holders, is_systemd_service, open_file};

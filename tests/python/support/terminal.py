@@ -27,8 +27,8 @@ class Screen:
         self.too_wide = [line for line in self.lines + self.updates if len(line) > columns and not line.startswith("cetcd: ")]
 
 
-def on_screen(server, *arguments, columns=80, answers=(), code=0):
-    """Types one of `answers` at each prompt. Fails if their numbers differ."""
+def on_screen(server, *arguments, columns=80, answers=(), code=0, wrapper=(BINARY,)):
+    """Types one of `answers` at each prompt. Fails if their numbers differ. `wrapper` is the command before the arguments."""
     keyboard, terminal = pty.openpty()
     fcntl.ioctl(terminal, termios.TIOCSWINSZ, struct.pack("HHHH", 40, columns, 0, 0))
     output, left = b"", list(answers)
@@ -36,7 +36,7 @@ def on_screen(server, *arguments, columns=80, answers=(), code=0):
         cleanup.callback(os.close, keyboard)
         streams = dict.fromkeys(("stdin", "stdout", "stderr"), terminal)
         # Like an interactive shell, setsid makes the command the leader of the foreground process group.
-        command = ["setsid", "--ctty", BINARY, *arguments]
+        command = ["setsid", "--ctty", *wrapper, *arguments]
         process = cleanup.enter_context(subprocess.Popen(command, cwd=server.home, env=environment_of(server, TERM="xterm"), **streams))
         cleanup.callback(process.kill)
         os.close(terminal)

@@ -125,6 +125,25 @@ pub fn describe(
                 format!("This deletes the snapshot {dated} of {subject}. It cannot be undone.\n{rest}")
             });
         }
+        "DisableEtcdAuth" => {
+            return Some(format!(
+                "This turns off authentication for {subject}. Every client that can connect may then read, write and \
+                 delete all keys."
+            ));
+        }
+        "RotateEtcdCredentials" => {
+            return Some(format!(
+                "This makes the old client certificates of {subject} invalid, with no further overlap. Clients that use \
+                 them are locked out until they get new ones. It cannot be undone."
+            ));
+        }
+        "RevokeEtcdCertificate" => {
+            return Some(format!(
+                "This revokes the certificate {} of {subject}. Its clients are locked out, and all others must \
+                 reconnect. It cannot be undone.",
+                get("SerialNumber")
+            ));
+        }
         "RestoreEtcdSnapshot" if parameters.is_empty() => {
             "This restores each instance that has lost all its data from its newest backup. Writes made after that \
              backup are lost. Other instances are not changed."

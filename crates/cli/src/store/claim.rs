@@ -51,7 +51,7 @@ pub(super) async fn run(global: &Global, options: Claim) -> Result<()> {
         );
         confirm::tell(&warning);
         ensure!(
-            global.yes || !confirm::is_run_by_a_person() || confirm::agrees("Claim them? [y/N]"),
+            !confirm::is_asked(global.yes) || confirm::agrees("Claim them? [y/N]"),
             "nothing was changed. Use --yes to skip this prompt"
         );
         ownership::update(state.store.as_ref(), &|record| chosen.iter().for_each(|one| record.claim(one))).await?;

@@ -1,0 +1,32 @@
+//! The processes that started this one.
+
+use std::{fs, iter};
+
+/// A process in the chain from this one to the first.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Ancestor {
+    /// The program's name, cut to 15 bytes.
+    pub name: String,
+    /// Its command line. Empty if that cannot be read.
+    pub arguments: Vec<String>,
+    /// Whether it leads the foreground process group of its terminal.
+    pub leads_terminal: bool,
+}
+
+/// This process, its parent, and so on. The chain ends at a process that cannot be read, and is empty without `/proc`.
+pub fn ancestry() -> impl Iterator<Item = Ancestor> {
+    iter::successors(read("self"), |(_, parent)| read(parent)).map(|(process, _)| process)
+}
+
+/// Returns the process and the ID of its parent.
+fn read(pid: &str) -> Option<(Ancestor, String)> {
+    let text = |file| fs::read(format!("/proc/{pid}/{file}")).map(|bytes| String::from_utf8_lossy(&bytes).into_owned());
+    let stat = text("stat").ok()?;
+    // `pid (name) state parent group session terminal foreground …`. The name may contain spaces and brackets.
+    let (own, rest) = stat.split_once(" (")?;
+    let (name, rest) = rest.rsplit_once(')')?;
+    let fields: Vec<&str> = rest.split_ascii_whitespace().collect();
+    let arguments = text("cmdline").unwrap_or_default().split_terminator('\0').map(str::to_owned).collect();
+    let process = Ancestor { name: name.to_owned(), arguments, leads_terminal: *fields.get(5)? == own };
+    Some((process, (*fields.get(1)?).to_owned()))
+}
