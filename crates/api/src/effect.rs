@@ -56,6 +56,8 @@ effects! {
         blocked by [DescribeEtcdCredentials, DescribeEtcdKeys, RestoreEtcdSnapshot];
     GIVES_DATA_ACCESS: "gives access to the instance's data", "可用于访问该实例的数据",
         blocked by [DescribeEtcdCredentials];
+    OPENS_KEYS: "allows access to the keys of an attached cluster", "会允许访问接入集群中的键",
+        needs [ModifyEtcdKeyAccess], blocked by [DescribeEtcdCredentials];
     LISTS_KEYS: "lists etcd keys", "会列出 etcd 中的键",
         blocked by [DescribeEtcdKeys];
     READS_KEY_NAMES: "shows the names of etcd keys", "会显示 etcd 中的键名",

@@ -145,6 +145,7 @@ macro_rules! for_each_action {
             ModifyEtcdAttachment,
             ModifyEtcdAttribute,
             ModifyEtcdConfiguration,
+            ModifyEtcdKeyAccess,
             ModifyEtcdSettings,
             ModifyEtcdSnapshotPolicy,
             ModifyEtcdSnapshotRetention,

@@ -65,3 +65,15 @@ enumeration! {
         Patch = "patch",
     }
 }
+
+enumeration! {
+    /// Access to the keys and leases of an attached cluster through cetcd.
+    AllowKeys {
+        /// No access.
+        Off = "off",
+        /// Keys, leases and their history can be read.
+        Read = "read",
+        /// Keys can also be written, deleted and undone, and leases revoked.
+        Write = "write",
+    }
+}

@@ -20,6 +20,7 @@ use super::{
     change::{Wait, change},
     client::Client,
     context::variable,
+    key_access::{self, Access},
     output::{Format, inform, one_line, say},
     password,
 };
@@ -48,6 +49,10 @@ pub struct Attach {
     /// Read the user's password from standard input [default: ETCDCTL_PASSWORD]
     #[arg(long)]
     password_stdin: bool,
+    /// Allow cetcd's users to read the cluster's keys, or also to change them, as history, undo and kv need [default: as
+    /// the server setting console.keys allows, otherwise off]
+    #[arg(long, value_enum, ignore_case = true, value_name = "ACCESS")]
+    allow_keys: Option<Access>,
     /// Description of the instance
     #[arg(long, conflicts_with = "update")]
     description: Option<String>,
@@ -57,6 +62,14 @@ pub struct Attach {
     /// Accept a different cluster ID or a lower revision, such as after the cluster was rebuilt or restored
     #[arg(long, requires = "update")]
     accept_new_cluster: bool,
+}
+
+impl Attach {
+    /// Whether a flag describes the connection to the cluster.
+    fn names_connection(&self) -> bool {
+        let has_file = [&self.ca_cert, &self.cert, &self.key].iter().any(|file| file.is_some());
+        has_file || !self.endpoints.is_empty() || self.user.is_some() || self.password_stdin || self.accept_new_cluster
+    }
 }
 
 /// Disarms an alarm.
@@ -97,6 +110,12 @@ pub fn marked(instance: &Etcd, text: &str) -> String {
 
 /// Attaches the cluster, or replaces its credentials.
 pub fn attach(client: &Client, attach: &Attach, format: Format) -> Result<()> {
+    if let Some(access) = attach.allow_keys.filter(|_| attach.update) {
+        if !attach.names_connection() {
+            return key_access::set(client, &attach.name, access);
+        }
+        client.check(&access.request(&attach.name))?;
+    }
     let ca_cert = pem(attach.ca_cert.as_ref(), "ETCDCTL_CACERT")?;
     let (cert, key) = (pem(attach.cert.as_ref(), "ETCDCTL_CERT")?, pem(attach.key.as_ref(), "ETCDCTL_KEY")?);
     let given =
@@ -116,13 +135,20 @@ pub fn attach(client: &Client, attach: &Attach, format: Format) -> Result<()> {
         })?;
         warn_about_endpoints(reply.failed_endpoints.as_deref());
         inform!("Checked and replaced the credentials of {}.", attach.name);
+        match attach.allow_keys {
+            Some(access) => key_access::set(client, &attach.name, access)?,
+            None if attach.accept_new_cluster => key_access::report(client, &attach.name),
+            None => {}
+        }
         return Ok(());
     }
     ensure!(!endpoints.is_empty(), "the cluster's client URLs are missing. Pass --endpoints, or set ETCDCTL_ENDPOINTS");
-    super::confirm::name_reuse(client, &attach.name, None)?;
     let (name, description) = (attach.name.clone(), attach.description.clone());
-    let reply =
-        client.call(&AttachEtcdClusterRequest { name, description, endpoints, ca_cert, cert, key, user, password })?;
+    let allow_keys = attach.allow_keys.map(Access::wire);
+    let request =
+        AttachEtcdClusterRequest { name, allow_keys, description, endpoints, ca_cert, cert, key, user, password };
+    super::confirm::name_reuse(client, &attach.name, None, || client.check(&request))?;
+    let reply = client.call(&request)?;
     warn_about_endpoints(reply.failed_endpoints.as_deref());
     let id = &reply.instance_id;
     // The instance exists, so a failed lookup must not make a script attach the cluster again.
@@ -132,6 +158,9 @@ pub fn attach(client: &Client, attach: &Attach, format: Format) -> Result<()> {
     }
     if format == Format::Table {
         say!("{id}")?;
+    }
+    if allow_keys.is_some() {
+        key_access::report(client, id);
     }
     inform!(
         "Attached {id} ({LABEL}). cetcd monitors it and backs it up every hour, and changes it only on request.\n\

@@ -146,7 +146,7 @@ pub fn get(client: &Client, get: &Get, format: Format) -> Result<()> {
     let attachment = is_external(&instance)
         .then(|| client.call(&DescribeEtcdAttachmentRequest { instance_id: id.into() }))
         .transpose()?;
-    let attachment = attachment.map(|one| pick!(one; cluster_id, user, cert_expires_at, ca_expires_at));
+    let attachment = attachment.map(|one| pick!(one; cluster_id, user, cert_expires_at, ca_expires_at, key_access));
     if let Some(fields) = &attachment {
         data["Attachment"] = fields.iter().cloned().collect();
     }

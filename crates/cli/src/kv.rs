@@ -1,5 +1,6 @@
 //! `cetcd kv`: reads, writes and watches keys, with the instance's credentials and without etcdctl.
 
+mod attached;
 mod connection;
 
 use std::{
@@ -128,6 +129,9 @@ struct Session {
 
 /// Runs one of the commands.
 pub fn run(client: &Client, command: &Kv, format: Format) -> Result<()> {
+    if let Some(outcome) = attached::run(client, command, format) {
+        return outcome;
+    }
     match command {
         Kv::Get(get) => Session::open(client, &get.keys.target)?.get(get, format),
         Kv::Put { target, value } => {

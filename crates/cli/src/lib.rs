@@ -35,6 +35,7 @@ mod ignored;
 mod import;
 mod instances;
 mod internet;
+mod key_access;
 mod keys;
 mod kv;
 mod login;

@@ -16,6 +16,7 @@ use super::{
     change::{Wait, change},
     client::Client,
     confirm, duration,
+    key_access::{self, Access},
     options::OptionFlags,
     output::{Format, print, text},
 };
@@ -37,6 +38,9 @@ pub struct Settings {
     /// Whether deleting the instance also deletes its backups
     #[arg(long, value_parser = ["on", "off"])]
     delete_backups: Option<String>,
+    /// For an attached cluster: whether cetcd's users may read its keys, or also change them
+    #[arg(long, value_enum, ignore_case = true, value_name = "ACCESS")]
+    allow_keys: Option<Access>,
     /// CPU cores per member
     #[arg(long, requires = "memory")]
     cpu: Option<u64>,
@@ -123,21 +127,23 @@ fn apply(client: &Client, settings: &Settings) -> Result<bool> {
     let id = &settings.id;
     let (attributes, resources, tuning) = (attributes(settings), resources(client, settings)?, tuning(settings)?);
     let count = usize::from(attributes.is_some()) + usize::from(resources.is_some()) + usize::from(tuning.is_some());
-    if count > 1 || settings.name.is_some() {
+    if count > 1 || settings.name.is_some() || (count > 0 && settings.allow_keys.is_some()) {
+        settings.allow_keys.iter().try_for_each(|access| client.check(&access.request(id)))?;
         attributes.iter().try_for_each(|request| client.check(request))?;
         resources.iter().try_for_each(|request| client.check(request))?;
         tuning.iter().try_for_each(|request| client.check(request))?;
     }
     if let Some(name) = &settings.name {
-        confirm::name_reuse(client, name, Some(id))?;
+        confirm::name_reuse(client, name, Some(id), || Ok(()))?;
     }
+    settings.allow_keys.iter().try_for_each(|access| key_access::set(client, id, *access))?;
     // An instance takes one change at a time, so --no-wait applies only to the last.
     let until_done = Wait::at_most(settings.wait.timeout);
     let wait = |is_last: bool| if is_last { &settings.wait } else { &until_done };
     attributes.iter().try_for_each(|request| change(client, id, request, wait(count == 1)))?;
     resources.iter().try_for_each(|request| change(client, id, request, wait(tuning.is_none())))?;
     tuning.iter().try_for_each(|request| change(client, id, request, &settings.wait))?;
-    Ok(count > 0)
+    Ok(count > 0 || settings.allow_keys.is_some())
 }
 
 fn attributes(settings: &Settings) -> Option<ModifyEtcdAttributeRequest> {
@@ -232,7 +238,10 @@ pub fn modify(client: &Client, settings: &Settings) -> Result<()> {
 /// Changes what is named, waits, and prints what is in force.
 pub fn run(client: &Client, settings: &Settings, format: Format) -> Result<()> {
     let id = &settings.id;
-    apply(client, settings)?;
+    // An attached cluster has no members' settings to print.
+    if apply(client, settings)? && client.instance(id).is_ok_and(|instance| super::attach::is_external(&instance)) {
+        return Ok(());
+    }
     let answer = client.call(&DescribeEtcdConfigurationRequest { instance_id: id.into() })?;
     // The table also shows settings that only a newer server knows.
     let fields =

@@ -29,6 +29,7 @@ pub mod instance;
 pub mod internet;
 pub mod interruption;
 pub mod job;
+pub mod key_access;
 pub mod lease;
 pub mod liveness;
 pub mod member;

@@ -34,6 +34,7 @@ pub mod upkeep;
 pub use accounts::{Accounts, Credentials, KeyPair, Rights};
 pub use audit::AuditOptions;
 pub use authorize::Access;
+pub use cetcd_core::key_access::KeyAccess;
 pub use changes::queue::Queues;
 pub use context::Context;
 pub use dispatch::{Admit, BoxedHandler, Dispatch, Handler, Outcome, Parameters, Screen, route};
@@ -51,7 +52,6 @@ pub use handlers::{
     backups::storage::{BackupStorage, Transferred, Unlisted, Unverified},
     billing::usage::{Charging, Prices},
     data::history::{Indexing, KeyHistory},
-    data::keys::KeyAccess,
     data::keyspace::{AnalysisRequest, AnalysisState, keyspace_of, keyspace_options},
     data::undo::{PastKeys, PastRequest, PastState},
     instances::release::{

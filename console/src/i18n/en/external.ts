@@ -26,6 +26,7 @@ export const external = {
   'external.key': 'Client key (PEM)',
   'external.label': 'External, not self-healing',
   'external.newCluster': 'Accept a rebuilt cluster with a new ID or a lower revision',
+  'external.newClusterKeys': 'Access to keys that you allowed is turned off. You can allow it again afterwards.',
   'external.onRequest': 'Only on request',
   'external.password': 'Password',
   'external.replaceHint':
@@ -34,4 +35,14 @@ export const external = {
   'external.submit': 'Attach',
   'external.user': 'etcd user',
   'external.userHint': 'Only if authentication is on. The user needs the root role.',
+
+  'keyAccess.title': 'Access to keys',
+  'keyAccess.hint':
+    'Browsing keys and history needs read access. Editing and undo need write access. It applies to all users whose policies allow those actions.',
+  'keyAccess.default': 'Server default (normally no access)',
+  'keyAccess.off': 'No access',
+  'keyAccess.read': 'Read',
+  'keyAccess.write': 'Read and write',
+  'keyAccess.fullControl': 'Write access to the etcd of a Kubernetes cluster is full control of that cluster.',
+  'keyAccess.limited': 'The server setting `console.keys` allows less than you chose.',
 }

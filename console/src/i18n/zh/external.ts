@@ -25,6 +25,7 @@ export const external: Record<keyof typeof en, string> = {
   'external.key': '客户端私钥（PEM）',
   'external.label': '外部集群，不会自动修复',
   'external.newCluster': '接受 ID 不同或版本号更低的重建集群',
+  'external.newClusterKeys': '您此前允许的键访问权限将被关闭，之后可以重新允许。',
   'external.onRequest': '仅按请求执行',
   'external.password': '密码',
   'external.replaceHint': '请填写全部凭证，包括未变更的部分。新凭证通过检查后才会替换已保存的凭证。',
@@ -32,4 +33,13 @@ export const external: Record<keyof typeof en, string> = {
   'external.submit': '接入',
   'external.user': 'etcd 用户',
   'external.userHint': '仅在开启认证时填写，该用户须具有 root 角色。',
+
+  'keyAccess.title': '键的访问权限',
+  'keyAccess.hint': '浏览键和历史需要读取权限，编辑和撤销需要写入权限。此设置对策略允许这些操作的所有用户生效。',
+  'keyAccess.default': '服务器默认值（通常不允许访问）',
+  'keyAccess.off': '不允许访问',
+  'keyAccess.read': '只读',
+  'keyAccess.write': '读写',
+  'keyAccess.fullControl': '对 Kubernetes 集群的 etcd 拥有写入权限，等同于完全控制该集群。',
+  'keyAccess.limited': '服务配置 `console.keys` 允许的权限低于您的选择。',
 }

@@ -8,15 +8,17 @@ import { FormDialog } from '../../ui/FormDialog'
 import { Input, Textarea } from '../../ui/Input'
 import { type Form, given, useForm } from '../../ui/useForm'
 import { type Connection, NO_CONNECTION, parametersOf } from './external'
+import { KeyAccessField } from './KeyAccess'
 
 export function AttachCluster({ onClose }: { onClose: () => void }) {
   const t = useT()
   const navigate = useNavigate()
   const [name, setName] = useState('')
+  const [access, setAccess] = useState('')
   const [connection, setConnection] = useState(NO_CONNECTION)
   const form = useForm(
     'AttachEtcdCluster',
-    { ...given({ Name: name.trim() }), ...parametersOf(connection) },
+    { ...given({ Name: name.trim(), AllowKeys: access }), ...parametersOf(connection) },
     ({ InstanceId }) => void navigate({ to: '/instances/$id', params: { id: String(InstanceId) } }),
   )
   return (
@@ -26,6 +28,7 @@ export function AttachCluster({ onClose }: { onClose: () => void }) {
         {(control) => <Input {...control} value={name} onChange={setName} />}
       </Field>
       <ConnectionFields form={form} value={connection} onChange={setConnection} />
+      <KeyAccessField value={access} onChange={setAccess} optional />
     </FormDialog>
   )
 }

@@ -14,6 +14,7 @@ import { Editor, Setting, SettingGroup } from '../configuration/Setting'
 import { DangerZone } from '../instance/DangerZone'
 import { ConnectionFields } from './AttachCluster'
 import { NO_CONNECTION, parametersOf } from './external'
+import { KeyAccess } from './KeyAccess'
 import { MigrationGroup } from './MigrationGroup'
 
 type Attachment = ResponseOf<'DescribeEtcdAttachment'>
@@ -41,6 +42,7 @@ export function ExternalConfiguration({ instance }: { instance: Etcd }) {
           note={credentials.filter(Boolean).join(' · ')}
           editor={attachment && <ConnectionEditor attachment={attachment} />}
         />
+        <KeyAccess attachment={attachment} />
       </SettingGroup>
       <SettingGroup title={t('configuration.maintenance')}>
         <Setting
@@ -90,7 +92,10 @@ function ConnectionEditor({ attachment }: { attachment: Attachment }) {
       {(form) => (
         <>
           <ConnectionFields form={form} value={connection} onChange={setConnection} />
-          <Field label={t('configuration.cluster')}>
+          <Field
+            label={t('configuration.cluster')}
+            hint={cluster === 'new' && attachment.AllowKeys && t('external.newClusterKeys')}
+          >
             {(control) => <Select {...control} value={cluster} onChange={setCluster} choices={choices} />}
           </Field>
         </>

@@ -1,6 +1,6 @@
 //! External clusters, which cetcd monitors and backs up but does not run.
 
-use crate::values::AlarmType;
+use crate::values::{AlarmType, AllowKeys};
 
 action! {
     /// Attaches an etcd cluster that runs elsewhere, as an instance that is external and not self-healing. cetcd monitors
@@ -9,6 +9,7 @@ action! {
     /// DeleteEtcdInstance detaches the cluster and leaves it running.
     changes AttachEtcdCluster in "etcd" {
         access: Write on NewInstance,
+        effects: [OPENS_KEYS by ["AllowKeys"]],
         extension: true,
         errors: [
             FailedOperation,
@@ -20,6 +21,9 @@ action! {
         request: AttachEtcdClusterRequest {
             /// Name of the instance, 1 to 60 characters.
             "Name" name: String => length(1, 60), example("kubeadm");
+            /// Access to the cluster's keys, as in ModifyEtcdKeyAccess. `read` and `write` need the permission for that
+            /// action. Default: as the server setting `console.keys` allows, or none if that is unset.
+            "AllowKeys" allow_keys: Option<AllowKeys> => example("read");
             /// Description of the instance.
             "Description" description: Option<String> => length(0, 256), multiline(), example("the control plane of prod");
             /// Client URLs of the cluster, 1 to 16, all with http or all with https. One URL for each member is best. A
@@ -75,7 +79,8 @@ action! {
             /// Password of that user.
             "Password" password: Option<String> => length(0, 1024), sensitive(), example("correct horse");
             /// Whether to accept a different cluster ID or a lower revision, such as after the cluster was rebuilt or restored.
-            /// Retention then replaces the earlier cluster's scheduled snapshots with the new one's. Default: false.
+            /// Retention then replaces the earlier cluster's scheduled snapshots with the new one's, and access that
+            /// ModifyEtcdKeyAccess allowed is turned off. Default: false.
             "AcceptNewCluster" accept_new_cluster: Option<bool> => example("false");
         }
         response: ModifyEtcdAttachmentResponse {
@@ -109,9 +114,13 @@ action! {
             "CertExpiresAt" cert_expires_at: Option<String> => example("2027-11-23T10:00:00Z");
             /// When the first CA certificate expires, RFC 3339 in UTC. Null for plain HTTP.
             "CaExpiresAt" ca_expires_at: Option<String> => example("2036-11-23T10:00:00Z");
+            /// The access to keys that the owner chose. Null if the owner made no choice.
+            "AllowKeys" allow_keys: Option<AllowKeys> => example("read");
+            /// The access to keys that is in effect for the caller, given the server's settings. Policies apply too.
+            "KeyAccess" key_access: Option<AllowKeys> => example("read");
         }
         example_request: r#"{"InstanceId":"etcd-abcd1234"}"#,
-        example_response: r#"{"Response":{"Endpoints":["http://192.0.2.1:2379"],"ClusterId":"cdf818194e3a8c32","User":"root","CertExpiresAt":null,"CaExpiresAt":null,"RequestId":"51abd77d-f503-41e7-ab28-010083e02a78"}}"#,
+        example_response: r#"{"Response":{"Endpoints":["http://192.0.2.1:2379"],"ClusterId":"cdf818194e3a8c32","User":"root","CertExpiresAt":null,"CaExpiresAt":null,"AllowKeys":"read","KeyAccess":"read","RequestId":"51abd77d-f503-41e7-ab28-010083e02a78"}}"#,
     }
 }
 

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use anyhow::Result;
 use cetcd_backup::ObjectStore;
-use cetcd_core::{Instance, Status};
+use cetcd_core::{Instance, Status, key_access::KeyAccess};
 use cetcd_host::files::write_private;
 use cetcd_service::accounts::keys;
 use cetcd_store::{
@@ -46,6 +46,13 @@ pub(super) async fn report(dir: &Path, storage: Option<&dyn ObjectStore>) -> Res
             inform!(
                 "  This instance was being created when the store was copied. Its creation will continue, unless \
                  clients have already used the cluster."
+            );
+        }
+        if let Some(access) = instance.spec.allowed_keys().filter(|access| *access > KeyAccess::Off) {
+            inform!(
+                "  The copy allows {} its keys. If you took that back later, run: cetcd settings {} --allow-keys off",
+                if access == KeyAccess::Write { "reading and changing" } else { "reading" },
+                instance.id
             );
         }
         let differs = instance.spec.hosting.is_process() && found != recorded;

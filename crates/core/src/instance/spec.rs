@@ -14,6 +14,7 @@ use crate::{
     EtcdVersion,
     external::Attachment,
     hibernation::Hibernate,
+    key_access::KeyAccess,
     migration::Migration,
     network::OnKubernetes,
     operation::{Operation, Pause},
@@ -71,6 +72,9 @@ pub struct Meta {
     /// The size above which the WAL archive gives up its oldest moments. It stays set while the archive is off.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub archive_max_mib: Option<u64>,
+    /// The owner's choice of access to the keys of an attached cluster. Read it through [`Spec::allowed_keys`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub allowed_keys: Option<KeyAccess>,
     /// The custom resource that created the instance.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub owner: Option<Owner>,

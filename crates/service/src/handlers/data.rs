@@ -5,6 +5,7 @@ pub(crate) mod clusters;
 pub(crate) mod edit;
 pub(crate) mod etcd_users;
 pub(crate) mod history;
+pub(crate) mod key_access;
 mod key_tree;
 pub(crate) mod keys;
 pub(crate) mod keyspace;

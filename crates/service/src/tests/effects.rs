@@ -184,7 +184,7 @@ async fn scenario(action: &str, effect: &Effect, parameter: &str) -> (World, Val
     if action == "ReleaseEtcdInstance" {
         release::make_releasable(&world.bench, &world.id).await;
     }
-    if action == "StartEtcdMigration" {
+    if ["StartEtcdMigration", "ModifyEtcdKeyAccess"].contains(&action) {
         states::enter(&world, cetcd_api::State::External).await;
     }
     if parameter == "FinalSnapshotName" {
@@ -218,6 +218,7 @@ async fn scenario(action: &str, effect: &Effect, parameter: &str) -> (World, Val
         "MaxSizeMiB" => json!({ "MaxSizeMiB": 1 }),
         "RetentionDays" => json!({ "RetentionDays": 1 }),
         "PointInTime.BeforeDeleteOf" => json!({ "PointInTime": { "BeforeDeleteOf": "/a" } }),
+        "AllowKeys" => json!({ "AllowKeys": "write" }),
         "UseApi" => json!({ "UseApi": 1 }),
         "MonitorSettings" | "MonitorSettings.ExistedPrometheusInstanceId" => monitored_by(PROMETHEUS),
         "MonitorSettings.PrometheusCreationParam" => new_prometheus,
@@ -300,9 +301,9 @@ async fn effects_that_need_an_allow_match_the_access_matrix() {
                 _ => policy("allow", "*", &format!("qcs::cetcd:::instance/{}", world.id)),
             };
             let answer = world.send_as(&[&document], info.name, &request).await;
-            // A migration needs a real source. Its permissions are checked before its ports and peer credentials.
+            // These need a real cluster. Permissions are checked before ports and credentials.
             let lacks_source = |error: &Error| {
-                info.name == "StartEtcdMigration"
+                ["StartEtcdMigration", "AttachEtcdCluster"].contains(&info.name)
                     && matches!(error.code(), Code::InvalidParameterValue | Code::ResourceInsufficient)
             };
             // This response is the effect itself: it reveals the key's history.

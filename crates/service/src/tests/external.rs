@@ -58,7 +58,7 @@ const ACCEPTED_CHANGES: &str = "AbortEtcdMigration FinishEtcdMigration StartEtcd
     DefragmentEtcdMembers DeleteEtcdInstance DeleteEtcdKey DeleteEtcdSilence DeleteEtcdSnapshot DeleteEtcdSnapshotPolicy \
     DisableEtcdInstanceDeletionProtection DisarmEtcdAlarm EnableEtcdInstanceDeletionProtection ModifyEtcdAttachment \
     ModifyEtcdAttribute ModifyEtcdSnapshotPolicy ModifyEtcdSnapshotRetention RestoreEtcdSnapshot RevokeEtcdLease \
-    ScanEtcdBackups SetEtcdKey ShareEtcdSnapshot UndoEtcdKeys VerifyEtcdSnapshot";
+    ModifyEtcdKeyAccess ScanEtcdBackups SetEtcdKey ShareEtcdSnapshot UndoEtcdKeys VerifyEtcdSnapshot";
 
 #[tokio::test]
 async fn every_other_change_in_the_registry_is_refused() {
@@ -143,7 +143,7 @@ async fn requested_operations_get_a_task() {
 #[tokio::test]
 async fn actions_for_external_clusters_refuse_a_hosted_instance() {
     let (bench, id) = settled().await;
-    for action in ["DescribeEtcdAttachment", "DisarmEtcdAlarm", "ModifyEtcdAttachment"] {
+    for action in ["DescribeEtcdAttachment", "DisarmEtcdAlarm", "ModifyEtcdAttachment", "ModifyEtcdKeyAccess"] {
         refusal(send(&bench, &id, action, json!({})).await, Code::UnsupportedOperation);
     }
 }

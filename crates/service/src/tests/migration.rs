@@ -13,7 +13,7 @@ use super::{
 };
 
 /// An instance whose migration is at `stage`, without an open task.
-async fn migrating(stage: Stage) -> (Bench, InstanceId) {
+pub(super) async fn migrating(stage: Stage) -> (Bench, InstanceId) {
     let (bench, id) = attached().await;
     let mut instance = bench.instance(&id).await;
     let source = instance.spec.hosting.external().unwrap().clone();
@@ -42,7 +42,7 @@ const ACCEPTED_CHANGES: &str = "AbortEtcdMigration CreateEtcdSilence CreateEtcdS
     DisableEtcdInternet EnableEtcdInstanceDeletionProtection EnableEtcdInternet FinishEtcdMigration \
     IssueEtcdCertificate ModifyEtcdAttachment ModifyEtcdAttribute ModifyEtcdSnapshotPolicy ModifyEtcdSnapshotRetention \
     PauseEtcdInstance RestoreEtcdSnapshot ResumeEtcdInstance RevokeEtcdCertificate RevokeEtcdLease ScanEtcdBackups \
-    SetEtcdKey ShareEtcdSnapshot UndoEtcdKeys VerifyEtcdSnapshot";
+    ModifyEtcdKeyAccess SetEtcdKey ShareEtcdSnapshot UndoEtcdKeys VerifyEtcdSnapshot";
 
 #[tokio::test]
 async fn open_migration_refuses_every_other_change() {

@@ -28,6 +28,7 @@ mod history;
 mod inspect;
 mod instances;
 mod internet;
+mod key_access;
 mod metrics;
 mod migration;
 mod offers;

@@ -278,6 +278,7 @@ impl Service {
                 pause: None,
                 deletion_protection: false,
                 delete_backups: false,
+                allowed_keys: None,
                 charge: base.meta.charge.for_copy(there.now),
                 ..base.meta
             },

@@ -3,87 +3,25 @@
 
 use base64::{Engine, prelude::BASE64_STANDARD};
 use cetcd_api::{
-    Action, Code, Error,
+    Code, Error,
     actions::{
-        DescribeEtcdCredentials, DescribeEtcdKeys, DescribeEtcdKeysRequest, DescribeEtcdKeysResponse,
-        DescribeEtcdLeases, DescribeEtcdLeasesRequest, DescribeEtcdLeasesResponse,
+        DescribeEtcdKeys, DescribeEtcdKeysRequest, DescribeEtcdKeysResponse, DescribeEtcdLeases,
+        DescribeEtcdLeasesRequest, DescribeEtcdLeasesResponse,
     },
     structures::{EtcdKey, EtcdLease},
 };
 use cetcd_cluster::browse::{FoundKey, FoundLease, KeyRange};
-use cetcd_core::InstanceId;
-use serde::Deserialize;
 
 use super::{
     clusters::{part, unresponsive},
     key_tree::Level,
 };
-use crate::{Context, Handler, Service};
+use crate::{Context, Handler, KeyAccess, Service};
 
 /// Keys a page where the request does not say.
 const PAGE: u32 = 50;
 /// Bytes of a value that are shown.
 const SHOWN: usize = 64 << 10;
-
-/// What may be done with the keys and leases of instances through the API, by callers whose policies allow it.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub enum KeyAccess {
-    /// Nothing: a user who may call the API need not be one who may read the data.
-    Off,
-    /// They may be read.
-    Read,
-    /// They may be changed, too.
-    Write,
-}
-
-impl Service {
-    /// The access that `console.keys` gives the caller to the keys of the instance `id`. If the setting is unset, a root
-    /// user gets the access that it could get anyway by downloading the instance's credentials.
-    fn key_access_to(&self, context: &Context, id: &str) -> KeyAccess {
-        self.key_access.unwrap_or_else(|| {
-            let instance = InstanceId::parse(id).and_then(|id| self.view.instance(&id));
-            let has_credentials = instance.is_some_and(|record| {
-                let (instance, cluster) = (&record.value, &record.value.spec.cluster);
-                // No action returns the password.
-                let needs_password = cluster.auth.enabled == Some(true) && !cluster.security.client_cert_auth;
-                instance.account == *context.account && instance.spec.hosting.is_hosted() && !needs_password
-            });
-            let may_download = context.may_call(DescribeEtcdCredentials::INFO, &context.instance(id));
-            if context.user == context.account && has_credentials && may_download {
-                KeyAccess::Write
-            } else {
-                KeyAccess::Off
-            }
-        })
-    }
-
-    /// Requires that `console.keys` gives the caller this access to the keys of the instance `id`.
-    pub(crate) fn require_key_access(&self, context: &Context, id: &str, needed: KeyAccess) -> Result<(), Error> {
-        let (english, chinese, value) = match needed {
-            _ if self.key_access_to(context, id) >= needed => return Ok(()),
-            KeyAccess::Write => ("Changing", "修改", "write"),
-            KeyAccess::Read | KeyAccess::Off => ("Reading", "读取", "read"),
-        };
-        let setting = format!("`console.keys = \"{value}\"`");
-        if self.key_access.is_none() {
-            return Err(Error::new(
-                Code::UnauthorizedOperation,
-                format!(
-                    "{english} keys is limited to the root user, and to hosted instances that need no password. To allow more, set {setting} in the server settings."
-                ),
-                format!("仅主账号可以{chinese}键，且仅限无需密码的托管实例。如需放开，请在服务配置中设置 {setting}。"),
-            ));
-        }
-        Err(Error::new(
-            Code::UnauthorizedOperation,
-            format!(
-                "{english} keys is turned off on this server. To turn it on, set {setting} in the server settings."
-            ),
-            format!("此服务器未开启键的{chinese}。如需开启，请在服务配置中设置 {setting}。"),
-        ))
-    }
-}
 
 impl Handler<DescribeEtcdKeys> for Service {
     async fn handle(

@@ -6,7 +6,7 @@ use cetcd_etcd::keyspace::Options;
 use crate::{Context, KeyAccess, Service, keyspace_options};
 
 impl Service {
-    /// Requires that both the caller's policies and `console.keys` allow reading keys.
+    /// Requires that the caller's policies, `console.keys` and the owner of an attached cluster allow reading keys.
     pub(crate) fn require_key_names(&self, context: &Context, id: &str) -> Result<(), Error> {
         context.require_effect(Effect::READS_KEY_NAMES, &context.instance(id))?;
         self.require_key_access(context, id, KeyAccess::Read)

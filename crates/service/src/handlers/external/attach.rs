@@ -1,7 +1,7 @@
 //! The handlers of the actions that exist only for external clusters.
 
 use cetcd_api::{
-    Code, Error,
+    Code, Effect, Error,
     actions::{
         AttachEtcdCluster, AttachEtcdClusterRequest, AttachEtcdClusterResponse, DescribeEtcdAttachment,
         DescribeEtcdAttachmentRequest, DescribeEtcdAttachmentResponse, DisarmEtcdAlarm, DisarmEtcdAlarmRequest,
@@ -20,9 +20,9 @@ use cetcd_store::{Compare, Op, Txn, external, records, retry};
 
 use super::check::{Checked, Given};
 use crate::{
-    Context, Handler, Service,
+    Context, Handler, KeyAccess, Service,
     changes::commit::ATTEMPTS,
-    handlers::{instances::create::overtaken, lookup::time},
+    handlers::{data::key_access, instances::create::overtaken, lookup::time},
     states::refusal::only_for_external,
 };
 
@@ -45,12 +45,17 @@ impl Handler<AttachEtcdCluster> for Service {
         context: &Context,
         request: AttachEtcdClusterRequest,
     ) -> Result<AttachEtcdClusterResponse, Error> {
-        let AttachEtcdClusterRequest { name, description, endpoints, ca_cert, cert, key, user, password } = request;
+        let allowed_keys = request.allow_keys.map(key_access::from_wire);
+        if allowed_keys > Some(KeyAccess::Off) {
+            context.require_effect(Effect::OPENS_KEYS, &context.instance("*"))?;
+        }
+        let AttachEtcdClusterRequest { name, description, endpoints, ca_cert, cert, key, user, password, .. } = request;
         self.require_quota(context).await?;
         let given = Given { endpoints, ca_cert, cert, key, user, password };
         let Checked { attachment, secrets, version, failed } = self.check_attachment(context, given, None).await?;
         let mut spec = Spec { hosting: Hosting::External(Box::new(attachment)), ..Spec::new(version) };
         (spec.meta.name, spec.meta.description) = (name, description.unwrap_or_default());
+        spec.meta.allowed_keys = allowed_keys;
         // The size is only the default for an instance that is restored from this one's snapshots.
         (spec.cluster.vpc_id, spec.cluster.size) = (VPC_ID.to_owned(), DEFAULT_SIZE);
 
@@ -110,6 +115,10 @@ impl Handler<ModifyEtcdAttachment> for Service {
                 self.require_allowed(context, &instance, &[])?;
             }
             instance.spec.requests.rebuilds_accepted += u64::from(request.accept_new_cluster == Some(true));
+            if request.accept_new_cluster == Some(true) {
+                // Access was allowed for another cluster's keys.
+                instance.spec.meta.allowed_keys = instance.spec.meta.allowed_keys.and(Some(KeyAccess::Off));
+            }
             // Objects of earlier restore tests are removed from this namespace when the cluster is detached.
             let restore_tests = current.restore_tests.clone();
             let attachment = Attachment { restore_tests, ..attachment.clone() };
@@ -143,6 +152,8 @@ impl Handler<DescribeEtcdAttachment> for Service {
             user: attachment.user.clone(),
             cert_expires_at: attachment.client_certificate.map(|validity| time(validity.until)),
             ca_expires_at: attachment.ca.map(|validity| time(validity.until)),
+            allow_keys: instance.spec.allowed_keys().map(key_access::to_wire),
+            key_access: Some(key_access::to_wire(self.key_access_to(context, &request.instance_id))),
         })
     }
 }
