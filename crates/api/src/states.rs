@@ -86,6 +86,8 @@ documented! {
         ExpiredCa,
         /// The new connection details lead to the same cluster.
         SameCluster,
+        /// The request builds a snapshot from the archive, which needs no member.
+        FromArchive,
     }
 }
 

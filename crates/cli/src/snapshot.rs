@@ -20,7 +20,7 @@ use indicatif::ProgressBar;
 use super::{
     Global,
     client::{Client, filter, unless_refused},
-    import, names,
+    import, moment, names,
     output::{Format, cell, cells, inform, print, print_all, size},
     progress::Progress,
     relocate, restore, stored,
@@ -29,7 +29,7 @@ use super::{
 /// Backups.
 #[derive(Debug, Subcommand)]
 pub enum Snapshots {
-    /// Take a snapshot and wait until it is stored
+    /// Take a snapshot, or build one from a moment of the archive, and wait until it is stored
     Create(Create),
     /// List the snapshots of an instance, newest first. Also works for deleted instances
     List {
@@ -92,14 +92,28 @@ pub struct Test {
 
 /// Takes a snapshot.
 #[derive(Debug, clap::Args)]
+#[command(
+    mut_arg("at", |flag| flag.help("Use the archive's data of this time: 2026-11-29T20:15:00Z, \"10 minutes ago\", or latest")),
+    mut_arg("revision", |flag| flag.help("Use the archive's data at this revision")),
+    mut_arg("index", |flag| flag.help("Use the archive's data at this Raft index")),
+    mut_arg("before_delete_of", |flag| flag.help("Use the archive's data from before this key was last deleted"))
+)]
 pub struct Create {
     /// Name or ID of the instance
     id: String,
     /// Name of the snapshot [default: manual-DATE-TIME, in UTC]
     name: Option<String>,
     /// The etcd user that takes the snapshot if authentication is on. The password is read from CETCD_SNAPSHOT_PASSWORD
-    #[arg(long)]
+    #[arg(long, conflicts_with = "moment")]
     user: Option<String>,
+    #[command(flatten)]
+    point: moment::Moment,
+    /// Timeline of the archive, from `cetcd archive status` [default: the one that served at the time, or the newest]
+    #[arg(long, requires = "moment", conflicts_with = "user")]
+    timeline: Option<String>,
+    /// With `--at latest`: build the snapshot although newer data may exist that cannot be used
+    #[arg(long, requires = "at", conflicts_with_all = ["user", "revision", "index", "before_delete_of"])]
+    accept_loss: bool,
     /// Return as soon as the request is accepted
     #[arg(long)]
     no_wait: bool,
@@ -194,6 +208,8 @@ fn take(client: &Client, create: &Create, format: Format) -> Result<()> {
         snapshot_name: name.clone(),
         user: create.user.clone(),
         password,
+        point_in_time: create.point.request(create.timeline.clone()),
+        accept_loss: create.accept_loss.then_some(true),
     })?;
     if create.no_wait {
         return Ok(());
@@ -205,6 +221,16 @@ fn take(client: &Client, create: &Create, format: Format) -> Result<()> {
         progress.show_transfer(state, backup.transferred_bytes.unwrap_or(0), backup.expected_bytes);
         progress.report(message);
         match state.as_str() {
+            "done" if backup.from_archive => {
+                let [time, revision] = cells!(backup; started_at, revision);
+                inform!(
+                    "{id}: built snapshot {name} from the archive as of {time}, at revision {revision}\n\
+                     To save it as a file, run this on the server: cetcd snapshot download {} {}",
+                    quote(id),
+                    quote(name)
+                );
+                return print(format, backup.json(), &[], vec![vec![name.clone()]]);
+            }
             "done" => {
                 let millis = u64::try_from(began.elapsed().as_millis())?.max(1);
                 let bytes = backup.size.unwrap_or_default();
@@ -244,7 +270,8 @@ fn row(backup: &Reply<EtcdBackup>) -> [String; 10] {
     let [full, stored] = [backup.size, backup.stored_size].map(|bytes| bytes.map(size).unwrap_or_default());
     let [test, location] = cells!(backup; proof_state, location);
     let notes = cells!(backup; storage_msg, failed_msg, proof_msg, proof_blocked_msg);
-    let note = notes.into_iter().find(|note| !note.is_empty()).unwrap_or_default();
+    let source = backup.from_archive.then(|| "from the archive".to_owned());
+    let note = notes.into_iter().find(|note| !note.is_empty()).or(source).unwrap_or_default();
     [name, state, origin, taken, revision, full, stored, test, location, note]
 }
 

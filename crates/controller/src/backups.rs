@@ -91,6 +91,17 @@ pub trait Backups: Send + Sync + 'static {
         Err(BackupError { reason: "this backup storage has no archives".to_owned(), cause: Cause::Refused })
     }
 
+    /// Builds `moment` from the archive of `instance` and stores it as `snapshot`, unless an earlier attempt did.
+    async fn take_moment(
+        &self,
+        _instance: &Instance,
+        _snapshot: &Snapshot,
+        _moment: &Moment,
+        _software: &dyn Software,
+    ) -> Result<Taken, BackupError> {
+        Err(BackupError { reason: "this backup storage has no archives".to_owned(), cause: Cause::Refused })
+    }
+
     /// Stores the database of a stopped member as `snapshot`, after checking it.
     async fn salvage(
         &self,
@@ -129,7 +140,7 @@ pub struct Taken {
     pub contents: Contents,
     /// Where it was written.
     pub location: String,
-    /// The start of an earlier attempt, if that one stored the data.
+    /// The time of its data, if that is not from this attempt: an earlier attempt's start, or a moment of the archive.
     pub earlier_start: Option<Timestamp>,
 }
 

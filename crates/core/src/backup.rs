@@ -23,6 +23,9 @@ mod stored_origin;
 pub(crate) mod testing;
 pub mod timeline;
 
+#[cfg(test)]
+mod rebuilt_tests;
+
 pub use location::{Finding, Trouble, TroubleKind};
 pub use outline::{Extras, Outline};
 pub use policy::{Policy, Tiers};

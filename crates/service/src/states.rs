@@ -114,6 +114,7 @@ impl Service {
         let may_apply = |case| match case {
             Case::LabelsOnly => beyond_labels.is_none(),
             Case::NewInstance => !parameters["NewInstance"].is_null(),
+            Case::FromArchive => !parameters["PointInTime"].is_null(),
             Case::Preview => parameters["DryRun"] == true,
             _ => true,
         };

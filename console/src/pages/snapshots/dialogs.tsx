@@ -1,12 +1,15 @@
 import { useState } from 'react'
-import { useChange } from '../../api/queries'
+import { useArchive, useChange } from '../../api/queries'
 import { useT } from '../../i18n'
 import { Confirm } from '../../ui/Confirm'
 import { Field } from '../../ui/Field'
 import { FormDialog } from '../../ui/FormDialog'
 import { Alert } from '../../ui/Notice'
 import { Input } from '../../ui/Input'
+import { Select } from '../../ui/Select'
 import { given, numberOf, useForm } from '../../ui/useForm'
+import { MomentFields } from '../archive/MomentFields'
+import { type Moment, parametersOf } from '../archive/moment'
 import { OtherBackups } from '../backups/NewestData'
 import type { Policy, Snapshot } from './backups'
 
@@ -25,17 +28,38 @@ export function CreateSnapshot({ id, onClose }: Props) {
   const [name, setName] = useState(() => proposedName('manual'))
   const [user, setUser] = useState('')
   const [password, setPassword] = useState('')
+  const hasArchive = Boolean(useArchive(id).data?.Earliest)
+  const [source, setSource] = useState('current')
+  const [moment, setMoment] = useState<Moment>({ kind: 'Time', text: '' })
+  const isMoment = source === 'moment'
+  const point = parametersOf(moment)
+  const sources = [
+    { value: 'current', label: t('snapshots.current') },
+    { value: 'moment', label: t('snapshots.moment') },
+  ]
   const form = useForm('CreateEtcdSnapshot', {
     InstanceId: id,
     SnapshotName: name.trim(),
-    ...given({ User: user, Password: password }),
+    ...(isMoment ? { PointInTime: point } : given({ User: user, Password: password })),
   })
   return (
-    <FormDialog title={t('snapshots.create')} form={form} submit={t('snapshots.create')} onClose={onClose}>
+    <FormDialog
+      title={t('snapshots.create')}
+      form={form}
+      submit={t('snapshots.create')}
+      disabled={isMoment && !point}
+      onClose={onClose}
+    >
       <Field label={t('column.snapshot')} problem={form.problem('SnapshotName')} required>
         {(control) => <Input {...control} value={name} onChange={setName} autoFocus />}
       </Field>
-      <details>
+      {hasArchive && (
+        <Field label={t('snapshots.source')}>
+          {(control) => <Select {...control} value={source} onChange={setSource} choices={sources} />}
+        </Field>
+      )}
+      {isMoment && <MomentFields kinds={['Time', 'Revision', 'BeforeDeleteOf']} value={moment} onChange={setMoment} />}
+      <details hidden={isMoment}>
         <summary>{t('snapshots.withAuth')}</summary>
         <div className="row">
           <Field label={t('auth.user')} problem={form.problem('User')}>

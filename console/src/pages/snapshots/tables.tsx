@@ -73,8 +73,17 @@ function Details({ snapshot }: { snapshot: Snapshot }) {
       <dd>{snapshot.Location ? <Copyable text={snapshot.Location} /> : '–'}</dd>
       <dt>SHA-256</dt>
       <dd>{snapshot.Sha256 ? <Copyable text={snapshot.Sha256} /> : '–'}</dd>
-      <dt>{t('column.took')}</dt>
-      <dd>{snapshot.StartedAt && snapshot.EndedAt ? duration(snapshot.StartedAt, snapshot.EndedAt, 0) : '–'}</dd>
+      {snapshot.FromArchive ? (
+        <>
+          <dt>{t('snapshots.source')}</dt>
+          <dd>{t('snapshots.moment')}</dd>
+        </>
+      ) : (
+        <>
+          <dt>{t('column.took')}</dt>
+          <dd>{snapshot.StartedAt && snapshot.EndedAt ? duration(snapshot.StartedAt, snapshot.EndedAt, 0) : '–'}</dd>
+        </>
+      )}
       <dt>{t('snapshots.attempts')}</dt>
       <dd>{snapshot.Attempts ?? '–'}</dd>
       {snapshot.SharedWith && (

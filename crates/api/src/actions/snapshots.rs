@@ -1,15 +1,16 @@
 //! Snapshots and the policies that take them.
 
-use crate::structures::{EtcdBackupSettings, EtcdSnapshot, EtcdSnapshotPolicy};
+use crate::structures::{EtcdBackupSettings, EtcdPointInTime, EtcdSnapshot, EtcdSnapshotPolicy};
 
 action! {
-    /// Takes a snapshot of an instance.
+    /// Takes a snapshot of an instance, or builds one from a moment of its archive.
     changes CreateEtcdSnapshot in "etcd" {
         access: Write on Instance("InstanceId"),
-        states: MEMBERS except [Releasing, Deleting, Waking, Hibernating],
+        states: MEMBERS except [Releasing, Deleting, Waking, Hibernating] and [Waking, Hibernating, Hibernated] if FromArchive,
+        effects: [READS_KEY_NAMES by ["PointInTime.BeforeDeleteOf"]],
         errors: [
             FailedOperationResourceExistAlready, InternalErrorUnexpectedInternal, OperationDenied, ResourceNotFound,
-            UnsupportedOperation,
+            ResourceUnavailable, UnsupportedOperation,
         ],
         request: CreateEtcdSnapshotRequest {
             /// ID of the instance.
@@ -20,6 +21,12 @@ action! {
             "User" user: Option<String> => length(0, 64), example("test");
             /// Password of that user.
             "Password" password: Option<String> => length(0, 128), sensitive(), example("123");
+            /// A moment in the instance's archive to build the snapshot from. The cluster is not contacted, so User must
+            /// not be set. This parameter is a cetcd extension.
+            "PointInTime" point_in_time: Option<EtcdPointInTime>;
+            /// With PointInTime.Latest: builds the snapshot although newer data may exist that cannot be used. This
+            /// parameter is a cetcd extension.
+            "AcceptLoss" accept_loss: Option<bool> => example("false");
         }
         response: CreateEtcdSnapshotResponse {}
         example_request: r#"{"InstanceId":"etcd-abcd1345","SnapshotName":"test","User":"test","Password":"123"}"#,

@@ -62,6 +62,8 @@ structure! {
         "StorageMsg" storage_msg: String => example("");
         /// Why the last attempt at a restore test could not run; empty otherwise. The test is retried.
         "ProofBlockedMsg" proof_blocked_msg: String => example("");
+        /// Whether the snapshot is built from a moment of the archive. Once it is complete, StartedAt is that moment.
+        "FromArchive" from_archive: bool => example("false");
     }
 }
 

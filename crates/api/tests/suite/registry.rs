@@ -63,13 +63,15 @@ fn fields_match(place: &str, spec: &Value, fields: &[FieldInfo]) {
 }
 
 /// Optional parameters that cetcd adds to published actions.
-const EXTENSION_PARAMETERS: [(&str, &str); 9] = [
+const EXTENSION_PARAMETERS: [(&str, &str); 11] = [
     ("CreateEtcdInstance", "AllowedNetworks"),
     ("CreateEtcdInstance", "ClientCa"),
     ("CreateEtcdInstance", "PodSettings"),
     ("CreateEtcdInstance", "StorageClass"),
     ("CreateEtcdInstance", "Archive"),
     ("CreateEtcdInstance", "Options"),
+    ("CreateEtcdSnapshot", "PointInTime"),
+    ("CreateEtcdSnapshot", "AcceptLoss"),
     ("ModifyEtcdConfiguration", "Resources"),
     ("UpgradeEtcdInstance", "DiscardV2Data"),
     ("DescribeEtcdCredentials", "Temporary"),

@@ -137,9 +137,17 @@ impl Keeper {
         Ok(Next::After(EVERY))
     }
 
-    /// Whether a restore is rebuilding one of its moments, which retention or the size limit must not remove meanwhile.
+    /// Whether a restore or a snapshot is rebuilding one of its moments, which retention or the size limit must not remove
+    /// meanwhile.
     fn is_being_rebuilt(&self) -> bool {
         let view = &self.archives.parts.view;
+        // A restore in place suspends snapshots, and may be stuck for longer than upkeep can wait.
+        let takes_snapshots = view.instance(&self.id).zip(view.status(&self.id)).is_some_and(|(own, status)| {
+            !own.value.spec.requests.is_leaving() && status.restore_under_way(&own.value).is_none()
+        });
+        if takes_snapshots && view.snapshots_of(&self.id).iter().any(|snapshot| snapshot.awaited_moment().is_some()) {
+            return true;
+        }
         let restores_it = |instance: &Instance| {
             instance.spec.requests.restore.as_ref().is_some_and(|one| one.source == self.id && one.moment.is_some())
         };

@@ -25,7 +25,7 @@ use tokio::sync::watch;
 
 use super::{
     BackupError,
-    take::{Cluster, take_now, task_of},
+    take::{Cluster, rebuild_now, take_now, task_of},
 };
 use crate::{
     Error, Result, World,
@@ -299,6 +299,10 @@ impl BackupController {
     async fn take(&mut self, seen: &Records, name: &str) -> Result<BackupOutcome> {
         let snapshot = named(seen, name)?;
         let Some(instance) = &seen.instance else { return Ok(BackupOutcome::Gone) };
+        if let Some(moment) = &snapshot.value.moment {
+            rebuild_now(&self.world, &instance.value, snapshot.clone(), moment).await?;
+            return Ok(BackupOutcome::Acted);
+        }
         let observed = if instance.value.spec.hosting.is_hosted() {
             observe(&self.world, &self.reading, &instance.value, &seen.status, &mut self.memory).await?
         } else {

@@ -105,7 +105,7 @@ impl BackupMetrics {
         snapshots: impl Iterator<Item = &'a Snapshot> + Clone,
     ) {
         let newest = |of: fn(&Snapshot) -> bool| {
-            let good = snapshots.clone().filter(|snapshot| of(snapshot));
+            let good = snapshots.clone().filter(|snapshot| of(snapshot) && !snapshot.rebuilt);
             good.max_by_key(|snapshot| snapshot.order()).map_or(0, |snapshot| snapshot.taken_at().as_second())
         };
         let label = InstanceLabel { instance: id.to_string() };

@@ -252,6 +252,8 @@ impl StoredBackups {
                 held_for: BTreeMap::new(),
                 raised_to: 0,
                 final_for: None,
+                rebuilt: about.labels.contains_key(About::REBUILT),
+                moment: None,
                 fingerprint: about.labels.get(FINGERPRINT).and_then(|text| serde_json::from_str(text).ok()),
                 location: None,
                 trouble: None,
@@ -472,6 +474,16 @@ impl Backups for StoredBackups {
         stager: Option<&dyn Stager>,
     ) -> Result<(Snapshot, bool), BackupError> {
         self.snapshot_of(instance, restore, moment, software, stager).await
+    }
+
+    async fn take_moment(
+        &self,
+        instance: &Instance,
+        snapshot: &Snapshot,
+        moment: &Moment,
+        software: &dyn Software,
+    ) -> Result<Taken, BackupError> {
+        self.store_moment(instance, snapshot, moment, software).await
     }
 
     async fn salvage(

@@ -3,7 +3,7 @@
 use cetcd_cluster::{Login, Target};
 use cetcd_core::{
     EtcdVersion, Instance, Status, Task,
-    backup::{Donor, Origin, Outline, Snapshot, SnapshotState},
+    backup::{Donor, Moment, Origin, Outline, Snapshot, SnapshotState},
     divergence::Differences,
     event::{Event, EventKind, Level},
     external::fingerprint::Fingerprint,
@@ -34,16 +34,7 @@ pub(crate) async fn take_now(
 ) -> Result<Record<Snapshot>> {
     let id = &cluster.instance.value.id;
     let _slot = world.slots.stream(id).await;
-    let Record { value: mut snapshot, revision } = snapshot;
-    snapshot.begin(world.clock.now());
-    let begun = Txn::new()
-        .when(Compare::present(records::instance_key(id)))
-        .when(Compare::mod_revision(records::snapshot_key(id, &snapshot.name), revision))
-        .then(records::put_snapshot(&snapshot));
-    let outcome = world.store.txn(begun).await?;
-    if !outcome.succeeded {
-        return Err(Error::Conflict { what: format!("the snapshot {}", snapshot.name) });
-    }
+    let mut snapshot = begin(world, snapshot).await?;
     let since = world.clock.now();
     // During a migration, the source is backed up if no hosted member serves or if they lack some of its writes.
     let lacks_writes = !cluster.status.difference_from_source().is_empty() && !cluster.status.has_lost_history();
@@ -97,6 +88,40 @@ pub(crate) async fn take_now(
     match taken {
         Ok(_) => Ok(recorded),
         Err(error) => Err(error.into()),
+    }
+}
+
+/// Like [`take_now`], for a snapshot of a moment of the archive. No member is contacted.
+pub(super) async fn rebuild_now(
+    world: &World,
+    instance: &Instance,
+    snapshot: Record<Snapshot>,
+    moment: &Moment,
+) -> Result<()> {
+    let _slot = world.slots.snapshot(&instance.id).await;
+    let snapshot = begin(world, snapshot).await?;
+    let taken = world.backups.take_moment(instance, &snapshot, moment, world.software.as_ref()).await;
+    let (instance, name) = (&instance.id, &snapshot.name);
+    match &taken {
+        Ok(Taken { contents, .. }) => {
+            tracing::info!(%instance, snapshot = name, revision = contents.revision, "built a snapshot from the archive");
+        }
+        Err(error) => tracing::warn!(%instance, snapshot = name, %error, "cannot build a snapshot from the archive"),
+    }
+    settle(world, &snapshot, taken.as_ref()).await.map(drop)
+}
+
+/// Records the start of an attempt.
+async fn begin(world: &World, Record { value: mut snapshot, revision }: Record<Snapshot>) -> Result<Snapshot> {
+    snapshot.begin(world.clock.now());
+    let begun = Txn::new()
+        .when(Compare::present(records::instance_key(&snapshot.instance)))
+        .when(Compare::mod_revision(records::snapshot_key(&snapshot.instance, &snapshot.name), revision))
+        .then(records::put_snapshot(&snapshot));
+    if world.store.txn(begun).await?.succeeded {
+        Ok(snapshot)
+    } else {
+        Err(Error::Conflict { what: format!("the snapshot {}", snapshot.name) })
     }
 }
 

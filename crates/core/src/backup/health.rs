@@ -26,9 +26,12 @@ pub fn conditions(
 ) -> Vec<Condition> {
     let policies: Vec<&Policy> = policies.iter().map(Borrow::borrow).collect();
     let snapshots: Vec<&Snapshot> = snapshots.iter().map(Borrow::borrow).collect();
+    // A rebuilt snapshot must not hide that snapshots of the cluster are late or fail their tests.
+    let of_cluster: Vec<&Snapshot> = snapshots.iter().copied().filter(|snapshot| !snapshot.rebuilt).collect();
+    let telling: Vec<&Snapshot> = snapshots.iter().copied().filter(|one| !(one.rebuilt && one.is_good())).collect();
     vec![
-        recent(instance, &policies, &snapshots, now),
-        verified(instance, &policies, &snapshots, now),
+        recent(instance, &policies, &of_cluster, now),
+        verified(instance, &policies, &telling, now),
         removed(instance, &snapshots),
         present(instance, &snapshots),
     ]

@@ -23,7 +23,7 @@ pub struct Observation<'a> {
     /// Whether it has a cluster that snapshots can be asked of: made, not going away, not being restored. Where not,
     /// only what was asked to be deleted is.
     pub ready: bool,
-    /// Whether its members are stopped for a hibernation, or are still waking. No snapshot is taken then.
+    /// Whether its members are stopped for a hibernation, or are still waking. Only the archive yields snapshots then.
     pub hibernating: bool,
     /// Whether retention is suspended, because older snapshots have data that the cluster has lost.
     pub holds_retention: bool,
@@ -88,16 +88,20 @@ pub fn next(observation: &Observation<'_>, now: Timestamp) -> Next {
         return Next::Wait { until: released };
     }
     if observation.hibernating {
-        // Such a snapshot would stay open until the wake, and then have later data than was asked for.
-        let open = observation.snapshots.iter().find(|snapshot| snapshot.is_open() && !snapshot.deleting);
-        return open
+        // A snapshot of a member would stay open until the wake, and then have later data than was asked for.
+        let needs_member = |snapshot: &&Snapshot| snapshot.is_open() && !snapshot.deleting && snapshot.moment.is_none();
+        let moments = || open(observation).filter(|snapshot| snapshot.awaited_moment().is_some());
+        let tries = moments().map(Snapshot::next_try).filter(|time| *time > now);
+        let stale = observation.snapshots.iter().find(needs_member);
+        return stale
             .map(|snapshot| Next::Collect { name: snapshot.name.clone() })
+            .or_else(|| take(moments(), now))
             .or_else(|| collect(observation, now))
             .or_else(|| test_restore(observation, now))
-            .unwrap_or(Next::Wait { until: released });
+            .unwrap_or_else(|| Next::Wait { until: tries.chain(released).min() });
     }
     abandoned(observation)
-        .or_else(|| take(observation, now))
+        .or_else(|| take(open(observation), now))
         .or_else(|| begin(observation, now))
         .or_else(|| collect(observation, now))
         .or_else(|| test_restore(observation, now))
@@ -120,13 +124,13 @@ fn abandoned(observation: &Observation<'_>) -> Option<Next> {
     Some(Next::Collect { name: left.name.clone() })
 }
 
-/// What was cut off goes first, then what was asked for first.
-fn take(observation: &Observation<'_>, now: Timestamp) -> Option<Next> {
+/// An interrupted snapshot goes first, then the earliest request.
+fn take<'a>(open: impl Iterator<Item = &'a Snapshot>, now: Timestamp) -> Option<Next> {
     let order = |snapshot: &&Snapshot| {
         let waits = snapshot.state != SnapshotState::Running;
         (waits, snapshot.policy().is_some(), snapshot.requested_at, snapshot.name.clone())
     };
-    let due = open(observation).filter(|snapshot| snapshot.may_be_tried(now)).min_by_key(order)?;
+    let due = open.filter(|snapshot| snapshot.may_be_tried(now)).min_by_key(order)?;
     Some(Next::Take { name: due.name.clone() })
 }
 

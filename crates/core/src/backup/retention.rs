@@ -1,5 +1,5 @@
 //! What is kept. The newest good snapshot always is, and so is the newest that was verified. A snapshot that is missing or
-//! unreadable is left out: it is never deleted, and it takes the place of no other.
+//! unreadable, or was rebuilt from the archive, is left out: it is never deleted, and it takes the place of no other.
 
 use std::collections::BTreeSet;
 
@@ -21,7 +21,7 @@ const MONDAY: i64 = -3 * DAY;
 /// asked for, nor one of a policy that is gone: its snapshots may still be wanted.
 pub fn surplus<'a>(policies: &[Policy], snapshots: &'a [Snapshot]) -> Vec<&'a Snapshot> {
     let mut all: Vec<&Snapshot> =
-        snapshots.iter().filter(|snapshot| !snapshot.deleting && !is_in_doubt(snapshot)).collect();
+        snapshots.iter().filter(|snapshot| !snapshot.deleting && !snapshot.rebuilt && !is_in_doubt(snapshot)).collect();
     all.sort_by(|a, b| b.order().cmp(&a.order()));
     let done = || all.iter().copied().filter(|snapshot| snapshot.state == SnapshotState::Done);
 
@@ -69,7 +69,7 @@ pub fn successor<'a>(surplus: &Snapshot, snapshots: impl Iterator<Item = &'a Sna
         return None;
     }
     snapshots
-        .filter(|one| one.is_good() && !is_in_doubt(one))
+        .filter(|one| one.is_good() && !one.rebuilt && !is_in_doubt(one))
         .filter(|one| surplus.policy().is_none() || one.policy() == surplus.policy())
         .max_by_key(|one| one.order())
 }

@@ -5,11 +5,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use jiff::{SignedDuration, Timestamp};
 use serde::{Deserialize, Serialize};
 
-use super::{Branch, Outline, Policy, Position, Trouble, stored_origin::StoredOrigin};
+use super::{Branch, Moment, Outline, Policy, Position, Trouble, stored_origin::StoredOrigin};
 use crate::{Backoff, Entropy, EtcdVersion, Instance, InstanceId, Status, grantor::Grantor};
 
 /// A snapshot that was asked for, is being taken, or is there. It outlives its instance.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[expect(clippy::struct_excessive_bools, reason = "each is an independent field of the stored record")]
 pub struct Snapshot {
     /// Its name, unique within the instance.
     pub name: String,
@@ -90,6 +91,13 @@ pub struct Snapshot {
     /// The generation of the instance, if a request to delete it asked for this snapshot.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub final_for: Option<u64>,
+    /// Whether its data comes from the archive and not from a member. Such a snapshot says nothing about the cluster's
+    /// present state or about scheduled backups. See `docs/design/replay.md#a-moment-as-a-snapshot`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub rebuilt: bool,
+    /// The moment that the backup controller is to build it from.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub moment: Option<Box<Moment>>,
 }
 
 /// A removal that the storage refused.
@@ -238,7 +246,20 @@ impl Snapshot {
             held_for: BTreeMap::new(),
             raised_to: 0,
             final_for: None,
+            rebuilt: false,
+            moment: None,
         }
+    }
+
+    /// The same request, for a moment of the archive.
+    #[must_use]
+    pub fn of_moment(self, moment: Moment) -> Self {
+        Self { rebuilt: true, moment: Some(Box::new(moment)), ..self }
+    }
+
+    /// The moment that still has to be built for it.
+    pub fn awaited_moment(&self) -> Option<&Moment> {
+        self.moment.as_deref().filter(|_| self.is_open() && !self.deleting)
     }
 
     /// What the snapshot is called that the change under way begins with: a restore, a hibernation or an upgrade. The

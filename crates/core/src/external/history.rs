@@ -208,7 +208,8 @@ impl History {
         Reason::from(fact).and(snapshot.map(|name| Fact::SnapshotBeforeFall { name }))
     }
 
-    /// The stored snapshots of this history, with their revisions.
+    /// The stored snapshots of this history, with their revisions. The time of a rebuilt one only labels a position in
+    /// the archive, so it cannot show that the revision fell.
     fn own<'a>(&self, instance: &Instance, snapshots: &[&'a Snapshot]) -> Vec<(i64, &'a Snapshot)> {
         let attached = || instance.spec.attachment().map(|attachment| attachment.cluster_id);
         let cluster_id = self.hosted.map(|hosted| hosted.cluster_id).or_else(attached);
@@ -223,7 +224,7 @@ impl History {
             let contents = contents.filter(|all| Some(all.cluster_id) == cluster_id || is_later(all.cluster_id))?;
             (snapshot.is_stored() && Some(snapshot.taken_at()) > self.began_at).then_some((contents.revision, snapshot))
         };
-        snapshots.iter().copied().filter_map(with_revision).collect()
+        snapshots.iter().copied().filter(|snapshot| !snapshot.rebuilt).filter_map(with_revision).collect()
     }
 }
 

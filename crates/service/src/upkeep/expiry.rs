@@ -64,7 +64,7 @@ impl Service {
         // A snapshot that is dated in the future may be from before then.
         let is_last = |snapshot: &&Arc<Snapshot>| (since..=now).contains(&snapshot.taken_at());
         let snapshots = self.view.snapshots_of(&instance.id);
-        let usable = snapshots.iter().filter(|one| one.is_good() && one.trouble.is_none());
+        let usable = snapshots.iter().filter(|one| one.is_good() && !one.rebuilt && one.trouble.is_none());
         let Some(last) = usable.max_by_key(|one| one.order()).filter(is_last) else {
             if snapshots.iter().any(|snapshot| snapshot.is_open()) {
                 return Ok(());
@@ -78,7 +78,7 @@ impl Service {
                 return self.perform::<WakeEtcdInstance>(&context, request).await.map(drop);
             }
             let snapshot_name = last_backup_name(since, &snapshots);
-            let wanted = CreateEtcdSnapshotRequest { instance_id: id, snapshot_name, user: None, password: None };
+            let wanted = CreateEtcdSnapshotRequest { instance_id: id, snapshot_name, ..Default::default() };
             return self.perform::<CreateEtcdSnapshot>(&context, wanted).await.map(drop);
         };
         if now.duration_since(since) < self.charging.keep {

@@ -104,7 +104,7 @@ impl Service {
         match patch {
             Patch::TakeSnapshot => {
                 let snapshot_name = format!("{SNAPSHOT}{}", now.strftime("%Y%m%d-%H%M%S"));
-                let request = CreateEtcdSnapshotRequest { instance_id, snapshot_name, user: None, password: None };
+                let request = CreateEtcdSnapshotRequest { instance_id, snapshot_name, ..Default::default() };
                 self.perform::<CreateEtcdSnapshot>(&context, request).await.map(drop)
             }
             Patch::Upgrade(version) => {

@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use cetcd_archive::{Archive, Findings, Timeline, record};
-use cetcd_backup::{About, Progress, jobs::Place};
+use cetcd_backup::{About, Progress, SnapshotId, jobs::Place};
 use cetcd_cluster::KvHash;
 use cetcd_core::{
     Instance, InstanceId,
@@ -14,7 +14,7 @@ use cetcd_runtime::Software;
 
 use super::{OUTLINE, StoredBackups, contents, parse_object, unwritable};
 use crate::backups::{
-    BackupError, Cause, Rebuild, Stager,
+    BackupError, Cause, Rebuild, Stager, Taken,
     rebuild::{Mismatch, Rebuilt, read, refused},
 };
 
@@ -38,15 +38,7 @@ impl StoredBackups {
                 let (file, progress) = (folder.path().join("db"), self.moving.begin(&restore.id));
                 let log = self.log_of(source, &moment.timeline).await?;
                 let (base, _) = self.database_of(&log, instance, moment, software, &file, &progress).await?;
-                let mut about = About {
-                    id: id.clone(),
-                    name: restore.snapshot.clone(),
-                    instance: source.clone(),
-                    account: instance.account.clone(),
-                    ..base
-                };
-                about.labels.retain(|label, _| label == OUTLINE || label == About::BRANCH);
-                about.labels.insert(About::REBUILT.to_owned(), String::new());
+                let about = describe_rebuilt(base, &id, &restore.snapshot, source, &instance.account);
                 let storing = place.repository.store_database(&key, about, &file, moment.time);
                 let staging = async { Ok(stage(stager, &file).await) };
                 let (manifest, used) = Box::pin(futures::future::try_join(storing, staging)).await?;
@@ -64,11 +56,45 @@ impl StoredBackups {
             region: manifest.about.region.clone(),
             bucket,
             location: Some(place.name.clone()),
+            rebuilt: true,
             ..Snapshot::wanted(instance, restore.snapshot.clone(), Origin::Manual, moment.time, id.to_string())
         };
         snapshot.begin(moment.time);
         snapshot.succeed(contents(&manifest), manifest.finished_at);
         Ok((snapshot, has_data))
+    }
+
+    /// Stores a moment of the instance's own archive as `snapshot`, unless an earlier attempt did.
+    pub(super) async fn store_moment(
+        &self,
+        instance: &Instance,
+        snapshot: &Snapshot,
+        moment: &Moment,
+        software: &dyn Software,
+    ) -> Result<Taken, BackupError> {
+        let (source, id) = (&instance.id, parse_object(&snapshot.object)?);
+        let place = self.place(snapshot.bucket.as_deref())?;
+        let key = self.key_to_write(source, &place).await?;
+        self.remember_configured().await?;
+        let manifest = match place.repository.manifest(&key, source, &id).await {
+            Err(cetcd_backup::Error::NoSnapshot { .. }) => {
+                if snapshot.attempts > 1 {
+                    place.repository.abort_uploads(source, &id).await;
+                }
+                let folder = Place::make(&self.restores(), source)?;
+                let (file, progress) = (folder.path().join("db"), self.moving.begin(&snapshot.object));
+                let log = self.log_of(source, &moment.timeline).await?;
+                let (base, _) = self.database_of(&log, instance, moment, software, &file, &progress).await?;
+                let about = describe_rebuilt(base, &id, &snapshot.name, source, &instance.account);
+                Box::pin(place.repository.store_database(&key, about, &file, moment.time)).await?
+            }
+            found => {
+                let manifest = found?;
+                place.repository.check_readable(source, &id).await?;
+                manifest
+            }
+        };
+        Ok(Taken { contents: contents(&manifest), location: place.name.clone(), earlier_start: Some(moment.time) })
     }
 
     /// Rebuilds a moment, restores it into a temporary member, and compares that member's hash with the one that the live
@@ -182,6 +208,15 @@ impl StoredBackups {
             Err(error) => error.into(),
         }
     }
+}
+
+/// Describes a snapshot that was rebuilt from `base`. It keeps the base's branch, so it has the position of its moment.
+fn describe_rebuilt(base: About, id: &SnapshotId, name: &str, source: &InstanceId, account: &str) -> About {
+    let mut about =
+        About { id: id.clone(), name: name.to_owned(), instance: source.clone(), account: account.to_owned(), ..base };
+    about.labels.retain(|label, _| label == OUTLINE || label == About::BRANCH);
+    about.labels.insert(About::REBUILT.to_owned(), String::new());
+    about
 }
 
 /// Returns the revision that the members' data was made for, if it was made. The restore tool takes the database with or

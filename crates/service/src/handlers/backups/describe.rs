@@ -132,6 +132,7 @@ fn shown(snapshot: &Snapshot, transferred: Option<Transferred>) -> EtcdBackup {
         location: snapshot.location.clone(),
         storage_msg: storage_msg.cloned().unwrap_or_default(),
         proof_blocked_msg: snapshot.test_error.clone(),
+        from_archive: snapshot.rebuilt,
     }
 }
 

@@ -12,7 +12,7 @@ use cetcd_api::{
 };
 use cetcd_core::{
     InstanceId, Task,
-    backup::{Origin, Snapshot, SnapshotState, bucket_for_requests},
+    backup::{Moment, Origin, Snapshot, SnapshotState, bucket_for_requests},
     task::TaskKind,
 };
 use cetcd_store::{
@@ -44,7 +44,7 @@ impl Service {
         request: &CreateEtcdSnapshotRequest,
         final_for: Option<u64>,
     ) -> Result<CreateEtcdSnapshotResponse, Error> {
-        let name = &request.snapshot_name;
+        let (name, moment) = (&request.snapshot_name, Box::pin(self.requested_moment(context, request)).await?);
         self.retry(&request.instance_id, || async {
             let _alone = self.queues.enter(&request.instance_id).await;
             let current = self.stored(context, &request.instance_id).await?;
@@ -64,6 +64,10 @@ impl Service {
             let task = Task::accepted(self.entropy.uuid(), TaskKind::CreateSnapshot, instance, context.now);
             let object = Snapshot::draw_object(self.entropy.as_ref());
             let wanted = Snapshot::wanted(instance, name.clone(), Origin::Manual, context.now, object);
+            let wanted = match &moment {
+                Some(moment) => wanted.of_moment(moment.clone()),
+                None => wanted,
+            };
             let snapshot = Snapshot {
                 task: Some(task.id.clone()),
                 user: request.user.clone().filter(|user| !user.is_empty()),
@@ -84,6 +88,24 @@ impl Service {
             Ok(self.commit(txn).await?.then_some(CreateEtcdSnapshotResponse {}))
         })
         .await
+    }
+
+    /// Resolves `PointInTime` as a restore does.
+    async fn requested_moment(
+        &self,
+        context: &Context,
+        request: &CreateEtcdSnapshotRequest,
+    ) -> Result<Option<Moment>, Error> {
+        let Some(wanted) = &request.point_in_time else { return Ok(None) };
+        for (name, value) in [("User", &request.user), ("Password", &request.password)] {
+            if value.as_ref().is_some_and(|value| !value.is_empty()) {
+                return Err(Error::mutually_exclusive(name, "PointInTime"));
+            }
+        }
+        let id = self.visible(context, &request.instance_id)?.id.clone();
+        let wanted = self.resolve_deletion(context, &id, wanted).await?;
+        let (found, _) = self.find_moment(&id, &wanted, request.accept_loss == Some(true)).await?;
+        Ok(Some(found.moment))
     }
 }
 
