@@ -3,6 +3,7 @@
 mod manifest;
 mod matching;
 mod meaning;
+mod networks;
 mod plan;
 mod scalar;
 mod syntax;
@@ -21,13 +22,15 @@ use cetcd_api::{
     actions::{
         CreateEtcdInstance, CreateEtcdInstanceRequest, DescribeEtcdChargeRequest, DescribeEtcdConfigurationRequest,
         DescribeEtcdConfigurationResponse, DescribeEtcdQuotaRequest, DescribeEtcdSubnetsRequest,
-        DisableEtcdInstanceDeletionProtection, EnableEtcdInstanceDeletionProtection, ModifyEtcdAttribute,
-        ModifyEtcdConfiguration, ModifyEtcdSettings, ResizeEtcdInstance, UpgradeEtcdInstance,
+        DisableEtcdInstanceDeletionProtection, DisableEtcdInternet, EnableEtcdInstanceDeletionProtection,
+        EnableEtcdInternet, ModifyEtcdAttribute, ModifyEtcdConfiguration, ModifyEtcdSettings, ResizeEtcdInstance,
+        UpgradeEtcdInstance,
     },
     structures::Etcd,
 };
 use cetcd_client::{Document, Reply};
-use serde_json::{Map, Value, json};
+use serde::Serialize;
+use serde_json::{Map, Value};
 
 use self::{
     manifest::Desired,
@@ -50,6 +53,10 @@ pub struct Apply {
     /// the fields of CreateEtcdInstance and ModifyEtcdSettings. The output of `cetcd get -o yaml` is accepted too
     #[arg(long, short)]
     file: PathBuf,
+    /// Also change AllowedNetworks of existing instances, which can open or close their public endpoints. Without it,
+    /// apply exits with code 6 if an instance stays open to more networks than the file allows
+    #[arg(long)]
+    update_networks: bool,
     /// How long to wait for each change. The change continues after a timeout
     #[arg(long, default_value = "10m", value_name = "DURATION", value_parser = crate::duration::seconds)]
     timeout: u64,
@@ -67,6 +74,15 @@ enum Target {
     New(Document<CreateEtcdInstance>),
 }
 
+/// The differences of one instance, for programs.
+#[derive(Serialize)]
+#[serde(rename_all = "PascalCase")]
+struct Compared<'a> {
+    name: String,
+    new: bool,
+    differences: &'a [Difference],
+}
+
 /// Prints what `apply` would change.
 pub fn diff(client: &Client, apply: &Apply, format: Format) -> Result<ExitCode> {
     let (all, over_quota) = check(client, apply)?;
@@ -78,10 +94,11 @@ pub fn diff(client: &Client, apply: &Apply, format: Format) -> Result<ExitCode> 
 }
 
 /// Checks every document, then makes the changes one after another.
-pub fn apply(client: &Client, apply: &Apply, format: Format) -> Result<()> {
+pub fn apply(client: &Client, apply: &Apply, format: Format) -> Result<ExitCode> {
     let (all, over_quota) = check(client, apply)?;
     over_quota.map_or(Ok(()), Err).context("nothing was changed")?;
     print_differences(&all, format)?;
+    let is_left_open = all.iter().any(|one| !one.plan.left_open.is_empty());
     let wait = Wait::at_most(apply.timeout);
     let run = |plan: &Plan| {
         plan.requests.iter().try_for_each(|(update, request)| send(client, *update, request, Some(&wait)))
@@ -104,7 +121,7 @@ pub fn apply(client: &Client, apply: &Apply, format: Format) -> Result<()> {
         // A creation takes no settings, and an upgrade can reveal a setting that the old version ignored.
         run(&compare(&split(&document).1.into(), &in_force(client, &client.instance(&id)?)?)?)?;
     }
-    Ok(())
+    Ok(if is_left_open { Exit::Differs.into() } else { ExitCode::SUCCESS })
 }
 
 /// Makes a change and waits. Without `wait`, only checks the change.
@@ -118,6 +135,8 @@ fn send(client: &Client, update: Update, parameters: &Map<String, Value>, wait: 
     }
     let send = match update {
         Update::Attribute => typed::<ModifyEtcdAttribute>,
+        Update::Close => typed::<DisableEtcdInternet>,
+        Update::Open => typed::<EnableEtcdInternet>,
         Update::Configuration => typed::<ModifyEtcdConfiguration>,
         Update::Protect => typed::<EnableEtcdInstanceDeletionProtection>,
         Update::Resize => typed::<ResizeEtcdInstance>,
@@ -139,13 +158,18 @@ fn print_differences(all: &[Checked], format: Format) -> Result<()> {
         if matches!(target, Target::New(_)) || differences.iter().any(|it| it.field == plan::OPTIONS) {
             crate::options::warn(plan::options(&document[plan::OPTIONS])?.iter());
         }
-        data.push(json!({ "Name": name, "New": matches!(target, Target::New(_)), "Differences": differences }));
+        data.push(Compared { name, new: matches!(target, Target::New(_)), differences });
     }
     if rows.is_empty() && format == Format::Table {
-        inform!("No differences.");
+        let is_partial = all.iter().any(|one| one.plan.is_partial);
+        inform!("No differences{}.", if is_partial { " in the other fields" } else { "" });
         return Ok(());
     }
-    print(format, &Value::Array(data), &["instance", "field", "from", "to"], rows)
+    print(format, &serde_json::to_value(data)?, &["instance", "field", "from", "to"], rows)?;
+    for Checked { document, plan, .. } in all {
+        networks::warn(&text(&document[NAME]), plan);
+    }
+    Ok(())
 }
 
 /// Checks the whole file without changing anything. Also returns the error if the new instances exceed the quota.
@@ -167,7 +191,7 @@ fn check(client: &Client, apply: &Apply) -> Result<(Vec<Checked>, Option<anyhow:
     for (desired, found) in documents.into_iter().zip(&found) {
         let Desired { name, line, .. } = &desired;
         let checked = if let Some(index) = found {
-            check_existing(client, &desired.document, &instances[*index])
+            check_existing(client, &desired, &instances[*index], apply.update_networks)
         } else {
             if let Some(similar) = by_folded_name.get(&folded(name)) {
                 inform!(
@@ -253,8 +277,8 @@ fn check_new(
         }
     };
     parameters.extend(own);
-    let new = Difference { field: NAME.to_owned(), from: Value::Null, to: desired.name.clone().into() };
-    Ok((Target::New(Document::new(parameters)), Plan { differences: vec![new], requests: Vec::new() }))
+    let new = Difference { field: NAME.to_owned(), from: Value::Null, to: desired.name.clone().into(), skipped: false };
+    Ok((Target::New(Document::new(parameters)), Plan { differences: vec![new], ..Plan::default() }))
 }
 
 /// Checks the settings that will be sent after the creation.
@@ -271,7 +295,12 @@ fn check_new_settings(client: &Client, document: &Value) -> Result<()> {
     })
 }
 
-fn check_existing(client: &Client, document: &Value, instance: &Reply<Etcd>) -> Result<(Target, Plan)> {
+fn check_existing(
+    client: &Client,
+    Desired { document, networks, .. }: &Desired,
+    instance: &Reply<Etcd>,
+    updates_networks: bool,
+) -> Result<(Target, Plan)> {
     if crate::attach::is_external(instance) {
         inform!("{}: skipped, because it is an external cluster.", instance.instance_id);
         return Ok((Target::Existing(instance.instance_id.clone()), Plan::default()));
@@ -281,11 +310,15 @@ fn check_existing(client: &Client, document: &Value, instance: &Reply<Etcd>) -> 
         in_force[DescribeEtcdConfigurationResponse::FIELD.applied.name] == true,
         "another change is in progress. Wait for it with `cetcd wait {id} --for task`"
     );
-    let plan = compare(document, &in_force)?;
+    let mut plan = compare(document, &in_force)?;
+    if let Some(wanted) = networks {
+        networks::compare(client, id, wanted, updates_networks, &mut plan)?;
+    }
     let changes_billing = plan.differences.iter().any(|one| one.field == CREATE.charge_type.name);
     for (path, command) in AT_CREATION {
         if at(document, path).is_some() && !(changes_billing && path == [CREATE.charge_prepaid.name]) {
             inform!("{id}: {} applies only when an instance is created. Change it with `{command}`.", path.join("/"));
+            plan.is_partial = true;
         }
     }
     if lacks_lease_checkpoints(document, &in_force) {
@@ -300,7 +333,7 @@ fn in_force(client: &Client, instance: &Reply<Etcd>) -> Result<Value> {
     let id = &instance.instance_id;
     let configuration = client.call(&DescribeEtcdConfigurationRequest { instance_id: id.into() })?;
     let charge = client.call(&DescribeEtcdChargeRequest { instance_id: id.into() })?;
-    let version = json!({ VERSION: instance.version });
+    let version = Value::from_iter([(VERSION, instance.version.as_str())]);
     let parts = [
         instance.json(),
         configuration.json(),

@@ -497,7 +497,7 @@ fn run(arguments: Arguments, commit: Option<&str>) -> Result<ExitCode> {
         Command::Version => help::version(global.output, commit)?,
         Command::Doctor(doctor) => return doctor::run(&global, &doctor),
         Command::Report(report) => report::run(&global, &report)?,
-        Command::Apply(file) => apply::apply(&Client::open(&global)?, &file, global.output)?,
+        Command::Apply(file) => return apply::apply(&Client::open(&global)?, &file, global.output),
         Command::Diff(file) => return apply::diff(&Client::open(&global)?, &file, global.output),
         Command::Modify(modify) => settings::modify(&Client::open(&global)?, &modify)?,
         Command::Hibernation(command) => hibernate::run(&Client::open(&global)?, &command)?,

@@ -15,6 +15,7 @@ use cetcd_text::trim;
 use serde_json::{Map, Value, json};
 
 use super::{
+    networks,
     plan::{NAME, OPTIONS, VERSION, is_setting, options, split},
     scalar,
     syntax::{self, Content, Entry, Invalid, Node, duplicate, excerpt},
@@ -28,7 +29,8 @@ const PLACEHOLDER_ID: &str = "etcd-00000000";
 
 const SHOWN: <Etcd as Record>::Fields = Etcd::FIELD;
 /// The fields that `cetcd get` prints in addition to those of [`Etcd`].
-const ADDED_BY_GET: [&str; 2] = ["Health", "Internet"];
+const ADDED_BY_GET: [&str; 2] = ["Health", INTERNET];
+const INTERNET: &str = "Internet";
 
 /// The top-level fields of a document.
 static FIELDS: LazyLock<Vec<FieldInfo>> = LazyLock::new(|| {
@@ -48,6 +50,8 @@ pub struct Desired {
     pub id: Option<String>,
     /// The number of members in the output of `get`. It is the default size of a new instance.
     pub members: Option<usize>,
+    /// The allowed networks, also if only the output of `get` has them.
+    pub networks: Option<Vec<String>>,
     /// The fields, spelled and typed as the API requires.
     pub document: Value,
 }
@@ -109,9 +113,15 @@ fn instance(node: &Node) -> Result<Desired, Invalid> {
         return Err(Invalid::at(line, format!("`{}` is not an instance ID, such as etcd-abcd1234", excerpt(id))));
     }
     let name = fields.get(NAME).and_then(text).ok_or_else(|| Invalid::at(line, "the instance has no `Name`"))?;
+    let printed = match find(INTERNET) {
+        Some(Content::Mapping(entries)) => object(&FIELDS, entries.iter().filter(|one| is_key(one, networks::FIELD)))?,
+        _ => Map::new(),
+    };
+    let networks = fields.get(networks::FIELD).or(printed.get(networks::FIELD)).and_then(Value::as_array);
+    let networks = networks.map(|all| all.iter().filter_map(text).collect());
     let document = Value::Object(fields);
     validate(&document).map_err(|error| Invalid::at(line, format!("instance {}: {error}", excerpt(&name))))?;
-    Ok(Desired { line, name, id, members, document })
+    Ok(Desired { line, name, id, members, networks, document })
 }
 
 fn is_key(entry: &Entry, name: &str) -> bool {

@@ -18,7 +18,9 @@ use crate::names::INSTANCE_ID;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Update {
     Attribute,
+    Close,
     Configuration,
+    Open,
     Protect,
     Resize,
     Settings,
@@ -82,12 +84,11 @@ const FIELDS: [(&[&str], Changed); 25] = [
 ];
 
 /// Fields that count at the creation only, and the command that changes each later.
-pub const AT_CREATION: [(&[&str], &str); 6] = [
+pub const AT_CREATION: [(&[&str], &str); 5] = [
     (&[CREATE.advanced_settings.name, ADVANCED.backup_settings.name], "cetcd backup-policy"),
     (&[CREATE.advanced_settings.name, ADVANCED.monitor_settings.name], "cetcd prometheus"),
     (&[CREATE.charge_prepaid.name], "cetcd renew"),
     (&[CREATE.archive.name], "cetcd archive"),
-    (&[CREATE.allowed_networks.name], "cetcd internet enable"),
     (&[CREATE.client_ca.name], "cetcd credentials rotate"),
 ];
 
@@ -98,6 +99,9 @@ pub struct Difference {
     pub field: String,
     pub from: Value,
     pub to: Value,
+    /// Whether `apply` leaves the field as it is, because a flag is missing.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub skipped: bool,
 }
 
 /// What differs, and the actions with their parameters that change it.
@@ -105,6 +109,10 @@ pub struct Difference {
 pub struct Plan {
     pub differences: Vec<Difference>,
     pub requests: Vec<(Update, Map<String, Value>)>,
+    /// Whether the document has fields that were not compared.
+    pub is_partial: bool,
+    /// The networks that stay open although the document does not allow them.
+    pub left_open: Vec<String>,
 }
 
 /// Returns true for a field that only ModifyEtcdSettings takes.
@@ -157,7 +165,12 @@ pub fn compare(document: &Value, in_force: &Value) -> Result<Plan> {
                     .insert(ModifyEtcdConfigurationRequest::FIELD.prepaid_config.name.to_owned(), prepaid.clone());
             }
         }
-        plan.differences.push(Difference { field: field.to_owned(), from: from.clone(), to: to.clone() });
+        plan.differences.push(Difference {
+            field: field.to_owned(),
+            from: from.clone(),
+            to: to.clone(),
+            skipped: false,
+        });
     }
     Ok(plan)
 }
