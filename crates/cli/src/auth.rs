@@ -1,11 +1,12 @@
 //! `cetcd auth`: etcd's own authentication. A password is never an argument, which everybody on the machine can read.
 
+mod grant;
 mod users;
 
 use std::io::IsTerminal;
 
 use anyhow::{Context, Result, bail};
-use cetcd_api::actions::{DisableEtcdAuthRequest, ModifyEtcdAttributeRequest};
+use cetcd_api::actions::{DescribeEtcdUsersRequest, DisableEtcdAuthRequest, ModifyEtcdAttributeRequest};
 use cetcd_core::shell::quote;
 use clap::Subcommand;
 use console::Term;
@@ -24,6 +25,8 @@ pub const VARIABLE: &str = "CETCD_ROOT_PASSWORD";
 /// etcd's own authentication.
 #[derive(Debug, Subcommand)]
 pub enum Auth {
+    /// Give an application access to some prefixes: create its role, its user and its certificate
+    Grant(grant::Grant),
     /// Turn on etcd authentication, so that only root and the users you create have access
     Enable {
         /// Name or ID of the instance
@@ -69,16 +72,17 @@ pub struct Source {
 pub fn run(client: &Client, auth: &Auth, format: Format) -> Result<()> {
     let (id, wait, password) = match auth {
         Auth::Enable { id, password, wait } => {
-            (id, wait, read(password, "Password for root (leave empty to use the previous one): ")?)
+            (id, wait, read(client, id, password, "Password for root (leave empty to use the previous one): ")?)
         }
         Auth::Disable { id, wait } => {
             return change(client, id, &DisableEtcdAuthRequest { instance_id: id.into() }, wait);
         }
         Auth::Password { id, password, wait } => {
-            let password = read(password, "New password for root: ")?;
+            let password = read(client, id, password, "New password for root: ")?;
             let missing = || format!("no password was given. Set {VARIABLE}, or use --password-stdin");
             (id, wait, Some(password.with_context(missing)?))
         }
+        Auth::Grant(wanted) => return grant::run(client, wanted, format),
         Auth::User(command) => return users::run(client, command, format),
         Auth::Role(command) => return users::run_roles(client, command, format),
     };
@@ -100,21 +104,47 @@ pub fn run(client: &Client, auth: &Auth, format: Format) -> Result<()> {
     Ok(())
 }
 
-/// The password of root; `None` where none was given.
-fn read(source: &Source, prompt: &str) -> Result<Option<SecretString>> {
-    if source.password_stdin {
-        return new_from_stdin().map(Some);
+/// Warns that users and roles have no effect, unless authentication is on. `subject` names what has full access then.
+pub fn warn_if_off(client: &Client, id: &str, subject: &str) {
+    match client.call(&DescribeEtcdUsersRequest { instance_id: id.into(), limit: Some(1), offset: None }) {
+        Ok(users) if users.auth_enabled => {}
+        Ok(_) => warn_off(id, subject),
+        Err(_) => inform!(
+            "warning: cannot check whether authentication is on. While it is off, {subject} can read, write and delete \
+             every key."
+        ),
     }
-    let given = new_from_variable(VARIABLE)?;
-    given.map_or_else(|| from_terminal(prompt), |password| Ok(Some(password.into())))
 }
 
-/// What is typed, twice; `None` where nothing is, or there is no terminal.
-fn from_terminal(prompt: &str) -> Result<Option<SecretString>> {
+fn warn_off(id: &str, subject: &str) {
+    inform!(
+        "warning: authentication is off, so {subject} can read, write and delete every key, whatever its roles are. \
+         Turn it on with `cetcd auth enable {}`.",
+        quote(id)
+    );
+}
+
+impl Source {
+    /// The password from standard input or the variable.
+    fn given(&self) -> Result<Option<SecretString>> {
+        if self.password_stdin { new_from_stdin().map(Some) } else { Ok(new_from_variable(VARIABLE)?.map(Into::into)) }
+    }
+}
+
+/// Returns root's password, or `None` if none was given.
+fn read(client: &Client, id: &str, source: &Source, prompt: &str) -> Result<Option<SecretString>> {
+    let trial =
+        ModifyEtcdAttributeRequest { instance_id: id.into(), password: Some("trial".to_owned()), ..Default::default() };
+    source.given()?.map_or_else(|| from_terminal(prompt, || client.check(&trial)), |password| Ok(Some(password)))
+}
+
+/// Asks twice for a password, once `check` has accepted the command. Returns `None` without a terminal or an answer.
+fn from_terminal(prompt: &str, check: impl FnOnce() -> Result<()>) -> Result<Option<SecretString>> {
     let terminal = Term::stderr();
     if !(std::io::stdin().is_terminal() && terminal.is_term()) {
         return Ok(None);
     }
+    check()?;
     let ask = |prompt: &str| -> Result<String> {
         terminal.write_str(prompt)?;
         terminal.read_secure_line().context("cannot read the password from the terminal")

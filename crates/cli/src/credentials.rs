@@ -236,10 +236,9 @@ fn issue(client: &Client, issue: &Issue, format: Format) -> Result<()> {
     let answer = client.call(&request)?;
     let credential = &answer.credential;
     inform!("The client certificate expires at {}. Issue a new one before then.", answer.expires_at);
+    super::auth::warn_if_off(client, &issue.id, "this certificate");
     match place {
-        Some(place) => {
-            place.finish(&ClientFiles { endpoint: place.here.clone(), files: Some(put(credential, &place.dir)?) })
-        }
+        Some(place) => place.finish(&place.save(credential)?),
         None if format == Format::Table => print_texts(credential),
         None => print_data(format, answer.json()),
     }
@@ -335,7 +334,7 @@ pub fn fetch(client: &Client, id: &str, temporary: bool) -> Result<Reply<Describ
 }
 
 /// A directory for credentials, and the addresses to use them with.
-struct Place {
+pub struct Place {
     dir: PathBuf,
     /// The address for this machine.
     here: String,
@@ -345,18 +344,29 @@ struct Place {
 }
 
 impl Place {
-    fn prepare(client: &Client, id: &str, choice: Option<Choice>, dir: &Path) -> Result<Self> {
+    /// Finds the addresses and creates the directory.
+    pub fn prepare(client: &Client, id: &str, choice: Option<Choice>, dir: &Path) -> Result<Self> {
         let addresses = Addresses::of(client, &*client.instance(id)?)?;
         let here = addresses.for_credentials(choice)?;
         let elsewhere = addresses.public().filter(|_| choice.is_none()).unwrap_or(&here).to_owned();
         Ok(Self { dir: folder(dir)?, here, elsewhere, addresses })
     }
 
-    /// Saves the address. Prints the command for this machine on stdout, and the one for a copy on stderr.
-    fn finish(&self, saved: &ClientFiles) -> Result<()> {
+    /// Writes the three files of a credential.
+    pub fn save(&self, credential: &EtcdCredential) -> Result<ClientFiles> {
+        Ok(ClientFiles { endpoint: self.here.clone(), files: Some(put(credential, &self.dir)?) })
+    }
+
+    /// Writes the file `endpoint`.
+    pub fn save_address(&self) -> Result<()> {
         let path = self.dir.join("endpoint");
         write_private(&path, format!("{}\n", self.elsewhere).as_bytes())
-            .with_context(|| format!("cannot write {}", path.display()))?;
+            .with_context(|| format!("cannot write {}", path.display()))
+    }
+
+    /// Saves the address. Prints the command for this machine on stdout, and the one for a copy on stderr.
+    pub fn finish(&self, saved: &ClientFiles) -> Result<()> {
+        self.save_address()?;
         say!("{}", saved.etcdctl_command())?;
         let copy = ClientFiles {
             endpoint: self.elsewhere.clone(),

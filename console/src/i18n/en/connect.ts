@@ -50,4 +50,33 @@ export const connect = {
   'certificate.revoked': 'Revoked',
   'certificate.expired': 'Expired',
   'certificate.withdrawn': 'CA replaced',
+
+  'grant.title': 'Give an application access',
+  'grant.name': 'Application name',
+  'grant.nameHint': 'The name of its etcd user and role. If they exist, they keep their other roles and permissions.',
+  'grant.shared': 'The role of this name also belongs to {users}, who would get this access too. Choose another name.',
+  'grant.read': 'Prefixes to read',
+  'grant.write': 'Prefixes to read and write',
+  'grant.prefixHint': 'One on each line.',
+  'grant.lockouts':
+    'Authentication is off, so every certificate has full access. Turning it on limits clients to their roles, and can lock out:',
+  'grant.certificates': 'Clients of these certificates, which name no user with a role: {certificates}',
+  'grant.certificatesUnknown': 'Clients of issued certificates, which could not be listed',
+  'grant.ownCa': 'Clients of certificates that you issued from your own CA, which cetcd cannot list',
+  'grant.gateway':
+    'Clients of the JSON gateway, such as Patroni, unless they have a password and a certificate without a user',
+  'grant.connected': 'Clients that are connected now, with unknown certificates: {addresses}',
+  'grant.connectedUnknown': 'Clients that are connected now, which could not be listed',
+  'grant.enable': 'Turn on authentication',
+  'grant.password': 'Password for root',
+  'grant.passwordHint':
+    'Optional. Without one, root keeps its password or gets a random one. Its certificate keeps working.',
+  'grant.submit': 'Grant access',
+  'grant.done': 'Access granted',
+  'grant.otherRoles': 'The user also keeps these roles: {roles}',
+  'grant.enabling': 'The certificate has full access until authentication is on. Turning it on:',
+  'grant.authOff':
+    'Authentication is off, so this certificate can read, write and delete every key. Turn it on in the configuration.',
+  'grant.authUnknown':
+    'It is unknown whether authentication is on. While it is off, this certificate can read, write and delete every key.',
 }

@@ -17,12 +17,14 @@ import { Time } from '../../ui/Time'
 import { Button, RowButton } from '../../ui/td'
 import { given, numberOf, useForm } from '../../ui/useForm'
 import { IssuedFiles } from './Credentials'
+import { AuthWarning, GrantAccess } from './GrantAccess'
 
 export function IssuedCertificates({ id }: { id: string }) {
   const t = useT()
   const issued = useRead('DescribeEtcdCertificates', { InstanceId: id }, { interval: CALM })
   const isUnused = useConfiguration(id).data?.SecuritySettings?.ClientCertAuth === false
   const [issuing, setIssuing] = useState(false)
+  const [granting, setGranting] = useState(false)
   const [credential, setCredential] = useState<EtcdCredential>()
   const [revoking, setRevoking] = useState<EtcdCertificate>()
   if (isUnused) return null
@@ -31,7 +33,10 @@ export function IssuedCertificates({ id }: { id: string }) {
     <section className="card stack" aria-labelledby="issued">
       <div className="inline">
         <h2 id="issued">{t('certificates.title')}</h2>
-        <Button className="heading-action" variant="outline" size="small" onClick={() => setIssuing(true)}>
+        <Button className="heading-action" theme="primary" size="small" onClick={() => setGranting(true)}>
+          {t('grant.title')}
+        </Button>
+        <Button variant="outline" size="small" onClick={() => setIssuing(true)}>
           {t('certificates.issue')}
         </Button>
       </div>
@@ -39,12 +44,14 @@ export function IssuedCertificates({ id }: { id: string }) {
       {issued.error && <Failure error={issued.error} retry={() => void issued.refetch()} />}
       {issued.data && certificates.length === 0 && <p className="quiet">{t('certificates.none')}</p>}
       {certificates.length > 0 && <CertificateTable certificates={certificates} onRevoke={setRevoking} />}
+      {granting && <GrantAccess id={id} onClose={() => setGranting(false)} />}
       {issuing && <Issue id={id} onIssued={setCredential} onClose={() => setIssuing(false)} />}
       {credential && (
         <Dialog title={t('certificates.issued')} onClose={() => setCredential(undefined)}>
           <div className="stack">
             <Alert theme="warning" message={t('certificates.once')} />
             <IssuedFiles credential={credential} />
+            <AuthWarning id={id} />
           </div>
         </Dialog>
       )}

@@ -14,7 +14,7 @@ use cetcd_core::shell::quote;
 use clap::Subcommand;
 use secrecy::ExposeSecret;
 
-use super::{from_terminal, new_from_stdin};
+use super::{from_terminal, new_from_stdin, warn_if_off};
 use crate::{
     client::Client,
     output::{Format, inform, print_all},
@@ -115,7 +115,7 @@ impl Grant {
 }
 
 /// A permission in a line.
-struct Shown<'a>(&'a EtcdPermission);
+pub(super) struct Shown<'a>(pub &'a EtcdPermission);
 
 impl fmt::Display for Shown<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -138,19 +138,23 @@ pub fn run(client: &Client, command: &Users, format: Format) -> Result<()> {
             print_all(format, &users, ["name", "roles"], |user| [user.name.clone(), user.roles.join(", ")])
         }
         Users::Set { id, name, roles, no_roles, password, password_stdin } => {
+            let request = SetEtcdUserRequest {
+                instance_id: id.into(),
+                name: name.clone(),
+                password: None,
+                roles: (*no_roles || !roles.is_empty()).then(|| roles.clone()),
+            };
             let password = match (password_stdin, password) {
                 (true, _) => Some(new_from_stdin()?),
                 (_, true) => {
-                    Some(from_terminal(&format!("Password for {name}: "))?.context("no password was entered")?)
+                    let typed = from_terminal(&format!("Password for {name}: "), || client.check(&request))?;
+                    Some(typed.context("no password was entered")?)
                 }
                 _ => None,
             };
-            client.call(&SetEtcdUserRequest {
-                instance_id: id.into(),
-                name: name.clone(),
-                password: password.as_ref().map(|password| password.expose_secret().to_owned()),
-                roles: (*no_roles || !roles.is_empty()).then(|| roles.clone()),
-            })?;
+            let exposed = password.as_ref().map(|password| password.expose_secret().to_owned());
+            client.call(&SetEtcdUserRequest { password: exposed, ..request })?;
+            warn_if_off(client, id, "this user");
             if password.is_none() {
                 inform!(
                     "{name} can log in with a client certificate and no password. Issue one with `cetcd credentials \
@@ -199,7 +203,9 @@ pub fn run_roles(client: &Client, command: &Roles, format: Format) -> Result<()>
         Roles::Set { id, name, prefixes, keys } => {
             let prefixes = prefixes.iter().map(|grant| grant.with("prefix"));
             let permissions = prefixes.chain(keys.iter().map(|grant| grant.with("key"))).collect();
-            client.call(&SetEtcdRoleRequest { instance_id: id.into(), name: name.clone(), permissions }).map(drop)
+            client.call(&SetEtcdRoleRequest { instance_id: id.into(), name: name.clone(), permissions })?;
+            warn_if_off(client, id, "any client");
+            Ok(())
         }
         Roles::Delete { id, name } => {
             client.call(&DeleteEtcdRoleRequest { instance_id: id.into(), name: name.clone() }).map(drop)

@@ -1,0 +1,288 @@
+//! `cetcd auth grant`: a role, a user and a certificate for one application.
+
+use std::path::PathBuf;
+
+use anyhow::{Context, Result, ensure};
+use cetcd_api::{
+    Code,
+    actions::{
+        DescribeEtcdCertificatesRequest, DescribeEtcdClientsRequest, DescribeEtcdRolesRequest,
+        DescribeEtcdUsersRequest, IssueEtcdCertificateRequest, ModifyEtcdAttributeRequest, SetEtcdRoleRequest,
+        SetEtcdUserRequest,
+    },
+    structures::{EtcdPermission, EtcdUser},
+};
+use cetcd_core::{Entropy, shell::quote};
+use cetcd_server::system::SystemEntropy;
+use secrecy::ExposeSecret;
+use serde::Serialize;
+
+use super::{Source, VARIABLE, from_terminal, users::Shown, warn_off};
+use crate::{
+    address::Choice,
+    change::{Wait, change},
+    client::{Client, is_refusal},
+    confirm,
+    credentials::Place,
+    output::{Format, inform, one_line, print_data},
+};
+
+const ROOT: &str = "root";
+const READ: &str = "read";
+const READ_WRITE: &str = "readwrite";
+const PREFIX: &str = "prefix";
+/// The limit for the names in one line of the list of clients.
+const NAMED: usize = 10;
+
+/// Gives an application access to some prefixes.
+#[derive(Debug, clap::Args)]
+#[command(group = clap::ArgGroup::new("prefixes").required(true).multiple(true))]
+pub struct Grant {
+    /// Name or ID of the instance
+    id: String,
+    /// Name of the etcd user and of its role. If they exist, they keep their other roles and permissions
+    #[arg(value_parser = crate::arguments::trimmed)]
+    user: String,
+    /// Allow reading the keys with this prefix (repeatable)
+    #[arg(long, value_name = "PREFIX", group = "prefixes", value_parser = prefix)]
+    read_prefix: Vec<String>,
+    /// Allow reading, writing and deleting the keys with this prefix (repeatable)
+    #[arg(long, value_name = "PREFIX", group = "prefixes", value_parser = prefix)]
+    write_prefix: Vec<String>,
+    /// Write ca.crt, client.crt, client.key and endpoint (the address) to this directory, with mode 0600
+    #[arg(long, value_name = "DIR", alias = "write")]
+    out: PathBuf,
+    /// Turn on authentication if it is off [default: ask at a terminal, otherwise leave it off and warn]
+    #[arg(long)]
+    enable_auth: bool,
+    #[command(flatten)]
+    password: Source,
+    /// Validity of the certificate, such as 90 or 90d. Rounded up to whole days
+    #[arg(long, default_value_t = 365, value_parser = crate::duration::days)]
+    days: u64,
+    /// Address of the instance to use in the etcdctl command [default: the one that this machine can reach]
+    #[arg(long, value_enum)]
+    address: Option<Choice>,
+    /// How long to wait until authentication is on
+    #[arg(long, default_value = "10m", value_name = "DURATION", value_parser = crate::duration::seconds)]
+    timeout: u64,
+}
+
+/// The result, for programs.
+#[derive(Serialize)]
+#[serde(rename_all = "PascalCase")]
+struct Granted<'a> {
+    user: &'a str,
+    roles: &'a [String],
+    permissions: &'a [EtcdPermission],
+    auth_enabled: bool,
+    serial_number: &'a str,
+    expires_at: &'a str,
+    endpoint: &'a str,
+    files: Option<&'a [PathBuf; 3]>,
+}
+
+/// An unset shell variable must not grant every key.
+fn prefix(text: &str) -> Result<String, &'static str> {
+    if text.is_empty() {
+        return Err("an empty prefix covers every key. To allow that, use `cetcd auth role set`");
+    }
+    Ok(text.to_owned())
+}
+
+/// Checks every step, then makes the changes. The certificate comes last, so a failure leaves none with full access.
+pub fn run(client: &Client, grant: &Grant, format: Format) -> Result<()> {
+    let Grant { id, user: name, .. } = grant;
+    let issue =
+        IssueEtcdCertificateRequest { instance_id: id.into(), common_name: Some(name.clone()), days: grant.days };
+    client.check(&issue)?;
+    let listed = client.pages(&DescribeEtcdUsersRequest { instance_id: id.into(), ..Default::default() })?;
+    let users = listed.users.as_deref().unwrap_or_default();
+    let existing = client.list(&DescribeEtcdRolesRequest { instance_id: id.into(), ..Default::default() })?;
+    let before = existing.iter().find(|role| role.name == *name).map(|role| role.permissions.clone());
+    let permissions = extended(before.clone().unwrap_or_default(), &grant.read_prefix, &grant.write_prefix);
+    let role = SetEtcdRoleRequest { instance_id: id.into(), name: name.clone(), permissions };
+    client.check(&role)?;
+    if before.as_ref() != Some(&role.permissions) {
+        require_own_role(id, name, users)?;
+    }
+    let mut roles = users.iter().find(|user| user.name == *name).map(|user| user.roles.clone()).unwrap_or_default();
+    roles.retain(|role| role != name);
+    let other_roles = roles.clone();
+    roles.push(name.clone());
+    let user = SetEtcdUserRequest { instance_id: id.into(), name: name.clone(), password: None, roles: None };
+    client.check(&user)?;
+    let place = (!client.is_dry_run()).then(|| Place::prepare(client, id, grant.address, &grant.out)).transpose()?;
+    let enabling = if listed.auth_enabled { None } else { enabling(client, grant, users)? };
+    let allowed = role.permissions.iter().map(|one| one_line(&Shown(one).to_string())).collect::<Vec<_>>().join(", ");
+    let Some(place) = place else {
+        inform!("Dry run: {name} would get {allowed}. Nothing was changed.");
+        return Ok(());
+    };
+
+    let unfinished = || format!("{name} has no new certificate yet. It is safe to run this command again");
+    client.call(&role).with_context(unfinished)?;
+    client.call(&SetEtcdUserRequest { roles: Some(roles.clone()), ..user }).with_context(unfinished)?;
+    if let Some(request) = &enabling {
+        change(client, id, request, &Wait::at_most(grant.timeout)).with_context(unfinished)?;
+    }
+    let issued = client.call(&issue).with_context(unfinished)?;
+    let saved = place.save(&issued.credential)?;
+
+    let auth_enabled = listed.auth_enabled || enabling.is_some();
+    inform!("The role {name} allows: {allowed}. The certificate expires at {}.", issued.expires_at);
+    if !other_roles.is_empty() {
+        inform!("warning: the user {name} also keeps the roles {}.", one_line(&other_roles.join(", ")));
+    }
+    if !auth_enabled {
+        warn_off(id, "this certificate");
+    }
+    if format == Format::Table {
+        return place.finish(&saved);
+    }
+    place.save_address()?;
+    let granted = Granted {
+        user: name,
+        roles: &roles,
+        permissions: &role.permissions,
+        auth_enabled,
+        serial_number: &issued.serial_number,
+        expires_at: &issued.expires_at,
+        endpoint: &saved.endpoint,
+        files: saved.files.as_ref(),
+    };
+    print_data(format, &serde_json::to_value(granted)?)
+}
+
+/// Adds the prefixes to a role's permissions. No permission becomes narrower.
+fn extended(mut all: Vec<EtcdPermission>, read: &[String], write: &[String]) -> Vec<EtcdPermission> {
+    for (kind, key) in read.iter().map(|key| (READ, key)).chain(write.iter().map(|key| (READ_WRITE, key))) {
+        let is_same = |known: &&mut EtcdPermission| {
+            known.key == *key && known.scope.as_deref() == Some(PREFIX) && known.encoding.as_deref() != Some("base64")
+        };
+        match all.iter_mut().find(is_same) {
+            Some(known) if known.kind == kind => {}
+            Some(known) => READ_WRITE.clone_into(&mut known.kind),
+            None => all.push(EtcdPermission {
+                kind: kind.to_owned(),
+                key: key.clone(),
+                scope: Some(PREFIX.to_owned()),
+                ..Default::default()
+            }),
+        }
+    }
+    all
+}
+
+/// Other users of the role would get the new permissions too.
+fn require_own_role(id: &str, name: &String, users: &[EtcdUser]) -> Result<()> {
+    let others = users.iter().filter(|user| user.name != *name && user.roles.contains(name));
+    let others: Vec<String> = others.map(|user| user.name.clone()).collect();
+    ensure!(
+        others.is_empty(),
+        "the role {name} also belongs to {}, who would get this access too. Choose another name, or change the role \
+         with `cetcd auth role set {} {}`. Nothing was changed",
+        some_of(&others),
+        quote(id),
+        quote(name)
+    );
+    Ok(())
+}
+
+/// Says who could be locked out. Returns the checked request that turns on authentication, if that is wanted.
+fn enabling(client: &Client, grant: &Grant, users: &[EtcdUser]) -> Result<Option<ModifyEtcdAttributeRequest>> {
+    let id = &grant.id;
+    confirm::tell(&lockouts(client, grant, users));
+    let is_asked = !grant.enable_auth && confirm::is_interactive(client);
+    if !grant.enable_auth && !is_asked {
+        inform!("Authentication stays off without --enable-auth.");
+        return Ok(None);
+    }
+    let with = |password: Option<&str>| ModifyEtcdAttributeRequest {
+        instance_id: id.into(),
+        enable_auth: Some(true),
+        password: password.map(str::to_owned),
+        ..Default::default()
+    };
+    let mut request = with(grant.password.given()?.as_ref().map(ExposeSecret::expose_secret));
+    let lacks_password = match client.check(&request) {
+        Err(error) if request.password.is_none() && is_refusal(&error, Code::OperationDenied) => true,
+        checked => checked.map(|()| false)?,
+    };
+    if lacks_password {
+        request = with(Some(&SystemEntropy.alphanumeric(32)));
+        client.check(&request)?;
+    }
+    if is_asked && !confirm::agrees("Turn on authentication? [y/N]") {
+        return Ok(None);
+    }
+    if lacks_password && users.iter().any(|user| user.name == ROOT) {
+        // Somebody else created root, and may rely on its password.
+        let typed = if client.is_dry_run() { None } else { from_terminal("Password for root: ", || Ok(()))? };
+        let typed = typed.with_context(|| {
+            format!(
+                "cetcd does not know the password of root. Set {VARIABLE}, or use --password-stdin. Nothing was changed"
+            )
+        })?;
+        request = with(Some(typed.expose_secret()));
+        client.check(&request)?;
+    } else if lacks_password {
+        inform!(
+            "root gets a random password, and signs in with its certificate. To choose one, run `cetcd auth password {}`.",
+            quote(id)
+        );
+    }
+    Ok(Some(request))
+}
+
+/// Describes the clients that authentication would refuse. A list that cannot be read is reported as unknown.
+fn lockouts(client: &Client, Grant { id, user: name, .. }: &Grant, users: &[EtcdUser]) -> String {
+    let has_access = |user: &str| {
+        user == ROOT || user == name || users.iter().any(|known| known.name == user && !known.roles.is_empty())
+    };
+    let mut lines = vec![format!("Authentication is off for {id}. Turning it on can lock out:")];
+    match client.call(&DescribeEtcdCertificatesRequest { instance_id: id.into() }) {
+        Ok(issued) => {
+            let valid = issued.certificates.iter().flatten().filter(|one| one.state == "valid");
+            let refused = valid.filter(|one| !has_access(&one.common_name)).map(|one| match one.common_name.as_str() {
+                "" => format!("{} (no user)", one.serial_number),
+                user => format!("{} ({user})", one.serial_number),
+            });
+            let refused: Vec<String> = refused.collect();
+            if !refused.is_empty() {
+                lines.push(format!(
+                    "- clients of these certificates, which name no user with a role: {}",
+                    some_of(&refused)
+                ));
+            }
+            if issued.client_ca.as_ref().is_some_and(|ca| ca.source == "user") {
+                lines.push(
+                    "- clients of certificates that you issued from your own CA, which cetcd cannot list".to_owned(),
+                );
+            }
+        }
+        Err(_) => lines.push("- clients of issued certificates, which could not be listed".to_owned()),
+    }
+    lines.push(
+        "- clients of the JSON gateway, such as Patroni, unless they have a password and a certificate without a user"
+            .to_owned(),
+    );
+    lines.push("Other clients are limited to their users' roles. The root certificate keeps full access.".to_owned());
+    let request = DescribeEtcdClientsRequest { instance_id: id.into(), sort_by: None, limit: Some(1000) };
+    lines.push(match client.call(&request) {
+        Ok(found) if found.missing_proxies.is_empty() => {
+            let connected = found.clients.iter().filter(|one| one.connections > 0);
+            match connected.filter_map(|one| one.address.clone()).collect::<Vec<_>>() {
+                addresses if addresses.is_empty() => "No client is connected to the endpoint now.".to_owned(),
+                addresses => format!("Connected now, with unknown certificates: {}.", some_of(&addresses)),
+            }
+        }
+        _ => "The connected clients could not be listed.".to_owned(),
+    });
+    lines.join("\n")
+}
+
+fn some_of(names: &[String]) -> String {
+    let first = one_line(&names[..names.len().min(NAMED)].join(", "));
+    if names.len() > NAMED { format!("{first} and {} more", names.len() - NAMED) } else { first }
+}

@@ -1,0 +1,84 @@
+"""`cetcd auth grant`, and the warnings about certificates while authentication is off."""
+
+import subprocess
+
+import pytest
+from support.command import cetcd, output_of
+from support.server import VERSIONS
+from support.terminal import on_screen
+
+PREFIXES = ["--read-prefix", "/config/", "--write-prefix", "/app/"]
+FULL_ACCESS = "authentication is off, so"
+
+
+@pytest.fixture(scope="module")
+def server(patient_server):
+    return patient_server
+
+
+def create(server, version, name):
+    cetcd(server, "create", name, "--size", "1", "--version", version)
+    cetcd(server, "kv", "put", name, "/config/mode", "fast")
+
+
+def allows(server, version, folder, *words):
+    """Whether the certificate in the folder may make the request."""
+    files = server.home / folder
+    flags = [f"--endpoints={(files / 'endpoint').read_text().strip()}", "--cacert=ca.crt", "--cert=client.crt", "--key=client.key"]
+    done = subprocess.run([VERSIONS / version / "etcdctl", *flags, *words], cwd=files, capture_output=True, text=True, check=False)
+    assert done.returncode == 0 or "permission denied" in done.stderr, done.stderr
+    return done.returncode == 0
+
+
+def names(server, kind, instance):
+    return {one["Name"] for one in cetcd(server, "auth", kind, "list", instance, "-o", "json")}
+
+
+def test_certificate_warns_until_a_grant_turns_on_authentication(server, version):
+    create(server, version, "orders")
+    assert FULL_ACCESS in output_of(server, "auth", "role", "set", "orders", "viewer", "--prefix", "read=/")
+    assert FULL_ACCESS in output_of(server, "auth", "user", "set", "orders", "viewer", "--role", "viewer")
+    issue = ["credentials", "issue", "orders", "--user"]
+    assert FULL_ACCESS in on_screen(server, *issue, "viewer", "--write", "viewer").text
+    legacy = cetcd(server, *issue, "legacy", "-o", "json")["SerialNumber"]
+
+    grant = ["auth", "grant", "orders", "app", *PREFIXES, "--out", "app"]
+    declined = on_screen(server, *grant, answers=["n"]).text
+    assert f"{legacy} (legacy)" in declined and "(viewer)" not in declined and FULL_ACCESS in declined
+    assert allows(server, version, "app", "put", "/other", "1")
+
+    assert FULL_ACCESS not in on_screen(server, *grant, answers=["y"]).text
+    requests = ["get /config/mode", "put /app/a 1", "get /app/a", "del /config/mode", "get /other"]
+    assert [allows(server, version, "app", *one.split()) for one in requests] == [True, True, True, False, False]
+    assert FULL_ACCESS not in output_of(server, *issue, "viewer", "--write", "viewer")
+    assert cetcd(server, "kv", "get", "orders", "/config/mode") == "fast"
+
+    # A later grant only adds.
+    on_screen(server, "auth", "grant", "orders", "app", "--read-prefix", "/app/", "--read-prefix", "/other", "--out", "app")
+    assert allows(server, version, "app", "put", "/app/a", "2") and allows(server, version, "app", "get", "/other")
+
+
+@pytest.mark.variant
+def test_script_turns_on_authentication_only_with_the_flag(server, version):
+    create(server, version, "scripted")
+
+    def grant(user, *more, **options):
+        return cetcd(server, "auth", "grant", "scripted", user, *PREFIXES, "--out", "out", *more, **options)
+
+    grant("app", "--enable-auth", "--dry-run")
+    grant("root", code=3)
+    grant("app", "--days", "9999", code=3)
+    grant("app", "--read-prefix", "", code=2)
+    assert not names(server, "role", "scripted") and not (server.home / "out").exists()
+
+    cetcd(server, "auth", "role", "set", "scripted", "shared")
+    cetcd(server, "auth", "user", "set", "scripted", "ann", "--role", "shared")
+    assert "also belongs to ann" in grant("shared", code=1)
+    assert not grant("ann", "--yes", "-o", "json")["AuthEnabled"]
+
+    cetcd(server, "ctl", "scripted", "--", "user", "add", "root:by-hand")
+    assert "does not know the password of root" in grant("app", "--enable-auth", code=1)
+    assert "app" not in names(server, "user", "scripted")
+    granted = grant("ann", "--enable-auth", "-o", "json", CETCD_ROOT_PASSWORD="by-hand")
+    assert granted["AuthEnabled"] and granted["Roles"] == ["shared", "ann"]
+    assert not allows(server, version, "out", "del", "/config/mode")
