@@ -161,6 +161,7 @@ export interface AssumeRoleWithWebIdentityResponse {
 
 export interface AttachEtcdClusterRequest {
   Name: string
+  AllowKeys?: string | null
   Description?: string | null
   Endpoints: string[]
   CaCert?: string | null
@@ -294,6 +295,8 @@ export interface CreateEtcdSnapshotRequest {
   SnapshotName: string
   User?: string | null
   Password?: string | null
+  PointInTime?: EtcdPointInTime | null
+  AcceptLoss?: boolean | null
   DryRun?: boolean | null
 }
 
@@ -538,6 +541,8 @@ export interface DescribeEtcdAttachmentResponse {
   User?: string | null
   CertExpiresAt?: string | null
   CaExpiresAt?: string | null
+  AllowKeys?: string | null
+  KeyAccess?: string | null
   RequestId: string
 }
 
@@ -1547,6 +1552,17 @@ export interface ModifyEtcdConfigurationResponse {
   RequestId: string
 }
 
+export interface ModifyEtcdKeyAccessRequest {
+  InstanceId: string
+  AllowKeys: string
+  DryRun?: boolean | null
+}
+
+export interface ModifyEtcdKeyAccessResponse {
+  KeyAccess: string
+  RequestId: string
+}
+
 export interface ModifyEtcdSettingsRequest {
   InstanceId: string
   DiskSize?: number | null
@@ -2103,6 +2119,7 @@ export interface Actions {
   ModifyEtcdAttachment: { request: ModifyEtcdAttachmentRequest; response: ModifyEtcdAttachmentResponse }
   ModifyEtcdAttribute: { request: ModifyEtcdAttributeRequest; response: ModifyEtcdAttributeResponse }
   ModifyEtcdConfiguration: { request: ModifyEtcdConfigurationRequest; response: ModifyEtcdConfigurationResponse }
+  ModifyEtcdKeyAccess: { request: ModifyEtcdKeyAccessRequest; response: ModifyEtcdKeyAccessResponse }
   ModifyEtcdSettings: { request: ModifyEtcdSettingsRequest; response: ModifyEtcdSettingsResponse }
   ModifyEtcdSnapshotPolicy: { request: ModifyEtcdSnapshotPolicyRequest; response: ModifyEtcdSnapshotPolicyResponse }
   ModifyEtcdSnapshotRetention: { request: ModifyEtcdSnapshotRetentionRequest; response: ModifyEtcdSnapshotRetentionResponse }

@@ -150,6 +150,7 @@ export interface EtcdBackup {
   Location?: string | null
   StorageMsg: string
   ProofBlockedMsg: string
+  FromArchive: boolean
 }
 
 export interface EtcdBackupPolicy {
