@@ -3,7 +3,14 @@ import type { EtcdKeyChange } from '../src/api/types'
 import { grouped, requestOf } from '../src/pages/history/deletions'
 
 const deletion = (Revision: number, Key: string, Namespace?: string, object?: string) =>
-  ({ Revision, Key, Namespace, Object: object, Timeline: '1-a', Time: new Date(Revision * 1000).toISOString() }) as EtcdKeyChange
+  ({
+    Revision,
+    Key,
+    Namespace,
+    Object: object,
+    Timeline: '1-a',
+    Time: new Date(Revision * 1000).toISOString(),
+  }) as EtcdKeyChange
 
 test('deletions are grouped by place and time', () => {
   const definition = 'customresourcedefinitions.apiextensions.k8s.io/widgets.example.com'

@@ -163,7 +163,13 @@ def test_a_terminating_namespace_is_rescued(cluster):
 def test_conflicts_exclusions_and_ports_in_use_are_reported(cluster):
     team = cluster.within("synced")
     service = {"type": "NodePort", "ports": [{"port": 80, "nodePort": 30123}]}
-    create(team, thing("ConfigMap", "from-git"), thing("ConfigMap", "by-hand"), thing("Secret", "leaked"), thing("Service", "web", spec=service))
+    create(
+        team,
+        thing("ConfigMap", "from-git"),
+        thing("ConfigMap", "by-hand"),
+        thing("Secret", "leaked"),
+        thing("Service", "web", spec=service),
+    )
     before = uids(team)
     team("delete", "namespace", "synced")
     late = cluster.revision() - 1

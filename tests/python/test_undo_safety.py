@@ -98,9 +98,7 @@ def test_deleted_puts_back_only_the_last_deletion_and_can_be_reversed(cluster, s
         client.put(key, value)
 
     listed = cetcd(server, "history", cluster.id, "/e/", "--prefix", "--deleted", "--output", "json")["Changes"]
-    assert [(one["Key"], one["Time"]) for one in listed] == [
-        (f"/e/{name}", "") for name in ("session", "lost/b", "lost/a", "deliberate")
-    ]
+    assert [(one["Key"], one["Time"]) for one in listed] == [(f"/e/{name}", "") for name in ("session", "lost/b", "lost/a", "deliberate")]
     api, request = Sdk(server), {"InstanceId": cluster.id, "Prefix": "/e/"}
     assert "no WAL archive" in str(refused("OperationDenied", lambda: api.extension("DescribeEtcdHistory", request)))
 

@@ -1,5 +1,6 @@
 //! `cetcd kv`: reads, writes and watches keys, with the instance's credentials and without etcdctl.
 
+mod attached;
 mod connection;
 mod file;
 mod folder;
@@ -202,6 +203,9 @@ pub fn run(client: &Client, mut command: Kv, format: Format) -> Result<()> {
         Kv::Get(Get { keys, .. }) | Kv::Del(keys) | Kv::Watch { keys, .. } => keys.target.decode()?,
         Kv::Put { target, .. } => target.decode()?,
         Kv::Ls(_) | Kv::Export(_) | Kv::Import(_) => {}
+    }
+    if let Some(outcome) = attached::run(client, &command, format) {
+        return outcome;
     }
     let open = |target: &Target| Session::open(client, &target.id, target.address);
     match &command {

@@ -113,12 +113,12 @@ pub fn run(global: &Global, wanted: &Restore) -> Result<()> {
     }
     let there = wanted.into_region.as_deref().map(|region| here.in_region(region));
     let there = there.as_ref().unwrap_or(&here);
-    if let Some(name) = &wanted.new {
-        super::confirm::name_reuse(there, name, None)?;
-    }
     let mut request = request(wanted, id, client_ca, root_password);
     if let Some(new) = &mut request.new_instance {
         new.etcd_version = version::complete_flag(there, wanted.version.as_deref())?;
+    }
+    if let Some(name) = &wanted.new {
+        super::confirm::name_reuse(there, name, None, || here.check(&request))?;
     }
     wanted.point.await_archive(&here, id)?;
     if wanted.latest && here.is_dry_run() {

@@ -57,7 +57,8 @@ export const history = {
   'undo.include': 'Include',
   'undo.override': 'Override safety checks, which can cause an outage or lose data',
   'undo.stayed': 'The objects were checked, and are still there.',
-  'undo.removed': 'Kubernetes removed {count} of the objects again. Restart kube-controller-manager, and preview the undo again.',
+  'undo.removed':
+    'Kubernetes removed {count} of the objects again. Restart kube-controller-manager, and preview the undo again.',
   'undoing.Namespace': 'Namespace',
   'undoing.Object': 'Kubernetes object',
   'undoing.Prefix': 'Prefix',

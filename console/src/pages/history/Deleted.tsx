@@ -18,7 +18,12 @@ export function Deleted({ id, writable }: { id: string; writable: boolean }) {
   const t = useT()
   const { isOpen, disclose } = useDisclosure()
   const [undoing, setUndoing] = useState<Deletion>()
-  const { read, coverage, changes } = useChanges({ InstanceId: id, OnlyDeletions: true, WithoutRoutine: true, Limit: PAGE })
+  const { read, coverage, changes } = useChanges({
+    InstanceId: id,
+    OnlyDeletions: true,
+    WithoutRoutine: true,
+    Limit: PAGE,
+  })
   const groups = grouped(changes)
   const idOf = (group: Deletion) => `deleted-${groups.indexOf(group)}`
   const newest = (group: Deletion) => group.changes[0]

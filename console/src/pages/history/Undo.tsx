@@ -92,7 +92,13 @@ export function Undo({ id, target, onClose }: { id: string; target: UndoTarget; 
     OnlyDeleted: draft.onlyDeleted,
   }
   return (
-    <Frame title={t('undo.title')} undo={undo} request={hasTarget && draft.key ? request : undefined} writable onClose={onClose}>
+    <Frame
+      title={t('undo.title')}
+      undo={undo}
+      request={hasTarget && draft.key ? request : undefined}
+      writable
+      onClose={onClose}
+    >
       <p className="quiet">{t('undo.hint')}</p>
       <Field label={t('undo.key')}>
         {(control) => (
@@ -105,7 +111,9 @@ export function Undo({ id, target, onClose }: { id: string; target: UndoTarget; 
         onChange={(next) => edit({ moment: next, timeline: undefined })}
       />
       <Field label={t('undo.snapshot')} hint={t('undo.snapshotHint')}>
-        {(control) => <Input {...control} value={draft.snapshot} onChange={(name) => edit({ snapshot: name })} spellCheck={false} />}
+        {(control) => (
+          <Input {...control} value={draft.snapshot} onChange={(name) => edit({ snapshot: name })} spellCheck={false} />
+        )}
       </Field>
       <div className="choices">
         <Checkbox checked={draft.isPrefix} onChange={(isPrefix) => edit({ isPrefix })}>
@@ -223,7 +231,9 @@ function Kinds({ preview: { request, summary }, show }: { preview: Preview; show
     show({ ...request, PreviewRevision: undefined, [name]: toggled })
   }
   const groups = summary.Groups.filter((group) => group.Kind)
-  const reasons = summary.Groups.flatMap(({ SkipReason }) => (SkipReason && !FINAL.includes(SkipReason) ? [SkipReason] : []))
+  const reasons = summary.Groups.flatMap(({ SkipReason }) =>
+    SkipReason && !FINAL.includes(SkipReason) ? [SkipReason] : [],
+  )
   const allowed: string[] = request.Allow ?? []
   type Group = EtcdUndoSummary['Groups'][number]
   return (
@@ -242,7 +252,8 @@ function Kinds({ preview: { request, summary }, show }: { preview: Preview; show
             { title: t('deleted.keys'), cell: (group) => group.Count },
             {
               title: t('history.change'),
-              cell: (group) => (group.SkipReason ? t.word('skipped', group.SkipReason) : t.word('undoing', group.Operation)),
+              cell: (group) =>
+                group.SkipReason ? t.word('skipped', group.SkipReason) : t.word('undoing', group.Operation),
             },
           ]}
           actions={({ Kind, SkipReason }) =>

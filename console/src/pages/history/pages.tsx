@@ -28,7 +28,12 @@ export function Earlier({ read }: { read: ReturnType<typeof useChanges>['read'] 
   if (!read.hasNextPage) return null
   return (
     <div className="pages">
-      <Button variant="outline" size="small" loading={read.isFetchingNextPage} onClick={() => void read.fetchNextPage()}>
+      <Button
+        variant="outline"
+        size="small"
+        loading={read.isFetchingNextPage}
+        onClick={() => void read.fetchNextPage()}
+      >
         {t('history.more')}
       </Button>
     </div>

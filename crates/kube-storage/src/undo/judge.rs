@@ -287,35 +287,42 @@ impl<L: Live> Judge<'_, L> {
         Ok(())
     }
 
-    /// The live claims whose volume would be reclaimed, with their namespaces and all their direct and indirect owners.
+    /// Whether the loss of the claim at `key` would cost a volume's data, before or after the undo.
+    fn is_precious(&mut self, of: &Name, key: &[u8]) -> Result<bool, L::Error> {
+        let (now, after) = (self.world.now(key)?, self.world.after(key)?);
+        for claim in now.iter().chain(&after) {
+            let Body::Claim { volume } = &claim.body else { return Ok(true) };
+            let key = of.key_of(VOLUMES, "", volume);
+            let volumes = [self.world.now(&key)?, self.world.after(&key)?];
+            // Deletions begin with the volumes, and a volume whose key is gone is not reclaimed.
+            let are_dropped =
+                volumes[1].is_none() && after.is_none() && claim.owners().is_empty() && !self.rules.in_key_order;
+            if !are_dropped && volumes.iter().flatten().any(|volume| is_bound_to(volume, claim) && is_reclaimed(volume))
+            {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
+    /// The precious claims, with their namespaces and all their direct and indirect owners.
     fn protected_keys(&mut self, of: &Name) -> Result<BTreeSet<Vec<u8>>, L::Error> {
-        let (roots, mut open) = (Roots::with(&of.root), Vec::new());
-        for key in self.world.list(&resources::folder(&of.root, CLAIMS))? {
-            let Some(claim) = self.world.now(&key)? else { continue };
-            let is_endangered = match &claim.body {
-                Body::Claim { volume } => {
-                    let volume_key = of.key_of(VOLUMES, "", volume);
-                    let volume = self.world.now(&volume_key)?.filter(|volume| is_bound_to(volume, &claim));
-                    // Deletions come last, and begin with the volumes. A volume whose key is gone is not reclaimed.
-                    let are_dropped = self.world.after(&volume_key)?.is_none() && self.world.after(&key)?.is_none();
-                    volume.is_some_and(|volume| is_reclaimed(&volume))
-                        && (self.rules.in_key_order || !are_dropped || !claim.owners().is_empty())
-                }
-                _ => true,
-            };
-            open.extend(is_endangered.then_some(key));
+        let (roots, folder, mut open) = (Roots::with(&of.root), resources::folder(&of.root, CLAIMS), Vec::new());
+        for key in self.world.list(&folder)?.into_iter().chain(self.world.created_in(&folder)) {
+            open.extend(self.is_precious(of, &key)?.then_some(key));
         }
         let mut protected = BTreeSet::new();
         while let Some(key) = open.pop() {
-            let (Some(name), Some(object)) = (Name::of(&roots, &key), self.world.now(&key)?) else { continue };
-            if protected.insert(key) {
-                open.extend(name.namespace_key());
+            let Some(name) = Name::of(&roots, &key).filter(|_| !protected.contains(&key)) else { continue };
+            open.extend(name.namespace_key());
+            for object in self.world.now(&key)?.into_iter().chain(self.world.after(&key)?) {
                 for owner in object.owners() {
                     if let Owner::At(key) = self.world.owner(&name, owner)? {
                         open.push(key);
                     }
                 }
             }
+            protected.insert(key);
         }
         Ok(protected)
     }

@@ -100,6 +100,12 @@ impl<'a, L: Live> World<'a, L> {
         Ok(keys)
     }
 
+    /// The keys in a folder that the undo creates.
+    pub fn created_in(&self, folder: &[u8]) -> Vec<Vec<u8>> {
+        let created = self.changes.iter().filter(|change| change.current.is_none() && change.name.folder == folder);
+        created.map(|change| change.key.clone()).collect()
+    }
+
     /// Whether a live value in the folder has a format that `is_wanted`. `None` if the folder is empty.
     pub fn has_format(&mut self, folder: &[u8], is_wanted: impl Fn(&Format) -> bool) -> Result<Option<bool>, L::Error> {
         let (seen, is_complete) = self.formats.entry(folder.to_vec()).or_default();
