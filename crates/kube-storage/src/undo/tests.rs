@@ -289,7 +289,7 @@ fn an_object_is_selected_with_what_it_owned() {
 #[test]
 fn no_write_of_a_random_undo_does_harm() {
     let mut written = 0;
-    for seed in 1..=400_u64 {
+    for seed in 1..=1500_u64 {
         let mut state = seed.wrapping_mul(0x9e37_79b9_7f4a_7c15);
         let mut below = move |limit: usize| {
             state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
@@ -309,7 +309,7 @@ fn no_write_of_a_random_undo_does_harm() {
             }
         }
         let mut part = || {
-            let keys = all.0.keys().map(String::as_str).filter(|key| *key != "namespaces/kube-system");
+            let keys = all.0.keys().map(String::as_str).filter(|key| ![CRD, "namespaces/kube-system"].contains(key));
             all.without(&keys.filter(|_| below(4) == 0).collect::<Vec<_>>())
         };
         let (earlier, mut live) = (part(), part());
@@ -340,5 +340,5 @@ fn no_write_of_a_random_undo_does_harm() {
             written += 1;
         }
     }
-    assert!(written > 800, "only {written} keys were written");
+    assert!(written > 3000, "only {written} keys were written");
 }
