@@ -202,3 +202,26 @@ def test_deny_of_credentials_also_hides_key_names(server: Server) -> None:
     assert name in records(allowed, "DeleteEtcdKey")[0]["Parameters"]
     assert records(denied, "DeleteEtcdKey")[0]["Withheld"]
     assert name not in json.dumps(ok(denied, "DescribeEtcdAuditLog", {}))
+
+
+@pytest.mark.parametrize(
+    ("action", "parameters"),
+    [
+        ("RestoreEtcdSnapshot", {"PointInTime": {"BeforeDeleteOf": "/customers/acme"}}),
+        ("DescribeEtcdBusyKeys", {"Prefix": "/customers/"}),
+        ("DescribeEtcdSlowRequests", {"Prefix": "/customers/"}),
+        ("DescribeEtcdKeyspace", {"Prefix": "/customers/"}),
+        ("DescribeEtcdSnapshotDiff", {"FromSnapshotName": "a", "ToSnapshotName": "b", "Prefix": "/customers/"}),
+    ],
+)
+def test_key_names_in_any_parameter_need_the_permission_for_keys(server: Server, action: str, parameters: dict[str, Any]) -> None:
+    root = server.raw()
+    allow = {"effect": "allow", "action": "cetcd:*", "resource": "*"}
+    deny = {"effect": "deny", "action": "cetcd:DescribeEtcdKeys", "resource": "*"}
+    denied = new_user(server, root, f"no-keys-{action}", allow, deny)
+    root.call(action, {"InstanceId": INSTANCE, **parameters})
+    assert "/customers/" in records(root, action)[0]["Parameters"]
+    assert records(denied, action)[0]["Withheld"]
+    assert "/customers/" not in json.dumps(ok(denied, "DescribeEtcdAuditLog", {}))
+    root.call("RestoreEtcdSnapshot", {"InstanceId": INSTANCE, "PointInTime": {"Revision": 7}})
+    assert not records(denied, "RestoreEtcdSnapshot")[0]["Withheld"]

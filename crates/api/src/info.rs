@@ -158,6 +158,8 @@ pub struct FieldInfo {
     pub filter_names: &'static [&'static str],
     /// Whether the value is a secret: never shown, logged or echoed.
     pub sensitive: bool,
+    /// Whether a parameter holds all or a part of an etcd key's name.
+    pub key_name: bool,
     /// A sample value, as text.
     pub example: Option<&'static str>,
 }
@@ -187,6 +189,7 @@ impl FieldInfo {
             max_items: DEFAULT_MAX_ITEMS,
             filter_names: &[],
             sensitive: false,
+            key_name: false,
             example: None,
         }
     }
@@ -268,6 +271,14 @@ impl FieldInfo {
     #[must_use]
     pub const fn sensitive(mut self) -> Self {
         self.sensitive = true;
+        self
+    }
+
+    /// Marks a parameter that holds all or a part of an etcd key's name, in any encoding. The audit log shows such a
+    /// request only to callers who may read keys.
+    #[must_use]
+    pub const fn key_name(mut self) -> Self {
+        self.key_name = true;
         self
     }
 

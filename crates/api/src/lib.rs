@@ -45,7 +45,7 @@ pub use format::Format;
 pub use info::{Action, ActionInfo, DRY_RUN, FieldInfo, REQUEST_ID, StructInfo, Structure, Usage, Wire, WireType};
 pub use language::Language;
 pub use record::{Field, Record, RequestOf};
-pub use redact::redacted;
+pub use redact::{names_keys, redacted};
 pub use registry::{actions, find, structures};
 pub use schema::{schema, schema_of_all};
 pub use states::{Case, State, States};

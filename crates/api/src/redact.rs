@@ -1,4 +1,4 @@
-//! Requests and responses without their secrets, for logs.
+//! The secrets and the key names in requests and responses, for logs.
 
 use serde::Serialize;
 use serde_json::Value;
@@ -38,4 +38,17 @@ pub fn redacted(fields: &[FieldInfo], value: &impl Serialize) -> Value {
     let mut value = serde_json::to_value(value).unwrap_or_default();
     walk(fields, &mut value);
     value
+}
+
+/// Whether `parameters` has a value for a field that is marked as a [key name](FieldInfo::key_name). Unknown parameters
+/// (`None`) count as having every field.
+pub fn names_keys(fields: &[FieldInfo], parameters: Option<&Value>) -> bool {
+    if let Some(Value::Array(items)) = parameters {
+        return items.iter().any(|item| names_keys(fields, Some(item)));
+    }
+    fields.iter().any(|field| {
+        let value = parameters.map(|parameters| &parameters[field.name]);
+        !value.is_some_and(Value::is_null)
+            && (field.key_name || field.nested.is_some_and(|nested| names_keys(nested.fields, value)))
+    })
 }

@@ -22,7 +22,7 @@ action! {
             /// End of the period (RFC 3339). Default: now.
             "To" to: Option<String> => length(0, 64), example("2026-01-01T04:00:00Z");
             /// Counts only keys with this prefix. Write any byte as `\xNN`, and a backslash as `\\`.
-            "Prefix" prefix: Option<String> => length(0, 2048), example("/registry/");
+            "Prefix" prefix: Option<String> => length(0, 2048), key_name(), example("/registry/");
             /// Number of key segments after Prefix that name a group, 1 to 16. Default: 2.
             "Depth" depth: Option<u64> => range(1, 16), example("2");
             /// The byte that separates a key's segments, written as in Prefix. Default: `/`.

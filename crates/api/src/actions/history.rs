@@ -18,9 +18,9 @@ action! {
             /// ID of the instance.
             "InstanceId" instance_id: String => example("etcd-abcd1234");
             /// One key. Write any byte as `\xNN`, and a backslash as `\\`.
-            "Key" key: Option<String> => length(0, 16_384), example("/config/a");
+            "Key" key: Option<String> => length(0, 16_384), key_name(), example("/config/a");
             /// A prefix in place of Key, written in the same way. Default: all keys.
-            "Prefix" prefix: Option<String> => length(0, 16_384), example("/config/");
+            "Prefix" prefix: Option<String> => length(0, 16_384), key_name(), example("/config/");
             /// Start of the period (RFC 3339).
             "From" from: Option<String> => length(0, 64), example("2026-01-01T03:00:00Z");
             /// End of the period (RFC 3339).

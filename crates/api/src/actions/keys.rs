@@ -18,14 +18,14 @@ action! {
             /// ID of the instance.
             "InstanceId" instance_id: String => example("etcd-abcd1234");
             /// Returns only keys with this prefix, at most 1024 characters. Default: all keys.
-            "Prefix" prefix: Option<String> => length(0, 1024), example("/registry/");
+            "Prefix" prefix: Option<String> => length(0, 1024), key_name(), example("/registry/");
             /// Groups the keys that contain this text after Prefix, and returns each group once in Prefixes. At most 16
             /// characters. A page may then have fewer than Limit entries without being the last.
             "Delimiter" delimiter: Option<String> => length(0, 16), example("/");
             /// To get the next page, pass the Next value of the previous response.
-            "After" after: Option<String> => length(0, 2_200_000), example("L2E=");
+            "After" after: Option<String> => length(0, 2_200_000), key_name(), example("L2E=");
             /// A base64-encoded key. Returns only this key, with its value.
-            "Key" key: Option<String> => length(0, 2_200_000), example("L2E=");
+            "Key" key: Option<String> => length(0, 2_200_000), key_name(), example("L2E=");
             /// Maximum number of keys to return, 1 to 100. Default: 50.
             "Limit" limit: Option<u64> => range(1, 100), example("50");
         }
@@ -64,7 +64,7 @@ action! {
             /// ID of the instance.
             "InstanceId" instance_id: String => example("etcd-abcd1234");
             /// The base64-encoded key, at most 4096 characters.
-            "Key" key: String => length(1, 4096), example("L2E=");
+            "Key" key: String => length(1, 4096), key_name(), example("L2E=");
             /// The base64-encoded value, at most 64 KiB before encoding.
             "Content" content: String => length(0, 87_384), sensitive(), example("MQ==");
             /// The ModRevision that the key had when you read it. Pass 0 to create a key that must not exist yet.
@@ -91,7 +91,7 @@ action! {
             /// ID of the instance.
             "InstanceId" instance_id: String => example("etcd-abcd1234");
             /// The base64-encoded key, at most 4096 characters.
-            "Key" key: String => length(1, 4096), example("L2E=");
+            "Key" key: String => length(1, 4096), key_name(), example("L2E=");
             /// The ModRevision that the key had when you read it.
             "ModRevision" mod_revision: u64 => example("2");
         }

@@ -24,7 +24,7 @@ action! {
             /// An earlier snapshot to compare with. Prefixes, resources and namespaces are then ordered by their change.
             "SinceSnapshotName" since_snapshot_name: Option<String> => length(0, 1024), example("last-week");
             /// Counts only keys with this prefix. Write any byte as `\xNN`, and a backslash as `\\`.
-            "Prefix" prefix: Option<String> => length(0, 2048), example("/registry/");
+            "Prefix" prefix: Option<String> => length(0, 2048), key_name(), example("/registry/");
             /// Number of key segments after Prefix that name a group, 1 to 16. Default: 2.
             "Depth" depth: Option<u64> => range(1, 16), example("2");
             /// The byte that separates a key's segments, written as in Prefix. Default: `/`.
@@ -70,11 +70,13 @@ action! {
             /// The snapshot after the changes.
             "ToSnapshotName" to_snapshot_name: String => length(1, 1024), example("test");
             /// Compares only keys with this prefix. Write any byte as `\xNN`, and a backslash as `\\`.
-            "Prefix" prefix: Option<String> => length(0, 2048), example("/registry/");
+            "Prefix" prefix: Option<String> => length(0, 2048), key_name(), example("/registry/");
             /// To get the next page, pass the Next value of the previous response.
-            "After" after: Option<String> => length(0, 2048), example("2f61");
+            "After" after: Option<String> => length(0, 2048), key_name(), example("2f61");
             /// Maximum number of keys to return, 1 to 5000. Default: 5000.
             "Limit" limit: Option<u64> => range(1, 5000), example("100");
+            /// Also returns the first 64 KiB of each value. A page then has at most 100 keys. Default: false.
+            "WithValues" with_values: Option<bool> => example("false");
         }
         response: DescribeEtcdSnapshotDiffResponse {
             /// `waiting` while a snapshot is being taken or another analysis is running.

@@ -18,7 +18,7 @@ action! {
             /// Length of the period that ends now, up to 30 days. Default: 3600.
             "Seconds" seconds: Option<u64> => range(1, 2_592_000), example("3600");
             /// Counts only requests whose first key has this prefix. Write any byte as `\xNN`, and a backslash as `\\`.
-            "Prefix" prefix: Option<String> => length(0, 2048), example("/registry/");
+            "Prefix" prefix: Option<String> => length(0, 2048), key_name(), example("/registry/");
             /// Number of key segments after Prefix that name a group, 1 to 16. Default: 2.
             "Depth" depth: Option<u64> => range(1, 16), example("2");
             /// The byte that separates a key's segments, written as in Prefix. Default: `/`.

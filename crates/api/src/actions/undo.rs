@@ -19,15 +19,15 @@ action! {
             /// ID of the instance.
             "InstanceId" instance_id: String => example("etcd-abcd1234");
             /// One key. Write any byte as `\xNN`, and a backslash as `\\`.
-            "Key" key: Option<String> => length(0, 16_384), example("/config/a");
+            "Key" key: Option<String> => length(0, 16_384), key_name(), example("/config/a");
             /// A prefix in place of Key, written in the same way.
-            "Prefix" prefix: Option<String> => length(0, 16_384), example("/config/");
+            "Prefix" prefix: Option<String> => length(0, 16_384), key_name(), example("/config/");
             /// Does not delete keys that were created later. Default: false.
             "KeepNew" keep_new: Option<bool> => example("false");
             /// Writes keys whose lease is gone without a lease, so that they never expire. Default: false, which skips them.
             "DropLeases" drop_leases: Option<bool> => example("false");
             /// To continue, pass the Next value of the previous response.
-            "After" after: Option<String> => length(0, 2_200_000), example("L2E=");
+            "After" after: Option<String> => length(0, 2_200_000), key_name(), example("L2E=");
             /// The archive's timeline that Revision belongs to. Default: the newest that has it.
             "Timeline" timeline: Option<String> => length(0, 64), example("1-k2x9ab");
             /// The revision to return to.
@@ -74,15 +74,15 @@ action! {
             /// ID of the instance.
             "InstanceId" instance_id: String => example("etcd-abcd1234");
             /// One key. Write any byte as `\xNN`, and a backslash as `\\`.
-            "Key" key: Option<String> => length(0, 16_384), example("/config/a");
+            "Key" key: Option<String> => length(0, 16_384), key_name(), example("/config/a");
             /// A prefix in place of Key, written in the same way.
-            "Prefix" prefix: Option<String> => length(0, 16_384), example("/config/");
+            "Prefix" prefix: Option<String> => length(0, 16_384), key_name(), example("/config/");
             /// Does not delete keys that were created later. Default: false.
             "KeepNew" keep_new: Option<bool> => example("false");
             /// Writes keys whose lease is gone without a lease, so that they never expire. Default: false, which skips them.
             "DropLeases" drop_leases: Option<bool> => example("false");
             /// To continue, pass the Next value of the previous response.
-            "After" after: Option<String> => length(0, 2_200_000), example("L2E=");
+            "After" after: Option<String> => length(0, 2_200_000), key_name(), example("L2E=");
             /// The archive's timeline that Revision belongs to. Default: the newest that has it.
             "Timeline" timeline: Option<String> => length(0, 64), example("1-k2x9ab");
             /// The Revision of the preview.

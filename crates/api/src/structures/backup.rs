@@ -180,7 +180,7 @@ structure! {
         /// Selects the state in which this revision was created.
         "Revision" revision: Option<i64> => example("980");
         /// Selects the revision before the last deletion of this key, 1 to 4096 characters. Needs the permission to read keys.
-        "BeforeDeleteOf" before_delete_of: Option<String> => length(1, 4096), example("/config/a");
+        "BeforeDeleteOf" before_delete_of: Option<String> => length(1, 4096), key_name(), example("/config/a");
         /// The timeline, as DescribeEtcdArchive lists it. Default: for a time, the one that was serving then, otherwise the
         /// newest.
         "Timeline" timeline: Option<String> => length(1, 64), example("1-k2x9ab");

@@ -126,7 +126,8 @@ structure! {
         "ActorId" actor_id: Option<String> => example("100000000012");
         /// Whether Parameters was shortened.
         "Truncated" truncated: Option<bool> => example("false");
-        /// Whether Parameters and Message are withheld, because the caller lacks permission for the recorded action.
+        /// Whether Parameters and Message are withheld, because the caller lacks permission for the recorded action or
+        /// for the keys that it names.
         "Withheld" withheld: Option<bool> => example("false");
     }
 }

@@ -438,3 +438,17 @@ fn every_field_that_names_a_password_key_or_ticket_is_a_secret() {
         assert_eq!(field.sensitive, secret, "{place}.{}", field.name);
     }
 }
+
+#[test]
+fn parameters_that_name_keys_are_marked() {
+    for action in actions() {
+        let effects = action.effects.iter().filter(|declared| declared.effect == cetcd_api::Effect::READS_KEY_NAMES);
+        let is_about_keys = effects.count() > 0;
+        assert!(!is_about_keys || cetcd_api::names_keys(action.request, None), "{}", action.name);
+        for field in action.request.iter().filter(|field| !field.sensitive) {
+            let is_name = ["Key", "Prefix"].contains(&field.name)
+                || (is_about_keys && ["Namespace", "Object", "Exclude"].contains(&field.name));
+            assert!(field.key_name || !is_name, "{}.{}", action.name, field.name);
+        }
+    }
+}

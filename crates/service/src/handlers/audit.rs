@@ -6,16 +6,17 @@ use std::sync::Arc;
 use cetcd_api::{
     Action, ActionInfo, Class, Code, Error, Language, Product, SERVICE, Target,
     actions::{
-        DescribeEtcdAuditLog, DescribeEtcdAuditLogRequest, DescribeEtcdAuditLogResponse, DescribeEtcdKeys,
-        ListAccessKeys,
+        DescribeEtcdAuditLog, DescribeEtcdAuditLogRequest, DescribeEtcdAuditLogResponse, DescribeEtcdCredentials,
+        DescribeEtcdKeys, ListAccessKeys,
     },
+    names_keys,
     structures::{EtcdAuditDropped, EtcdAuditRecord},
 };
 use cetcd_identity::Resource;
 use tokio::sync::Semaphore;
 
 use crate::{
-    Context, Credentials, Handler, Service,
+    Context, Credentials, Handler, KeyAccess, Service,
     audit::{Dropped, Position, Record, Wanted, read_back, shortened},
 };
 
@@ -67,8 +68,9 @@ impl Handler<DescribeEtcdAuditLog> for Service {
                 "无法读取审计日志，原因见服务端日志。",
             )
         })?;
+        let records = page.records.into_iter().map(|record| shown(!self.may_see_details(context, &record), record));
         Ok(DescribeEtcdAuditLogResponse {
-            records: Some(page.records.into_iter().map(|record| shown(context, record)).collect()),
+            records: Some(records.collect()),
             next: page.next.map(|next| next.to_string()),
             dropped: Some(page.dropped.iter().map(|dropped| shown_dropped(context, dropped)).collect()),
         })
@@ -122,21 +124,33 @@ fn resource(context: &Context, record: &Record, service: &'static str) -> Resour
     }
 }
 
-/// The action that a caller needs to see the parameters and the message of a record. `None` if they show nothing that
-/// read-only access to the resource does not show.
-fn guard(record: &Record) -> Option<&'static ActionInfo> {
-    // Commands on the host are not in the registry. They concern the account's key pairs or the whole service.
-    let Some(action) = cetcd_api::find(&record.action) else { return Some(ListAccessKeys::INFO) };
-    if action.class == Class::Secret && action.request.iter().any(|field| field.name == "Key") {
-        return Some(DescribeEtcdKeys::INFO);
+impl Service {
+    /// Whether the caller may see the parameters and the message of a record. That follows from today's declaration of its
+    /// action, so it also holds for the records of earlier releases.
+    fn may_see_details(&self, caller: &Context, record: &Record) -> bool {
+        let there = in_region_of(caller, record);
+        let may_call =
+            |action: &'static ActionInfo| there.may_call(action, &resource(&there, record, action.product.name()));
+        // Whatever `console.keys` says, the instance's credentials read its keys.
+        let may_read_keys = || {
+            may_call(DescribeEtcdKeys::INFO)
+                && (may_call(DescribeEtcdCredentials::INFO)
+                    || self.key_access_to(&there, record.instance().unwrap_or_default()) >= KeyAccess::Read)
+        };
+        // Commands on the host are not in the registry. They concern the account's key pairs or the whole service.
+        let Some(action) = cetcd_api::find(&record.action) else { return may_call(ListAccessKeys::INFO) };
+        // The message of an action on keys can name one that no parameter has.
+        if action.class == Class::Secret && names_keys(action.request, None) {
+            return may_read_keys();
+        }
+        // A message can also quote a parameter that was not recorded.
+        let parameters = record.parameters.as_ref().filter(|_| !record.truncated);
+        let is_guarded = action.class == Class::Secret || action.product != Product::Cetcd;
+        (!is_guarded || may_call(action)) && (!names_keys(action.request, parameters) || may_read_keys())
     }
-    (action.class == Class::Secret || action.product != Product::Cetcd).then_some(action)
 }
 
-fn shown(caller: &Context, record: Record) -> EtcdAuditRecord {
-    let there = in_region_of(caller, &record);
-    let is_withheld =
-        guard(&record).is_some_and(|action| !there.may_call(action, &resource(&there, &record, action.product.name())));
+fn shown(is_withheld: bool, record: Record) -> EtcdAuditRecord {
     let (instance_id, dry_run) = (record.instance().map(|id| shortened(id, 64)), Some(record.is_dry_run()));
     let mut parameters = record.parameters.filter(|_| !is_withheld).map(|parameters| parameters.to_string());
     let mut is_truncated = record.truncated;

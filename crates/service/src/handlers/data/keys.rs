@@ -40,7 +40,7 @@ pub enum KeyAccess {
 impl Service {
     /// The access that `console.keys` gives the caller to the keys of the instance `id`. If the setting is unset, a root
     /// user gets the access that it could get anyway by downloading the instance's credentials.
-    fn key_access_to(&self, context: &Context, id: &str) -> KeyAccess {
+    pub(crate) fn key_access_to(&self, context: &Context, id: &str) -> KeyAccess {
         self.key_access.unwrap_or_else(|| {
             let instance = InstanceId::parse(id).and_then(|id| self.view.instance(&id));
             let has_credentials = instance.is_some_and(|record| {
