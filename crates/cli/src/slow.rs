@@ -59,6 +59,7 @@ pub fn run(client: &Client, slow: &Slow, format: Format) -> Result<()> {
     }
     inform!(
         "Fast reads are not visible: etcd logs only requests over 100 ms, and their client only over 300 ms. \
+         Neither are watches and streamed reads, however slow. \
          `cetcd top {} --clients` shows all traffic.",
         quote(&slow.id)
     );

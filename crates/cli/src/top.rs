@@ -24,7 +24,7 @@ pub struct Top {
     /// List the clients by source address, with their connections and traffic
     #[arg(long, group = "list", requires = "id")]
     clients: bool,
-    /// List the prefixes and etcd users with the most writes. Needs the WAL archive
+    /// List the prefixes, keys and etcd users with the most writes. Needs the WAL archive
     #[arg(long, group = "list", requires = "id", conflicts_with = "watch")]
     keys: bool,
     /// With --keys, the start of the period, such as 24h or "2 hours ago" [default: 15 minutes before its end]
@@ -101,7 +101,8 @@ fn keys(client: &Client, id: &str, top: &Top, format: Format) -> Result<()> {
         return print_data(format, reply.json());
     }
     say!("Writes from {} to {}", reply.from, top.to.as_deref().unwrap_or("now"))?;
-    for (heading, loads) in [("prefix", &reply.prefixes), ("user", &reply.users)] {
+    let keys = reply.keys.iter().map(|keys| ("key", keys));
+    for (heading, loads) in [("prefix", &reply.prefixes), ("user", &reply.users)].into_iter().chain(keys) {
         let rows = loads.iter().map(|load| {
             let name = if load.name.is_empty() { format!("(no {heading})") } else { load.name.clone() };
             vec![name, load.puts.to_string(), load.deletes.to_string(), size(load.bytes)]

@@ -1,8 +1,8 @@
-//! Sums the changes of a period by prefix and by user, in bounded time and memory.
+//! Sums the changes of a period by prefix, by key and by user, in bounded time and memory.
 
 use std::{cmp::Reverse, collections::HashMap};
 
-use cetcd_etcd::keyspace::{Options, escape, group};
+use cetcd_etcd::keyspace::{Options, bounded, escape, group};
 use jiff::Timestamp;
 
 use crate::{Index, Period, Result, clock::Times, index::Position};
@@ -41,6 +41,10 @@ pub struct Load {
 pub struct Busy {
     /// By prefix.
     pub prefixes: Vec<(String, Load)>,
+    /// By key.
+    pub keys: Vec<(String, Load)>,
+    /// Whether the sums in `keys` may be too low, because too many keys changed.
+    pub has_too_many_keys: bool,
     /// By user. The name is empty if there is none, or it is uncertain.
     pub users: Vec<(String, Load)>,
     /// Whether the sums may be too low, because there were too many groups.
@@ -77,7 +81,7 @@ impl Table {
 }
 
 impl Index {
-    /// Returns the prefixes and users with the most changes or bytes.
+    /// Returns the prefixes, keys and users with the most changes or bytes.
     pub fn busy(&self, query: &BusyQuery) -> Result<Busy> {
         let _snapshot = self.database.unchecked_transaction()?;
         let times = Times::of(self)?;
@@ -87,7 +91,8 @@ impl Index {
              WHERE position >= ? AND position < ? ORDER BY position DESC",
         )?;
         let mut rows = select.query((range.start, range.end))?;
-        let (mut prefixes, mut users, mut count, mut cut_at) = (Table::default(), Table::default(), 0, None);
+        let [mut prefixes, mut keys, mut users]: [Table; 3] = Default::default();
+        let (mut count, mut cut_at) = (0, None);
         while let Some(row) = rows.next()? {
             let (key, user, size, position): (Vec<u8>, String, Option<u64>, Position) = row.try_into()?;
             count += 1;
@@ -98,13 +103,18 @@ impl Index {
             if key.starts_with(&query.options.prefix) {
                 let user = if user.contains(' ') { "" } else { user.as_str() };
                 prefixes.add(group(&key, &query.options), &key, size, query.by_bytes);
+                keys.add(&bounded(&key), &key, size, query.by_bytes);
                 users.add(user.as_bytes(), &key, size, query.by_bytes);
             }
         }
         let is_approximate = prefixes.has_forgotten || users.has_forgotten;
-        let [prefixes, users] = [prefixes, users].map(|mut table| table.take(query.limit, query.by_bytes).into_iter());
+        let has_too_many_keys = keys.has_forgotten;
+        let [prefixes, keys, users] =
+            [prefixes, keys, users].map(|mut table| table.take(query.limit, query.by_bytes).into_iter());
         Ok(Busy {
             prefixes: prefixes.map(|(name, load)| (escape(&name), load)).collect(),
+            keys: keys.map(|(name, load)| (escape(&name), load)).collect(),
+            has_too_many_keys,
             users: users.map(|(name, load)| (String::from_utf8_lossy(&name).into_owned(), load)).collect(),
             is_approximate,
             cut_at,

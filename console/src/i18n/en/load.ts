@@ -18,7 +18,7 @@ export const load = {
   'load.deletes': 'Deletions',
   'load.slow': 'Slow requests',
   'load.slowHint':
-    'etcd logs only requests that take over 100 ms. Fast reads are not visible here, however large or frequent.',
+    'etcd logs only requests that take over 100 ms. Fast reads are not visible here, however large or frequent. Neither are watches and streamed reads.',
   'load.noSlow': 'No slow request was logged in this period.',
   'load.operation': 'Operation',
   'load.total': 'Total time',

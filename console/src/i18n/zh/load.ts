@@ -19,7 +19,8 @@ export const load: Record<keyof typeof en, string> = {
   'load.puts': '写入次数',
   'load.deletes': '删除次数',
   'load.slow': '慢请求',
-  'load.slowHint': 'etcd 只记录耗时超过 100 ms 的请求。快速的读请求无论多大、多频繁，都不会显示在这里。',
+  'load.slowHint':
+    'etcd 只记录耗时超过 100 ms 的请求。快速的读请求无论多大、多频繁，都不会显示在这里。watch 和流式读取同样不可见。',
   'load.noSlow': '此时段内没有记录到慢请求。',
   'load.operation': '操作',
   'load.total': '总耗时',

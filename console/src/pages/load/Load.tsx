@@ -178,10 +178,13 @@ function BusyKeys({ id, period, prefix, order }: Filter<'writes' | 'bytes'>) {
       {data.Prefixes.length === 0 ? (
         !counted.Indexing && <p>{t('history.none')}</p>
       ) : (
-        <div className="row">
-          {table(t('load.prefix'), data.Prefixes)}
-          {table(t('history.user'), data.Users)}
-        </div>
+        <>
+          <div className="row">
+            {table(t('load.prefix'), data.Prefixes)}
+            {table(t('history.user'), data.Users)}
+          </div>
+          {data.Keys && table(t('keys.key'), data.Keys)}
+        </>
       )}
     </>
   )

@@ -3,8 +3,8 @@
 use crate::structures::{EtcdHistoryCoverage, EtcdWriteLoad};
 
 action! {
-    /// Lists the prefixes and etcd users with the most writes in a period. It needs the WAL archive, and waits up to 5
-    /// seconds for new changes to be indexed. The server setting `console.keys` must allow reading keys.
+    /// Lists the prefixes, keys and etcd users with the most writes in a period. It needs the WAL archive, and waits up to
+    /// 5 seconds for new changes to be indexed. The server setting `console.keys` must allow reading keys.
     reads DescribeEtcdBusyKeys in "etcd" {
         access: Secret on Instance("InstanceId"),
         states: RECORDS except [External],
@@ -37,12 +37,14 @@ action! {
             "From" from: String => example("2026-01-01T03:00:00.000Z");
             /// The busiest prefixes.
             "Prefixes" prefixes: Vec<EtcdWriteLoad>;
+            /// The busiest single keys.
+            "Keys" keys: Option<Vec<EtcdWriteLoad>>;
             /// The busiest etcd users.
             "Users" users: Vec<EtcdWriteLoad>;
             /// The period whose changes are known.
             "Coverage" coverage: EtcdHistoryCoverage;
         }
         example_request: r#"{"InstanceId":"etcd-abcd1234"}"#,
-        example_response: r#"{"Response":{"From":"2026-01-01T03:00:00.000Z","Prefixes":[],"Users":[],"Coverage":{"Indexing":true,"Earliest":null,"Latest":null,"Warnings":[]},"RequestId":"84d7d7eb-ba89-45fa-b1ee-9d45698ed2b2"}}"#,
+        example_response: r#"{"Response":{"From":"2026-01-01T03:00:00.000Z","Prefixes":[],"Keys":[],"Users":[],"Coverage":{"Indexing":true,"Earliest":null,"Latest":null,"Warnings":[]},"RequestId":"84d7d7eb-ba89-45fa-b1ee-9d45698ed2b2"}}"#,
     }
 }

@@ -4,8 +4,8 @@ use crate::structures::EtcdSlowGroup;
 
 action! {
     /// Groups the slow requests that the members logged, by operation and key prefix. etcd logs only requests that take
-    /// over 100 ms, so fast reads are not visible, however large or frequent. The server setting `console.keys` must allow
-    /// reading keys.
+    /// over 100 ms, so fast reads are not visible, however large or frequent. Neither are watches and the streamed reads of
+    /// etcd 3.7. The server setting `console.keys` must allow reading keys.
     reads DescribeEtcdSlowRequests in "etcd" {
         access: Secret on Instance("InstanceId"),
         states: RECORDS except [External],

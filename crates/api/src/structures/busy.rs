@@ -1,10 +1,10 @@
 //! The write load of an instance.
 
 structure! {
-    /// The changes under one prefix, or by one user. This structure is a cetcd extension.
+    /// The changes under one prefix, of one key, or by one user. This structure is a cetcd extension.
     out EtcdWriteLoad {
-        /// The prefix or the user. Bytes that are not visible text are written as `\xNN`. Empty for keys without a prefix,
-        /// and for changes without a known user.
+        /// The prefix, the key or the user. Bytes that are not visible text are written as `\xNN`. Empty for keys without a
+        /// prefix, and for changes without a known user.
         "Name" name: String => example("/registry/leases/");
         /// Number of written keys.
         "Puts" puts: u64 => example("1200");

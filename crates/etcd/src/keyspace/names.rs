@@ -14,7 +14,7 @@ pub(super) const MAX_NAME_BYTES: usize = 512;
 const ELLIPSIS: char = '…';
 
 /// Cuts a long key. A hash of the whole key keeps it distinct from others with the same start.
-pub(super) fn bounded(key: &[u8]) -> Cow<'_, [u8]> {
+pub fn bounded(key: &[u8]) -> Cow<'_, [u8]> {
     if key.len() <= MAX_NAME_BYTES {
         return key.into();
     }

@@ -1,4 +1,4 @@
-//! DescribeEtcdBusyKeys: the prefixes and users with the most writes.
+//! DescribeEtcdBusyKeys: the prefixes, keys and users with the most writes.
 
 use std::time::Duration;
 
@@ -47,6 +47,11 @@ impl Handler<DescribeEtcdBusyKeys> for Service {
                 "There are over 20,000 groups, so the sums may be too low. Reduce the depth.",
                 "分组超过 20,000 个，合计值可能偏低。请减小深度。",
             ),
+            (
+                busy.has_too_many_keys && !busy.is_approximate,
+                "Over 20,000 keys changed, so the sums for single keys may be too low.",
+                "发生变更的键超过 20,000 个，单个键的合计值可能偏低。",
+            ),
         ] {
             coverage
                 .warnings
@@ -56,6 +61,7 @@ impl Handler<DescribeEtcdBusyKeys> for Service {
         Ok(DescribeEtcdBusyKeysResponse {
             from: precise(busy.cut_at.unwrap_or(from)),
             prefixes: busy.prefixes.into_iter().map(row).collect(),
+            keys: Some(busy.keys.into_iter().map(row).collect()),
             users: busy.users.into_iter().map(row).collect(),
             coverage,
         })

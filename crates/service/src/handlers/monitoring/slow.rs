@@ -60,6 +60,12 @@ impl Handler<DescribeEtcdSlowRequests> for Service {
         }));
         let mut warn =
             |english, chinese| warnings.push(if context.language == Language::Zh { chinese } else { english });
+        if instance.spec.cluster.version.at_least(3, 7) {
+            warn(
+                "Streamed reads (RangeStream) are missing, because etcd does not log them as slow requests.".to_owned(),
+                "结果不含流式读取（RangeStream），因为 etcd 不会将其记录为慢请求。".to_owned(),
+            );
+        }
         let mut requests = Vec::new();
         for (member, log) in members.iter().zip(logs) {
             let name = instance.id.member_name(member.ordinal);

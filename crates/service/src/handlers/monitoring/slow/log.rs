@@ -63,22 +63,32 @@ impl Log {
         // At the level `debug`, etcd writes `request stats` for fast requests too.
         let counts = time >= since && line["level"] != "debug";
         let Some(mut request) = parse(&line, time).filter(|_| counts) else { return };
-        let is_same = |earlier: &Request| {
-            earlier.remote.is_none()
-                && (&earlier.operation, &earlier.key) == (&request.operation, &request.key)
-                && time.duration_since(earlier.started()).unsigned_abs() <= request.took + PRECISION
-        };
-        let first = self.requests.len().saturating_sub(LOOK_BACK);
         if request.remote.is_some()
-            && let Some(position) = self.requests[first..].iter().rposition(is_same)
+            && let Some(position) = self.other_line(&request)
         {
-            request.id = self.requests.remove(first + position).id;
+            let applied = self.requests.remove(position);
+            (request.id, request.key) = (applied.id, applied.key);
         }
         self.requests.push(request);
     }
+
+    /// Finds the line that was written when `request` was applied. Equal requests can overlap. Taking the line that started
+    /// first leaves the later ones to the requests that can have no other.
+    fn other_line(&self, request: &Request) -> Option<usize> {
+        let not_before = request.started().checked_sub(PRECISION).ok()?;
+        let fits = |(_, applied): &(usize, &Request)| {
+            applied.remote.is_none()
+                && applied.operation == request.operation
+                // The statistics of a failed transaction lack its content.
+                && (applied.key == request.key || request.key.is_empty())
+                && applied.started() >= not_before
+        };
+        let recent = self.requests.iter().enumerate().rev().take(LOOK_BACK);
+        recent.filter(fits).min_by_key(|(_, applied)| applied.started()).map(|(position, _)| position)
+    }
 }
 
-fn parse(line: &Value, finished: Timestamp) -> Option<Request> {
+fn parse(line: &Value, logged: Timestamp) -> Option<Request> {
     let text = |name: &str| line[name].as_str().unwrap_or_default();
     let (operation, took, body, response_bytes) = match text("msg") {
         "request stats" => {
@@ -98,9 +108,12 @@ fn parse(line: &Value, finished: Timestamp) -> Option<Request> {
         _ => return None,
     };
     let has_key = matches!(operation, "Range" | "Put" | "DeleteRange" | "Txn");
+    let took = took.parse::<SignedDuration>().ok()?.unsigned_abs();
+    // The statistics are logged after the response has been measured, which takes long for a large one.
+    let started = text("start time").parse::<Timestamp>().ok();
     Some(Request {
-        finished,
-        took: took.parse::<SignedDuration>().ok()?.unsigned_abs(),
+        finished: started.and_then(|started| started.checked_add(took).ok()).unwrap_or(logged),
+        took,
         operation: operation.to_owned(),
         key: body.iter().find(|(name, _)| has_key && *name == "key").map(|(_, key)| unquote(key)).unwrap_or_default(),
         response_bytes: response_bytes.unwrap_or(0),
@@ -210,5 +223,33 @@ mod tests {
         let found: Vec<_> =
             log.requests.iter().map(|one| (one.id, one.remote.is_some(), one.took.as_millis())).collect();
         assert_eq!(found, [(Some(7), true, 60_500)]);
+    }
+
+    #[test]
+    fn overlapping_and_late_lines_count_once() {
+        let at = |millis: u32| format!("2026-01-01T00:00:0{}.{:03}Z", millis / 1000, millis % 1000);
+        let applied = |start: u32, end: u32| {
+            json!({
+                "ts": at(end), "msg": "apply request took too long", "took": format!("{}ms", end - start),
+                "prefix": "read-only range ", "request": r#"key:"/a""#,
+            })
+        };
+        let stats = |start: u32, end: u32, logged: u32| {
+            json!({
+                "ts": at(logged), "msg": "request stats", "start time": at(start), "time spent": format!("{}ms", end - start),
+                "remote": "127.0.0.1:5", "response type": "/etcdserverpb.KV/Range", "request content": r#"key:"/a""#,
+            })
+        };
+        for (lines, count) in [
+            (vec![applied(0, 900), stats(0, 901, 1200)], 1),
+            (vec![applied(0, 900), applied(500, 901), stats(0, 902, 902), stats(500, 903, 903)], 2),
+            (vec![applied(0, 150), applied(200, 900), stats(200, 901, 901)], 2),
+        ] {
+            let mut log = Log::default();
+            for line in &lines {
+                log.add(&line.to_string(), Timestamp::MIN);
+            }
+            assert_eq!(log.requests.len(), count, "{lines:?}");
+        }
     }
 }
