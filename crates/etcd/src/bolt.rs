@@ -8,6 +8,7 @@
 mod overflow;
 pub(crate) mod page;
 mod shelf;
+pub(crate) mod tree;
 
 use std::{collections::HashMap, io};
 

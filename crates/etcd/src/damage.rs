@@ -37,7 +37,7 @@ pub fn find(data: &Path, cancelled: &dyn Fn() -> bool) -> io::Result<Option<Stri
     if length == 0 {
         return Ok(None);
     }
-    let contents = match pages::used_bytes(&file, length) {
+    let contents = match pages::used_bytes(&file) {
         Ok(used) if used > length => {
             return Ok(Some(format!("the database file is truncated to {length} of {used} bytes")));
         }
@@ -61,7 +61,7 @@ pub fn intact_database(data: &Path, cancelled: &dyn Fn() -> bool) -> io::Result<
     let read = || {
         let mut file = File::open(crate::replay::database(data))?;
         let length = file.metadata()?.len();
-        if length == 0 || pages::used_bytes(&file, length)? > length {
+        if length == 0 || pages::used_bytes(&file)? > length {
             return Ok(None);
         }
         let bolt::Contents { revision, consistent_index: index, .. } = read_database(&mut file, &proceed)?;

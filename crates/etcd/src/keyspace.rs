@@ -9,7 +9,6 @@ mod revisions;
 mod tally;
 #[cfg(test)]
 mod tests;
-mod tree;
 
 use std::{
     cmp::Reverse,
@@ -17,24 +16,27 @@ use std::{
     fs::File,
     hash::{BuildHasher, RandomState},
     io::{self, ErrorKind},
-    sync::atomic::{AtomicBool, AtomicU64, Ordering},
 };
 
 use cetcd_kube_storage::{layout::Roots, value::is_object};
 
-use self::{continuity::Continuity, tally::Tally, tree::Tree};
+use self::{continuity::Continuity, tally::Tally};
 pub use self::{
-    diff::{Change, Diff, DiffPage, diff},
+    diff::{Change, Diff, DiffPage, ValueStart, diff},
     file::open,
-    names::{escape, group, unescape},
+    names::{bounded, escape, group, unescape},
     report::{Growth, Kind, Report, Row, Table},
     revisions::{Revision, revisions},
     tally::Usage,
 };
 use cetcd_wal::proto::{Value, fields, number};
 
+pub use crate::bolt::tree::Control;
 use crate::{
-    bolt::page::{array, broken},
+    bolt::{
+        page::{array, broken},
+        tree::{Bucket, Tree},
+    },
     snapshot_file::Error,
 };
 
@@ -61,25 +63,6 @@ pub struct Options {
 impl Default for Options {
     fn default() -> Self {
         Self { prefix: Vec::new(), separator: b'/', depth: 2 }
-    }
-}
-
-/// Lets another thread follow and cancel an analysis.
-#[derive(Debug, Default)]
-pub struct Control {
-    read_bytes: AtomicU64,
-    is_cancelled: AtomicBool,
-}
-
-impl Control {
-    /// The bytes of the database that the current pass has read.
-    pub fn read_bytes(&self) -> u64 {
-        self.read_bytes.load(Ordering::Relaxed)
-    }
-
-    /// Makes the analysis fail at its next page.
-    pub fn cancel(&self) {
-        self.is_cancelled.store(true, Ordering::Relaxed);
     }
 }
 
@@ -153,7 +136,7 @@ fn analyze_within(file: &File, options: &Options, control: &Control, fingerprint
             revision: 1,
             continuity: Continuity::default(),
         };
-        let mut tree = Tree::open(file, control)?;
+        let mut tree = Tree::open(file, control).map_err(failure)?;
         let buckets = tree.buckets().map_err(failure)?;
         let (Some(keys), true) = (buckets.get(b"key".as_slice()), buckets.contains_key(b"meta".as_slice())) else {
             return Err(Error::NotEtcd);
@@ -183,7 +166,11 @@ fn analyze_within(file: &File, options: &Options, control: &Control, fingerprint
 }
 
 fn failure(error: io::Error) -> Error {
-    if error.kind() == ErrorKind::InvalidData { Error::Damaged(broken().to_string()) } else { Error::Input(error) }
+    match error.kind() {
+        ErrorKind::InvalidData => Error::Damaged(broken().to_string()),
+        ErrorKind::UnexpectedEof => Error::Truncated,
+        _ => Error::Input(error),
+    }
 }
 
 impl Analysis {
@@ -249,7 +236,7 @@ struct Scan<'a> {
 
 impl Scan<'_> {
     /// Fails with [`ErrorKind::QuotaExceeded`] if a partition has too many fingerprints.
-    fn run(&mut self, tree: &mut Tree<'_>, keys: &[u8]) -> io::Result<()> {
+    fn run(&mut self, tree: &mut Tree<'_>, keys: &Bucket) -> io::Result<()> {
         let visited = tree.visited;
         for partition in 0..self.partitions {
             tree.visited = visited;

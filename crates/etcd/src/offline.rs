@@ -31,9 +31,9 @@ pub fn read(data: &Path) -> io::Result<MemberData> {
     }
     let Metadata { member_id, cluster_id } = ids.ok_or_else(broken)?;
     let database = File::open(data.join("member").join("snap").join("db"))?;
-    let length = database.metadata()?.len();
-    let revision = pages::revision(&database, length)?;
-    let entries = pages::bucket(&database, length, "members")?;
+    pages::check(&database, "key")?;
+    let revision = pages::revision(&database)?;
+    let entries = pages::bucket(&database, "members")?;
     let mut peers: Vec<Peer> = entries.iter().map(|(_, text)| peer(text)).collect::<io::Result<_>>()?;
     peers.sort_by_key(|peer| peer.id);
     Ok(MemberData { cluster_id, member_id, index, revision, peers, log_end: crate::log_tail::end(data).ok() })
@@ -43,7 +43,7 @@ pub fn read(data: &Path) -> io::Result<MemberData> {
 /// the file was last changed.
 pub fn database_part(data: &Path, offset: u64) -> io::Result<(Vec<u8>, SystemTime)> {
     let file = File::open(crate::replay::database(data))?;
-    let left = pages::used_bytes(&file, file.metadata()?.len())?.saturating_sub(offset);
+    let left = pages::used_bytes(&file)?.saturating_sub(offset);
     let mut part = vec![0; usize::try_from(left.min(1 << 20)).map_err(io::Error::other)?];
     file.read_exact_at(&mut part, offset)?;
     Ok((part, file.metadata()?.modified()?))

@@ -64,10 +64,10 @@ pub fn arguments(version: &EtcdVersion, data: &Path) -> Vec<String> {
 
 /// Prepares `data`, which has a database, so that a member applies the entries that change data.
 pub fn prepare(data: &Path, entries: &[Entry]) -> io::Result<()> {
-    let (file, length) = open(data)?;
+    let file = open(data)?;
     pages::clear(&file, "members")?;
     // etcd 3.4 first writes the index with the first key.
-    if pages::bucket(&file, length, "meta")?.iter().any(|(key, _)| key == CONSISTENT_INDEX) {
+    if pages::bucket(&file, "meta")?.iter().any(|(key, _)| key == CONSISTENT_INDEX) {
         pages::overwrite(&file, "meta", CONSISTENT_INDEX, &[0; 8])?;
     }
     let wal = data.join("member/wal");
@@ -89,10 +89,10 @@ pub fn prepare(data: &Path, entries: &[Entry]) -> io::Result<()> {
 /// The log's own version changes are not replayed, and etcd refuses a database of a later minor version. Only the releases
 /// that etcd can downgrade are changed. Their data differs from that of the minor version before only in these markers.
 pub fn follow_downgrade(data: &Path, version: &EtcdVersion) -> io::Result<()> {
-    let (file, length) = open(data)?;
+    let file = open(data)?;
     let own = format!("3.{}.0", version.minor);
     for (bucket, key) in [("cluster", &b"clusterVersion"[..]), ("meta", b"storageVersion")] {
-        let recorded = pages::bucket(&file, length, bucket)?.into_iter().find(|(name, _)| name == key);
+        let recorded = pages::bucket(&file, bucket)?.into_iter().find(|(name, _)| name == key);
         if recorded.is_some_and(|(_, value)| matches!(&*value, b"3.6.0" | b"3.7.0") && *value > *own.as_bytes()) {
             pages::overwrite(&file, bucket, key, own.as_bytes())?;
         }
@@ -110,11 +110,11 @@ fn marker() -> Vec<u8> {
 
 /// Whether the member has written all entries and finished their compactions. Can fail while the member writes.
 pub fn is_finished(data: &Path) -> io::Result<bool> {
-    let (file, length) = open(data)?;
-    if pages::bucket(&file, length, "alarm")?.last().is_none_or(|(key, _)| *key != numbers(&[MARKER_ID, NOSPACE])) {
+    let file = open(data)?;
+    if pages::bucket(&file, "alarm")?.last().is_none_or(|(key, _)| *key != numbers(&[MARKER_ID, NOSPACE])) {
         return Ok(false);
     }
-    let meta = pages::bucket(&file, length, "meta")?;
+    let meta = pages::bucket(&file, "meta")?;
     let value = |name: &str| meta.iter().find(|(key, _)| key == name.as_bytes()).map(|(_, value)| value);
     Ok(value("finishedCompactRev") >= value("scheduledCompactRev"))
 }
@@ -124,8 +124,8 @@ pub fn finish(data: &Path) -> io::Result<()> {
     if !is_finished(data)? {
         return Err(io::Error::other("etcd stopped before it had applied all entries"));
     }
-    let (file, length) = open(data)?;
-    let real = pages::bucket(&file, length, "alarm")?.len() - 1;
+    let file = open(data)?;
+    let real = pages::bucket(&file, "alarm")?.len() - 1;
     pages::truncate(&file, "alarm", u16::try_from(real).map_err(io::Error::other)?)?;
     for socket in SOCKETS {
         match fs::remove_file(data.join(socket)) {
@@ -138,22 +138,21 @@ pub fn finish(data: &Path) -> io::Result<()> {
 
 /// Cuts the preallocated space off the database, and returns its revision and size.
 pub fn trim(data: &Path) -> io::Result<Replayed> {
-    let (file, length) = open(data)?;
-    let bytes = pages::used_bytes(&file, length)?;
+    let file = open(data)?;
+    let bytes = pages::used_bytes(&file)?;
     file.set_len(bytes)?;
-    Ok(Replayed { revision: pages::revision(&file, bytes)?, bytes, failed_check: None })
+    Ok(Replayed { revision: pages::revision(&file)?, bytes, failed_check: None })
 }
 
 /// The revision of a database.
 pub fn revision(database: &Path) -> io::Result<i64> {
-    let file = File::open(database)?;
-    pages::revision(&file, file.metadata()?.len())
+    pages::revision(&File::open(database)?)
 }
 
 /// The IDs of the members that a database lists. Before 3.5, a restore leaves those of the old cluster in the list.
 pub fn members(database: &Path) -> io::Result<Vec<u64>> {
     let file = File::open(database)?;
-    let listed = pages::bucket(&file, file.metadata()?.len(), "members")?;
+    let listed = pages::bucket(&file, "members")?;
     Ok(listed.iter().filter_map(|(id, _)| u64::from_str_radix(str::from_utf8(id).ok()?, 16).ok()).collect())
 }
 
@@ -165,9 +164,8 @@ pub fn first_difference(databases: [&Path; 2]) -> io::Result<Option<i64>> {
     let files = [File::open(databases[0])?, File::open(databases[1])?];
     let (mut ends, mut compactions) = (Vec::new(), Vec::new());
     for file in &files {
-        let length = file.metadata()?.len();
-        ends.push(pages::revision(file, length)?.unsigned_abs());
-        let meta = pages::bucket(file, length, "meta")?;
+        ends.push(pages::revision(file)?.unsigned_abs());
+        let meta = pages::bucket(file, "meta")?;
         for name in ["scheduledCompactRev", "finishedCompactRev"] {
             let value = meta.iter().find(|(key, _)| key == name.as_bytes()).and_then(|(_, value)| value.first_chunk());
             compactions.push(value.map_or(0, |revision| u64::from_be_bytes(*revision)));
@@ -191,8 +189,6 @@ pub fn first_difference(databases: [&Path; 2]) -> io::Result<Option<i64>> {
     Ok(differing.or((ends[0] != ends[1]).then_some(0)))
 }
 
-fn open(data: &Path) -> io::Result<(File, u64)> {
-    let file = File::options().read(true).write(true).open(database(data))?;
-    let length = file.metadata()?.len();
-    Ok((file, length))
+fn open(data: &Path) -> io::Result<File> {
+    File::options().read(true).write(true).open(database(data))
 }

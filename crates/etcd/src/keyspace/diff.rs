@@ -2,16 +2,18 @@
 
 use std::{
     collections::{BTreeMap, HashMap},
+    fmt,
     fs::File,
     hash::{BuildHasher, RandomState},
     io::{self, ErrorKind},
 };
 
-use super::{Control, Entry, TOMBSTONE_BYTES, failure, names, tree::Tree};
+use super::{Control, Entry, TOMBSTONE_BYTES, Tree, failure, names};
 use crate::snapshot_file::Error;
 
 /// The keys that fit a hash table of 50 MiB.
 const MAX_KEYS: usize = 1_800_000;
+const MAX_VALUE_BYTES: usize = 64 << 10;
 /// The state of a key that a database has no revision of.
 const UNSEEN: u64 = 0;
 /// The state of a key whose newest revision is a deletion. Every higher state is the hash of a value.
@@ -37,6 +39,23 @@ pub struct DiffPage {
     pub after: Vec<u8>,
     /// The most keys to list.
     pub limit: usize,
+    /// Whether the values of the listed keys are read too.
+    pub with_values: bool,
+}
+
+/// The start of a value.
+#[derive(PartialEq, Eq)]
+pub struct ValueStart {
+    /// The size of the whole value.
+    pub size: u64,
+    /// Up to 64 KiB.
+    pub bytes: Vec<u8>,
+}
+
+impl fmt::Debug for ValueStart {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} bytes, redacted", self.size)
+    }
 }
 
 /// One page of differences, with the counts for all pages.
@@ -44,6 +63,8 @@ pub struct DiffPage {
 pub struct Diff {
     counts: [u64; 3],
     keys: BTreeMap<Vec<u8>, Change>,
+    /// For each database, the newest revision of the listed keys. A deletion is `None`.
+    values: [BTreeMap<Vec<u8>, Option<ValueStart>>; 2],
     has_more: bool,
 }
 
@@ -56,6 +77,11 @@ impl Diff {
     /// The printable names of this page's keys, in key order.
     pub fn keys(&self) -> impl Iterator<Item = (String, Change)> {
         self.keys.iter().map(|(key, change)| (names::escape(key), *change))
+    }
+
+    /// The values of [`keys`](Self::keys) in both databases, if they were requested.
+    pub fn values(&self) -> impl Iterator<Item = [Option<&ValueStart>; 2]> {
+        self.keys.keys().map(|key| self.values.each_ref().map(|values| values.get(key)?.as_ref()))
     }
 
     /// The position after which the next page starts, if there is one.
@@ -93,6 +119,9 @@ pub(super) fn diff_within(
         let mut diff = Diff::default();
         match (0..comparison.partitions).try_for_each(|partition| comparison.run(partition, &mut diff)) {
             Err(Error::Input(error)) if error.kind() == ErrorKind::QuotaExceeded => comparison.partitions *= 4,
+            Ok(()) if page.with_values && !diff.keys.is_empty() => {
+                return Comparison { partitions: 1, ..comparison }.add_values(&mut diff).map(|()| diff);
+            }
             result => return result.map(|()| diff),
         }
     }
@@ -137,13 +166,28 @@ impl Comparison<'_> {
         Ok(())
     }
 
+    fn add_values(&self, diff: &mut Diff) -> Result<(), Error> {
+        for (file, values) in self.files.into_iter().zip(&mut diff.values) {
+            self.walk(file, 0, |_, entry, is_deletion| {
+                let key = names::bounded(entry.key);
+                if diff.keys.contains_key(&*key) && !values.contains_key(&*key) {
+                    let bytes = entry.value[..entry.value.len().min(MAX_VALUE_BYTES)].to_vec();
+                    let value = ValueStart { size: entry.value.len() as u64, bytes };
+                    values.insert(key.into_owned(), (!is_deletion).then_some(value));
+                }
+                Ok(())
+            })?;
+        }
+        Ok(())
+    }
+
     fn walk(
         &self,
         file: &File,
         partition: u64,
         mut visit: impl FnMut(u64, &Entry<'_>, bool) -> io::Result<()>,
     ) -> Result<(), Error> {
-        let mut tree = Tree::open(file, self.control)?;
+        let mut tree = Tree::open(file, self.control).map_err(failure)?;
         let keys = tree.buckets().map_err(failure)?.remove(b"key".as_slice()).ok_or(Error::NotEtcd)?;
         let walked = tree.walk(&keys, &mut |revision, message| {
             let entry = Entry::parse(message)?;

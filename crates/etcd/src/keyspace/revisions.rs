@@ -2,7 +2,7 @@
 
 use std::{fs::File, io};
 
-use super::{Control, TOMBSTONE_BYTES, tree::Tree};
+use super::{Control, TOMBSTONE_BYTES, Tree, failure};
 use crate::bolt::page::{array, broken};
 
 /// One entry of the bucket `key`.
@@ -23,7 +23,7 @@ pub fn revisions(
     control: &Control,
     visit: &mut dyn FnMut(Revision<'_>) -> io::Result<()>,
 ) -> io::Result<()> {
-    let mut tree = Tree::open(file, control).map_err(io::Error::other)?;
+    let mut tree = Tree::open(file, control).map_err(|error| io::Error::other(failure(error)))?;
     let keys = tree.buckets()?.remove(b"key".as_slice()).ok_or_else(broken)?;
     tree.walk(&keys, &mut |name, message| {
         let (main, sub) = (u64::from_be_bytes(array(name, 0)?), u64::from_be_bytes(array(name, 9)?));

@@ -212,3 +212,34 @@ fn diff_compares_newest_values_in_any_partitions_and_pages() {
         assert_eq!(listed, expected.map(|(key, change)| (key.to_owned(), change)));
     }
 }
+
+#[test]
+fn diff_returns_the_newest_values_of_its_keys() {
+    let (first, second) = (puts([("a", "1"), ("b", "1")]), puts([("b", "2"), ("b", "3")]));
+    let page = DiffPage { limit: 10, with_values: true, ..DiffPage::default() };
+    let found = diff([&first, &second], &page, &Control::default()).unwrap();
+    let values: Vec<_> = found.values().map(|pair| pair.map(|value| value.map(|value| value.bytes[0]))).collect();
+    assert_eq!(values, [[Some(b'1'), None], [Some(b'1'), Some(b'3')]]);
+}
+
+#[test]
+fn all_readers_accept_one_damaged_meta_page_but_not_two() {
+    let mut whole = Vec::new();
+    flate2::read::GzDecoder::new(REAL[1]).read_to_end(&mut whole).unwrap();
+    whole.truncate(whole.len() / 4096 * 4096);
+    let revision = crate::pages::revision(&file(&whole)).unwrap();
+    for (damaged, expected) in [(0..4096, Some(revision)), (4096..8192, Some(revision)), (0..8192, None)] {
+        let mut bytes = whole.clone();
+        bytes[damaged].fill(0xff);
+        let mut stream = crate::bolt::Reader::new(i64::MAX);
+        stream.update(&bytes);
+        let analyzed = open(file(&bytes), &std::env::temp_dir(), &|_| Ok(()))
+            .and_then(|file| analyze(&file, &Options::default(), &Control::default()));
+        let found = [
+            stream.finish().ok().map(|contents| contents.revision),
+            crate::pages::revision(&file(&bytes)).ok(),
+            analyzed.ok().map(|analysis| analysis.summary.revision),
+        ];
+        assert_eq!(found, [expected; 3]);
+    }
+}
