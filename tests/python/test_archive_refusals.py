@@ -21,7 +21,7 @@ OTHER_VERSIONS = [one for one in newest_of_each_line() if one != version_to_test
 THEN, ELSE = 2, 3
 FUTURE = 1_000_000
 
-server = server_fixture({**NO_RATE_LIMIT, "CETCD_CONSOLE_KEYS": "read"})
+server = server_fixture({**NO_RATE_LIMIT, "CETCD_CONSOLE_KEYS": "write"})
 
 
 def put(key, value):
@@ -129,6 +129,33 @@ def test_restore_and_history_leave_out_refused_transactions(server, release, tmp
     changes = history(server, subject.id, "--prefix", "/app/", "--values")["Changes"]
     written = {change["Key"]: change["Value"]["Content"].encode() for change in changes if change["Key"] != "/app/old"}
     assert written == {f"/app/{name}": wanted["keys"][f"/app/{name}"][3] for name in cases}
+
+
+def test_history_and_undo_survive_a_read_of_a_compacted_revision(server, version, tmp_path):
+    subject = Archived(server, version, tmp_path)
+    old = subject.put("/app/a", "1")
+    subject.ctl("compact", str(subject.put("/app/a", "2")))
+    with subject.client() as client:
+        assert not claim(client, "/app/refused", "1", get("/app/a", old))
+    target = subject.put("/app/b", "kept")
+    subject.put("/app/b", "mistake")
+    subject.ctl("compact", str(subject.put("/end", "1")))
+
+    changes = history(server, subject.id, "--prefix", "/app/")["Changes"]
+    assert [change["Key"] for change in changes] == ["/app/b", "/app/b", "/app/a", "/app/a"]
+    cetcd(server, "undo", subject.id, "--prefix", "/app/", "--to", str(target))
+    with subject.client() as client:
+        assert [client.get(f"/app/{name}") for name in ("a", "b", "refused")] == ["2", "kept", None]
+
+
+@pytest.mark.variant
+def test_history_lists_the_changes_before_members_diverged(server, version, tmp_path):
+    subject = Archived(server, version, tmp_path, 3)
+    old = subject.put("/app/a", "1")
+    subject.ctl("compact", str(subject.put("/app/a", "2")))
+    assert not claim(members(subject)[-1], "/app/refused", "1", get("/app/a", old))
+    archive.archived(server, subject.id, members(subject)[-1].put("/end", "1"))
+    assert [change["Revision"] for change in history(server, subject.id, "/app/a")["Changes"]] == [old + 1, old]
 
 
 @pytest.mark.variant

@@ -32,6 +32,8 @@ pub async fn measure(bench: &mut Bench) -> Result<Section> {
         ("CETCD_BACKUP_URL", bucket.url.as_str()),
         ("CETCD_BACKUP_ACCESS_KEY_ID", ACCESS_KEY),
         ("CETCD_BACKUP_SECRET_ACCESS_KEY", SECRET_KEY),
+        // Otherwise the history indexer starts after 10 minutes, and replays the archive beside a measured restore.
+        ("CETCD_CONSOLE_KEYS", "off"),
     ];
     let server = Server::start_with(&bench.cetcd, &home, &settings).await?;
     let version = bench.version(&server).await?;

@@ -16,6 +16,9 @@ pub(crate) enum Error {
     Io(#[from] std::io::Error),
     #[error(transparent)]
     Job(#[from] tokio::task::JoinError),
+    /// A replay agreed with the cluster only up to this point.
+    #[error("{1}")]
+    Mismatch(cetcd_archive::Point, cetcd_controller::backups::BackupError),
     #[error("the timeline is not in the archive")]
     NoTimeline,
     #[error("the instance's runtime is not configured")]

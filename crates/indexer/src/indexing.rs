@@ -11,7 +11,7 @@ use std::{
 use cetcd_archive::{Archive, Catalog, Timeline};
 use cetcd_backup::Progress;
 use cetcd_cluster::{ClusterReader, Target, browse::FoundKey};
-use cetcd_controller::backups::Rebuild;
+use cetcd_controller::backups::{Rebuild, UnusableBases};
 use cetcd_core::{InstanceId, backup::Moment, status::MemberPhase};
 use cetcd_etcd::keyspace::Control;
 use cetcd_history::{Attribution, Effects, KeyValue, Mark, Part, Point};
@@ -31,6 +31,8 @@ const BATCH_BYTES: usize = 4 << 20;
 pub(crate) struct Listing {
     archive: Archive,
     catalog: Catalog,
+    /// Without it, each part would try all the unusable bases before it.
+    unusable: UnusableBases,
     /// Oldest first.
     pub parts: Vec<Part>,
 }
@@ -72,7 +74,7 @@ impl Histories {
         let Some(archive) = self.sources.backups.archive(id).await? else { return Ok(None) };
         let catalog = archive.catalog().await?;
         let parts = catalog.timelines.iter().flat_map(parts).collect();
-        Ok(Some(Listing { archive, catalog, parts }))
+        Ok(Some(Listing { archive, catalog, unusable: UnusableBases::default(), parts }))
     }
 
     /// Returns a member that responds, and its revision.
@@ -158,7 +160,19 @@ impl Histories {
         self.attribute(id, listing, part, Attribution::new(effects.await??, from, part.to.revision, true)).await
     }
 
+    /// If the replay disagrees with the cluster, the changes before that are still indexed.
     async fn index_by_replay(&self, id: &InstanceId, listing: &Listing, part: &Part) -> Result<()> {
+        let result = Box::pin(self.index_all_by_replay(id, listing, part)).await;
+        if let Err(Error::Mismatch(verified, _)) = &result
+            && verified.index > part.from.index
+        {
+            let to = Point { time: verified.time, index: verified.index, revision: verified.revision.unsigned_abs() };
+            Box::pin(self.index_all_by_replay(id, listing, &Part { to, ..part.clone() })).await?;
+        }
+        result
+    }
+
+    async fn index_all_by_replay(&self, id: &InstanceId, listing: &Listing, part: &Part) -> Result<()> {
         let Some(from) = self.pending(id, part).await? else { return Ok(()) };
         let read = move |file: &File, dir: &Path, control: &Control| {
             let mut effects = Effects::new(dir)?;
@@ -203,8 +217,11 @@ impl Histories {
             moment: &moment,
             history_from: Some(part.from.index),
             shrink_above: u64::MAX,
+            unusable: &listing.unusable,
         };
-        Box::pin(rebuild.run(&path, &Progress::default())).await?;
+        if let Some(mismatch) = Box::pin(rebuild.run(&path, &Progress::default())).await? {
+            return Err(Error::Mismatch(mismatch.verified, mismatch.into()));
+        }
         let (file, control) = (File::open(&path)?, Arc::new(Control::default()));
         let _cancel = CancelOnDrop(Arc::clone(&control));
         drop(temporary);

@@ -3,7 +3,12 @@
 mod trace;
 mod verify;
 
-use std::{io, path::Path};
+use std::{
+    collections::HashMap,
+    io,
+    path::Path,
+    sync::{Mutex, MutexGuard, PoisonError},
+};
 
 use cetcd_archive::{Archive, Base, Entry, Point, Reader, Timeline};
 use cetcd_backup::{Progress, restore::require_room};
@@ -16,7 +21,7 @@ use cetcd_wal::{Record, Writer};
 use tokio::{fs::File, io::AsyncWriteExt};
 
 use self::trace::{Trace, View, Voters};
-pub(super) use self::verify::Mismatch;
+pub use self::verify::Mismatch;
 use super::{BackupError, Cause, stored::OUTLINE};
 
 /// The most bytes of entries that wait on disk for one replay.
@@ -44,6 +49,18 @@ pub struct Rebuild<'a> {
     pub history_from: Option<u64>,
     /// The result is defragmented if it has more bytes than this.
     pub shrink_above: u64,
+    /// Bases that are not downloaded again. Share it among the rebuilds from one listing.
+    pub unusable: &'a UnusableBases,
+}
+
+/// The bases that were found damaged or missing, by object, with the error.
+#[derive(Default)]
+pub struct UnusableBases(Mutex<HashMap<String, (String, Cause)>>);
+
+impl UnusableBases {
+    fn lock(&self) -> MutexGuard<'_, HashMap<String, (String, Cause)>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
 }
 
 /// The marks that a replay is compared with.
@@ -88,11 +105,10 @@ impl Rebuilt<'_> {
 }
 
 impl<'a> Rebuild<'a> {
-    /// Writes the database, without a hash, to the new file `into` in the backups' working directory. Returns the base
-    /// that it started from. The caller removes the file, also after an error.
-    pub async fn run(&self, into: &Path, progress: &Progress) -> Result<Base, BackupError> {
-        let Rebuilt { base, failure, .. } = self.pass(Pass::default(), into, progress).await?;
-        failure.map_or_else(|| Ok(base.clone()), |(mismatch, _)| Err(mismatch.into()))
+    /// Writes the database, without a hash, to the new file `into` in the backups' working directory. Returns the mismatch
+    /// if the result is not the cluster's data. The caller removes the file, also after an error.
+    pub async fn run(&self, into: &Path, progress: &Progress) -> Result<Option<Mismatch>, BackupError> {
+        Ok(self.pass(Pass::default(), into, progress).await?.failure.map(|(mismatch, _)| mismatch))
     }
 
     async fn pass(&self, pass: Pass<'a>, into: &Path, progress: &Progress) -> Result<Rebuilt<'a>, BackupError> {
@@ -155,6 +171,12 @@ impl<'a> Rebuild<'a> {
         // Likewise, a base at the wanted revision can have users and leases from after that revision was created.
         bases.sort_by_key(|base| (revision != Some(base.revision), is_exact(base)));
         while let Some(base) = bases.pop() {
+            let object = &base.objects[1].name;
+            let known = self.unusable.lock().get(object).cloned();
+            if let Some((reason, cause)) = known {
+                failure = BackupError { reason, cause };
+                continue;
+            }
             failure = match self.extract(base, into, progress).await {
                 Ok(log) => return Ok((base, log)),
                 Err(error) => error,
@@ -162,6 +184,7 @@ impl<'a> Rebuild<'a> {
             if !matches!(failure.cause, Cause::Damaged | Cause::Missing) {
                 break;
             }
+            self.unusable.lock().insert(object.clone(), (failure.reason.clone(), failure.cause));
             tracing::warn!(instance = %self.instance, error = %failure, "cannot use a base of the archive");
             // If a partial file stays, the next download reports it.
             let _ = tokio::fs::remove_file(into).await;

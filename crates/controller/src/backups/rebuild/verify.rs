@@ -15,7 +15,7 @@ const ORIGINS: usize = 3;
 
 /// A replay that disagrees with the cluster.
 #[derive(Debug)]
-pub(in crate::backups) struct Mismatch {
+pub struct Mismatch {
     /// The last point at which they agree.
     pub verified: Point,
     /// The evidence.

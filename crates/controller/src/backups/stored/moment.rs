@@ -15,7 +15,7 @@ use cetcd_runtime::Software;
 use super::{OUTLINE, StoredBackups, contents, parse_object, unwritable};
 use crate::backups::{
     BackupError, Cause, Rebuild, Stager,
-    rebuild::{Mismatch, Rebuilt, read, refused},
+    rebuild::{Mismatch, Rebuilt, UnusableBases, read, refused},
 };
 
 impl StoredBackups {
@@ -149,7 +149,7 @@ impl StoredBackups {
         let archive = self.archive(source).await?.ok_or_else(gone)?;
         let timeline =
             archive.catalog().await?.timelines.into_iter().find(|own| own.id == timeline).ok_or_else(gone)?;
-        Ok(Log { source: source.clone(), archive, timeline })
+        Ok(Log { source: source.clone(), archive, timeline, unusable: UnusableBases::default() })
     }
 
     /// Rebuilds a moment for `instance`. Also returns the base's description, with the moment's version.
@@ -199,6 +199,7 @@ pub(super) struct Log {
     source: InstanceId,
     archive: Archive,
     timeline: Timeline,
+    unusable: UnusableBases,
 }
 
 impl Log {
@@ -209,8 +210,17 @@ impl Log {
         software: &'a dyn Software,
         shrink_above: u64,
     ) -> Rebuild<'a> {
-        let Self { archive, timeline, .. } = self;
-        Rebuild { archive, timeline, instance: &instance.id, software, moment, history_from: None, shrink_above }
+        let Self { archive, timeline, unusable, .. } = self;
+        Rebuild {
+            archive,
+            timeline,
+            instance: &instance.id,
+            software,
+            moment,
+            history_from: None,
+            shrink_above,
+            unusable,
+        }
     }
 
     fn note(&self, record: &mut record::ArchiveRecord, mismatch: &Mismatch) {
