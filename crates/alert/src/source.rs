@@ -1,8 +1,11 @@
 //! What is true now.
 
-use std::{sync::Arc, time::Duration};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
-use cetcd_core::{condition::ConditionKind, hibernation};
+use cetcd_core::{
+    condition::{Condition, ConditionKind},
+    hibernation,
+};
 use cetcd_monitor::Monitor;
 use cetcd_store::view::View;
 use jiff::Timestamp;
@@ -23,19 +26,27 @@ pub struct Instances {
     view: Arc<View>,
     monitor: Arc<Monitor>,
     after: Duration,
+    reports_key_drops: bool,
 }
 
 impl Instances {
     /// What does not hold for at least `after` is wrong: a member that is started again within seconds is no reason to
     /// wake anyone.
     pub fn new(view: Arc<View>, monitor: Arc<Monitor>, after: Duration) -> Self {
-        Self { view, monitor, after }
+        Self { view, monitor, after, reports_key_drops: false }
+    }
+
+    /// Sets whether a sharp fall in the number of keys is an alert.
+    #[must_use]
+    pub fn with_key_drops(self, reports_key_drops: bool) -> Self {
+        Self { reports_key_drops, ..self }
     }
 }
 
 impl Source for Instances {
     fn firing(&self, now: Timestamp) -> Vec<Alert> {
         let mut firing = Vec::new();
+        let drops = if self.reports_key_drops { self.monitor.key_drops() } else { BTreeMap::new() };
         for id in self.view.instance_ids() {
             let Some(instance) = self.view.instance(&id).map(|record| record.value) else { continue };
             if instance.spec.requests.deleting {
@@ -45,14 +56,17 @@ impl Source for Instances {
                 let lasts = now.duration_since(condition.since);
                 !condition.holds && lasts.as_secs_f64() >= self.after.as_secs_f64()
             });
-            firing.extend(wrong.map(|condition| Alert::new(&instance, condition)));
+            // The monitor has already confirmed the fall, so it does not wait for `after`.
+            let drop = drops.get(&id).filter(|drop| drop.is_alarming(now));
+            let drop = drop.map(|drop| Condition::new(ConditionKind::KeysKept, false, drop.fact(&id), drop.at));
+            firing.extend(wrong.chain(drop).map(|condition| Alert::new(&instance, condition)));
         }
         firing
     }
 
     fn is_over(&self, alert: &Alert, now: Timestamp) -> bool {
         let Some(instance) = self.view.instance(&alert.instance).map(|record| record.value) else { return true };
-        if instance.spec.requests.deleting {
+        if instance.spec.requests.deleting || alert.kind == ConditionKind::KeysKept {
             return true;
         }
         let all = self.monitor.all_conditions(&instance, now);

@@ -198,6 +198,8 @@ kinds! {
     Defragmented,
     /// An etcd alarm was disarmed.
     AlarmDisarmed,
+    /// The number of keys fell sharply. The reason has the command that lists the deletions.
+    KeysDropped,
     /// A snapshot was saved to the backup storage.
     BackupTaken,
     /// A snapshot could not be taken.

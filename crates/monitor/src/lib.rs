@@ -14,6 +14,8 @@ mod external;
 mod health;
 mod history;
 mod judge;
+mod key_count;
+mod key_events;
 mod metric;
 mod saved;
 mod saving;
@@ -25,6 +27,8 @@ use async_trait::async_trait;
 
 pub use cetcd_core::disk::Disk;
 pub use history::{Point, Series};
+pub use key_count::KeyDrop;
+pub use key_events::KeyDropEvents;
 pub use metric::Metric;
 pub use watch::{Monitor, Options};
 

@@ -4,11 +4,11 @@
 
 use std::{collections::HashMap, sync::LazyLock};
 
-use crate::metric::Metric;
+use crate::{key_count, metric::Metric};
 
 /// The families that are wanted, by name, and where their numbers go.
 static WANTED: LazyLock<HashMap<String, Wanted>> = LazyLock::new(|| {
-    let values = Metric::families().map(|name| (name.to_owned(), Wanted::Value(name)));
+    let values = Metric::families().chain(key_count::FAMILIES).map(|name| (name.to_owned(), Wanted::Value(name)));
     let histograms = Metric::histograms().map(|name| (format!("{name}_bucket"), Wanted::Bucket(name)));
     values.chain(histograms).collect()
 });

@@ -31,6 +31,7 @@ use crate::{
     Disk, Disks, external,
     history::{History, Series, thinned},
     judge::{judge, judge_disks},
+    key_count::{Count, KeyCounts, KeyDrop},
     metric::Metric,
     saved,
     saving::Saving,
@@ -49,6 +50,8 @@ pub struct Options {
     pub at_once: usize,
     /// When a file system counts as nearly full.
     pub low_disk: LowWatermark,
+    /// The share of its keys that an instance must lose for a [`KeyDrop`]. 0 turns the detection off.
+    pub key_drop_percent: u8,
     /// The file that keeps the history across restarts. Without one, the history is only in memory.
     pub history_file: Option<PathBuf>,
 }
@@ -61,6 +64,7 @@ impl Default for Options {
             kept: 720,
             at_once: 8,
             low_disk: LowWatermark::default(),
+            key_drop_percent: 20,
             history_file: None,
         }
     }
@@ -110,6 +114,7 @@ struct Watched {
     members: BTreeMap<u32, History>,
     conditions: Vec<Condition>,
     source: Option<Box<WatchedSource>>,
+    keys: KeyCounts,
 }
 
 impl Monitor {
@@ -219,7 +224,7 @@ impl Monitor {
                 readings.extend(ordinals(status).map(|ordinal| self.read(instance, status, ordinal, round)));
             }
             let count = u32::try_from(readings.len()).unwrap_or(u32::MAX);
-            let begun = tokio::time::Instant::now();
+            let (begun, begun_at) = (tokio::time::Instant::now(), self.clock.now());
             stream::iter(readings).buffer_unordered(self.options.at_once).collect::<()>().await;
             let mut sources = Vec::new();
             for (instance, status) in some {
@@ -241,6 +246,10 @@ impl Monitor {
                     None => instance.source = None,
                 }
                 instance.judge(status, is_migrating, round, now);
+                if status.phase == Phase::Restoring {
+                    instance.keys.reset();
+                }
+                instance.keys.finish_round(self.options.key_drop_percent, round, begun_at, now);
                 judge_disks(&disks, self.options.low_disk, now, &mut instance.conditions);
             }
         }
@@ -262,7 +271,9 @@ impl Monitor {
         let reading = Reading::parse(&text);
         let now = self.clock.now();
         let mut watched = self.watched();
-        let history = watched.entry(instance.id.clone()).or_default().members.entry(ordinal).or_default();
+        let watched = watched.entry(instance.id.clone()).or_default();
+        watched.keys.fresh.extend(Count::of(&reading).map(|count| (ordinal, count)));
+        let history = watched.members.entry(ordinal).or_default();
         // A load balancer may lead to the same member several times in one round.
         let is_shared =
             status.external_members().iter().any(|member| member.ordinal == ordinal && member.url.is_none());
@@ -308,6 +319,11 @@ impl Monitor {
             warnings::merge(&mut all, &source.conditions);
         }
         all
+    }
+
+    /// The latest sharp fall in the number of keys, for each instance that had one since the start.
+    pub fn key_drops(&self) -> BTreeMap<InstanceId, KeyDrop> {
+        self.watched().iter().filter_map(|(id, instance)| Some((id.clone(), instance.keys.last_drop?))).collect()
     }
 
     /// The file systems that instances live on, as they were last seen.

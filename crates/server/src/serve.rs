@@ -449,6 +449,7 @@ fn monitor(base: &Base, clusters: Clusters, registry: &mut Registry) -> Arc<Moni
     let watching = cetcd_monitor::Options {
         every,
         low_disk: base.settings.monitor.low_disk(),
+        key_drop_percent: base.settings.monitor.key_drop_percent,
         history_file: Some(base.dir.join(METRICS_HISTORY_FILE)),
         ..cetcd_monitor::Options::default()
     };
@@ -536,8 +537,9 @@ async fn prometheus(
 /// What tells the webhooks, in whose messages the service is at `url`.
 fn alerts(base: &Base, monitor: &Arc<Monitor>, metrics: AlertMetrics, url: String) -> cetcd_alert::Dependencies {
     let alerts = &base.settings.alerts;
+    let instances = Instances::new(Arc::clone(&base.view), Arc::clone(monitor), alerts.after());
     cetcd_alert::Dependencies {
-        source: Arc::new(Instances::new(Arc::clone(&base.view), Arc::clone(monitor), alerts.after())),
+        source: Arc::new(instances.with_key_drops(alerts.key_drop)),
         store: base.fenced(),
         post: Arc::new(Https::new(&alerts.receivers(), alerts.bearer_token.clone())),
         clock: Arc::clone(&base.clock),

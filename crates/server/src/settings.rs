@@ -199,6 +199,9 @@ fn check(settings: &Settings) -> Result<()> {
              as long as they are, and for at most 100 years"
         );
     }
+    if settings.monitor.key_drop_percent > 100 {
+        bail!("`monitor.key_drop_percent` must be 0 to 100 (got {})", settings.monitor.key_drop_percent);
+    }
     if !(1..=300).contains(&settings.monitor.interval_seconds) {
         bail!("`monitor.interval_seconds` must be 1 to 300 (got {})", settings.monitor.interval_seconds);
     }

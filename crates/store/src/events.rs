@@ -3,8 +3,10 @@
 //! Each event of the reconciler has a place of its own in a ring, by its number, which is in the status: it is written
 //! in the transaction that moves the status, nothing has to be read for that, and the newest takes the place of the
 //! oldest. Those of backups are few and have two writers: they are one record, which is read before it is written.
+//! Sharp falls in the number of keys have such a record too.
 
 use cetcd_core::{Event, InstanceId};
+use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
 use crate::{
@@ -18,6 +20,7 @@ pub const KEPT: u64 = 512;
 pub const KEPT_OF_BACKUPS: usize = 128;
 
 const BACKUPS: &str = "backups";
+const KEY_DROPS: &str = "key-drops";
 
 /// The events of an instance, each list by rising numbers.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -26,16 +29,18 @@ pub struct Events {
     pub instance: Vec<Event>,
     /// What was reported of its backups.
     pub backups: Vec<Event>,
+    /// The sharp falls in the number of keys.
+    pub key_drops: Vec<Event>,
 }
 
-/// The stored form of events of backups.
+/// The stored form of a list of events that is one record.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
-struct OfBackups {
+struct List {
     next: u64,
     kept: Vec<Event>,
 }
 
-impl records::Decode for OfBackups {}
+impl records::Decode for List {}
 
 /// Prefix of an instance's events. They go with it.
 pub fn prefix(id: &InstanceId) -> String {
@@ -53,7 +58,9 @@ pub async fn read(store: &dyn Store, id: &InstanceId) -> Result<Events> {
     let mut events = Events::default();
     for entry in &range.entries {
         if entry.key.ends_with(BACKUPS) {
-            events.backups = records::decode::<OfBackups>(entry)?.value.kept;
+            events.backups = records::decode::<List>(entry)?.value.kept;
+        } else if entry.key.ends_with(KEY_DROPS) {
+            events.key_drops = records::decode::<List>(entry)?.value.kept;
         } else {
             events.instance.push(records::decode(entry)?.value);
         }
@@ -64,13 +71,29 @@ pub async fn read(store: &dyn Store, id: &InstanceId) -> Result<Events> {
 
 /// Adds to `txn` that `event` of the backups of `id` is emitted. It is not, where the instance is gone.
 pub async fn with_backup_event(store: &dyn Store, id: &InstanceId, txn: Txn, event: Event) -> Result<Txn> {
+    with_listed(store, id, BACKUPS, txn, event).await
+}
+
+/// Records a fall in the number of keys that began at `since`, unless an event from after that time is recorded. Another
+/// leader may have reported the same fall. Returns false after a concurrent write.
+pub async fn record_key_drop(store: &dyn Store, id: &InstanceId, since: Timestamp, event: Event) -> Result<bool> {
+    let stored: Option<Record<List>> = records::get(store, &format!("{EVENTS}{id}/{KEY_DROPS}")).await?;
+    let last = stored.and_then(|mut record| record.value.kept.pop());
+    // An event from far in the future was recorded under a wrong clock.
+    if last.is_some_and(|last| last.at > since && last.at.duration_since(event.at).as_secs() < 600) {
+        return Ok(true);
+    }
+    Ok(store.txn(with_listed(store, id, KEY_DROPS, Txn::new(), event).await?).await?.succeeded)
+}
+
+async fn with_listed(store: &dyn Store, id: &InstanceId, list: &str, txn: Txn, event: Event) -> Result<Txn> {
     let instance = records::instance_key(id);
     if store.get(&instance).await?.is_none() {
         return Ok(txn);
     }
-    let key = format!("{EVENTS}{id}/{BACKUPS}");
-    let stored: Option<Record<OfBackups>> = records::get(store, &key).await?;
-    let (mut events, revision) = stored.map_or((OfBackups::default(), 0), |record| (record.value, record.revision));
+    let key = format!("{EVENTS}{id}/{list}");
+    let stored: Option<Record<List>> = records::get(store, &key).await?;
+    let (mut events, revision) = stored.map_or((List::default(), 0), |record| (record.value, record.revision));
     events.kept.push(Event { number: events.next, ..event });
     events.next += 1;
     let surplus = events.kept.len().saturating_sub(KEPT_OF_BACKUPS);
@@ -84,7 +107,6 @@ mod tests {
     #![allow(clippy::unwrap_used)]
 
     use cetcd_core::event::EventKind;
-    use jiff::Timestamp;
 
     use super::*;
     use crate::memory::MemoryStore;

@@ -70,6 +70,13 @@ conditions! {
         advice: "Retention deletes no backup until you decide. To get the lost data back, run `cetcd snapshot restore ID --latest --replace`, which first backs up the present data. To continue without it, run `cetcd accept-loss ID`. For an attached cluster or during a migration, `cetcd status ID` shows the commands."
             / "在您做出选择之前，保留规则不会删除任何备份。若要找回丢失的数据，请执行 `cetcd snapshot restore ID --latest --replace`，它会先备份当前数据。若要放弃这些数据，请执行 `cetcd accept-loss ID`。对于已接入的集群或迁移期间，请用 `cetcd status ID` 查看相应的命令。",
     }
+    /// The number of keys has not fallen sharply. This is only an alert, and no part of an instance's health.
+    KeysKept {
+        Warning, alert: "EtcdKeysDropped", next: "cetcd events ID",
+        trouble: "the number of keys fell sharply" / "键的数量骤减",
+        advice: "This alert is sent only with the setting `alerts.key_drop`, and the instance stays healthy. List the deletions with the `cetcd history` command in the description, which `cetcd events ID` shows too. If they were a mistake, put the keys back with `cetcd undo`. The alert resolves when the keys are back, or after an hour."
+            / "仅在设置 `alerts.key_drop` 后才会发送此告警，实例仍视为健康。请用描述中的 `cetcd history` 命令列出删除记录，`cetcd events ID` 也会显示该命令。若属误删，可用 `cetcd undo` 找回。键恢复后或一小时后，告警自动解除。",
+    }
     /// Every member serves linearizable reads.
     MembersHealthy {
         Warning, alert: "EtcdMemberDown", next: "cetcd logs ID",

@@ -727,6 +727,9 @@ facts! {
     LeaderChangesOften { times: u64 } "the leader changed {times} times in 15 minutes" / "15 分钟内 Leader 变更了 {times} 次",
     MetricsUnread { ordinal: u32, at: Timestamp }
         "no metrics have been collected from member {ordinal} since {at}" / "自 {at} 起未能采集成员 {ordinal} 的指标",
+    KeysFell { from: u64, to: u64, id: String, since: Timestamp }
+        "the number of keys fell from {from} to {to}. To list the deletions, run `cetcd history {id} --deleted --since {since}`"
+        / "键的数量从 {from} 降至 {to}。可用 `cetcd history {id} --deleted --since {since}` 列出删除记录",
     DiskIsReadOnly { path: Folder } "the file system of {path} is read-only" / "{path} 所在的文件系统为只读",
     DiskTakesFewFiles { path: Folder, files: u64 }
         "the file system of {path} is running out of inodes and has room for only {files} more files"

@@ -85,6 +85,9 @@ impl Leader {
         // Only now: what was recorded before may be long over.
         let webhooks = self.settings.alerts.receivers();
         work.spawn(Deliveries::new(self.alerts.clone(), webhooks, cetcd_alert::Options::default()).run(end.clone()));
+        let monitor = Arc::clone(&self.gateway.service().monitor);
+        let drops = cetcd_monitor::KeyDropEvents::new(monitor, Arc::clone(&self.alerts.store));
+        work.spawn(Driver::new("key drop events", move || drops.clone()).run(end.clone()));
         if let Some(heartbeat) = self.heartbeat() {
             work.spawn(Driver::new("heartbeat", move || heartbeat.clone()).run(end.clone()));
         }

@@ -23,6 +23,8 @@ pub struct Alerts {
     pub bearer_token: Option<SecretString>,
     /// Seconds that something has to be wrong before it is reported; what heals by itself within them never is.
     pub after_seconds: u32,
+    /// Whether a sharp fall in the number of keys is an alert as well as an event.
+    pub key_drop: bool,
     /// The URL of an outside monitor, which is called while the service works. Its path is a secret.
     #[serde(deserialize_with = "heartbeat_url")]
     pub heartbeat_url: Option<Webhook>,
@@ -37,6 +39,7 @@ impl Default for Alerts {
             alertmanager: None,
             bearer_token: None,
             after_seconds: 30,
+            key_drop: false,
             heartbeat_url: None,
             heartbeat_seconds: const { NonZeroU16::new(60).expect("60 is not zero") },
         }

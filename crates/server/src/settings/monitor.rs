@@ -12,6 +12,8 @@ pub struct Monitor {
     /// MiB. A disk with less room is nearly full, as is one with less than a tenth of its size: a condition says so, and
     /// data in quarantine is removed before its time.
     pub low_disk_mib: u64,
+    /// The share of its keys, 0 to 100, that an instance must lose within five minutes for an event. 0 turns that off.
+    pub key_drop_percent: u8,
 }
 
 impl Monitor {
@@ -23,6 +25,6 @@ impl Monitor {
 
 impl Default for Monitor {
     fn default() -> Self {
-        Self { interval_seconds: 10, low_disk_mib: LowWatermark::default().0 >> 20 }
+        Self { interval_seconds: 10, low_disk_mib: LowWatermark::default().0 >> 20, key_drop_percent: 20 }
     }
 }

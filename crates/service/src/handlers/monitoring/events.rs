@@ -44,8 +44,9 @@ impl Handler<DescribeEtcdEvents> for Service {
         let stored = stored.map_err(|error| store_error("read the events of an instance", &error))?;
         let of_controller = stored.instance.into_iter().map(|event| (format!("c{}", event.number), event));
         let of_backups = stored.backups.into_iter().map(|event| (format!("b{}", event.number), event));
+        let of_keys = stored.key_drops.into_iter().map(|event| (format!("k{}", event.number), event));
         let of_tasks = self.view.tasks_about(id).into_iter().flat_map(|task| of_task(&task));
-        let mut all: Vec<(String, Event)> = of_tasks.chain(of_backups).chain(of_controller).collect();
+        let mut all: Vec<(String, Event)> = of_tasks.chain(of_backups).chain(of_keys).chain(of_controller).collect();
         all.retain(|(_, event)| wanted.iter().all(|wanted| wanted.holds(id, event)));
         // What was recorded together was found out in the order of its numbers.
         all.sort_by_key(|(_, event)| Reverse((event.at, event.number)));

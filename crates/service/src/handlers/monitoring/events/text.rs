@@ -127,6 +127,7 @@ fn sentences(event: &Event) -> (&'static str, &'static str) {
         EventKind::BackupMissing => ("The snapshot {} is missing from the storage.", "存储中找不到快照 {}。"),
         EventKind::BackupFound => ("The snapshot {} was found again.", "已重新找到快照 {}。"),
         EventKind::BackupRemoved => ("The snapshot {} was deleted.", "快照 {} 已删除。"),
+        EventKind::KeysDropped => ("The number of keys fell sharply.", "键的数量骤减。"),
         EventKind::DrillPassed => ("The snapshot {} passed its restore test.", "快照 {} 已通过恢复测试。"),
         EventKind::DrillFailed => ("The snapshot {} failed its restore test.", "快照 {} 未通过恢复测试。"),
         EventKind::Recovery => match RecoveryStep::named(detail) {

@@ -1,0 +1,213 @@
+//! Detects a sharp fall in the number of an instance's keys. No I/O. See `docs/design/alerts.md#a-sharp-fall-in-keys`.
+
+use std::{
+    collections::{BTreeMap, VecDeque},
+    time::Duration,
+};
+
+use cetcd_core::{InstanceId, clock::is_over, reason::Fact};
+use jiff::{SignedDuration, Timestamp};
+
+use crate::text::Reading;
+
+const KEYS: &str = "etcd_debugging_mvcc_keys_total";
+const REVISION: &str = "etcd_debugging_mvcc_current_revision";
+const STARTED: &str = "process_start_time_seconds";
+/// The metric families that a [`Count`] is made of.
+pub(crate) const FAMILIES: [&str; 3] = [KEYS, REVISION, STARTED];
+
+/// A count is compared with the highest one of this period, or of `FEWEST_SAMPLES` if those take longer.
+const WINDOW: Duration = Duration::from_secs(300);
+const FEWEST_SAMPLES: usize = 4;
+/// Losing fewer keys is never sharp.
+const FEWEST_KEYS: u64 = 50;
+/// A fall that continues is reported after this many samples.
+const MOST_SAMPLES_OF_FALL: u32 = 6;
+/// How long the alert fires if the keys do not return.
+const ALERT_FOR: SignedDuration = SignedDuration::from_hours(1);
+
+/// One member's count.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Count {
+    keys: u64,
+    /// 0 if the member does not report it.
+    revision: u64,
+    /// Identifies the member's process.
+    started: u64,
+}
+
+impl Count {
+    #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "these are whole numbers")]
+    pub fn of(reading: &Reading) -> Option<Self> {
+        Some(Self {
+            keys: reading.value(KEYS)? as u64,
+            revision: reading.value(REVISION).unwrap_or(0.0) as u64,
+            started: reading.value(STARTED).unwrap_or(0.0).to_bits(),
+        })
+    }
+}
+
+/// A sharp fall in the number of keys.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct KeyDrop {
+    /// When it was detected.
+    pub at: Timestamp,
+    /// A time at which the keys still existed.
+    pub since: Timestamp,
+    from: u64,
+    to: u64,
+    has_recovered: bool,
+}
+
+impl KeyDrop {
+    /// The counts, and the command that lists the deletions.
+    pub fn fact(&self, id: &InstanceId) -> Fact {
+        Fact::KeysFell { from: self.from, to: self.to, id: id.to_string(), since: self.since }
+    }
+
+    /// Whether the fall is recent and the keys are still missing.
+    pub fn is_alarming(&self, now: Timestamp) -> bool {
+        !self.has_recovered && !is_over(self.at, ALERT_FOR, now)
+    }
+}
+
+#[derive(Debug, Clone, Copy)]
+struct Sample {
+    /// The start of the round that read it.
+    at: Timestamp,
+    keys: u64,
+}
+
+/// The recent counts of one instance.
+#[derive(Debug, Default)]
+pub(crate) struct KeyCounts {
+    /// The counts of the current round, by ordinal.
+    pub fresh: BTreeMap<u32, Count>,
+    /// The process that each member was last read from.
+    processes: BTreeMap<u32, u64>,
+    /// The highest revision that was seen.
+    revision: u64,
+    samples: VecDeque<Sample>,
+    /// The peak before a fall that is not reported yet, and the number of samples that show the fall.
+    falling: Option<(Sample, u32)>,
+    pub last_drop: Option<KeyDrop>,
+}
+
+impl KeyCounts {
+    /// Forgets the counts, because the data is being replaced.
+    pub fn reset(&mut self) {
+        *self = Self { last_drop: self.last_drop, ..Self::default() };
+    }
+
+    /// Judges the counts of the round that began at `began`. A `percent` of 0 detects nothing.
+    pub fn finish_round(&mut self, percent: u8, round: Duration, began: Timestamp, now: Timestamp) {
+        let fresh = std::mem::take(&mut self.fresh);
+        let Some(&newest) = fresh.values().max_by_key(|count| (count.revision, count.keys)) else { return };
+        // Every restore restarts all members, also one that cetcd knows nothing about.
+        if !fresh.iter().any(|(ordinal, count)| self.processes.get(ordinal) == Some(&count.started)) {
+            self.reset();
+        }
+        self.processes.extend(fresh.iter().map(|(ordinal, count)| (*ordinal, count.started)));
+        // Only lagging members were read.
+        if newest.revision < self.revision {
+            return;
+        }
+        self.revision = newest.revision;
+        let keys = newest.keys;
+        let is_sharp = |from: u64| {
+            let lost = from.saturating_sub(keys);
+            percent > 0 && lost >= FEWEST_KEYS && lost.saturating_mul(100) >= from.saturating_mul(percent.into())
+        };
+        if let Some(drop) = &mut self.last_drop {
+            drop.has_recovered |= !is_sharp(drop.from);
+        }
+        let highest = self.samples.iter().max_by_key(|sample| sample.keys).map(|peak| (*peak, 0));
+        self.falling = self.falling.or(highest).filter(|(peak, _)| is_sharp(peak.keys)).map(|(peak, n)| (peak, n + 1));
+        // A member counts from 0 while it loads a snapshot, so a single sample proves nothing.
+        let has_settled = self.samples.back().is_some_and(|last| last.keys.abs_diff(keys) < FEWEST_KEYS);
+        if let Some((peak, _)) = self.falling.take_if(|(_, n)| (*n > 1 && has_settled) || *n >= MOST_SAMPLES_OF_FALL) {
+            self.last_drop = Some(KeyDrop { at: now, since: peak.at, from: peak.keys, to: keys, has_recovered: false });
+            self.samples.clear();
+        }
+        let kept = usize::try_from(WINDOW.as_millis() / round.as_millis().max(1)).unwrap_or(usize::MAX);
+        while self.samples.len() >= kept.max(FEWEST_SAMPLES) {
+            self.samples.pop_front();
+        }
+        // After a report, the next fall must not seem to have begun before it.
+        self.samples.push_back(Sample { at: if self.samples.is_empty() { now } else { began }, keys });
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A member's ordinal, process, revision and keys.
+    type Read = (u32, u64, u64, u64);
+
+    fn at(round: i64) -> Timestamp {
+        Timestamp::UNIX_EPOCH + SignedDuration::from_secs(10 * round)
+    }
+
+    fn drops(rounds: impl IntoIterator<Item = Vec<Read>>) -> Vec<KeyDrop> {
+        let (mut counts, mut drops) = (KeyCounts::default(), Vec::new());
+        for (round, reads) in (0..).zip(rounds) {
+            for (ordinal, started, revision, keys) in reads {
+                counts.fresh.insert(ordinal, Count { keys, revision, started });
+            }
+            counts.finish_round(20, Duration::from_secs(10), at(round), at(round));
+            drops.retain(|known: &KeyDrop| counts.last_drop.is_none_or(|last| last.at != known.at));
+            drops.extend(counts.last_drop);
+        }
+        drops
+    }
+
+    fn of_one_member(keys: impl IntoIterator<Item = u64>) -> Vec<KeyDrop> {
+        drops((1..).zip(keys).map(|(revision, keys)| vec![(0, 1, revision, keys)]))
+    }
+
+    #[test]
+    fn a_deletion_over_several_rounds_is_one_drop() {
+        let found = of_one_member([1000, 1000, 900, 700, 400, 400, 400, 400]);
+        assert_eq!(found, [KeyDrop { at: at(5), since: at(1), from: 1000, to: 400, has_recovered: false }]);
+        assert!(found[0].is_alarming(at(300)) && !found[0].is_alarming(at(400)));
+    }
+
+    #[test]
+    fn the_alarm_ends_when_the_keys_return() {
+        assert!(!of_one_member([1000, 0, 0, 990])[0].is_alarming(at(3)));
+    }
+
+    #[test]
+    fn small_slow_and_passing_falls_are_no_drop() {
+        assert_eq!(of_one_member([49, 0, 0, 0]), []);
+        assert_eq!(of_one_member([1000, 801, 801, 801]), []);
+        assert_eq!(of_one_member((0..100).map(|round| 10_000 - 30 * round)), []);
+        assert_eq!(of_one_member([1000, 0, 1000, 1000]), []);
+    }
+
+    #[test]
+    fn a_lagging_member_is_ignored_even_if_it_alone_responds() {
+        let (ahead, behind) = ((0, 1, 900, 1000), (1, 1, 100, 100));
+        assert_eq!(drops([vec![ahead, behind], vec![behind], vec![behind], vec![behind]]), []);
+        // Nor does it hide a deletion.
+        let stale = (1, 1, 900, 1000);
+        assert_eq!(drops([vec![ahead, stale], vec![(0, 1, 901, 0), stale], vec![(0, 1, 901, 0), stale]]).len(), 1);
+    }
+
+    #[test]
+    fn a_restore_is_no_drop_but_a_later_deletion_is() {
+        for revision in [50, 1_000_000] {
+            let restored = |keys| vec![(0, 2, revision, keys)];
+            let rounds = [vec![(0, 1, 900, 1000)], vec![], restored(300), restored(300), restored(300)];
+            assert_eq!(drops(rounds.clone()), []);
+            assert_eq!(drops(rounds.into_iter().chain([restored(0), restored(0)]))[0].from, 300);
+        }
+    }
+
+    #[test]
+    fn the_restart_of_one_member_hides_no_drop() {
+        let after = vec![(0, 2, 901, 0), (1, 1, 901, 0)];
+        assert_eq!(drops([vec![(0, 1, 900, 1000), (1, 1, 900, 1000)], after.clone(), after]).len(), 1);
+    }
+}
