@@ -18,7 +18,8 @@ test('a difference keeps the common lines', () => {
 
 test('splitting a value into lines hides no change', () => {
   expect(linesOf(value('{"a":1}'))).toEqual(['{', '  "a": 1', '}'])
-  expect(linesOf(value('{"a":9007199254740993}'))).toEqual(['{"a":9007199254740993}'])
+  expect(linesOf(value('{"a":9007199254740993}'))).toEqual(['{', '  "a": 9007199254740993', '}'])
+  expect(linesOf(value('{"a": 1}'))).toEqual(['{"a": 1}'])
   expect(linesOf(value(btoa('k8s\0v1\xff'), 'base64'))).toEqual(['k8s', '\\x00v1', '\\xff'])
 })
 

@@ -13,6 +13,7 @@ import { Empty, Failure, Waiting } from '../ui/States'
 import { Scrolling, Table, useDisclosure } from '../ui/Table'
 import { Button } from '../ui/td'
 import { Time } from '../ui/Time'
+import { indented } from './keys/text'
 
 const PAGE = 50
 
@@ -148,16 +149,8 @@ function Details({ record }: { record: EtcdAuditRecord }) {
         <dt>{t('column.took')}</dt>
         <dd>{record.Milliseconds} ms</dd>
       </dl>
-      {record.Parameters && <Code code={indented(record.Parameters)} label={t('explorer.request')} />}
+      {record.Parameters && <Code code={indented(record.Parameters) ?? record.Parameters} label={t('explorer.request')} />}
       {record.Withheld ? <p className="quiet">{t('audit.withheld')}</p> : record.Truncated && <p className="quiet">{t('audit.truncated')}</p>}
     </div>
   )
-}
-
-function indented(text: string): string {
-  try {
-    return JSON.stringify(JSON.parse(text), null, 2)
-  } catch {
-    return text // cut short by the server
-  }
 }

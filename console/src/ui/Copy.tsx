@@ -1,6 +1,6 @@
 // Things to take along: values, code, files.
 
-import { useEffect, useState } from 'react'
+import { type ReactNode, useEffect, useState } from 'react'
 import { useT } from '../i18n'
 import { RowButton } from './td'
 
@@ -45,11 +45,12 @@ export function Copyable({ text }: { text: string }) {
   )
 }
 
-export function Code({ code, label }: { code: string; label: string }) {
+/** `children` are shown in place of the code, which is still what is copied. */
+export function Code({ code, label, children }: { code: string; label: string; children?: ReactNode }) {
   return (
     <div className="code">
       <pre tabIndex={0} aria-label={label}>
-        <code>{code}</code>
+        <code>{children ?? code}</code>
       </pre>
       <CopyButton text={code} label={label} />
     </div>

@@ -5,7 +5,7 @@ use std::time::Duration;
 use anyhow::Result;
 use cetcd_api::{
     actions::DescribeEtcdHistoryRequest,
-    structures::{EtcdHistoryCoverage, EtcdKeyChange, EtcdValue},
+    structures::{EtcdHistoryCoverage, EtcdKeyChange},
 };
 use cetcd_core::shell::quote;
 use jiff::Timestamp;
@@ -14,6 +14,7 @@ use super::{
     client::Client,
     output::{Format, inform, one_line, print, say, size},
     progress::Progress,
+    value_display::{ValueDisplay, without_objects},
 };
 
 /// Lists changes.
@@ -39,6 +40,8 @@ pub struct History {
     /// Show the previous and the new value of each change
     #[arg(long)]
     values: bool,
+    #[command(flatten)]
+    display: ValueDisplay,
     /// Number of changes, up to 1000 [default: 50]
     #[arg(long, short = 'n', value_parser = super::values::up_to::<1000>)]
     limit: Option<u16>,
@@ -71,11 +74,11 @@ pub fn run(client: &Client, history: &History, format: Format) -> Result<()> {
     } else if format == Format::Table && history.values {
         for change in &reply.changes {
             say!("{}", one_line(&row(change).join("  ")))?;
-            print_values(change.previous.as_ref(), change.value.as_ref())?;
+            history.display.print(change.previous.as_ref(), change.value.as_ref())?;
         }
     } else {
         let headings = ["time", "revision", "operation", "cause", "user", "size", "key"];
-        print(format, reply.json(), &headings, reply.changes.iter().map(row).collect())?;
+        print(format, &without_objects(reply.json().clone()), &headings, reply.changes.iter().map(row).collect())?;
     }
     if let Some(next) = &reply.next {
         inform!("For older changes, add --after {}", quote(next));
@@ -112,24 +115,6 @@ pub fn print_coverage(coverage: &EtcdHistoryCoverage) {
     for warning in &coverage.warnings {
         inform!("warning: {warning}");
     }
-}
-
-/// Prints two values. Every line is marked, so that a value cannot imitate a change.
-pub fn print_values(old: Option<&EtcdValue>, new: Option<&EtcdValue>) -> Result<()> {
-    for (sign, value) in [('-', old), ('+', new)] {
-        let Some(value) = value else { continue };
-        match (&value.content, value.encoding.as_deref()) {
-            (Some(text), Some("utf-8")) => {
-                text.split('\n').try_for_each(|line| say!("  {sign} {}", one_line(line)))?;
-                if value.truncated {
-                    say!("  {sign} (cut; the value has {})", size(value.size))?;
-                }
-            }
-            (Some(_), _) => say!("  {sign} ({} of binary data; -o json shows it in base64)", size(value.size))?,
-            (None, _) => say!("  {sign} ({}, no longer in the index)", size(value.size))?,
-        }
-    }
-    Ok(())
 }
 
 fn row(change: &EtcdKeyChange) -> Vec<String> {

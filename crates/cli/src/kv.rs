@@ -24,6 +24,7 @@ use super::{
     confirm::{self, Backups},
     credentials, ctl,
     output::{self, Format, inform, one_line, print_data, print_streamed, say, set_outcome},
+    value_display::{self, ValueDisplay},
 };
 
 /// The highest request limit that an instance can have.
@@ -91,6 +92,11 @@ pub struct Get {
     /// Print only the keys
     #[arg(long)]
     keys_only: bool,
+    /// Print Kubernetes objects as YAML
+    #[arg(long, conflicts_with = "keys_only")]
+    decode: bool,
+    #[command(flatten)]
+    display: ValueDisplay,
     /// Print at most this many keys
     #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(i64).range(1..))]
     limit: Option<i64>,
@@ -188,10 +194,15 @@ impl Session {
                     all.push(data(pair, !keys_only));
                 } else if keys_only {
                     say!("{}", shown(pair.key()))?;
+                } else if get.decode {
+                    if get.keys.prefix {
+                        say!("---\n# {}", shown(pair.key()))?;
+                    }
+                    get.display.print_decoded(pair.value())?;
                 } else if get.keys.prefix {
-                    say!("{}\n{}", shown(pair.key()), shown(pair.value()))?;
+                    say!("{}\n{}", shown(pair.key()), shown_value(pair.value()))?;
                 } else if io::stdout().is_terminal() {
-                    say!("{}", readable(pair.value()))?;
+                    value_display::print_text(pair.value())?;
                 } else {
                     output::write_bytes(pair.value())?;
                 }
@@ -317,7 +328,7 @@ async fn follow(etcd: &etcd_client::Client, keys: &Keys, next: &mut i64, format:
             item["Type"] = Value::from(if is_put { "PUT" } else { "DELETE" });
             match format {
                 Format::Name => say!("{key}")?,
-                _ if is_put => print_streamed(format, &item, &format!("PUT {key} {}", shown(pair.value())))?,
+                _ if is_put => print_streamed(format, &item, &format!("PUT {key} {}", shown_value(pair.value())))?,
                 _ => print_streamed(format, &item, &format!("DELETE {key}"))?,
             }
             *next = pair.mod_revision() + 1;
@@ -336,6 +347,10 @@ fn readable(bytes: &[u8]) -> String {
 
 fn shown(bytes: &[u8]) -> String {
     one_line(&readable(bytes))
+}
+
+fn shown_value(value: &[u8]) -> String {
+    value_display::escaped_for_terminal(value).unwrap_or_else(|| shown(value))
 }
 
 /// A key for programs. Bytes that are not UTF-8 go into `KeyBase64` or `ValueBase64` instead.

@@ -74,6 +74,7 @@ mod titles;
 mod top;
 mod undo;
 mod usage;
+mod value_display;
 mod values;
 
 use std::{

@@ -1,7 +1,6 @@
 //! Printing: a table to read, JSON or YAML to parse.
 
 mod narrow;
-mod yaml;
 
 use std::{
     fmt,
@@ -18,7 +17,7 @@ use cetcd_api::{
     },
 };
 use cetcd_client::Reply;
-use cetcd_core::shell::steers_terminal;
+use cetcd_core::{shell::steers_terminal, visible, yaml};
 use clap::ValueEnum;
 use comfy_table::{Table, presets::NOTHING};
 use console::{Term, measure_text_width};
@@ -87,28 +86,15 @@ pub fn note(text: fmt::Arguments<'_>) {
     let _ = writeln!(io::stderr().lock(), "{}", printable(&text.to_string()));
 }
 
-/// Replaces characters with escapes such as `\n` and `\u001b`. These keep their meaning inside a JSON or YAML string.
-fn escape_if(text: &str, needs_escape: impl Fn(char) -> bool) -> String {
-    let mut escaped = String::with_capacity(text.len());
-    for c in text.chars() {
-        match c {
-            _ if !needs_escape(c) => escaped.push(c),
-            '\n' | '\r' | '\t' => escaped.extend(c.escape_default()),
-            _ => escaped.extend(["\\u", &format!("{:04x}", u32::from(c))]),
-        }
-    }
-    escaped
-}
-
 /// Escapes all that could steer a terminal, except line ends and tabs.
 fn printable(text: &str) -> String {
-    let escape = |part| escape_if(part, |c| steers_terminal(c) && !matches!(c, '\n' | '\t'));
+    let escape = |part| visible::escape(part, |c| steers_terminal(c) && !matches!(c, '\n' | '\t'));
     text.split("\r\n").map(escape).collect::<Vec<_>>().join("\r\n")
 }
 
 /// Escapes a value for a table cell or a labelled line, where a line end or a tab would imitate other rows or columns.
 pub fn one_line(text: &str) -> String {
-    escape_if(text, steers_terminal)
+    visible::escape(text, steers_terminal)
 }
 
 /// Prints a line of data; answers what [`write()`] does. What is there to be read goes to stdout through this alone:

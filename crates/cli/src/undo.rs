@@ -14,9 +14,10 @@ use serde_json::json;
 use super::{
     client::Client,
     confirm::is_interactive,
-    history::{print_values, when_ready},
+    history::when_ready,
     output::{Format, inform, print_data, say},
     progress::Progress,
+    value_display::{ValueDisplay, without_objects},
 };
 
 /// Puts keys back.
@@ -48,6 +49,8 @@ pub struct Undo {
     /// Show the values in the preview
     #[arg(long)]
     values: bool,
+    #[command(flatten)]
+    display: ValueDisplay,
     /// Number of keys to list in the preview. It does not limit the undo
     #[arg(long, value_name = "N", default_value_t = 100)]
     show: usize,
@@ -77,7 +80,7 @@ pub fn run(client: &Client, undo: &Undo, format: Format) -> Result<()> {
     for change in shown.iter().filter(|_| format == Format::Table) {
         say!("{}", line(change))?;
         if undo.values {
-            print_values(change.current.as_ref(), change.wanted.as_ref())?;
+            undo.display.print(change.current.as_ref(), change.wanted.as_ref())?;
         }
     }
     let [create, update, delete, skip] =
@@ -92,7 +95,7 @@ pub fn run(client: &Client, undo: &Undo, format: Format) -> Result<()> {
     }
     let mut data = json!({
         "Revision": request.revision, "Timeline": request.timeline, "PreviewRevision": request.preview_revision,
-        "Changes": shown, "TotalCount": total + skip,
+        "Changes": without_objects(json!(shown)), "TotalCount": total + skip,
     });
     let (command, mut done, mut skipped) = (command(&request), 0, Vec::new());
     let pinned = format!("{command} --preview-revision {}", request.preview_revision);

@@ -71,7 +71,9 @@ pub mod upgrade;
 pub mod usage;
 pub mod v2;
 pub mod version;
+pub mod visible;
 pub mod window;
+pub mod yaml;
 
 pub use backoff::Backoff;
 pub use clock::Clock;

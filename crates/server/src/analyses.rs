@@ -119,7 +119,12 @@ impl Analyses {
         job.state.send_replace(AnalysisState::Running(0));
         let request = &job.request;
         if let Some((since, after)) = request.since.as_ref().zip(request.diff_after.clone()) {
-            let page = DiffPage { prefix: request.options.prefix.clone(), after, limit: request.rows };
+            let page = DiffPage {
+                prefix: request.options.prefix.clone(),
+                after,
+                limit: request.rows,
+                with_values: request.with_values,
+            };
             return Ok(AnalysisState::Compared(Arc::new(self.compare(job, since, page).await?)));
         }
         let now = self.analyze(&request.snapshot, &request.options, &job.steps[0]).await?;
@@ -183,7 +188,7 @@ fn is_finished(state: &AnalysisState) -> bool {
 }
 
 /// Names snapshots by their objects, because a snapshot's name can be reused.
-fn identity(request: &AnalysisRequest) -> (&str, &str, Option<&str>, &Options, usize, Option<&[u8]>) {
+fn identity(request: &AnalysisRequest) -> impl PartialEq + use<'_> {
     let since = request.since.as_ref().map(|since| since.object.as_str());
     (
         request.snapshot.instance.as_str(),
@@ -192,5 +197,6 @@ fn identity(request: &AnalysisRequest) -> (&str, &str, Option<&str>, &Options, u
         &request.options,
         request.rows,
         request.diff_after.as_deref(),
+        request.with_values,
     )
 }

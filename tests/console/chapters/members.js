@@ -66,6 +66,28 @@ chapter('keys are found by their prefix, and a value is shown as what it is', as
   await page.getByRole('heading', { name: 'orders/1', exact: true }).waitFor();
 });
 
+chapter('a value is shown exactly, and a Secret only on request', async ({ page, etcdctl }) => {
+  const open = async (key, value) => {
+    etcdctl(`put ${key} '${value}'`);
+    await page.getByRole('searchbox').fill(key);
+    await page.locator(`[data-key="${key}"]`).click();
+    await page.getByRole('heading', { name: key, exact: true }).waitFor();
+  };
+  await open('exact', '{"id":7587869753155676417,"id":"\u200b"}');
+  await page.getByText('"id": 7587869753155676417,').waitFor();
+  await page.locator('pre mark').getByText('\\u{200b}').waitFor();
+  await open('secret', '{"apiVersion":"v1","kind":"Secret","data":{"password":"aHVudGVyMg=="}}');
+  await page.getByText("password: '(hidden)'").waitFor();
+  await page.getByRole('tab', { name: 'Raw' }).waitFor({ state: 'detached' });
+  await page.getByRole('button', { name: 'Show secret data' }).click();
+  await page.getByText('password: aHVudGVyMg==').waitFor();
+  await isSound(page, 'secret');
+  for (const key of ['exact', 'secret']) etcdctl(`del ${key}`);
+  await page.getByRole('searchbox').fill('orders/1');
+  await page.locator('[data-key="orders/1"]').click();
+  await page.getByRole('heading', { name: 'orders/1', exact: true }).waitFor();
+});
+
 chapter('a key is made, edited and deleted, and a newer write is not lost', async ({ page, etcdctl }) => {
   const save = async (value) => {
     await dialog().getByLabel('Value').fill(value);

@@ -1,6 +1,7 @@
 // The difference between two values, line by line.
 
 import type { EtcdValue } from '../../api/types'
+import { indented, jsonTokens } from '../keys/text'
 import { escapeBytes } from '../keys/value'
 
 export interface Line {
@@ -11,7 +12,7 @@ export interface Line {
 /** The most pairs of lines to compare. Beyond it, a changed block is shown as removed and added. */
 const MOST_PAIRS = 4_000_000
 
-/** Compact JSON is indented if that changes nothing else. A binary value is split after each run of text. */
+/** Only compact JSON is indented, so a change of white space still shows. A binary value is split after each run of text. */
 export function linesOf(value: EtcdValue | null | undefined): string[] {
   const content = value?.Content
   if (content === null || content === undefined) return []
@@ -19,13 +20,8 @@ export function linesOf(value: EtcdValue | null | undefined): string[] {
     const runs = atob(content).match(/[^ -~]*[ -~]+|[^ -~]+/g) ?? []
     return runs.map(escapeBytes)
   }
-  try {
-    const parsed = JSON.parse(content)
-    if (JSON.stringify(parsed) === content) return JSON.stringify(parsed, null, 2).split('\n')
-  } catch {
-    // The value is plain text.
-  }
-  return content.split('\n')
+  const isCompact = jsonTokens(content)?.join('') === content
+  return ((isCompact && indented(content)) || content).split('\n')
 }
 
 export function diff(before: string[], after: string[]): Line[] {

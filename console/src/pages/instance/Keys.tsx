@@ -7,17 +7,17 @@ import { ApiError } from '../../api/client'
 import { useRead } from '../../api/queries'
 import type { EtcdKey } from '../../api/types'
 import { useT } from '../../i18n'
-import { Code, Copyable } from '../../ui/Copy'
+import { Copyable } from '../../ui/Copy'
 import { Input } from '../../ui/Input'
 import { Alert } from '../../ui/Notice'
 import { Prose } from '../../ui/Prose'
 import { Empty, Failure, Waiting } from '../../ui/States'
-import { Tabs } from '../../ui/Tabs'
 import { Button } from '../../ui/td'
 import { History } from '../history/History'
 import { DeleteKey, EditKey } from '../keys/dialogs'
 import { KeyTree, useLevel } from '../keys/KeyTree'
 import { Leases } from '../keys/Leases'
+import { StoredValue } from '../keys/StoredValue'
 import { shown, visible } from '../keys/value'
 import { bytes } from '../snapshots/backups'
 import { useShownInstance } from './context'
@@ -102,7 +102,8 @@ function Value({ id, encoded }: { id: string; encoded: string }) {
   if (!read.data) return <Failure error={read.error} retry={() => void read.refetch()} />
   const found = read.data.Keys?.[0]
   if (!found) return <Empty title={t('keys.gone')}>{t('keys.goneHint')}</Empty>
-  const { kind, views } = shown(found.Value ?? '', found.ValueEncoding ?? 'utf-8')
+  const [content, encoding] = [found.Value ?? '', found.ValueEncoding ?? 'utf-8']
+  const { kind } = shown(content, encoding)
   return (
     <>
       <h2 id="value" className="mono wrap">
@@ -111,15 +112,7 @@ function Value({ id, encoded }: { id: string; encoded: string }) {
       <Facts found={found} kind={t(`keys.kind.${kind}`)} />
       {read.data.Writable && <Changes id={id} found={found} />}
       {found.Truncated && <Alert theme="warning" message={t('keys.truncated', { size: bytes(found.ValueSize) })} />}
-      {views.length > 0 && (
-        <Tabs
-          label={t('keys.value')}
-          tabs={views.map((view) => ({
-            name: t(`keys.view.${view.name}`),
-            content: <Code code={view.text} label={t('keys.value')} />,
-          }))}
-        />
-      )}
+      <StoredValue content={content} encoding={encoding} object={found.Object} />
     </>
   )
 }

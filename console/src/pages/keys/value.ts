@@ -1,5 +1,7 @@
 // What a value is, and the ways to show it.
 
+import { indented } from './text'
+
 export interface View {
   name: 'json' | 'text' | 'hex'
   text: string
@@ -33,20 +35,10 @@ export function shown(value: string, encoding: string): Shown {
     return { kind: kubernetes ? 'kubernetes' : 'binary', views: [hex] }
   }
   const text: View = { name: 'text', text: value }
-  const json = pretty(value)
+  const json = indented(value)
   return json === undefined
     ? { kind: 'text', views: [text, hex] }
     : { kind: 'json', views: [{ name: 'json', text: json }, text, hex] }
-}
-
-/** JSON with a line for each member; only of objects and lists, since almost any word would be a value. */
-function pretty(text: string): string | undefined {
-  if (!/^\s*[[{]/.test(text)) return undefined
-  try {
-    return JSON.stringify(JSON.parse(text), null, 2)
-  } catch {
-    return undefined
-  }
 }
 
 /** `00000000  6b 38 73 00 …  |k8s.…|`, as hexdump -C writes it. */

@@ -44,7 +44,7 @@ action! {
             "Writable" writable: bool => example("false");
         }
         example_request: r#"{"InstanceId":"etcd-abcd1234","Prefix":"/","Limit":10}"#,
-        example_response: r#"{"Response":{"Keys":[{"Key":"/a","Encoded":"L2E=","Version":1,"CreateRevision":2,"ModRevision":2,"Lease":null,"Value":null,"ValueEncoding":null,"ValueSize":null,"Truncated":null}],"Count":1,"Next":null,"Revision":2,"Writable":false,"RequestId":"84d7d7eb-ba89-45fa-b1ee-9d45698ed2b2"}}"#,
+        example_response: r#"{"Response":{"Keys":[{"Key":"/a","Encoded":"L2E=","Version":1,"CreateRevision":2,"ModRevision":2,"Lease":null,"Value":null,"ValueEncoding":null,"ValueSize":null,"Truncated":null,"Object":null}],"Count":1,"Next":null,"Revision":2,"Writable":false,"RequestId":"84d7d7eb-ba89-45fa-b1ee-9d45698ed2b2"}}"#,
     }
 }
 

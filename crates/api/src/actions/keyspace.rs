@@ -50,8 +50,8 @@ action! {
 }
 
 action! {
-    /// Lists the keys that were added, changed or removed between two snapshots of an instance, in key order and without
-    /// values. The call waits up to 5 seconds. Repeat it until State is `done`. Each page reads both snapshots again.
+    /// Lists the keys that were added, changed or removed between two snapshots of an instance, in key order.
+    /// The call waits up to 5 seconds. Repeat it until State is `done`. Each page reads both snapshots again.
     /// Requires the same access as DescribeEtcdKeyspace.
     reads DescribeEtcdSnapshotDiff in "etcd" {
         access: Secret on Instance("InstanceId"),
@@ -93,6 +93,6 @@ action! {
             "Next" next: Option<String> => example("2f61");
         }
         example_request: r#"{"InstanceId":"etcd-abcd1234","FromSnapshotName":"monday","ToSnapshotName":"tuesday"}"#,
-        example_response: r#"{"Response":{"State":"done","Keys":[{"Key":"/a","Change":"added"}],"Added":1,"Changed":0,"Removed":0,"Next":null,"RequestId":"51abd77d-f503-41e7-ab28-010083e02a78"}}"#,
+        example_response: r#"{"Response":{"State":"done","Keys":[{"Key":"/a","Change":"added","Previous":null,"Value":null}],"Added":1,"Changed":0,"Removed":0,"Next":null,"RequestId":"51abd77d-f503-41e7-ab28-010083e02a78"}}"#,
     }
 }

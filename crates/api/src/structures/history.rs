@@ -47,6 +47,25 @@ structure! {
         "Encoding" encoding: Option<String> => example("utf-8");
         /// Whether Content is only the start of the value.
         "Truncated" truncated: bool => example("false");
+        /// The value as a Kubernetes object. Null if it is none, or if Content is null.
+        "Object" object: Option<EtcdKubernetesObject>;
+    }
+}
+
+structure! {
+    /// A readable form of a value that Kubernetes stored. This structure is a cetcd extension.
+    out EtcdKubernetesObject {
+        /// How the object is stored.
+        "Format" format: String => values(&["protobuf", "json", "cbor", "encrypted"]), example("protobuf");
+        /// The provider and the name of the key, if the object is encrypted.
+        "EncryptedWith" encrypted_with: Option<String> => example("aescbc:key1");
+        /// The object without `metadata.managedFields`, and with the data of a Secret hidden. Null for an encrypted object
+        /// and for CBOR.
+        "Yaml" yaml: Option<String> => example("apiVersion: v1\nkind: Namespace\n");
+        /// For a Secret, the same with its data. Otherwise null.
+        "SecretYaml" secret_yaml: Option<String> => sensitive(), example("apiVersion: v1\nkind: Secret\n");
+        /// Whether the YAML has only the start of the object.
+        "Truncated" truncated: bool => example("false");
     }
 }
 

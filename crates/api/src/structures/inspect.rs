@@ -79,6 +79,8 @@ structure! {
         "ValueSize" value_size: Option<u64> => example("1");
         /// Whether Value was truncated.
         "Truncated" truncated: Option<bool> => example("false");
+        /// The value as a Kubernetes object. Null if it is none, and when keys are listed.
+        "Object" object: Option<super::EtcdKubernetesObject>;
     }
 }
 

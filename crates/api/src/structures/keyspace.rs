@@ -95,5 +95,9 @@ structure! {
         "Key" key: String => example("/a");
         /// How the key differs. `changed` means that its value differs.
         "Change" change: String => values(&["added", "changed", "removed"]), example("added");
+        /// The value in the first snapshot. Null for an added key, and without WithValues.
+        "Previous" previous: Option<super::EtcdValue>;
+        /// The value in the second snapshot. Null for a removed key, and without WithValues.
+        "Value" value: Option<super::EtcdValue>;
     }
 }

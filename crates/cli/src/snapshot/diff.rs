@@ -12,6 +12,7 @@ use crate::{
     names,
     output::{Format, inform, print_data, say},
     progress::Progress,
+    value_display::{ValueDisplay, without_objects},
 };
 
 /// Each request is an audit record, and waits on the server while the comparison runs.
@@ -32,7 +33,12 @@ pub struct Diff {
     /// List at most this many keys, up to 5000. The totals still count all [default: list all]
     #[arg(long, value_name = "COUNT")]
     limit: Option<u64>,
-    /// How long to wait for each 5000 keys
+    /// Show both values of each key. Both snapshots are read again for every 100 keys
+    #[arg(long)]
+    values: bool,
+    #[command(flatten)]
+    display: ValueDisplay,
+    /// How long to wait for each page of keys
     #[arg(long, default_value = "30m", value_name = "DURATION", value_parser = crate::duration::seconds)]
     timeout: u64,
 }
@@ -47,18 +53,25 @@ pub fn run(client: &Client, diff: &Diff, format: Format) -> Result<()> {
         prefix: diff.prefix.clone(),
         after: None,
         limit: diff.limit,
+        with_values: diff.values.then_some(true),
     };
     let mut keys = Vec::new();
     let last = loop {
         let page = page(client, &request, diff.timeout)?;
         for one in page.keys.iter().flatten() {
             match format {
-                Format::Table => say!("{:9}{}", one.change, one.key)?,
+                Format::Table => {
+                    say!("{:9}{}", one.change, one.key)?;
+                    diff.display.print(one.previous.as_ref(), one.value.as_ref())?;
+                }
                 Format::Name => say!("{}", one.key)?,
-                Format::Json | Format::Yaml => keys.push(one.clone()),
+                Format::Json | Format::Yaml if diff.values => keys.push(without_objects(json!(one))),
+                Format::Json | Format::Yaml => keys.push(json!({ "Key": one.key, "Change": one.change })),
             }
         }
-        if page.next.is_none() || diff.limit.is_some() {
+        let listed = page.keys.iter().flatten().count() as u64;
+        request.limit = request.limit.map(|limit| limit.saturating_sub(listed));
+        if page.next.is_none() || request.limit == Some(0) {
             break page;
         }
         request.after.clone_from(&page.next);

@@ -10,5 +10,6 @@ pub(crate) mod keys;
 pub(crate) mod keyspace;
 pub(crate) mod members;
 pub(crate) mod names;
+mod object;
 pub(crate) mod rpc_methods;
 pub(crate) mod undo;

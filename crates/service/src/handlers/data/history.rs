@@ -14,7 +14,11 @@ use cetcd_etcd::keyspace::{escape, unescape};
 use cetcd_history::{Busy, BusyQuery, Change, Coverage, Cursor, Keys, Period, Query};
 use jiff::Timestamp;
 
-use super::{etcd_users::invalid, keys::Shown};
+use super::{
+    etcd_users::invalid,
+    keys::{SHOWN, Shown},
+    object::object_of,
+};
 use crate::{Context, Handler, Service, handlers::lookup::positions};
 
 /// How long a query waits for the index.
@@ -248,9 +252,17 @@ pub(super) fn precise(time: Timestamp) -> String {
     format!("{time:.3}")
 }
 
-/// `start` is the value, or as much of it as may be shown.
+/// `start` is the value, or as much of it as is known.
 pub(super) fn value_of(size: u64, start: Option<&[u8]>) -> EtcdValue {
-    let Some(mut start) = start else { return EtcdValue { size, ..EtcdValue::default() } };
+    value_within(size, start, SHOWN)
+}
+
+/// The same, with at most `most_bytes` of content. A Kubernetes object is decoded from all of `start`, into at most four
+/// times as much YAML.
+pub(super) fn value_within(size: u64, start: Option<&[u8]>, most_bytes: usize) -> EtcdValue {
+    let Some(start) = start else { return EtcdValue { size, ..EtcdValue::default() } };
+    let object = object_of(size, start, 4 * most_bytes);
+    let mut start = &start[..start.len().min(most_bytes)];
     // A cut within a character does not make text binary.
     if let Err(error) = std::str::from_utf8(start)
         && error.error_len().is_none()
@@ -259,7 +271,7 @@ pub(super) fn value_of(size: u64, start: Option<&[u8]>) -> EtcdValue {
         start = &start[..error.valid_up_to()];
     }
     let Shown { text, encoding, bytes } = Shown::of(start);
-    EtcdValue { size, content: Some(text), encoding: Some(encoding.to_owned()), truncated: size > bytes as u64 }
+    EtcdValue { size, content: Some(text), encoding: Some(encoding.to_owned()), truncated: size > bytes as u64, object }
 }
 
 fn described(Change { timeline, effect, mut origin }: Change) -> EtcdKeyChange {

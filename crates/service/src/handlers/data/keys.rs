@@ -17,13 +17,14 @@ use serde::Deserialize;
 use super::{
     clusters::{part, unresponsive},
     key_tree::Level,
+    object::object_of,
 };
 use crate::{Context, Handler, Service};
 
 /// Keys a page where the request does not say.
 const PAGE: u32 = 50;
 /// Bytes of a value that are shown.
-const SHOWN: usize = 64 << 10;
+pub(super) const SHOWN: usize = 64 << 10;
 
 /// What may be done with the keys and leases of instances through the API, by callers whose policies allow it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Deserialize)]
@@ -181,6 +182,7 @@ fn shown(found: FoundKey, with_value: bool) -> EtcdKey {
         value_encoding: value.as_ref().map(|value| value.encoding.to_owned()),
         value_size: value.as_ref().map(|_| whole as u64),
         truncated: value.as_ref().map(|value| value.bytes < whole),
+        object: value.as_ref().and_then(|_| object_of(whole as u64, &found.value, 4 * SHOWN)),
         value: value.map(|value| value.text),
     }
 }

@@ -16,6 +16,7 @@ use cetcd_core::{
 };
 use cetcd_etcd::keyspace::{Change, DEFAULT_ROWS, Diff, Growth, Options, Report, Row, Table, Usage, unescape};
 
+use super::history::value_of;
 use crate::{
     Context, Handler, KeyAccess, Service,
     handlers::{
@@ -40,6 +41,8 @@ pub struct AnalysisRequest {
     pub rows: usize,
     /// If set, lists the differing keys after this position instead of measuring space.
     pub diff_after: Option<Vec<u8>>,
+    /// Whether that list has the keys' values.
+    pub with_values: bool,
 }
 
 /// The state of an analysis.
@@ -79,7 +82,9 @@ impl Handler<DescribeEtcdKeyspace> for Service {
         let since = named(request.since_snapshot_name.as_deref())?;
         let (snapshot_name, taken_at) = (snapshot.name.clone(), time(snapshot.taken_at()));
         let state = if snapshot.is_stored() && since.as_ref().is_none_or(|since| since.is_stored()) {
-            self.storage.analyze(AnalysisRequest { snapshot, since, options, rows, diff_after: None }).await
+            self.storage
+                .analyze(AnalysisRequest { snapshot, since, options, rows, diff_after: None, with_values: false })
+                .await
         } else {
             AnalysisState::Waiting
         };
@@ -97,6 +102,7 @@ impl Handler<DescribeEtcdKeyspace> for Service {
 
 /// The default and the largest page of differing keys.
 const DIFF_PAGE: u64 = 5000;
+const DIFF_PAGE_WITH_VALUES: u64 = 100;
 
 impl Handler<DescribeEtcdSnapshotDiff> for Service {
     async fn handle(
@@ -108,7 +114,9 @@ impl Handler<DescribeEtcdSnapshotDiff> for Service {
         let snapshots = self.visible_snapshots(context, &request.instance_id)?;
         let id = well_formed(&request.instance_id)?;
         self.require_key_access(context, &request.instance_id, KeyAccess::Read)?;
-        let rows = request.limit.or(Some(DIFF_PAGE));
+        let with_values = request.with_values == Some(true);
+        let rows =
+            Some(request.limit.unwrap_or(DIFF_PAGE).min(if with_values { DIFF_PAGE_WITH_VALUES } else { DIFF_PAGE }));
         let (options, rows) =
             keyspace_options(&DescribeEtcdKeyspaceRequest { prefix: request.prefix, rows, ..Default::default() })?;
         let after = request.after.unwrap_or_default();
@@ -116,7 +124,9 @@ impl Handler<DescribeEtcdSnapshotDiff> for Service {
         let since = find(&snapshots, &id, &request.from_snapshot_name)?;
         let snapshot = find(&snapshots, &id, &request.to_snapshot_name)?;
         let state = if snapshot.is_stored() && since.is_stored() {
-            self.storage.analyze(AnalysisRequest { snapshot, since: Some(since), options, rows, diff_after }).await
+            self.storage
+                .analyze(AnalysisRequest { snapshot, since: Some(since), options, rows, diff_after, with_values })
+                .await
         } else {
             AnalysisState::Waiting
         };
@@ -139,11 +149,13 @@ fn diff_response(diff: &Diff) -> DescribeEtcdSnapshotDiffResponse {
         Change::Changed => "changed",
         Change::Removed => "removed",
     };
+    let keys = diff.keys().zip(diff.values()).map(|((key, change), values)| {
+        let [previous, value] = values.map(|value| value.map(|value| value_of(value.size, Some(&value.bytes))));
+        EtcdKeyDifference { key, change: word(change).to_owned(), previous, value }
+    });
     DescribeEtcdSnapshotDiffResponse {
         state: "done".to_owned(),
-        keys: Some(
-            diff.keys().map(|(key, change)| EtcdKeyDifference { key, change: word(change).to_owned() }).collect(),
-        ),
+        keys: Some(keys.collect()),
         added: Some(diff.count(Change::Added)),
         changed: Some(diff.count(Change::Changed)),
         removed: Some(diff.count(Change::Removed)),

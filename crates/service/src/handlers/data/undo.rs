@@ -25,7 +25,7 @@ use futures::future::try_join_all;
 use super::{
     clusters::{unconfirmed, unresponsive},
     etcd_users::invalid,
-    history::{no_archive, selection, value_of},
+    history::{no_archive, selection, value_within},
     keys::decoded,
 };
 use crate::{
@@ -87,9 +87,8 @@ fn state(key: Option<&FoundKey>) -> Option<(&[u8], i64)> {
 
 impl Difference {
     fn described(&self, key: &[u8], outcome: Outcome, with_values: bool) -> EtcdKeyUndo {
-        let value = |found: &FoundKey| {
-            value_of(found.value.len() as u64, with_values.then(|| &found.value[..found.value.len().min(SHOWN_BYTES)]))
-        };
+        let value =
+            |found: &FoundKey| value_within(found.value.len() as u64, with_values.then_some(&found.value), SHOWN_BYTES);
         let operation = match (&self.current, &self.wanted) {
             (None, _) => "create",
             (_, None) => "delete",

@@ -3,8 +3,9 @@
 //! YAML 1.1 reads an unquoted `off` as a boolean, `12:30` as the number 750 and `2026-01-02` as a date. `serde_yaml`
 //! quotes only for YAML 1.2. Here a string is quoted unless it is certain to stay a string.
 
-use cetcd_core::shell::steers_terminal;
 use serde_json::Value;
+
+use crate::visible::{escape, is_invisible};
 
 /// Words that some reader takes for a boolean, a null or a number, in any letter case.
 const RESERVED: [&str; 12] = ["y", "n", "yes", "no", "on", "off", "true", "false", "null", "nan", "inf", "infinity"];
@@ -40,7 +41,7 @@ fn write(out: &mut String, value: &Value, indent: usize) {
         }
         Value::String(text) if indent > 0 && is_block(text) => {
             out.push_str(if text.ends_with('\n') { "|\n" } else { "|-\n" });
-            out.extend(text.lines().flat_map(|line| [margin.as_str(), line, "\n"]));
+            out.extend(text.lines().flat_map(|line| [if line.is_empty() { "" } else { &margin }, line, "\n"]));
         }
         Value::String(text) => out.extend([string(text).as_str(), "\n"]),
         Value::Number(number) => out.extend([with_full_exponent(number.to_string()).as_str(), "\n"]),
@@ -56,14 +57,13 @@ fn with_full_exponent(number: String) -> String {
     format!("{mantissa}{fraction}e{sign}{exponent}")
 }
 
-fn needs_escape(c: char) -> bool {
-    steers_terminal(c) || matches!(c, '\u{feff}' | '\u{fffe}' | '\u{ffff}')
-}
-
 /// Returns true for several lines, such as a PEM certificate, that a literal block reproduces exactly.
 fn is_block(text: &str) -> bool {
-    let is_simple = |line: &str| !line.is_empty() && line.trim() == line && !line.contains(needs_escape);
-    text.contains('\n') && text.split_terminator('\n').all(is_simple)
+    let is_simple = |line: &str| line.trim_end() == line && !line.contains(is_invisible);
+    text.contains('\n')
+        && !text.starts_with(char::is_whitespace)
+        && !text.ends_with("\n\n")
+        && text.split_terminator('\n').all(is_simple)
 }
 
 fn string(text: &str) -> String {
@@ -72,12 +72,12 @@ fn string(text: &str) -> String {
         && !text.ends_with(|c: char| c == ':' || c.is_whitespace())
         && !text.contains(": ")
         && !text.contains(" #")
-        && !text.contains(needs_escape)
+        && !text.contains(is_invisible)
         && !RESERVED.iter().any(|word| word.eq_ignore_ascii_case(text));
     if is_plain {
         text.to_owned()
-    } else if text.contains(needs_escape) {
-        super::escape_if(&Value::from(text).to_string(), needs_escape)
+    } else if text.contains(is_invisible) {
+        escape(&Value::from(text).to_string(), is_invisible)
     } else {
         format!("'{}'", text.replace('\'', "''"))
     }
@@ -107,6 +107,11 @@ mod tests {
             to_string(&json!(["a\u{1b}\u{85}\"", "a\n\n", " a\nb"])),
             "- \"a\\u001b\\u0085\\\"\"\n- \"a\\n\\n\"\n- \" a\\nb\"\n"
         );
+    }
+
+    #[test]
+    fn an_indented_file_is_a_block() {
+        assert_eq!(to_string(&json!({ "a": "b:\n  c: 1\n\nd: 2" })), "a: |-\n  b:\n    c: 1\n\n  d: 2\n");
     }
 
     #[test]

@@ -1,0 +1,77 @@
+// The value of a key: as a Kubernetes object, as JSON, as text and as bytes.
+
+import { useState } from 'react'
+import type { EtcdKubernetesObject } from '../../api/types'
+import { useT } from '../../i18n'
+import { Code } from '../../ui/Copy'
+import { Tabs } from '../../ui/Tabs'
+import { Button } from '../../ui/td'
+import { withEscapes } from './text'
+import { shown } from './value'
+
+type MaybeObject = EtcdKubernetesObject | null | undefined
+
+export function StoredValue({ content, encoding, object }: { content: string; encoding: string; object: MaybeObject }) {
+  const t = useT()
+  const [isRevealed, setRevealed] = useState(false)
+  const yaml = yamlOf(object, isRevealed)
+  // Every other view has a Secret's data too.
+  const raw = object?.SecretYaml && !isRevealed ? [] : shown(content, encoding).views
+  const views = [...(yaml ? [{ name: 'yaml', text: yaml.replace(/\n$/, '') } as const] : []), ...raw]
+  return (
+    <>
+      <ObjectNotes objects={[object]} isRevealed={isRevealed} onReveal={setRevealed} />
+      {views.length > 0 && (
+        <Tabs
+          label={t('keys.value')}
+          tabs={views.map(({ name, text }) => ({
+            name: t(`keys.view.${name}`),
+            content: (
+              <Code code={name === 'json' ? content : text} label={t('keys.value')}>
+                <Faithful text={text} />
+              </Code>
+            ),
+          }))}
+        />
+      )}
+    </>
+  )
+}
+
+export function yamlOf(object: MaybeObject, isRevealed: boolean): string | undefined {
+  return (isRevealed ? object?.SecretYaml : undefined) ?? object?.Yaml ?? undefined
+}
+
+interface NotesProps {
+  objects: MaybeObject[]
+  isRevealed: boolean
+  onReveal: (isRevealed: boolean) => void
+}
+
+/** Labels the objects that cannot be decoded, and offers the data of Secrets. */
+export function ObjectNotes({ objects, isRevealed, onReveal }: NotesProps) {
+  const t = useT()
+  const keys = new Set(objects.flatMap((object) => object?.EncryptedWith ?? []))
+  return (
+    <>
+      {keys.size > 0 && <p className="quiet wrap">{t('keys.encrypted', { key: [...keys].join(', ') })}</p>}
+      {objects.some((object) => object?.Format === 'cbor') && <p className="quiet">{t('keys.cbor')}</p>}
+      {objects.some((object) => object?.SecretYaml) && (
+        <div className="inline">
+          <Button size="small" variant="outline" onClick={() => onReveal(!isRevealed)}>
+            {t(isRevealed ? 'keys.hideSecret' : 'keys.showSecret')}
+          </Button>
+        </div>
+      )}
+    </>
+  )
+}
+
+/** A text whose invisible characters are highlighted escapes, so that they cannot be taken for the text's own. */
+export function Faithful({ text }: { text: string }) {
+  let offset = 0
+  return withEscapes(text).map((part, at) => {
+    offset += part.length
+    return at % 2 ? <mark key={offset}>{part}</mark> : part
+  })
+}

@@ -1,0 +1,152 @@
+//! Prints the values of keys for people: as text, as a Kubernetes object, or as the difference between two.
+
+use std::io::{self, IsTerminal};
+
+use anyhow::Result;
+use cetcd_api::structures::{EtcdKubernetesObject, EtcdValue};
+use cetcd_core::visible::escaped_value;
+use cetcd_kube_storage::readable::Readable;
+use serde_json::Value;
+
+use crate::output::{inform, one_line, say, size};
+
+/// The most pairs of lines to compare. Beyond it, both objects are printed whole.
+const MOST_PAIRS: usize = 4_000_000;
+const CBOR: &str = "a Kubernetes object in CBOR, which cetcd does not decode";
+
+/// How values are shown.
+#[derive(Debug, Default, clap::Args)]
+pub struct ValueDisplay {
+    /// Do not hide the data of Kubernetes Secrets
+    #[arg(long)]
+    show_secrets: bool,
+}
+
+impl ValueDisplay {
+    /// Prints two values. Every line is indented, so that a value cannot imitate a change.
+    pub fn print(&self, old: Option<&EtcdValue>, new: Option<&EtcdValue>) -> Result<()> {
+        let [before, after] = [old, new].map(|value| value.map_or_else(Vec::new, |value| self.lines(value)));
+        let are_objects = [old, new].into_iter().all(|value| value.and_then(|value| self.yaml(value)).is_some());
+        for (sign, line) in difference(&before, &after, are_objects) {
+            say!("  {sign} {}", one_line(line))?;
+        }
+        let is_secret = |value: &EtcdValue| value.object.as_ref().is_some_and(|object| object.secret_yaml.is_some());
+        if !self.show_secrets && old.into_iter().chain(new).any(is_secret) {
+            say!("    (--show-secrets shows the hidden data)")?;
+        }
+        if are_objects && before == after && old != new {
+            say!("    (the values differ only in parts that are not shown)")?;
+        }
+        Ok(())
+    }
+
+    /// Prints a value for `kv get --decode`.
+    pub fn print_decoded(&self, value: &[u8]) -> Result<()> {
+        match Readable::of(value, false) {
+            Some(Readable::Protobuf(yaml) | Readable::Json(yaml)) => {
+                if yaml.revealed.is_some() && !self.show_secrets {
+                    inform!("The Secret's data is hidden. Add --show-secrets to see it.");
+                }
+                say!("{}", yaml.revealed.filter(|_| self.show_secrets).unwrap_or(yaml.text).trim_end_matches('\n'))
+            }
+            Some(Readable::Encrypted(with)) => say!("# {}", one_line(&encrypted(&with))),
+            Some(Readable::Cbor) => say!("# {CBOR}"),
+            None => print_text(value),
+        }
+    }
+
+    /// A script that reads the table gets JSON as it is, unless it is a Secret.
+    fn yaml<'a>(&self, value: &'a EtcdValue) -> Option<&'a str> {
+        let object = value.object.as_ref()?;
+        let is_hidden = object.secret_yaml.is_some() && !self.show_secrets;
+        if object.format == "json" && !is_hidden && !io::stdout().is_terminal() {
+            return None;
+        }
+        object.secret_yaml.as_deref().filter(|_| self.show_secrets).or(object.yaml.as_deref())
+    }
+
+    fn lines(&self, value: &EtcdValue) -> Vec<String> {
+        let size = size(value.size);
+        let cut = |is_cut: bool| is_cut.then(|| format!("(cut; the value has {size})"));
+        if let Some((yaml, object)) = self.yaml(value).zip(value.object.as_ref()) {
+            return yaml.lines().map(str::to_owned).chain(cut(object.truncated)).collect();
+        }
+        match (&value.object, &value.content, value.encoding.as_deref()) {
+            (Some(EtcdKubernetesObject { encrypted_with: Some(with), .. }), ..) => {
+                vec![format!("({size}, {})", encrypted(with))]
+            }
+            (Some(object), ..) if object.format == "cbor" => vec![format!("({size}, {CBOR})")],
+            (_, Some(text), Some("utf-8")) => {
+                let escaped = escaped_value(text.as_bytes(), &['\n']);
+                let note = escaped.as_ref().map(|_| "(invisible characters and backslashes are escaped)".to_owned());
+                let lines = escaped.as_ref().unwrap_or(text).split('\n').map(str::to_owned);
+                lines.chain(note).chain(cut(value.truncated)).collect()
+            }
+            (_, Some(_), _) => vec![format!("({size} of binary data; -o json shows it in base64)")],
+            (_, None, _) => vec![format!("({size}, no longer in the index)")],
+        }
+    }
+}
+
+fn encrypted(with: &str) -> String {
+    format!("encrypted by Kubernetes with {with}; only the API server can read it")
+}
+
+/// Prints one value as text. If that needs escapes, stderr says so.
+pub fn print_text(value: &[u8]) -> Result<()> {
+    let Some(escaped) = escaped_value(value, &['\n', '\t']) else { return say!("{}", String::from_utf8_lossy(value)) };
+    say!("{escaped}")?;
+    if matches!(Readable::of(value, false), Some(Readable::Protobuf(_) | Readable::Encrypted(_))) {
+        inform!("This is a Kubernetes object. Add --decode to read it.");
+    } else {
+        inform!("Invisible characters and backslashes are escaped. Without --decode, a pipe gets the exact bytes.");
+    }
+    Ok(())
+}
+
+/// Returns a value as one line for a terminal, or `None` if stdout is no terminal or the value needs no escapes.
+pub fn escaped_for_terminal(value: &[u8]) -> Option<String> {
+    let escaped = io::stdout().is_terminal().then(|| escaped_value(value, &[]))??;
+    Some(format!("{escaped}  (escaped)"))
+}
+
+/// Removes the readable forms from the values in a response. Programs get only the values themselves.
+pub fn without_objects(mut data: Value) -> Value {
+    fn strip(data: &mut Value) {
+        match data {
+            Value::Array(items) => items.iter_mut().for_each(strip),
+            Value::Object(value) if value.contains_key("Encoding") => drop(value.shift_remove("Object")),
+            Value::Object(members) => members.values_mut().for_each(strip),
+            _ => {}
+        }
+    }
+    strip(&mut data);
+    data
+}
+
+/// Marks each line as removed or added. With `align`, the longest common subsequence is marked as unchanged.
+fn difference<'a>(before: &'a [String], after: &'a [String], align: bool) -> Vec<(char, &'a str)> {
+    let (mut lines, mut i, mut j) = (Vec::new(), 0, 0);
+    if align && before.len() * after.len() <= MOST_PAIRS {
+        // The length of that subsequence for each pair of suffixes.
+        let mut common = vec![vec![0_u16; after.len() + 1]; before.len() + 1];
+        for (i, old) in before.iter().enumerate().rev() {
+            for (j, new) in after.iter().enumerate().rev() {
+                common[i][j] =
+                    if old == new { common[i + 1][j + 1] + 1 } else { common[i + 1][j].max(common[i][j + 1]) };
+            }
+        }
+        while let (Some(old), Some(new)) = (before.get(i), after.get(j)) {
+            let (sign, line) = match old == new {
+                true => (' ', old),
+                false if common[i + 1][j] >= common[i][j + 1] => ('-', old),
+                false => ('+', new),
+            };
+            lines.push((sign, line.as_str()));
+            (i, j) = (i + usize::from(sign != '+'), j + usize::from(sign != '-'));
+        }
+    }
+    lines.extend(before[i..].iter().map(|line| ('-', line.as_str())));
+    lines.extend(after[j..].iter().map(|line| ('+', line.as_str())));
+    lines
+}

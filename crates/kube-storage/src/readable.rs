@@ -1,0 +1,111 @@
+//! Stored objects as YAML, for people. See `docs/design/history.md#kubernetes-objects`.
+
+mod json;
+mod protobuf;
+mod schema;
+#[cfg(test)]
+mod tests;
+
+use cetcd_core::yaml;
+use serde_json::Value;
+
+use crate::value::Stored;
+
+const HIDDEN: &str = "(hidden)";
+/// A longer annotation of a Secret may be a tool's copy of it.
+const MAX_ANNOTATION_BYTES: usize = 100;
+/// The most characters of a provider's or a key's name.
+const MAX_NAME: usize = 100;
+
+/// What can be shown of a value that Kubernetes stored. It has no `Debug`, because it may be a Secret.
+pub enum Readable {
+    /// A built-in object.
+    Protobuf(Yaml),
+    /// An object that is stored as JSON.
+    Json(Yaml),
+    /// A custom resource in CBOR, which is not decoded.
+    Cbor,
+    /// An encrypted object, with `PROVIDER:KEY`.
+    Encrypted(String),
+}
+
+/// An object without `metadata.managedFields`, as `kubectl` shows it.
+pub struct Yaml {
+    /// The object. The data of a Secret is hidden.
+    pub text: String,
+    /// For a Secret, the object with its data.
+    pub revealed: Option<String>,
+}
+
+impl Readable {
+    /// Reads a value, or only its start if `is_cut`. Returns `None` if it is no object, or if it is JSON that YAML would
+    /// not reproduce exactly.
+    pub fn of(value: &[u8], is_cut: bool) -> Option<Self> {
+        Some(match Stored::of(value) {
+            Some(Stored::Protobuf(envelope)) => Self::Protobuf(Yaml::of(protobuf::object(envelope, is_cut)?)),
+            Some(Stored::Cbor) => Self::Cbor,
+            Some(Stored::Encrypted { provider, key }) => {
+                Self::Encrypted(format!("{provider:.MAX_NAME$}:{key:.MAX_NAME$}"))
+            }
+            Some(Stored::Json(_)) => Self::Json(Yaml::of_json(value)?),
+            // A person may have stored a Secret's manifest, in any layout.
+            None if has_member(value, r#""kind":"Secret""#) && has_member(value, r#""apiVersion":"v1""#) => {
+                Self::Json(Yaml::of_json(value)?)
+            }
+            None => return None,
+        })
+    }
+}
+
+impl Yaml {
+    fn of(mut object: Value) -> Self {
+        if let Some(metadata) = object.get_mut("metadata").and_then(Value::as_object_mut) {
+            metadata.shift_remove("managedFields");
+        }
+        let whole = yaml::to_string(&object);
+        if object["kind"] != "Secret" {
+            return Self { text: whole, revealed: None };
+        }
+        hide(&mut object);
+        Self { text: yaml::to_string(&object), revealed: Some(whole) }
+    }
+
+    fn of_json(value: &[u8]) -> Option<Self> {
+        if let Some(object) = json::exact(value) {
+            return (object["kind"].is_string() && object["apiVersion"].is_string()).then(|| Self::of(object));
+        }
+        // With sorted members, a cut can remove the kind of a Secret and leave its data.
+        let may_be_secret = has_member(value, r#""kind":"Secret""#)
+            || (has_member(value, r#""data":{"#) && !has_member(value, r#""kind":"ConfigMap""#));
+        (may_be_secret && has_member(value, r#""apiVersion":"v1""#)).then(|| Self {
+            text: "# This value may be a Secret and cannot be parsed, so all of it is hidden.\n".to_owned(),
+            revealed: Some(format!("{}\n", String::from_utf8_lossy(value).trim_end())),
+        })
+    }
+}
+
+/// Whether `value` starts like a JSON object and contains `member`, ignoring white space.
+fn has_member(value: &[u8], member: &str) -> bool {
+    let compact = || String::from_utf8_lossy(value).replace(|c: char| c.is_ascii_whitespace(), "");
+    value.trim_ascii_start().starts_with(b"{") && compact().contains(member)
+}
+
+/// Hides everything in a Secret that is not known to be harmless. The names of its entries stay.
+fn hide(secret: &mut Value) {
+    for (name, value) in secret.as_object_mut().into_iter().flatten() {
+        match (name.as_str(), value) {
+            ("apiVersion" | "kind" | "type" | "immutable", _) => {}
+            ("metadata", metadata) => {
+                for (name, text) in metadata.get_mut("annotations").and_then(Value::as_object_mut).into_iter().flatten()
+                {
+                    let is_harmless = |text: &str| text.len() <= MAX_ANNOTATION_BYTES && !text.starts_with('{');
+                    if name.contains("applied") || !text.as_str().is_some_and(is_harmless) {
+                        *text = HIDDEN.into();
+                    }
+                }
+            }
+            (_, Value::Object(entries)) => entries.values_mut().for_each(|entry| *entry = HIDDEN.into()),
+            (_, other) => *other = HIDDEN.into(),
+        }
+    }
+}
