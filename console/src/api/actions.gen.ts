@@ -593,6 +593,7 @@ export interface DescribeEtcdBusyKeysRequest {
 export interface DescribeEtcdBusyKeysResponse {
   From: string
   Prefixes: EtcdWriteLoad[]
+  Keys?: EtcdWriteLoad[] | null
   Users: EtcdWriteLoad[]
   Coverage: EtcdHistoryCoverage
   RequestId: string
@@ -985,6 +986,7 @@ export interface DescribeEtcdSnapshotDiffRequest {
   Prefix?: string | null
   After?: string | null
   Limit?: number | null
+  WithValues?: boolean | null
 }
 
 export interface DescribeEtcdSnapshotDiffResponse {

@@ -284,6 +284,7 @@ export interface EtcdKey {
   ValueEncoding?: string | null
   ValueSize?: number | null
   Truncated?: boolean | null
+  Object?: EtcdKubernetesObject | null
 }
 
 export interface EtcdKeyChange {
@@ -306,6 +307,8 @@ export interface EtcdKeyChange {
 export interface EtcdKeyDifference {
   Key: string
   Change: string
+  Previous?: EtcdValue | null
+  Value?: EtcdValue | null
 }
 
 export interface EtcdKeyUndo {
@@ -326,6 +329,14 @@ export interface EtcdKeyspace {
   Growth?: EtcdSpaceGrowth | null
   DatabaseGrowthBytes?: number | null
   Tables: EtcdSpaceTable[]
+}
+
+export interface EtcdKubernetesObject {
+  Format: string
+  EncryptedWith?: string | null
+  Yaml?: string | null
+  SecretYaml?: string | null
+  Truncated: boolean
 }
 
 export interface EtcdLease {
@@ -622,6 +633,7 @@ export interface EtcdValue {
   Content?: string | null
   Encoding?: string | null
   Truncated: boolean
+  Object?: EtcdKubernetesObject | null
 }
 
 export interface EtcdWriteLoad {
