@@ -600,6 +600,7 @@ export interface DescribeEtcdBusyKeysRequest {
 export interface DescribeEtcdBusyKeysResponse {
   From: string
   Prefixes: EtcdWriteLoad[]
+  Keys?: EtcdWriteLoad[] | null
   Users: EtcdWriteLoad[]
   Coverage: EtcdHistoryCoverage
   RequestId: string
@@ -996,6 +997,7 @@ export interface DescribeEtcdSnapshotDiffRequest {
   Prefix?: string | null
   After?: string | null
   Limit?: number | null
+  WithValues?: boolean | null
 }
 
 export interface DescribeEtcdSnapshotDiffResponse {

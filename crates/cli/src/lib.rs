@@ -78,6 +78,7 @@ mod titles;
 mod top;
 mod undo;
 mod usage;
+mod value_display;
 mod values;
 mod version;
 mod wording;

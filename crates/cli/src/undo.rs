@@ -23,6 +23,7 @@ use super::{
     history::when_ready,
     output::{Format, inform, print_data, say},
     progress::Progress,
+    value_display::without_objects,
 };
 
 /// The time that Kubernetes' controllers get to remove an object again.
@@ -94,7 +95,7 @@ pub fn run(client: &Client, undo: &Undo, format: Format) -> Result<()> {
             summary: &preview.summary,
             removed: &outcome.removed,
         };
-        print_data(format, &serde_json::to_value(report)?)?;
+        print_data(format, &without_objects(serde_json::to_value(report)?))?;
     }
     if client.is_dry_run() {
         // Checks that the user may also apply it, and that there is room.

@@ -176,12 +176,22 @@ impl Pasts {
         let reached =
             listing.timeline(part)?.segments.iter().find(|segment| segment.revision >= revision.cast_signed());
         let index = reached.map_or(part.to.index, |segment| segment.last.clamp(part.from.index, part.to.index));
-        let (part, scope) =
-            (Part { to: Point { index, ..part.to }, ..part.clone() }, Scope::of(&undo.request.selection));
-        let read = move |file: &File, dir: &Path, control: &Control| {
-            Past::read(file, &|key| scope.contains(key), revision, dir, control)
+        let replay = |index: u64| {
+            let (part, scope) =
+                (Part { to: Point { index, ..part.to }, ..part.clone() }, Scope::of(&undo.request.selection));
+            let read = move |file: &File, dir: &Path, control: &Control| {
+                Past::read(file, &|key| scope.contains(key), revision, dir, control)
+            };
+            let listing = &listing;
+            Box::pin(async move { self.histories.replay(instance, listing, &part, read).await })
         };
-        self.histories.replay(instance, &listing, &part, read).await
+        match replay(index).await {
+            // The replay agreed with the cluster beyond the wanted revision.
+            Err(Error::Mismatch(verified, _)) if verified.revision >= revision.cast_signed() => {
+                replay(verified.index).await
+            }
+            replayed => replayed,
+        }
     }
 
     async fn read_snapshot(&self, undo: &UndoJob) -> Result<Past> {

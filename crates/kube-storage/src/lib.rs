@@ -3,6 +3,7 @@
 pub mod layout;
 pub mod name;
 pub mod object;
+pub mod readable;
 pub mod resources;
 pub mod undo;
 pub mod value;

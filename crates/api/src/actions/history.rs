@@ -18,9 +18,9 @@ action! {
             /// ID of the instance.
             "InstanceId" instance_id: String => example("etcd-abcd1234");
             /// One key. Write any byte as `\xNN`, and a backslash as `\\`.
-            "Key" key: Option<String> => length(0, 16_384), example("/config/a");
+            "Key" key: Option<String> => length(0, 16_384), key_name(), example("/config/a");
             /// A prefix in place of Key, written in the same way. Default: all keys.
-            "Prefix" prefix: Option<String> => length(0, 16_384), example("/config/");
+            "Prefix" prefix: Option<String> => length(0, 16_384), key_name(), example("/config/");
             /// Start of the period (RFC 3339).
             "From" from: Option<String> => length(0, 64), example("2026-01-01T03:00:00Z");
             /// End of the period (RFC 3339).
@@ -30,7 +30,7 @@ action! {
             /// Also returns the first 64 KiB of each value. Default: false.
             "WithValues" with_values: Option<bool> => example("false");
             /// Returns only the Kubernetes objects of this namespace.
-            "Namespace" namespace: Option<String> => length(0, 63), example("shop");
+            "Namespace" namespace: Option<String> => length(0, 63), key_name(), example("shop");
             /// Leaves out keys with a lease, and state that Kubernetes keeps current, such as Pods. Default: false.
             "WithoutRoutine" without_routine: Option<bool> => example("false");
             /// If the instance has no archive, returns the changes that etcd has not compacted. Their Time and NotBefore are

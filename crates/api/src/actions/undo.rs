@@ -40,22 +40,22 @@ action! {
             /// ID of the instance.
             "InstanceId" instance_id: String => example("etcd-abcd1234");
             /// One key. Write any byte as `\xNN`, and a backslash as `\\`.
-            "Key" key: Option<String> => length(0, 16_384), example("/config/a");
+            "Key" key: Option<String> => length(0, 16_384), key_name(), example("/config/a");
             /// A prefix in place of Key, written in the same way.
-            "Prefix" prefix: Option<String> => length(0, 16_384), example("/config/");
+            "Prefix" prefix: Option<String> => length(0, 16_384), key_name(), example("/config/");
             /// Does not delete keys that were created later. Default: false.
             "KeepNew" keep_new: Option<bool> => example("false");
             /// Writes keys whose lease is gone without a lease, so that they never expire. Default: false, which skips them.
             "DropLeases" drop_leases: Option<bool> => example("false");
             /// To continue, pass the Next value of the previous response.
-            "After" after: Option<String> => length(0, 2_200_000), example("L2E=");
+            "After" after: Option<String> => length(0, 2_200_000), key_name(), example("L2E=");
             /// Puts back the deleted objects of this Kubernetes namespace. Prefix can then name the API server's
             /// `--etcd-prefix`.
-            "Namespace" namespace: Option<String> => length(0, 63), example("shop");
+            "Namespace" namespace: Option<String> => length(0, 63), key_name(), example("shop");
             /// Puts back one Kubernetes object, as KIND/NAME, with what it owned. A CRD includes its resources.
-            "Object" object: Option<String> => length(0, 1024), example("deployment/web");
+            "Object" object: Option<String> => length(0, 1024), key_name(), example("deployment/web");
             /// Kubernetes objects to leave out, each as KIND or KIND/NAME.
-            "Exclude" exclude: Option<Vec<String>> => items(0, 100), length(1, 1024), example("[\"jobs\"]");
+            "Exclude" exclude: Option<Vec<String>> => items(0, 100), length(1, 1024), key_name(), example("[\"jobs\"]");
             /// Only creates keys that are missing. Default: false.
             "OnlyDeleted" only_deleted: Option<bool> => example("false");
             /// Reads the earlier keys from this snapshot of the instance.
@@ -120,22 +120,22 @@ action! {
             /// ID of the instance.
             "InstanceId" instance_id: String => example("etcd-abcd1234");
             /// One key. Write any byte as `\xNN`, and a backslash as `\\`.
-            "Key" key: Option<String> => length(0, 16_384), example("/config/a");
+            "Key" key: Option<String> => length(0, 16_384), key_name(), example("/config/a");
             /// A prefix in place of Key, written in the same way.
-            "Prefix" prefix: Option<String> => length(0, 16_384), example("/config/");
+            "Prefix" prefix: Option<String> => length(0, 16_384), key_name(), example("/config/");
             /// Does not delete keys that were created later. Default: false.
             "KeepNew" keep_new: Option<bool> => example("false");
             /// Writes keys whose lease is gone without a lease, so that they never expire. Default: false, which skips them.
             "DropLeases" drop_leases: Option<bool> => example("false");
             /// To continue, pass the Next value of the previous response.
-            "After" after: Option<String> => length(0, 2_200_000), example("L2E=");
+            "After" after: Option<String> => length(0, 2_200_000), key_name(), example("L2E=");
             /// Puts back the deleted objects of this Kubernetes namespace. Prefix can then name the API server's
             /// `--etcd-prefix`.
-            "Namespace" namespace: Option<String> => length(0, 63), example("shop");
+            "Namespace" namespace: Option<String> => length(0, 63), key_name(), example("shop");
             /// Puts back one Kubernetes object, as KIND/NAME, with what it owned. A CRD includes its resources.
-            "Object" object: Option<String> => length(0, 1024), example("deployment/web");
+            "Object" object: Option<String> => length(0, 1024), key_name(), example("deployment/web");
             /// Kubernetes objects to leave out, each as KIND or KIND/NAME.
-            "Exclude" exclude: Option<Vec<String>> => items(0, 100), length(1, 1024), example("[\"jobs\"]");
+            "Exclude" exclude: Option<Vec<String>> => items(0, 100), length(1, 1024), key_name(), example("[\"jobs\"]");
             /// Only creates keys that are missing. Default: false.
             "OnlyDeleted" only_deleted: Option<bool> => example("false");
             /// Reads the earlier keys from this snapshot of the instance.

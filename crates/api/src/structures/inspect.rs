@@ -79,6 +79,8 @@ structure! {
         "ValueSize" value_size: Option<u64> => example("1");
         /// Whether Value was truncated.
         "Truncated" truncated: Option<bool> => example("false");
+        /// The value as a Kubernetes object. Null if it is none, and when keys are listed.
+        "Object" object: Option<super::EtcdKubernetesObject>;
     }
 }
 
@@ -126,7 +128,8 @@ structure! {
         "ActorId" actor_id: Option<String> => example("100000000012");
         /// Whether Parameters was shortened.
         "Truncated" truncated: Option<bool> => example("false");
-        /// Whether Parameters and Message are withheld, because the caller lacks permission for the recorded action.
+        /// Whether Parameters and Message are withheld, because the caller lacks permission for the recorded action or
+        /// for the keys that it names.
         "Withheld" withheld: Option<bool> => example("false");
     }
 }

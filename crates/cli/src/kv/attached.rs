@@ -15,7 +15,7 @@ use cetcd_api::{
 };
 use serde::Serialize;
 
-use super::{Get, Kv, NoSuchKey, readable, shown, value_from_stdin};
+use super::{Get, Kv, NoSuchKey, shown_value, value_from_stdin};
 use crate::{
     attach::is_external,
     client::{Client, is_refusal},
@@ -147,8 +147,14 @@ fn get(client: &Client, get: &Get, format: Format) -> Result<()> {
         match value {
             _ if matches!(format, Format::Json | Format::Yaml) => items.push(item(found, &key, value.as_deref())),
             None => say!("{}", printed(&key))?,
-            Some(value) if is_prefix => say!("{}\n{}", printed(&key), shown(&value))?,
-            Some(value) if io::stdout().is_terminal() => say!("{}", readable(&value))?,
+            Some(value) if get.decode => {
+                if is_prefix {
+                    say!("---\n# {}", printed(&key))?;
+                }
+                get.display.print_decoded(&value)?;
+            }
+            Some(value) if is_prefix => say!("{}\n{}", printed(&key), shown_value(&value))?,
+            Some(value) if io::stdout().is_terminal() => crate::value_display::print_text(&value)?,
             Some(value) => output::write_bytes(&value)?,
         }
     }

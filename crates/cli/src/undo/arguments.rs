@@ -5,7 +5,7 @@ use cetcd_api::actions::{DescribeEtcdUndoRequest, UndoEtcdKeysRequest};
 use cetcd_core::shell::quote;
 use clap::builder::{NonEmptyStringValueParser, PossibleValuesParser};
 
-use crate::history::key_or_prefix;
+use crate::{history::key_or_prefix, value_display::ValueDisplay};
 
 /// Puts keys back.
 #[derive(Debug, clap::Args)]
@@ -61,6 +61,8 @@ pub struct Undo {
     /// Show the values in the preview
     #[arg(long)]
     pub(super) values: bool,
+    #[command(flatten)]
+    pub(super) display: ValueDisplay,
     /// Number of keys to list in the preview. It does not limit the undo
     #[arg(long, value_name = "N", default_value_t = 100)]
     pub(super) show: usize,

@@ -10,7 +10,7 @@ use super::Undo;
 use crate::{
     client::Client,
     confirm::tell,
-    history::{print_values, when_ready},
+    history::when_ready,
     output::{Format, inform, one_line, say},
 };
 
@@ -89,7 +89,7 @@ impl Preview {
         for change in self.shown.iter().filter(|_| format == Format::Table) {
             say!("{}", line(change))?;
             if undo.values {
-                print_values(change.current.as_ref(), change.wanted.as_ref())?;
+                undo.display.print(change.current.as_ref(), change.wanted.as_ref())?;
             }
         }
         let (summary, all) = (&self.summary, self.total() + self.left_out());

@@ -2,7 +2,7 @@
 
 use std::{fs::File, io};
 
-use super::{Control, TOMBSTONE_BYTES, tree::Tree};
+use super::{Control, TOMBSTONE_BYTES, Tree, failure};
 use crate::bolt::page::{array, broken};
 
 /// One entry of the bucket `key`.
@@ -23,7 +23,7 @@ pub fn revisions(
     control: &Control,
     visit: &mut dyn FnMut(Revision<'_>) -> io::Result<()>,
 ) -> io::Result<()> {
-    let mut tree = Tree::open(file, control).map_err(io::Error::other)?;
+    let mut tree = Tree::open(file, control).map_err(|error| io::Error::other(failure(error)))?;
     let keys = tree.buckets()?.remove(b"key".as_slice()).ok_or_else(broken)?;
     tree.walk(&keys, &mut |name, message| {
         let (main, sub) = (u64::from_be_bytes(array(name, 0)?), u64::from_be_bytes(array(name, 9)?));
@@ -33,7 +33,7 @@ pub fn revisions(
 
 /// The revision of the last compaction in a plain snapshot or database, or 0. Blocks.
 pub fn compacted_revision(file: &File, control: &Control) -> io::Result<u64> {
-    let mut tree = Tree::open(file, control).map_err(io::Error::other)?;
+    let mut tree = Tree::open(file, control).map_err(|error| io::Error::other(failure(error)))?;
     let (meta, mut compacted) = (tree.buckets()?.remove(b"meta".as_slice()).ok_or_else(broken)?, 0);
     tree.walk(&meta, &mut |name, value| {
         if matches!(name, b"scheduledCompactRev" | b"finishedCompactRev") {

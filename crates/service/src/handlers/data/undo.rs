@@ -27,7 +27,7 @@ use self::target::Resolved;
 use super::{
     changes::Cluster,
     clusters::{unconfirmed, unresponsive},
-    history::{no_archive, value_of},
+    history::{no_archive, value_within},
     keys::decoded,
 };
 use crate::{Context, Handler, KeyAccess, Service, dry_run, handlers::lookup::time};
@@ -92,9 +92,8 @@ impl Batch {
 }
 
 fn described(step: &Step, skip: Option<Skip>, with_values: bool) -> EtcdKeyUndo {
-    let value = |state: &State| {
-        value_of(state.value.len() as u64, with_values.then(|| &state.value[..state.value.len().min(SHOWN_BYTES)]))
-    };
+    let value =
+        |state: &State| value_within(state.value.len() as u64, with_values.then_some(&state.value), SHOWN_BYTES);
     EtcdKeyUndo {
         key: escape(&step.key),
         operation: step.operation().word().to_owned(),
