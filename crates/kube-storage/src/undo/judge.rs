@@ -192,7 +192,9 @@ impl<L: Live> Judge<'_, L> {
             };
             if is_it(self.world.after(&key)?) {
                 has_owner = true;
-                is_in_time |= key < change.key || is_it(self.world.now(&key)?);
+                // An owner that is written earlier may itself arrive before its own.
+                let is_earlier = key < change.key && self.world.after(&key)?.is_some_and(|one| one.owners().is_empty());
+                is_in_time |= is_earlier || is_it(self.world.now(&key)?);
                 if change.name.resource == CLAIMS {
                     found.guard = Some(Guard { key, uid: Some(owner.uid.clone()) });
                 }

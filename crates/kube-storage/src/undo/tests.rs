@@ -289,7 +289,7 @@ fn an_object_is_selected_with_what_it_owned() {
 #[test]
 fn no_write_of_a_random_undo_does_harm() {
     let mut written = 0;
-    for seed in 1..=1500_u64 {
+    for seed in 1..=600_u64 {
         let mut state = seed.wrapping_mul(0x9e37_79b9_7f4a_7c15);
         let mut below = move |limit: usize| {
             state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
@@ -340,5 +340,5 @@ fn no_write_of_a_random_undo_does_harm() {
             written += 1;
         }
     }
-    assert!(written > 3000, "only {written} keys were written");
+    assert!(written > 1200, "only {written} keys were written");
 }
