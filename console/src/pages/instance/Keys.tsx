@@ -21,7 +21,7 @@ import { Leases } from '../keys/Leases'
 import { printedKey } from '../keys/names'
 import { savePlace } from '../keys/place'
 import { StoredValue } from '../keys/StoredValue'
-import { shown, visible } from '../keys/value'
+import { shown } from '../keys/value'
 import { bytes } from '../snapshots/backups'
 import { useShownInstance } from './context'
 
