@@ -81,6 +81,7 @@ chapter('a cluster is attached once its credentials are complete', async ({ page
   await inspect('attach-refused');
   await dialog().getByLabel('Client certificate').fill(pem('healthcheck-client.crt'));
   await dialog().getByLabel('Client key').fill(pem('healthcheck-client.key'));
+  await dialog().getByText('Archive every write').click();
   await submit('Attach');
 });
 
@@ -92,6 +93,10 @@ chapter('the attached cluster is shown as external', async ({ page }) => {
   await page.getByRole('row', { name: 'prod' }).getByText('External, not self-healing').waitFor();
   await inspect('external-list');
   await page.getByRole('link', { name: 'prod', exact: true }).click();
+  await tab('Backups').click();
+  await page.getByText('Archiving', { exact: true }).waitFor();
+  await page.getByText('Its leases are approximate').waitFor();
+  await inspect('external-archive');
   await tab('Configuration').click();
   await stateIs('Not started');
   await inspect('external-configuration');

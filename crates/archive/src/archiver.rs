@@ -10,8 +10,7 @@
 
 mod log;
 mod probe;
-mod shipper;
-mod spool;
+pub(crate) mod shipper;
 mod upload;
 
 use std::{
@@ -29,8 +28,13 @@ use jiff::Timestamp;
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use tokio::time::{Instant, sleep_until, timeout};
 
-use self::{shipper::Shipper, spool::Spool};
-use crate::{ArchiveKey, FileKey, Point, catalog::folder, record::Shipped};
+use self::shipper::Shipper;
+use crate::{
+    ArchiveKey, FileKey, Point,
+    catalog::folder,
+    record::Shipped,
+    spool::{Setup, Spool},
+};
 
 /// The file with the [`Config`].
 pub const CONFIG_FILE: &str = "archiver";
@@ -105,14 +109,21 @@ pub struct Report {
     /// Whether the archiver has stopped on request.
     pub is_final: bool,
     /// The digest of the last stored entry.
-    digest: Option<String>,
+    pub(crate) digest: Option<String>,
 }
 
 /// The end of the entries that were read or stored.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
-struct Cursor {
-    point: Point,
-    digest: Option<String>,
+pub(crate) struct Cursor {
+    pub point: Point,
+    pub digest: Option<String>,
+}
+
+/// One run of the archiver.
+struct Job {
+    config: Config,
+    paths: Paths,
+    spool: Spool,
 }
 
 /// The files of an archiver.
@@ -153,11 +164,20 @@ pub async fn run(paths: Paths, stop: impl Future<Output = ()>) -> io::Result<()>
 /// could restart this process.
 async fn run_until_changed(paths: &Paths, mut stop: Pin<&mut impl Future<Output = ()>>) -> io::Result<bool> {
     let sealed = paths.read(CONFIG_FILE)?;
-    let (spool, cursor) = Spool::open(paths.unseal(CONFIG_FILE, sealed.clone())?, paths.clone())?;
-    let spool = Arc::new(spool);
-    tracing::info!(timeline = spool.config.timeline, after = cursor.point.index, "archiving");
-    let mut uploads = tokio::spawn(upload::run(Arc::clone(&spool)));
-    let mut shipper = Shipper::new(Arc::clone(&spool), cursor);
+    let config: Config = paths.unseal(CONFIG_FILE, sealed.clone())?;
+    let (spool, cursor) = Spool::open(Setup {
+        instance: config.instance.clone(),
+        timeline: config.timeline.clone(),
+        key: config.key.clone(),
+        start: Cursor { point: config.start, digest: None },
+        max_bytes: config.spool_bytes,
+        dir: paths.spool.clone(),
+        report: paths.report.clone(),
+    })?;
+    tracing::info!(timeline = config.timeline, after = cursor.point.index, "archiving");
+    let job = Arc::new(Job { config, paths: paths.clone(), spool });
+    let mut uploads = tokio::spawn(upload::run(Arc::clone(&job)));
+    let mut shipper = Shipper::new(Arc::clone(&job), cursor);
     let is_stopped = loop {
         let began = Instant::now();
         let pause = shipper.step(false).await;
@@ -172,12 +192,12 @@ async fn run_until_changed(paths: &Paths, mut stop: Pin<&mut impl Future<Output 
         }
     };
     shipper.step(true).await;
-    if timeout(DRAIN, spool.drained()).await.is_err() {
+    if timeout(DRAIN, job.spool.drained()).await.is_err() {
         tracing::warn!("stopping with segments that are not uploaded");
     }
     uploads.abort();
     // The next run must not share the spool with this task.
     let _ = uploads.await;
-    spool.save_report(is_stopped);
+    job.spool.save_report(is_stopped);
     Ok(is_stopped)
 }

@@ -6,7 +6,7 @@ use cetcd_backup::Manifest;
 use cetcd_core::{EtcdVersion, InstanceId, backup::timeline::Need};
 use jiff::{SignedDuration, Timestamp};
 
-use crate::{Point, Span};
+use crate::{Point, Span, is_watched};
 
 /// A base that is dated this far after the end of its log was taken under a wrong clock.
 const MAX_BASE_LEAD: SignedDuration = SignedDuration::from_mins(10);
@@ -95,7 +95,7 @@ impl SegmentInfo {
 /// A snapshot that entries can be replayed on.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Base {
-    /// Its consistent index.
+    /// Its consistent index, or its revision if a watch feeds the timeline.
     pub index: u64,
     /// Its revision.
     pub revision: i64,
@@ -105,6 +105,17 @@ pub struct Base {
     pub manifest: Manifest,
     /// The manifest's object, then the data's.
     pub objects: [Object; 2],
+}
+
+/// The position of a base with this manifest in a timeline.
+pub fn base_point(timeline: &str, manifest: &Manifest) -> Point {
+    let (time, contents) = (manifest.finished_at, &manifest.contents);
+    if is_watched(timeline) {
+        // An empty cluster is at revision 1.
+        let revision = contents.revision.max(1);
+        return Point { time, index: revision.unsigned_abs(), revision };
+    }
+    Point { time, index: contents.consistent_index, revision: contents.revision }
 }
 
 impl Base {
@@ -117,7 +128,7 @@ impl Base {
 /// One history of a cluster, in which an index names exactly one entry.
 #[derive(Debug, Clone, Default)]
 pub struct Timeline {
-    /// A number and a random suffix, such as `3-k2x9ab`.
+    /// A number and a random suffix, such as `3-k2x9ab` or `3-watch-k2x9ab`.
     pub id: String,
     /// The bases, by index.
     pub bases: Vec<Base>,
@@ -180,6 +191,9 @@ impl Timeline {
 
     /// The etcd versions that its moments need. A replay starts from the newest base before the moment.
     pub(crate) fn needs(&self) -> Vec<Need> {
+        if is_watched(&self.id) {
+            return self.needs_of_bases();
+        }
         let (mut needs, mut before): (Vec<Need>, _) = (Vec::new(), Point::default());
         let Some(first) = self.bases.first() else { return needs };
         for segment in self.segments.iter().filter(|segment| segment.last >= segment.first.max(first.index + 1)) {
@@ -193,6 +207,21 @@ impl Timeline {
                 None => needs.push(Need { version: segment.version.clone(), after: before, until }),
             }
             before.advance(segment.end());
+        }
+        needs
+    }
+
+    /// Watched revisions give the same data on every version, so a replay must only be able to open the base.
+    fn needs_of_bases(&self) -> Vec<Need> {
+        let mut needs: Vec<Need> = Vec::new();
+        for base in &self.bases {
+            let version = &base.manifest.about.etcd_version;
+            match needs.last_mut() {
+                Some(last) if last.version == *version => continue,
+                Some(last) => last.until = Some(base.point()),
+                None => {}
+            }
+            needs.push(Need { version: version.clone(), after: base.point(), until: None });
         }
         needs
     }
@@ -212,8 +241,7 @@ impl Timeline {
         let names: BTreeSet<&String> = bases.iter().flat_map(|(_, objects)| objects).map(|one| &one.name).collect();
         self.others.retain(|other| !names.contains(&other.name));
         for (manifest, objects) in bases {
-            let (index, revision, time) =
-                (manifest.contents.consistent_index, manifest.contents.revision, manifest.finished_at);
+            let Point { time, index, revision } = base_point(&self.id, &manifest);
             self.bases.push(Base { index, revision, time, manifest, objects });
         }
         self.bases.sort_by(|a, b| (a.index, a.time, &a.objects[0].name).cmp(&(b.index, b.time, &b.objects[0].name)));
@@ -225,9 +253,11 @@ impl Timeline {
         self.bases.iter().rfind(|base| is_covered && base.index <= index)
     }
 
-    /// The etcd version of the base at `index`, or else of the segment with that entry.
+    /// The etcd version of the base at `index`, or else of the segment with that entry. A watched revision has
+    /// that of the base before it.
     pub fn version_at(&self, index: u64) -> Option<&EtcdVersion> {
-        let base = self.bases.iter().rfind(|base| base.index == index).map(|base| &base.manifest.about.etcd_version);
+        let decides = |base: &&Base| base.index == index || (base.index < index && is_watched(&self.id));
+        let base = self.bases.iter().rfind(decides).map(|base| &base.manifest.about.etcd_version);
         let segment = self.segments.iter().find(|segment| (segment.first..=segment.last).contains(&index));
         base.or(segment.map(|segment| &segment.version))
     }

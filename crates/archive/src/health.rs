@@ -2,7 +2,7 @@
 
 use cetcd_core::{
     Instance, Status,
-    backup::timeline::Absence,
+    backup::{Branch, timeline::Absence},
     condition::{Condition, ConditionKind, Severity},
     reason::{Fact, Reason},
 };
@@ -69,6 +69,30 @@ impl ArchiveRecord {
         self.current.as_ref().is_some_and(|current| (Some(current.cluster_id), current.recovered_at) == cluster)
     }
 
+    /// Whether the current timeline is of the history that `status` describes.
+    pub fn has_branch_of(&self, instance: &Instance, status: &Status) -> bool {
+        self.current.as_ref().is_some_and(|current| {
+            let present = Branch::id_of(instance, status, current.cluster_id);
+            self.follows(status) && current.branch.as_ref().is_some_and(|branch| branch.id == present)
+        })
+    }
+
+    /// The last archived revision, if the watch has found that the cluster lacks it and `status` does not show that yet.
+    pub fn replaced_revision(&self, instance: &Instance, status: &Status) -> Option<i64> {
+        let is_new = self.is_watched() && self.shipped.diverged && self.has_branch_of(instance, status);
+        is_new.then_some(self.shipped.stored.revision)
+    }
+
+    /// Whether a watch shows that the running cluster continues `timeline`, so that a revision names the same data in both.
+    /// If this is false, read the timeline's revisions from the archive.
+    pub fn is_continued(&self, timeline: &str, instance: &Instance, status: &Status, now: Timestamp) -> bool {
+        self.is_current(timeline)
+            && self.has_branch_of(instance, status)
+            && !self.shipped.diverged
+            && self.shipped.error.is_empty()
+            && self.health(Some(instance), status, now).state == State::Archiving
+    }
+
     /// Everything that is wrong with the stored objects, apart from gaps.
     pub fn faults(&self) -> Vec<Fact> {
         let mut facts = Vec::new();
@@ -92,7 +116,9 @@ impl ArchiveRecord {
         let since = latest.or(started).max(status.woken_at).unwrap_or(now);
         let seconds = now.duration_since(since).as_secs().max(0);
         let is_open = self.follows(status) && self.open_span().is_some();
-        let error = if is_open { &self.shipped.error } else { &self.error };
+        // No base is taken until the watch runs.
+        let awaits_watch = self.is_watched() && !self.shipped.is_watching && self.error.is_empty();
+        let error = if is_open || awaits_watch { &self.shipped.error } else { &self.error };
         let limit = if error.is_empty() { MAX_LAG_SECONDS } else { MAX_LAG_WITH_ERROR_SECONDS };
         let state = if status.expects_no_service() && self.shipped.spool_bytes == 0 {
             State::Idle

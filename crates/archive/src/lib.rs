@@ -1,8 +1,8 @@
 //! The WAL archive: the committed Raft entries of an instance in backup storage, with the snapshots to replay them on.
 //!
-//! The [`archiver`] writes segments. An [`Archive`] lists, reads, merges and expires them, as the
-//! [`plan`] decides. Storage is the source of truth,
-//! and the [`record`] in the store only summarizes it. See `docs/design/archive.md`.
+//! The [`archiver`] writes segments, or the [`watcher`] for an attached cluster. An [`Archive`] lists, reads, merges and
+//! expires them, as the [`plan`] decides. Storage is the source of truth, and the [`record`] in the store only summarizes
+//! it. See `docs/design/archive.md`.
 
 mod archive;
 pub mod archiver;
@@ -17,16 +17,18 @@ mod refusal;
 mod seal;
 mod segment;
 mod shared;
+mod spool;
 mod synthetic;
 #[cfg(test)]
 mod tests;
 pub mod times;
 mod upkeep;
+pub mod watcher;
 mod window;
 
 pub use archive::{Archive, Storage};
-pub use catalog::{Base, Catalog, Object, SegmentInfo, Timeline, prefix};
-pub use cetcd_core::backup::timeline::{Point, Span};
+pub use catalog::{Base, Catalog, Object, SegmentInfo, Timeline, base_point, prefix};
+pub use cetcd_core::backup::timeline::{Point, Span, is_watched};
 pub use cetcd_wal::Entry;
 pub use lineage::Lineage;
 pub use reader::Reader;

@@ -4,6 +4,7 @@
 
 mod chores;
 mod limit;
+mod resume;
 
 use cetcd_core::{EtcdVersion, Instance, Status, backup::Branch, recovery::QuorumState};
 use jiff::{SignedDuration, Timestamp};
@@ -11,6 +12,7 @@ use jiff::{SignedDuration, Timestamp};
 pub use self::{
     chores::{Chore, chores, deletion},
     limit::{Cut, cut},
+    resume::{MAX_BACKLOG, Remains, Resume, resume},
 };
 use crate::{
     Catalog, Point,
@@ -119,6 +121,18 @@ pub fn is_archived(instance: &Instance) -> bool {
     instance.spec.meta.archive_days.is_some() && !instance.spec.requests.deleting
 }
 
+/// Whether a watch feeds the instance's archive. That lasts until the end of a migration, because the first hosted member
+/// starts late and an abort removes it.
+pub fn needs_watch(instance: &Instance) -> bool {
+    instance.spec.attachment().is_some()
+}
+
+/// Whether a base that is taken now belongs to the current timeline. A watched cluster may have been replaced at any time
+/// at which the watch did not run.
+pub fn may_take_base(record: &ArchiveRecord, status: &Status) -> bool {
+    is_settled(status) && (!record.is_watched() || record.shipped.is_watching)
+}
+
 /// Whether the members have the history that `status` describes. During a restore or a recovery they may not.
 pub fn is_settled(status: &Status) -> bool {
     status.observed_generation > 0
@@ -155,7 +169,7 @@ pub fn next(inputs: &Inputs<'_>) -> Step {
     {
         // A base that fails for lack of space must not hold up the deletions that would free some.
         Step::Upkeep
-    } else if is_settled(status) && needs_base(record, status, now) {
+    } else if may_take_base(record, status) && needs_base(record, status, now) {
         if memory.has_taken_base { Step::BackOff } else { Step::TakeBase }
     } else if memory.is_upkeep_due {
         Step::Upkeep
@@ -187,6 +201,15 @@ fn choose_timeline(inputs: &Inputs<'_>, instance: &Instance) -> Option<Step> {
     if !is_settled(status) {
         return None;
     }
+    if record.is_watched() != needs_watch(instance) {
+        return Some(Step::StartTimeline { forked: None });
+    }
+    if record.is_watched() {
+        // The reconciler of an attached cluster first turns a watch's finding into a new branch, which holds retention.
+        let is_replaced = record.shipped.diverged && (status.has_lost_history() || instance.spec.hosting.is_hosted());
+        let has_ended = is_replaced || !record.has_branch_of(instance, status) || record.locations.first() != place;
+        return has_ended.then_some(Step::StartTimeline { forked: None });
+    }
     let has_forked = record.follows(status) && (record.shipped.diverged || record.forked.contains(&current.timeline));
     let is_other_history = match &current.branch {
         Some(branch) => branch.id != Branch::id_of(instance, status, cluster_id),
@@ -215,7 +238,12 @@ fn needs_base(record: &ArchiveRecord, status: &Status, now: Timestamp) -> bool {
     let Some((base, version)) = record.scan.base.as_ref().filter(|_| is_usable) else { return true };
     let age = now.duration_since(base.time).abs();
     let differs = |own: &str| own.parse::<EtcdVersion>().is_ok_and(|own| own != *version);
-    let is_upgraded = status.members.iter().all(|member| member.version.as_deref().is_some_and(differs));
+    let is_upgraded = if record.is_watched() {
+        let mut known = status.external_members().iter().filter_map(|member| member.version.as_ref()).peekable();
+        known.peek().is_some() && known.all(|own| own.minor != version.minor)
+    } else {
+        status.members.iter().all(|member| member.version.as_deref().is_some_and(differs))
+    };
     let is_busy = record.shipped.stored.index.saturating_sub(base.index) >= BASE_AFTER_ENTRIES;
     // On etcd 3.4, only a written key moves a base forward.
     let is_long = record.has_long_log() && record.shipped.stored.revision > base.revision;
@@ -235,8 +263,9 @@ pub fn next_number(record: &ArchiveRecord, catalog: &Catalog) -> u64 {
 /// Whether the clock of retention runs. It stands still while an enabled archive does not grow, so an outage or a
 /// hibernation does not empty it. It also stands still while the archive has data that the cluster has lost.
 pub fn is_aging(Inputs { instance, status, record, now, .. }: &Inputs<'_>) -> bool {
+    let has_lost_data = status.has_lost_history() || (record.is_watched() && record.shipped.diverged);
     match instance.filter(|instance| is_archived(instance)) {
-        _ if status.has_lost_history() && !record.is_discarded => false,
+        _ if has_lost_data && !record.is_discarded => false,
         Some(instance) => record.health(Some(instance), status, *now).state == State::Archiving,
         None => record.current.is_none(),
     }

@@ -102,7 +102,7 @@ pub struct Current {
     pub cluster_id: u64,
     /// The cluster's last forced recovery, which keeps the ID but may fork the log.
     pub recovered_at: Option<Timestamp>,
-    /// The first base. Archivers start after it.
+    /// The first base. Archivers start after it, and a watch before it.
     pub start: Option<Point>,
     /// Its branch. Absent if an earlier release started it, until the planner has added it.
     #[serde(default)]
@@ -149,8 +149,11 @@ pub struct Shipped {
     pub uploaded: BTreeMap<usize, u64>,
     /// Why an archiver makes no progress.
     pub error: String,
-    /// Whether a member's log contradicts the archived entries.
+    /// Whether a member's log or the watched cluster contradicts the archived entries.
     pub diverged: bool,
+    /// Whether a watch is running that continues the timeline. Only the leader's memory knows this.
+    #[serde(skip)]
+    pub is_watching: bool,
 }
 
 /// The key of an instance's record.

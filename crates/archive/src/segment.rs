@@ -47,11 +47,22 @@ pub struct Segment {
     pub(crate) previous: Option<String>,
 }
 
+/// The digest of a watched revision starts with that of its puts, which outlast a compaction at this revision. It leaves
+/// out the TTLs of leases, in which two watches may differ.
 pub(crate) fn digest(entry: &Entry) -> String {
+    if let Some(txn) = entry.watched_txn() {
+        return format!("{}-{}", digest_of(entry.watched_puts()), digest_of([txn]));
+    }
     let mut hash = Context::new(&SHA256);
     hash.update(&entry.term.to_be_bytes());
     hash.update(&[entry.kind]);
     hash.update(&entry.data);
+    hex::encode(hash.finish())
+}
+
+pub(crate) fn digest_of<'a>(parts: impl IntoIterator<Item = &'a [u8]>) -> String {
+    let mut hash = Context::new(&SHA256);
+    parts.into_iter().for_each(|part| hash.update(part));
     hex::encode(hash.finish())
 }
 

@@ -36,13 +36,13 @@ fn entry(index: u64, term: u64) -> Entry {
     Entry { index, term, kind: 0, data: format!("value\n{index}").into_bytes() }
 }
 
-struct Fixture {
-    dir: tempfile::TempDir,
-    archive: Archive,
+pub(crate) struct Fixture {
+    pub dir: tempfile::TempDir,
+    pub archive: Archive,
 }
 
 impl Fixture {
-    async fn with(ranges: &[RangeInclusive<u64>]) -> Self {
+    pub async fn with(ranges: &[RangeInclusive<u64>]) -> Self {
         let dir = tempfile::tempdir().unwrap();
         let objects: Arc<dyn ObjectStore> = Arc::new(LocalStore::new(dir.path()));
         let repository = Repository::new(Arc::clone(&objects), Arc::new(SystemClock), Arc::new(Zeros));

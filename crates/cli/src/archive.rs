@@ -114,6 +114,7 @@ pub fn await_archiving(client: &Client, id: &str, timeout: Duration) -> Result<(
         match archive.state.as_str() {
             "archiving" => {
                 inform!("{id} is being archived. The earliest restorable time is {}.", archive.earliest);
+                print_limits(archive.limits.as_deref());
                 return Ok(());
             }
             "idle" => {
@@ -126,6 +127,12 @@ pub fn await_archiving(client: &Client, id: &str, timeout: Duration) -> Result<(
         }
         ensure!(began.elapsed() < timeout, "archiving has not started after {} s. {next}", timeout.as_secs());
         std::thread::park_timeout(POLL_EVERY);
+    }
+}
+
+fn print_limits(limits: Option<&[String]>) {
+    for limit in limits.unwrap_or_default() {
+        inform!("note: {}", one_line(limit));
     }
 }
 
@@ -160,6 +167,7 @@ fn status(client: &Client, id: &str, format: Format) -> Result<()> {
     let outcome = if archive.test_error.is_empty() { "passed" } else { "failed" };
     let lines = [
         ("State", archive.state.clone(), true),
+        ("Source", "a watch on the attached cluster".to_owned(), archive.source.as_deref() == Some("watch")),
         ("Problem", archive.message.clone(), !archive.message.is_empty()),
         ("Lag", format!("{} s", archive.lag_seconds), !is_off && archive.state != "deleting"),
         ("Not uploaded", size(archive.spool_bytes), archive.spool_bytes > 0),
@@ -184,12 +192,13 @@ fn status(client: &Client, id: &str, format: Format) -> Result<()> {
             ]);
         }
     }
-    if rows.is_empty() {
-        return Ok(());
+    if !rows.is_empty() {
+        rows.sort();
+        say!("")?;
+        print(format, archive.json(), &["FROM", "TO", "REVISIONS", "TIMELINE", "RESTORABLE"], rows)?;
     }
-    rows.sort();
-    say!("")?;
-    print(format, archive.json(), &["FROM", "TO", "REVISIONS", "TIMELINE", "RESTORABLE"], rows)
+    print_limits(archive.limits.as_deref());
+    Ok(())
 }
 
 fn verify(client: &Client, id: &str, format: Format) -> Result<()> {

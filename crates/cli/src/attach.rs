@@ -26,6 +26,7 @@ use super::{
 
 /// Attaches a cluster that runs elsewhere.
 #[derive(Debug, clap::Args)]
+#[expect(clippy::struct_excessive_bools, reason = "each is a flag")]
 pub struct Attach {
     /// Name of the new instance. With --update, the name or ID of an attached one
     #[arg(value_parser = super::arguments::trimmed)]
@@ -51,6 +52,9 @@ pub struct Attach {
     /// Description of the instance
     #[arg(long, conflicts_with = "update")]
     description: Option<String>,
+    /// Archive every write, for history, undo and restores to a point in time
+    #[arg(long, conflicts_with = "update")]
+    archive: bool,
     /// Replace all credentials of an attached cluster, and its endpoints if any are given
     #[arg(long)]
     update: bool,
@@ -83,6 +87,7 @@ enum Alarm {
 
 /// How long the command waits for the first health check, so that the next command finds the members.
 const FIRST_CHECK_WITHIN: Duration = Duration::from_secs(30);
+const FIRST_BASE_WITHIN: Duration = Duration::from_secs(600);
 const POLL_EVERY: Duration = Duration::from_millis(150);
 
 /// Whether the instance is an external cluster.
@@ -121,8 +126,18 @@ pub fn attach(client: &Client, attach: &Attach, format: Format) -> Result<()> {
     ensure!(!endpoints.is_empty(), "the cluster's client URLs are missing. Pass --endpoints, or set ETCDCTL_ENDPOINTS");
     super::confirm::name_reuse(client, &attach.name, None)?;
     let (name, description) = (attach.name.clone(), attach.description.clone());
-    let reply =
-        client.call(&AttachEtcdClusterRequest { name, description, endpoints, ca_cert, cert, key, user, password })?;
+    let archive = attach.archive.then_some(true);
+    let reply = client.call(&AttachEtcdClusterRequest {
+        name,
+        description,
+        endpoints,
+        ca_cert,
+        cert,
+        key,
+        user,
+        password,
+        archive,
+    })?;
     warn_about_endpoints(reply.failed_endpoints.as_deref());
     let id = &reply.instance_id;
     // The instance exists, so a failed lookup must not make a script attach the cluster again.
@@ -134,11 +149,15 @@ pub fn attach(client: &Client, attach: &Attach, format: Format) -> Result<()> {
         say!("{id}")?;
     }
     inform!(
-        "Attached {id} ({LABEL}). cetcd monitors it and backs it up every hour, and changes it only on request.\n\
-         {}\nNext: {} status {id}",
-        first_snapshot(client, id),
-        program()
+        "Attached {id} ({LABEL}). cetcd monitors it and backs it up every hour, and changes it only on request.\n{}",
+        first_snapshot(client, id)
     );
+    if attach.archive
+        && let Err(error) = super::archive::await_archiving(client, id, FIRST_BASE_WITHIN)
+    {
+        inform!("warning: the archive has not started: {}", one_line(&format!("{error:#}")));
+    }
+    inform!("Next: {} status {id}", program());
     Ok(())
 }
 

@@ -80,11 +80,9 @@ pub fn run(client: &Client, history: &History, format: Format) -> Result<()> {
     if let Some(next) = &reply.next {
         inform!("For older changes, add --after {}", quote(next));
     }
-    if reply
-        .changes
-        .iter()
-        .any(|change| change.user.is_none() && change.possible_users.is_empty() && change.cause != "lease")
-    {
+    if reply.changes.iter().any(|change| {
+        change.user.is_none() && change.possible_users.is_empty() && !matches!(&*change.cause, "lease" | "unknown")
+    }) {
         inform!("etcd records a user only for a client with a certificate or a password.");
     }
     print_coverage(&reply.coverage);

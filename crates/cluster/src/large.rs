@@ -12,15 +12,16 @@ use std::{
 use async_trait::async_trait;
 use cetcd_core::InstanceId;
 use etcd_client::Client;
+use futures::{StreamExt, stream};
 use http::uri::PathAndQuery;
-use tonic::{Request, client::Grpc, metadata::AsciiMetadataValue, transport::Channel};
+use tonic::{Request, Streaming, client::Grpc, metadata::AsciiMetadataValue, transport::Channel};
 use tonic_prost::ProstCodec;
 
 use crate::{
     Target,
     answers::{Failure, Kind},
     dial,
-    messages::{Call, ListUsers},
+    messages::{Call, ListUsers, Watch, Watched},
     session::{Session, TokenHolder},
     target::ConnectionKey,
 };
@@ -74,7 +75,7 @@ impl Connection {
         self.token.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    async fn call<C: Call>(&self, message: C) -> Result<C::Response, etcd_client::Error> {
+    async fn prepare<T>(&self, message: T) -> Result<(Grpc<Channel>, Request<T>), etcd_client::Error> {
         let mut request = Request::new(message);
         let token = self.token().clone();
         if let Some(token) = token {
@@ -82,8 +83,21 @@ impl Connection {
         }
         let mut grpc = Grpc::new(self.channel.clone()).max_decoding_message_size(MAX_RESPONSE_BYTES);
         grpc.ready().await?;
+        Ok((grpc, request))
+    }
+
+    async fn call<C: Call>(&self, message: C) -> Result<C::Response, etcd_client::Error> {
+        let (mut grpc, request) = self.prepare(message).await?;
         let response = grpc.unary(request, PathAndQuery::from_static(C::PATH), ProstCodec::default()).await?;
         Ok(response.into_inner())
+    }
+
+    /// etcd ends this watch when its member loses the leader.
+    async fn watch(&self, message: Watch) -> Result<Streaming<Watched>, etcd_client::Error> {
+        let (mut grpc, mut request) = self.prepare(stream::iter([message]).chain(stream::pending())).await?;
+        request.metadata_mut().insert("hasleader", AsciiMetadataValue::from_static("true"));
+        let path = PathAndQuery::from_static("/etcdserverpb.Watch/Watch");
+        Ok(grpc.streaming(request, path, ProstCodec::default()).await?.into_inner())
     }
 }
 
@@ -115,6 +129,15 @@ impl Session {
         let login = BorrowedLogin { connection: &connection, client: &self.client };
         let call = || connection.call(message.clone());
         self.while_healthy(Box::pin(self.ask_with(&login, LARGE_TIMEOUT, call))).await
+    }
+
+    /// Starts a watch on the connection and with the token of [`Self::ask_large`]. `etcd-client` hides whether a response
+    /// is a fragment.
+    pub async fn watch_large(&self, message: Watch) -> Result<Streaming<Watched>, Failure> {
+        let connection = self.large.get(&self.target, self.read_timeout);
+        let connection = connection.map_err(|reason| Failure::unresponsive(self.target.address(), reason))?;
+        let login = BorrowedLogin { connection: &connection, client: &self.client };
+        self.ask_with(&login, LARGE_TIMEOUT, || connection.watch(message.clone())).await
     }
 
     /// Sends a read with an invalid token over a new connection. Returns false if there is no response within `limit`.

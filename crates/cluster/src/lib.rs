@@ -16,6 +16,7 @@ mod error;
 pub mod events;
 pub mod external;
 pub mod external_metrics;
+pub mod feed;
 mod fingerprint;
 pub mod grant;
 mod in_flight;

@@ -1,6 +1,6 @@
 //! The messages of the calls in [`crate::large`], with only the fields that are used.
 //!
-//! Source: `api/etcdserverpb/rpc.proto` and `api/authpb/auth.proto` in etcd.
+//! Source: `api/etcdserverpb/rpc.proto`, `api/mvccpb/kv.proto` and `api/authpb/auth.proto` in etcd.
 
 use prost::Message;
 
@@ -20,6 +20,7 @@ macro_rules! calls {
 }
 
 calls! {
+    CountKey => Counted, "/etcdserverpb.KV/Range";
     ListLeases => LeaseIds, "/etcdserverpb.Lease/LeaseLeases";
     GetLease => Lease, "/etcdserverpb.Lease/LeaseTimeToLive";
     ListUsers => Names, "/etcdserverpb.Auth/UserList";
@@ -101,4 +102,84 @@ pub struct Permission {
     pub key: Vec<u8>,
     #[prost(bytes = "vec", tag = "3")]
     pub range_end: Vec<u8>,
+}
+
+#[derive(Clone, Message)]
+pub struct CountKey {
+    #[prost(bytes = "vec", tag = "1")]
+    pub key: Vec<u8>,
+    /// 0 for the current one.
+    #[prost(uint64, tag = "4")]
+    pub revision: u64,
+    #[prost(bool, tag = "9")]
+    pub count_only: bool,
+}
+
+#[derive(Message)]
+pub struct Counted {
+    #[prost(message, optional, tag = "1")]
+    pub header: Option<Header>,
+}
+
+#[derive(Message)]
+pub struct Header {
+    #[prost(uint64, tag = "1")]
+    pub cluster_id: u64,
+    #[prost(uint64, tag = "3")]
+    pub revision: u64,
+}
+
+#[derive(Clone, Message)]
+pub struct Watch {
+    #[prost(message, optional, tag = "1")]
+    pub create: Option<CreateWatch>,
+}
+
+#[derive(Clone, Message)]
+pub struct CreateWatch {
+    #[prost(bytes = "vec", tag = "1")]
+    pub key: Vec<u8>,
+    #[prost(bytes = "vec", tag = "2")]
+    pub range_end: Vec<u8>,
+    #[prost(uint64, tag = "3")]
+    pub start_revision: u64,
+    #[prost(bool, tag = "8")]
+    pub fragment: bool,
+}
+
+#[derive(Message)]
+pub struct Watched {
+    #[prost(message, optional, tag = "1")]
+    pub header: Option<Header>,
+    #[prost(bool, tag = "4")]
+    pub canceled: bool,
+    #[prost(int64, tag = "5")]
+    pub compact_revision: i64,
+    #[prost(string, tag = "6")]
+    pub cancel_reason: String,
+    #[prost(bool, tag = "7")]
+    pub fragment: bool,
+    #[prost(message, repeated, tag = "11")]
+    pub events: Vec<Event>,
+}
+
+#[derive(Message)]
+pub struct Event {
+    /// 0 for a put, 1 for a deletion.
+    #[prost(int32, tag = "1")]
+    pub kind: i32,
+    #[prost(message, optional, tag = "2")]
+    pub pair: Option<Pair>,
+}
+
+#[derive(Message)]
+pub struct Pair {
+    #[prost(bytes = "vec", tag = "1")]
+    pub key: Vec<u8>,
+    #[prost(uint64, tag = "3")]
+    pub mod_revision: u64,
+    #[prost(bytes = "vec", tag = "5")]
+    pub value: Vec<u8>,
+    #[prost(int64, tag = "6")]
+    pub lease: i64,
 }

@@ -197,6 +197,10 @@ impl ClusterReader for ClusterClient {
         Ok(Some(Reading { process: crate::fingerprint::process(&metrics), ..reading }))
     }
 
+    async fn feed(&self, target: &Target, cluster_id: u64) -> Result<Box<dyn crate::feed::Feed>> {
+        Ok(crate::feed::open(self.own_session(target).await?, cluster_id))
+    }
+
     async fn check_peer(&self, target: &Target) -> Result<()> {
         let checked = tokio::time::timeout(self.options.timeout, crate::peer::check(target)).await;
         checked.unwrap_or_else(|_| Err(too_slow(self.options.timeout))).map_err(|reason| not_serving(target, reason))

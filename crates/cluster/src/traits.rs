@@ -21,6 +21,7 @@ use crate::{
     Alarm, ClusterMember, Error, KvHash, Login, MemberStatus, SnapshotStream, Target,
     browse::{FoundLease, KeyPage, KeyRange},
     edit::Edit,
+    feed::Feed,
     users::{Change, Page, Part, Role, User},
 };
 
@@ -65,6 +66,11 @@ pub trait ClusterReader: Send + Sync + 'static {
     /// `None` from a reader whose clusters have no keys.
     async fn history(&self, _target: &Target, _cluster_id: u64, _revisions: &[i64]) -> Result<Option<Reading>, Error> {
         Ok(None)
+    }
+
+    /// Opens a connection of its own for following all writes of the cluster `cluster_id`.
+    async fn feed(&self, _target: &Target, _cluster_id: u64) -> Result<Box<dyn Feed>, Error> {
+        Err(Error::NoMemberToAsk)
     }
 
     /// Requests `/version` at a member's peer URL, with the target's certificate as a peer's.

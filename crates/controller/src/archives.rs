@@ -7,9 +7,12 @@ mod metrics;
 mod restore_tests;
 mod supervisor;
 mod versions;
+mod voters;
+mod watch;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
+    path::PathBuf,
     sync::{Arc, Mutex, MutexGuard, PoisonError},
     time::Duration,
 };
@@ -28,8 +31,8 @@ use jiff::Timestamp;
 use prometheus_client::registry::Registry;
 use tokio_util::sync::CancellationToken;
 
-pub use self::restore_tests::ArchiveTests;
-use self::{keeper::Keeper, supervisor::Supervisor, versions::NeededVersions};
+use self::{keeper::Keeper, supervisor::Supervisor, versions::NeededVersions, watch::LeftSpools};
+pub use self::{restore_tests::ArchiveTests, voters::watched_voters};
 use crate::{Error, Result, World, backups::StoredBackups};
 
 const EVERY: Duration = Duration::from_secs(1);
@@ -48,6 +51,8 @@ pub struct Dependencies {
     pub local: Option<Arc<dyn Workloads>>,
     /// Seals the files of those archivers.
     pub programs: Arc<dyn WorkloadPrograms>,
+    /// Has a folder for each attached cluster that this process watches or has watched.
+    pub watchers_dir: PathBuf,
     /// The time between two segments of a busy cluster.
     pub interval: Duration,
     /// The size at which a spool takes no more segments.
@@ -126,7 +131,7 @@ impl Archives {
 
     /// `None` for a deleted instance, whose archive can be restored into either kind.
     fn is_in_pods(&self, id: &InstanceId) -> Option<bool> {
-        self.parts.view.instance(id).map(|found| found.value.spec.hosting.kubernetes().is_some())
+        self.parts.view.instance(id).map(|found| found.value.spec.hosting.pods().is_some())
     }
 
     fn add_reports(&self, id: &InstanceId, record: &mut ArchiveRecord) {
@@ -137,9 +142,12 @@ impl Archives {
         }
     }
 
-    /// Keeps the copy of the records current until `stop`. Every replica runs this.
+    /// Keeps the copy of the records current, and uploads the spools of stopped watchers, until `stop`. Every replica runs
+    /// this.
     pub async fn follow(self: Arc<Self>, stop: CancellationToken) {
-        Driver::new("archive records", move || Following(Arc::clone(&self))).run(stop).await;
+        let own = Arc::clone(&self);
+        let spools = Driver::new("archive spools", move || LeftSpools(Arc::clone(&own))).run(stop.clone());
+        tokio::join!(Driver::new("archive records", move || Following(Arc::clone(&self))).run(stop), spools);
     }
 
     /// Reads all records into memory. The store logs its own failures, and an old copy shows as lag.

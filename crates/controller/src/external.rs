@@ -165,6 +165,9 @@ impl ExternalReconciler {
             self.history.saw(revision, &instance.value, &snapshots);
         }
         self.compare_history(&instance.value, &snapshots, &serving).await;
+        if let Some(lost) = self.world.replaced_revision(&instance.value, stored).await {
+            self.history.saw_replaced(lost, &instance.value, &snapshots);
+        }
         status.history.update(&self.history, now);
         status.report_history(self.history.loss(), now);
         status.report_unconfirmed(&snapshots, now);

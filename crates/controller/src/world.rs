@@ -73,6 +73,12 @@ impl World {
         self.orchestrated(instance).or_else(|| instance.spec.hosting.is_process().then(|| self.clone()))
     }
 
+    /// The runtime that replays and tests an instance's backups. Unlike [`of`](Self::of), it exists for an external cluster.
+    pub fn software_of(&self, instance: &Instance) -> Option<Arc<dyn Software>> {
+        let own = self.orchestrated(instance).map(|world| world.software);
+        own.or_else(|| instance.spec.hosting.kubernetes().is_none().then(|| Arc::clone(&self.software)))
+    }
+
     /// Like [`of`](Self::of), but all instances that run as processes share one copy.
     pub(crate) fn shared_with(self: &Arc<Self>, instance: &Instance) -> Option<Arc<Self>> {
         // An external cluster needs a runtime only for restore tests, and is monitored without one.

@@ -62,11 +62,13 @@ impl Cluster {
     /// Reads the facts from the records. `instance` is absent if it was deleted.
     pub fn of(instance: Option<&Instance>, status: &Status) -> Self {
         let Some(instance) = instance else { return Self::new(State::Deleted) };
-        // The owner of an attached cluster restores it with other tools, so its backups are never its only data.
-        if !instance.spec.hosting.is_hosted() {
+        // Without an archive, an attached cluster has no newer data than its snapshots, and its owner chooses among those.
+        let is_attached = !instance.spec.hosting.is_hosted();
+        if is_attached && instance.spec.meta.archive_days.is_none() {
             return Self::new(State::Serving);
         }
-        let lacks_quorum = status.conditions.iter().any(|one| one.kind == ConditionKind::Quorum && !one.holds);
+        let fails = |kind| status.conditions.iter().any(|one| one.kind == kind && !one.holds);
+        let lacks_quorum = fails(ConditionKind::Quorum) || (is_attached && fails(ConditionKind::ClusterAccessible));
         let is_down = status.quorum != QuorumState::Held
             || status.halt.is_some()
             || (lacks_quorum && status.cluster_id.is_some() && !status.expects_no_service());

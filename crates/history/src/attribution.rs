@@ -36,7 +36,7 @@ pub struct Mark {
 /// The kind of request behind a change. The index stores the position of a variant.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum Cause {
-    /// No request fits, or several of different kinds.
+    /// No request fits, several of different kinds do, or a watch showed only the result.
     #[default]
     Unknown,
     /// A put, or the deletion of one key.

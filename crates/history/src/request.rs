@@ -44,8 +44,14 @@ pub(crate) struct Request {
 
 enum Body {
     Single(Operation),
-    Txn { compares: Vec<Compare>, success: Vec<Operation>, failure: Vec<Operation> },
+    Txn {
+        compares: Vec<Compare>,
+        success: Vec<Operation>,
+        failure: Vec<Operation>,
+    },
     Revoke(i64),
+    /// The writes that a watch showed. The request behind them and its user are unknown.
+    Watched(Vec<Operation>),
 }
 
 enum Operation {
@@ -86,6 +92,9 @@ fn repeated(message: &[u8], wanted: u64) -> impl Iterator<Item = &[u8]> {
 
 impl Request {
     pub fn decode(entry: &Entry) -> Option<Self> {
+        if let Some(txn) = entry.watched_txn() {
+            return Some(Self { user: String::new(), body: Body::Watched(branch(txn, 2, 0)) });
+        }
         let body = match entry.request()? {
             (4, put) => Body::Single(Operation::put(put, false)),
             (5, delete) => Body::Single(Operation::delete(delete)),
@@ -115,6 +124,7 @@ impl Request {
                 success.iter().chain(failure).map(of).chain(compares.iter().map(|one| 64 + one.key.len())).sum()
             }
             Body::Revoke(_) => 0,
+            Body::Watched(operations) => operations.iter().map(of).sum(),
         };
         128 + self.user.len() + body
     }
@@ -130,6 +140,7 @@ impl Request {
                     Cause::Request
                 })
             }
+            Body::Watched(operations) => fits(operations, events).then_some(Cause::Unknown),
             Body::Revoke(lease) => events
                 .iter()
                 .all(|event| event.hash.is_none() && event.previous[LEASE] == *lease)

@@ -8,10 +8,10 @@ use std::{
     time::Duration,
 };
 
-use cetcd_archive::{Archive, Catalog, Timeline};
+use cetcd_archive::{Archive, Catalog, Timeline, plan::needs_watch};
 use cetcd_backup::Progress;
 use cetcd_cluster::{ClusterReader, Target, browse::FoundKey};
-use cetcd_controller::backups::Rebuild;
+use cetcd_controller::{archives::watched_voters, backups::Rebuild};
 use cetcd_core::{InstanceId, backup::Moment, status::MemberPhase};
 use cetcd_etcd::keyspace::Control;
 use cetcd_history::{Attribution, Effects, KeyValue, Mark, Part, Point};
@@ -77,8 +77,12 @@ impl Histories {
 
     /// Returns a member that responds, and its revision.
     async fn live(&self, id: &InstanceId) -> Option<(Target, u64)> {
-        let (instance, mut members) =
-            (self.sources.view.instance(id)?.value, self.sources.view.status(id)?.members.clone());
+        let (instance, status) = (self.sources.view.instance(id)?.value, self.sources.view.status(id)?);
+        if needs_watch(&instance) {
+            let (target, member) = watched_voters(&self.sources.world, &instance, &status).await.ok()?.swap_remove(0);
+            return Some((target, member.revision.unsigned_abs()));
+        }
+        let mut members = status.members.clone();
         members.retain(|member| member.phase == MemberPhase::Running);
         for target in self.sources.world.clusters().targets.resolve(&instance, &members).await.ok()? {
             if let Ok(status) = self.sources.client.status(&target).await {
@@ -187,7 +191,7 @@ impl Histories {
         let _turn = self.replays.acquire().await;
         let sources = &self.sources;
         let software = match sources.view.instance(id) {
-            Some(instance) => Arc::clone(&sources.world.of(&instance.value).ok_or(Error::NoRuntime)?.software),
+            Some(instance) => sources.world.software_of(&instance.value).ok_or(Error::NoRuntime)?,
             None => Arc::clone(&sources.world.software),
         };
         let dir = self.work_dir()?;
@@ -203,6 +207,7 @@ impl Histories {
             moment: &moment,
             history_from: Some(part.from.index),
             shrink_above: u64::MAX,
+            compacted_at: None,
         };
         Box::pin(rebuild.run(&path, &Progress::default())).await?;
         let (file, control) = (File::open(&path)?, Arc::new(Control::default()));

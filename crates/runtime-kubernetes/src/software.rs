@@ -101,6 +101,11 @@ impl Software for Runtime {
         Ok(())
     }
 
+    fn reader_of(&self, writer: &EtcdVersion) -> EtcdVersion {
+        let images: Vec<EtcdVersion> = self.shared.options.images.keys().cloned().collect();
+        cetcd_core::external::reader_of(writer, &images).unwrap_or(writer).clone()
+    }
+
     async fn raises_revisions(&self, version: &EtcdVersion) -> Result<bool, Error> {
         self.any_member()?.raises_revisions(version).await
     }

@@ -19,6 +19,12 @@ pub trait Software: Send + Sync + 'static {
     /// Sees to it that the version is there: at once where it is, else it takes a download.
     async fn ensure(&self, version: &EtcdVersion) -> Result<(), Error>;
 
+    /// The version that opens a database of `writer`, if the exact one is not required. An attached cluster may run a
+    /// version that this runtime cannot have.
+    fn reader_of(&self, writer: &EtcdVersion) -> EtcdVersion {
+        writer.clone()
+    }
+
     /// Whether the version's tools can raise the revisions of what they restore, so that watchers and caches of clients
     /// notice that the past was changed.
     async fn raises_revisions(&self, version: &EtcdVersion) -> Result<bool, Error>;

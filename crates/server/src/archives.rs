@@ -41,7 +41,18 @@ pub(crate) async fn open(
     }
     let (interval, spool_bytes) =
         (Duration::from_millis(settings.backup.archive_interval_ms), settings.backup.archive_spool_mib << 20);
-    let archives = Archives::new(Dependencies { world, store, view, backups, local, programs, interval, spool_bytes });
+    let watchers_dir = root.join("watchers");
+    let archives = Archives::new(Dependencies {
+        world,
+        store,
+        view,
+        backups,
+        local,
+        programs,
+        watchers_dir,
+        interval,
+        spool_bytes,
+    });
     // Without the records, the first status could take an archived instance for one without backups.
     archives.load().await;
     Ok(archives)

@@ -11,6 +11,7 @@ use cetcd_backup::{RestoreTester, RestoreTool, RestoredMember, jobs};
 use cetcd_core::{
     EtcdVersion, InstanceId,
     backup::{Replay, Replayed, RestoreFindings, RestoreTest},
+    external::nearest_reader,
     member::{MemberPaths, MemberSpec},
     observed::MemberData,
     v2::V2Data,
@@ -70,6 +71,10 @@ impl Software for HostSoftware {
 
     async fn ensure(&self, version: &EtcdVersion) -> Result<(), Error> {
         self.binaries(version).await.map(drop)
+    }
+
+    fn reader_of(&self, writer: &EtcdVersion) -> EtcdVersion {
+        nearest_reader(writer, &self.installer.installed(), &self.installer.available()).unwrap_or(writer.clone())
     }
 
     async fn test_restore(&self, file: &Path, test: &RestoreTest) -> Result<RestoreFindings, Error> {

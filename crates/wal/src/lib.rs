@@ -9,6 +9,7 @@ mod tail;
 #[cfg(test)]
 mod tests;
 mod txn;
+mod watched;
 
 use std::{
     fs,
@@ -19,6 +20,7 @@ use std::{
 pub use frame::{Reader, Writer};
 pub use record::{Entry, HardState, MembershipChange, Metadata, Record};
 pub use tail::{Applied, Tail};
+pub use watched::Revision;
 
 /// Why a WAL cannot be read.
 #[derive(Debug, thiserror::Error)]

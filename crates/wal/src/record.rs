@@ -16,7 +16,7 @@ pub struct Entry {
     pub index: u64,
     /// The term of the leader that proposed it.
     pub term: u64,
-    /// 0 for a request, 1 or 2 for a membership change.
+    /// 0 for a request, 1 or 2 for a membership change. The entry of a [`Revision`](crate::Revision) has another.
     pub kind: u8,
     /// The request. It can contain a password.
     pub data: Vec<u8>,

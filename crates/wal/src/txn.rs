@@ -150,14 +150,14 @@ fn bytes(message: &[u8], field: u64) -> &[u8] {
     proto::bytes(message, field).unwrap_or_default()
 }
 
-fn repeated(message: &[u8], wanted: u64) -> impl Iterator<Item = &[u8]> {
+pub(crate) fn repeated(message: &[u8], wanted: u64) -> impl Iterator<Item = &[u8]> {
     proto::fields(message).map_while(Result::ok).filter_map(move |field| match field {
         (field, Value::Bytes(item)) if field == wanted => Some(item),
         _ => None,
     })
 }
 
-fn wrap(field: u64, value: &[u8]) -> Vec<u8> {
+pub(crate) fn wrap(field: u64, value: &[u8]) -> Vec<u8> {
     let mut message = Vec::new();
     put_field(&mut message, field, &Value::Bytes(value));
     message

@@ -4,6 +4,9 @@ export const archive = {
   'archive.title': 'Archive (point-in-time recovery)',
   'archive.hint':
     'The WAL archive copies every write to backup storage. With it, you can restore any moment, see who changed a key, and undo changes.',
+  'archive.watchHint':
+    'cetcd can watch this cluster and copy every write to backup storage. You can then restore any moment, list the changes of a key, and undo them. Nothing is installed on the members.',
+  'archive.withAttach': 'Archive every write, for history, undo and point-in-time recovery',
   'archive.enable': 'Turn on archiving',
   'archive.disable': 'Turn off archiving',
   'archive.disableHint': 'New writes will not be archived. Earlier moments stay restorable until their retention ends.',

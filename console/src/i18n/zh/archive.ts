@@ -5,6 +5,9 @@ import type { archive as en } from '../en/archive'
 export const archive: Record<keyof typeof en, string> = {
   'archive.title': '归档（按时间点恢复）',
   'archive.hint': 'WAL 归档会把每次写入复制到备份存储。开启后可以恢复到任意时间点、查看谁修改了键，并撤销变更。',
+  'archive.watchHint':
+    'cetcd 可以 watch 该集群，并把每次写入复制到备份存储。开启后可以恢复到任意时间点、查看键的变更，并撤销变更。成员上无需安装任何组件。',
+  'archive.withAttach': '归档每次写入，用于历史、撤销和按时间点恢复',
   'archive.enable': '开启归档',
   'archive.disable': '关闭归档',
   'archive.disableHint': '新的写入将不再归档。此前的时间点在保留期内仍可恢复。',

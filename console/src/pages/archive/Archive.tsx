@@ -38,9 +38,14 @@ export function Archive() {
       {read.error && <Failure error={read.error} retry={() => void read.refetch()} />}
       {archive && (
         <>
-          {!isOn && <p className="quiet">{t('archive.hint')}</p>}
+          {!isOn && <p className="quiet">{t(archive.Source === 'watch' ? 'archive.watchHint' : 'archive.hint')}</p>}
           <Warnings texts={[capitalized(archive.Message)].filter(Boolean)} />
           {archive.Earliest && <Facts archive={archive} />}
+          {archive.Limits?.map((text) => (
+            <p key={text} className="quiet small">
+              <Prose text={text} />
+            </p>
+          ))}
           <div className="inline">
             {archive.Earliest && button('verify', t('archive.verify'))}
             {button('enable', t(isOn ? 'archive.retention' : 'archive.enable'))}

@@ -40,7 +40,7 @@ export function Backups() {
   return (
     <div className="stack">
       <Restorable id={id} onRestore={restore} />
-      {isHosted && <Archive />}
+      <Archive />
       <Snapshots id={id} onRestore={restore} />
       {restoring && (
         <Restore

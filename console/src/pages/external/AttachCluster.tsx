@@ -6,6 +6,7 @@ import { useT } from '../../i18n'
 import { Field } from '../../ui/Field'
 import { FormDialog } from '../../ui/FormDialog'
 import { Input, Textarea } from '../../ui/Input'
+import { Checkbox } from '../../ui/td'
 import { type Form, given, useForm } from '../../ui/useForm'
 import { type Connection, NO_CONNECTION, parametersOf } from './external'
 
@@ -14,9 +15,10 @@ export function AttachCluster({ onClose }: { onClose: () => void }) {
   const navigate = useNavigate()
   const [name, setName] = useState('')
   const [connection, setConnection] = useState(NO_CONNECTION)
+  const [archive, setArchive] = useState(false)
   const form = useForm(
     'AttachEtcdCluster',
-    { ...given({ Name: name.trim() }), ...parametersOf(connection) },
+    { ...given({ Name: name.trim() }), ...parametersOf(connection), ...(archive ? { Archive: true } : {}) },
     ({ InstanceId }) => void navigate({ to: '/instances/$id', params: { id: String(InstanceId) } }),
   )
   return (
@@ -26,6 +28,9 @@ export function AttachCluster({ onClose }: { onClose: () => void }) {
         {(control) => <Input {...control} value={name} onChange={setName} />}
       </Field>
       <ConnectionFields form={form} value={connection} onChange={setConnection} />
+      <Checkbox checked={archive} onChange={setArchive}>
+        {t('archive.withAttach')}
+      </Checkbox>
     </FormDialog>
   )
 }

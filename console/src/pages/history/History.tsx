@@ -11,7 +11,6 @@ import { Scrolling, Table, useDisclosure } from '../../ui/Table'
 import { ExactTime } from '../../ui/Time'
 import { Button, Checkbox, RowButton } from '../../ui/td'
 import { given } from '../../ui/useForm'
-import { isExternal } from '../external/external'
 import { useShownInstance } from '../instance/context'
 import { encoded, escaped } from '../keys/value'
 import { Coverage, WithArchive } from './Coverage'
@@ -46,17 +45,14 @@ export function History({ prefix, selected, writable }: Props) {
       moment: { kind: 'Revision', text: String(change.Revision - 1) },
       timeline: change.Timeline,
     })
-  if (isExternal(instance) && !writable) return null
   return (
     <section className="card stack" aria-labelledby="history">
       <div className="bar">
         <h2 id="history">{t('history.title')}</h2>
         <div className="inline">
-          {!isExternal(instance) && (
-            <Button size="small" variant="outline" onClick={() => setOpen(!isOpen)}>
-              {t(isOpen ? 'history.hide' : 'history.show')}
-            </Button>
-          )}
+          <Button size="small" variant="outline" onClick={() => setOpen(!isOpen)}>
+            {t(isOpen ? 'history.hide' : 'history.show')}
+          </Button>
           {writable && (
             <Button
               size="small"

@@ -76,11 +76,9 @@ export function InstancePage() {
         <Link to="/instances/$id/metrics" params={{ id }} search={{}}>
           {t('instance.metrics')}
         </Link>
-        {isHosted && (
-          <Link to="/instances/$id/load" params={{ id }}>
-            {t('load.title')}
-          </Link>
-        )}
+        <Link to="/instances/$id/load" params={{ id }}>
+          {t('load.title')}
+        </Link>
         <Link to="/instances/$id/configuration" params={{ id }}>
           {t('instance.configuration')}
         </Link>

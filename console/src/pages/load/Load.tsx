@@ -17,6 +17,7 @@ import { Scrolling, Table } from '../../ui/Table'
 import { Time } from '../../ui/Time'
 import { Button } from '../../ui/td'
 import { Warnings } from '../../ui/Warnings'
+import { isExternal } from '../external/external'
 import { Coverage, WithArchive } from '../history/Coverage'
 import { useShownInstance } from '../instance/context'
 import { bytes } from '../snapshots/backups'
@@ -25,7 +26,10 @@ const PERIODS = { '900': 'metrics.15m', '3600': 'metrics.1h', '86400': 'load.day
 
 export function Load() {
   const t = useT()
-  const { InstanceId: id } = useShownInstance()
+  const instance = useShownInstance()
+  const id = instance.InstanceId
+  // cetcd has neither the endpoint nor the logs of an attached cluster.
+  const isHosted = !isExternal(instance)
   const [period, setPeriod] = useState('900')
   const [typed, setTyped] = useState('')
   const [prefix, setPrefix] = useState('')
@@ -33,9 +37,11 @@ export function Load() {
   const filter = { id, period: Number(period), prefix }
   return (
     <div className="stack">
-      <Card title={t('load.clients')} orders={['total', 'in', 'out', 'connections']}>
-        {(order) => <Clients id={id} order={order} />}
-      </Card>
+      {isHosted && (
+        <Card title={t('load.clients')} orders={['total', 'in', 'out', 'connections']}>
+          {(order) => <Clients id={id} order={order} />}
+        </Card>
+      )}
       <form
         className="filters"
         onSubmit={(event) => {
@@ -68,9 +74,11 @@ export function Load() {
           </WithArchive>
         )}
       </Card>
-      <Card title={t('load.slow')} orders={['time', 'count', 'size']}>
-        {(order) => <SlowRequests {...filter} order={order} />}
-      </Card>
+      {isHosted && (
+        <Card title={t('load.slow')} orders={['time', 'count', 'size']}>
+          {(order) => <SlowRequests {...filter} order={order} />}
+        </Card>
+      )}
     </div>
   )
 }

@@ -4,10 +4,11 @@ use crate::structures::EtcdArchiveSpan;
 
 action! {
     /// Starts copying the instance's committed writes to backup storage, or changes how long they are kept. Writes are
-    /// restorable once DescribeEtcdArchive reports `archiving`. Requires etcd 3.4 or later.
+    /// restorable once DescribeEtcdArchive reports `archiving`. Requires etcd 3.4 or later. An attached cluster is
+    /// archived through a watch, with the limits that DescribeEtcdArchive lists.
     changes EnableEtcdArchive in "etcd" {
         access: Write on Instance("InstanceId"),
-        states: RECORDS except [External, Migrating, Finishing, Releasing, Deleting],
+        states: RECORDS except [Migrating, Finishing, Releasing, Deleting],
         effects: [SHORTENS_ARCHIVE by ["RetentionDays", "MaxSizeMiB"]],
         extension: true,
         errors: [InternalErrorUnexpectedInternal, OperationDenied, ResourceNotFound, UnsupportedOperation],
@@ -31,7 +32,7 @@ action! {
     /// archived writes stay restorable until their retention ends.
     changes DisableEtcdArchive in "etcd" {
         access: Write on Instance("InstanceId"),
-        states: RECORDS except [External, Migrating, Finishing, Releasing, Deleting],
+        states: RECORDS except [Migrating, Finishing, Releasing, Deleting],
         extension: true,
         errors: [InternalErrorUnexpectedInternal, OperationDenied, ResourceNotFound],
         request: DisableEtcdArchiveRequest {
@@ -49,7 +50,7 @@ action! {
     /// for upload. Snapshots stay. The objects are removed in the background, while DescribeEtcdArchive reports `deleting`.
     changes DeleteEtcdArchive in "etcd" {
         access: Destroy on Instance("InstanceId"),
-        states: RECORDS except [External, Migrating, Finishing, Releasing, Deleting],
+        states: RECORDS except [Migrating, Finishing, Releasing, Deleting],
         effects: [DELETES_ARCHIVE by ["InstanceId"]],
         extension: true,
         errors: [InternalErrorUnexpectedInternal, OperationDenied, ResourceNotFound],
@@ -81,6 +82,10 @@ action! {
             "State" state: String => values(&["disabled", "starting", "archiving", "failing", "idle", "stopping", "deleting"]), example("archiving");
             /// The archive's problems. Empty if there are none.
             "Message" message: String => example("the archive is 2 min behind");
+            /// Where the writes are read from: the members' `wal`, or a `watch` on an attached cluster.
+            "Source" source: Option<String> => values(&["wal", "watch"]), example("wal");
+            /// Sentences about the data that this source cannot give. Empty for `wal`.
+            "Limits" limits: Option<Vec<String>> => example("[]");
             /// Number of days that stay restorable.
             "RetentionDays" retention_days: u64 => example("7");
             /// The size limit in MiB. 0 if there is none.
@@ -95,7 +100,7 @@ action! {
             "Earliest" earliest: String => example("2026-01-01T03:00:00.250Z");
             /// The last restorable time. Empty if there is none.
             "Latest" latest: String => example("2026-01-02T09:30:00.500Z");
-            /// The last restorable Raft index.
+            /// The last restorable Raft index. A watch shows no index, so its timelines have the revision instead.
             "LatestIndex" latest_index: u64 => example("5210");
             /// The last revision that is known to be restorable.
             "LatestRevision" latest_revision: i64 => example("5100");
@@ -115,7 +120,7 @@ action! {
             "TestError" test_error: String => example("the hashes differ");
         }
         example_request: r#"{"InstanceId":"etcd-abcd1234"}"#,
-        example_response: r#"{"Response":{"State":"starting","Message":"","RetentionDays":7,"MaxSizeMiB":0,"Shortened":false,"Timeline":"1-k2x9ab","Location":"s3://backups/cetcd","Earliest":"","Latest":"","LatestIndex":0,"LatestRevision":0,"LagSeconds":1,"Bytes":0,"SpoolBytes":0,"Spans":[],"Gaps":[],"TestedAt":"","TestError":"","RequestId":"51abd77d-f503-41e7-ab28-010083e02a78"}}"#,
+        example_response: r#"{"Response":{"State":"starting","Message":"","Source":"wal","Limits":[],"RetentionDays":7,"MaxSizeMiB":0,"Shortened":false,"Timeline":"1-k2x9ab","Location":"s3://backups/cetcd","Earliest":"","Latest":"","LatestIndex":0,"LatestRevision":0,"LagSeconds":1,"Bytes":0,"SpoolBytes":0,"Spans":[],"Gaps":[],"TestedAt":"","TestError":"","RequestId":"51abd77d-f503-41e7-ab28-010083e02a78"}}"#,
     }
 }
 
@@ -124,7 +129,7 @@ action! {
     /// Finished is true.
     changes VerifyEtcdArchive in "etcd" {
         access: Write on Instance("InstanceId"),
-        states: RECORDS except [External, Migrating, Finishing, Deleting],
+        states: RECORDS except [Migrating, Finishing, Deleting],
         extension: true,
         errors: [InternalErrorUnexpectedInternal, OperationDenied, ResourceNotFound, ResourceUnavailable],
         request: VerifyEtcdArchiveRequest {

@@ -9,6 +9,7 @@ action! {
     /// DeleteEtcdInstance detaches the cluster and leaves it running.
     changes AttachEtcdCluster in "etcd" {
         access: Write on NewInstance,
+        effects: [STARTS_ARCHIVE by ["Archive"]],
         extension: true,
         errors: [
             FailedOperation,
@@ -16,6 +17,7 @@ action! {
             InvalidParameterValue,
             LimitExceededQuotaEtcdLimit,
             OperationDenied,
+            UnsupportedOperation,
         ],
         request: AttachEtcdClusterRequest {
             /// Name of the instance, 1 to 60 characters.
@@ -37,6 +39,9 @@ action! {
             "User" user: Option<String> => length(0, 256), example("root");
             /// Password of that user.
             "Password" password: Option<String> => length(0, 1024), sensitive(), example("correct horse");
+            /// Whether to archive every write for 7 days, as EnableEtcdArchive does. Requires etcd 3.4 or later.
+            /// Default: false.
+            "Archive" archive: Option<bool> => example("true");
         }
         response: AttachEtcdClusterResponse {
             /// ID of the new instance.
@@ -56,7 +61,7 @@ action! {
         access: Secret on Instance("InstanceId"),
         states: RECORDS except [Hosted, Deleting, Busy] and [Hosted] if MigrationOpen and [Busy] if SameCluster,
         extension: true,
-        errors: [FailedOperation, InternalErrorUnexpectedInternal, InvalidParameterValue, OperationDenied, ResourceNotFound],
+        errors: [FailedOperation, InternalErrorUnexpectedInternal, InvalidParameterValue, OperationDenied, ResourceNotFound, UnsupportedOperation],
         request: ModifyEtcdAttachmentRequest {
             /// ID of the instance.
             "InstanceId" instance_id: String => example("etcd-abcd1234");

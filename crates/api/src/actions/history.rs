@@ -7,7 +7,7 @@ action! {
     /// seconds for new changes to be indexed. The server setting `console.keys` must allow reading keys.
     reads DescribeEtcdHistory in "etcd" {
         access: Secret on Instance("InstanceId"),
-        states: RECORDS except [External],
+        states: RECORDS,
         effects: [READS_KEY_NAMES by ["InstanceId"]],
         extension: true,
         errors: [

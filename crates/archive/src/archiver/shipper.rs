@@ -8,10 +8,9 @@ use jiff::Timestamp;
 use tokio::time::Instant;
 
 use super::{
-    BASE_FILE, Cursor,
+    BASE_FILE, Cursor, Job,
     log::{Log, Stop},
     probe::{Look, Probe},
-    spool::Spool,
     upload,
 };
 use crate::{
@@ -20,15 +19,15 @@ use crate::{
 };
 
 /// The time between two observations, and so the resolution of a restore to a time.
-const TICK: Duration = Duration::from_millis(250);
+pub(crate) const TICK: Duration = Duration::from_millis(250);
 /// The same if each observation reads a member's metrics.
 const METRICS_TICK: Duration = Duration::from_millis(750);
 /// How often an idle archiver stores a sign of life.
-const HEARTBEAT: Duration = Duration::from_secs(60);
+pub(crate) const HEARTBEAT: Duration = Duration::from_secs(60);
 /// The time between two segments while an upload is pending. Slow storage then gets fewer and larger ones.
-const BACKLOG_INTERVAL: Duration = Duration::from_secs(10);
+pub(crate) const BACKLOG_INTERVAL: Duration = Duration::from_secs(10);
 const REPORT_EVERY: Duration = Duration::from_secs(1);
-const SEGMENT_BYTES: usize = 2 << 20;
+pub(crate) const SEGMENT_BYTES: usize = 2 << 20;
 /// The most marks that wait for their entries: about seven hours of a full spool.
 const MAX_MARKS: usize = 100_000;
 
@@ -38,7 +37,7 @@ fn is_read(entry: &Entry) -> bool {
 }
 
 pub(super) struct Shipper {
-    spool: Arc<Spool>,
+    job: Arc<Job>,
     probe: Probe,
     log: Log,
     cursor: Cursor,
@@ -57,11 +56,11 @@ pub(super) struct Shipper {
 }
 
 impl Shipper {
-    pub(super) fn new(spool: Arc<Spool>, cursor: Cursor) -> Self {
+    pub(super) fn new(job: Arc<Job>, cursor: Cursor) -> Self {
         Self {
-            probe: Probe::new(&spool.config),
-            log: Log::new(&spool.config, &spool.paths.members),
-            spool,
+            probe: Probe::new(&job.config),
+            log: Log::new(&job.config, &job.paths.members),
+            job,
             cursor,
             active: None,
             open: None,
@@ -77,9 +76,9 @@ impl Shipper {
     pub async fn step(&mut self, is_last: bool) -> Duration {
         let began = Timestamp::now();
         let followed = self.follow().await;
-        let mut interval = self.spool.config.interval;
+        let mut interval = self.job.config.interval;
         let tick = if self.probe.uses_metrics() { METRICS_TICK } else { TICK.min(interval) };
-        if !self.spool.is_empty() {
+        if !self.job.spool.is_empty() {
             interval = interval.max(BACKLOG_INTERVAL);
         }
         let is_quiet = self.is_quiet();
@@ -88,20 +87,20 @@ impl Shipper {
             interval = HEARTBEAT + tick;
         }
         if followed != Ok(true) && is_quiet {
-            self.spool.caught_up(began);
+            self.job.spool.caught_up(began);
         }
         let is_due = is_last || self.active.is_none() || self.closed_at.elapsed() + tick / 2 >= interval;
         let result = if is_due { self.close() } else { Ok(()) }.and(followed);
         let read = self.cursor.point.index;
         if let Some((mark, _)) = self.newest.filter(|(mark, _)| result.is_ok() && is_quiet && mark.index == read) {
             let index = self.open.as_ref().map_or(read, |(segment, _)| segment.first.saturating_sub(1));
-            self.spool.confirm(Mark { index, ..mark });
+            self.job.spool.confirm(Mark { index, ..mark });
         }
         let has_more = result == Ok(true);
-        self.spool.set_read_error(result.err());
+        self.job.spool.set_read_error(result.err());
         if self.reported_at.elapsed() >= REPORT_EVERY {
             self.reported_at = Instant::now();
-            self.spool.save_report(false);
+            self.job.spool.save_report(false);
         }
         if has_more { Duration::ZERO } else { tick }
     }
@@ -110,7 +109,7 @@ impl Shipper {
     /// growing, and must not cost an upload each.
     fn is_quiet(&self) -> bool {
         let Some((segment, _)) = &self.open else { return true };
-        let paths = &self.spool.paths;
+        let paths = &self.job.paths;
         let base = || paths.read(BASE_FILE).and_then(|sealed| paths.unseal::<u64>(BASE_FILE, sealed));
         self.cursor.point.revision <= self.closed_revision
             && segment.entries.iter().all(is_read)
@@ -119,7 +118,7 @@ impl Shipper {
 
     /// Returns whether more entries are waiting.
     async fn follow(&mut self) -> Result<bool, String> {
-        let has_peers = self.spool.config.has_peers;
+        let has_peers = self.job.config.has_peers;
         let look = match self.probe.best().await {
             Ok(look) if look.is_leader || !look.has_leader || !has_peers => look,
             other => {
@@ -134,7 +133,7 @@ impl Shipper {
             }
         };
         if self.active.replace(look.clone()).is_none() && has_peers {
-            let head = upload::read_head(&self.spool).await;
+            let head = upload::read_head(&self.job).await;
             if let Some(head) = head.filter(|head| head.point.index > self.cursor.point.index) {
                 self.jump(head)?;
             }
@@ -153,7 +152,7 @@ impl Shipper {
     fn note(&mut self, mark: Mark) {
         let has_changed = self.newest.is_none_or(|(last, _)| Mark { time: mark.time, ..last } != mark);
         let is_heartbeat = self.closed_at.elapsed() >= HEARTBEAT
-            && (self.open.is_none() || self.spool.is_empty())
+            && (self.open.is_none() || self.job.spool.is_empty())
             && self.marks.is_empty();
         let is_queued = (has_changed || is_heartbeat) && self.marks.len() < MAX_MARKS;
         if is_queued {
@@ -175,14 +174,14 @@ impl Shipper {
                     tracing::warn!(after = self.cursor.point.index, next, "etcd has purged entries that were not read");
                     let index = next.saturating_sub(1).max(self.cursor.point.index);
                     self.jump(Cursor { point: Point { index, ..self.cursor.point }, digest: None })?;
-                    self.spool.update(|shipped| shipped.resumed_at = next);
+                    self.job.spool.update(|shipped| shipped.resumed_at = next);
                     continue;
                 }
                 Err(stop) => {
                     // These marks may describe another history.
                     self.marks.clear();
                     self.newest = None;
-                    self.spool.update(|shipped| shipped.diverged |= matches!(stop, Stop::Diverged(_)));
+                    self.job.spool.update(|shipped| shipped.diverged |= matches!(stop, Stop::Diverged(_)));
                     return Err(stop.to_string());
                 }
             };
@@ -228,7 +227,7 @@ impl Shipper {
     /// Moves the open segment to the spool. It stays open if the spool is full.
     fn close(&mut self) -> Result<(), String> {
         if let Some((segment, _)) = &self.open {
-            self.spool.push(segment, &self.cursor).map_err(|error| format!("cannot spool a segment: {error}"))?;
+            self.job.spool.push(segment, &self.cursor).map_err(|error| format!("cannot spool a segment: {error}"))?;
             (self.open, self.closed_at) = (None, Instant::now());
             self.closed_revision = self.cursor.point.revision;
         }

@@ -8,7 +8,7 @@ use cetcd_backup::{
 };
 use tokio::time::{Instant, sleep, timeout};
 
-use super::{Cursor, Destination, STORAGE_FILE, head, spool::Spool};
+use super::{Cursor, Destination, Job, STORAGE_FILE, head};
 use crate::{Error, Result, archive};
 
 const RETRY_AFTER: Duration = Duration::from_secs(2);
@@ -26,9 +26,9 @@ fn unusable(error: io::Error) -> Error {
 }
 
 impl Sink {
-    fn open(spool: &Spool) -> Result<Self> {
-        let sealed = spool.paths.read(STORAGE_FILE).map_err(unusable)?;
-        Ok(match spool.paths.unseal(STORAGE_FILE, sealed).map_err(unusable)? {
+    fn open(job: &Job) -> Result<Self> {
+        let sealed = job.paths.read(STORAGE_FILE).map_err(unusable)?;
+        Ok(match job.paths.unseal(STORAGE_FILE, sealed).map_err(unusable)? {
             Destination::Grant(grant) => Self::Grant(Box::new(GrantedUploads::new(*grant)?)),
             Destination::Storage { url, credentials, credentials_dir, options } => {
                 let credentials = credentials.map(|(access_key_id, secret, token)| Credentials {
@@ -51,11 +51,11 @@ impl Sink {
 struct Uploader(Option<(Vec<u8>, Sink)>);
 
 impl Uploader {
-    async fn put(&mut self, spool: &Spool, name: &str, bytes: Vec<u8>) -> Result<()> {
-        let text = spool.paths.read(STORAGE_FILE).map_err(unusable)?;
+    async fn put(&mut self, job: &Job, name: &str, bytes: Vec<u8>) -> Result<()> {
+        let text = job.paths.read(STORAGE_FILE).map_err(unusable)?;
         let opened = match self.0.take() {
             Some(opened) if opened.0 == text => opened,
-            _ => (text, Sink::open(spool)?),
+            _ => (text, Sink::open(job)?),
         };
         match &self.0.insert(opened).1 {
             Sink::Storage(objects) => archive::put(objects.as_ref(), name, bytes).await?,
@@ -64,30 +64,30 @@ impl Uploader {
         Ok(())
     }
 
-    async fn put_head(&mut self, spool: &Spool, end: &Cursor) -> Result<()> {
-        let name = head(&spool.config.instance, &spool.config.timeline);
+    async fn put_head(&mut self, job: &Job, end: &Cursor) -> Result<()> {
+        let name = head(&job.config.instance, &job.config.timeline);
         let plain = serde_json::to_vec(end).map_err(|error| Error::Unavailable(error.to_string()))?;
-        self.put(spool, &name, spool.config.key.seal(&name, &plain)?).await
+        self.put(job, &name, job.config.key.seal(&name, &plain)?).await
     }
 }
 
 /// Returns only if the spool's files fail. The next run then reads their entries again.
-pub(super) async fn run(spool: Arc<Spool>) -> io::Result<()> {
+pub(super) async fn run(job: Arc<Job>) -> io::Result<()> {
     let (mut uploader, mut head_index, mut head_due) = (Uploader::default(), 0, Instant::now());
     loop {
-        let waiting = spool.oldest().await;
-        let bytes = fs::read(spool.file(&waiting.name))?;
-        if let Err(error) = uploader.put(&spool, &waiting.name, bytes).await {
-            spool.set_upload_error(Some(error.to_string().replace(&waiting.name, "a segment")));
+        let waiting = job.spool.oldest().await;
+        let bytes = fs::read(job.spool.file(&waiting.name))?;
+        if let Err(error) = uploader.put(&job, &waiting.name, bytes).await {
+            job.spool.set_upload_error(Some(error.to_string().replace(&waiting.name, "a segment")));
             sleep(RETRY_AFTER).await;
             continue;
         }
-        spool.set_upload_error(None);
-        spool.pop()?;
-        let is_due = spool.config.has_peers && Instant::now() >= head_due;
+        job.spool.set_upload_error(None);
+        job.spool.pop()?;
+        let is_due = job.config.has_peers && Instant::now() >= head_due;
         if let Some(end) = waiting.end.filter(|end| is_due && end.point.index > head_index) {
             (head_index, head_due) = (end.point.index, Instant::now() + HEAD_EVERY);
-            if let Err(error) = uploader.put_head(&spool, &end).await {
+            if let Err(error) = uploader.put_head(&job, &end).await {
                 tracing::warn!(%error, "cannot store the archive's head");
             }
         }
@@ -95,9 +95,9 @@ pub(super) async fn run(spool: Arc<Spool>) -> io::Result<()> {
 }
 
 /// Returns how far any archiver has stored the timeline. Without it, this one repeats more entries.
-pub(super) async fn read_head(spool: &Spool) -> Option<Cursor> {
-    let Sink::Grant(uploads) = Sink::open(spool).ok()? else { return None };
+pub(super) async fn read_head(job: &Job) -> Option<Cursor> {
+    let Sink::Grant(uploads) = Sink::open(job).ok()? else { return None };
     let bytes = timeout(HEAD_TIMEOUT, uploads.read()).await.ok()?.ok()?;
-    let plain = spool.config.key.open(&head(&spool.config.instance, &spool.config.timeline), bytes).ok()?;
+    let plain = job.config.key.open(&head(&job.config.instance, &job.config.timeline), bytes).ok()?;
     serde_json::from_slice(&plain).ok()
 }

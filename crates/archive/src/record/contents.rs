@@ -9,11 +9,16 @@ use cetcd_core::{
 };
 
 use super::ArchiveRecord;
-use crate::{Lineage, Point, Span};
+use crate::{Lineage, Point, Span, is_watched};
 
 impl ArchiveRecord {
     pub(crate) fn is_current(&self, timeline: &str) -> bool {
         self.current.as_ref().is_some_and(|current| current.timeline == timeline)
+    }
+
+    /// Whether a watch feeds the current timeline.
+    pub fn is_watched(&self) -> bool {
+        self.current.as_ref().is_some_and(|current| is_watched(&current.timeline))
     }
 
     /// The retention period in seconds.
@@ -83,7 +88,10 @@ impl ArchiveRecord {
                     gaps.push(Span { timeline: id.clone(), from: before.to, to: after.from });
                 }
             }
-            if own.last().is_none_or(|last| last.to.index < reached.index) {
+            // A watch starts before the first base is taken.
+            let awaits_base = is_watched(&id)
+                && self.current.as_ref().is_some_and(|current| current.timeline == id && self.scan.base.is_none());
+            if own.last().map_or(!awaits_base, |last| last.to.index < reached.index) {
                 gaps.push(Span { from: own.last().map_or(start, |last| last.to), to: reached, timeline: id });
             }
         }
@@ -113,6 +121,12 @@ impl ArchiveRecord {
             versions.extend((!versions.contains(&need.version)).then(|| need.version.clone()));
         }
         versions
+    }
+
+    /// Whether only watched timelines need this version. Any version that opens their bases can take its place.
+    pub fn may_substitute(&self, version: &EtcdVersion) -> bool {
+        let mut logged = self.timelines.iter().filter(|timeline| !is_watched(&timeline.id));
+        logged.all(|timeline| timeline.needs.iter().all(|need| need.version != *version))
     }
 
     /// The branches of its timelines.

@@ -64,7 +64,7 @@ pub(super) async fn leave(
     if delete {
         record::update(store, &instance.id, |record| record.is_discarded = true).await?;
     }
-    if instance.spec.requests.deleting && instance.spec.hosting.is_process() {
+    if instance.spec.requests.deleting && instance.spec.hosting.kubernetes().is_none() {
         await_archiver(world, instance, POLLS).await?;
     }
     let (account, region) = (instance.account.clone(), instance.region.clone());

@@ -7,12 +7,15 @@ use cetcd_archive::{
     plan::{self, Chore, Inputs, Memory, Step},
     record::{self, ArchiveRecord, Current, Place, Start},
 };
-use cetcd_core::{Backoff, Instance, InstanceId, Status, backup::bucket_for_requests};
+use cetcd_core::{
+    Backoff, Instance, InstanceId, Status,
+    backup::{Outline, bucket_for_requests, timeline},
+};
 use cetcd_driver::{Next, Task};
 use cetcd_store::{Txn, kept_archive, migrate, records};
 use tokio::time::Instant;
 
-use super::{Archives, Dependencies, EVERY, lock, unavailable};
+use super::{Archives, Dependencies, EVERY, lock, unavailable, watched_voters};
 use crate::{
     Error, Result,
     backups::{Backups, Source, source},
@@ -212,10 +215,10 @@ impl Keeper {
         }
         let listed = catalog.timelines.iter().filter_map(|timeline| timeline.bases.last()?.manifest.about.branch());
         let current = Current {
-            timeline: format!(
-                "{}-{}",
+            timeline: timeline::id(
                 plan::next_number(&seen.record, &catalog),
-                world.entropy.lowercase_alphanumeric(6)
+                plan::needs_watch(instance),
+                &world.entropy.lowercase_alphanumeric(6),
             ),
             since: world.clock.now(),
             cluster_id,
@@ -249,12 +252,22 @@ impl Keeper {
         let _slot = world.slots.stream(id).await;
         // The wait for the slot can be long.
         let Seen { instance, status, record, .. } = self.see().await?;
-        let current = record.current.as_ref().filter(|_| record.follows(&status) && plan::is_settled(&status));
+        let current =
+            record.current.as_ref().filter(|_| record.follows(&status) && plan::may_take_base(&record, &status));
         let (Some(instance), Some(current)) = (instance, current) else { return Ok(()) };
         if !status.differences.is_empty() {
             return Err(unavailable("the members have different data"));
         }
-        let source = source::ask(world, &instance, &status).await.map_err(unavailable)?;
+        let source = if record.is_watched() {
+            // The voter has just served a linearizable read, so its snapshot is not from before the watch.
+            let (target, member) = watched_voters(world, &instance, &status).await.map_err(unavailable)?.swap_remove(0);
+            let version = member.version.parse().unwrap_or_else(|_| status.version(&instance.spec).clone());
+            let (cluster_id, database_bytes, outline) =
+                (member.cluster_id, member.database_bytes, Outline::of(&instance.spec));
+            Source { target, login: None, branch: None, cluster_id, version, database_bytes, outline }
+        } else {
+            source::ask(world, &instance, &status).await.map_err(unavailable)?
+        };
         let (source, archive) = (Source { branch: current.branch.clone(), ..source }, self.archives.archive(id).await?);
         // A lifecycle rule that removed a base may have removed the stored key too.
         backups.prepare_archive(id, record.locations.first().and_then(|place| place.bucket.as_deref())).await?;

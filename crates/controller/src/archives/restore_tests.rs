@@ -3,18 +3,20 @@
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
-use cetcd_archive::record;
+use cetcd_archive::{plan::needs_watch, record};
 use cetcd_cluster::KvHash;
 use cetcd_core::{
-    Instance, InstanceId,
+    Instance, InstanceId, Status,
     backup::{Moment, RestoreTestReport},
+    observed::Serving,
 };
 use cetcd_driver::{Next, Task};
+use cetcd_runtime::Software;
 use cetcd_store::view::View;
 use jiff::Timestamp;
 use tokio::time::{Instant, sleep};
 
-use super::unavailable;
+use super::{unavailable, watched_voters};
 use crate::{
     Result, World,
     backups::{Cause, StoredBackups, source},
@@ -75,6 +77,10 @@ impl ArchiveTests {
         Self { world, view, backups, interval, due: BTreeMap::new() }
     }
 
+    fn software_of(&self, instance: &Instance) -> Result<Arc<dyn Software>> {
+        self.world.software_of(instance).ok_or_else(|| unavailable("this control plane lacks the instance's runtime"))
+    }
+
     /// A random instant in the second half of the time that is left of the interval.
     async fn schedule(&self, id: &InstanceId) -> Instant {
         let recorded = record::get(self.world.store.as_ref(), id).await.ok().flatten();
@@ -96,12 +102,11 @@ impl ArchiveTests {
         let record = record::get(store, &instance.id).await?.map(|found| found.value).unwrap_or_default();
         let Some(base) = record.unchecked_bases.first() else { return Ok(()) };
         let is_current = record.current.as_ref().is_some_and(|current| current.timeline == base.0);
-        let world =
-            self.world.of(instance).ok_or_else(|| unavailable("this control plane lacks the instance's runtime"))?;
+        let (world, software) = (&self.world, self.software_of(instance)?);
         let slot = world.slots.try_restore_test(&instance.id);
         let mut slot = slot.ok_or_else(|| unavailable("other backup work is running"))?;
         let checked = tokio::select! {
-            checked = self.backups.check_base(instance, &base.0, base.1, world.software.as_ref()) => checked,
+            checked = self.backups.check_base(instance, &base.0, base.1, software.as_ref()) => checked,
             () = slot.is_in_the_way() => return Err(unavailable("it was interrupted for other work")),
         };
         match checked {
@@ -118,8 +123,7 @@ impl ArchiveTests {
 
     /// Records the result. An error means that there is none.
     async fn test(&self, instance: &Instance) -> Result<()> {
-        let world =
-            self.world.of(instance).ok_or_else(|| unavailable("this control plane lacks the instance's runtime"))?;
+        let (world, software) = (&self.world, self.software_of(instance)?);
         let take_slot =
             || world.slots.try_restore_test(&instance.id).ok_or_else(|| unavailable("other backup work is running"));
         let sampling = take_slot()?;
@@ -136,7 +140,7 @@ impl ArchiveTests {
                      `cetcd ctl {id} -- endpoint hashkv --cluster`"
                 )));
             }
-            match self.backups.test_moment(instance, &moment, sample.hash, world.software.as_ref()).await {
+            match self.backups.test_moment(instance, &moment, sample.hash, software.as_ref()).await {
                 Err(error) if error.cause == Cause::Passing => Err(error),
                 result => Ok(result.err().map(|error| format!("the moment {}: {error}", moment.time))),
             }
@@ -167,6 +171,9 @@ impl ArchiveTests {
         if !status.differences.is_empty() {
             return Err(unavailable("the members have different data"));
         }
+        if needs_watch(instance) {
+            return self.sample_watched(instance, &status).await;
+        }
         let (reader, (target, member)) = (&self.world.reader, source::member(&self.world, instance, &status).await?);
         let hash = reader.hash_kv(&target, member.revision).await?;
         let index = reader.status(&target).await?.raft_index;
@@ -182,6 +189,21 @@ impl ArchiveTests {
             }
         }
         Ok(Sample { cluster_id: member.cluster_id, time, index, hash, is_disputed })
+    }
+
+    async fn sample_watched(&self, instance: &Instance, status: &Status) -> Result<Sample> {
+        let (reader, voters) =
+            (&self.world.reader, watched_voters(&self.world, instance, status).await.map_err(unavailable)?);
+        let (target, member) = &voters[0];
+        let (hash, time) = (reader.hash_kv(target, member.revision).await?, self.world.clock.now());
+        let is_peer =
+            |other: &Serving| !other.leader && other.member_id != member.member_id && other.version == member.version;
+        let second = match voters.iter().find(|(_, other)| is_peer(other)) {
+            Some((other, _)) => reader.hash_kv(other, member.revision).await.ok(),
+            None => None,
+        };
+        let is_disputed = second.is_some_and(|it| it.compact_revision == hash.compact_revision && it.hash != hash.hash);
+        Ok(Sample { cluster_id: member.cluster_id, time, index: hash.revision.unsigned_abs(), hash, is_disputed })
     }
 
     async fn await_upload(&self, id: &InstanceId, sample: &Sample) -> Result<Moment> {

@@ -1,4 +1,4 @@
-//! Keeps an instance's archivers running, and collects their reports.
+//! Keeps an instance's archivers or its watcher running, and collects their reports.
 
 use std::{sync::Arc, time::Duration};
 
@@ -16,7 +16,7 @@ use cetcd_store::migrate;
 use jiff::Timestamp;
 use tokio::time::Instant;
 
-use super::{Archives, EVERY, lock, unavailable};
+use super::{Archives, EVERY, lock, unavailable, watch::Watch};
 use crate::{Result, backups::source};
 
 /// How often access to storage is renewed. A grant ends with the temporary credentials that signed it.
@@ -47,6 +47,7 @@ pub(super) struct Supervisor {
     unwanted_since: Option<Timestamp>,
     /// The timeline that a stopped archiver is to resume, and its end in storage.
     stored_end: Option<(String, Point)>,
+    watch: Watch,
 }
 
 impl Task for Supervisor {
@@ -70,14 +71,19 @@ impl Supervisor {
             saved_end: None,
             unwanted_since: None,
             stored_end: None,
+            watch: Watch::default(),
         }
     }
 
     async fn supervise(&mut self) -> Result<Next> {
         let archives = Arc::clone(&self.archives);
         let Some(record) = archives.record(&self.id).await? else { return Ok(Next::Done) };
-        let Some(current) = &record.current else { return Ok(Next::After(EVERY)) };
         let instance = archives.parts.view.instance(&self.id).map(|found| found.value);
+        if record.is_watched() {
+            return self.supervise_watch(instance.as_deref(), &record).await;
+        }
+        self.watch.end().await;
+        let Some(current) = &record.current else { return Ok(Next::After(EVERY)) };
         let status = archives.parts.view.status(&self.id).unwrap_or_default();
         let sites = self.sites(instance.as_deref(), &status);
         let (is_enabled, now) = (instance.as_deref().is_some_and(is_archived), archives.parts.world.clock.now());
@@ -117,6 +123,32 @@ impl Supervisor {
             self.saved_at = Instant::now();
             archives.update(&self.id, &|record| archives.add_reports(&self.id, record)).await?;
             self.saved_end = Some(end);
+        }
+        Ok(Next::After(EVERY))
+    }
+
+    async fn supervise_watch(&mut self, instance: Option<&Instance>, record: &ArchiveRecord) -> Result<Next> {
+        let (archives, id) = (Arc::clone(&self.archives), self.id.clone());
+        if record.is_discarded && !instance.is_some_and(is_archived) {
+            self.watch = Watch::default();
+            return self.remove(Vec::new()).await;
+        }
+        let timeline = record.current.as_ref().map(|current| current.timeline.clone()).unwrap_or_default();
+        let mut shipped = Shipped { timeline, is_watching: false, ..record.shipped.clone() };
+        let is_finished =
+            self.watch.run(&archives, &id, instance, record, &mut shipped).await.unwrap_or_else(|error| {
+                shipped.error = error.to_string();
+                false
+            });
+        // The reconciler learns of a replaced history from the store.
+        let is_awaited = shipped.diverged;
+        lock(&archives.reports).insert(id.clone(), shipped);
+        if is_finished {
+            return self.remove(Vec::new()).await;
+        }
+        if is_awaited || (archives.parts.world.leadership.is_elected() && self.saved_at.elapsed() >= SAVE_EVERY) {
+            self.saved_at = Instant::now();
+            archives.update(&id, &|record| archives.add_reports(&id, record)).await?;
         }
         Ok(Next::After(EVERY))
     }

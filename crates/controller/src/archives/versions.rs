@@ -6,7 +6,7 @@ use std::{
 };
 
 use cetcd_archive::record::ArchiveRecord;
-use cetcd_core::{EtcdVersion, backup::timeline::Absence};
+use cetcd_core::{EtcdVersion, backup::timeline::Absence, external::reader_of};
 
 use super::lock;
 use crate::ExternalSupport;
@@ -29,14 +29,20 @@ impl NeededVersions {
     pub fn absent(&self, record: &ArchiveRecord, in_pods: Option<bool>) -> Vec<(EtcdVersion, Absence)> {
         let ExternalSupport { installer, images, .. } = self.sources.as_ref();
         let absence = |version: &EtcdVersion| {
-            if in_pods != Some(false) && images.contains(version) {
+            let is_among = |offered: &[EtcdVersion]| {
+                offered.contains(version) || (record.may_substitute(version) && reader_of(version, offered).is_some())
+            };
+            if in_pods != Some(false) && is_among(images) {
                 None
             } else if in_pods == Some(true) {
                 Some(Absence::Unavailable)
-            } else if installer.binaries(version).is_some() {
+            } else if installer.binaries(version).is_some() || is_among(&installer.installed()) {
                 None
             } else if installer.available().contains(version) && !lock(&self.failed).contains(version) {
                 Some(Absence::NotInstalled)
+            } else if !installer.available().contains(version) && is_among(&installer.available()) {
+                // The replay downloads a substitute.
+                None
             } else {
                 Some(Absence::Unavailable)
             }

@@ -2,10 +2,11 @@
 
 mod trace;
 mod verify;
+mod watched;
 
 use std::{io, path::Path};
 
-use cetcd_archive::{Archive, Base, Entry, Point, Reader, Timeline};
+use cetcd_archive::{Archive, Base, Entry, Point, Reader, Timeline, is_watched};
 use cetcd_backup::{Progress, restore::require_room};
 use cetcd_core::{
     EtcdVersion, InstanceId,
@@ -44,6 +45,8 @@ pub struct Rebuild<'a> {
     pub history_from: Option<u64>,
     /// The result is defragmented if it has more bytes than this.
     pub shrink_above: u64,
+    /// A watch shows no compactions, so its log is compacted at this revision. By default, just before the moment.
+    pub compacted_at: Option<u64>,
 }
 
 /// The marks that a replay is compared with.
@@ -106,6 +109,9 @@ impl<'a> Rebuild<'a> {
         let trace = Trace::new(base.point(), voters, pass.view, self.history_from.is_some(), self.moment.revision);
         let mut rebuilt = Rebuilt { base, trace, verified: base.point(), failure: None };
         let bytes = base.manifest.contents.bytes.saturating_sub(HASH_BYTES);
+        if is_watched(&self.timeline.id) {
+            return Box::pin(self.pass_watched(rebuilt, segments, pass.checks, into, bytes)).await;
+        }
         let mut batch = Batch::open(into, about.etcd_version.clone(), bytes, 0, base.index).await?;
         if base.index >= self.moment.index || self.moment.revision == Some(base.revision) {
             return Ok(rebuilt);

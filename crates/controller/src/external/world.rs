@@ -84,6 +84,13 @@ impl ExternalWorld {
         self.0.task_metrics.ended(task);
     }
 
+    /// The archived revision that the archive's watch found to be lost. The store logs its own failures.
+    pub async fn replaced_revision(&self, instance: &Instance, status: &Status) -> Option<i64> {
+        instance.spec.meta.archive_days?;
+        let record = cetcd_archive::record::get(self.0.store.as_ref(), &instance.id).await.ok()??;
+        record.value.replaced_revision(instance, status)
+    }
+
     pub async fn has_backup_policy(&self, id: &InstanceId) -> Result<bool> {
         Ok(!self.0.store.range(&records::policies_prefix(id)).await?.entries.is_empty())
     }

@@ -6,12 +6,25 @@ use serde::{Deserialize, Serialize};
 use super::Branch;
 use crate::EtcdVersion;
 
+/// Marks the ID of a timeline that a watch feeds, such as `3-watch-k2x9ab`.
+const WATCHED: &str = "-watch-";
+
+/// The ID of a new timeline.
+pub fn id(number: u64, is_watched: bool, suffix: &str) -> String {
+    format!("{number}{}{suffix}", if is_watched { WATCHED } else { "-" })
+}
+
+/// Whether a watch feeds this timeline instead of the WAL. Its indexes are then revisions.
+pub fn is_watched(timeline: &str) -> bool {
+    timeline.contains(WATCHED)
+}
+
 /// A position in a timeline.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Point {
     /// The time. It only labels the position, and may come from a wrong clock.
     pub time: Timestamp,
-    /// The Raft index.
+    /// The Raft index, or the revision if a watch feeds the timeline.
     pub index: u64,
     /// The revision, or a lower bound of it.
     pub revision: i64,

@@ -108,6 +108,14 @@ impl History {
         self.highest = self.highest.max(revision);
     }
 
+    /// Adds the finding of the archive's watch that the cluster lacks its earlier write at the revision `lost`.
+    pub fn saw_replaced(&mut self, lost: i64, instance: &Instance, snapshots: &[&Snapshot]) {
+        let own = self.own(instance, snapshots).into_iter();
+        let earlier = own.filter(|(own, snapshot)| *own <= lost && snapshot.is_good() && !self.is_new(snapshot));
+        let snapshot = earlier.max_by_key(|(own, _)| *own).map(|(_, snapshot)| snapshot.name.clone());
+        self.fall.get_or_insert(Fall { from: lost, to: lost, snapshot });
+    }
+
     /// The revision of the last comparison, or 0.
     pub fn compared_revision(&self) -> i64 {
         self.fingerprint.as_ref().map_or(0, |fingerprint| fingerprint.revision)

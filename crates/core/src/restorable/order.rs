@@ -5,7 +5,7 @@ use jiff::Timestamp;
 use super::is_replaced_data;
 use crate::backup::{
     Branch, Snapshot,
-    timeline::{Point, TimelineSummary},
+    timeline::{Point, TimelineSummary, is_watched},
 };
 
 /// The known facts about where a copy is in its instance's history.
@@ -36,6 +36,7 @@ impl<'a> Place<'a> {
 
     pub fn in_timeline(timeline: &'a TimelineSummary, Point { time, index, revision }: Point) -> Self {
         let (branch, cluster_id) = (timeline.branch.as_ref(), timeline.cluster_id);
+        let index = if is_watched(&timeline.id) { 0 } else { index };
         Self { branch, cluster_id, revision, is_replaced: false, index, time }
     }
 

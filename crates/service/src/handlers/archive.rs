@@ -1,6 +1,7 @@
 //! Turning the WAL archive on and off, and describing, verifying and deleting it.
 
 mod uploads;
+pub(crate) mod watched;
 
 use std::time::Duration;
 
@@ -30,7 +31,7 @@ use jiff::{SignedDuration, Timestamp};
 use super::lookup::{time, well_formed};
 use crate::{Context, Handler, Service, changes::commit::store_error, dry_run};
 
-const DEFAULT_DAYS: u32 = 7;
+pub(crate) const DEFAULT_DAYS: u32 = 7;
 /// The longest that a request waits for the storage.
 const LIMIT: Duration = Duration::from_secs(15);
 
@@ -146,14 +147,14 @@ impl Service {
         self.storage.archives().is_none_or(|archives| archives.can_run(in_pods))
     }
 
-    fn require_archiver(&self, spec: &Spec) -> Result<(), Error> {
+    pub(crate) fn require_archiver(&self, spec: &Spec) -> Result<(), Error> {
         let in_pods = spec.hosting.kubernetes().is_some();
         let (english, chinese) = if spec.cluster.version < EtcdVersion::new(3, 4, 0) {
             (
                 "The WAL archive needs etcd 3.4 or later. Upgrade the instance first.",
                 "WAL 归档需要 etcd 3.4 或更高版本，请先升级实例。",
             )
-        } else if self.can_archive(in_pods) {
+        } else if !spec.hosting.is_hosted() || self.can_archive(in_pods) {
             return Ok(());
         } else if in_pods {
             (
@@ -178,7 +179,7 @@ impl Handler<EnableEtcdArchive> for Service {
     ) -> Result<EnableEtcdArchiveResponse, Error> {
         let present = self.stored(context, &request.instance_id).await?.value;
         if present.spec.meta.archive_days.is_none() {
-            self.require_archiver(&present.spec)?;
+            self.require_archiver(&self.as_observed(&present))?;
             self.require_archive_uploads(&present).await?;
         }
         let id = present.id;
@@ -186,7 +187,7 @@ impl Handler<EnableEtcdArchive> for Service {
         let recorded = Some(self.archive_state(&id).await?.retention_days).filter(|days| *days > 0);
         let wanted = request.retention_days.and_then(|days| u32::try_from(days).ok());
         self.converge(context, id.as_str(), TaskKind::ModifyAttribute, |instance| {
-            self.require_archiver(&instance.spec)?;
+            self.require_archiver(&self.as_observed(instance))?;
             let before = instance.spec.meta.archive_days.or(recorded);
             let days = wanted.or(before).unwrap_or(DEFAULT_DAYS);
             let old_limit = instance.spec.meta.archive_max_mib;
@@ -267,11 +268,19 @@ impl Handler<DescribeEtcdArchive> for Service {
             health.conditions.iter().flat_map(|condition| condition.reason.facts()).cloned().collect();
         let restorable = self.restorable(&id, &[], &[], &record.summary());
         let spans: Vec<_> = restorable.ranges.iter().map(|span| shown(span, false)).collect();
+        let is_watched = match instance.as_deref() {
+            Some(instance) => cetcd_archive::plan::needs_watch(instance),
+            None => spans.last().is_some_and(|span| cetcd_archive::is_watched(&span.timeline)),
+        };
+        let limits =
+            watched::limits().into_iter().filter(|_| is_watched).map(|text| context.language.of(text)).collect();
         let limit = instance.as_ref().and_then(|instance| instance.spec.meta.archive_max_mib);
         let days = instance.and_then(|instance| instance.spec.meta.archive_days).unwrap_or(record.retention_days);
         Ok(DescribeEtcdArchiveResponse {
             state: health.state.as_str().to_owned(),
             message: context.text(&problems),
+            source: Some(if is_watched { "watch" } else { "wal" }.to_owned()),
+            limits: Some(limits),
             retention_days: days.into(),
             max_size_mib: limit.unwrap_or(0),
             shortened: record.is_shortened(),

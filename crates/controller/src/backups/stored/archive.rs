@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, sync::Arc};
 use cetcd_archive::{
     Archive, Lineage, Point, Storage,
     archiver::{Destination, head},
-    record,
+    base_point, record,
 };
 use cetcd_backup::{
     About, BackupKey, Location, SnapshotId,
@@ -163,7 +163,6 @@ impl StoredBackups {
             stored = archive.put_base(timeline, about, stream) => stored?,
             never = pace::follow(reader, &from.target, &origin, &throttle) => match never {},
         };
-        let contents = manifest.contents;
-        Ok(Point { time: manifest.finished_at, index: contents.consistent_index, revision: contents.revision })
+        Ok(base_point(timeline, &manifest))
     }
 }

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use cetcd_archive::{Archive, Findings, Timeline, record};
+use cetcd_archive::{Archive, Findings, Timeline, is_watched, record};
 use cetcd_backup::{About, Progress, jobs::Place};
 use cetcd_cluster::KvHash;
 use cetcd_core::{
@@ -83,7 +83,9 @@ impl StoredBackups {
         let inconclusive = |reason: String| BackupError { reason, cause: Cause::Passing };
         let folder = Place::make(&self.restores(), &instance.id)?;
         let file = folder.path().join("db");
-        let log = self.log_of(&instance.id, &moment.timeline).await?;
+        // Hashes agree only if both sides were compacted at the same revision.
+        let compacted_at = Some(live.compact_revision.max(0).unsigned_abs());
+        let log = Log { compacted_at, ..self.log_of(&instance.id, &moment.timeline).await? };
         let (about, rebuilt) = self.database_of(&log, instance, moment, software, &file, &Progress::default()).await?;
         let path = file.clone();
         let (bytes, found) = read(move || Ok((path.metadata()?.len(), cetcd_etcd::database_contents(&path)?))).await?;
@@ -94,6 +96,7 @@ impl StoredBackups {
         if found.compact_revision != live.compact_revision.max(0) {
             return Err(inconclusive("the cluster was compacted while it was sampled".to_owned()));
         }
+        let is_other_minor = about.etcd_version.minor != rebuilt.base.manifest.about.etcd_version.minor;
         let test = RestoreTest {
             instance: instance.id.clone(),
             version: about.etcd_version,
@@ -107,6 +110,9 @@ impl StoredBackups {
         match findings.failure {
             Some(reason) => Err(refused(reason)),
             None if findings.hash_kv == Some(live.hash) => Ok(()),
+            None if is_other_minor && is_watched(&moment.timeline) => Err(inconclusive(
+                "the cluster's minor version of etcd is not available, and another may hash differently".to_owned(),
+            )),
             None => Err(self.note_mismatch(&log, rebuilt.has_wrong_keys(wrong_keys)).await),
         }
     }
@@ -149,7 +155,7 @@ impl StoredBackups {
         let archive = self.archive(source).await?.ok_or_else(gone)?;
         let timeline =
             archive.catalog().await?.timelines.into_iter().find(|own| own.id == timeline).ok_or_else(gone)?;
-        Ok(Log { source: source.clone(), archive, timeline })
+        Ok(Log { source: source.clone(), archive, timeline, compacted_at: None })
     }
 
     /// Rebuilds a moment for `instance`. Also returns the base's description, with the moment's version.
@@ -169,7 +175,11 @@ impl StoredBackups {
             Err(mismatch) => return Err(self.note_mismatch(log, mismatch).await),
         };
         let about = &rebuilt.base.manifest.about;
-        let etcd_version = log.timeline.version_at(moment.index).unwrap_or(&about.etcd_version).clone();
+        let etcd_version = if is_watched(&moment.timeline) {
+            software.reader_of(&about.etcd_version)
+        } else {
+            log.timeline.version_at(moment.index).unwrap_or(&about.etcd_version).clone()
+        };
         Ok((About { etcd_version, ..about.clone() }, rebuilt))
     }
 
@@ -199,6 +209,8 @@ pub(super) struct Log {
     source: InstanceId,
     archive: Archive,
     timeline: Timeline,
+    /// See [`Rebuild::compacted_at`].
+    compacted_at: Option<u64>,
 }
 
 impl Log {
@@ -209,8 +221,17 @@ impl Log {
         software: &'a dyn Software,
         shrink_above: u64,
     ) -> Rebuild<'a> {
-        let Self { archive, timeline, .. } = self;
-        Rebuild { archive, timeline, instance: &instance.id, software, moment, history_from: None, shrink_above }
+        let (Self { archive, timeline, .. }, compacted_at) = (self, self.compacted_at);
+        Rebuild {
+            archive,
+            timeline,
+            instance: &instance.id,
+            software,
+            moment,
+            history_from: None,
+            shrink_above,
+            compacted_at,
+        }
     }
 
     fn note(&self, record: &mut record::ArchiveRecord, mismatch: &Mismatch) {

@@ -5,7 +5,7 @@ mod refusal;
 use std::fmt::Display;
 
 use cetcd_api::{Error, structures::EtcdPointInTime};
-use cetcd_archive::{Archive, Catalog, Mark, Point, Span, Timeline, times::MARK_INTERVAL};
+use cetcd_archive::{Archive, Catalog, Mark, Point, Span, Timeline, is_watched, times::MARK_INTERVAL};
 use cetcd_core::{
     InstanceId,
     backup::{Contents, Moment, Snapshot, timeline::Absence},
@@ -118,7 +118,10 @@ pub(crate) async fn resolve(archive: &Archive, catalog: &Catalog, wanted: &EtcdP
         // A timeline also ends with a change of `backup.url`. Within a branch, a position still names one moment.
         let branch = |id: &str| Some(catalog.timeline(id)?.bases.last()?.manifest.about.branch()?.id);
         let shared = branch(chosen).filter(|_| wanted.timeline.is_none());
-        spans.retain(|span| span.timeline == *chosen || (shared.is_some() && branch(&span.timeline) == shared));
+        // An index does not, if a migration has replaced the watch by the WAL.
+        let is_alike = |id: &str| wanted.index.is_none() || is_watched(id) == is_watched(chosen);
+        let is_shared = |id: &str| shared.is_some() && branch(id) == shared && is_alike(id);
+        spans.retain(|span| span.timeline == *chosen || is_shared(&span.timeline));
         if spans.is_empty() {
             return Err(Error::wrong_value(chosen, "PointInTime.Timeline").expected_one_of(&known));
         }

@@ -27,6 +27,7 @@ use crate::{
         converge::ChangeOptions,
     },
     handlers::{
+        archive::watched,
         credentials::user_ca::RequestedCa,
         instances::{create::Wanted, options, parameters, pods, settings::Settings},
         monitoring::selection::Watch,
@@ -65,17 +66,20 @@ impl Handler<RestoreEtcdSnapshot> for Service {
         let Requested { restore, contents, omissions } =
             Box::pin(self.requested_restore(context, &source, &request)).await?;
         let mut warnings: Vec<String> = omissions.iter().map(|omission| context.language.of(omission.text())).collect();
+        let approximate = watched::about_copy(restore.moment.as_deref());
+        warnings.extend(approximate.clone().map(|text| context.language.of(text)));
+        let in_dry_run = |error| watched::in_dry_run(error, approximate.as_ref());
         let (contents, snapshot_name) = (&contents, restore.snapshot.clone());
         let restored_time = restore.moment.as_ref().map(|moment| moment.time.to_string());
         let instance_id = match &request.new_instance {
             None => {
-                self.restore_in_place(context, &source, contents, &restore).await?;
+                self.restore_in_place(context, &source, contents, &restore).await.map_err(in_dry_run)?;
                 source
             }
             Some(target) => {
                 let password = request.root_password.as_deref();
                 let copy = self.restore_to_new(context, target, contents, restore, client_ca, password);
-                let (id, left_out) = Box::pin(copy).await?;
+                let (id, left_out) = Box::pin(copy).await.map_err(in_dry_run)?;
                 warnings.extend(left_out.into_iter().map(|text| context.language.of(text)));
                 id
             }

@@ -140,6 +140,7 @@ impl Service {
                 ),
             );
         }
+        warnings.extend(self.about_authors(id).map(|text| context.language.of(text)));
         let (earliest, latest) = (period.from.map(precise), period.to.map(precise));
         Ok((history, EtcdHistoryCoverage { indexing: indexing == Indexing::Running, earliest, latest, warnings }))
     }

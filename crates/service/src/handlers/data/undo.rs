@@ -132,7 +132,7 @@ impl Handler<DescribeEtcdUndo> for Service {
         let source = self.past.as_deref().ok_or_else(|| no_archive(&instance.id))?;
         let (timeline, revision) = match (request.revision, request.time.filter(|time| !time.is_empty())) {
             (Some(revision), None) => (request.timeline, revision),
-            (None, Some(time)) => Box::pin(self.revision_at(&instance, time, request.timeline)).await?,
+            (None, Some(time)) => Box::pin(self.revision_at(&instance, time, request.timeline, context.now)).await?,
             _ => return Err(invalid("Revision", "give either this or `Time`", "须与 `Time` 二选一")),
         };
         let undo = UndoEtcdKeysRequest {
@@ -233,6 +233,7 @@ impl Service {
         instance: &Instance,
         time: String,
         timeline: Option<String>,
+        now: jiff::Timestamp,
     ) -> Result<(Option<String>, u64), Error> {
         let archive = self.archive(&instance.id).await?;
         let catalog = archive.catalog().await.map_err(archive_error)?;
@@ -250,8 +251,13 @@ impl Service {
                 "归档无法确定该时间的修订版本，请改用 `Revision`",
             )
         })?;
-        let is_current = instance.spec.meta.archive_days.is_some()
-            && catalog.timelines.last().is_some_and(|last| last.id == moment.timeline);
+        let is_current = if cetcd_archive::is_watched(&moment.timeline) {
+            let status = self.view.status(&instance.id).unwrap_or_default();
+            self.archive_state(&instance.id).await?.is_continued(&moment.timeline, instance, &status, now)
+        } else {
+            instance.spec.meta.archive_days.is_some()
+                && catalog.timelines.last().is_some_and(|last| last.id == moment.timeline)
+        };
         Ok(((!is_current).then_some(moment.timeline), revision.unsigned_abs()))
     }
 }

@@ -1,7 +1,7 @@
 //! The handlers of the actions that exist only for external clusters.
 
 use cetcd_api::{
-    Code, Error,
+    Code, Effect, Error,
     actions::{
         AttachEtcdCluster, AttachEtcdClusterRequest, AttachEtcdClusterResponse, DescribeEtcdAttachment,
         DescribeEtcdAttachmentRequest, DescribeEtcdAttachmentResponse, DisarmEtcdAlarm, DisarmEtcdAlarmRequest,
@@ -22,7 +22,7 @@ use super::check::{Checked, Given};
 use crate::{
     Context, Handler, Service,
     changes::commit::ATTEMPTS,
-    handlers::{instances::create::overtaken, lookup::time},
+    handlers::{archive::DEFAULT_DAYS, instances::create::overtaken, lookup::time},
     states::refusal::only_for_external,
 };
 
@@ -45,7 +45,12 @@ impl Handler<AttachEtcdCluster> for Service {
         context: &Context,
         request: AttachEtcdClusterRequest,
     ) -> Result<AttachEtcdClusterResponse, Error> {
-        let AttachEtcdClusterRequest { name, description, endpoints, ca_cert, cert, key, user, password } = request;
+        let AttachEtcdClusterRequest { name, description, endpoints, ca_cert, cert, key, user, password, archive } =
+            request;
+        let is_archived = archive == Some(true);
+        if is_archived {
+            context.require_effect(Effect::STARTS_ARCHIVE, &context.instance("*"))?;
+        }
         self.require_quota(context).await?;
         let given = Given { endpoints, ca_cert, cert, key, user, password };
         let Checked { attachment, secrets, version, failed } = self.check_attachment(context, given, None).await?;
@@ -53,6 +58,10 @@ impl Handler<AttachEtcdCluster> for Service {
         (spec.meta.name, spec.meta.description) = (name, description.unwrap_or_default());
         // The size is only the default for an instance that is restored from this one's snapshots.
         (spec.cluster.vpc_id, spec.cluster.size) = (VPC_ID.to_owned(), DEFAULT_SIZE);
+        if is_archived {
+            self.require_archiver(&spec)?;
+            spec.meta.archive_days = Some(DEFAULT_DAYS);
+        }
 
         let attempts = self.limits.instances_per_region.saturating_add(ATTEMPTS);
         let attached = retry(attempts, || async {
@@ -65,6 +74,9 @@ impl Handler<AttachEtcdCluster> for Service {
                 generation: 1,
                 spec: spec.clone(),
             };
+            if is_archived {
+                self.require_archive_uploads(&instance).await?;
+            }
             let txn = Txn::new()
                 .when(Compare::mod_revision(&quota_key, revision))
                 .when(Compare::absent(records::instance_key(&instance.id)))

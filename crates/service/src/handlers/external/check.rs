@@ -56,6 +56,9 @@ fn endpoints(given: &[String]) -> Result<Vec<ClientUrl>, Error> {
     let mut urls: Vec<ClientUrl> = Vec::new();
     for (index, text) in given.iter().enumerate() {
         let url = text.trim().parse().map_err(|reason| {
+            if text.contains("kine.sock") {
+                return kine();
+            }
             invalid(
                 format!("`Endpoints.{index}` is not valid: {reason}."),
                 format!(
@@ -206,6 +209,12 @@ impl Trial<'_> {
         let probes = join_all(targets.iter().map(|target| self.probe(target))).await;
         let serving: Vec<_> =
             targets.iter().zip(&probes).filter_map(|(at, probed)| Some((at, probed.as_ref().ok()?))).collect();
+        // kine has no cluster ID, and may fail the health check.
+        if serving.iter().all(|(_, member)| member.cluster_id == 0)
+            && join_all(targets.iter().map(|target| self.is_kine(target))).await.contains(&true)
+        {
+            return Err(kine());
+        }
         // A cluster may be attached while a member is down.
         let Some((target, member)) = serving.iter().find(|(_, member)| !member.learner) else {
             return Err(not_serving(&targets, &probes));
@@ -253,6 +262,12 @@ impl Trial<'_> {
             }
             probed => probed,
         }
+    }
+
+    /// kine reports an etcd version, but lists one member with its own name and no ID.
+    async fn is_kine(&self, target: &Target) -> bool {
+        let members = self.service.clusters.reader.known_members(target).await.unwrap_or_default();
+        matches!(members.as_slice(), [only] if only.name == "kine" && only.id == 0)
     }
 
     /// The gate knows the addresses of hosted members, but not the other ways to them, such as a pod's own address.
@@ -336,6 +351,16 @@ fn unsupported(version: &str) -> Error {
         Code::FailedOperation,
         format!("The cluster runs etcd {version:?}. Only etcd 3.3 to 3.7 can be attached."),
         format!("该集群运行的是 etcd {version:?}。只能接入 etcd 3.3 至 3.7。"),
+    )
+}
+
+fn kine() -> Error {
+    Error::new(
+        Code::UnsupportedOperation,
+        "The endpoint is kine, which stores the data in SQL and gives no snapshots. kine is not supported. k3s uses it by \
+         default; restart the k3s server with `--cluster-init` to move its SQLite data to etcd.",
+        "该地址是 kine，它把数据存放在 SQL 数据库中，且不提供快照。cetcd 不支持 kine。k3s 默认使用 kine；\
+         使用 `--cluster-init` 重启 k3s server 可将其 SQLite 数据迁移到 etcd。",
     )
 }
 

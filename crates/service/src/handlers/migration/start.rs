@@ -70,6 +70,7 @@ impl Handler<StartEtcdMigration> for Service {
             ca.require_fit(&wanted, None, &self.cluster_domain)?;
         }
         etcd_options::check(&wanted.spec)?;
+        self.require_archive_after_migration(&wanted).await?;
         source.require_quota(&wanted.spec)?;
         source.require_routable(attachment, in_pods)?;
         if !in_pods && !source.is_on_loopback() && peer_address.is_none_or(|address| address.is_loopback()) {

@@ -79,6 +79,8 @@ impl Service {
             Some(own) => Some(&own.id) == branch.as_ref(),
             None => timeline.cluster_id == status.cluster_id && began <= Some(timeline.start.time),
         });
+        // A watch shows no Raft indexes, so its timelines cannot be compared with a survivor's log. They stay restorable.
+        summary.keep_only(|timeline| !cetcd_archive::is_watched(&timeline.id));
         let is_ahead = summary.timelines.iter().any(|timeline| timeline.reached.index > survivor.index);
         let found = self.restorable_in(&instance.id, &summary);
         if let Some(obstacle) = found.obstacles().find(|_| is_ahead || summary.unreadable.is_some()) {

@@ -1,7 +1,7 @@
 //! The segments that wait for upload, and the report of what was uploaded.
 //!
 //! Nothing here is fsynced, because that would stall the WAL of a member on the same disk. Entries that a crash takes from
-//! the spool are read from the WAL again.
+//! the spool are read from the WAL or watched again.
 
 use std::{
     collections::VecDeque,
@@ -10,13 +10,14 @@ use std::{
     sync::{Mutex, MutexGuard, PoisonError},
 };
 
+use cetcd_core::InstanceId;
 use cetcd_host::files;
 use jiff::Timestamp;
 use tokio::sync::Notify;
 
-use super::{Config, Cursor, Paths, Report};
 use crate::{
-    Mark, Segment, SegmentInfo,
+    ArchiveKey, Mark, Segment, SegmentInfo,
+    archiver::{Cursor, Report},
     catalog::{Object, SHIPPED, folder},
     record::Shipped,
 };
@@ -26,7 +27,7 @@ const KEPT_FREE: u64 = 256 << 20;
 
 /// A segment in the spool.
 #[derive(Clone)]
-pub(super) struct Waiting {
+pub(crate) struct Waiting {
     pub name: String,
     bytes: u64,
     /// Its end, unless it belongs to an earlier timeline or follows a hole in the spool.
@@ -41,9 +42,21 @@ struct State {
     upload_error: Option<String>,
 }
 
-pub(super) struct Spool {
-    pub config: Config,
-    pub paths: Paths,
+/// The timeline that a spool takes segments for, and its files.
+pub(crate) struct Setup {
+    pub instance: InstanceId,
+    pub timeline: String,
+    pub key: ArchiveKey,
+    /// The point that need not be archived again, even if the files know an earlier one.
+    pub start: Cursor,
+    /// The size at which it takes no more segments.
+    pub max_bytes: u64,
+    pub dir: PathBuf,
+    pub report: PathBuf,
+}
+
+pub(crate) struct Spool {
+    setup: Setup,
     state: Mutex<State>,
     pushed: Notify,
     popped: Notify,
@@ -58,26 +71,29 @@ fn set_error(slot: &mut Option<String>, error: Option<String>) {
 
 impl Spool {
     /// Takes over the files of the last run, and returns where to continue reading.
-    pub fn open(config: Config, paths: Paths) -> io::Result<(Self, Cursor)> {
-        files::private_dir(&paths.spool)?;
-        let saved = fs::read(&paths.report).ok().and_then(|text| serde_json::from_slice::<Report>(&text).ok());
-        let saved = saved.filter(|saved| saved.shipped.timeline == config.timeline);
+    pub fn open(setup: Setup) -> io::Result<(Self, Cursor)> {
+        files::private_dir(&setup.dir)?;
+        let saved = fs::read(&setup.report).ok().and_then(|text| serde_json::from_slice::<Report>(&text).ok());
+        let saved = saved.filter(|saved| saved.shipped.timeline == setup.timeline);
         let mut state = State { report: saved.unwrap_or_default(), ..State::default() };
-        state.report.shipped.timeline.clone_from(&config.timeline);
+        state.report.shipped.timeline.clone_from(&setup.timeline);
         state.report.shipped.spool_bytes = 0;
         let mut cursor = Cursor { point: state.report.shipped.stored, digest: state.report.digest.clone() };
-        cursor.point.advance(config.start);
-        let mut found = fs::read_dir(&paths.spool)?.collect::<io::Result<Vec<_>>>()?;
+        if setup.start.point.index > cursor.point.index {
+            cursor.digest.clone_from(&setup.start.digest);
+        }
+        cursor.point.advance(setup.start.point);
+        let mut found = fs::read_dir(&setup.dir)?.collect::<io::Result<Vec<_>>>()?;
         found.sort_by_key(fs::DirEntry::file_name);
         for file in found {
             let (name, bytes) = (file.file_name().to_string_lossy().replace('+', "/"), fs::read(file.path())?);
             let object = Object { name, bytes: bytes.len() as u64, ..Object::default() };
-            let opened = Segment::open(&config.key, &object.name, bytes);
+            let opened = Segment::open(&setup.key, &object.name, bytes);
             let (Some(info), Ok(segment)) = (SegmentInfo::parse(&object), opened) else {
                 files::remove(&file.path())?;
                 continue;
             };
-            let continues = object.name.starts_with(&folder(&config.instance, &config.timeline))
+            let continues = object.name.starts_with(&folder(&setup.instance, &setup.timeline))
                 && (info.first.saturating_sub(1)..=info.last).contains(&cursor.point.index);
             if continues {
                 cursor = Cursor { point: info.end(), digest: segment.digest_at(info.last) };
@@ -86,15 +102,23 @@ impl Spool {
             let end = continues.then(|| cursor.clone());
             state.queue.push_back(Waiting { name: object.name, bytes: object.bytes, end });
         }
-        Ok((Self { config, paths, state: Mutex::new(state), pushed: Notify::new(), popped: Notify::new() }, cursor))
+        Ok((Self { setup, state: Mutex::new(state), pushed: Notify::new(), popped: Notify::new() }, cursor))
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    /// Records that the storage has everything up to `end`, although another process uploaded it.
+    pub fn found_stored(&self, end: &Cursor) {
+        let report = &mut self.state().report;
+        if end.point.index > report.shipped.stored.index {
+            (report.shipped.stored, report.digest) = (end.point, end.digest.clone());
+        }
+    }
+
     pub fn file(&self, name: &str) -> PathBuf {
-        self.paths.spool.join(name.replace('/', "+"))
+        self.setup.dir.join(name.replace('/', "+"))
     }
 
     pub fn is_empty(&self) -> bool {
@@ -104,15 +128,15 @@ impl Spool {
     /// Adds a segment, unless the spool is full or would take the members' last free space.
     pub fn push(&self, segment: &Segment, end: &Cursor) -> io::Result<()> {
         let used = self.state().report.shipped.spool_bytes;
-        if used >= self.config.spool_bytes {
+        if used >= self.setup.max_bytes {
             return Err(io::Error::other("the spool is full"));
         }
         if used > 0 {
-            files::require_room(&self.paths.spool, KEPT_FREE)?;
-            files::require_room_for_archive(&self.paths.spool, 0)?;
+            files::require_room(&self.setup.dir, KEPT_FREE)?;
+            files::require_room_for_archive(&self.setup.dir, 0)?;
         }
-        let folder = folder(&self.config.instance, &self.config.timeline);
-        let (name, bytes) = segment.seal(&self.config.key, &folder, end.point, SHIPPED).map_err(io::Error::other)?;
+        let folder = folder(&self.setup.instance, &self.setup.timeline);
+        let (name, bytes) = segment.seal(&self.setup.key, &folder, end.point, SHIPPED).map_err(io::Error::other)?;
         files::write_atomically(&self.file(&name), &bytes, false)?;
         let mut state = self.state();
         state.report.shipped.spool_bytes += bytes.len() as u64;
@@ -181,16 +205,21 @@ impl Spool {
         set_error(&mut self.state().upload_error, error);
     }
 
-    pub fn save_report(&self, is_final: bool) {
+    pub fn report(&self) -> Report {
         let state = self.state();
-        let mut report = Report { is_final, ..state.report.clone() };
+        let mut report = state.report.clone();
         let errors: Vec<&str> =
             [&state.upload_error, &state.read_error].into_iter().filter_map(Option::as_deref).collect();
         report.shipped.error = errors.join("; ");
-        drop(state);
+        report
+    }
+
+    pub fn save_report(&self, is_final: bool) {
+        let mut report = self.report();
+        report.is_final = is_final;
         let encoded = serde_json::to_vec(&report).map_err(io::Error::other);
         // The control plane sees an old report as lag.
-        if let Err(error) = encoded.and_then(|bytes| files::write_atomically(&self.paths.report, &bytes, false)) {
+        if let Err(error) = encoded.and_then(|bytes| files::write_atomically(&self.setup.report, &bytes, false)) {
             tracing::debug!(%error, "cannot write the report");
         }
     }

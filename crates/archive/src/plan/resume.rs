@@ -1,0 +1,41 @@
+//! Decides where a watch continues after a break.
+
+/// The most revisions that a watch catches up on. etcd holds up the member's writes while it scans them for each response.
+pub const MAX_BACKLOG: u64 = 20_000;
+
+/// The part of a revision that a compaction has left.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Remains {
+    /// All its writes.
+    All,
+    /// The cluster was compacted at this revision. Some versions then omit its deletions from a watch, without an error
+    /// (<https://github.com/etcd-io/etcd/issues/18089>).
+    Puts,
+    /// The cluster was compacted at a later revision, which may thus be incomplete too.
+    Nothing,
+}
+
+/// The next step of a watch.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Resume {
+    /// Watch from the last archived revision, and compare it before anything is added.
+    Compare,
+    /// Watch from the cluster's revision. The revisions before it are a gap until the next base.
+    Skip,
+    /// End the timeline, because the cluster has lost archived writes.
+    Replaced,
+}
+
+/// `last` is the last archived revision, or 0. `is_known` is whether its writes could be read. `revision` is the cluster's,
+/// from a read that needs a quorum.
+pub fn resume(last: u64, is_known: bool, remains: Remains, revision: u64) -> Resume {
+    // Every history starts with the empty revision 1. A compaction at exactly `last` also shows that this is the same one.
+    let can_compare = is_known || last == 1 || remains == Remains::Puts;
+    if revision < last {
+        Resume::Replaced
+    } else if last > 0 && can_compare && remains != Remains::Nothing && revision - last <= MAX_BACKLOG {
+        Resume::Compare
+    } else {
+        Resume::Skip
+    }
+}

@@ -1,0 +1,212 @@
+//! The watcher: a task in `serve` that archives an attached cluster's writes. See `docs/design/watched-archive.md`.
+//!
+//! ```text
+//! dir/spool/                 segments that are not uploaded yet
+//! dir/report.json            the progress, for the next start
+//! ```
+
+mod follower;
+mod leases;
+mod recorder;
+#[cfg(test)]
+mod tests;
+
+use std::{
+    fs, io,
+    path::{Path, PathBuf},
+    sync::Arc,
+    time::Duration,
+};
+
+use async_trait::async_trait;
+use cetcd_cluster::feed::Feed;
+use cetcd_core::EtcdVersion;
+use cetcd_host::files;
+use tokio::time::{sleep, timeout};
+use tokio_util::sync::CancellationToken;
+
+use self::{follower::Follower, recorder::Recorder};
+use crate::{
+    Archive, Error, Point, Result, SegmentInfo,
+    archive::put,
+    archiver::Cursor,
+    blocking,
+    catalog::Object,
+    record::Shipped,
+    spool::{Setup, Spool},
+};
+
+const SPOOL: &str = "spool";
+const REPORT: &str = "report.json";
+const RETRY_AFTER: Duration = Duration::from_secs(2);
+/// How long a start waits for the storage, if the files show where to continue.
+const LISTING_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// The watched cluster.
+#[async_trait]
+pub trait Source: Send + Sync {
+    /// Connects to a member that serves, and also returns its version. Each `attempt` prefers another member.
+    async fn connect(&self, attempt: usize) -> Result<(Box<dyn Feed>, EtcdVersion), String>;
+
+    /// Waits briefly for other evidence about a cluster whose revision `last` cannot be compared. Fails if the cluster has
+    /// another history than the timeline.
+    async fn confirm(&self, last: u64) -> Result<(), String>;
+}
+
+/// What to archive.
+pub struct Config {
+    /// The archive.
+    pub archive: Archive,
+    /// The timeline to write.
+    pub timeline: String,
+    /// Whether the timeline may have segments.
+    pub is_started: bool,
+    /// The end that the record has, which another replica may have reported.
+    pub reported: Point,
+    /// The directory for the watcher's files.
+    pub dir: PathBuf,
+    /// The time between two segments of a busy cluster.
+    pub interval: Duration,
+    /// The size at which the spool takes no more segments.
+    pub spool_bytes: u64,
+}
+
+/// The watcher of one timeline.
+pub struct Watcher {
+    archive: Archive,
+    spool: Arc<Spool>,
+    cursor: Cursor,
+    interval: Duration,
+}
+
+fn local(error: io::Error) -> Error {
+    Error::Unavailable(format!("cannot use the spool: {error}"))
+}
+
+impl Watcher {
+    /// Finds the end of the timeline. Another replica may have written further than this one's files know.
+    pub async fn open(config: Config) -> Result<Self> {
+        let Config { archive, timeline, is_started, mut reported, dir, interval, spool_bytes } = config;
+        let slow = |_| Error::Unavailable("the storage did not respond in time".to_owned());
+        let stored = timeout(LISTING_TIMEOUT, stored_end(&archive, &timeline)).await.map_err(slow).flatten();
+        let (start, version) = stored.as_ref().ok().cloned().flatten().unzip();
+        let start = start.unwrap_or_default();
+        let setup = Setup {
+            instance: archive.instance.clone(),
+            timeline,
+            key: archive.key(),
+            start: start.clone(),
+            max_bytes: spool_bytes,
+            dir: dir.join(SPOOL),
+            report: dir.join(REPORT),
+        };
+        let (spool, cursor) = blocking(move || Spool::open(setup).map_err(local)).await?;
+        if is_started && cursor.point.index == 0 {
+            stored?;
+        }
+        reported.advance(spool.report().shipped.stored);
+        spool.found_stored(&start);
+        // A quiet cluster's times were offered before a segment had them, and must stay restorable.
+        let is_quiet = [reported.index, cursor.point.index] == [start.point.index; 2] && spool.is_empty();
+        if let Some(version) = version.filter(|_| is_quiet && reported.time > start.point.time) {
+            let mut recorder = Recorder::new(start);
+            recorder.note(reported.time, reported.index, true);
+            if let Some(Err(error)) = recorder.cut_all(&version).map(|(segment, end)| spool.push(&segment, &end)) {
+                tracing::warn!(%error, "cannot spool the last time at which the cluster was quiet");
+            }
+        }
+        Ok(Self { archive, spool: Arc::new(spool), cursor, interval })
+    }
+
+    fn report(&self) -> Shipped {
+        let report = self.spool.report();
+        Shipped { uploaded: [(0, report.uploaded_bytes)].into(), ..report.shipped }
+    }
+
+    /// The same after it was saved, so that the next run knows every moment that was offered.
+    pub async fn saved_report(&self) -> Shipped {
+        let (report, spool) = (self.report(), Arc::clone(&self.spool));
+        // It logs its own failure.
+        let _ = cetcd_driver::blocking(move || spool.save_report(false)).await;
+        report
+    }
+
+    /// Archives until `stop`, and returns once the writes from before then are uploaded. It may also be dropped at any
+    /// time, because the next run watches the lost revisions again.
+    pub async fn run(&self, source: &dyn Source, stop: &CancellationToken) -> Result<()> {
+        let follow = async {
+            Follower::new(Arc::clone(&self.spool), self.cursor.clone(), self.interval).run(source, stop).await;
+            self.spool.drained().await;
+        };
+        tokio::select! {
+            () = follow => Ok(()),
+            failed = self.upload() => failed,
+        }
+    }
+
+    /// Returns only if the spool's files fail.
+    async fn upload(&self) -> Result<()> {
+        loop {
+            let name = self.spool.oldest().await.name;
+            let path = self.spool.file(&name);
+            let bytes = blocking(move || fs::read(path).map_err(local)).await?;
+            let failure = store(&self.archive, &name, bytes).await.err();
+            self.spool.set_upload_error(failure.as_ref().map(|error| error.to_string().replace(&name, "a segment")));
+            match failure {
+                None => self.spool.pop().map_err(local)?,
+                Some(_) => sleep(RETRY_AFTER).await,
+            }
+        }
+    }
+}
+
+/// Like an archiver's, these uploads are not fenced. Their names are unique, and the check would cost a listing for each.
+async fn store(archive: &Archive, name: &str, bytes: Vec<u8>) -> Result<()> {
+    Ok(put(archive.storages[0].unfenced.as_ref(), name, bytes).await?)
+}
+
+/// The last stored revision of a timeline, with its digest if an intact segment has that, and that segment's version.
+async fn stored_end(archive: &Archive, timeline: &str) -> Result<Option<(Cursor, EtcdVersion)>> {
+    let segments = archive.segments(timeline).await?;
+    let Some(last) = segments.iter().max_by_key(|segment| (segment.last, segment.to)) else {
+        return Ok(None);
+    };
+    let digest = match archive.segment(&last.object).await {
+        Ok(segment) => segment.digest_at(last.last),
+        Err(Error::Damaged { .. }) => None,
+        Err(error) => return Err(error),
+    };
+    Ok(Some((Cursor { point: last.end(), digest }, last.version.clone())))
+}
+
+/// Uploads the segments that a watcher has left in `dir`, or discards them if there is no `archive`.
+pub async fn flush(archive: Option<&Archive>, dir: &Path) -> Result<()> {
+    let spool = dir.join(SPOOL);
+    let list = move || fs::read_dir(spool)?.map(|file| Ok(file?.path())).collect::<io::Result<Vec<PathBuf>>>();
+    let mut paths = blocking(move || files::absent_is_fine(list()).map_err(local)).await?;
+    paths.sort();
+    for path in paths {
+        let name = path.file_name().unwrap_or_default().to_string_lossy().replace('+', "/");
+        let object = Object { name, ..Object::default() };
+        if let Some(archive) = archive.filter(|_| SegmentInfo::parse(&object).is_some()) {
+            let (file, key, name) = (path.clone(), archive.key(), object.name.clone());
+            // The files are not fsynced, so a crash of the machine may have damaged one.
+            let intact = blocking(move || {
+                let bytes = fs::read(file).map_err(local)?;
+                Ok(key.open(&name, bytes.clone()).is_ok().then_some(bytes))
+            });
+            if let Some(bytes) = intact.await? {
+                store(archive, &object.name, bytes).await?;
+            }
+        }
+        files::remove(&path).map_err(local)?;
+    }
+    Ok(())
+}
+
+/// Removes the files of a watcher whose spool is empty.
+pub fn clear(dir: &Path) -> io::Result<()> {
+    files::remove(&dir.join(REPORT))?;
+    files::remove_empty_dir(&dir.join(SPOOL))?;
+    files::remove_empty_dir(dir)
+}

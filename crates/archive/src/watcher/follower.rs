@@ -1,0 +1,360 @@
+//! Keeps a watch running, checks that it continues the timeline, and spools its revisions.
+
+use std::{convert::Infallible, pin::pin, sync::Arc, time::Duration};
+
+use cetcd_cluster::feed::{Feed, Part};
+use cetcd_core::EtcdVersion;
+use cetcd_wal::Revision;
+use futures::{FutureExt, StreamExt};
+use jiff::Timestamp;
+use tokio::{
+    sync::mpsc,
+    time::{Instant, MissedTickBehavior, sleep},
+};
+use tokio_util::sync::CancellationToken;
+
+use super::{Source, leases::Leases, recorder::Recorder};
+use crate::{
+    Entry, Point, Segment,
+    archiver::{
+        Cursor,
+        shipper::{BACKLOG_INTERVAL, HEARTBEAT, SEGMENT_BYTES, TICK},
+    },
+    plan::{MAX_BACKLOG, Remains, Resume, resume},
+    segment::{digest, digest_of},
+    spool::Spool,
+};
+
+/// A larger revision becomes a gap. This bounds the memory, and the size of a segment.
+const MAX_REVISION_BYTES: usize = 64 << 20;
+/// The most responses that are handled together, if they have already arrived.
+const PARTS_AT_ONCE: usize = 256;
+/// A watch that is behind and delivers nothing for this long is replaced.
+const STALL: Duration = Duration::from_secs(10);
+/// How long a stopping watch waits for the writes from before then.
+const CATCH_UP: Duration = Duration::from_secs(3);
+const LONGEST_PAUSE: Duration = Duration::from_secs(2);
+
+/// Why a watch has ended.
+#[derive(Debug, thiserror::Error)]
+enum End {
+    #[error("{0}")]
+    Failed(String),
+    #[error("the writes after revision {0} are too large for a watch")]
+    TooLarge(u64),
+    #[error("the cluster no longer has the archived revision {0}, so it was wiped or restored")]
+    Replaced(u64),
+}
+
+impl From<cetcd_cluster::Error> for End {
+    fn from(error: cetcd_cluster::Error) -> Self {
+        Self::Failed(error.to_string())
+    }
+}
+
+/// The use of the revision at which a watch starts.
+enum Overlap {
+    /// It is the first one after a gap, and is stored.
+    Anchor,
+    /// It must have this digest.
+    Whole(String),
+    /// Its puts must have this digest.
+    Puts(String),
+}
+
+/// One watch.
+struct Run<'a> {
+    feed: &'a dyn Feed,
+    version: &'a EtcdVersion,
+    /// The revision at which it starts.
+    start: u64,
+    /// Nothing is recorded until this is settled.
+    overlap: Option<Overlap>,
+    /// The revision whose last write may be yet to come.
+    open: Option<(u64, Revision)>,
+    /// When it last delivered something, or had nothing to deliver.
+    progressed_at: Instant,
+}
+
+pub(super) struct Follower {
+    spool: Arc<Spool>,
+    interval: Duration,
+    recorder: Recorder,
+    leases: Leases,
+    /// The segments that the spool has not taken yet. No watch runs while there is one.
+    unspooled: Vec<Arc<(Segment, Cursor)>>,
+    cut_at: Instant,
+    must_skip: bool,
+}
+
+async fn remains(feed: &dyn Feed, revision: u64) -> Result<Remains, End> {
+    Ok(match revision {
+        0 | 1 if feed.has(1).await? => Remains::All,
+        0 | 1 => Remains::Nothing,
+        _ if feed.has(revision - 1).await? => Remains::All,
+        _ if feed.has(revision).await? => Remains::Puts,
+        _ => Remains::Nothing,
+    })
+}
+
+fn puts_of(digest: &str) -> &str {
+    digest.split('-').next().unwrap_or_default()
+}
+
+impl Follower {
+    pub fn new(spool: Arc<Spool>, cursor: Cursor, interval: Duration) -> Self {
+        let (recorder, leases) = (Recorder::new(cursor), Leases::default());
+        Self { spool, interval, recorder, leases, unspooled: Vec::new(), cut_at: Instant::now(), must_skip: false }
+    }
+
+    /// Returns after `stop`, once the spool has every revision that was received.
+    pub async fn run(mut self, source: &dyn Source, stop: &CancellationToken) {
+        let (mut attempt, mut is_finished) = (0, self.spool.report().shipped.diverged);
+        loop {
+            let began = Instant::now();
+            let mut result = self.spool_all().await;
+            if result.is_ok() && is_finished {
+                return stop.cancelled().await;
+            }
+            if result.is_ok() {
+                let is_last = stop.is_cancelled();
+                result = Box::pin(self.watch(source, attempt, stop)).await;
+                is_finished = is_last || matches!(result, Ok(()) | Err(End::Replaced(_)));
+            }
+            let is_replaced = matches!(result, Err(End::Replaced(_)));
+            self.must_skip |= matches!(result, Err(End::TooLarge(_)));
+            let spooled = self.spool_all().await;
+            self.spool
+                .update(|shipped| (shipped.is_watching, shipped.diverged) = (false, shipped.diverged || is_replaced));
+            self.spool.set_read_error(result.and(spooled).err().map(|end| end.to_string()));
+            attempt = if began.elapsed() > HEARTBEAT { 0 } else { attempt + 1 };
+            if !is_finished || !self.unspooled.is_empty() {
+                sleep(LONGEST_PAUSE.min(TICK.saturating_mul(u32::try_from(attempt).unwrap_or(u32::MAX)))).await;
+            }
+        }
+    }
+
+    /// Runs one watch. Succeeds only after `stop`.
+    async fn watch(&mut self, source: &dyn Source, attempt: usize, stop: &CancellationToken) -> Result<(), End> {
+        let (feed, version) = source.connect(attempt).await.map_err(End::Failed)?;
+        let (feed, version) = (feed.as_ref(), &version);
+        let overlap = self.resume(source, feed).await?;
+        let start = self.recorder.last();
+        let mut run = Run { feed, version, start, overlap, open: None, progressed_at: Instant::now() };
+        let (marks, received) = mpsc::channel(16);
+        let tick = self.tick();
+        let result = tokio::select! {
+            result = self.follow(&mut run, received, stop) => result,
+            never = observe(feed, tick, marks, stop) => match never {},
+        };
+        self.unspooled.extend(self.recorder.cut_last(version).map(Arc::new));
+        result
+    }
+
+    fn tick(&self) -> Duration {
+        TICK.min(self.interval)
+    }
+
+    /// Chooses the revision at which the watch starts, and makes it the recorder's last one.
+    async fn resume(&mut self, source: &dyn Source, feed: &dyn Feed) -> Result<Option<Overlap>, End> {
+        let Cursor { point: Point { index: last, .. }, digest } = self.recorder.closed().clone();
+        let revision = feed.revision().await?;
+        let left = if revision < last { Remains::Nothing } else { remains(feed, last).await? };
+        match resume(last, digest.is_some(), left, revision) {
+            Resume::Replaced => return Err(End::Replaced(last)),
+            Resume::Compare if !self.must_skip && left == Remains::All => return Ok(digest.map(Overlap::Whole)),
+            Resume::Compare if !self.must_skip => {
+                let puts = digest.map(|digest| puts_of(&digest).to_owned());
+                return Ok(puts.filter(|puts| *puts != digest_of([])).map(Overlap::Puts));
+            }
+            Resume::Compare | Resume::Skip => {}
+        }
+        if last > 0 {
+            source.confirm(last).await.map_err(End::Failed)?;
+        }
+        let (revision, time) = (feed.revision().await?, Timestamp::now());
+        if revision < last {
+            return Err(End::Replaced(last));
+        }
+        // Right after `last`, an anchor would close the gap without any comparison.
+        let is_anchored = revision > last + 1 && !self.must_skip && remains(feed, revision).await? == Remains::All;
+        if last > 0 && revision > last {
+            tracing::warn!(after = last, next = revision, "the watch cannot catch up; the archive gets a gap");
+        }
+        let point = Point { time, index: revision, revision: revision.cast_signed() };
+        (self.recorder, self.must_skip) = (Recorder::new(Cursor { point, digest: None }), false);
+        self.spool.update(|shipped| shipped.resumed_at = revision + 1);
+        Ok(is_anchored.then_some(Overlap::Anchor))
+    }
+
+    async fn follow(
+        &mut self,
+        run: &mut Run<'_>,
+        mut marks: mpsc::Receiver<cetcd_cluster::Result<Observation>>,
+        stop: &CancellationToken,
+    ) -> Result<(), End> {
+        let mut responses = run.feed.watch(run.start).await?.ready_chunks(PARTS_AT_ONCE);
+        let mut too_late = pin!(stop.cancelled().then(|()| sleep(CATCH_UP)));
+        let mut final_revision = None;
+        while final_revision.is_none_or(|revision| self.recorder.last() < revision) {
+            tokio::select! {
+                parts = responses.next() => {
+                    let parts = parts.ok_or_else(|| End::Failed("etcd closed the watch".to_owned()))?;
+                    self.receive(run, parts).await?;
+                }
+                Some(observation) = marks.recv() => {
+                    let observation = observation?;
+                    self.mark(run, &observation)?;
+                    final_revision = final_revision.or(observation.is_after_stop.then_some(observation.revision));
+                }
+                () = &mut too_late => break,
+            }
+            let interval = if self.spool.is_empty() { self.interval } else { self.interval.max(BACKLOG_INTERVAL) };
+            let cut = if self.recorder.bytes() >= SEGMENT_BYTES {
+                self.recorder.cut_all(run.version)
+            } else if self.cut_at.elapsed() + self.tick() / 2 >= interval {
+                self.recorder.cut_at_mark(run.version)
+            } else {
+                None
+            };
+            if let Some(cut) = cut {
+                self.cut_at = Instant::now();
+                self.unspooled.push(Arc::new(cut));
+                self.spool_all().await?;
+            }
+        }
+        Ok(())
+    }
+
+    fn mark(&mut self, run: &mut Run<'_>, &Observation { time, revision, .. }: &Observation) -> Result<(), End> {
+        let behind = revision.saturating_sub(self.recorder.last());
+        if behind == 0 && run.overlap.is_none() {
+            run.progressed_at = Instant::now();
+        }
+        if behind > MAX_BACKLOG || run.progressed_at.elapsed() > STALL {
+            return Err(End::Failed(format!("the watch does not keep up, and is {behind} revisions behind")));
+        }
+        if run.overlap.is_none() {
+            let is_sign_of_life = self.cut_at.elapsed() >= HEARTBEAT && self.spool.is_empty();
+            self.spool.confirm(self.recorder.note(time, revision, is_sign_of_life));
+            self.spool.update(|shipped| shipped.is_watching = true);
+            self.spool.set_read_error(None);
+        }
+        Ok(())
+    }
+
+    /// Records the whole revisions in these responses, even if the last response is an error.
+    async fn receive(&mut self, run: &mut Run<'_>, parts: Vec<cetcd_cluster::Result<Part>>) -> Result<(), End> {
+        let (mut whole, mut outcome) = (Vec::new(), Ok(()));
+        for part in parts {
+            outcome = match part {
+                Ok(part) => run.assemble(part, &mut whole).await,
+                Err(cetcd_cluster::Error::TooLarge { .. }) => Err(End::TooLarge(self.recorder.last())),
+                Err(error) => Err(error.into()),
+            };
+            if outcome.is_err() {
+                break;
+            }
+        }
+        self.leases.look_up(run.feed, whole.iter().flat_map(|(_, writes)| writes.leases()).collect()).await;
+        for (revision, writes) in whole {
+            let entry = writes.into_entry(revision, |id| self.leases.seconds(id));
+            self.record(run, entry).await?;
+        }
+        run.progressed_at = Instant::now();
+        outcome
+    }
+
+    async fn record(&mut self, run: &mut Run<'_>, entry: Entry) -> Result<(), End> {
+        let (last, is_start) = (self.recorder.last(), entry.index == run.start);
+        let agrees = match &run.overlap {
+            None if is_start => true,
+            None if entry.index == last + 1 => {
+                self.recorder.push(entry);
+                return Ok(());
+            }
+            None => return Err(End::Failed(format!("the watch continued at revision {} after {last}", entry.index))),
+            Some(Overlap::Anchor) if is_start => {
+                self.recorder.anchor(entry);
+                true
+            }
+            Some(Overlap::Anchor) => false,
+            Some(Overlap::Whole(expected)) => is_start && digest(&entry) == *expected,
+            Some(Overlap::Puts(expected)) => is_start && puts_of(&digest(&entry)) == expected,
+        };
+        if agrees {
+            run.overlap = None;
+            return Ok(());
+        }
+        // A compaction since the start of the watch explains a difference too.
+        Err(match (&run.overlap, remains(run.feed, last).await?) {
+            (Some(Overlap::Whole(_)), Remains::All) | (Some(Overlap::Puts(_)), Remains::Puts) => End::Replaced(last),
+            _ => End::Failed(format!("revision {last} was compacted while the watch started")),
+        })
+    }
+
+    async fn spool_all(&mut self) -> Result<(), End> {
+        while let Some(next) = self.unspooled.first() {
+            let (spool, next) = (Arc::clone(&self.spool), Arc::clone(next));
+            let pushed = cetcd_driver::blocking(move || spool.push(&next.0, &next.1)).await;
+            pushed
+                .map_err(std::io::Error::from)
+                .flatten()
+                .map_err(|error| End::Failed(format!("cannot spool a segment: {error}")))?;
+            self.unspooled.remove(0);
+        }
+        Ok(())
+    }
+}
+
+impl Run<'_> {
+    /// Adds the revisions that this response completes to `whole`.
+    async fn assemble(&mut self, part: Part, whole: &mut Vec<(u64, Revision)>) -> Result<(), End> {
+        // A member reads a backlog in batches, and a compaction at the start of one hides deletions.
+        if let Some(first) = part.writes.first().map(|write| write.revision)
+            && self.open.is_none()
+            && (self.start + 1..part.revision).contains(&first)
+            && remains(self.feed, first).await? == Remains::Puts
+        {
+            return Err(End::Failed(format!("revision {first} was compacted while it was watched")));
+        }
+        for write in part.writes {
+            whole.extend(self.open.take_if(|(revision, _)| *revision != write.revision));
+            let (_, writes) = self.open.get_or_insert_with(|| (write.revision, Revision::default()));
+            match &write.state {
+                Some((value, lease)) => writes.put(&write.key, value, *lease),
+                None => writes.delete(&write.key),
+            }
+            if writes.bytes() > MAX_REVISION_BYTES {
+                return Err(End::TooLarge(write.revision - 1));
+            }
+        }
+        whole.extend(self.open.take_if(|_| !part.is_fragment));
+        Ok(())
+    }
+}
+
+/// The result of a read that needs a quorum. Only such a read tells a quiet cluster from a member that is cut off.
+struct Observation {
+    time: Timestamp,
+    revision: u64,
+    is_after_stop: bool,
+}
+
+async fn observe(
+    feed: &dyn Feed,
+    every: Duration,
+    to: mpsc::Sender<cetcd_cluster::Result<Observation>>,
+    stop: &CancellationToken,
+) -> Infallible {
+    let mut ticks = tokio::time::interval(every);
+    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    loop {
+        ticks.tick().await;
+        let is_after_stop = stop.is_cancelled();
+        let read =
+            feed.revision().await.map(|revision| Observation { time: Timestamp::now(), revision, is_after_stop });
+        // The receiver lives as long as this future is polled.
+        let _ = to.send(read).await;
+    }
+}

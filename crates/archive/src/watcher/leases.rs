@@ -1,0 +1,36 @@
+//! The TTLs of the leases that watched puts use. An event has only a lease's ID.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use cetcd_cluster::feed::Feed;
+use futures::{StreamExt, stream};
+
+/// The TTL of a lease that was gone before it could be looked up.
+const EXPIRED_SECONDS: u64 = 60;
+/// The TTL of a lease that could not be looked up. It is long, because too short a one would delete restored keys.
+const UNKNOWN_SECONDS: u64 = 3600;
+const LOOKUPS_AT_ONCE: usize = 32;
+/// Beyond this many, all are looked up again when they are next used.
+const MAX_KNOWN: usize = 20_000;
+
+#[derive(Default)]
+pub(super) struct Leases(BTreeMap<i64, u64>);
+
+impl Leases {
+    /// Asks for the TTLs that are not known yet. A failure must not keep writes out of the archive, so it only ends that.
+    pub async fn look_up(&mut self, feed: &dyn Feed, mut ids: BTreeSet<i64>) {
+        if self.0.len() > MAX_KNOWN {
+            self.0.clear();
+        }
+        ids.retain(|id| !self.0.contains_key(id));
+        let lookups = ids.into_iter().map(|id| async move { (id, feed.lease_seconds(id).await) });
+        let mut lookups = stream::iter(lookups).buffer_unordered(LOOKUPS_AT_ONCE);
+        while let Some((id, Ok(seconds))) = lookups.next().await {
+            self.0.insert(id, seconds.unwrap_or(EXPIRED_SECONDS));
+        }
+    }
+
+    pub fn seconds(&self, id: i64) -> u64 {
+        self.0.get(&id).copied().unwrap_or(UNKNOWN_SECONDS)
+    }
+}

@@ -1,0 +1,82 @@
+//! Replays the revisions that a watch recorded. Each becomes one transaction, so the index of a moment is its revision.
+
+use std::{collections::BTreeSet, path::Path};
+
+use cetcd_archive::{Entry, Reader};
+
+use super::{BATCH_BYTES, BackupError, Batch, Checks, Rebuild, Rebuilt, local_error, read};
+
+/// The history is compacted this often, so that the database stays near the size of its live keys.
+const COMPACT_EVERY: u64 = 10_000;
+/// Beyond this many, leases are granted again, which etcd ignores.
+const MAX_GRANTED: usize = 100_000;
+
+impl<'a> Rebuild<'a> {
+    /// `into` has the base, whose database takes `bytes`.
+    pub(super) async fn pass_watched(
+        &self,
+        mut rebuilt: Rebuilt<'a>,
+        mut log: Reader,
+        checks: Checks,
+        into: &Path,
+        bytes: u64,
+    ) -> Result<Rebuilt<'a>, BackupError> {
+        let (start, path) = (rebuilt.base.index, into.to_owned());
+        // The log has no entry that disarms an alarm, and etcd would refuse the writes after it.
+        read(move || cetcd_etcd::clear_alarms(&path)).await?;
+        let version = self.software.reader_of(&rebuilt.base.manifest.about.etcd_version);
+        let mut batch = Batch::open(into, version, bytes, 0, start).await?;
+        let end = self.moment.revision.map_or(self.moment.index, i64::unsigned_abs);
+        let last_compaction = match (self.history_from, self.compacted_at) {
+            (None, Some(revision)) => revision,
+            (None, None) if end > start => end - 1,
+            _ => 0,
+        };
+        let mut granted = BTreeSet::new();
+        while end > start
+            && let Some(segment) = log.next().await?
+        {
+            if batch.bytes >= BATCH_BYTES {
+                let reached = self.replay(into, &batch, checks, u64::MAX, &mut rebuilt).await?;
+                if rebuilt.failure.is_some() {
+                    return Ok(rebuilt);
+                }
+                batch = Batch::open(into, batch.version, reached.bytes, rebuilt.trace.count, batch.last_index).await?;
+            }
+            if granted.len() > MAX_GRANTED {
+                granted.clear();
+            }
+            let mut requests = Vec::new();
+            for entry in segment.entries.iter().filter(|entry| entry.index <= end) {
+                requests.extend(entry.watched_requests(|lease| granted.insert(lease)));
+                if entry.index.is_multiple_of(COMPACT_EVERY) && entry.index <= last_compaction {
+                    requests.push(Entry::compacting(entry.index - 1));
+                }
+                batch.last_index = entry.index;
+            }
+            add(&mut batch, &mut rebuilt, requests, into).await?;
+        }
+        if last_compaction > 0 {
+            add(&mut batch, &mut rebuilt, vec![Entry::compacting(last_compaction)], into).await?;
+        }
+        if rebuilt.trace.count > 0 {
+            self.replay(into, &batch, checks, self.shrink_above, &mut rebuilt).await?;
+        }
+        if batch.last_index != end && rebuilt.failure.is_none() {
+            rebuilt.fail(self.moment.index, format!("the log ends at revision {} instead of {end}", batch.last_index));
+        }
+        Ok(rebuilt)
+    }
+}
+
+/// Appends requests, after which the database must have the batch's last revision.
+async fn add(
+    batch: &mut Batch,
+    rebuilt: &mut Rebuilt<'_>,
+    requests: Vec<Entry>,
+    path: &Path,
+) -> Result<(), BackupError> {
+    rebuilt.trace.count += requests.len() as u64;
+    rebuilt.trace.reach(batch.last_index.cast_signed());
+    batch.append(requests, path).await.map_err(local_error)
+}
