@@ -8,7 +8,10 @@
 //!   except that a size limit gives up the oldest data.
 //! - Invariant 30: no service changes a timeline that another one is writing.
 //! - Once the faults end, the archive is complete again, and old objects expire.
+//!
+//! [`attached`] does the same for an archive that a watch feeds.
 
+pub mod attached;
 mod checks;
 mod host;
 mod keeper;
@@ -61,6 +64,10 @@ pub enum Bug {
     OverlooksGaps,
     /// An archive that cannot be listed counts as empty.
     TakesUnlistedForEmpty,
+    /// A watch continues without comparing the last archived revision.
+    ResumesUncompared,
+    /// A base of an attached cluster is taken while no watch runs.
+    TakesBaseUnwatched,
 }
 
 /// Runs the scenario of `seed`. The error names the seed, the first violation and the events before it.

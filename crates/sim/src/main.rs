@@ -44,7 +44,10 @@ fn main() -> ExitCode {
             "--migrations" => return run_seeds(seeds, "migrations and cut links", migration::run),
             "--unmanaged" => return run_seeds(seeds, "attached and released clusters", unmanaged::run),
             "--archives" => {
-                return run_seeds(seeds, "an archive", |seed, counts| archives::run(seed, archives::Bug::None, counts));
+                return run_seeds(seeds, "an archive", |seed, counts| {
+                    archives::run(seed, archives::Bug::None, counts)?;
+                    archives::attached::run(seed, archives::Bug::None, counts)
+                });
             }
             "--upkeep" => return run_seeds(seeds, "expiry and patching", upkeep::run),
             "--divergence" => {

@@ -66,8 +66,7 @@ impl Host {
     pub fn new(world: &mut World, id: InstanceId, days: u32) -> Self {
         let mut spec = Spec::new(VERSIONS[1].clone());
         spec.meta.archive_days = Some(days);
-        let address = SocketAddr::from((Ipv4Addr::LOCALHOST, 2379));
-        let member = MemberRecord::placed(0, String::new(), String::new(), spec.run_config(0), [address; 2]);
+        let member = Self::member(&spec);
         let (account, region) = (String::new(), String::new());
         let mut host = Self {
             instance: Instance { id, account, region, created_at: world.now, generation: 1, spec },
@@ -84,6 +83,11 @@ impl Host {
         };
         host.start_cluster(world, None);
         host
+    }
+
+    pub fn member(spec: &Spec) -> MemberRecord {
+        let address = SocketAddr::from((Ipv4Addr::LOCALHOST, 2379));
+        MemberRecord::placed(0, String::new(), String::new(), spec.run_config(0), [address; 2])
     }
 
     /// The host's time at the end of a round's marks.
@@ -144,7 +148,14 @@ impl Host {
                 .push((Mark { time, index: last.index, min_revision: revision, max_revision: revision }, cluster.data));
             self.status.revision = revision;
         }
-        self.read_log(world, marks.iter().map(|(mark, _)| *mark).collect(), purges);
+        if !self.record.is_watched() {
+            self.read_log(world, marks.iter().map(|(mark, _)| *mark).collect(), purges);
+            self.upload(world);
+        }
+        marks
+    }
+
+    pub fn upload(&mut self, world: &mut World) {
         if !world.is_storage_down {
             for (name, body, end) in std::mem::take(&mut self.archiver.spool) {
                 if let Body::Segment { entries, .. } = &body {
@@ -155,10 +166,9 @@ impl Host {
             }
         }
         self.archiver.report.spool_bytes = self.archiver.spool.len() as u64;
-        marks
     }
 
-    fn read_log(&mut self, world: &mut World, mut marks: Vec<Mark>, purges: bool) {
+    fn read_log(&mut self, world: &mut World, marks: Vec<Mark>, purges: bool) {
         let Some((current, cluster)) = self.record.current.as_ref().zip(self.cluster) else { return };
         let Some(start) = current.start.filter(|_| current.cluster_id == cluster.id) else { return };
         let archiver = &mut self.archiver;
@@ -166,16 +176,24 @@ impl Host {
             archiver.report = Shipped { timeline: current.timeline.clone(), ..Shipped::default() };
             (archiver.cursor, archiver.spool, archiver.uploaded) = (start, Vec::new(), None);
         }
-        let Some(last) = marks.last().copied().map(Mark::point) else { return };
-        if purges && last.index > archiver.cursor.index + 1 {
+        if let Some(last) = marks.last().filter(|last| purges && last.index > archiver.cursor.index + 1) {
             (archiver.cursor.index, archiver.report.resumed_at) = (last.index - 1, last.index);
         }
+        self.spool(world, marks);
+    }
+
+    /// Makes a segment of the writes after the archiver's cursor.
+    pub fn spool(&mut self, world: &mut World, mut marks: Vec<Mark>) {
+        let Some((cluster, last)) = self.cluster.zip(marks.last().copied().map(Mark::point)) else { return };
+        let archiver = &mut self.archiver;
         let first = archiver.cursor.index + 1;
-        let is_new = |data: &Data| world.writes[*data].index >= first && world.writes[*data].history == cluster.history;
+        // A restored cluster starts a new log, but a watch also shows the revisions that it was restored with.
+        let is_shown = |write: Write| write.history == cluster.history || self.record.is_watched();
+        let is_new = |data: &Data| world.writes[*data].index >= first && is_shown(world.writes[*data]);
         let mut entries: Vec<Data> = world.ancestry(cluster.data).take_while(is_new).collect();
         entries.reverse();
         marks.retain(|mark| mark.index + 1 >= first);
-        let folder = format!("{}{}/", cetcd_archive::prefix(&self.instance.id), current.timeline);
+        let folder = format!("{}{}/", cetcd_archive::prefix(&self.instance.id), archiver.report.timeline);
         let name = SegmentInfo::name(&folder, first, marks[0].time, last, &VERSIONS[1], &format!("s{}", world.name()));
         archiver.spool.push((name, Body::Segment { entries, marks }, last));
         archiver.cursor = last;

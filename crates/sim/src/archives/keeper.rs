@@ -9,6 +9,7 @@ use cetcd_archive::{
     times,
 };
 use cetcd_backup::{About, Contents, Manifest, SnapshotId};
+use cetcd_core::backup::timeline;
 use jiff::SignedDuration;
 
 use super::{
@@ -120,7 +121,11 @@ impl Keeper<'_> {
         let listed: Vec<_> = bases.filter_map(|base| base.manifest.about.branch()).collect();
         let cluster_id = self.host.status.cluster_id.unwrap_or_default();
         let current = Current {
-            timeline: format!("{}-{}", plan::next_number(&self.host.record, &catalog), self.world.name()),
+            timeline: timeline::id(
+                plan::next_number(&self.host.record, &catalog),
+                plan::needs_watch(&self.host.instance),
+                &self.world.name(),
+            ),
             since: self.host.now(self.world),
             cluster_id,
             recovered_at: None,
@@ -167,7 +172,9 @@ impl Keeper<'_> {
         }
         .in_branch(current.branch.as_ref());
         self.host.record.lineage().inspect(|lineage| lineage.label(&mut about));
-        let contents = Contents { revision, consistent_index: index, ..Contents::default() };
+        // The model of an attached cluster has only revisions, and the real Raft index is ahead of those.
+        let lead = if timeline::is_watched(&current.timeline) { 1000 } else { 0 };
+        let contents = Contents { revision, consistent_index: index + lead, ..Contents::default() };
         let manifest = Manifest {
             format: 1,
             about,

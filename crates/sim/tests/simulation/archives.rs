@@ -43,3 +43,34 @@ fn planted_bugs_are_caught() {
         assert!((0..200).any(is_caught), "{bug:?} is not caught");
     }
 }
+
+fn run_attached(seeds: u64) {
+    let mut counts = Counts::default();
+    for seed in 0..seeds {
+        archives::attached::run(seed, Bug::None, &mut counts).unwrap();
+    }
+    for event in ["expiry", "failover", "loss accepted", "migration", "watch finds another history", "watch skips"] {
+        assert!(counts.contains_key(event), "{event} is missing from {counts:?}");
+    }
+}
+
+#[test]
+fn watched_archive_mixes_no_histories_and_reports_every_gap() {
+    run_attached(6);
+}
+
+#[test]
+#[ignore = "second tier"]
+fn watched_archive_keeps_its_invariants_on_more_seeds() {
+    run_attached(200);
+}
+
+#[test]
+#[ignore = "second tier"]
+fn planted_bugs_of_the_watch_are_caught() {
+    for bug in [Bug::ResumesUncompared, Bug::TakesBaseUnwatched] {
+        let outcome = |seed| archives::attached::run(seed, bug, &mut Counts::default());
+        let is_caught = |seed| outcome(seed).is_err_and(|error| error.contains("mixes two histories"));
+        assert!((0..200).any(is_caught), "{bug:?} is not caught");
+    }
+}
