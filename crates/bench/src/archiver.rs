@@ -2,6 +2,7 @@
 
 use std::{
     fs,
+    net::SocketAddr,
     os::unix::fs::MetadataExt,
     path::Path,
     time::{Duration, Instant, SystemTime},
@@ -13,7 +14,7 @@ use tokio::task::JoinSet;
 
 use crate::{
     Bench,
-    etcd::client,
+    etcd::{Credentials, client},
     figures::{Latencies, extremes, median, microseconds, number, rate, spread_seconds},
     instance::{Instance, until_every},
     processes::{self, processor_seconds},
@@ -26,9 +27,9 @@ const CLIENTS: u32 = 50;
 const EVERY: Duration = Duration::from_millis(50);
 const VALUE_BYTES: usize = 256;
 const ROUND: Duration = Duration::from_secs(8);
-const POLL_EVERY: Duration = Duration::from_millis(200);
+pub const POLL_EVERY: Duration = Duration::from_millis(200);
 
-struct Put {
+pub struct Put {
     revision: i64,
     acknowledged: SystemTime,
     microseconds: u32,
@@ -51,7 +52,7 @@ pub async fn measure(bench: &mut Bench) -> Result<Section> {
     let [mut without, mut with, mut rates, mut own_cpu, mut etcd_cpu, mut memory, mut anonymous, mut losses]: [Vec<f64>;
         8] = Default::default();
     for round in 0..if bench.quick { 2 } else { 7 } {
-        without.push(p99(&write(&instance).await?));
+        without.push(p99(&write(instance.endpoint, &instance.credentials).await?));
         server.api.call("EnableEtcdArchive", &about).await?;
         let timeline = until_every(POLL_EVERY, "archiving", async || {
             let archive = server.api.call("DescribeEtcdArchive", &about).await?;
@@ -60,7 +61,7 @@ pub async fn measure(bench: &mut Bench) -> Result<Section> {
         .await?;
         let pid = archiver().context("no archiver is running")?.pid;
         let before = (processor_seconds(pid)?, etcd_seconds()?, Instant::now());
-        let puts = write(&instance).await?;
+        let puts = write(instance.endpoint, &instance.credentials).await?;
         own_cpu.push(processor_seconds(pid)? - before.0);
         etcd_cpu.push(etcd_seconds()? - before.1);
         rates.push(number(puts.len() as u64) / before.2.elapsed().as_secs_f64());
@@ -96,15 +97,15 @@ pub async fn measure(bench: &mut Bench) -> Result<Section> {
     Ok(section)
 }
 
-fn p99(puts: &[Put]) -> f64 {
+pub fn p99(puts: &[Put]) -> f64 {
     Latencies::new(puts.iter().map(|put| put.microseconds).collect()).per_mille(990)
 }
 
 /// Writes incompressible values at a steady pace for one round.
-async fn write(instance: &Instance) -> Result<Vec<Put>> {
+pub async fn write(address: SocketAddr, credentials: &Credentials) -> Result<Vec<Put>> {
     let mut clients = Vec::new();
     for _ in 0..CLIENTS {
-        let mut connected = client(instance.endpoint, &instance.credentials).await?;
+        let mut connected = client(address, credentials).await?;
         connected.get("archived", None).await?;
         clients.push(connected);
     }
@@ -129,7 +130,7 @@ async fn write(instance: &Instance) -> Result<Vec<Put>> {
 }
 
 /// Returns, for the moment at which each segment appeared, the age of the oldest write that no earlier segment had.
-fn exposure(log: &Path, puts: &[Put]) -> Result<Vec<f64>> {
+pub fn exposure(log: &Path, puts: &[Put]) -> Result<Vec<f64>> {
     let mut segments = Vec::new();
     for file in fs::read_dir(log)? {
         let file = file?;

@@ -30,6 +30,7 @@ mod replay;
 mod report;
 mod scale;
 mod server;
+mod watcher;
 
 use std::{
     fs,
@@ -124,6 +125,7 @@ enum Part {
     Backup,
     Downtime,
     Archiver,
+    Watcher,
     Replay,
     Archive,
     Defrag,
@@ -144,6 +146,7 @@ impl Part {
             Self::Backup => "backup",
             Self::Downtime => "downtime",
             Self::Archiver => "archiver",
+            Self::Watcher => "watcher",
             Self::Replay => "replay",
             Self::Archive => "archive",
             Self::Defrag => "defrag",
@@ -164,6 +167,7 @@ impl Part {
             Self::Backup => backup::measure(bench).await,
             Self::Downtime => backup::measure_downtime(bench).await,
             Self::Archiver => archiver::measure(bench).await,
+            Self::Watcher => watcher::measure(bench).await,
             Self::Replay => replay::measure(bench).await,
             Self::Archive => archive::measure(bench).await,
             Self::Defrag => defrag::measure(bench).await,
