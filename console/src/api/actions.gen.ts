@@ -168,6 +168,7 @@ export interface AttachEtcdClusterRequest {
   Key?: string | null
   User?: string | null
   Password?: string | null
+  Archive?: boolean | null
   DryRun?: boolean | null
 }
 
@@ -509,6 +510,8 @@ export interface DescribeEtcdArchiveRequest {
 export interface DescribeEtcdArchiveResponse {
   State: string
   Message: string
+  Source?: string | null
+  Limits?: string[] | null
   RetentionDays: number
   MaxSizeMiB: number
   Shortened: boolean
