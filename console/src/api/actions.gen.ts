@@ -170,6 +170,7 @@ export interface AttachEtcdClusterRequest {
   Key?: string | null
   User?: string | null
   Password?: string | null
+  Archive?: boolean | null
   DryRun?: boolean | null
 }
 
@@ -514,6 +515,8 @@ export interface DescribeEtcdArchiveRequest {
 export interface DescribeEtcdArchiveResponse {
   State: string
   Message: string
+  Source?: string | null
+  Limits?: string[] | null
   RetentionDays: number
   MaxSizeMiB: number
   Shortened: boolean

@@ -31,6 +31,7 @@ mod report;
 mod scale;
 mod server;
 mod undo;
+mod watcher;
 
 use std::{
     fs,
@@ -125,6 +126,7 @@ enum Part {
     Backup,
     Downtime,
     Archiver,
+    Watcher,
     Replay,
     Archive,
     Defrag,
@@ -146,6 +148,7 @@ impl Part {
             Self::Backup => "backup",
             Self::Downtime => "downtime",
             Self::Archiver => "archiver",
+            Self::Watcher => "watcher",
             Self::Replay => "replay",
             Self::Archive => "archive",
             Self::Defrag => "defrag",
@@ -167,6 +170,7 @@ impl Part {
             Self::Backup => backup::measure(bench).await,
             Self::Downtime => backup::measure_downtime(bench).await,
             Self::Archiver => archiver::measure(bench).await,
+            Self::Watcher => watcher::measure(bench).await,
             Self::Replay => replay::measure(bench).await,
             Self::Archive => archive::measure(bench).await,
             Self::Defrag => defrag::measure(bench).await,

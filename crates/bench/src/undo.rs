@@ -26,7 +26,7 @@ struct Subject<'a> {
 pub async fn measure(bench: &mut Bench) -> Result<Section> {
     let go_clients = bench.go_clients.clone().context("it needs etcd's Go client: install Go, or pass --go-clients")?;
     let home = bench.home("undo")?;
-    let server = Server::start(&bench.cetcd, &home).await?;
+    let server = Server::start_with(&bench.cetcd, &home, &[("CETCD_CONSOLE_KEYS", "write")]).await?;
     let version = crate::instance::version(&server, bench.asked_version.as_deref()).await?;
     let instance = Instance::create(&server, "bench", 3, &version).await?;
     let files = Files::write(&home.join("by-hand"), &instance.credentials)?;

@@ -27,6 +27,7 @@ use super::{
 
 /// Attaches a cluster that runs elsewhere.
 #[derive(Debug, clap::Args)]
+#[expect(clippy::struct_excessive_bools, reason = "each is a flag")]
 pub struct Attach {
     /// Name of the new instance. With --update, the name or ID of an attached one
     #[arg(value_parser = super::arguments::trimmed)]
@@ -56,6 +57,9 @@ pub struct Attach {
     /// Description of the instance
     #[arg(long, conflicts_with = "update")]
     description: Option<String>,
+    /// Archive every write, for history, undo and restores to a point in time
+    #[arg(long, conflicts_with = "update")]
+    archive: bool,
     /// Replace all credentials of an attached cluster, and its endpoints if any are given
     #[arg(long)]
     update: bool,
@@ -96,6 +100,7 @@ enum Alarm {
 
 /// How long the command waits for the first health check, so that the next command finds the members.
 const FIRST_CHECK_WITHIN: Duration = Duration::from_secs(30);
+const FIRST_BASE_WITHIN: Duration = Duration::from_secs(600);
 const POLL_EVERY: Duration = Duration::from_millis(150);
 
 /// Whether the instance is an external cluster.
@@ -144,9 +149,19 @@ pub fn attach(client: &Client, attach: &Attach, format: Format) -> Result<()> {
     }
     ensure!(!endpoints.is_empty(), "the cluster's client URLs are missing. Pass --endpoints, or set ETCDCTL_ENDPOINTS");
     let (name, description) = (attach.name.clone(), attach.description.clone());
-    let allow_keys = attach.allow_keys.map(Access::wire);
-    let request =
-        AttachEtcdClusterRequest { name, allow_keys, description, endpoints, ca_cert, cert, key, user, password };
+    let (allow_keys, archive) = (attach.allow_keys.map(Access::wire), attach.archive.then_some(true));
+    let request = AttachEtcdClusterRequest {
+        name,
+        allow_keys,
+        description,
+        endpoints,
+        ca_cert,
+        cert,
+        key,
+        user,
+        password,
+        archive,
+    };
     super::confirm::name_reuse(client, &attach.name, None, || client.check(&request))?;
     let reply = client.call(&request)?;
     warn_about_endpoints(reply.failed_endpoints.as_deref());
@@ -163,11 +178,15 @@ pub fn attach(client: &Client, attach: &Attach, format: Format) -> Result<()> {
         key_access::report(client, id);
     }
     inform!(
-        "Attached {id} ({LABEL}). cetcd monitors it and backs it up every hour, and changes it only on request.\n\
-         {}\nNext: {} status {id}",
-        first_snapshot(client, id),
-        program()
+        "Attached {id} ({LABEL}). cetcd monitors it and backs it up every hour, and changes it only on request.\n{}",
+        first_snapshot(client, id)
     );
+    if attach.archive
+        && let Err(error) = super::archive::await_archiving(client, id, FIRST_BASE_WITHIN)
+    {
+        inform!("warning: the archive has not started: {}", one_line(&format!("{error:#}")));
+    }
+    inform!("Next: {} status {id}", program());
     Ok(())
 }
 

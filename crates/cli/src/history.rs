@@ -109,7 +109,7 @@ pub fn run(client: &Client, history: &History, format: Format) -> Result<()> {
         inform!("For older changes, add --after {}", quote(next));
     }
     if reply.changes.iter().any(|change| {
-        !change.time.is_empty() && change.user.is_none() && change.possible_users.is_empty() && change.cause != "lease"
+        change.user.is_none() && change.possible_users.is_empty() && !matches!(&*change.cause, "lease" | "unknown")
     }) {
         inform!("etcd records a user only for a client with a certificate or a password.");
     }

@@ -213,6 +213,7 @@ fn take(client: &Client, create: &Create, format: Format) -> Result<()> {
         match state.as_str() {
             "done" if backup.from_archive => {
                 let [time, revision] = cells!(backup; started_at, revision);
+                crate::archive::print_limits_of(client, id);
                 inform!(
                     "{id}: built snapshot {name} from the archive as of {time}, at revision {revision}\n\
                      To save it as a file, run this on the server: cetcd snapshot download {} {}",

@@ -63,13 +63,11 @@ pub fn run(client: &Client, undo: &Undo, format: Format) -> Result<()> {
     let pinned = format!("{command} --preview-revision {}", request.preview_revision);
     if total > 0 && preview.summary.lacks_room {
         inform!("When there is room, apply this preview with: {pinned}");
-        // The server's refusal has the reason and the exit code.
-        if !client.is_dry_run() {
-            outcome = apply(client, &preview)?;
-        }
     } else if total > 0 && client.is_dry_run() {
         inform!("Nothing was changed. To apply this preview, run: {pinned}");
-    } else if total > 0 {
+    }
+    if total > 0 && !client.is_dry_run() {
+        client.check(request)?;
         ensure!(!is_interactive(client) || agrees("Make these changes? [y/N]"), "nothing was changed");
         inform!("If this is interrupted, continue with: {pinned}");
         outcome =

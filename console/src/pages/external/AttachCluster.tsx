@@ -6,6 +6,7 @@ import { useT } from '../../i18n'
 import { Field } from '../../ui/Field'
 import { FormDialog } from '../../ui/FormDialog'
 import { Input, Textarea } from '../../ui/Input'
+import { Checkbox } from '../../ui/td'
 import { type Form, given, useForm } from '../../ui/useForm'
 import { type Connection, NO_CONNECTION, parametersOf } from './external'
 import { KeyAccessField } from './KeyAccess'
@@ -16,9 +17,10 @@ export function AttachCluster({ onClose }: { onClose: () => void }) {
   const [name, setName] = useState('')
   const [access, setAccess] = useState('')
   const [connection, setConnection] = useState(NO_CONNECTION)
+  const [archive, setArchive] = useState(false)
   const form = useForm(
     'AttachEtcdCluster',
-    { ...given({ Name: name.trim(), AllowKeys: access }), ...parametersOf(connection) },
+    { ...given({ Name: name.trim(), AllowKeys: access }), ...parametersOf(connection), ...(archive ? { Archive: true } : {}) },
     ({ InstanceId }) => void navigate({ to: '/instances/$id', params: { id: String(InstanceId) } }),
   )
   return (
@@ -28,6 +30,9 @@ export function AttachCluster({ onClose }: { onClose: () => void }) {
         {(control) => <Input {...control} value={name} onChange={setName} />}
       </Field>
       <ConnectionFields form={form} value={connection} onChange={setConnection} />
+      <Checkbox checked={archive} onChange={setArchive}>
+        {t('archive.withAttach')}
+      </Checkbox>
       <KeyAccessField value={access} onChange={setAccess} optional />
     </FormDialog>
   )

@@ -38,7 +38,7 @@ export function InstanceTabs({ id, isHosted }: { id: string; isHosted: boolean }
       title: 'instance.monitoring',
       views: [
         { to: '/instances/$id/metrics', title: 'instance.metrics' },
-        { to: '/instances/$id/load', title: 'load.title', shown: isHosted },
+        { to: '/instances/$id/load', title: 'load.title' },
         { to: '/instances/$id/logs', title: 'logs.title', shown: isHosted },
       ],
     },

@@ -2,6 +2,7 @@
 
 mod trace;
 mod verify;
+mod watched;
 
 use std::{
     collections::HashMap,
@@ -10,7 +11,7 @@ use std::{
     sync::{Mutex, MutexGuard, PoisonError},
 };
 
-use cetcd_archive::{Archive, Base, Entry, Point, Reader, Timeline};
+use cetcd_archive::{Archive, Base, Entry, Point, Reader, Timeline, is_watched};
 use cetcd_backup::{Progress, restore::require_room};
 use cetcd_core::{
     EtcdVersion, InstanceId,
@@ -49,6 +50,8 @@ pub struct Rebuild<'a> {
     pub history_from: Option<u64>,
     /// The result is defragmented if it has more bytes than this.
     pub shrink_above: u64,
+    /// A watch shows no compactions, so its log is compacted at this revision. By default, just before the moment.
+    pub compacted_at: Option<u64>,
     /// Bases that are not downloaded again. Share it among the rebuilds from one listing.
     pub unusable: &'a UnusableBases,
 }
@@ -122,6 +125,9 @@ impl<'a> Rebuild<'a> {
         let trace = Trace::new(base.point(), voters, pass.view, self.history_from.is_some(), self.moment.revision);
         let mut rebuilt = Rebuilt { base, trace, verified: base.point(), failure: None };
         let bytes = base.manifest.contents.bytes.saturating_sub(HASH_BYTES);
+        if is_watched(&self.timeline.id) {
+            return Box::pin(self.pass_watched(rebuilt, segments, pass.checks, into, bytes)).await;
+        }
         let mut batch = Batch::open(into, about.etcd_version.clone(), bytes, 0, base.index).await?;
         if base.index >= self.moment.index || self.moment.revision == Some(base.revision) {
             return Ok(rebuilt);

@@ -273,6 +273,7 @@ impl Service {
                 ),
             );
         }
+        warnings.extend(self.about_authors(id).map(|text| context.language.of(text)));
         let (earliest, latest) = (period.from.map(precise), period.to.map(precise));
         Ok(Some((history, EtcdHistoryCoverage { indexing: indexing == Indexing::Running, earliest, latest, warnings })))
     }

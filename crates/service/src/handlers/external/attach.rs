@@ -22,7 +22,7 @@ use super::check::{Checked, Given};
 use crate::{
     Context, Handler, KeyAccess, Service,
     changes::commit::ATTEMPTS,
-    handlers::{data::key_access, instances::create::overtaken, lookup::time},
+    handlers::{archive::DEFAULT_DAYS, data::key_access, instances::create::overtaken, lookup::time},
     states::refusal::only_for_external,
 };
 
@@ -49,6 +49,10 @@ impl Handler<AttachEtcdCluster> for Service {
         if allowed_keys > Some(KeyAccess::Off) {
             context.require_effect(Effect::OPENS_KEYS, &context.instance("*"))?;
         }
+        let is_archived = request.archive == Some(true);
+        if is_archived {
+            context.require_effect(Effect::STARTS_ARCHIVE, &context.instance("*"))?;
+        }
         let AttachEtcdClusterRequest { name, description, endpoints, ca_cert, cert, key, user, password, .. } = request;
         self.require_quota(context).await?;
         let given = Given { endpoints, ca_cert, cert, key, user, password };
@@ -58,6 +62,10 @@ impl Handler<AttachEtcdCluster> for Service {
         spec.meta.allowed_keys = allowed_keys;
         // The size is only the default for an instance that is restored from this one's snapshots.
         (spec.cluster.vpc_id, spec.cluster.size) = (VPC_ID.to_owned(), DEFAULT_SIZE);
+        if is_archived {
+            self.require_archiver(&spec)?;
+            spec.meta.archive_days = Some(DEFAULT_DAYS);
+        }
 
         let attempts = self.limits.instances_per_region.saturating_add(ATTEMPTS);
         let attached = retry(attempts, || async {
@@ -70,6 +78,9 @@ impl Handler<AttachEtcdCluster> for Service {
                 generation: 1,
                 spec: spec.clone(),
             };
+            if is_archived {
+                self.require_archive_uploads(&instance).await?;
+            }
             let txn = Txn::new()
                 .when(Compare::mod_revision(&quota_key, revision))
                 .when(Compare::absent(records::instance_key(&instance.id)))

@@ -51,7 +51,7 @@ struct Histories {
     /// The ID of the running cluster's.
     branch: String,
     branches: Branches,
-    /// The timelines that the running cluster continues, and the others.
+    /// The timelines that the running cluster is known to continue, and those that it is known not to.
     timelines: [Vec<String>; 2],
 }
 
@@ -83,10 +83,14 @@ impl Service {
         let (cluster, cluster_id) = self.cluster_for_undo(&instance.id, through).await?;
         let selection = parameters::selection(undo, cluster).await?;
         let options = parameters::options(undo, &selection)?;
-        let histories = self.histories(instance, cluster_id, cluster.current).await;
+        let mut histories = self.histories(context, instance, cluster_id, cluster.current).await;
         let (timeline, revision) =
             (given(undo.timeline.as_ref()).map(str::to_owned), Some(undo.revision).filter(|revision| *revision > 0));
         let preview = Some(undo.preview_revision).filter(|preview| *preview > 0);
+        if timeline.is_some() && (preview.is_some() || undo.reverse.is_some()) {
+            // The preview returned a timeline only if it read from that, and later requests must find its plan.
+            histories.timelines[0].clear();
+        }
         let (mut notes, mut snapshot) = (Vec::new(), None);
         let (source, revision) = if let Some(name) = given(undo.snapshot_name.as_ref()) {
             if time.is_some() || timeline.is_some() {
@@ -144,11 +148,15 @@ impl Service {
     }
 
     /// Uses only cetcd's records, so that an undo does not depend on the backup storage.
-    async fn histories(&self, instance: &Instance, cluster_id: u64, current: u64) -> Histories {
+    async fn histories(&self, context: &Context, instance: &Instance, cluster_id: u64, current: u64) -> Histories {
         let status = self.view.status(&instance.id).unwrap_or_default();
         let branch = Branch::id_of(instance, &status, cluster_id);
-        let record = self.within(super::HOLD_WITHIN, self.archive_state(&instance.id)).await.and_then(Result::ok);
-        let archive = record.map(|record| record.summary()).unwrap_or_default();
+        let record = self
+            .within(super::HOLD_WITHIN, self.archive_state(&instance.id))
+            .await
+            .and_then(Result::ok)
+            .unwrap_or_default();
+        let archive = record.summary();
         let (mut timelines, mut others) = ([Vec::new(), Vec::new()], Vec::new());
         for timeline in archive.timelines.iter().rev() {
             // An earlier release recorded no branch, and a new timeline may not have its first base yet.
@@ -156,7 +164,12 @@ impl Service {
             let seems_own =
                 timeline.cluster_id.is_none_or(|own| own == cluster_id) && (is_newest || status.recovered.is_none());
             let is_own = timeline.branch.as_ref().map_or(seems_own, |own| own.id == branch);
-            timelines[usize::from(!is_own)].push(timeline.id.clone());
+            // Only a running watch shows that an attached cluster was not replaced. Otherwise that is unknown.
+            let is_watched = cetcd_archive::is_watched(&timeline.id);
+            let is_own = is_own && !(is_watched && is_newest && record.shipped.diverged);
+            if !is_own || !is_watched || record.is_continued(&timeline.id, instance, &status, context.now) {
+                timelines[usize::from(!is_own)].push(timeline.id.clone());
+            }
             others.extend(archive.spans.iter().filter(|span| !is_own && span.timeline == timeline.id).map(|span| {
                 Copy {
                     branch: timeline.branch.as_ref().map_or(&timeline.id, |own| &own.id).clone(),
