@@ -6,14 +6,14 @@ pub(super) static FILES: &[File] = &[
     File {
         path: "/assets/index.css",
         content_type: "text/css; charset=utf-8",
-        etag: r#"W/"40b695468d5e197bc496ab84d0e541b0""#,
+        etag: r#"W/"fe2f490b6ab603d72e9feadedc41e0be""#,
         brotli: include_bytes!("assets/index.css.br"),
         gzip: include_bytes!("assets/index.css.gz"),
     },
     File {
         path: "/assets/index.js",
         content_type: "text/javascript; charset=utf-8",
-        etag: r#"W/"9524323b32e82a7b2d3504b645a748f9""#,
+        etag: r#"W/"9a2f5851456ae219a6f47ad7b857a9af""#,
         brotli: include_bytes!("assets/index.js.br"),
         gzip: include_bytes!("assets/index.js.gz"),
     },
@@ -27,7 +27,7 @@ pub(super) static FILES: &[File] = &[
     File {
         path: "/assets/libraries.js",
         content_type: "text/javascript; charset=utf-8",
-        etag: r#"W/"4d2b6fb6207805dd99b748d855068917""#,
+        etag: r#"W/"d753a6e9ca3d674fa749ab5204c0a6db""#,
         brotli: include_bytes!("assets/libraries.js.br"),
         gzip: include_bytes!("assets/libraries.js.gz"),
     },
@@ -41,7 +41,7 @@ pub(super) static FILES: &[File] = &[
     File {
         path: "/assets/texts.js",
         content_type: "text/javascript; charset=utf-8",
-        etag: r#"W/"d8fe4fec147f3af2784c55ee3650b81d""#,
+        etag: r#"W/"9441773f2139f08dd681e4989a7faaaa""#,
         brotli: include_bytes!("assets/texts.js.br"),
         gzip: include_bytes!("assets/texts.js.gz"),
     },
