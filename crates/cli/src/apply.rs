@@ -313,7 +313,7 @@ fn check_existing(
     instance: &Reply<Etcd>,
     updates_networks: bool,
 ) -> Result<(Target, Plan)> {
-    if crate::attach::is_external(instance) {
+    if crate::external::is_external(instance) {
         inform!("{}: skipped, because it is an external cluster.", instance.instance_id);
         return Ok((Target::Existing(instance.instance_id.clone()), Plan::default()));
     }

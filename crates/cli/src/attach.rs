@@ -7,13 +7,10 @@ use std::{
 
 use anyhow::{Context, Result, ensure};
 use cetcd_api::{
-    actions::{
-        AttachEtcdClusterRequest, DescribeEtcdHealthRequest, DisarmEtcdAlarmRequest, ModifyEtcdAttachmentRequest,
-    },
-    structures::Etcd,
+    actions::{AttachEtcdClusterRequest, DisarmEtcdAlarmRequest, ModifyEtcdAttachmentRequest},
     values::AlarmType,
 };
-use cetcd_core::external::{FIRST_SNAPSHOT, LABEL, VPC_ID};
+use cetcd_core::external::{FIRST_SNAPSHOT, LABEL};
 
 use super::{
     address::program,
@@ -103,16 +100,6 @@ const FIRST_CHECK_WITHIN: Duration = Duration::from_secs(30);
 const FIRST_BASE_WITHIN: Duration = Duration::from_secs(600);
 const POLL_EVERY: Duration = Duration::from_millis(150);
 
-/// Whether the instance is an external cluster.
-pub fn is_external(instance: &Etcd) -> bool {
-    instance.vpc_id == VPC_ID
-}
-
-/// Adds the mark of an external cluster to a cell or a line about the instance.
-pub fn marked(instance: &Etcd, text: &str) -> String {
-    if is_external(instance) { format!("{text} ({LABEL})") } else { text.to_owned() }
-}
-
 /// Attaches the cluster, or replaces its credentials.
 pub fn attach(client: &Client, attach: &Attach, format: Format) -> Result<()> {
     if let Some(access) = attach.allow_keys.filter(|_| attach.update) {
@@ -196,23 +183,10 @@ fn warn_about_endpoints(failed: Option<&[String]>) {
     }
 }
 
-/// Warns if the newest snapshot may be from after a loss. The instance may be gone, or a policy may refuse the lookup.
-pub fn warn_about_lost_history(client: &Client, id: &str) {
-    // For a hosted cluster, the service chooses the data from before the loss.
-    if client.instance(id).is_ok_and(|instance| !is_external(&instance)) {
-        return;
-    }
-    let Ok(health) = client.call(&DescribeEtcdHealthRequest { instance_id: id.into() }) else { return };
-    let failing = health.conditions.iter().flatten().filter(|one| !one.holds);
-    for loss in failing.filter(|one| matches!(one.kind.as_str(), "HistoryKept" | "HistoryConfirmed")) {
-        inform!("warning: that snapshot may lack the data of earlier ones: {}", one_line(&loss.reason));
-    }
-}
-
 /// Waits a while for the first snapshot, and describes its state.
 fn first_snapshot(client: &Client, id: &str) -> String {
     let (began, list) = (Instant::now(), format!("{} snapshot list {id}", program()));
-    while let Ok(snapshot) = super::snapshot::one(client, id, FIRST_SNAPSHOT) {
+    while let Ok(snapshot) = super::backups::one(client, id, FIRST_SNAPSHOT) {
         if let Some(revision) = snapshot.revision {
             return format!("Took the snapshot `{FIRST_SNAPSHOT}` at revision {revision}.");
         }

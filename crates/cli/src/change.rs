@@ -96,7 +96,7 @@ pub fn resize(client: &Client, resize: &Resize) -> Result<()> {
 pub fn upgrade(client: &Client, upgrade: &Upgrade) -> Result<()> {
     // A caller may be allowed to upgrade an instance that it cannot list.
     let instance = client.instance(&upgrade.id).ok();
-    let is_external = instance.as_deref().is_some_and(super::attach::is_external);
+    let is_external = instance.as_deref().is_some_and(super::external::is_external);
     let version = match &upgrade.version {
         Some(text) => Some(version::complete(client, text)?),
         // The service refuses this, so no upgrade is announced.

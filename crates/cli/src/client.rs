@@ -8,9 +8,9 @@ use std::{
     },
 };
 
-use anyhow::{Context, Result};
+use anyhow::Result;
 use cetcd_api::{
-    Action, ActionInfo, DRY_RUN, RequestOf,
+    Action, ActionInfo, RequestOf,
     actions::{DeleteEtcdInstance, DescribeEtcdInstancesRequest, DescribeEtcdRegionsRequest, ReleaseEtcdInstance},
     structures::{Etcd, Filter},
 };
@@ -19,7 +19,7 @@ use cetcd_client::{Document, Key, Paged, Reply};
 use secrecy::SecretString;
 use serde_json::{Map, Value};
 
-use super::{Global, confirm, context, names, output::set_outcome, wording};
+use super::{output::set_outcome, wording};
 
 /// The region of a key pair that was saved without one.
 pub const DEFAULT_REGION: &str = "ap-guangzhou";
@@ -31,31 +31,22 @@ pub struct Client {
     is_confirmed: AtomicBool,
     /// IDs of instances by the names that were given for them.
     names: Mutex<HashMap<String, String>>,
+    steps: Steps,
+}
+
+/// The steps before each request. They send requests of their own, so they are built on the client and passed to it.
+#[derive(Clone, Copy)]
+pub struct Steps {
+    /// Replaces the names of instances with their IDs.
+    pub resolve: fn(&Client, &mut Map<String, Value>) -> Result<()>,
+    /// Asks a person to confirm a request that destroys something.
+    pub confirm: fn(&Client, &ActionInfo, &Map<String, Value>) -> Result<()>,
 }
 
 impl Client {
-    /// A client of the service that the global options select.
-    pub fn open(global: &Global) -> Result<Self> {
-        Self::of(&context::Context::of(global)?, global)
-    }
-
-    /// A client of the service of `context`.
-    pub fn of(context: &context::Context, global: &Global) -> Result<Self> {
-        let key = Key {
-            secret_id: context.secret_id.clone(),
-            secret_key: context.secret_key.as_str().into(),
-            token: context.token.as_deref().map(SecretString::from),
-        };
-        let open = |ca: Option<&[u8]>| cetcd_client::Client::new(&context.endpoint, ca, key, &context.region);
-        let mut api = if let Some(path) = &context.ca_file {
-            let pem = cetcd_text::read_pem(path)?;
-            open(Some(pem.as_bytes())).with_context(|| format!("cannot use {} as --ca-file", path.display()))?
-        } else {
-            open(None)?
-        };
-        api.language.clone_from(&global.language);
-        api.dry_run = global.dry_run;
-        Ok(Self { api, is_confirmed: global.yes.into(), names: Mutex::default() })
+    /// `is_confirmed` skips every prompt.
+    pub fn new(api: cetcd_client::Client, is_confirmed: bool, steps: Steps) -> Self {
+        Self { api, is_confirmed: is_confirmed.into(), names: Mutex::default(), steps }
     }
 
     /// A client of the same service that uses another key pair, and asks for no confirmation.
@@ -67,14 +58,19 @@ impl Client {
 
     /// The same client, without confirmation prompts.
     pub fn confirmed(&self) -> Self {
-        Self { api: self.api.clone(), is_confirmed: true.into(), names: Mutex::default() }
+        Self { api: self.api.clone(), is_confirmed: true.into(), names: Mutex::default(), steps: self.steps }
     }
 
     /// The same client for another region.
     pub fn in_region(&self, region: &str) -> Self {
         let mut api = self.api.clone();
         region.clone_into(&mut api.region);
-        Self { api, is_confirmed: self.is_confirmed.load(Ordering::Relaxed).into(), names: Mutex::default() }
+        Self {
+            api,
+            is_confirmed: self.is_confirmed.load(Ordering::Relaxed).into(),
+            names: Mutex::default(),
+            steps: self.steps,
+        }
     }
 
     /// The underlying client, for a call whose response must not become the command's output.
@@ -114,26 +110,7 @@ impl Client {
 
     /// Asks for confirmation once, before a command calls a destructive action for several instances.
     pub fn confirm<A: Action>(&self) -> Result<()> {
-        self.confirm_once(A::INFO, &Map::new())
-    }
-
-    fn confirm_once(&self, info: &ActionInfo, parameters: &Map<String, Value>) -> Result<()> {
-        let is_only_checked = self.is_dry_run() && info.takes_dry_run();
-        if is_only_checked || !confirm::is_needed(info, parameters) || !confirm::is_asked(self.is_confirmed()) {
-            return Ok(());
-        }
-        // Nobody is asked to confirm a request that will be refused. A question about several requests has no parameters.
-        if !parameters.is_empty() {
-            let mut trial = parameters.clone();
-            trial.insert(DRY_RUN.name.to_owned(), true.into());
-            match self.api.call_raw(info.name, trial) {
-                Ok(_) | Err(Error::DryRun { .. }) => {}
-                Err(error) => return Err(error.into()),
-            }
-        }
-        confirm::ask(self, info, parameters)?;
-        self.set_confirmed();
-        Ok(())
+        (self.steps.confirm)(self, A::INFO, &Map::new())
     }
 
     /// Returns true if `--yes` was given or a prompt was answered already.
@@ -169,9 +146,9 @@ impl Client {
 
     /// Calls an action by its name, which this release may not know.
     pub fn call_raw(&self, action: &str, mut parameters: Map<String, Value>) -> Result<Value> {
-        names::resolve(self, &mut parameters)?;
+        (self.steps.resolve)(self, &mut parameters)?;
         if let Some(info) = cetcd_api::find(action) {
-            self.confirm_once(info, &parameters)?;
+            (self.steps.confirm)(self, info, &parameters)?;
         }
         Ok(self.api.call_raw(action, parameters)?)
     }
@@ -200,7 +177,7 @@ impl Client {
     /// The request's parameters, with IDs in the place of instance names.
     fn resolved<A: Action>(&self, request: &impl RequestOf<A>) -> Result<Map<String, Value>> {
         let mut parameters = cetcd_client::parameters(request)?;
-        names::resolve(self, &mut parameters)?;
+        (self.steps.resolve)(self, &mut parameters)?;
         Ok(parameters)
     }
 

@@ -18,8 +18,8 @@ use serde_json::{Map, Value};
 
 pub use self::losses::{Backups, of_deletion};
 use super::{
-    attach::is_external,
-    client::{Client, unless_refused},
+    client::{Client, Error, unless_refused},
+    external::is_external,
     names,
     output::{inform, one_line, wrapped},
 };
@@ -97,6 +97,26 @@ pub fn ask(client: &Client, action: &ActionInfo, parameters: &Map<String, Value>
     type_name(name)
 }
 
+/// Asks for confirmation if the request needs it, and none was given yet.
+pub fn once(client: &Client, info: &ActionInfo, parameters: &Map<String, Value>) -> Result<()> {
+    let is_only_checked = client.is_dry_run() && info.takes_dry_run();
+    if is_only_checked || !is_needed(info, parameters) || !is_asked(client.is_confirmed()) {
+        return Ok(());
+    }
+    // Nobody is asked to confirm a request that will be refused. A question about several requests has no parameters.
+    if !parameters.is_empty() {
+        let mut trial = parameters.clone();
+        trial.insert(DRY_RUN.name.to_owned(), true.into());
+        match client.api().call_raw(info.name, trial) {
+            Ok(_) | Err(Error::DryRun { .. }) => {}
+            Err(error) => return Err(error.into()),
+        }
+    }
+    ask(client, info, parameters)?;
+    client.set_confirmed();
+    Ok(())
+}
+
 /// An instance as a prompt names it.
 pub fn subject(instance: &Etcd) -> String {
     format!("{} ({})", one_line(&instance.name), instance.instance_id)
@@ -114,7 +134,7 @@ pub fn tell(text: &str) {
 
 /// Asks, and returns the typed line.
 pub fn read(question: &str) -> Result<String> {
-    super::progress::erase();
+    super::output::last_line::erase();
     write!(io::stderr().lock(), "{} ", one_line(question))?;
     let mut typed = String::new();
     io::stdin().read_line(&mut typed)?;

@@ -7,7 +7,6 @@ use std::{
 };
 
 use anyhow::{Context as _, Result, anyhow, bail, ensure};
-use cetcd_api::actions::GetCallerIdentityRequest;
 use cetcd_core::shell::quote;
 use cetcd_host::files::{private_dir, write_private};
 use cetcd_store::state::CREDENTIALS_FILE;
@@ -17,7 +16,6 @@ use serde_json::{Value, json};
 
 use super::{
     Global,
-    client::Client,
     output::{inform, print},
 };
 use cetcd_server::serve::ADDRESS_FILE;
@@ -215,8 +213,8 @@ fn read_env(path: &Path) -> Result<Environment, TextError> {
     cetcd_text::read(path, limits::ENVIRONMENT).map(|text| Environment::parse(&text))
 }
 
-/// Runs one of the commands.
-pub fn run(global: &Global, command: Contexts) -> Result<()> {
+/// Runs one of the commands. `test` checks a context before it is saved.
+pub fn run(global: &Global, command: Contexts, test: impl FnOnce(&Context) -> Result<()>) -> Result<()> {
     ensure!(!global.dry_run, "`--dry-run` applies only to changes made through the API");
     let mut saved = Saved::read()?;
     match command {
@@ -228,7 +226,7 @@ pub fn run(global: &Global, command: Contexts) -> Result<()> {
             );
             let mut context = Context::unnamed(global)?;
             context.ca_file = context.ca_file.map(std::path::absolute).transpose()?;
-            Client::of(&context, global)?.call(&GetCallerIdentityRequest {})?;
+            test(&context)?;
             inform!(
                 "Added context {name} for {}. Make it the default with `cetcd context use {}`.",
                 context.endpoint,

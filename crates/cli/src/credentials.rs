@@ -236,7 +236,7 @@ fn issue(client: &Client, issue: &Issue, format: Format) -> Result<()> {
     let answer = client.call(&request)?;
     let credential = &answer.credential;
     inform!("The client certificate expires at {}. Issue a new one before then.", answer.expires_at);
-    super::auth::warn_if_off(client, &issue.id, "this certificate");
+    super::auth_warning::warn_if_off(client, &issue.id, "this certificate");
     match place {
         Some(place) => place.finish(&place.save(credential)?),
         None if format == Format::Table => print_texts(credential),

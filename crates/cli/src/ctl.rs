@@ -21,6 +21,9 @@ use super::{
 };
 use cetcd_server::serve::versions;
 
+/// etcdctl refuses to run if one of these is set together with its flag.
+pub const VARIABLES: [&str; 4] = ["ETCDCTL_ENDPOINTS", "ETCDCTL_CACERT", "ETCDCTL_CERT", "ETCDCTL_KEY"];
+
 /// Runs etcdctl against an instance.
 #[derive(Debug, clap::Args)]
 pub struct Ctl {
@@ -58,7 +61,7 @@ pub fn run(global: &Global, ctl: &Ctl) -> Result<ExitCode> {
         .context("cannot create a private temporary directory")?;
     let files = credentials::write(client, &ctl.id, endpoint, dir.path(), true)?;
     let mut command = Command::new(&etcdctl);
-    for variable in super::env::VARIABLES {
+    for variable in VARIABLES {
         command.env_remove(variable);
     }
     if !version.at_least(3, 4) {
@@ -83,7 +86,7 @@ pub fn connectable(client: &Client, id: &str) -> Result<Reply<Etcd>> {
         instance.instance_id
     );
     anyhow::ensure!(
-        !super::attach::is_external(&instance),
+        !super::external::is_external(&instance),
         "{id} is an external cluster, and cetcd does not hand out its credentials. Run etcdctl with your own. `cetcd kv` \
          can get, put and delete its keys after `cetcd settings {} --allow-keys write`",
         instance.instance_id

@@ -14,9 +14,9 @@ use cetcd_api::{
 
 use super::{
     address,
-    attach::is_external,
     client::{Client, Error, filter, is_refusal},
     confirm::{self, Backups},
+    external::is_external,
     output::inform,
     progress::Progress,
 };
@@ -126,7 +126,7 @@ fn confirm_and_request(client: &Client, delete: &Delete, instance: Option<&Etcd>
         return Err(if is_asked { anyhow::anyhow!("{} was not deleted", delete.id) } else { error });
     }
     if let Some(name) = &request.final_snapshot_name
-        && let Ok(saved) = super::snapshot::one(client, &delete.id, name)
+        && let Ok(saved) = super::backups::one(client, &delete.id, name)
     {
         let (program, id) = (address::program(), instance.map_or(&delete.id, |one| &one.instance_id));
         inform!("Saved the final snapshot. To restore it:\n  {program} restore {id} {} --new NAME", saved.name);
@@ -188,7 +188,7 @@ fn request_deletion(client: &Client, request: &DeleteEtcdInstanceRequest, timeou
             return Err(error);
         }
         if let Some(name) = &request.final_snapshot_name {
-            let backup = super::snapshot::one(client, id, name);
+            let backup = super::backups::one(client, id, name);
             let (now, expected) = backup.map(|one| (one.transferred_bytes, one.expected_bytes)).unwrap_or_default();
             if let Some(now) = now.filter(|now| *now > bytes) {
                 (began, bytes) = (Instant::now(), now);

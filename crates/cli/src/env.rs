@@ -13,9 +13,6 @@ use super::{
     output::{Format, inform, print_data, say},
 };
 
-/// etcdctl refuses to run if one of these is set together with its flag.
-pub const VARIABLES: [&str; 4] = ["ETCDCTL_ENDPOINTS", "ETCDCTL_CACERT", "ETCDCTL_CERT", "ETCDCTL_KEY"];
-
 /// Prints variables.
 #[derive(Debug, clap::Args)]
 pub struct Env {
@@ -43,7 +40,7 @@ pub fn run(client: &Client, env: &Env, format: Format) -> Result<()> {
     }
     let [ca, cert, key] =
         saved.files.map(|files| files.map(|path| Some(path.display().to_string()))).unwrap_or_default();
-    let mut all = VARIABLES.into_iter().zip([Some(saved.endpoint), ca, cert, key]);
+    let mut all = ctl::VARIABLES.into_iter().zip([Some(saved.endpoint), ca, cert, key]);
     if format != Format::Table {
         return print_data(format, &all.collect::<Value>());
     }

@@ -14,11 +14,12 @@ use cetcd_etcd::snapshot_file::{Packed, database_in};
 use indicatif::{ProgressBar, ProgressStyle};
 
 use super::{
-    Global, change,
+    Global,
+    backups::{backup_overview, show},
+    change,
     client::Client,
     options::OptionFlags,
     output::{Format, inform, say, set_outcome, size},
-    snapshot::{backup_overview, show},
     stored,
 };
 

@@ -15,8 +15,8 @@ use serde_json::json;
 
 use super::{
     address::{self, Addresses},
-    attach::{is_external, marked},
     client::{Client, filter},
+    external::{is_external, marked},
     follow::repeat,
     output::{Format, cell, cells, inform, pick, print, print_all, print_streamed, say, text},
     status::print_health,

@@ -11,11 +11,14 @@ mod arguments;
 mod attach;
 mod audit;
 mod auth;
+mod auth_warning;
 mod background;
+mod backups;
 mod ca_files;
 mod change;
 mod client;
 mod confirm;
+mod connect;
 mod context;
 mod create;
 mod credentials;
@@ -27,6 +30,7 @@ mod duration;
 mod env;
 mod events;
 mod exit;
+mod external;
 mod follow;
 mod guesses;
 mod help;
@@ -34,6 +38,7 @@ mod hibernate;
 mod history;
 mod ignored;
 mod import;
+mod inspect;
 mod instances;
 mod internet;
 mod key_access;
@@ -331,7 +336,7 @@ enum Command {
     #[command(flatten)]
     Hibernation(hibernate::Hibernation),
     #[command(flatten)]
-    Inspect(members::Inspect),
+    Inspect(inspect::Inspect),
     /// Check this server's clock, disks, limits, store, backups, versions and ports
     Doctor(doctor::Doctor),
     /// Write a support bundle that contains no secrets
@@ -497,7 +502,7 @@ fn run(arguments: Arguments, commit: Option<&str>) -> Result<ExitCode> {
         Command::Completions { shell, names } => help::completions(shell, names)?,
         Command::Manual { dir } => help::manual(&dir)?,
         Command::Reference => reference::print()?,
-        Command::Context(command) => context::run(&global, command)?,
+        Command::Context(command) => context::run(&global, command, |context| connect::test(context, &global))?,
         Command::Login(login) => login::login(&global, &login)?,
         Command::Whoami => login::whoami(&Client::open(&global)?, global.output)?,
         Command::Console(console) => login::console(&global, &console)?,
@@ -509,7 +514,7 @@ fn run(arguments: Arguments, commit: Option<&str>) -> Result<ExitCode> {
         Command::Modify(modify) => settings::modify(&Client::open(&global)?, &modify)?,
         Command::Hibernation(command) => hibernate::run(&Client::open(&global)?, &command)?,
         Command::Operate(command) => operate::run(&Client::open(&global)?, &command)?,
-        Command::Inspect(command) => members::run(&Client::open(&global)?, &command, global.output)?,
+        Command::Inspect(command) => inspect::run(&Client::open(&global)?, &command, global.output)?,
         Command::Quota => offers::quota(&Client::open(&global)?, global.output)?,
         Command::Store(command) => store::run(&global, command)?,
         Command::Access(command) => access::run(&Client::open(&global)?, &command, global.output)?,

@@ -1,11 +1,9 @@
-//! `cetcd members`, `top` and `alarm`: a closer look at an instance's members.
+//! Prints the members of an instance, their resource usage and their alarms.
 
 use std::io::IsTerminal;
 
 use anyhow::Result;
-use cetcd_api::actions::{
-    DescribeEtcdHealthRequest, DescribeEtcdMembersRequest, DescribeEtcdMembersResponse, DescribeEtcdMetricsRequest,
-};
+use cetcd_api::actions::{DescribeEtcdHealthRequest, DescribeEtcdMembersResponse, DescribeEtcdMetricsRequest};
 use cetcd_client::Reply;
 use cetcd_core::reason::Fact;
 use serde_json::{Value, json};
@@ -40,37 +38,6 @@ impl Unit {
             Self::Bytes => size(value as u64),
             Self::Scaled(factor) => format!("{:.1}", value * factor),
         }
-    }
-}
-
-/// Closer looks.
-#[derive(Debug, clap::Subcommand)]
-pub enum Inspect {
-    /// List the members of an instance, with the leader and replication lag
-    Members {
-        /// Name or ID of the instance
-        id: String,
-    },
-    /// Print the logs of one member or all members
-    Logs(super::logs::Logs),
-    /// Show the resource usage of members, or the busiest clients or keys
-    Top(super::top::Top),
-    /// Show etcd alarms. cetcd disarms those of a hosted instance once their cause is resolved
-    Alarm {
-        /// Name or ID of the instance
-        id: String,
-    },
-}
-
-/// Runs one of them.
-pub fn run(client: &Client, command: &Inspect, format: Format) -> Result<()> {
-    match command {
-        Inspect::Members { id } => {
-            print_members(&client.call(&DescribeEtcdMembersRequest { instance_id: id.into() })?, format)
-        }
-        Inspect::Logs(wanted) => super::logs::run(client, wanted, format),
-        Inspect::Top(top) => super::top::run(client, top, format),
-        Inspect::Alarm { id } => alarms(client, id, format),
     }
 }
 
@@ -143,7 +110,7 @@ pub fn top(client: &Client, id: Option<&str>, is_watching: bool, format: Format)
     print(format, &json!(all), &headings, all.iter().map(row).collect())
 }
 
-fn alarms(client: &Client, id: &str, format: Format) -> Result<()> {
+pub fn alarms(client: &Client, id: &str, format: Format) -> Result<()> {
     let health = client.call(&DescribeEtcdHealthRequest { instance_id: id.into() })?;
     let condition = |kind: &str| health.conditions.iter().flatten().find(|one| one.kind == kind);
     // Members can differ without an alarm.

@@ -1,5 +1,6 @@
 //! Printing: a table to read, JSON or YAML to parse.
 
+pub mod last_line;
 mod narrow;
 
 use std::{
@@ -72,7 +73,7 @@ pub fn clear_screen() -> Result<()> {
 /// Prints without escaping. Never pass users' data while stdout is a terminal.
 pub fn write_bytes(bytes: &[u8]) -> Result<()> {
     *outcome() = Outcome::Printed;
-    super::progress::erase();
+    last_line::erase();
     let mut stdout = io::stdout().lock();
     match stdout.write_all(bytes).and_then(|()| stdout.flush()) {
         Err(error) if error.kind() == io::ErrorKind::BrokenPipe => Err(NoReader.into()),
@@ -82,7 +83,7 @@ pub fn write_bytes(bytes: &[u8]) -> Result<()> {
 
 /// Prints a message on stderr, with the names that the user typed. A closed stderr is no error, because it has no results.
 pub fn note(text: fmt::Arguments<'_>) {
-    super::progress::erase();
+    last_line::erase();
     let _ = writeln!(io::stderr().lock(), "{}", printable(&super::wording::with_names(&text.to_string())));
 }
 

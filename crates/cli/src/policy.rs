@@ -12,9 +12,9 @@ use cetcd_core::shell::quote;
 use clap::Subcommand;
 
 use super::{
+    backups::backup_overview,
     client::Client,
     output::{Format, cells, inform, print_items},
-    snapshot::backup_overview,
 };
 
 /// Policies that take backups.

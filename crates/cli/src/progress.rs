@@ -2,7 +2,6 @@
 
 use std::{
     io::{self, IsTerminal, Write},
-    sync::atomic::{AtomicBool, Ordering},
     time::{Duration, Instant},
 };
 
@@ -10,11 +9,12 @@ use console::{Term, measure_text_width, truncate_str};
 
 use super::{
     duration::rounded,
-    output::{inform, one_line, size},
+    output::{
+        inform,
+        last_line::{erase, mark_drawn},
+        one_line, size,
+    },
 };
-
-/// Whether the terminal's last line shows progress.
-static IS_DRAWN: AtomicBool = AtomicBool::new(false);
 
 /// Shows progress on stderr. The line disappears when this is dropped.
 pub struct Progress {
@@ -46,7 +46,7 @@ impl Progress {
             let room = width.saturating_sub(measure_text_width(figures)).max(width / 3);
             let line = format!("{}{figures}", truncate_str(&line, room, "..."));
             let _ = write!(io::stderr().lock(), "\r{}\x1b[K", truncate_str(&line, width, "..."));
-            IS_DRAWN.store(true, Ordering::Relaxed);
+            mark_drawn();
         } else if text != self.text && !text.is_empty() {
             inform!("  {}", one_line(text));
             text.clone_into(&mut self.text);
@@ -91,13 +91,6 @@ fn pace(moved: u64, elapsed: Duration, remaining: u64) -> Option<String> {
 /// Whether stderr is a terminal that can overwrite a line.
 pub fn is_live() -> bool {
     io::stderr().is_terminal() && std::env::var_os("TERM").is_none_or(|name| name != "dumb")
-}
-
-/// Makes room for other output.
-pub fn erase() {
-    if IS_DRAWN.swap(false, Ordering::Relaxed) {
-        let _ = write!(io::stderr().lock(), "\r\x1b[K");
-    }
 }
 
 #[cfg(test)]

@@ -2,7 +2,7 @@
 
 use anyhow::Result;
 use cetcd_api::{
-    actions::{DescribeEtcdRecoveryRequest, DescribeEtcdRecoveryResponse},
+    actions::{DescribeEtcdHealthRequest, DescribeEtcdRecoveryRequest, DescribeEtcdRecoveryResponse},
     structures::EtcdRecoveryPoint,
 };
 use cetcd_client::Reply;
@@ -10,6 +10,7 @@ use cetcd_client::Reply;
 use super::{
     client::Client,
     duration::ago,
+    external::is_external,
     output::{inform, one_line},
 };
 
@@ -39,7 +40,7 @@ pub fn preview(client: &Client, id: &str) {
     let Ok(recovery) = ask(client, id, true) else { return };
     if let Some(latest) = &recovery.latest {
         inform!("{id}: the latest data is {}", name(latest));
-        super::attach::warn_about_lost_history(client, id);
+        warn_about_lost_history(client, id);
     }
     // The refusal lists them otherwise.
     if !recovery.needs_accept_loss {
@@ -51,5 +52,18 @@ pub fn preview(client: &Client, id: &str) {
 pub fn warn(warnings: &[String]) {
     for warning in warnings {
         inform!("warning: {}", one_line(warning));
+    }
+}
+
+/// Warns if the newest snapshot may be from after a loss. The instance may be gone, or a policy may refuse the lookup.
+pub fn warn_about_lost_history(client: &Client, id: &str) {
+    // For a hosted cluster, the service chooses the data from before the loss.
+    if client.instance(id).is_ok_and(|instance| !is_external(&instance)) {
+        return;
+    }
+    let Ok(health) = client.call(&DescribeEtcdHealthRequest { instance_id: id.into() }) else { return };
+    let failing = health.conditions.iter().flatten().filter(|one| !one.holds);
+    for loss in failing.filter(|one| matches!(one.kind.as_str(), "HistoryKept" | "HistoryConfirmed")) {
+        inform!("warning: that snapshot may lack the data of earlier ones: {}", one_line(&loss.reason));
     }
 }

@@ -14,15 +14,14 @@ use cetcd_core::{InstanceId, next_step::NextStep, shell::quote};
 
 use super::{
     Global, auth,
+    backups::{backup_overview, show},
     ca_files::CaFiles,
     change,
     client::{Client, filter},
     moment, names,
     options::OptionFlags,
     output::{Format, inform, say},
-    password, recovery,
-    snapshot::{backup_overview, show},
-    stored, version,
+    password, recovery, stored, version,
 };
 
 /// Restores a snapshot.
@@ -137,7 +136,7 @@ pub fn run(global: &Global, wanted: &Restore) -> Result<()> {
             inform!("{id}: restoring the archive as of {time}. It will be kept as the snapshot {name}");
         } else if wanted.latest {
             inform!("{id}: the newest good snapshot is {name}");
-            super::attach::warn_about_lost_history(&here, id);
+            recovery::warn_about_lost_history(&here, id);
         }
         recovery::warn(&reply.warnings);
         let outcome = change::wait_with_bar(there, &restored, &wanted.wait, &before, &stored::bar(0), |bar| {

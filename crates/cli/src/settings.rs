@@ -239,7 +239,7 @@ pub fn modify(client: &Client, settings: &Settings) -> Result<()> {
 pub fn run(client: &Client, settings: &Settings, format: Format) -> Result<()> {
     let id = &settings.id;
     // An attached cluster has no members' settings to print.
-    if apply(client, settings)? && client.instance(id).is_ok_and(|instance| super::attach::is_external(&instance)) {
+    if apply(client, settings)? && client.instance(id).is_ok_and(|instance| super::external::is_external(&instance)) {
         return Ok(());
     }
     let answer = client.call(&DescribeEtcdConfigurationRequest { instance_id: id.into() })?;

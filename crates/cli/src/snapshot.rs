@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Result, bail};
 use cetcd_api::{
     actions::{
-        CreateEtcdSnapshotRequest, DeleteEtcdSnapshotRequest, DescribeEtcdBackupsRequest, DescribeEtcdBackupsResponse,
+        CreateEtcdSnapshotRequest, DeleteEtcdSnapshotRequest, DescribeEtcdBackupsRequest,
         DescribeEtcdDeletedInstancesRequest, ShareEtcdSnapshotRequest, VerifyEtcdSnapshotRequest,
     },
     structures::EtcdBackup,
@@ -15,11 +15,11 @@ use cetcd_api::{
 use cetcd_client::Reply;
 use cetcd_core::shell::quote;
 use clap::Subcommand;
-use indicatif::ProgressBar;
 
 use super::{
     Global,
-    client::{Client, filter, unless_refused},
+    backups::{backup_overview, one},
+    client::{Client, unless_refused},
     import, moment, names,
     output::{Format, cell, cells, inform, print, print_all, size},
     progress::Progress,
@@ -172,21 +172,6 @@ pub fn run(global: &Global, command: &Snapshots) -> Result<()> {
     }
 }
 
-/// The policies, running restore and storage state of an instance, with at most one of its backups.
-pub fn backup_overview(client: &Client, id: &str) -> Result<Reply<DescribeEtcdBackupsResponse>> {
-    client.call(&DescribeEtcdBackupsRequest { instance_id: id.into(), limit: Some(1), ..Default::default() })
-}
-
-/// The one backup of that name.
-pub fn one(client: &Client, id: &str, name: &str) -> Result<Reply<EtcdBackup>> {
-    let request =
-        DescribeEtcdBackupsRequest { instance_id: id.into(), filters: filter("name", &[name]), ..Default::default() };
-    match client.call(&request)?.items(|f| f.backups).into_iter().next() {
-        Some(found) => Ok(found),
-        None => bail!("{id} has no snapshot {name}. List its snapshots with `cetcd snapshot list {}`", quote(id)),
-    }
-}
-
 fn take(client: &Client, create: &Create, format: Format) -> Result<()> {
     let dated = || jiff::Timestamp::now().strftime("manual-%Y%m%d-%H%M%S").to_string();
     let (id, name) = (&create.id, &create.name.clone().unwrap_or_else(dated));
@@ -244,13 +229,6 @@ fn take(client: &Client, create: &Create, format: Format) -> Result<()> {
         }
         std::thread::park_timeout(POLL_EVERY);
     }
-}
-
-/// Shows the progress of a transfer.
-pub fn show(bar: &ProgressBar, bytes: u64, expected: Option<u64>) {
-    // The database may have grown since its size was estimated.
-    bar.set_length(expected.unwrap_or_default().max(bytes));
-    bar.set_position(bytes);
 }
 
 const HEADINGS: [&str; 10] =

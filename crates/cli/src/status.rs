@@ -19,10 +19,10 @@ use clap::ValueEnum;
 use serde_json::{Value, json};
 
 use super::{
-    attach::marked,
     auth,
     change::{tasks, trouble},
     client::{Client, unless_refused},
+    external::marked,
     members::print_members,
     names::instances,
     output::{Format, cells, inform, print, print_data, say, wrapped},

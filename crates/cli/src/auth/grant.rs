@@ -17,9 +17,10 @@ use cetcd_server::system::SystemEntropy;
 use secrecy::ExposeSecret;
 use serde::Serialize;
 
-use super::{Source, VARIABLE, from_terminal, users::Shown, warn_off};
+use super::{Source, VARIABLE, from_terminal, users::Shown};
 use crate::{
     address::Choice,
+    auth_warning::warn_off,
     change::{Wait, change},
     client::{Client, is_refusal},
     confirm,

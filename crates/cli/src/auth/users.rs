@@ -15,8 +15,9 @@ use cetcd_core::shell::quote;
 use clap::Subcommand;
 use secrecy::ExposeSecret;
 
-use super::{from_terminal, new_from_stdin, warn_if_off};
+use super::{from_terminal, new_from_stdin};
 use crate::{
+    auth_warning::warn_if_off,
     client::Client,
     key_text::{Escaped, printed_word},
     output::{Format, inform, print_all},

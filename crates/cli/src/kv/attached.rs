@@ -17,8 +17,8 @@ use serde::Serialize;
 
 use super::{Get, Kv, NoSuchKey, shown_value, value_from_stdin};
 use crate::{
-    attach::is_external,
     client::{Client, is_refusal},
+    external::is_external,
     key_text::printed,
     output::{self, Format, inform, print_data, say, set_outcome},
 };

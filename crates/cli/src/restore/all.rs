@@ -252,7 +252,7 @@ impl Target {
                 return Ok(Need::Patience(Box::new(task)));
             }
             let instance = self.client.instance(id)?;
-            if crate::attach::is_external(&instance) {
+            if crate::external::is_external(&instance) {
                 return Ok(Need::Nothing("it is an external cluster"));
             }
             let status = instance.status.clone();

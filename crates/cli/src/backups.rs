@@ -1,0 +1,34 @@
+//! Looks up an instance's backups, and shows the progress of their transfer.
+
+use anyhow::{Result, bail};
+use cetcd_api::{
+    actions::{DescribeEtcdBackupsRequest, DescribeEtcdBackupsResponse},
+    structures::EtcdBackup,
+};
+use cetcd_client::Reply;
+use cetcd_core::shell::quote;
+use indicatif::ProgressBar;
+
+use super::client::{Client, filter};
+
+/// The policies, running restore and storage state of an instance, with at most one of its backups.
+pub fn backup_overview(client: &Client, id: &str) -> Result<Reply<DescribeEtcdBackupsResponse>> {
+    client.call(&DescribeEtcdBackupsRequest { instance_id: id.into(), limit: Some(1), ..Default::default() })
+}
+
+/// The one backup of that name.
+pub fn one(client: &Client, id: &str, name: &str) -> Result<Reply<EtcdBackup>> {
+    let request =
+        DescribeEtcdBackupsRequest { instance_id: id.into(), filters: filter("name", &[name]), ..Default::default() };
+    match client.call(&request)?.items(|f| f.backups).into_iter().next() {
+        Some(found) => Ok(found),
+        None => bail!("{id} has no snapshot {name}. List its snapshots with `cetcd snapshot list {}`", quote(id)),
+    }
+}
+
+/// Shows the progress of a transfer.
+pub fn show(bar: &ProgressBar, bytes: u64, expected: Option<u64>) {
+    // The database may have grown since its size was estimated.
+    bar.set_length(expected.unwrap_or_default().max(bytes));
+    bar.set_position(bytes);
+}

@@ -1,0 +1,43 @@
+//! Builds the client of a command from the global options.
+
+use anyhow::{Context, Result};
+use cetcd_api::actions::GetCallerIdentityRequest;
+use cetcd_client::Key;
+use secrecy::SecretString;
+
+use super::{
+    Global,
+    client::{Client, Steps},
+    confirm, context, names,
+};
+
+impl Client {
+    /// A client of the service that the global options select.
+    pub fn open(global: &Global) -> Result<Self> {
+        Self::of(&context::Context::of(global)?, global)
+    }
+
+    /// A client of the service of `context`.
+    pub fn of(context: &context::Context, global: &Global) -> Result<Self> {
+        let key = Key {
+            secret_id: context.secret_id.clone(),
+            secret_key: context.secret_key.as_str().into(),
+            token: context.token.as_deref().map(SecretString::from),
+        };
+        let open = |ca: Option<&[u8]>| cetcd_client::Client::new(&context.endpoint, ca, key, &context.region);
+        let mut api = if let Some(path) = &context.ca_file {
+            let pem = cetcd_text::read_pem(path)?;
+            open(Some(pem.as_bytes())).with_context(|| format!("cannot use {} as --ca-file", path.display()))?
+        } else {
+            open(None)?
+        };
+        api.language.clone_from(&global.language);
+        api.dry_run = global.dry_run;
+        Ok(Self::new(api, global.yes, Steps { resolve: names::resolve, confirm: confirm::once }))
+    }
+}
+
+/// Checks that the service of `context` accepts its key pair.
+pub fn test(context: &context::Context, global: &Global) -> Result<()> {
+    Client::of(context, global)?.call(&GetCallerIdentityRequest {}).map(drop)
+}

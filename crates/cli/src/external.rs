@@ -1,0 +1,14 @@
+//! Recognises and marks attached clusters.
+
+use cetcd_api::structures::Etcd;
+use cetcd_core::external::{LABEL, VPC_ID};
+
+/// Whether the instance is an external cluster.
+pub fn is_external(instance: &Etcd) -> bool {
+    instance.vpc_id == VPC_ID
+}
+
+/// Adds the mark of an external cluster to a cell or a line about the instance.
+pub fn marked(instance: &Etcd, text: &str) -> String {
+    if is_external(instance) { format!("{text} ({LABEL})") } else { text.to_owned() }
+}
