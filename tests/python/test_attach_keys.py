@@ -36,7 +36,12 @@ def test_refusals_name_the_command_that_allows_access(version, tmp_path):
         source.etcdctl("put", "/a", "second")
         cetcd(server, "attach", "prod", "--endpoints", source.urls[0])
         undo = ["undo", "prod", "/a", "--to", "2"]
-        for words, needed in (("analyze prod", "read"), ("history prod /a", "read"), ("kv put prod /a x", "write"), ("kv del prod /a", "write")):
+        for words, needed in (
+            ("analyze prod", "read"),
+            ("history prod /a", "read"),
+            ("kv put prod /a x", "write"),
+            ("kv del prod /a", "write"),
+        ):
             assert suggested(server, *words.split())[-1] == needed
 
         cetcd(server, *suggested(server, "kv", "get", "prod", "/a"))

@@ -16,7 +16,7 @@ from support.light_bed import needs_light_bed
 from support.members import made
 from support.server import needs_own_members
 from support.shop import CONTROLLERS, collect_garbage, create, definition, operator, owned_by, pods, populate, thing, uids, volume
-from support.undo import reversal
+from support.undo import reversal, suggested
 from support.waiting import until
 
 pytestmark = [*needs_light_bed, pytest.mark.variant, needs_own_members]
@@ -142,6 +142,10 @@ def test_a_prefix_undo_writes_owners_first_and_can_be_reversed(cluster):
     created = {base64.b64decode(one["key"]).decode(): one["create_revision"] for one in written}
     for number in range(40):
         assert created[f"/registry/example.com/widgets/ordered/widget-{number}"] < created[f"/registry/configmaps/ordered/widget-{number}"]
+    create(team, thing("Secret", "newer"))
+    assert "--allow not-empty" in output_of(cluster.server, *reversal(output))
+    assert set(uids(team)) == {"Secret/newer", "ServiceAccount/default", "ConfigMap/kube-root-ca.crt"}
+    team("delete", "secret", "newer")
     cetcd(cluster.server, *reversal(output))
     assert not team.get("namespace", "ordered")
 
@@ -158,6 +162,34 @@ def test_a_terminating_namespace_is_rescued(cluster):
     collect_garbage(team)
     assert uids(team) == before
     assert "deletionTimestamp" not in json.dumps([team.get("namespace", "stuck"), team.get("configmap", "held")["metadata"]])
+
+
+def test_a_deletion_that_runs_on_after_the_preview_is_undone(cluster):
+    team = cluster.within("racing")
+    create(team, thing("ConfigMap", "held", metadata={"finalizers": ["example.com/hold"]}), thing("ConfigMap", "settings"))
+    before = uids(team)
+    team("delete", "namespace", "racing", "--wait=false")
+    pinned = suggested(cluster.undo("--namespace", "racing", "--dry-run"), "To apply this preview, run")
+    team.patch("configmap", "held", {"metadata": {"finalizers": None}})
+    until("the deletion has finished", lambda: not team.get("namespace", "racing"), 90)
+    cetcd(cluster.server, *pinned)
+    assert {name for name, uid in uids(team).items() if before[name] == uid} >= {"ConfigMap/held", "ConfigMap/settings"}
+
+
+def test_helm_uninstall_is_undone_as_a_whole(cluster, tmp_path):
+    team = cluster.within("released")
+    (tmp_path / "templates").mkdir()
+    (tmp_path / "Chart.yaml").write_text(json.dumps({"apiVersion": "v2", "name": "app", "version": "1.0.0"}))
+    objects = [thing("ConfigMap", "a"), thing("Secret", "b"), thing("ClusterRole", "released", "rbac.authorization.k8s.io/v1")]
+    for one in objects:
+        (tmp_path / f"templates/{one['kind']}.yaml").write_text(json.dumps(one))
+    team.run("helm", "install", "app", tmp_path, "-n", "released")
+    before = uids(team)
+    team.run("helm", "uninstall", "app", "-n", "released")
+    assert "clusterroles/released" in cluster.undo("--namespace", "released")
+    assert uids(team) == before
+    cluster.undo("--object", "clusterrole/released")
+    team.run("helm", "upgrade", "app", tmp_path, "-n", "released")
 
 
 def test_conflicts_exclusions_and_ports_in_use_are_reported(cluster):
@@ -195,7 +227,7 @@ def test_a_volume_is_not_put_back_without_its_claim(cluster):
             cluster.ctl("del", f"/registry/{key}")
         assert "--allow claim-missing" in cluster.undo("/registry/persistentvolumes/stored", "--to", target, code=1)
         assert "deleted volume's data" in cluster.undo("--object", "pvc/stored", "--namespace", "stored", "--to", target, code=1)
-        cluster.undo("--prefix", "/registry/persistentvolume", "--deleted", "--to", target)
+        cluster.undo("--object", "pvc/stored", "--namespace", "stored", "--to", target, "--allow", "volume-missing")
         until("the claim is bound again", lambda: team.get("pvc", "stored")["status"]["phase"] == "Bound", 60)
         assert "--allow volume-data" in cluster.undo("/registry/persistentvolumeclaims/stored/stored", "--to", 2, code=1)
         assert data.read_text() == "precious"

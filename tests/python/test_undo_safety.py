@@ -248,3 +248,22 @@ def test_uncompacted_history_is_paged_without_a_loss(server, attached):
     assert keys == [*(f"/h/large/{number:06}" for number in reversed(range(1500))), "/h/old"]
     cetcd(server, "undo", instance, "/h/old", "--deleted")
     assert client.get("/h/old") == "1"
+
+
+@pytest.mark.variant
+def test_a_deletion_that_a_gap_may_hide_is_not_guessed(server, attached):
+    instance, source, client = attached()
+    cetcd(server, "archive", "enable", instance)
+    client.put("/g/password", "old")
+    source.etcdctl("del", "/g/password")
+    last = client.put("/g/password", "rotated")
+    until("it is archived", lambda: cetcd(server, "archive", "status", instance, "-o", "json")["LatestRevision"] >= last)
+    server.kill()
+    source.etcdctl("del", "/g/password")
+    source.etcdctl("compact", str(client.put("/other", "")), "--physical")
+    server.start()
+    until("the gap is known", lambda: cetcd(server, "archive", "status", instance, "-o", "json")["Gaps"], 60)
+    for keys in (["/g/password"], ["--prefix", "/g/"]):
+        refusal = output_of(server, "undo", instance, *keys, "--deleted", code=REFUSED)
+    cetcd(server, "undo", instance, "/g/password", "--deleted", *re.search(r"`(--to [^`]+)`", refusal)[1].split())
+    assert client.get("/g/password") == "rotated"

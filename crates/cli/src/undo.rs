@@ -30,6 +30,8 @@ use super::{
 const SETTLE: Duration = Duration::from_secs(5);
 /// The most further undos of objects that a deletion removed before it stopped.
 const MAX_ROUNDS: usize = 5;
+/// The keys that are read of each, to report those that are left out.
+const MAX_LISTED: usize = 1000;
 
 /// The JSON output.
 #[derive(Serialize)]
@@ -73,7 +75,8 @@ pub fn run(client: &Client, undo: &Undo, format: Format) -> Result<()> {
         outcome =
             apply(client, &preview).with_context(|| format!("the undo is incomplete. To continue, run `{pinned}`"))?;
     }
-    let is_complete = outcome.done >= total;
+    // After a deletion was stopped, further rounds put back whatever is still missing.
+    let is_complete = outcome.done >= total || preview.summary.stops_deletion;
     if outcome.done > 0 && preview.summary.needs_check {
         settle(client, &preview, &mut outcome)
             .context("the keys were put back, but the check that they stayed failed")?;
@@ -152,7 +155,10 @@ fn settle(client: &Client, first: &Preview, outcome: &mut Outcome) -> Result<()>
         if !first.summary.stops_deletion || first.request.reverse.is_some() {
             break;
         }
-        let again = Preview::read(client, unpinned.clone(), 0)?;
+        let again = Preview::read(client, unpinned.clone(), MAX_LISTED)?;
+        let is_known = |change: &EtcdKeyUndo| again.shown.iter().any(|now| now.key == change.key);
+        outcome.skipped.retain(|change| change.skip_reason.as_deref() != Some("changed") && !is_known(change));
+        outcome.skipped.extend(again.shown.iter().filter(|change| change.skip_reason.is_some()).cloned());
         if again.total() == 0 {
             break;
         }

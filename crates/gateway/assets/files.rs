@@ -13,7 +13,7 @@ pub(super) static FILES: &[File] = &[
     File {
         path: "/assets/index.js",
         content_type: "text/javascript; charset=utf-8",
-        etag: r#"W/"9a2f5851456ae219a6f47ad7b857a9af""#,
+        etag: r#"W/"c7a9a932e96bd4f800c820daeacaf4ec""#,
         brotli: include_bytes!("assets/index.js.br"),
         gzip: include_bytes!("assets/index.js.gz"),
     },
@@ -41,7 +41,7 @@ pub(super) static FILES: &[File] = &[
     File {
         path: "/assets/texts.js",
         content_type: "text/javascript; charset=utf-8",
-        etag: r#"W/"9441773f2139f08dd681e4989a7faaaa""#,
+        etag: r#"W/"758ba63e3bf8fc9fcfba5de8c1593084""#,
         brotli: include_bytes!("assets/texts.js.br"),
         gzip: include_bytes!("assets/texts.js.gz"),
     },

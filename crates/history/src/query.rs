@@ -123,6 +123,7 @@ impl Query {
 }
 
 /// The change of a key, and who made it.
+#[derive(Clone)]
 pub struct Change {
     /// The archive's timeline.
     pub timeline: String,

@@ -84,6 +84,11 @@ impl Name {
         ["ipaddresses", "masterleases", "peerserverleases", "ranges"].contains(&self.resource.as_str())
     }
 
+    /// The Helm release that it records a revision of. `helm uninstall` first rewrites the newest, and deletes it last.
+    pub fn helm_release(&self) -> Option<&str> {
+        Some(self.name.strip_prefix("sh.helm.release.v1.")?.rsplit_once(".v")?.0)
+    }
+
     /// `RESOURCE/NAME`, after the namespace if there is one.
     pub fn label(&self) -> String {
         let separator = if self.namespace.is_empty() { "" } else { " " };

@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 
 pub use self::{
     order::{BEFORE_NAMESPACE, Guard, Place, STOP_STAGE},
-    select::{Selector, Subject},
+    select::{Link, Selector, Subject},
     world::Live,
 };
 use crate::{
@@ -38,6 +38,8 @@ pub struct Change {
     pub is_replaced: bool,
     /// Whether the key is left alone for a reason outside Kubernetes, such as its lease.
     pub is_held: bool,
+    /// Whether it is a volume that was selected only through its claim.
+    pub is_companion: bool,
 }
 
 /// Why an object is left out.
@@ -71,13 +73,15 @@ pub enum Hazard {
     VolumeMissing,
     /// Its removal would make Kubernetes delete a volume's data, or leave a claim without its volume.
     VolumeData,
+    /// It is a namespace or a CRD whose removal would strand other objects.
+    NotEmpty,
     /// Another Service has its cluster IP or its node port.
     AddressInUse,
 }
 
 impl Hazard {
     /// All of them.
-    pub const ALL: [Self; 15] = [
+    pub const ALL: [Self; 16] = [
         Self::Excluded,
         Self::StaleState,
         Self::Internal,
@@ -92,6 +96,7 @@ impl Hazard {
         Self::ClaimMissing,
         Self::VolumeMissing,
         Self::VolumeData,
+        Self::NotEmpty,
         Self::AddressInUse,
     ];
 
@@ -112,6 +117,7 @@ impl Hazard {
             Self::ClaimMissing => "claim-missing",
             Self::VolumeMissing => "volume-missing",
             Self::VolumeData => "volume-data",
+            Self::NotEmpty => "not-empty",
             Self::AddressInUse => "address-in-use",
         }
     }
@@ -132,6 +138,8 @@ pub enum Caution {
     Unverified,
     /// It is encrypted, and only may have belonged to the chosen object.
     OwnerUnknown,
+    /// It is cluster-scoped, was deleted too, and is not part of the namespace.
+    NotIncluded,
     /// No controller will replace this Pod.
     BarePod,
     /// The garbage collector may remember that its owner was deleted.

@@ -5,7 +5,10 @@ use cetcd_cluster::{
     browse::{FoundKey, KeyRange},
     undo::{Outcome, PutBack, Revisions},
 };
-use cetcd_kube_storage::{object::Object, undo::BEFORE_NAMESPACE};
+use cetcd_kube_storage::{
+    object::Object,
+    undo::{BEFORE_NAMESPACE, STOP_STAGE},
+};
 use futures::{StreamExt, TryStreamExt, future::BoxFuture, stream};
 
 use crate::{Skip, Step};
@@ -14,6 +17,7 @@ use crate::{Skip, Step};
 const AT_ONCE: usize = 32;
 /// Fewer families run at a time, so that owned data reaches etcd before an operator can react to its owner.
 const FAMILIES_AT_ONCE: usize = 4;
+const STOP_ATTEMPTS: usize = 10;
 
 async fn in_order<T>(tasks: Vec<BoxFuture<'_, Result<T>>>, at_once: usize) -> Result<Vec<T>> {
     stream::iter(tasks).buffered(at_once).try_collect().await
@@ -79,12 +83,34 @@ async fn write(live: &dyn Revisions, through: &[Target], step: &Step) -> Result<
     let mod_revision = step.current.as_ref().map_or(0, |current| current.written);
     Ok(match live.put_back(through, &PutBack { key: &step.key, state: step.written(), mod_revision, guard }).await? {
         Outcome::Done => None,
+        Outcome::Changed if step.place.stage == STOP_STAGE => stop_deletion(live, through, step).await?,
         // If the undo is repeated, a controller has already updated the status of an object that it created.
         Outcome::Changed if step.current.is_none() && is_in_place(live, through, step).await? == Some(true) => None,
         Outcome::Changed => Some(Skip::Changed),
         Outcome::LeaseGone => Some(Skip::LeaseGone),
         Outcome::TooLarge => Some(Skip::TooLarge),
     })
+}
+
+/// The controller that deletes a namespace or a CRD keeps writing its status, and finally removes it. So its UID is compared
+/// in place of its revision.
+async fn stop_deletion(live: &dyn Revisions, through: &[Target], step: &Step) -> Result<Option<Skip>> {
+    let wanted = step.wanted.as_ref().and_then(|wanted| Object::parse(&wanted.value));
+    for _ in 0..STOP_ATTEMPTS {
+        let found = get(live, through, &step.key).await?;
+        match found.as_ref().map(|found| Object::parse(&found.value)) {
+            Some(object) if object.as_ref().map(Object::uid) != wanted.as_ref().map(Object::uid) => break,
+            Some(Some(object)) if !object.is_deleting() => return Ok(None),
+            _ => {}
+        }
+        let mod_revision = found.map_or(0, |found| found.mod_revision);
+        if live.put_back(through, &PutBack { key: &step.key, state: step.written(), mod_revision, guard: None }).await?
+            == Outcome::Done
+        {
+            return Ok(None);
+        }
+    }
+    Ok(Some(Skip::Changed))
 }
 
 /// Whether the step's object exists and is not being deleted. `None` if that is unknown, or the key is no object.

@@ -8,10 +8,14 @@ use cetcd_cluster::{
     undo::Revisions,
 };
 use cetcd_etcd::keyspace::Control;
-use cetcd_kube_storage::undo::Live;
+use cetcd_kube_storage::{
+    layout::Roots,
+    name::Name,
+    undo::{Live, Subject},
+};
 use tokio::runtime::Handle;
 
-use crate::{Error, Result, Scope, State};
+use crate::{Error, Result, Scope, Selection, State};
 
 /// etcd reads all values of a page before a client can refuse the response. So pages start small, and then grow with what
 /// is known about the values.
@@ -59,6 +63,18 @@ impl Live for View<'_> {
         let scope = Scope::prefix(prefix);
         let mut keys = Keys::new(*self, &scope);
         while keys.next().transpose()?.is_some_and(|(key, state)| visit(&key, &state.value)) {}
+        Ok(())
+    }
+
+    fn scan_namespace(&mut self, namespace: &Name, visit: &mut dyn FnMut(&[u8], &[u8])) -> Result<()> {
+        let scope = Scope::of(&Selection::Objects(Subject::Namespace(namespace.name.clone()), namespace.root.clone()));
+        let roots = Roots::with(&namespace.root);
+        for found in Keys::new(*self, &scope) {
+            let (key, state) = found?;
+            if roots.object(&key).is_some_and(|object| !object.namespace.is_empty()) {
+                visit(&key, &state.value);
+            }
+        }
         Ok(())
     }
 }

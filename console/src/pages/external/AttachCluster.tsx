@@ -20,7 +20,11 @@ export function AttachCluster({ onClose }: { onClose: () => void }) {
   const [archive, setArchive] = useState(false)
   const form = useForm(
     'AttachEtcdCluster',
-    { ...given({ Name: name.trim(), AllowKeys: access }), ...parametersOf(connection), ...(archive ? { Archive: true } : {}) },
+    {
+      ...given({ Name: name.trim(), AllowKeys: access }),
+      ...parametersOf(connection),
+      ...(archive ? { Archive: true } : {}),
+    },
     ({ InstanceId }) => void navigate({ to: '/instances/$id', params: { id: String(InstanceId) } }),
   )
   return (

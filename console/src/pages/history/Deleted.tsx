@@ -32,17 +32,17 @@ export function Deleted({ id, writable }: { id: string; writable: boolean }) {
       {read.isPending && <Waiting />}
       {read.error && <Failure error={read.error} retry={() => void read.refetch()} />}
       {coverage && <Coverage coverage={coverage} />}
-      {coverage?.Indexing === false && groups.length === 0 && !read.hasNextPage && <p>{t('deleted.none')}</p>}
+      {coverage?.Indexing === false && groups.length === 0 && !read.hasNextPage && <p>{t('recent.none')}</p>}
       {groups.length > 0 && (
-        <Scrolling label={t('deleted.title')}>
+        <Scrolling label={t('recent.title')}>
           <Table
             rows={groups}
             id={idOf}
             below={(group) => isOpen(idOf(group)) && <Keys group={group} />}
             columns={[
-              { title: t('deleted.place'), className: 'mono wrap', cell: (group) => disclose(idOf(group), group.name) },
-              { title: t('deleted.kind'), cell: (group) => t.word('undoing', group.kind) },
-              { title: t('deleted.keys'), cell: (group) => group.changes.length },
+              { title: t('recent.place'), className: 'mono wrap', cell: (group) => disclose(idOf(group), group.name) },
+              { title: t('recent.kind'), cell: (group) => t.word('undoing', group.kind) },
+              { title: t('recent.keys'), cell: (group) => group.changes.length },
               {
                 title: t('metrics.time'),
                 cell: (group) => (newest(group)?.Time ? <ExactTime at={newest(group)?.Time ?? ''} /> : '–'),

@@ -51,7 +51,7 @@ export function History({ prefix, selected, writable }: Props) {
         <h2 id="history">{t('history.title')}</h2>
         <div className="inline">
           <Button size="small" variant="outline" aria-pressed={view === 'deleted'} onClick={() => toggle('deleted')}>
-            {t('deleted.title')}
+            {t('recent.title')}
           </Button>
           <Button size="small" variant="outline" onClick={() => toggle('changes')}>
             {t(view === 'changes' ? 'history.hide' : 'history.show')}

@@ -147,8 +147,8 @@ export function UndoDeletion({ name, request, writable, onClose }: DeletionProps
   // biome-ignore lint/correctness/useExhaustiveDependencies: the first preview is requested once
   useEffect(() => undo.show(request), [])
   return (
-    <Frame title={t('deleted.undo', { name })} undo={undo} request={request} writable={writable} onClose={onClose}>
-      <p className="quiet">{t('deleted.hint')}</p>
+    <Frame title={t('recent.undo', { name })} undo={undo} request={request} writable={writable} onClose={onClose}>
+      <p className="quiet">{t('recent.hint')}</p>
     </Frame>
   )
 }
@@ -248,8 +248,8 @@ function Kinds({ preview: { request, summary }, show }: { preview: Preview; show
           rows={groups}
           id={(group: Group) => `kind-${groups.indexOf(group)}`}
           columns={[
-            { title: t('deleted.kind'), cell: (group) => group.Kind },
-            { title: t('deleted.keys'), cell: (group) => group.Count },
+            { title: t('recent.kind'), cell: (group) => group.Kind },
+            { title: t('recent.keys'), cell: (group) => group.Count },
             {
               title: t('history.change'),
               cell: (group) =>

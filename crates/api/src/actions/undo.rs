@@ -20,6 +20,7 @@ const ALLOWABLE: &[&str] = &[
     "claim-missing",
     "volume-missing",
     "volume-data",
+    "not-empty",
     "address-in-use",
 ];
 

@@ -23,6 +23,7 @@ const SKIP_REASONS: &[&str] = &[
     "claim-missing",
     "volume-missing",
     "volume-data",
+    "not-empty",
     "address-in-use",
 ];
 

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::{
     Caution, Change, Guard, Hazard, Live, Rules, Verdict,
+    order::{BEFORE_NAMESPACE, stage},
     world::{Owner, World},
 };
 use crate::{
@@ -87,6 +88,7 @@ impl<L: Live> Judge<'_, L> {
         found.flag(Hazard::Internal, name.is_internal());
         found.flag(Hazard::StaleState, name.is_transient() || self.is_managed_endpoint(change)?);
         found.flag(Hazard::Conflict, change.is_replaced && self.rules.only_deleted);
+        found.flag(Hazard::VolumeMissing, change.is_companion);
         if change.is_held || found.hazards.iter().any(|hazard| !self.rules.allow.contains(hazard)) {
             return Ok(found);
         }
@@ -274,6 +276,7 @@ impl<L: Live> Judge<'_, L> {
             self.protected.insert(name.root.clone(), protected);
         }
         found.flag(Hazard::VolumeData, self.protected.get(&name.root).is_some_and(|keys| keys.contains(&change.key)));
+        found.flag(Hazard::NotEmpty, change.wanted.is_none() && self.strands_objects(name)?);
         match change.current.as_ref().map(|current| &current.body) {
             Some(Body::Volume { claim: Some(claim), .. }) if change.wanted.is_none() => {
                 let after = self.world.after(&name.key_of(CLAIMS, &claim.namespace, &claim.name))?;
@@ -287,6 +290,27 @@ impl<L: Live> Judge<'_, L> {
             _ => {}
         }
         Ok(())
+    }
+
+    /// Whether objects would remain without this namespace or CRD, where nobody can change or list them. The account `default`
+    /// stays with its namespace, because a new one would invalidate the tokens of Pods.
+    fn strands_objects(&mut self, name: &Name) -> Result<bool, L::Error> {
+        if let Some(namespace) = name.namespace_key().filter(|_| stage(name) == BEFORE_NAMESPACE) {
+            return Ok(self.world.after(&namespace)?.is_some());
+        }
+        if !name.is_container() {
+            return Ok(false);
+        }
+        let roots = Roots::with(&name.root);
+        for key in self.world.contents(name)? {
+            let (Some(inner), Some(object)) = (Name::of(&roots, &key), self.world.after(&key)?) else { continue };
+            let is_derived = matches!(inner.resource.as_str(), "events" | "leases" | "endpoints")
+                || stage(&inner) == BEFORE_NAMESPACE;
+            if !is_derived && (object.owners().is_empty() || inner.is_custom()) {
+                return Ok(true);
+            }
+        }
+        Ok(false)
     }
 
     /// Whether the loss of the claim at `key` would cost a volume's data, before or after the undo.

@@ -7,7 +7,7 @@ use serde::Serialize;
 use super::order::{is_active, stage};
 use crate::{
     name::{Name, Pattern},
-    object::Object,
+    object::{Body, Object},
     resources::DEFINITIONS,
 };
 
@@ -60,6 +60,17 @@ impl Subject {
     }
 }
 
+/// How an object belongs to a [`Subject`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Link {
+    /// It is the subject, is in it, or is owned by it.
+    Certain,
+    /// Its owners are encrypted, and one of them may belong to the subject.
+    Guess,
+    /// It is the volume of one of the subject's claims.
+    Volume,
+}
+
 struct Candidate {
     key: Vec<u8>,
     uid: Option<String>,
@@ -78,6 +89,8 @@ pub struct Selector<'a> {
     named: Vec<String>,
     by_owner: BTreeMap<String, Vec<usize>>,
     opaque: Vec<usize>,
+    /// The volumes by the UIDs of their claims.
+    volumes: BTreeMap<String, usize>,
 }
 
 impl<'a> Selector<'a> {
@@ -90,6 +103,7 @@ impl<'a> Selector<'a> {
             named: Vec::new(),
             by_owner: BTreeMap::new(),
             opaque: Vec::new(),
+            volumes: BTreeMap::new(),
         }
     }
 
@@ -101,6 +115,8 @@ impl<'a> Selector<'a> {
             self.seeds.push(position);
         } else if object.meta.is_none() && !name.namespace.is_empty() && !name.is_transient() {
             self.opaque.push(position);
+        } else if let Body::Volume { claim: Some(claim), .. } = &object.body {
+            self.volumes.insert(claim.uid.clone(), position);
         } else if object.owners().is_empty() {
             return false;
         }
@@ -112,9 +128,8 @@ impl<'a> Selector<'a> {
         true
     }
 
-    /// Returns each key, and whether it is only a guess because the owners of its object are encrypted. Fails with the labels
-    /// of the objects if the user's words match several.
-    pub fn finish(mut self) -> Result<BTreeMap<Vec<u8>, bool>, Vec<String>> {
+    /// Returns the keys. Fails with the labels of the objects if the user's words match several.
+    pub fn finish(mut self) -> Result<BTreeMap<Vec<u8>, Link>, Vec<String>> {
         if self.named.len() > 1 {
             return Err(self.named);
         }
@@ -138,7 +153,14 @@ impl<'a> Selector<'a> {
                 .any(|created| *created < one.revisions.1)
         };
         let guesses = self.opaque.iter().map(|position| &self.candidates[*position]).filter(may_be_owned);
-        let certain = chosen.iter().map(|position| (self.candidates[*position].key.clone(), false));
-        Ok(guesses.map(|one| (one.key.clone(), true)).chain(certain).collect())
+        let certain = chosen.iter().map(|position| &self.candidates[*position]);
+        let volumes =
+            certain.clone().filter_map(|claim| Some(&self.candidates[*self.volumes.get(claim.uid.as_ref()?)?]));
+        let linked = |link| move |one: &Candidate| (one.key.clone(), link);
+        Ok(guesses
+            .map(linked(Link::Guess))
+            .chain(volumes.map(linked(Link::Volume)))
+            .chain(certain.map(linked(Link::Certain)))
+            .collect())
     }
 }

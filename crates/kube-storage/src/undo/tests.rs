@@ -28,6 +28,13 @@ impl Live for Cluster {
         below.all(|(key, (value, _))| visit(&full(key), value));
         Ok(())
     }
+
+    fn scan_namespace(&mut self, namespace: &Name, visit: &mut dyn FnMut(&[u8], &[u8])) -> Result<(), Infallible> {
+        for (key, (value, _)) in self.0.iter().filter(|(key, _)| name(key).namespace == namespace.name) {
+            visit(&full(key), value);
+        }
+        Ok(())
+    }
 }
 
 fn short(key: &[u8]) -> &str {
@@ -123,6 +130,7 @@ impl Cluster {
                 revisions: (revision, revision),
                 is_replaced,
                 is_held: false,
+                is_companion: false,
             }
         };
         let changes: Vec<Change> =
@@ -251,6 +259,14 @@ fn a_terminating_namespace_takes_objects_only_after_its_deletion_stops() {
 }
 
 #[test]
+fn a_namespace_or_a_crd_with_other_objects_is_not_removed() {
+    let live = Cluster::new().with(WIDGET, &[], json!({}));
+    assert_eq!(live.hazards(&live.without(&["namespaces/shop"])), only("namespaces/shop", Hazard::NotEmpty));
+    assert_eq!(live.hazards(&live.without(&[CRD])), only(CRD, Hazard::NotEmpty));
+    assert_eq!(live.hazards(&live.without(&["namespaces/shop", CRD, WIDGET])), []);
+}
+
+#[test]
 fn a_port_in_use_is_reported_unless_it_is_allowed() {
     let service = || json!({"spec": {"ports": [{"nodePort": 30080}]}});
     let live = Cluster::new().with("services/specs/other/a", &[], service());
@@ -274,7 +290,7 @@ fn an_object_is_selected_with_what_it_owned() {
         selector.add(&full(key), &name(key), &cluster.object(key).unwrap(), (*revision, *revision));
     }
     let chosen = selector.finish().unwrap();
-    let chosen: Vec<_> = chosen.iter().map(|(key, is_guess)| (short(key), *is_guess)).collect();
+    let chosen: Vec<_> = chosen.iter().map(|(key, link)| (short(key), *link == Link::Guess)).collect();
     let expected = [
         (CRD, false),
         ("configmaps/shop/a", false),

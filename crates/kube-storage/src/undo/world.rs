@@ -20,6 +20,9 @@ pub trait Live {
 
     /// Passes the keys with a prefix and their values to `visit`, until that returns false.
     fn scan(&mut self, prefix: &[u8], visit: &mut dyn FnMut(&[u8], &[u8]) -> bool) -> Result<(), Self::Error>;
+
+    /// Passes the keys of a namespace's objects and their values to `visit`.
+    fn scan_namespace(&mut self, namespace: &Name, visit: &mut dyn FnMut(&[u8], &[u8])) -> Result<(), Self::Error>;
 }
 
 /// An owner, as far as it can be found.
@@ -97,6 +100,24 @@ impl<'a, L: Live> World<'a, L> {
             true
         })?;
         self.folders.insert(folder.to_vec(), keys.clone());
+        Ok(keys)
+    }
+
+    /// The keys of the live objects in a namespace, or of a CRD's resources.
+    pub fn contents(&mut self, container: &Name) -> Result<Vec<Vec<u8>>, L::Error> {
+        if container.resource == DEFINITIONS {
+            return self.list(&resources::folder(&container.root, &container.name));
+        }
+        let id = container.key_of("namespaces", "", &container.name);
+        if let Some(keys) = self.folders.get(&id) {
+            return Ok(keys.clone());
+        }
+        let (objects, mut keys) = (&mut self.objects, Vec::new());
+        self.live.scan_namespace(container, &mut |key, value| {
+            objects.insert(key.to_vec(), Object::parse(value));
+            keys.push(key.to_vec());
+        })?;
+        self.folders.insert(id, keys.clone());
         Ok(keys)
     }
 

@@ -7,7 +7,7 @@ use cetcd_kube_storage::{
     layout::{DEFAULT_ROOT, Roots, is_internal_key, marker},
     name::Name,
     object::Object,
-    undo::{self, Caution, Change, Hazard, Live, Place, Rules, STOP_STAGE, Selector},
+    undo::{self, Caution, Change, Hazard, Link, Live, Place, Rules, STOP_STAGE, Selector, Subject},
     value::is_object,
 };
 use tempfile::NamedTempFile;
@@ -40,6 +40,7 @@ pub(super) struct Planning<'a> {
     options: Options,
     /// Whether the selection is a namespace or an object, whose deletion may still be under way.
     stops_deletions: bool,
+    is_namespace: bool,
     preview: View<'a>,
     draft: Draft,
     summary: Summary,
@@ -69,6 +70,7 @@ impl<'a> Planning<'a> {
                 request.options.clone()
             },
             stops_deletions: subject.is_some(),
+            is_namespace: matches!(subject, Some(Subject::Namespace(_))),
             preview,
             draft,
             summary: Summary { preview: preview.revision, is_whole: !is_reversal, ..Summary::default() },
@@ -92,6 +94,10 @@ impl<'a> Planning<'a> {
                 return Ok(());
             };
             if !selector.add(&key, &name, &object, (state.created, state.written)) {
+                let is_routine = name.is_transient() || name.is_internal() || name.resource == "namespaces";
+                if self.is_namespace && current.is_none() && name.namespace.is_empty() && !is_routine {
+                    self.summary.caution(Caution::NotIncluded, &|| name.label());
+                }
                 return Ok(());
             }
             self.candidates.push(key.clone());
@@ -196,7 +202,16 @@ impl<'a> Planning<'a> {
         let is_new_key = states[0].zip(states[1]).is_some_and(|(then, now)| then.created != now.created);
         let is_replaced = uids.map_or(is_new_key && current.is_some(), |(then, now)| then != now);
         let revisions = states[0].map_or((0, 0), |state| (state.created, state.written));
-        Ok(Some(Change { key: step.key.clone(), name, wanted, current, revisions, is_replaced, is_held: false }))
+        Ok(Some(Change {
+            key: step.key.clone(),
+            name,
+            wanted,
+            current,
+            revisions,
+            is_replaced,
+            is_held: false,
+            is_companion: false,
+        }))
     }
 
     pub fn finish(mut self) -> Result<(Summary, NamedTempFile)> {
@@ -207,6 +222,9 @@ impl<'a> Planning<'a> {
                 .filter(|key| !chosen.contains_key(*key))
                 .try_for_each(|key| self.draft.forget(key))?;
             self.objects.retain(|(change, _)| chosen.contains_key(&change.key));
+            for (change, _) in &mut self.objects {
+                change.is_companion = chosen.get(&change.key) == Some(&Link::Volume);
+            }
             self.summary.matched = chosen.len() as u64;
         }
         let (changes, pending): (Vec<Change>, Vec<Pending>) = std::mem::take(&mut self.objects).into_iter().unzip();
@@ -225,7 +243,7 @@ impl<'a> Planning<'a> {
             let (decision, name) = (&mut pending.decision, || change.name.label());
             decision.skip = verdict.hazard.map(Skip::Kubernetes).or(decision.skip);
             (decision.kind, decision.guard) = (Some(change.kind().to_owned()), verdict.guard);
-            let is_guess = chosen.as_ref().is_some_and(|chosen| chosen.get(&change.key) == Some(&true));
+            let is_guess = chosen.as_ref().is_some_and(|chosen| chosen.get(&change.key) == Some(&Link::Guess));
             for caution in verdict
                 .cautions
                 .into_iter()

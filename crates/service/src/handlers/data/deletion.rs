@@ -1,5 +1,7 @@
 //! Finds a deletion, and the revision at which it began. Kubernetes first marks an object, and removes its key last.
 
+use std::collections::BTreeMap;
+
 use cetcd_api::Error;
 use cetcd_history::{Change, Cursor, Effect, Keys, Query};
 use cetcd_kube_storage::{
@@ -18,7 +20,13 @@ const MAX_PAGES: usize = 40;
 const MAX_WRITES: usize = 1000;
 const MAX_CAUSES: usize = 16;
 /// Deletions that are this close, in time or else in revisions, may be from one command.
-const NEAR: (SignedDuration, u64) = (SignedDuration::from_secs(10), 20);
+const NEAR: Distance = (SignedDuration::from_secs(10), 20);
+/// The work of controllers can fill a pause between them up to this length.
+const BRIDGED: Distance = (SignedDuration::from_secs(60), 1000);
+/// The most deletions of one command whose own start is looked up.
+const MAX_TRACED: usize = 200;
+
+type Distance = (SignedDuration, u64);
 
 /// The deletion to look for.
 pub(super) struct Search<'a> {
@@ -32,8 +40,36 @@ pub(super) struct Found {
     pub change: Change,
     /// Whether it is an expiry or the work of a controller, and nothing else was found.
     pub is_routine: bool,
-    /// The number of deletions shortly before it, and the revision of the first.
-    pub nearby: Option<(usize, u64)>,
+    /// The deletions shortly before it.
+    pub burst: Burst,
+}
+
+/// A series of deletions that may be from one command.
+#[derive(Default)]
+pub(super) struct Burst {
+    /// Their number, without the last.
+    pub count: usize,
+    /// Whether it may begin before the revisions that were read from a cluster.
+    pub is_cut: bool,
+    /// The earliest of them.
+    first: Option<Change>,
+    /// Those that may have begun before their removal.
+    slow: Vec<Change>,
+}
+
+/// A change's place in history.
+#[derive(Clone)]
+struct Mark(String, u64, jiff::Timestamp);
+
+impl Mark {
+    fn of(change: &Change) -> Self {
+        Self(change.timeline.clone(), change.effect.revision, change.origin.time)
+    }
+
+    fn is_within(&self, (time, revisions): Distance, later: &Self) -> bool {
+        self.0 == later.0
+            && if self.0 == CURRENT { self.1 + revisions >= later.1 } else { later.2.duration_since(self.2) <= time }
+    }
 }
 
 fn value(effect: &Effect) -> Option<&[u8]> {
@@ -83,45 +119,97 @@ impl Search<'_> {
         let mut query =
             Query { only_deletions: self.named.is_none(), with_values: true, ..Query::newest(self.keys.clone(), PAGE) };
         let (mut routine, mut first) = (None, 0);
+        // The match, and the last deletion and the last wanted one of its burst.
+        let mut found: Option<(Found, Mark, Mark)> = None;
         for _ in 0..MAX_PAGES {
-            let mut page = log.page(&query).await?;
+            let page = log.page(&query).await?;
             first = page.first;
-            let found = page.changes.iter().position(|change| self.is_wanted(&change.effect));
-            if let Some(position) = found {
-                let nearby = self.nearby(&page.changes[position..]);
-                return Ok((
-                    Some(Found { change: page.changes.swap_remove(position), is_routine: false, nearby }),
-                    first,
-                ));
+            for change in page.changes {
+                let (is_wanted, mark) = (self.is_wanted(&change.effect), Mark::of(&change));
+                match found.take() {
+                    None if is_wanted && self.named.is_some() => return Ok((Some(Found::new(change, false)), first)),
+                    None if is_wanted => found = Some((Found::new(change, false), mark.clone(), mark)),
+                    None => routine = routine.or(self.named.is_none().then_some(change)),
+                    Some((found, last, wanted))
+                        if !mark.is_within(NEAR, &last) || !mark.is_within(BRIDGED, &wanted) =>
+                    {
+                        return Ok((Some(found), first));
+                    }
+                    Some((mut burst, _, wanted)) => {
+                        if is_wanted {
+                            burst.add(change, self.roots);
+                        }
+                        found = Some((burst, mark.clone(), if is_wanted { mark } else { wanted }));
+                    }
+                }
             }
-            routine = routine.or(page.changes.into_iter().next().filter(|_| self.named.is_none()));
             query.after = page.next;
-            if query.after.is_none() {
+            if query.after.is_none() || found.as_ref().is_some_and(|(_, last, _)| first > 0 && first + NEAR.1 < last.1)
+            {
                 break;
             }
         }
-        Ok((routine.map(|change| Found { change, is_routine: true, nearby: None }), first))
+        let Some((mut found, last, _)) = found else {
+            return Ok((routine.map(|change| Found::new(change, true)), first));
+        };
+        found.burst.is_cut = first > 2 && first + NEAR.1 >= last.1;
+        Ok((Some(found), first))
+    }
+}
+
+impl Found {
+    fn new(change: Change, is_routine: bool) -> Self {
+        Self { change, is_routine, burst: Burst::default() }
     }
 
-    /// `changes` begin with the deletion that was found.
-    fn nearby(&self, changes: &[Change]) -> Option<(usize, u64)> {
-        let (found, mut count) = (changes.first().filter(|_| self.named.is_none())?, 0);
-        let mut last = found;
-        for change in changes
-            .iter()
-            .filter(|change| change.effect.revision < found.effect.revision && self.is_wanted(&change.effect))
+    /// Adds an earlier deletion to the burst.
+    fn add(&mut self, change: Change, roots: &Roots) {
+        self.burst.count += usize::from(change.effect.revision < self.change.effect.revision);
+        let Some(later) = self.burst.first.replace(change) else { return };
+        let is_release = Name::of(roots, &later.effect.key).is_some_and(|name| name.helm_release().is_some());
+        if self.burst.slow.len() < MAX_TRACED
+            && (is_release || previous(&later.effect).and_then(is_deleting) == Some(true))
         {
-            let is_near = if change.timeline == CURRENT {
-                last.effect.revision - change.effect.revision <= NEAR.1
-            } else {
-                change.timeline == found.timeline && last.origin.time.duration_since(change.origin.time) <= NEAR.0
-            };
-            if !is_near {
-                break;
-            }
-            (last, count) = (change, count + 1);
+            self.burst.slow.push(later);
         }
-        (count > 0).then_some((count, last.effect.revision))
+    }
+
+    /// The earliest deletion of the burst.
+    pub fn earliest(&self) -> &Change {
+        self.burst.first.as_ref().unwrap_or(&self.change)
+    }
+
+    /// The revision of the first write that belongs to the burst.
+    pub async fn burst_start(&self, log: Log<'_>, roots: &Roots) -> Result<u64, Error> {
+        let (earliest, mut releases) = (Mark::of(self.earliest()), BTreeMap::<String, (u64, bool)>::new());
+        let (mut first, all): (_, Vec<&Change>) =
+            (earliest.1, self.burst.slow.iter().chain(&self.burst.first).chain([&self.change]).collect());
+        for change in all {
+            first = first.min(start(log, roots, change).await?.unwrap_or(first));
+            let Some(release) =
+                Name::of(roots, &change.effect.key).and_then(|name| Some(name.helm_release()?.to_owned()))
+            else {
+                continue;
+            };
+            let Some(write) = log.change_before(&change.effect.key, &change.timeline, change.effect.revision).await?
+            else {
+                continue;
+            };
+            // The status is in a label. If that is encrypted, the write must be close to the deletions.
+            let is_uninstall = match object(&write.effect).and_then(|one| one.meta) {
+                Some(_) => {
+                    value(&write.effect).is_some_and(|value| value.windows(12).any(|word| word == b"uninstalling"))
+                }
+                None => Mark::of(&write).is_within(NEAR, &earliest),
+            };
+            let newest = releases.entry(release).or_default();
+            *newest = (write.effect.revision, is_uninstall).max(*newest);
+        }
+        Ok(releases
+            .into_values()
+            .filter(|(_, is_uninstall)| *is_uninstall)
+            .map(|(revision, _)| revision)
+            .fold(first, u64::min))
     }
 }
 

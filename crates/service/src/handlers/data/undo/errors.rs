@@ -1,8 +1,11 @@
 //! The refusals of an undo, each with a next step.
 
+use std::sync::Arc;
+
 use cetcd_api::{Code, Error};
 use cetcd_core::{Instance, InstanceId, backup::Snapshot, shell::quote};
 use cetcd_etcd::keyspace::escape;
+use cetcd_history::Cursor;
 use cetcd_kube_storage::undo::Subject;
 use cetcd_undo::{Error as UndoError, Source, room::Room};
 use jiff::Timestamp;
@@ -177,6 +180,26 @@ impl Service {
             ]
         };
         with_advice(sentence, self.snapshot_advice(id, None))
+    }
+
+    pub(super) fn deletion_in_gap(&self, id: &InstanceId, gap: &Cursor) -> Error {
+        let (last, timeline) = (gap.revision.saturating_sub(1), quote(&gap.timeline));
+        let sentence = [
+            format!(
+                "The most recent deletion is unknown, because history has a gap after revision {last}. To return to the last \
+                 state before the gap, add `--to {last} --timeline {timeline}`. `cetcd history {id} --deleted` lists earlier deletions."
+            ),
+            format!(
+                "历史在修订版本 {last} 之后有缺口，无法确定最近一次删除。如需回到缺口之前的最后状态，请加上 `--to {last} --timeline {timeline}`。\
+                 `cetcd history {id} --deleted` 可列出更早的删除记录。"
+            ),
+        ];
+        let is_newer =
+            |snapshot: &Arc<Snapshot>| snapshot.contents.as_ref().is_some_and(|all| all.revision.unsigned_abs() > last);
+        with_advice(
+            sentence,
+            self.snapshot_advice(id, None).filter(|_| self.view.snapshots_of(id).iter().any(is_newer)),
+        )
     }
 
     /// Names the newest usable snapshot that is not after `before`.

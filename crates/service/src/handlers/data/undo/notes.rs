@@ -36,6 +36,18 @@ pub(super) fn nearby(count: usize, revision: u64) -> Sentence {
     ]
 }
 
+pub(super) fn burst(count: usize, first: u64, last: u64) -> Sentence {
+    let only = last - 1;
+    [
+        format!(
+            "The namespace exists, so its most recent deletions are used: {count} in revisions {first} to {last}. For only the last, add `--to {only}`."
+        ),
+        format!(
+            "命名空间仍然存在，因此撤销其中最近的一批删除：修订版本 {first} 至 {last} 之间共 {count} 次。如果只需最后一次，请加上 `--to {only}`。"
+        ),
+    ]
+}
+
 pub(super) fn start_unseen() -> Sentence {
     [
         "The start of the deletion cannot be seen, so the given target is used. Earlier, deliberate deletions may return.".to_owned(),
@@ -131,16 +143,20 @@ fn skipped(skip: Skip, sample: &Sample) -> Sentence {
             "其所有者将不存在，这类对象会被垃圾回收器删除。`--object KIND/NAME` 可将所有者连同其拥有的对象一起恢复。",
         ),
         Skip::Kubernetes(Hazard::ClaimMissing) => (
-            "The volume's claim is missing or cannot be checked. Without it, Kubernetes would delete the volume's data at once. Put back the claim in the same undo.",
-            "卷的 PVC 不存在或无法核实。缺少 PVC 时，Kubernetes 会立即删除卷中的数据。请在同一次撤销中恢复该 PVC。",
+            "The volume's claim is missing or cannot be checked. Without it, Kubernetes would delete the volume's data at once. `--object pvc/NAME --allow volume-missing` puts back both.",
+            "卷的 PVC 不存在或无法核实。缺少 PVC 时，Kubernetes 会立即删除卷中的数据。`--object pvc/NAME --allow volume-missing` 可将两者一起恢复。",
         ),
         Skip::Kubernetes(Hazard::VolumeMissing) => (
-            "The claim's volume was deleted or has another claim. etcd cannot bring back a deleted volume's data. If the disk still exists, put back the claim together with its volume.",
-            "PVC 对应的卷已被删除或已绑定其他 PVC。etcd 无法恢复已删除卷中的数据。如果磁盘仍在，请将 PVC 与卷一起恢复。",
+            "The claim's volume was deleted or has another claim. etcd cannot bring back a deleted volume's data. A StatefulSet will create a new, empty claim. If the disk still exists, put back the claim and its volume in this undo.",
+            "PVC 对应的卷已被删除或已绑定其他 PVC。etcd 无法恢复已删除卷中的数据。StatefulSet 会创建新的空 PVC。如果磁盘仍在，请在本次撤销中将 PVC 与卷一起恢复。",
         ),
         Skip::Kubernetes(Hazard::VolumeData) => (
             "Removing such an object would make Kubernetes delete a volume's data, or leave a claim without its volume.",
             "移除这类对象会导致 Kubernetes 删除卷中的数据，或使 PVC 失去其卷。",
+        ),
+        Skip::Kubernetes(Hazard::NotEmpty) => (
+            "Other objects would remain in the namespace or of the CRD, and could not be changed without it.",
+            "该命名空间或 CRD 下还有其他对象，移除后这些对象将无法修改。",
         ),
         Skip::Kubernetes(Hazard::AddressInUse) => (
             "Another Service has its node port or its cluster IP. Change or delete that Service first.",
@@ -195,6 +211,12 @@ fn caution(caution: Caution, sample: &Sample) -> Sentence {
             "`--exclude KIND/NAME` leaves one out.",
             "加密对象的所有者无法得知；以下对象在目标时刻之后被删除，因此一并恢复",
             "`--exclude KIND/NAME` 可排除其中某个。",
+        ],
+        Caution::NotIncluded => [
+            "Cluster-scoped objects that were deleted since the target are not included",
+            "`--object KIND/NAME` brings one back.",
+            "目标时刻之后被删除的集群级对象不包含在内",
+            "`--object KIND/NAME` 可恢复其中某个。",
         ],
         Caution::BarePod => [
             "No controller will replace Pods without an owner",

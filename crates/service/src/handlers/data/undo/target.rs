@@ -8,9 +8,10 @@ use cetcd_core::{
     Instance, Status,
     backup::{Branch, Snapshot},
 };
-use cetcd_history::{Change, Keys, Query};
+use cetcd_history::{Cursor, Keys, Query};
 use cetcd_kube_storage::{
     layout::{OPENSHIFT, Roots},
+    name::Name,
     object::is_deleting,
     undo::Subject,
 };
@@ -59,6 +60,8 @@ struct Histories {
 enum Lookup<'a> {
     Found(Log<'a>, Box<Found>),
     Absent,
+    /// It may be in the gap that begins here.
+    Hidden(Cursor),
     /// The index is not current yet.
     Indexing,
 }
@@ -273,16 +276,25 @@ impl Service {
             Lookup::Found(log, found) => (log, *found),
             Lookup::Indexing => return Ok(None),
             Lookup::Absent => return Err(self.no_deletion(instance)),
+            Lookup::Hidden(gap) => return Err(self.deletion_in_gap(&instance.id, &gap)),
         };
-        let (is_namespace, last) =
-            (matches!(selection, Selection::Objects(Subject::Namespace(_), _)), found.change.cursor());
-        let deletion = if is_namespace { first_cause(log, &roots, found.change, false).await? } else { found.change };
+        let first = found.burst_start(log, &roots).await?;
+        // One command deletes the objects of a namespace one by one. For a key or a prefix, only the last deletion is meant.
+        let is_namespace = matches!(selection, Selection::Objects(Subject::Namespace(_), _));
+        let deletion = if is_namespace {
+            first_cause(log, &roots, found.earliest().clone(), false).await?
+        } else {
+            found.change.clone()
+        };
         let (revision, is_seen) = began(log, &roots, &deletion).await?;
+        let is_container = Name::of(&roots, &deletion.effect.key).is_some_and(|name| name.is_container());
+        let (count, last) = (found.burst.count, found.change.effect.revision);
+        if is_namespace && !is_container && first < last {
+            notes.push(notes::burst(count + 1, first, last));
+            return Ok(Some((Some(deletion.timeline), first - 1)));
+        }
         notes.push(notes::deletion(&deletion, revision, is_seen));
-        let is_container =
-            cetcd_kube_storage::name::Name::of(&roots, &deletion.effect.key).is_some_and(|name| name.is_container());
-        let nearby = found.nearby.filter(|(_, first)| *first < revision && !is_container && deletion.cursor() == last);
-        notes.extend(nearby.map(|(count, first)| notes::nearby(count, first - 1)));
+        notes.extend((count > 0 && first < revision && !is_container).then(|| notes::nearby(count, first - 1)));
         Ok(Some((Some(deletion.timeline), revision - 1)))
     }
 
@@ -324,7 +336,9 @@ impl Service {
         let live = Log::Live(cluster, if instance.spec.meta.archive_days.is_some() { WINDOW } else { depth });
         let (recent, first) = search.run(live).await?;
         let is_complete = match &recent {
-            Some(found) => !found.is_routine && start(live, search.roots, &found.change).await?.is_some(),
+            Some(found) => {
+                !found.is_routine && !found.burst.is_cut && start(live, search.roots, &found.change).await?.is_some()
+            }
             None => false,
         };
         let recent = recent.map(Box::new);
@@ -335,26 +349,33 @@ impl Service {
         let indexing = history.refresh_until_now(id, WAIT).await;
         let (coverage, (archived, _)) = (history.coverage(id).await.map_err(unreadable)?, search.run(index).await?);
         let newest = index.page(&Query::newest(Keys::Prefix(Vec::new()), 1)).await?.changes.pop();
-        // The index is built from its newest part on, so it can have the answer long before it is complete.
-        let is_latest = |change: &Change| {
-            let is_later = |gap: &cetcd_history::Gap| {
-                gap.cursor.timeline == change.timeline && gap.cursor.revision > change.effect.revision
-            };
-            let reached = recent
-                .as_ref()
-                .filter(|found| !found.is_routine)
-                .map_or(first.saturating_sub(1), |found| found.change.effect.revision);
-            !coverage.gaps.iter().any(is_later)
-                && newest.as_ref().is_some_and(|newest| newest.effect.revision >= reached)
-        };
+        // Nothing is hidden after the deletion that the cluster showed, or from its first revision on.
+        let shown = recent.as_ref().filter(|found| !found.is_routine);
+        let seen_from = shown.map_or(first, |found| found.change.effect.revision + 1);
         let is_current = indexing == Indexing::Done && instance.spec.meta.archive_days.is_some();
-        Ok(match (archived, recent.as_ref().map(|found| found.is_routine)) {
-            (Some(found), _) if !found.is_routine && (is_current || is_latest(&found.change)) => {
-                Lookup::Found(index, Box::new(found))
+        let end =
+            newest.map(|newest| Cursor { revision: newest.effect.revision + 1, sub: 0, timeline: newest.timeline });
+        let has_tail = is_current || end.as_ref().is_some_and(|end| end.revision >= seen_from);
+        let gaps: Vec<Cursor> =
+            coverage.gaps.into_iter().map(|gap| gap.cursor).chain(end.filter(|_| !has_tail)).collect();
+        if let Some(found) = archived.as_ref().filter(|found| !found.is_routine || (recent.is_none() && is_current)) {
+            let Cursor { timeline, revision, .. } = found.change.cursor();
+            let has_gap = !has_tail || gaps.iter().any(|gap| gap.timeline == timeline && gap.revision > revision);
+            // A gap cannot hide the deletion of a key that has not been seen since.
+            let is_one = search.named.is_some() || matches!(search.keys, Keys::One(_));
+            let last = index.page(&Query::newest(Keys::One(found.change.effect.key.clone()), 1)).await?.changes.pop();
+            let stayed_away = is_one && is_current && last.is_some_and(|last| last.cursor() == found.change.cursor());
+            let is_shown = shown.is_none_or(|shown| shown.change.effect.revision <= revision);
+            // The index is built from its newest part on, so it can have the answer long before it is complete.
+            if is_shown && (!has_gap || stayed_away) {
+                return Ok(archived.map_or(Lookup::Absent, |found| Lookup::Found(index, Box::new(found))));
             }
-            _ if indexing == Indexing::Running => Lookup::Indexing,
-            (Some(found), None) if is_current => Lookup::Found(index, Box::new(found)),
-            _ => recent.map_or(Lookup::Absent, |found| Lookup::Found(live, found)),
+        }
+        Ok(match (indexing, recent, gaps.into_iter().next_back()) {
+            (Indexing::Running, ..) => Lookup::Indexing,
+            (_, Some(found), gap) if !found.is_routine || gap.is_none() => Lookup::Found(live, found),
+            (Indexing::Failed(reason), ..) => return Err(unreadable(reason)),
+            (.., gap) => gap.map_or(Lookup::Absent, Lookup::Hidden),
         })
     }
 }
