@@ -62,7 +62,7 @@ chapter('a recent deletion is previewed, undone and reversed', async ({ page }) 
   kv('del', '/orders/', '--prefix');
   kv('put', '/orders/3', 'later');
   await button('Recently deleted').click();
-  await region('Recently deleted').getByRole('row').filter({ hasText: '/orders/' }).getByRole('button', { name: 'Undo' }).click();
+  await region('History').getByRole('row').filter({ hasText: '/orders/' }).getByRole('button', { name: 'Undo' }).click();
   await dialog().getByText('Keys to change: 2, of which 0 will be deleted.').waitFor();
   await inspect(page, 'recently-deleted');
   await button('Put keys back').click();

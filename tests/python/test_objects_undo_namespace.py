@@ -154,6 +154,7 @@ def test_a_terminating_namespace_is_rescued(cluster):
     team = cluster.within("stuck")
     create(team, thing("ConfigMap", "held", metadata={"finalizers": ["example.com/hold"]}))
     create(team, *(thing("ConfigMap", f"settings-{number}") for number in range(20)))
+    team("delete", "configmap", "settings-0")
     before, target = uids(team), cluster.revision()
     team("delete", "namespace", "stuck", "--wait=false")
     until("only the held object is left", lambda: list(uids(team)) == ["ConfigMap/held"], 60)
@@ -162,6 +163,7 @@ def test_a_terminating_namespace_is_rescued(cluster):
     collect_garbage(team)
     assert uids(team) == before
     assert "deletionTimestamp" not in json.dumps([team.get("namespace", "stuck"), team.get("configmap", "held")["metadata"]])
+    assert "0 to create" in cluster.undo("--namespace", "stuck")
 
 
 def test_a_deletion_that_runs_on_after_the_preview_is_undone(cluster):

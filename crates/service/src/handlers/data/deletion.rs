@@ -126,6 +126,10 @@ impl Search<'_> {
             first = page.first;
             for change in page.changes {
                 let (is_wanted, mark) = (self.is_wanted(&change.effect), Mark::of(&change));
+                // The deletions before that of a namespace or a CRD are its contents, or were deliberate.
+                if let Some((found, ..)) = found.take_if(|(found, ..)| is_container(self.roots, found.earliest())) {
+                    return Ok((Some(found), first));
+                }
                 match found.take() {
                     None if is_wanted && self.named.is_some() => return Ok((Some(Found::new(change, false)), first)),
                     None if is_wanted => found = Some((Found::new(change, false), mark.clone(), mark)),
@@ -157,6 +161,10 @@ impl Search<'_> {
     }
 }
 
+pub(super) fn is_container(roots: &Roots, change: &Change) -> bool {
+    Name::of(roots, &change.effect.key).is_some_and(|name| name.is_container())
+}
+
 impl Found {
     fn new(change: Change, is_routine: bool) -> Self {
         Self { change, is_routine, burst: Burst::default() }
@@ -174,8 +182,25 @@ impl Found {
         }
     }
 
+    /// The deletion or the mark of the namespace that caused the burst, or else its earliest deletion.
+    pub async fn origin(&self, log: Log<'_>, roots: &Roots) -> Result<Change, Error> {
+        let (earliest, mut revision) = (self.earliest(), self.change.effect.revision);
+        // A deletion that was stopped can go on for some seconds.
+        if let Some(key) = Name::of(roots, &earliest.effect.key).and_then(|name| name.namespace_key()) {
+            while revision > earliest.effect.revision
+                && let Some(change) = log.change_before(&key, &earliest.timeline, revision).await?
+            {
+                if is_mark(&change.effect) {
+                    return Ok(change);
+                }
+                revision = change.effect.revision;
+            }
+        }
+        first_cause(log, roots, earliest.clone(), false).await
+    }
+
     /// The earliest deletion of the burst.
-    pub fn earliest(&self) -> &Change {
+    fn earliest(&self) -> &Change {
         self.burst.first.as_ref().unwrap_or(&self.change)
     }
 

@@ -11,7 +11,6 @@ use cetcd_core::{
 use cetcd_history::{Cursor, Keys, Query};
 use cetcd_kube_storage::{
     layout::{OPENSHIFT, Roots},
-    name::Name,
     object::is_deleting,
     undo::Subject,
 };
@@ -24,7 +23,7 @@ use super::{
     super::{
         changes::{CURRENT, Cluster, Log, MAX_DEPTH, WINDOW},
         clusters::unresponsive,
-        deletion::{Found, Search, first_cause, start},
+        deletion::{Found, Search, is_container, start},
         etcd_users::invalid,
         history::{Indexing, WAIT, began, no_archive, unreadable},
         keyspace,
@@ -281,13 +280,9 @@ impl Service {
         let first = found.burst_start(log, &roots).await?;
         // One command deletes the objects of a namespace one by one. For a key or a prefix, only the last deletion is meant.
         let is_namespace = matches!(selection, Selection::Objects(Subject::Namespace(_), _));
-        let deletion = if is_namespace {
-            first_cause(log, &roots, found.earliest().clone(), false).await?
-        } else {
-            found.change.clone()
-        };
+        let deletion = if is_namespace { found.origin(log, &roots).await? } else { found.change.clone() };
         let (revision, is_seen) = began(log, &roots, &deletion).await?;
-        let is_container = Name::of(&roots, &deletion.effect.key).is_some_and(|name| name.is_container());
+        let is_container = is_container(&roots, &deletion);
         let (count, last) = (found.burst.count, found.change.effect.revision);
         if is_namespace && !is_container && first < last {
             notes.push(notes::burst(count + 1, first, last));
