@@ -11,6 +11,7 @@
 mod apply;
 pub mod branches;
 mod build;
+mod cipher;
 mod compare;
 mod plan;
 mod reader;

@@ -9,7 +9,7 @@ use rusqlite::{Connection, OpenFlags, OptionalExtension, Row, params};
 use serde::{Serialize, de::DeserializeOwned};
 use tempfile::NamedTempFile;
 
-use crate::{Error, Result, State, Step, Summary, reader::PAGE_BYTES, step::Decision};
+use crate::{Error, Result, State, Step, Summary, cipher::Cipher, reader::PAGE_BYTES, step::Decision};
 
 /// `states` has the large columns, so that a change of `steps` does not copy them. A key that does not differ has no step.
 /// `sequence` numbers the steps, each with the cost of all up to it.
@@ -18,10 +18,9 @@ const SCHEMA: &str = "
     CREATE TABLE states (id INTEGER PRIMARY KEY, key BLOB UNIQUE, wanted BLOB, current BLOB);
     CREATE TABLE steps (id INTEGER PRIMARY KEY, decision BLOB, cost, stage, family, generation);
     CREATE TABLE sequence (position INTEGER PRIMARY KEY, id INTEGER UNIQUE, spent);
-    CREATE TABLE summary (sealed BLOB);
+    CREATE TABLE summary (sealed_key BLOB, totals BLOB);
     BEGIN";
 const COLUMNS: &str = "key, wanted, current, decision, stage, family, generation";
-const SEAL_CONTEXT: &str = "undo";
 const PAGE_STEPS: usize = 1000;
 /// Free disk space is checked after this many written bytes.
 const CHECK_EVERY: usize = 16 << 20;
@@ -29,7 +28,7 @@ const CHECK_EVERY: usize = 16 << 20;
 /// A finished plan.
 pub struct Plan {
     database: Connection,
-    sealer: Sealer,
+    cipher: Cipher,
     /// Its totals.
     pub summary: Summary,
 }
@@ -51,7 +50,7 @@ pub struct Page {
 pub(crate) struct Draft {
     database: Connection,
     file: NamedTempFile,
-    sealer: Sealer,
+    cipher: Cipher,
     unchecked: usize,
 }
 
@@ -64,20 +63,22 @@ fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T> {
 }
 
 impl Draft {
-    pub fn new(dir: &Path, sealer: Sealer) -> Result<Self> {
+    pub fn new(dir: &Path, sealer: &Sealer) -> Result<Self> {
         let file = NamedTempFile::new_in(dir)?;
         let database = Connection::open(file.path())?;
         database.execute_batch(SCHEMA)?;
-        Ok(Self { database, file, sealer, unchecked: 0 })
+        let (cipher, key) = Cipher::generate(sealer)?;
+        database.execute("INSERT INTO summary (sealed_key) VALUES (?)", [key])?;
+        Ok(Self { database, file, cipher, unchecked: 0 })
     }
 
     /// Stores the two states of a key, and returns its ID. Keys must come in order.
     pub fn add(&mut self, key: &[u8], wanted: Option<&State>, current: Option<&State>) -> Result<i64> {
-        let seal = |state: &State| {
+        let mut seal = |state: &State| {
             let numbers = [state.lease.to_be_bytes(), state.created.to_be_bytes(), state.written.to_be_bytes()];
-            self.sealer.seal(SEAL_CONTEXT, &[numbers.as_flattened(), &state.value].concat())
+            self.cipher.encrypt([numbers.as_flattened(), &state.value].concat())
         };
-        let (wanted, current) = (wanted.map(seal), current.map(seal));
+        let (wanted, current) = (wanted.map(&mut seal).transpose()?, current.map(seal).transpose()?);
         self.unchecked += 200 + 2 * key.len() + wanted.iter().chain(&current).map(Vec::len).sum::<usize>();
         if self.unchecked > CHECK_EVERY {
             self.unchecked = 0;
@@ -101,7 +102,7 @@ impl Draft {
     }
 
     /// Numbers the steps, and returns the file once it is on the disk.
-    pub fn finish(self, summary: &mut Summary) -> Result<NamedTempFile> {
+    pub fn finish(mut self, summary: &mut Summary) -> Result<NamedTempFile> {
         {
             let mut ordered =
                 self.database.prepare("SELECT id, cost FROM steps ORDER BY stage, family, generation, id")?;
@@ -112,7 +113,7 @@ impl Draft {
                 insert.execute((row.get::<_, i64>(0)?, summary.cost))?;
             }
         }
-        self.database.execute("INSERT INTO summary VALUES (?)", [self.sealer.seal(SEAL_CONTEXT, &encode(summary))])?;
+        self.database.execute("UPDATE summary SET totals = ?", [self.cipher.encrypt(encode(summary))?])?;
         self.database.execute_batch("COMMIT")?;
         self.database.close().map_err(|(_, error)| error)?;
         self.file.as_file().sync_all()?;
@@ -121,18 +122,20 @@ impl Draft {
 }
 
 impl Plan {
-    pub(crate) fn open(path: &Path, sealer: Sealer) -> Result<Self> {
+    pub(crate) fn open(path: &Path, sealer: &Sealer) -> Result<Self> {
         // SQLite does not tell a missing file from other failures.
         drop(File::open(path)?);
         let database = Connection::open_with_flags(path, OpenFlags::SQLITE_OPEN_READ_ONLY)?;
-        let totals: Vec<u8> = database.query_row("SELECT sealed FROM summary", [], |row| row.get(0))?;
-        let summary = decode(&sealer.open(SEAL_CONTEXT, &totals).map_err(|_| Error::Damaged)?)?;
-        Ok(Self { database, sealer, summary })
+        let (key, mut totals): (Vec<u8>, Vec<u8>) =
+            database.query_row("SELECT sealed_key, totals FROM summary", [], |row| row.try_into())?;
+        let cipher = Cipher::open(sealer, &key)?;
+        let summary = decode(cipher.decrypt(&mut totals)?)?;
+        Ok(Self { database, cipher, summary })
     }
 
-    fn state(&self, sealed: Option<Vec<u8>>) -> Result<Option<State>> {
-        let Some(sealed) = sealed else { return Ok(None) };
-        let plain = self.sealer.open(SEAL_CONTEXT, &sealed).map_err(|_| Error::Damaged)?;
+    fn state(&self, encrypted: Option<Vec<u8>>) -> Result<Option<State>> {
+        let Some(mut encrypted) = encrypted else { return Ok(None) };
+        let plain = self.cipher.decrypt(&mut encrypted)?;
         let (numbers, value) = plain.split_at_checked(24).ok_or(Error::Damaged)?;
         let [lease, created, written] = *numbers.as_chunks().0 else { return Err(Error::Damaged) };
         let (created, written) = (u64::from_be_bytes(created), u64::from_be_bytes(written));

@@ -53,7 +53,7 @@ impl Shelf {
     pub(crate) fn draft(&self) -> Result<Draft> {
         private_dir(&self.dir)?;
         private_dir(&self.dir.join(DRAFTS))?;
-        Draft::new(&self.dir.join(DRAFTS), self.sealer.clone())
+        Draft::new(&self.dir.join(DRAFTS), &self.sealer)
     }
 
     pub(crate) fn keep(&self, instance: &str, request: &Request, preview: u64, file: NamedTempFile) -> Result<()> {
@@ -69,7 +69,7 @@ impl Shelf {
 
     /// A plan that cannot be read counts as absent, so that it is built again. It stays until it is replaced or expires.
     fn open_path(&self, path: PathBuf) -> Result<Option<Plan>> {
-        match Plan::open(&path, self.sealer.clone()) {
+        match Plan::open(&path, &self.sealer) {
             Err(Error::Damaged | Error::Database(_)) => Ok(None),
             Err(Error::Io(error)) => Ok(absent_is_fine(Err(error))?),
             opened => {
