@@ -107,7 +107,7 @@ def test_failed_download_ends_create_and_binaries_resume_it(offline_server, vers
     server, api = offline_server, Sdk(offline_server)
     error = cetcd(server, "create", "offline", "--size", "1", "--version", version, code=1)
     assert "cannot create" in error and "cetcd versions import" in error, error
-    instance = error.rsplit("`cetcd delete ", 1)[1].split("`")[0]
+    instance = cetcd(server, "get", error.rsplit("`cetcd delete ", 1)[1].split("`")[0], "--output", "json")["InstanceId"]
     assert described(api, instance)["Status"] == "abnormal"
 
     (tmp_path / "versions" / version).symlink_to(VERSIONS / version)

@@ -30,8 +30,8 @@ pub struct PutBack<'a> {
     pub state: Option<(&'a [u8], i64)>,
     /// The key's expected revision, or 0 if it must not exist.
     pub mod_revision: u64,
-    /// Another key, and the revision at which it must have been created, or 0 if it must not exist.
-    pub guard: Option<(&'a [u8], u64)>,
+    /// Another key, and the revision at which it must have been created. With 0 it must not exist, and with `None` it must.
+    pub guard: Option<(&'a [u8], Option<u64>)>,
 }
 
 /// The size of the fullest member's database.
@@ -161,8 +161,10 @@ impl Session {
                 None => TxnOp::delete(key, None),
             };
             let unchanged = Compare::mod_revision(key, CompareOp::Equal, mod_revision.cast_signed());
-            let guard =
-                guard.map(|(key, created)| Compare::create_revision(key, CompareOp::Equal, created.cast_signed()));
+            let guard = guard.map(|(key, created)| match created {
+                Some(created) => Compare::create_revision(key, CompareOp::Equal, created.cast_signed()),
+                None => Compare::create_revision(key, CompareOp::Greater, 0),
+            });
             let conditions: Vec<Compare> = std::iter::once(unchanged).chain(guard).collect();
             let txn = Txn::new().when(conditions).and_then([operation]).or_else([TxnOp::get(key, None)]);
             self.client.kv_client().max_decoding_message_size(MAX_RESPONSE_BYTES).txn(txn).await

@@ -1,5 +1,7 @@
 //! Writes the steps of a page, and checks later that Kubernetes kept them.
 
+use std::time::Duration;
+
 use cetcd_cluster::{
     Result, Target,
     browse::{FoundKey, KeyRange},
@@ -9,7 +11,11 @@ use cetcd_kube_storage::{
     object::Object,
     undo::{BEFORE_NAMESPACE, STOP_STAGE},
 };
-use futures::{StreamExt, TryStreamExt, future::BoxFuture, stream};
+use futures::{
+    StreamExt, TryStreamExt,
+    future::{BoxFuture, join, join_all},
+    stream,
+};
 
 use crate::{Skip, Step};
 
@@ -17,6 +23,8 @@ use crate::{Skip, Step};
 const AT_ONCE: usize = 32;
 /// Fewer families run at a time, so that owned data reaches etcd before an operator can react to its owner.
 const FAMILIES_AT_ONCE: usize = 4;
+/// When an owned object is sent after its owner, without waiting for a response.
+const EARLY: [Duration; 3] = [Duration::ZERO, Duration::from_millis(1), Duration::from_millis(4)];
 const STOP_ATTEMPTS: usize = 10;
 
 async fn in_order<T>(tasks: Vec<BoxFuture<'_, Result<T>>>, at_once: usize) -> Result<Vec<T>> {
@@ -52,14 +60,39 @@ async fn write_family(live: &dyn Revisions, through: &[Target], family: &[Step])
     }
     let generations: Vec<&[Step]> = family.chunk_by(|a, b| a.place.generation == b.place.generation).collect();
     let mut outcomes = Vec::new();
-    for generation in generations {
+    for (position, generation) in generations.iter().enumerate() {
         let mut writes: Vec<BoxFuture<'_, _>> = Vec::new();
-        for step in generation {
+        for step in *generation {
             writes.push(Box::pin(write(live, through, step)));
         }
-        outcomes.extend(in_order(writes, AT_ONCE).await?);
+        let mut early: Vec<BoxFuture<'_, ()>> = Vec::new();
+        if let ([owner], Some(owned)) = (generation, generations.get(position + 1)) {
+            for step in owned.iter().take(AT_ONCE) {
+                early.push(Box::pin(write_early(live, through, step, owner)));
+            }
+        }
+        outcomes.extend(join(in_order(writes, AT_ONCE), join_all(early)).await.0?);
     }
     Ok(outcomes)
+}
+
+/// A controller hears of an owner as soon as etcd confirms it, and creates whatever is missing. So an owned object is already
+/// sent before that, on the condition that its owner exists. Its regular write follows, and reports the outcome.
+async fn write_early(live: &dyn Revisions, through: &[Target], step: &Step, owner: &Step) {
+    let is_plain_creation =
+        |step: &Step| step.current.is_none() && step.decision.skip.is_none() && step.decision.guard.is_none();
+    if !is_plain_creation(step) || !is_plain_creation(owner) {
+        return;
+    }
+    let change = &PutBack { key: &step.key, state: step.written(), mod_revision: 0, guard: Some((&owner.key, None)) };
+    // Requests can overtake each other within etcd, and then the condition fails.
+    let attempts = EARLY.map(|delay| async move {
+        if !delay.is_zero() {
+            tokio::time::sleep(delay).await;
+        }
+        live.put_back(through, change).await
+    });
+    join_all(attempts).await;
 }
 
 /// Each key gets a revision of its own, because Kubernetes uses revisions to resume watches.
@@ -78,7 +111,7 @@ async fn write(live: &dyn Revisions, through: &[Target], step: &Step) -> Result<
         if !is_met {
             return Ok(Some(Skip::Changed));
         }
-        guard = Some((wanted.key.as_slice(), found.map_or(0, |found| found.create_revision)));
+        guard = Some((wanted.key.as_slice(), Some(found.map_or(0, |found| found.create_revision))));
     }
     let mod_revision = step.current.as_ref().map_or(0, |current| current.written);
     Ok(match live.put_back(through, &PutBack { key: &step.key, state: step.written(), mod_revision, guard }).await? {
