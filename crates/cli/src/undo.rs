@@ -3,7 +3,10 @@
 mod arguments;
 mod preview;
 
-use std::time::{Duration, Instant};
+use std::{
+    collections::HashSet,
+    time::{Duration, Instant},
+};
 
 use anyhow::{Context, Result, ensure};
 use cetcd_api::{
@@ -32,6 +35,9 @@ const SETTLE: Duration = Duration::from_secs(5);
 const MAX_ROUNDS: usize = 5;
 /// The keys that are read of each, to report those that are left out.
 const MAX_LISTED: usize = 1000;
+
+/// How often objects are written again that Kubernetes removed.
+const REWRITES: usize = 2;
 
 /// The JSON output.
 #[derive(Serialize)]
@@ -116,19 +122,24 @@ pub fn run(client: &Client, undo: &Undo, format: Format) -> Result<()> {
     Ok(())
 }
 
-fn apply(client: &Client, preview: &Preview) -> Result<Outcome> {
-    let (mut request, total) = (preview.request.clone(), preview.total());
-    let (mut outcome, mut progress) = (Outcome::default(), Progress::default());
+/// Sends every batch.
+fn write(client: &Client, mut request: UndoEtcdKeysRequest, mut show: impl FnMut(u64)) -> Result<Outcome> {
+    let mut outcome = Outcome::default();
     loop {
         let batch = when_ready(|| client.call(&request), |batch| !batch.preparing)?;
         outcome.done += batch.done_count;
         outcome.skipped.extend_from_slice(&batch.skipped);
         request.after.clone_from(&batch.next);
         if request.after.is_none() {
-            break;
+            return Ok(outcome);
         }
-        progress.show(&format!("{} of {total} keys", outcome.done));
+        show(outcome.done);
     }
+}
+
+fn apply(client: &Client, preview: &Preview) -> Result<Outcome> {
+    let (request, total, mut progress) = (preview.request.clone(), preview.total(), Progress::default());
+    let outcome = write(client, request.clone(), |done| progress.show(&format!("{done} of {total} keys")))?;
     inform!("Put back {} of {total} keys.", outcome.done);
     if outcome.done > 0 {
         let reverse = request.reverse.is_none().then_some(request.preview_revision);
@@ -146,12 +157,7 @@ fn settle(client: &Client, first: &Preview, outcome: &mut Outcome) -> Result<()>
         ..preview::describing(&first.request)?
     };
     loop {
-        let (began, mut progress) = (Instant::now(), Progress::default());
-        progress.show("Checking that the objects stay");
-        while let Some(left) = SETTLE.checked_sub(began.elapsed()) {
-            std::thread::park_timeout(left);
-        }
-        drop(progress);
+        await_controllers();
         if !first.summary.stops_deletion || first.request.reverse.is_some() {
             break;
         }
@@ -171,23 +177,46 @@ fn settle(client: &Client, first: &Preview, outcome: &mut Outcome) -> Result<()>
         outcome.done += apply(client, &again)?.done;
         applied.push(again.request);
     }
-    for request in &applied {
+    let mut rewrites = 0;
+    loop {
+        outcome.removed = removed(client, &applied, &outcome.skipped)?;
+        if outcome.removed.is_empty() {
+            inform!("After {} seconds, the objects that were put back are still there.", SETTLE.as_secs());
+            return Ok(());
+        }
+        if rewrites == REWRITES {
+            return Ok(());
+        }
+        // Soon after a deletion, the garbage collector may still have the objects in its queue.
+        inform!("Kubernetes removed {} again. Writing them once more.", outcome.removed.len());
+        applied.iter().try_for_each(|request| write(client, request.clone(), drop).map(drop))?;
+        await_controllers();
+        rewrites += 1;
+    }
+}
+
+fn await_controllers() {
+    let (began, mut progress) = (Instant::now(), Progress::default());
+    progress.show("Checking that the objects stay");
+    while let Some(left) = SETTLE.checked_sub(began.elapsed()) {
+        std::thread::park_timeout(left);
+    }
+}
+
+/// The objects of the applied requests that are not in place, apart from the skipped ones.
+fn removed(client: &Client, applied: &[UndoEtcdKeysRequest], skipped: &[EtcdKeyUndo]) -> Result<Vec<EtcdKeyUndo>> {
+    let (mut known, mut removed): (HashSet<String>, _) =
+        (skipped.iter().map(|change| change.key.clone()).collect(), Vec::new());
+    for request in applied {
         let mut check = DescribeEtcdUndoRequest { check: Some(true), ..preview::describing(request)? };
         loop {
             let page = when_ready(|| client.call(&check), |page| !page.preparing)?;
-            let is_new = |change: &&EtcdKeyUndo| {
-                outcome.skipped.iter().chain(&outcome.removed).all(|known| known.key != change.key)
-            };
-            let removed: Vec<EtcdKeyUndo> = page.changes.iter().filter(is_new).cloned().collect();
-            outcome.removed.extend(removed);
+            removed.extend(page.changes.iter().filter(|change| known.insert(change.key.clone())).cloned());
             check.after.clone_from(&page.next);
             if check.after.is_none() {
                 break;
             }
         }
     }
-    if outcome.removed.is_empty() {
-        inform!("After {} seconds, the objects that were put back are still there.", SETTLE.as_secs());
-    }
-    Ok(())
+    Ok(removed)
 }

@@ -9,6 +9,10 @@ const MOST_ROWS = 100
 const SETTLE = 5000
 /** The most further undos of objects that a deletion removed before it stopped. */
 const MOST_ROUNDS = 5
+/** How often objects are written again that Kubernetes removed. */
+const REWRITES = 2
+
+const settle = () => new Promise((resolve) => setTimeout(resolve, SETTLE))
 
 export interface Totals {
   /** Keys that are put back. */
@@ -106,7 +110,7 @@ export async function* apply({ request, summary }: Preview): AsyncGenerator<Appl
   if (summary.NeedsCheck && totals.count > 0) {
     const applied = [request]
     while (applied.length <= MOST_ROUNDS) {
-      await new Promise((resolve) => setTimeout(resolve, SETTLE))
+      await settle()
       if (!summary.StopsDeletion || request.Reverse) break
       let again: Preview | undefined
       for await (const step of preview({ ...request, PreviewRevision: undefined, OnlyDeleted: true })) again = step
@@ -114,7 +118,14 @@ export async function* apply({ request, summary }: Preview): AsyncGenerator<Appl
       totals = { ...totals, count: (yield* write(again.request, totals)).count }
       applied.push(again.request)
     }
-    const removed = (await Promise.all(applied.map(removedBy))).flat()
+    const check = async () => (await Promise.all(applied.map(removedBy))).flat()
+    let removed = await check()
+    // Soon after a deletion, the garbage collector may still have the objects in its queue.
+    for (let rewrites = 0; removed.length > 0 && rewrites < REWRITES; rewrites++) {
+      for (const one of applied) for await (const _ of write(one, totals)) yield totals
+      await settle()
+      removed = await check()
+    }
     totals = { ...totals, removed: removed.length, rows: [...removed, ...totals.rows].slice(0, MOST_ROWS) }
   }
   yield { ...totals, isComplete: true }
