@@ -60,9 +60,9 @@ pub(crate) fn digest(entry: &Entry) -> String {
     hex::encode(hash.finish())
 }
 
-pub(crate) fn digest_of<'a>(parts: impl IntoIterator<Item = &'a [u8]>) -> String {
+pub(crate) fn digest_of(parts: impl IntoIterator<Item = impl AsRef<[u8]>>) -> String {
     let mut hash = Context::new(&SHA256);
-    parts.into_iter().for_each(|part| hash.update(part));
+    parts.into_iter().for_each(|part| hash.update(part.as_ref()));
     hex::encode(hash.finish())
 }
 

@@ -29,7 +29,8 @@ pub use self::{
     revisions::{Revision, compacted_revision, revisions},
     tally::Usage,
 };
-use cetcd_wal::proto::{Value, fields, number};
+use cetcd_wal::messages::{KeyValue, Lease};
+use prost::Message;
 
 pub use crate::bolt::tree::Control;
 use crate::{
@@ -185,37 +186,12 @@ impl Analysis {
             (b"lease", _) => {
                 summary.leases += 1;
                 if self.counts.leases.get(key).is_some() {
-                    self.lease_seconds.insert(key.to_vec(), number(value, 2)?.cast_signed());
+                    self.lease_seconds.insert(key.to_vec(), Lease::decode(value)?.ttl);
                 }
             }
             _ => {}
         }
         Ok(())
-    }
-}
-
-/// The fields of etcd's `KeyValue` message that an analysis uses.
-#[derive(Default)]
-struct Entry<'a> {
-    key: &'a [u8],
-    value: &'a [u8],
-    version: u64,
-    lease: u64,
-}
-
-impl<'a> Entry<'a> {
-    fn parse(message: &'a [u8]) -> io::Result<Self> {
-        let mut entry = Self::default();
-        for field in fields(message) {
-            match field? {
-                (1, Value::Bytes(key)) => entry.key = key,
-                (4, Value::Number(version)) => entry.version = version,
-                (5, Value::Bytes(value)) => entry.value = value,
-                (6, Value::Number(lease)) => entry.lease = lease,
-                _ => {}
-            }
-        }
-        Ok(entry)
     }
 }
 
@@ -248,13 +224,13 @@ impl Scan<'_> {
                 if partition == 0 {
                     self.continuity.add(main, i64::from_be_bytes(array(revision, 9)?), message.is_empty());
                 }
-                let entry = Entry::parse(message)?;
-                self.found_roots.detect(entry.key, entry.value);
+                let entry = KeyValue::parse(message)?;
+                self.found_roots.detect(&entry.key, &entry.value);
                 // A restore with a revision bump writes an entry without a key.
                 if entry.key.is_empty() || !entry.key.starts_with(&self.options.prefix) {
                     return Ok(());
                 }
-                let fingerprint = self.hasher.hash_one(entry.key);
+                let fingerprint = self.hasher.hash_one(&entry.key);
                 if fingerprint % self.partitions != partition {
                     return Ok(());
                 }
@@ -296,13 +272,13 @@ struct Counts {
 }
 
 impl Counts {
-    fn add(&mut self, entry: &Entry<'_>, is_current: bool, options: &Options, roots: &Roots) {
-        let (key, bytes) = (entry.key, (entry.key.len() + entry.value.len()) as u64);
+    fn add(&mut self, entry: &KeyValue, is_current: bool, options: &Options, roots: &Roots) {
+        let (key, bytes) = (&*entry.key, (entry.key.len() + entry.value.len()) as u64);
         let usage = if is_current { Usage::current(bytes, entry.lease != 0) } else { Usage::old(bytes) };
         self.total += usage;
         self.prefixes.add(names::group(key, options), usage);
         if let Some(object) = roots.object(key) {
-            self.has_objects |= is_object(entry.value);
+            self.has_objects |= is_object(&entry.value);
             self.resources.add(object.resource_prefix, usage);
             self.namespaces.add(object.namespace, usage);
             self.namespaced_resources.add(object.namespace_prefix, usage);

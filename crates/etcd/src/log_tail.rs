@@ -11,12 +11,7 @@ use std::{
 };
 
 use cetcd_core::recovery::LogEnd;
-use cetcd_wal::{Entry, HardState, Reader, Record, proto::number};
-
-/// Raft's `EntryConfChange`.
-const CONF_CHANGE: u8 = 1;
-/// Raft's `ConfChangeRemoveNode`.
-const REMOVE_NODE: u64 = 1;
+use cetcd_wal::{Entry, HardState, MembershipChange, Reader, Record};
 
 /// One WAL file, read to its end.
 struct Segment {
@@ -70,7 +65,7 @@ fn read(path: PathBuf) -> io::Result<Segment> {
     while let Some(record) = segment.reader.read()? {
         match record {
             Record::Metadata(metadata) => member_id = metadata.member_id,
-            Record::Entry(entry) if removes(&entry, member_id)? => {
+            Record::Entry(entry) if removes(&entry, member_id) => {
                 return Err(unusable("has the member's own removal"));
             }
             Record::Entry(Entry { term, index, .. }) => segment.last_entry = Some(LogEnd { term, index }),
@@ -82,8 +77,8 @@ fn read(path: PathBuf) -> io::Result<Segment> {
 }
 
 /// Whether the entry removes this member, which would exit when it applies the entry.
-fn removes(entry: &Entry, member_id: u64) -> io::Result<bool> {
-    Ok(entry.kind == CONF_CHANGE && number(&entry.data, 2)? == REMOVE_NODE && number(&entry.data, 3)? == member_id)
+fn removes(entry: &Entry, member_id: u64) -> bool {
+    entry.membership_change() == Some(MembershipChange::Removed(member_id))
 }
 
 fn unusable(why: &str) -> io::Error {
@@ -93,7 +88,8 @@ fn unusable(why: &str) -> io::Error {
 #[cfg(test)]
 mod tests {
     #![allow(clippy::unwrap_used)]
-    use cetcd_wal::{Metadata, Writer, proto::numbers};
+    use cetcd_wal::{Metadata, Writer, messages::ConfChange};
+    use prost::Message;
 
     use super::*;
 
@@ -141,7 +137,8 @@ mod tests {
     #[test]
     fn a_log_that_removes_its_member_is_refused() {
         for (member, is_refused) in [(5, true), (6, false)] {
-            let removal = Entry { index: 8, term: 3, kind: CONF_CHANGE, data: numbers(&[1, REMOVE_NODE, member]) };
+            let removal =
+                Entry { index: 8, term: 3, kind: 1, data: ConfChange { kind: 1, node_id: member }.encode_to_vec() };
             assert_eq!(commit(data(&[&[state(7), Record::Entry(removal)]]).path()).is_err(), is_refused);
         }
     }

@@ -11,8 +11,9 @@ use std::{
 use cetcd_core::v2::V2Data;
 use cetcd_wal::{
     Entry, Reader, Record,
-    proto::{bytes, number},
+    messages::{RaftSnapshot, SnapshotFile, V2Request},
 };
+use prost::Message;
 use serde_json::Value;
 
 /// A Raft snapshot without v2 data has a few kilobytes, so a larger one is not parsed.
@@ -63,14 +64,14 @@ impl RaftFiles {
         if entry.changes_data() {
             self.last_change = self.last_change.max(entry.index);
         }
-        // A v2 request has its method in field 2, its path in field 3 and the time of a SYNC in field 15.
-        let Some(method) = bytes(&entry.data, 2).filter(|_| entry.kind == 0) else { return };
-        if method == b"SYNC" {
-            self.last_sync_nanos = self.last_sync_nanos.max(number(&entry.data, 15).unwrap_or(0));
+        let is_v2 = entry.kind == 0 && entry.request().is_none();
+        let Some(Ok(request)) = is_v2.then(|| V2Request::decode(entry.data.as_slice())) else { return };
+        if request.method == b"SYNC" {
+            self.last_sync_nanos = self.last_sync_nanos.max(request.time);
         }
-        let path = String::from_utf8_lossy(bytes(&entry.data, 3).unwrap_or_default());
+        let path = String::from_utf8_lossy(&request.path);
         let Some(top) = top_level(&path) else { return };
-        let exists = match method {
+        let exists = match request.method.as_slice() {
             b"PUT" | b"POST" => true,
             b"DELETE" if top == path => false,
             _ => return,
@@ -91,8 +92,9 @@ impl RaftFiles {
             self.snapshot = (index, vec!["/1".to_owned()]);
             return Ok(());
         }
-        let json = bytes(bytes(&file, 2).ok_or(ErrorKind::InvalidData)?, 1).filter(|json| !json.is_empty());
-        let store: Value = json.map(serde_json::from_slice).transpose()?.unwrap_or_default();
+        let snapshot = SnapshotFile::decode(file.as_slice())?.snapshot.ok_or(ErrorKind::InvalidData)?;
+        let json = RaftSnapshot::decode(snapshot)?.data;
+        let store = if json.is_empty() { Value::Null } else { serde_json::from_slice(&json)? };
         let mut paths = Vec::new();
         for directory in USER_DIRECTORIES {
             let pointer = format!("/Root{}", directory.replace('/', "/Children/"));

@@ -16,8 +16,10 @@ use std::{
 
 use cetcd_wal::{
     Reader, Record, Writer,
+    messages::SnapshotFile,
     proto::{self, Value, fields, number, put_field},
 };
+use prost::Message;
 
 use crate::{crc, pages};
 
@@ -67,27 +69,21 @@ fn rewrite_wal(path: &Path, index: u64) -> io::Result<()> {
     file.sync_all()
 }
 
-/// The file holds a checksum (field 1) and a snapshot (2), whose metadata (2) has the index (2) and the term (3).
+/// The snapshot's metadata (field 2) has the index (2) and the term (3). All other fields are copied.
 fn rewrite_snapshot(path: &Path, index: u64) -> io::Result<()> {
-    let stored = fs::read(path)?;
-    let snapshot = bytes(&stored, 2)?;
-    let metadata = with_field(bytes(snapshot, 2)?, 2, &Value::Number(index))?;
-    let snapshot = with_field(snapshot, 2, &Value::Bytes(&metadata))?;
-    let mut written = Vec::new();
-    put_field(&mut written, 1, &Value::Number(crc::append(crc::EMPTY, &snapshot).into()));
-    put_field(&mut written, 2, &Value::Bytes(&snapshot));
+    let snapshot = SnapshotFile::decode(fs::read(path)?.as_slice())?.snapshot.unwrap_or_default();
+    let metadata = proto::bytes(&snapshot, 2).ok_or_else(|| unexpected("Raft snapshot"))?;
+    let metadata = with_field(metadata, 2, &Value::Number(index))?;
+    let snapshot = with_field(&snapshot, 2, &Value::Bytes(&metadata))?;
+    let written = SnapshotFile { checksum: crc::append(crc::EMPTY, &snapshot), snapshot: Some(snapshot.into()) };
     let renamed = path.with_file_name(format!("{:016x}-{index:016x}.snap", number(&metadata, 3)?));
     fs::rename(path, &renamed)?;
-    fs::write(&renamed, written)?;
+    fs::write(&renamed, written.encode_to_vec())?;
     File::open(renamed)?.sync_all()
 }
 
-fn bytes(message: &[u8], wanted: u64) -> io::Result<&[u8]> {
-    proto::bytes(message, wanted).ok_or_else(|| unexpected("Raft snapshot"))
-}
-
 /// The protobuf message with one field's value replaced.
-fn with_field(message: &[u8], wanted: u64, replacement: &Value<'_>) -> io::Result<Vec<u8>> {
+fn with_field(message: &[u8], wanted: u32, replacement: &Value<'_>) -> io::Result<Vec<u8>> {
     let (mut changed, mut was_found) = (Vec::new(), false);
     for field in fields(message) {
         let (field, value) = field?;

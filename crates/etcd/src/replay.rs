@@ -18,17 +18,17 @@ use std::{
 use cetcd_core::{EtcdVersion, backup::Replayed, tuning::Tuning};
 use cetcd_wal::{
     Entry, HardState, Metadata, Record, Writer,
-    proto::{Value, numbers, put_field},
+    messages::{AlarmMember, AlarmRequest, Header, Request},
 };
+use prost::Message;
 
 use crate::{
     keyspace::{Control, Revision, revisions},
     pages,
 };
 
-/// The member that the marker names. Its alarm sorts after all others.
-const MARKER_ID: u64 = u64::MAX;
-const NOSPACE: u64 = 1;
+/// The alarm that marks the end of a replay. It sorts after all others.
+const MARKER: AlarmMember = AlarmMember { member_id: u64::MAX, alarm: AlarmMember::NOSPACE };
 const CONSISTENT_INDEX: &[u8] = b"consistent_index";
 /// Unix sockets in the working directory. etcd requires the form `host:port`.
 const SOCKETS: [&str; 2] = ["localhost:1", "localhost:2"];
@@ -100,18 +100,17 @@ pub fn follow_downgrade(data: &Path, version: &EtcdVersion) -> io::Result<()> {
     Ok(())
 }
 
-/// An `InternalRaftRequest` with a header (field 100) that activates an alarm (field 10).
+/// The request that raises [`MARKER`].
 fn marker() -> Vec<u8> {
-    let mut request = Vec::new();
-    put_field(&mut request, 10, &Value::Bytes(&numbers(&[1, MARKER_ID, NOSPACE])));
-    put_field(&mut request, 100, &Value::Bytes(&numbers(&[1])));
-    request
+    let alarm = AlarmRequest { action: AlarmRequest::ACTIVATE, member_id: MARKER.member_id, alarm: MARKER.alarm };
+    Request { alarm: Some(alarm), header: Some(Header { id: 1, ..Header::default() }), ..Request::default() }
+        .encode_to_vec()
 }
 
 /// Whether the member has written all entries and finished their compactions. Can fail while the member writes.
 pub fn is_finished(data: &Path) -> io::Result<bool> {
     let file = open(data)?;
-    if pages::bucket(&file, "alarm")?.last().is_none_or(|(key, _)| *key != numbers(&[MARKER_ID, NOSPACE])) {
+    if pages::bucket(&file, "alarm")?.last().is_none_or(|(key, _)| *key != MARKER.encode_to_vec()) {
         return Ok(false);
     }
     let meta = pages::bucket(&file, "meta")?;

@@ -16,7 +16,8 @@ use std::{
     path::Path,
 };
 
-use cetcd_wal::proto::number;
+use cetcd_wal::messages::AlarmMember;
+use prost::Message;
 
 pub use self::directory::{Packed, database_in};
 use crate::{
@@ -429,10 +430,9 @@ fn summarize(info: SnapshotInfo, small: &SmallBuckets, had_checksum: bool) -> Re
         let mut numbers = std::str::from_utf8(value(bucket, key)?).ok()?.split('.').map(|part| part.parse().ok());
         Some((numbers.next()??, numbers.next()??))
     };
-    // An alarm's key is a protobuf message whose second field is its kind.
-    let kind = |(key, _): &(Vec<u8>, Vec<u8>)| match number(key, 2) {
-        Ok(1) => "NOSPACE",
-        Ok(2) => "CORRUPT",
+    let kind = |(key, _): &(Vec<u8>, Vec<u8>)| match AlarmMember::decode(key.as_slice()).map(|member| member.alarm) {
+        Ok(AlarmMember::NOSPACE) => "NOSPACE",
+        Ok(AlarmMember::CORRUPT) => "CORRUPT",
         _ => "UNKNOWN",
     };
     let mut alarms: BTreeSet<_> = entries("alarm").map(kind).collect();

@@ -3,7 +3,7 @@
 use std::{fs::File, io, path::Path};
 
 use cetcd_etcd::keyspace::{Control, Revision, revisions};
-use cetcd_wal::proto::{Value, fields};
+use cetcd_wal::messages;
 use rusqlite::{Connection, params};
 use tempfile::TempDir;
 
@@ -35,19 +35,15 @@ pub struct KeyValue<'a> {
 }
 
 impl<'a> KeyValue<'a> {
-    pub(crate) fn of(revision: &Revision<'a>) -> io::Result<Self> {
-        let mut pair = Self { mod_revision: revision.main, ..Self::default() };
-        for field in fields(revision.message) {
-            match field? {
-                (1, Value::Bytes(key)) => pair.key = key,
-                (2, Value::Number(number)) => pair.create_revision = number,
-                (4, Value::Number(number)) if !revision.is_tombstone => pair.version = number,
-                (5, Value::Bytes(value)) => pair.value = value,
-                (6, Value::Number(number)) => pair.lease = number.cast_signed(),
-                _ => {}
-            }
+    pub(crate) fn of(revision: &Revision<'_>, stored: &'a messages::KeyValue) -> Self {
+        Self {
+            key: &stored.key,
+            value: &stored.value,
+            version: if revision.is_tombstone { 0 } else { stored.version },
+            create_revision: stored.create_revision,
+            mod_revision: revision.main,
+            lease: stored.lease,
         }
-        Ok(pair)
     }
 
     fn kept(&self) -> &'a [u8] {
@@ -140,7 +136,8 @@ impl Effects {
     /// Adds the revisions after `after` from a database that was not compacted beyond it.
     pub fn add_database(&mut self, file: &File, after: u64, control: &Control) -> Result<()> {
         Ok(revisions(file, control, &mut |revision| {
-            let pair = KeyValue::of(&revision)?;
+            let stored = messages::KeyValue::parse(revision.message)?;
+            let pair = KeyValue::of(&revision, &stored);
             if pair.version > 0 {
                 self.complete(pair).map_err(io::Error::other)?;
             }

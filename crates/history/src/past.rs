@@ -21,7 +21,8 @@ impl Past {
         let mut scratch =
             Scratch::new(parent, "CREATE TABLE keys (name BLOB UNIQUE, version, created, written, lease, value)")?;
         revisions(file, control, &mut |found| {
-            let pair = KeyValue::of(&found)?;
+            let stored = cetcd_wal::messages::KeyValue::parse(found.message)?;
+            let pair = KeyValue::of(&found, &stored);
             if found.main > revision || !is_wanted(pair.key) {
                 return Ok(());
             }

@@ -5,10 +5,8 @@
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 
 use cetcd_etcd::keyspace::escape;
-use cetcd_wal::{
-    Entry,
-    proto::{self, Value},
-};
+use cetcd_wal::{Entry, messages};
+use prost::Message;
 
 use crate::Cause;
 
@@ -75,41 +73,27 @@ struct Compare {
     is_range: bool,
 }
 
-fn bytes(message: &[u8], field: u64) -> &[u8] {
-    proto::bytes(message, field).unwrap_or_default()
-}
-
-fn number(message: &[u8], field: u64) -> u64 {
-    proto::number(message, field).unwrap_or(0)
-}
-
-fn repeated(message: &[u8], wanted: u64) -> impl Iterator<Item = &[u8]> {
-    proto::fields(message).map_while(Result::ok).filter_map(move |field| match field {
-        (number, Value::Bytes(item)) if number == wanted => Some(item),
-        _ => None,
-    })
-}
-
 impl Request {
     pub fn decode(entry: &Entry) -> Option<Self> {
-        if let Some(txn) = entry.watched_txn() {
-            return Some(Self { user: String::new(), body: Body::Watched(branch(txn, 2, 0)) });
+        if !entry.is_watched() && !entry.may_raise_revision() {
+            return None;
         }
-        let body = match entry.request()? {
-            (4, put) => Body::Single(Operation::put(put, false)),
-            (5, delete) => Body::Single(Operation::delete(delete)),
-            (6, txn) => Body::Txn {
-                compares: repeated(txn, 1).map(Compare::decode).collect(),
-                success: branch(txn, 2, 0),
-                failure: branch(txn, 3, 0),
-            },
-            (9, revoke) => Body::Revoke(number(revoke, 1).cast_signed()),
-            _ => return None,
+        let request = messages::Request::decode(entry.data.as_slice()).ok()?;
+        let body = if let Some(txn) = request.txn {
+            let txn = messages::Txn::decode(txn).ok()?;
+            let (success, failure) = (branch(txn.success, 0), branch(txn.failure, 0));
+            let compares = txn.compares.into_iter().map(Compare::new).collect();
+            if entry.is_watched() { Body::Watched(success) } else { Body::Txn { compares, success, failure } }
+        } else if let Some(revoke) = request.revoke {
+            Body::Revoke(revoke.id)
+        } else {
+            let put = request.put.map(|put| Operation::put(put, false));
+            Body::Single(put.or(request.delete.map(Operation::delete))?)
         };
-        let user = bytes(bytes(&entry.data, 100), 2);
+        let user = request.header.unwrap_or_default().username;
         // etcd logs an expiry as a revocation by root.
         let may_be_expiry = matches!(body, Body::Revoke(_)) && user == b"root";
-        Some(Self { user: if may_be_expiry { String::new() } else { escape(user) }, body })
+        Some(Self { user: if may_be_expiry { String::new() } else { escape(&user) }, body })
     }
 
     /// The approximate memory that the request takes.
@@ -160,14 +144,14 @@ impl Request {
     }
 }
 
-fn branch(txn: &[u8], field: u64, depth: usize) -> Vec<Operation> {
+fn branch(logged: Vec<messages::Operation>, depth: usize) -> Vec<Operation> {
     let mut operations = Vec::new();
-    for operation in repeated(txn, field) {
-        operations.extend(proto::bytes(operation, 2).map(|put| Operation::put(put, depth > 0)));
-        operations.extend(proto::bytes(operation, 3).map(Operation::delete));
-        if let Some(nested) = proto::bytes(operation, 4).filter(|_| depth < MAX_NESTING) {
-            operations.extend(branch(nested, 2, depth + 1));
-            operations.extend(branch(nested, 3, depth + 1));
+    for operation in logged {
+        operations.extend(operation.put.map(|put| Operation::put(put, depth > 0)));
+        operations.extend(operation.delete.map(Operation::delete));
+        if let Some(Ok(nested)) = operation.txn.filter(|_| depth < MAX_NESTING).map(messages::Txn::decode) {
+            operations.extend(branch(nested.success, depth + 1));
+            operations.extend(branch(nested.failure, depth + 1));
         }
     }
     operations
@@ -181,13 +165,12 @@ fn fits(operations: &[Operation], events: &[Event]) -> bool {
 }
 
 impl Operation {
-    fn put(message: &[u8], is_nested: bool) -> Self {
-        let sets_value = number(message, 5) == 0;
-        Self::Put { key: bytes(message, 1).to_vec(), hash: sets_value.then(|| hash(bytes(message, 2))), is_nested }
+    fn put(put: messages::Put, is_nested: bool) -> Self {
+        Self::Put { key: put.key.to_vec(), hash: (!put.ignore_value).then(|| hash(&put.value)), is_nested }
     }
 
-    fn delete(message: &[u8]) -> Self {
-        Self::Delete { key: bytes(message, 1).to_vec(), end: bytes(message, 2).to_vec() }
+    fn delete(delete: messages::DeleteRange) -> Self {
+        Self::Delete { key: delete.key, end: delete.range_end }
     }
 
     fn causes(&self, event: &Event) -> bool {
@@ -203,19 +186,16 @@ impl Operation {
 }
 
 impl Compare {
-    fn decode(message: &[u8]) -> Self {
-        let field = number(message, 2);
-        let target = usize::try_from(field).unwrap_or(usize::MAX);
+    fn new(logged: messages::Compare) -> Self {
+        let target = usize::try_from(logged.target).unwrap_or(usize::MAX);
+        let operands: State =
+            [logged.version, logged.create_revision, logged.mod_revision, hash(&logged.value), logged.lease];
         Self {
-            key: bytes(message, 3).to_vec(),
             target,
-            result: number(message, 1),
-            operand: if target == VALUE {
-                hash(bytes(message, 7))
-            } else {
-                number(message, field.saturating_add(4)).cast_signed()
-            },
-            is_range: !bytes(message, 64).is_empty(),
+            result: logged.result,
+            operand: operands.get(target).copied().unwrap_or(0),
+            is_range: !logged.range_end.is_empty(),
+            key: logged.key,
         }
     }
 

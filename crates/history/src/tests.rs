@@ -86,7 +86,7 @@ fn gaps_are_reported_and_expired_parts_are_forgotten() {
     assert!(all(&index).is_empty());
 }
 
-fn field(number: u64, content: &[u8]) -> Vec<u8> {
+fn field(number: u32, content: &[u8]) -> Vec<u8> {
     let mut message = Vec::new();
     put_field(&mut message, number, &Value::Bytes(content));
     message

@@ -6,11 +6,9 @@
 use std::io::{self, ErrorKind, Read, Seek, SeekFrom, Write};
 
 use crc32c::crc32c_append;
+use prost::{Message, bytes::Bytes};
 
-use crate::{
-    Error, Record,
-    proto::{self, Value},
-};
+use crate::{Error, Record};
 
 /// The record type that carries the checksum over from the previous file.
 const CHECKSUM: u64 = 4;
@@ -19,6 +17,18 @@ const LARGEST_FRAME: u64 = 512 << 20;
 /// The unit in which a disk writes atomically.
 const SECTOR: u64 = 512;
 
+/// etcd's `walpb.Record`.
+#[derive(Message)]
+#[prost(skip_debug)]
+struct Frame {
+    #[prost(uint64, required, tag = "1")]
+    kind: u64,
+    #[prost(uint64, required, tag = "2")]
+    checksum: u64,
+    #[prost(bytes = "bytes", tag = "3")]
+    data: Bytes,
+}
+
 /// Reads the records of one file and verifies their checksums.
 pub struct Reader<R> {
     source: R,
@@ -26,13 +36,12 @@ pub struct Reader<R> {
     /// Unknown at the start of the first file.
     checksum: Option<u32>,
     is_torn: bool,
-    frame: Vec<u8>,
 }
 
 impl<R: Read> Reader<R> {
     /// Starts at the beginning of a file. The source should be buffered.
     pub fn new(source: R) -> Self {
-        Self { source, offset: 0, checksum: None, is_torn: false, frame: Vec::new() }
+        Self { source, offset: 0, checksum: None, is_torn: false }
     }
 
     /// Continues with the next file, whose checksum must continue this file's.
@@ -73,13 +82,15 @@ impl<R: Read> Reader<R> {
             if size > LARGEST_FRAME {
                 return Err(Error::Corrupt { offset: self.offset });
             }
-            self.frame.clear();
-            if self.source.by_ref().take(padded).read_to_end(&mut self.frame)? as u64 != padded {
+            // A damaged length must not reserve much memory.
+            let mut frame = Vec::with_capacity(usize::try_from(padded.min(64 << 10)).unwrap_or(0));
+            if self.source.by_ref().take(padded).read_to_end(&mut frame)? as u64 != padded {
                 self.is_torn = true;
                 return Ok(None);
             }
-            let Some((checksum, record)) = self.decode(size) else {
-                self.is_torn = is_torn(&self.frame, self.offset + 8);
+            let frame = Bytes::from(frame);
+            let Some((checksum, record)) = decode(&frame, size, self.checksum) else {
+                self.is_torn = is_torn(&frame, self.offset + 8);
                 return if self.is_torn { Ok(None) } else { Err(Error::Corrupt { offset: self.offset }) };
             };
             self.checksum = Some(checksum);
@@ -89,21 +100,23 @@ impl<R: Read> Reader<R> {
             }
         }
     }
+}
 
-    /// Returns the checksum after the current frame and its record, or `None` if the frame is invalid.
-    fn decode(&self, size: u64) -> Option<(u32, Option<Record>)> {
-        let message = self.frame.get(..usize::try_from(size).ok()?)?;
-        let kind = proto::number(message, 1).ok()?;
-        let stored = u32::try_from(proto::number(message, 2).ok()?).ok()?;
-        if kind == CHECKSUM {
-            return self.checksum.is_none_or(|known| known == stored).then_some((stored, None));
-        }
-        let data = proto::bytes(message, 3).unwrap_or_default();
-        if crc32c_append(self.checksum.unwrap_or(0), data) != stored {
-            return None;
-        }
-        Some((stored, Some(Record::decode(kind, data)?)))
+/// Returns the checksum after the frame and its record, or `None` if the frame is invalid. `size` excludes the padding.
+fn decode(frame: &Bytes, size: u64, previous: Option<u32>) -> Option<(u32, Option<Record>)> {
+    let Frame { kind, checksum, data } = Frame::decode(frame.slice(..usize::try_from(size).ok()?)).ok()?;
+    let stored = u32::try_from(checksum).ok()?;
+    if kind == CHECKSUM {
+        return previous.is_none_or(|known| known == stored).then_some((stored, None));
     }
+    if crc32c_append(previous.unwrap_or(0), &data) != stored {
+        return None;
+    }
+    Some((stored, Some(Record::decode(kind, data)?)))
+}
+
+fn encode(kind: u64, checksum: u32, data: Vec<u8>) -> Vec<u8> {
+    Frame { kind, checksum: checksum.into(), data: data.into() }.encode_to_vec()
 }
 
 impl<R: Seek> Reader<R> {
@@ -134,14 +147,14 @@ impl<W: Write> Writer<W> {
 
     pub(crate) fn continuing(sink: W, checksum: u32) -> io::Result<Self> {
         let mut writer = Self { sink, checksum };
-        writer.frame(CHECKSUM, &[])?;
+        writer.frame(CHECKSUM, Vec::new())?;
         Ok(writer)
     }
 
     /// Appends a record.
     pub fn write(&mut self, record: &Record) -> io::Result<()> {
         let (kind, data) = record.encode();
-        self.frame(kind, &data)
+        self.frame(kind, data)
     }
 
     /// The sink, for draining a buffer.
@@ -154,12 +167,9 @@ impl<W: Write> Writer<W> {
         self.sink
     }
 
-    fn frame(&mut self, kind: u64, data: &[u8]) -> io::Result<()> {
-        self.checksum = crc32c_append(self.checksum, data);
-        let mut message = proto::numbers(&[kind, self.checksum.into()]);
-        if !data.is_empty() {
-            proto::put_field(&mut message, 3, &Value::Bytes(data));
-        }
+    fn frame(&mut self, kind: u64, data: Vec<u8>) -> io::Result<()> {
+        self.checksum = crc32c_append(self.checksum, &data);
+        let mut message = encode(kind, self.checksum, data);
         let length = message.len();
         message.resize(length.next_multiple_of(8), 0);
         let padding = (message.len() - length) as u64;

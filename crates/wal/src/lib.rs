@@ -3,6 +3,7 @@
 //! All I/O blocks. No file is ever locked, because a lock would stop etcd from purging the file and from starting.
 
 mod frame;
+pub mod messages;
 pub mod proto;
 mod record;
 mod tail;

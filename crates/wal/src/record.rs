@@ -2,7 +2,12 @@
 
 use std::fmt;
 
-use crate::proto::{self, Value, numbers, put_field};
+use prost::{Message, bytes::Bytes};
+
+use crate::{
+    messages::{AlarmRequest, Compaction, ConfChange},
+    proto::{self, Value},
+};
 
 const METADATA: u64 = 1;
 const ENTRY: u64 = 2;
@@ -30,11 +35,11 @@ impl fmt::Debug for Entry {
 
 impl Entry {
     /// The field number and the body of the request in etcd's `InternalRaftRequest`. `None` for an empty entry, a
-    /// membership change and a v2 request.
-    pub fn request(&self) -> Option<(u64, &[u8])> {
-        const HEADER: u64 = 100;
+    /// membership change and a v2 request. Unlike [`Request`](crate::messages::Request), it also finds an unknown request.
+    pub fn request(&self) -> Option<(u32, &[u8])> {
+        const HEADER: u32 = 100;
         // A wrapped v2 request, or the method of a bare one.
-        const V2: u64 = 2;
+        const V2: u32 = 2;
         let first = proto::fields(&self.data).find_map(|field| match field {
             Ok((field, Value::Bytes(body))) if field != HEADER => Some((field, body)),
             _ => None,
@@ -45,8 +50,7 @@ impl Entry {
     /// Whether it can change keys, leases, alarms, users or roles. An unknown request is assumed to.
     pub fn changes_data(&self) -> bool {
         self.request().is_some_and(|(field, body)| match field {
-            // Action 0 lists the alarms.
-            10 => proto::number(body, 1).ok() != Some(0),
+            10 => !AlarmRequest::decode(body).is_ok_and(|alarm| alarm.action == AlarmRequest::GET),
             // Reads and logins, then the cluster's version and the members' attributes.
             3 | 1012 | 1013 | 1102 | 1106 | 1107 | 1202 | 1300..=1302 | 9900 => false,
             _ => true,
@@ -61,16 +65,16 @@ impl Entry {
     /// The revision at which it compacts the history of the keys, if it is a compaction.
     pub fn compaction(&self) -> Option<i64> {
         let (7, body) = self.request()? else { return None };
-        proto::number(body, 1).ok().map(u64::cast_signed)
+        Some(Compaction::decode(body).ok()?.revision)
     }
 
     /// Its change to the members of the cluster.
     pub fn membership_change(&self) -> Option<MembershipChange> {
-        let number = |field| proto::number(&self.data, field).ok();
-        match (self.kind == 1).then(|| number(2).zip(number(3)))?? {
-            (0, id) => Some(MembershipChange::Voter(id)),
-            (1, id) => Some(MembershipChange::Removed(id)),
-            (3, id) => Some(MembershipChange::Learner(id)),
+        let change = (self.kind == 1).then(|| ConfChange::decode(self.data.as_slice()))?.ok()?;
+        match change.kind {
+            0 => Some(MembershipChange::Voter(change.node_id)),
+            1 => Some(MembershipChange::Removed(change.node_id)),
+            3 => Some(MembershipChange::Learner(change.node_id)),
             _ => None,
         }
     }
@@ -88,23 +92,53 @@ pub enum MembershipChange {
 }
 
 /// Raft's persistent state.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+#[derive(Clone, Copy, PartialEq, Eq, Message)]
 pub struct HardState {
     /// The current term.
+    #[prost(uint64, required, tag = "1")]
     pub term: u64,
     /// The member that got this member's vote.
+    #[prost(uint64, required, tag = "2")]
     pub vote: u64,
     /// The commit index. It lags, because etcd flushes it only with the next entry.
+    #[prost(uint64, required, tag = "3")]
     pub commit: u64,
 }
 
 /// The owner of a WAL.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+#[derive(Clone, Copy, PartialEq, Eq, Message)]
 pub struct Metadata {
     /// The member's ID.
+    #[prost(uint64, required, tag = "1")]
     pub member_id: u64,
     /// The cluster's ID.
+    #[prost(uint64, required, tag = "2")]
     pub cluster_id: u64,
+}
+
+/// `raftpb.Entry`.
+#[derive(Message)]
+#[prost(skip_debug)]
+struct StoredEntry {
+    #[prost(uint64, required, tag = "1")]
+    kind: u64,
+    #[prost(uint64, required, tag = "2")]
+    term: u64,
+    #[prost(uint64, required, tag = "3")]
+    index: u64,
+    #[prost(bytes = "vec", tag = "4")]
+    data: Vec<u8>,
+}
+
+/// `walpb.Snapshot`.
+#[derive(Message)]
+struct StoredSnapshot {
+    #[prost(uint64, required, tag = "1")]
+    index: u64,
+    #[prost(uint64, required, tag = "2")]
+    term: u64,
+    #[prost(bytes = "vec", optional, tag = "3")]
+    conf_state: Option<Vec<u8>>,
 }
 
 /// A record, other than the checksum at the start of a file.
@@ -128,40 +162,31 @@ pub enum Record {
 }
 
 impl Record {
-    pub(crate) fn decode(kind: u64, data: &[u8]) -> Option<Self> {
-        let number = |field| proto::number(data, field).ok();
-        let bytes = |field| proto::bytes(data, field).map(<[u8]>::to_vec);
+    pub(crate) fn decode(kind: u64, data: Bytes) -> Option<Self> {
         Some(match kind {
-            METADATA => Self::Metadata(Metadata { member_id: number(1)?, cluster_id: number(2)? }),
-            ENTRY => Self::Entry(Entry {
-                kind: u8::try_from(number(1)?).ok()?,
-                term: number(2)?,
-                index: number(3)?,
-                data: bytes(4).unwrap_or_default(),
-            }),
-            STATE => Self::State(HardState { term: number(1)?, vote: number(2)?, commit: number(3)? }),
-            SNAPSHOT => Self::Snapshot { index: number(1)?, term: number(2)?, conf_state: bytes(3) },
+            METADATA => Self::Metadata(Metadata::decode(data).ok()?),
+            ENTRY => {
+                let StoredEntry { kind, term, index, data } = StoredEntry::decode(data).ok()?;
+                Self::Entry(Entry { kind: u8::try_from(kind).ok()?, term, index, data })
+            }
+            STATE => Self::State(HardState::decode(data).ok()?),
+            SNAPSHOT => {
+                let StoredSnapshot { index, term, conf_state } = StoredSnapshot::decode(data).ok()?;
+                Self::Snapshot { index, term, conf_state }
+            }
             _ => return None,
         })
     }
 
     pub(crate) fn encode(&self) -> (u64, Vec<u8>) {
-        match self {
-            Self::Metadata(ids) => (METADATA, numbers(&[ids.member_id, ids.cluster_id])),
-            Self::State(state) => (STATE, numbers(&[state.term, state.vote, state.commit])),
-            Self::Entry(entry) => {
-                let mut message = numbers(&[entry.kind.into(), entry.term, entry.index]);
-                if !entry.data.is_empty() {
-                    put_field(&mut message, 4, &Value::Bytes(&entry.data));
-                }
-                (ENTRY, message)
+        match self.clone() {
+            Self::Metadata(ids) => (METADATA, ids.encode_to_vec()),
+            Self::State(state) => (STATE, state.encode_to_vec()),
+            Self::Entry(Entry { kind, term, index, data }) => {
+                (ENTRY, StoredEntry { kind: kind.into(), term, index, data }.encode_to_vec())
             }
             Self::Snapshot { index, term, conf_state } => {
-                let mut message = numbers(&[*index, *term]);
-                if let Some(members) = conf_state {
-                    put_field(&mut message, 3, &Value::Bytes(members));
-                }
-                (SNAPSHOT, message)
+                (SNAPSHOT, StoredSnapshot { index, term, conf_state }.encode_to_vec())
             }
         }
     }

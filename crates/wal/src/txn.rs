@@ -3,6 +3,8 @@
 //! Before 3.7, a member without a waiting client removes the top-level reads of a transaction before it checks and applies
 //! it (<https://github.com/etcd-io/etcd/issues/18667>). A forbidden read, or one at a compacted or future revision, then
 //! refuses nothing. Comparisons and nested transactions are checked by every member.
+//!
+//! These requests are rewritten field by field, so that a replay keeps the fields that cetcd does not know.
 
 use crate::{
     Entry,
@@ -10,27 +12,27 @@ use crate::{
 };
 
 /// The fields of `InternalRaftRequest`.
-const TXN: u64 = 6;
-const HEADER: u64 = 100;
+const TXN: u32 = 6;
+const HEADER: u32 = 100;
 /// The fields of `TxnRequest`.
-const COMPARE: u64 = 1;
-const SUCCESS: u64 = 2;
-const FAILURE: u64 = 3;
+const COMPARE: u32 = 1;
+const SUCCESS: u32 = 2;
+const FAILURE: u32 = 3;
 /// The fields of `RequestOp`.
-const RANGE: u64 = 1;
-const PUT: u64 = 2;
-const DELETE: u64 = 3;
-const NESTED: u64 = 4;
+const RANGE: u32 = 1;
+const PUT: u32 = 2;
+const DELETE: u32 = 3;
+const NESTED: u32 = 4;
 /// The fields of `RangeRequest`.
-const KEY: u64 = 1;
-const RANGE_END: u64 = 2;
-const REVISION: u64 = 4;
-const COUNT_ONLY: u64 = 9;
+const KEY: u32 = 1;
+const RANGE_END: u32 = 2;
+const REVISION: u32 = 4;
+const COUNT_ONLY: u32 = 9;
 /// The fields of `Compare`. Its default target is the key's version.
-const RESULT: u64 = 1;
-const COMPARED_KEY: u64 = 3;
-const VERSION: u64 = 4;
-const COMPARED_END: u64 = 64;
+const RESULT: u32 = 1;
+const COMPARED_KEY: u32 = 3;
+const VERSION: u32 = 4;
+const COMPARED_END: u32 = 64;
 const GREATER: u64 = 1;
 /// Protects the stack. Reads that are nested more deeply stay as they are.
 const MAX_NESTING: usize = 64;
@@ -120,7 +122,7 @@ fn refuse_before(txn: &[u8], compacted: i64, depth: usize) -> Vec<u8> {
 }
 
 /// Copies a message, and passes the `wanted` fields through `change`. A malformed message stays as it is.
-fn rewrite(message: &[u8], wanted: &[u64], change: impl Fn(u64, &[u8]) -> Vec<u8>) -> Vec<u8> {
+fn rewrite(message: &[u8], wanted: &[u32], change: impl Fn(u32, &[u8]) -> Vec<u8>) -> Vec<u8> {
     let mut changed = Vec::with_capacity(message.len());
     for field in proto::fields(message) {
         match field {
@@ -146,18 +148,18 @@ fn revision(read: &[u8]) -> i64 {
     proto::number(read, REVISION).unwrap_or(0).cast_signed()
 }
 
-fn bytes(message: &[u8], field: u64) -> &[u8] {
+fn bytes(message: &[u8], field: u32) -> &[u8] {
     proto::bytes(message, field).unwrap_or_default()
 }
 
-pub(crate) fn repeated(message: &[u8], wanted: u64) -> impl Iterator<Item = &[u8]> {
+fn repeated(message: &[u8], wanted: u32) -> impl Iterator<Item = &[u8]> {
     proto::fields(message).map_while(Result::ok).filter_map(move |field| match field {
         (field, Value::Bytes(item)) if field == wanted => Some(item),
         _ => None,
     })
 }
 
-pub(crate) fn wrap(field: u64, value: &[u8]) -> Vec<u8> {
+fn wrap(field: u32, value: &[u8]) -> Vec<u8> {
     let mut message = Vec::new();
     put_field(&mut message, field, &Value::Bytes(value));
     message
@@ -165,14 +167,17 @@ pub(crate) fn wrap(field: u64, value: &[u8]) -> Vec<u8> {
 
 #[cfg(test)]
 mod tests {
+    use prost::Message;
+
     use super::*;
+    use crate::messages::Header;
 
     fn entry(user: &str, parts: &[Vec<u8>]) -> Entry {
-        let header = [proto::numbers(&[0xbeef << 48 | 7]), wrap(2, user.as_bytes())].concat();
+        let header = Header { id: 0xbeef << 48 | 7, username: user.into(), auth_revision: 0 }.encode_to_vec();
         Entry { data: [wrap(TXN, &parts.concat()), wrap(HEADER, &header)].concat(), ..Entry::default() }
     }
 
-    fn get(branch: u64, key: &str, revision: i64) -> Vec<u8> {
+    fn get(branch: u32, key: &str, revision: i64) -> Vec<u8> {
         let mut read = wrap(KEY, key.as_bytes());
         put_field(&mut read, REVISION, &Value::Number(revision.cast_unsigned()));
         wrap(branch, &wrap(RANGE, &read))

@@ -5,30 +5,22 @@
 
 use std::collections::BTreeSet;
 
+use prost::{Message, bytes::Bytes};
+
 use crate::{
     Entry,
-    proto::{self, Value, numbers, put_field},
-    txn::{repeated, wrap},
+    messages::{Compaction, DeleteRange, Header, LeaseGrant, Operation, Put, Request, Txn},
 };
 
 /// The type of these entries. Raft's own types end at 2.
 const WATCHED: u8 = 0x80;
-/// The fields of `InternalRaftRequest`.
-const TXN: u64 = 6;
-const COMPACTION: u64 = 7;
-const GRANT: u64 = 8;
-const HEADER: u64 = 100;
-/// The field of `TxnRequest`.
-const SUCCESS: u64 = 2;
-/// The fields of `RequestOp`.
-const PUT: u64 = 2;
-const DELETE: u64 = 3;
 /// With authentication on, etcd applies only the requests of a user whose token is not older than the last change of users.
 const AUTH_REVISION: u64 = 1 << 62;
 
 /// The events of one revision, in their order.
 #[derive(Default)]
 pub struct Revision {
+    /// An encoded transaction, which takes less memory than a decoded one.
     operations: Vec<u8>,
     leases: BTreeSet<i64>,
 }
@@ -36,18 +28,22 @@ pub struct Revision {
 impl Revision {
     /// Adds a put. `lease` is 0 if the key has none.
     pub fn put(&mut self, key: &[u8], value: &[u8], lease: i64) {
-        let mut put = wrap(1, key);
-        put_field(&mut put, 2, &Value::Bytes(value));
+        let (key, value) = (Bytes::copy_from_slice(key), Bytes::copy_from_slice(value));
+        self.add(Operation { put: Some(Put { key, value, lease, ignore_value: false }), ..Operation::default() });
         if lease != 0 {
-            put_field(&mut put, 3, &Value::Number(lease.cast_unsigned()));
             self.leases.insert(lease);
         }
-        put_field(&mut self.operations, SUCCESS, &Value::Bytes(&wrap(PUT, &put)));
     }
 
     /// Adds the deletion of one key.
     pub fn delete(&mut self, key: &[u8]) {
-        put_field(&mut self.operations, SUCCESS, &Value::Bytes(&wrap(DELETE, &wrap(1, key))));
+        let delete = Some(DeleteRange { key: key.to_vec(), range_end: Vec::new() });
+        self.add(Operation { delete, ..Operation::default() });
+    }
+
+    /// Concatenating two messages concatenates their repeated fields.
+    fn add(&mut self, operation: Operation) {
+        self.operations.extend(Txn { success: vec![operation], ..Txn::default() }.encode_to_vec());
     }
 
     /// The encoded size.
@@ -62,44 +58,49 @@ impl Revision {
 
     /// Returns its entry. `seconds` gives the TTL of a lease.
     pub fn into_entry(self, revision: u64, seconds: impl Fn(i64) -> u64) -> Entry {
-        let mut data = wrap(TXN, &self.operations);
-        for lease in self.leases {
-            put_field(&mut data, GRANT, &Value::Bytes(&numbers(&[seconds(lease), lease.cast_unsigned()])));
-        }
-        Entry { index: revision, term: 0, kind: WATCHED, data }
+        let grants = self.leases().map(|lease| LeaseGrant { ttl: seconds(lease), id: lease.cast_unsigned() }).collect();
+        let request = Request { txn: Some(self.operations.into()), grants, ..Request::default() };
+        Entry { index: revision, term: 0, kind: WATCHED, data: request.encode_to_vec() }
     }
 }
 
 impl Entry {
-    /// The transaction of an entry that was made from a [`Revision`]. Unlike the grants, it is the same for every watch.
-    pub fn watched_txn(&self) -> Option<&[u8]> {
-        proto::bytes(&self.data, TXN).filter(|_| self.kind == WATCHED)
+    /// Whether it was made from a [`Revision`].
+    pub fn is_watched(&self) -> bool {
+        self.kind == WATCHED
+    }
+
+    fn watched(&self) -> Option<Request> {
+        self.is_watched().then(|| Request::decode(self.data.as_slice()))?.ok()
+    }
+
+    /// The encoded transaction of a watched revision. Unlike the grants, it is the same for every watch.
+    pub fn watched_txn(&self) -> Option<Bytes> {
+        self.watched()?.txn
     }
 
     /// The encoded puts of that transaction.
-    pub fn watched_puts(&self) -> impl Iterator<Item = &[u8]> {
-        repeated(self.watched_txn().unwrap_or_default(), SUCCESS).filter_map(|operation| proto::bytes(operation, PUT))
+    pub fn watched_puts(&self) -> Vec<Vec<u8>> {
+        let txn = self.watched_txn().and_then(|txn| Txn::decode(txn).ok()).unwrap_or_default();
+        txn.success.into_iter().filter_map(|operation| Some(operation.put?.encode_to_vec())).collect()
     }
 
     /// The Raft entries that repeat a watched revision: a grant for each lease that `is_new` accepts, then the transaction.
     /// etcd ignores the grant of a lease that exists.
     pub fn watched_requests(&self, mut is_new: impl FnMut(u64) -> bool) -> Vec<Self> {
-        let Some(txn) = self.watched_txn() else { return Vec::new() };
-        let grants = repeated(&self.data, GRANT).filter(|grant| proto::number(grant, 2).is_ok_and(&mut is_new));
-        grants.map(|grant| as_root(GRANT, grant)).chain([as_root(TXN, txn)]).collect()
+        let Some(Request { txn: txn @ Some(_), grants, .. }) = self.watched() else { return Vec::new() };
+        let grants = grants.into_iter().filter(|grant| is_new(grant.id));
+        let grants = grants.map(|grant| Request { grants: vec![grant], ..Request::default() });
+        grants.chain([Request { txn, ..Request::default() }]).map(as_root).collect()
     }
 
     /// The Raft entry that compacts the history before `revision`.
     pub fn compacting(revision: u64) -> Self {
-        as_root(COMPACTION, &numbers(&[revision]))
+        as_root(Request { compaction: Some(Compaction { revision: revision.cast_signed() }), ..Request::default() })
     }
 }
 
-fn as_root(field: u64, request: &[u8]) -> Entry {
-    let mut header = numbers(&[1]);
-    put_field(&mut header, 2, &Value::Bytes(b"root"));
-    put_field(&mut header, 3, &Value::Number(AUTH_REVISION));
-    let mut data = wrap(field, request);
-    put_field(&mut data, HEADER, &Value::Bytes(&header));
-    Entry { data, ..Entry::default() }
+fn as_root(request: Request) -> Entry {
+    let header = Some(Header { id: 1, username: b"root".to_vec(), auth_revision: AUTH_REVISION });
+    Entry { data: Request { header, ..request }.encode_to_vec(), ..Entry::default() }
 }

@@ -165,7 +165,7 @@ impl Follower {
             Resume::Compare if !self.must_skip && left == Remains::All => return Ok(digest.map(Overlap::Whole)),
             Resume::Compare if !self.must_skip => {
                 let puts = digest.map(|digest| puts_of(&digest).to_owned());
-                return Ok(puts.filter(|puts| *puts != digest_of([])).map(Overlap::Puts));
+                return Ok(puts.filter(|puts| *puts != digest_of([b""; 0])).map(Overlap::Puts));
             }
             Resume::Compare | Resume::Skip => {}
         }

@@ -187,7 +187,7 @@ async fn revision_that_breaks_between_fragments_is_stored_whole() {
     member.state().breaks_at = Some("d");
     catch_up(&fixture, &member).await;
     let entries = entries(&fixture).await;
-    assert_eq!(entries.iter().map(|entry| entry.watched_puts().count()).collect::<Vec<_>>(), [1, 3]);
+    assert_eq!(entries.iter().map(|entry| entry.watched_puts().len()).collect::<Vec<_>>(), [1, 3]);
     // The lease was gone before it could be looked up, and is granted anyway.
     assert_eq!([true, false].map(|is_new| entries[1].watched_requests(|_| is_new).len()), [2, 1]);
 }

@@ -8,7 +8,7 @@ use std::{
     io::{self, ErrorKind},
 };
 
-use super::{Control, Entry, TOMBSTONE_BYTES, Tree, failure, names};
+use super::{Control, KeyValue, TOMBSTONE_BYTES, Tree, failure, names};
 use crate::snapshot_file::Error;
 
 /// The keys that fit a hash table of 50 MiB.
@@ -146,7 +146,7 @@ impl Comparison<'_> {
                 let state = &mut states.entry(fingerprint).or_insert([UNSEEN; 2])[side];
                 // Revisions come newest first.
                 if *state == UNSEEN {
-                    *state = if is_deletion { DELETED } else { self.hasher.hash_one(entry.value).max(DELETED + 1) };
+                    *state = if is_deletion { DELETED } else { self.hasher.hash_one(&entry.value).max(DELETED + 1) };
                 }
                 if states.len() > self.max_keys { Err(ErrorKind::QuotaExceeded.into()) } else { Ok(()) }
             })?;
@@ -158,7 +158,7 @@ impl Comparison<'_> {
             }
             self.walk(file, partition, |fingerprint, entry, _| {
                 if let Some(change) = states.remove(&fingerprint).and_then(change) {
-                    diff.add(entry.key, change, self.page);
+                    diff.add(&entry.key, change, self.page);
                 }
                 Ok(())
             })?;
@@ -169,7 +169,7 @@ impl Comparison<'_> {
     fn add_values(&self, diff: &mut Diff) -> Result<(), Error> {
         for (file, values) in self.files.into_iter().zip(&mut diff.values) {
             self.walk(file, 0, |_, entry, is_deletion| {
-                let key = names::bounded(entry.key);
+                let key = names::bounded(&entry.key);
                 if diff.keys.contains_key(&*key) && !values.contains_key(&*key) {
                     let bytes = entry.value[..entry.value.len().min(MAX_VALUE_BYTES)].to_vec();
                     let value = ValueStart { size: entry.value.len() as u64, bytes };
@@ -185,13 +185,13 @@ impl Comparison<'_> {
         &self,
         file: &File,
         partition: u64,
-        mut visit: impl FnMut(u64, &Entry<'_>, bool) -> io::Result<()>,
+        mut visit: impl FnMut(u64, &KeyValue, bool) -> io::Result<()>,
     ) -> Result<(), Error> {
         let mut tree = Tree::open(file, self.control).map_err(failure)?;
         let keys = tree.buckets().map_err(failure)?.remove(b"key".as_slice()).ok_or(Error::NotEtcd)?;
         let walked = tree.walk(&keys, &mut |revision, message| {
-            let entry = Entry::parse(message)?;
-            let fingerprint = self.hasher.hash_one(entry.key);
+            let entry = KeyValue::parse(message)?;
+            let fingerprint = self.hasher.hash_one(&entry.key);
             // A restore with a revision bump writes an entry without a key.
             if entry.key.is_empty()
                 || !entry.key.starts_with(&self.page.prefix)
