@@ -87,20 +87,20 @@ pub async fn measure(bench: &mut Bench) -> Result<Section> {
     );
     let mut section = Section::new("defrag");
     section.rows.push(
-        Row::new(format!("{what}, median of {rounds}"), spread_seconds(&stalls(&ours)))
+        Row::headline(format!("{what}, median of {rounds}"), spread_seconds(&stalls(&ours)))
             .against(format!("etcdctl defrag --cluster {}", spread_seconds(&stalls(&by_hand))))
             .ratio_to_hold(median(&stalls(&ours)) / median(&stalls(&by_hand)), Target::AtMost(0.1)),
     );
     section.rows.push(
-        Row::new("failed puts in all rounds", failed(&ours).to_string())
+        Row::headline("failed puts in those defragmentations", failed(&ours).to_string())
             .against(format!("etcdctl defrag --cluster {}", failed(&by_hand)))
             .figure_to_hold(number(failed(&ours)), "puts", Target::AtMost(0.0)),
     );
-    section.rows.push(Row::new(
+    section.rows.push(Row::headline(
         format!("longest stall of the same clients during a rolling restart, median of {rounds}"),
         spread_seconds(&stalls(&restarts)),
     ));
-    let row = Row::new("failed puts in all rolling restarts", failed(&restarts).to_string());
+    let row = Row::headline("failed puts in all rolling restarts", failed(&restarts).to_string());
     section.rows.push(row.figure_to_hold(number(failed(&restarts)), "puts", Target::AtMost(0.0)));
     section.sample("restart_stall_seconds", &stalls(&restarts));
     section.sample("defrag_stall_seconds", &stalls(&ours));

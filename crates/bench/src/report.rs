@@ -42,6 +42,9 @@ pub struct Row {
     pub target: Option<Target>,
     /// Whether it does.
     pub holds: Option<bool>,
+    /// Whether users feel this result. Such rows come first.
+    #[serde(skip)]
+    is_headline: bool,
 }
 
 impl Row {
@@ -55,7 +58,13 @@ impl Row {
             figure: None,
             target: None,
             holds: None,
+            is_headline: false,
         }
+    }
+
+    /// A row for the first table, which has the results that users feel.
+    pub fn headline(measure: impl Into<String>, cetcd: impl Into<String>) -> Self {
+        Self { is_headline: true, ..Self::new(measure, cetcd) }
     }
 
     /// What it is compared with.
@@ -140,23 +149,12 @@ pub struct Report {
 }
 
 impl Report {
-    /// The table, as Markdown: a page and a terminal show it alike.
+    /// The results as Markdown, which also reads well in a terminal: first the headline rows, then the others.
     pub fn markdown(&self) -> String {
-        let mut table = Table::new();
-        table.load_preset(ASCII_MARKDOWN);
-        table.set_header(["measured", "cetcd", "compared with", "ratio", "target", ""]);
-        for section in &self.sections {
-            for row in &section.rows {
-                let ratio = row.ratio.map_or_else(String::new, |ratio| format!("{ratio:.2}"));
-                let verdict = row.holds.map_or("", |holds| if holds { "met" } else { "**missed**" });
-                table.add_row([&row.measure, &row.cetcd, &row.compared, &ratio, &row.target_text(), verdict]);
-            }
-            if let Some(why) = &section.failed {
-                table.add_row([section.name, &format!("could not be measured: {}", why.replace('\n', " "))]);
-            }
-        }
         let quick = if self.quick { "A quick run: fewer and shorter rounds, for a look only.\n\n" } else { "" };
-        format!("{}\n\n{quick}{table}\n", self.machine)
+        let tables = [true, false].map(|is_headline| table(&self.sections, is_headline));
+        let tables: Vec<_> = tables.iter().filter(|table| !table.is_empty()).map(Table::to_string).collect();
+        format!("{}\n\n{quick}{}\n", self.machine, tables.join("\n\nOther results:\n\n"))
     }
 
     /// Whether every part that was asked for has figures.
@@ -170,6 +168,24 @@ impl Report {
     }
 }
 
+/// A part that could not be measured is listed with the headline rows.
+fn table(sections: &[Section], is_headline: bool) -> Table {
+    let mut table = Table::new();
+    table.load_preset(ASCII_MARKDOWN);
+    table.set_header(["measured", "cetcd", "compared with", "ratio", "target", ""]);
+    for section in sections {
+        for row in section.rows.iter().filter(|row| row.is_headline == is_headline) {
+            let ratio = row.ratio.map_or_else(String::new, |ratio| format!("{ratio:.2}"));
+            let verdict = row.holds.map_or("", |holds| if holds { "met" } else { "**missed**" });
+            table.add_row([&row.measure, &row.cetcd, &row.compared, &ratio, &row.target_text(), verdict]);
+        }
+        if let Some(why) = section.failed.as_ref().filter(|_| is_headline) {
+            table.add_row([section.name, &format!("could not be measured: {}", why.replace('\n', " "))]);
+        }
+    }
+    table
+}
+
 #[cfg(test)]
 mod tests {
     #![allow(clippy::unwrap_used)]
@@ -181,6 +197,15 @@ mod tests {
         assert_eq!((missed.target_text().as_str(), missed.holds), ("at most 1.20", Some(false)));
         let held = Row::new("a", "1").figure_to_hold(39.0, "MiB", Target::AtMost(40.0));
         assert_eq!((held.target_text().as_str(), held.holds), ("at most 40 MiB", Some(true)));
+    }
+
+    #[test]
+    fn each_row_is_in_exactly_one_table() {
+        let rows = vec![Row::new("memory", "1"), Row::headline("downtime", "2")];
+        let sections = [Section { rows, ..Section::new("backup") }];
+        let shown = [true, false].map(|is_headline| table(&sections, is_headline).to_string());
+        let found = shown.map(|text| ["downtime", "memory"].map(|measure| text.contains(measure)));
+        assert_eq!(found, [[true, false], [false, true]]);
     }
 
     #[test]

@@ -45,12 +45,12 @@ pub async fn measure(bench: &mut Bench) -> Result<Section> {
 
     let (what, mut section) = (format!("undo of {keys} deleted keys of 1 KiB on 3 members"), Section::new("undo"));
     section.rows.push(
-        Row::new(format!("{what}, median of {rounds}"), spread_seconds(&undone))
+        Row::headline(format!("{what}, median of {rounds}"), spread_seconds(&undone))
             .against(format!("writing them with 16 Go clients {}", spread_seconds(&written)))
             .ratio_to_hold(median(&undone) / median(&written), Target::AtMost(2.0)),
     );
     section.rows.push(
-        Row::new("the same undo, against a tenth of the keys", spread_seconds(&undone))
+        Row::new("undo of ten times the keys", spread_seconds(&undone))
             .against(format!("{} keys {}", keys / 10, spread_seconds(&tenth)))
             .ratio_to_hold(median(&undone) / median(&tenth), Target::AtMost(12.0)),
     );

@@ -87,8 +87,11 @@ pub async fn measure(bench: &mut Bench) -> Result<Section> {
         )
     };
     section.rows.extend([
-        Row::new("acknowledged writes that are not stored, just before each upload", spread_seconds(&losses))
-            .figure_to_hold(extremes(&losses).1, "s", Target::AtMost(1.0)),
+        Row::headline(
+            "acknowledged writes that an attached cluster's archive lacks, just before each upload",
+            spread_seconds(&losses),
+        )
+        .figure_to_hold(extremes(&losses).1, "s", Target::AtMost(1.0)),
         Row::new(
             "put p99 of the attached cluster with the archive, at 1,000 puts/s",
             format!("{:.2} ms", median(&with)),
