@@ -53,6 +53,12 @@ def test_refusals_name_the_command_that_allows_access(version, tmp_path):
             ("/a", "first"),
             ("/b", "\x01\n"),
         ]
+        for key in ("/app/x/1", "/app/x/2", "/app/y"):
+            source.etcdctl("put", key, "1")
+        assert cetcd(server, "kv", "ls", "prod", "/").split() == ["/a", "/app/", "/b"]
+        assert cetcd(server, "kv", "ls", "prod", "/app").split() == ["/app/x/", "/app/y"]
+        assert cetcd(server, "kv", "ls", "prod", "/app/", "--recursive", "--limit", "2").split() == ["/app/x/1", "/app/x/2"]
+        assert "--rev does not work" in cetcd(server, "kv", "ls", "prod", "--rev", "2", code=1)
         assert [cetcd(server, "kv", "del", "prod", "/b", "-o", "json")["Deleted"] for _ in range(2)] == [1, 0]
         assert "64 KiB" in cetcd(server, "kv", "put", "prod", "/large", stdin="x" * 70_000, code=1)
         source.etcdctl("put", "/large", stdin="x" * 70_000)

@@ -88,7 +88,7 @@ pub fn connectable(client: &Client, id: &str) -> Result<Reply<Etcd>> {
     anyhow::ensure!(
         !super::external::is_external(&instance),
         "{id} is an external cluster, and cetcd does not hand out its credentials. Run etcdctl with your own. `cetcd kv` \
-         can get, put and delete its keys after `cetcd settings {} --allow-keys write`",
+         can list, get, put and delete its keys after `cetcd settings {} --allow-keys write`",
         instance.instance_id
     );
     Ok(instance)

@@ -15,7 +15,7 @@ use cetcd_api::{
 };
 use serde::Serialize;
 
-use super::{Get, Kv, NoSuchKey, shown_value, value_from_stdin};
+use super::{Get, Kv, NoSuchKey, folder::Entry, shown_value, value_from_stdin};
 use crate::{
     client::{Client, is_refusal},
     external::is_external,
@@ -65,14 +65,22 @@ struct Deletion {
     deleted: u8,
 }
 
+/// An error counts as a hosted instance, whose commands then report it.
+pub fn is_attached(client: &Client, id: &str) -> bool {
+    client.instance(id).is_ok_and(|instance| is_external(&instance))
+}
+
+/// The refusal of a flag.
+pub fn unsupported(flag: &str) -> String {
+    format!("{flag} does not work for an attached cluster. {OWN_CLIENT}")
+}
+
 /// Runs the command if it is about an attached cluster and the API can do it.
 pub fn run(client: &Client, command: &Kv, format: Format) -> Option<Result<()>> {
-    let is_attached = |id: &str| client.instance(id).is_ok_and(|instance| is_external(&instance));
+    let is_attached = |id: &str| is_attached(client, id);
     Some(match command {
         Kv::Get(wanted) if is_attached(&wanted.keys.target.id) => get(client, wanted, format),
-        Kv::Put { target, ttl: Some(_), .. } if is_attached(&target.id) => {
-            Err(anyhow::anyhow!("--ttl does not work for an attached cluster. {OWN_CLIENT}"))
-        }
+        Kv::Put { target, ttl: Some(_), .. } if is_attached(&target.id) => Err(anyhow::anyhow!(unsupported("--ttl"))),
         Kv::Put { target, value, .. } if is_attached(&target.id) => {
             let value = value.as_ref().map_or_else(value_from_stdin, |value| Ok(value.as_bytes().to_vec()));
             value.and_then(|value| put(client, &target.id, target.key.as_bytes(), &value))
@@ -92,29 +100,52 @@ fn read(client: &Client, id: &str, key: &[u8]) -> Result<Option<EtcdKey>> {
     Ok(client.call(&request)?.keys.iter().flatten().next().cloned())
 }
 
-/// Lists up to `limit` keys without their values.
-fn list(client: &Client, id: &str, prefix: &[u8], limit: usize) -> Result<Vec<EtcdKey>> {
+/// Lists the keys and folders under a prefix, without values, until there are at least `enough`.
+fn pages(
+    client: &Client,
+    id: &str,
+    prefix: &[u8],
+    has_folders: bool,
+    enough: usize,
+) -> Result<(Vec<EtcdKey>, Vec<String>)> {
     let prefix = str::from_utf8(prefix).context("the prefix must be UTF-8 text for an attached cluster")?;
     let mut request = DescribeEtcdKeysRequest {
         instance_id: id.into(),
         prefix: Some(prefix.to_owned()),
+        delimiter: has_folders.then(|| "/".to_owned()),
         limit: Some(PAGE),
         ..Default::default()
     };
-    let mut all = Vec::new();
+    let (mut keys, mut folders) = (Vec::new(), Vec::new());
     loop {
         let page = client.call(&request)?;
-        all.extend(page.keys.iter().flatten().cloned());
+        keys.extend(page.keys.iter().flatten().cloned());
+        folders.extend(page.prefixes.iter().flatten().cloned());
         request.after.clone_from(&page.next);
-        if all.len() > limit {
-            inform!("More keys match. Raise --limit to see them.");
-            all.truncate(limit);
-            return Ok(all);
-        }
-        if request.after.is_none() {
-            return Ok(all);
+        if request.after.is_none() || keys.len() + folders.len() >= enough {
+            return Ok((keys, folders));
         }
     }
+}
+
+/// Lists up to `limit` keys without their values.
+fn list(client: &Client, id: &str, prefix: &[u8], limit: usize) -> Result<Vec<EtcdKey>> {
+    let (mut keys, _) = pages(client, id, prefix, false, limit.saturating_add(1))?;
+    if keys.len() > limit {
+        inform!("More keys match. Raise --limit to see them.");
+        keys.truncate(limit);
+    }
+    Ok(keys)
+}
+
+/// Reads the entries of `kv ls`, until it has at least `enough`.
+pub fn level(client: &Client, id: &str, prefix: &[u8], is_recursive: bool, enough: usize) -> Result<Vec<Entry>> {
+    let (keys, folders) = pages(client, id, prefix, !is_recursive, enough)?;
+    let keys = keys.iter().map(|key| Ok(Entry { name: STANDARD.decode(&key.encoded)?, is_folder: false }));
+    let folders = folders.into_iter().map(|name| Ok(Entry { name: name.into_bytes(), is_folder: true }));
+    let mut entries = keys.chain(folders).collect::<Result<Vec<_>>>()?;
+    entries.sort_by(|one, other| one.name.cmp(&other.name));
+    Ok(entries)
 }
 
 fn value_of(found: &EtcdKey) -> Result<Vec<u8>> {
@@ -129,7 +160,7 @@ fn value_of(found: &EtcdKey) -> Result<Vec<u8>> {
 }
 
 fn get(client: &Client, get: &Get, format: Format) -> Result<()> {
-    ensure!(get.rev.is_none(), "--rev does not work for an attached cluster. {OWN_CLIENT}");
+    ensure!(get.rev.is_none(), unsupported("--rev"));
     let (id, wanted, is_prefix) = (&get.keys.target.id, get.keys.target.key.as_bytes(), get.keys.prefix);
     let (keys_only, mut items) = (get.keys_only || format == Format::Name, Vec::new());
     let all = if is_prefix {

@@ -1,13 +1,13 @@
-//! `cetcd kv ls` and `cetcd kv export`: the keys under a prefix, all at one revision.
+//! `cetcd kv ls` and `cetcd kv export`: the keys under a prefix. A hosted instance's keys are read at one revision.
 
 use std::{ffi::OsString, os::unix::ffi::OsStrExt};
 
-use anyhow::Result;
+use anyhow::{Result, ensure};
 use base64::{Engine, engine::general_purpose::STANDARD};
 use etcd_client::{GetOptions, ResponseHeader};
 use serde::Serialize;
 
-use super::{Session, counted, data, escape_hint, page_keys_after, prefix_range};
+use super::{Session, attached, counted, data, escape_hint, page_keys_after, prefix_range};
 use crate::{
     address::Choice,
     client::Client,
@@ -72,15 +72,18 @@ struct Listed {
 }
 
 /// A key or a folder.
-struct Entry {
-    name: Vec<u8>,
-    is_folder: bool,
+pub struct Entry {
+    pub name: Vec<u8>,
+    pub is_folder: bool,
 }
 
 impl Folder {
-    fn open(&self, client: &Client) -> Result<(Vec<u8>, Session)> {
-        let prefix = self.escaped.read(self.key.as_ref().map_or(&[], |key| key.as_bytes()))?;
-        Ok((prefix, Session::open(client, &self.id, self.address)?))
+    fn prefix(&self) -> Result<Vec<u8>> {
+        self.escaped.read(self.key.as_ref().map_or(&[], |key| key.as_bytes()))
+    }
+
+    fn open(&self, client: &Client) -> Result<Session> {
+        Session::open(client, &self.id, self.address)
     }
 }
 
@@ -93,9 +96,14 @@ fn report_none(prefix: &[u8]) {
 
 /// Prints the keys and folders under a prefix.
 pub fn list(client: &Client, list: &List, format: Format) -> Result<()> {
-    let (prefix, session) = list.folder.open(client)?;
-    let limit = list.limit.map_or(usize::MAX, std::num::NonZero::get);
-    let read = |prefix: &[u8]| session.level(prefix, list, limit.saturating_add(1));
+    let (prefix, limit) = (list.folder.prefix()?, list.limit.map_or(usize::MAX, std::num::NonZero::get));
+    let (id, enough) = (&list.folder.id, limit.saturating_add(1));
+    let session = (!attached::is_attached(client, id)).then(|| list.folder.open(client)).transpose()?;
+    ensure!(session.is_some() || list.folder.rev.is_none(), attached::unsupported("--rev"));
+    let read = |prefix: &[u8]| match &session {
+        Some(session) => session.level(prefix, list, enough),
+        None => attached::level(client, id, prefix, list.recursive, enough),
+    };
     let mut entries = read(&prefix)?;
     // `/config` means the folder `/config/`, unless other keys start with it too.
     let own_folder = [&prefix[..], &[SEPARATOR]].concat();
@@ -151,7 +159,7 @@ pub fn export(client: &Client, export: &Export, format: Format) -> Result<()> {
     if matches!(format, Format::Yaml | Format::Name) {
         inform!("warning: --output is ignored: an export is always JSON");
     }
-    let (prefix, session) = export.folder.open(client)?;
+    let (prefix, session) = (export.folder.prefix()?, export.folder.open(client)?);
     let ((mut from, end), mut revision) = (prefix_range(&prefix), export.folder.rev);
     let (mut count, mut leased, mut page_keys) = (0_usize, 0_usize, 16);
     loop {
