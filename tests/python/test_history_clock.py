@@ -1,4 +1,4 @@
-"""History and undo after the archiver's clock was wrong for a few seconds."""
+"""History and undo with a wrong clock in the archiver or in the command."""
 
 import subprocess
 from datetime import UTC, datetime, timedelta
@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 from support import archive, processes
-from support.command import cetcd
+from support.command import cetcd, output_of
 from support.moments import Archived
 from support.server import NO_RATE_LIMIT, Server, needs_own_members
 from support.waiting import until
@@ -67,3 +67,12 @@ def test_a_wrong_clock_moves_no_other_change(shift, version, tmp_path):
             cetcd(server, "undo", subject.id, "/key", "--to", time)
             with subject.client() as client:
                 assert client.get("/key") == wanted
+
+
+@pytest.mark.parametrize(("shift", "warning"), [("+150", "2 minutes behind"), ("-150", "2 minutes ahead of"), ("+0", None)])
+def test_an_age_warns_if_the_clocks_differ(shift, warning, server):
+    clock = {"LD_PRELOAD": prepared("libfaketime"), "FAKETIME": shift, "FAKETIME_DONT_FAKE_MONOTONIC": "1"}
+    printed = output_of(server, "undo", "absent", "/key", "--to", "5m", code=4, **clock)
+    assert printed.count("the server's clock is") == bool(warning), printed
+    assert warning is None or warning in printed
+    assert "clock" not in output_of(server, "undo", "absent", "/key", "--to", "2026-01-01T00:00:00Z", code=4, **clock)

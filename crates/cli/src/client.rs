@@ -19,7 +19,7 @@ use cetcd_client::{Document, Key, Paged, Reply};
 use secrecy::SecretString;
 use serde_json::{Map, Value};
 
-use super::{output::set_outcome, wording};
+use super::{clock, output::set_outcome, wording};
 
 /// The region of a key pair that was saved without one.
 pub const DEFAULT_REGION: &str = "ap-guangzhou";
@@ -150,22 +150,27 @@ impl Client {
         if let Some(info) = cetcd_api::find(action) {
             (self.steps.confirm)(self, info, &parameters)?;
         }
-        Ok(self.api.call_raw(action, parameters)?)
+        self.received(self.api.call_raw(action, parameters))
+    }
+
+    fn received<T>(&self, response: Result<T, Error>) -> Result<T> {
+        clock::check(self.api.clock_offset().unwrap_or(0));
+        Ok(response?)
     }
 
     /// Checks a change without making it.
     pub fn check<A: Action>(&self, request: &impl RequestOf<A>) -> Result<()> {
-        Ok(self.api.check(&Document::<A>::new(self.resolved(request)?))?)
+        self.received(self.api.check(&Document::<A>::new(self.resolved(request)?)))
     }
 
     /// Returns the response for the last page, with the items of all pages.
     pub fn pages<A: Paged>(&self, request: &impl RequestOf<A>) -> Result<Reply<A::Response>> {
-        Ok(self.api.pages(&Document::<A>::new(self.resolved(request)?))?)
+        self.received(self.api.pages(&Document::<A>::new(self.resolved(request)?)))
     }
 
     /// Returns the items of all pages.
     pub fn list<A: Paged>(&self, request: &impl RequestOf<A>) -> Result<Vec<Reply<A::Item>>> {
-        Ok(self.api.list(&Document::<A>::new(self.resolved(request)?))?)
+        self.received(self.api.list(&Document::<A>::new(self.resolved(request)?)))
     }
 
     /// Returns true if the service reports that no instance has this ID. A refusal leaves that unknown, and gives false.

@@ -17,6 +17,7 @@ mod backups;
 mod ca_files;
 mod change;
 mod client;
+mod clock;
 mod confirm;
 mod connect;
 mod context;

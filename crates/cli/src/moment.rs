@@ -84,7 +84,11 @@ pub fn time(text: &str) -> Result<String, String> {
 
 /// Reads a moment.
 pub fn timestamp(text: &str) -> Result<Timestamp, String> {
-    parse(text, Timestamp::now()).ok_or_else(|| {
+    let time = parse(text, Timestamp::now());
+    if time != parse(text, Timestamp::UNIX_EPOCH) {
+        super::clock::note_age();
+    }
+    time.ok_or_else(|| {
         "expected a time with UTC or an offset, such as 2026-11-29T20:15:00Z or \"2026-11-30 04:15:00 +0800\", an age \
          such as 10m, `now`, or @ and epoch seconds"
             .to_owned()

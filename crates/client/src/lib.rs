@@ -18,7 +18,10 @@ mod reply;
 mod tests;
 mod transport;
 
-use std::time::Duration;
+use std::{
+    sync::{Arc, OnceLock},
+    time::Duration,
+};
 
 use cetcd_api::{
     Action, ActionInfo, Code, DRY_RUN, Product, REQUEST_ID, RequestOf,
@@ -51,6 +54,7 @@ pub struct Key {
 pub struct Client {
     transport: Transport,
     endpoint: String,
+    clock_offset: Arc<OnceLock<i64>>,
     /// Signs the requests.
     pub key: Key,
     /// The region of the requests.
@@ -67,12 +71,18 @@ impl Client {
     /// or the machine's own if that is `None`.
     pub fn new(endpoint: &str, ca_pem: Option<&[u8]>, key: Key, region: &str) -> Result<Self, CaError> {
         let (endpoint, region) = (endpoint.to_owned(), region.to_owned());
-        Ok(Self { transport: Transport::new(ca_pem)?, endpoint, key, region, language: None, dry_run: false })
+        let (transport, clock_offset) = (Transport::new(ca_pem)?, Arc::default());
+        Ok(Self { transport, endpoint, clock_offset, key, region, language: None, dry_run: false })
     }
 
     /// The URL of the API.
     pub fn endpoint(&self) -> &str {
         &self.endpoint
+    }
+
+    /// The seconds by which the server's clock was ahead of this machine's at the first response.
+    pub fn clock_offset(&self) -> Option<i64> {
+        self.clock_offset.get().copied()
     }
 
     /// Calls an action. A rate-limited request is retried once, after a second.
@@ -208,6 +218,9 @@ impl Client {
         let mut headers: Vec<(&str, &str)> = signed.iter().map(|(name, value)| (*name, value.as_str())).collect();
         headers.extend(self.optional_headers());
         let http = self.transport.post(&self.endpoint, &headers, body)?;
+        if let Some(date) = http.date {
+            self.clock_offset.get_or_init(|| date.as_second() - jiff::Timestamp::now().as_second());
+        }
         let envelope = serde_json::from_slice(&http.body).map_err(|_| Error::Unreachable {
             endpoint: self.endpoint.clone(),
             reason: format!("the response (HTTP {}) is not JSON, so this may not be a cetcd service", http.status),

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use cetcd_http::{Bytes, CaFileError, Options, Request, Trust, blocking::Client};
+use jiff::{Timestamp, fmt::rfc2822::DateTimeParser};
 
 use crate::{CaError, Error};
 
@@ -28,6 +29,15 @@ pub struct Response {
     /// The code and its reason phrase, such as `502 Bad Gateway`.
     pub status: String,
     pub body: Vec<u8>,
+    /// The server's time, from the `Date` header.
+    pub date: Option<Timestamp>,
+}
+
+impl From<cetcd_http::Response<Bytes>> for Response {
+    fn from(response: cetcd_http::Response<Bytes>) -> Self {
+        let date = response.headers().get("date").and_then(|date| DateTimeParser::new().parse_timestamp(date).ok());
+        Self { status: response.status().to_string(), date, body: response.into_body().into() }
+    }
 }
 
 /// The chunks of a body. The iteration ends after the first error.
@@ -65,8 +75,7 @@ impl Transport {
             request = request.header(*name, *value);
         }
         let request = request.body(Bytes::copy_from_slice(body)).map_err(|error| unreachable(error.into()))?;
-        let response = self.0.fetch(request).map_err(unreachable)?;
-        Ok(Response { status: response.status().to_string(), body: response.into_body().into() })
+        Ok(self.0.fetch(request).map_err(unreachable)?.into())
     }
 
     /// Gets `path`, with the limits of a download. Follows no redirect, because a header carries a ticket.
@@ -106,7 +115,7 @@ impl Transport {
             Error::Unreachable { endpoint, reason } => Error::Interrupted { endpoint, reason },
             other => other,
         })?;
-        Ok(Response { status: response.status().to_string(), body: response.into_body().into() })
+        Ok(response.into())
     }
 }
 
