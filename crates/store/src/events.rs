@@ -20,7 +20,6 @@ pub const KEPT: u64 = 512;
 pub const KEPT_OF_BACKUPS: usize = 128;
 
 const BACKUPS: &str = "backups";
-const KEY_DROPS: &str = "key-drops";
 
 /// The events of an instance, each list by rising numbers.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -47,6 +46,11 @@ pub fn prefix(id: &InstanceId) -> String {
     format!("{EVENTS}{id}/")
 }
 
+/// The record of an instance's falls in keys. It is outside [`prefix`], where 0.2.0 would fail to read it as an event.
+pub fn key_drops_key(id: &InstanceId) -> String {
+    format!("{EVENTS}{id}")
+}
+
 /// An operation that writes an event of the reconciler in the place of the oldest.
 pub fn put(id: &InstanceId, event: &Event) -> Op {
     Op::put(format!("{EVENTS}{id}/{:03}", event.number % KEPT), records::encode(event))
@@ -55,12 +59,12 @@ pub fn put(id: &InstanceId, event: &Event) -> Op {
 /// Every event of an instance that is kept.
 pub async fn read(store: &dyn Store, id: &InstanceId) -> Result<Events> {
     let range = store.range(&prefix(id)).await?;
-    let mut events = Events::default();
+    let key_drops: Option<Record<List>> = records::get(store, &key_drops_key(id)).await?;
+    let mut events =
+        Events { key_drops: key_drops.map(|list| list.value.kept).unwrap_or_default(), ..Events::default() };
     for entry in &range.entries {
         if entry.key.ends_with(BACKUPS) {
             events.backups = records::decode::<List>(entry)?.value.kept;
-        } else if entry.key.ends_with(KEY_DROPS) {
-            events.key_drops = records::decode::<List>(entry)?.value.kept;
         } else {
             events.instance.push(records::decode(entry)?.value);
         }
@@ -71,27 +75,26 @@ pub async fn read(store: &dyn Store, id: &InstanceId) -> Result<Events> {
 
 /// Adds to `txn` that `event` of the backups of `id` is emitted. It is not, where the instance is gone.
 pub async fn with_backup_event(store: &dyn Store, id: &InstanceId, txn: Txn, event: Event) -> Result<Txn> {
-    with_listed(store, id, BACKUPS, txn, event).await
+    with_listed(store, id, prefix(id) + BACKUPS, txn, event).await
 }
 
 /// Records a fall in the number of keys that began at `since`, unless an event from after that time is recorded. Another
 /// leader may have reported the same fall. Returns false after a concurrent write.
 pub async fn record_key_drop(store: &dyn Store, id: &InstanceId, since: Timestamp, event: Event) -> Result<bool> {
-    let stored: Option<Record<List>> = records::get(store, &format!("{EVENTS}{id}/{KEY_DROPS}")).await?;
+    let stored: Option<Record<List>> = records::get(store, &key_drops_key(id)).await?;
     let last = stored.and_then(|mut record| record.value.kept.pop());
     // An event from far in the future was recorded under a wrong clock.
     if last.is_some_and(|last| last.at > since && last.at.duration_since(event.at).as_secs() < 600) {
         return Ok(true);
     }
-    Ok(store.txn(with_listed(store, id, KEY_DROPS, Txn::new(), event).await?).await?.succeeded)
+    Ok(store.txn(with_listed(store, id, key_drops_key(id), Txn::new(), event).await?).await?.succeeded)
 }
 
-async fn with_listed(store: &dyn Store, id: &InstanceId, list: &str, txn: Txn, event: Event) -> Result<Txn> {
+async fn with_listed(store: &dyn Store, id: &InstanceId, key: String, txn: Txn, event: Event) -> Result<Txn> {
     let instance = records::instance_key(id);
     if store.get(&instance).await?.is_none() {
         return Ok(txn);
     }
-    let key = format!("{EVENTS}{id}/{list}");
     let stored: Option<Record<List>> = records::get(store, &key).await?;
     let (mut events, revision) = stored.map_or((List::default(), 0), |record| (record.value, record.revision));
     events.kept.push(Event { number: events.next, ..event });
@@ -142,6 +145,15 @@ mod tests {
         }
         let kept = read(&store, &id()).await.unwrap().backups;
         assert_eq!((kept.len(), kept[0].number), (KEPT_OF_BACKUPS, 2));
+    }
+
+    #[tokio::test]
+    async fn a_fall_in_keys_is_stored_outside_the_prefix() {
+        let store = MemoryStore::default();
+        store.txn(Txn::new().put(records::instance_key(&id()), "")).await.unwrap();
+        assert!(record_key_drop(&store, &id(), Timestamp::UNIX_EPOCH, event(0)).await.unwrap());
+        assert_eq!(read(&store, &id()).await.unwrap().key_drops, [event(0)]);
+        assert!(store.range(&prefix(&id())).await.unwrap().entries.is_empty());
     }
 
     #[tokio::test]

@@ -12,6 +12,7 @@
 //! | `/backup-locations` | the backup locations that were used and their credentials, sealed | the controller |
 //! | `/backup-storage` | [`StorageHealth`](cetcd_core::backup::StorageHealth) | the controller |
 //! | `/events/{id}/{place}` | [`Event`](cetcd_core::Event)s, see [`crate::events`] | the controller |
+//! | `/events/{id}` | the sharp falls in the number of keys | the monitor |
 //! | `/alerts/{webhook}/{alert}` | an alert that a webhook received, and not its end yet | the delivery of alerts |
 //! | `/secrets/{id}/{name}` | sealed bytes | both |
 //! | `/secrets/{id}/issued/{serial}` | [`IssuedCertificate`], sealed | the API |
