@@ -102,8 +102,8 @@ conditions! {
     PublicAddressServing {
         Warning, alert: "EtcdPublicAddressDown", next: "cetcd get ID",
         trouble: "the public address is down" / "公网地址不可用",
-        advice: "Check that the host still has this IP address and that no other process is using the port. If the host's address has changed, call DisableEtcdInternet and then EnableEtcdInternet, and give clients the new address."
-            / "请确认主机仍持有该 IP 地址，且端口未被其他进程占用。如果主机地址已改变，请先调用 DisableEtcdInternet，再调用 EnableEtcdInternet，并让客户端改用新地址。",
+        advice: "Check that the host still has this IP address and that no other process is using the port. If the host's address has changed, run `cetcd internet disable ID` and then `cetcd internet enable ID --allow CIDR`, and give clients the new address."
+            / "请确认主机仍持有该 IP 地址，且端口未被其他进程占用。如果主机地址已改变，请先执行 `cetcd internet disable ID`，再执行 `cetcd internet enable ID --allow CIDR`，并让客户端改用新地址。",
     }
     /// More clients can connect.
     ConnectionsLeft {
