@@ -245,7 +245,7 @@ impl Session {
         Ok(steps)
     }
 
-    /// Refuses an import that the instance's limits would stop half-way. They are unknown for an attached cluster.
+    /// Refuses an import that the instance's limits would stop half-way. A user who may not read them skips this check.
     fn require_room(&self, client: &Client, writes: &[Step<'_>]) -> Result<()> {
         let request = DescribeEtcdConfigurationRequest { instance_id: self.instance.instance_id.clone() };
         let Ok(limits) = client.call(&request) else { return Ok(()) };
