@@ -118,6 +118,17 @@ def test_person_is_asked_through_wrappers_and_script_is_not(server, orders, wrap
     on_screen(server, wrapper=["sh", tmp_path / "outer"])
 
 
+@pytest.mark.parametrize("redirection", ["2>&1 | cat", "2>/dev/null", ">log 2>&1"])
+def test_person_is_asked_although_the_output_is_redirected(server, orders, redirection):
+    def line(*words):
+        return f"{shlex.join([str(BINARY), *words])} {redirection}"
+
+    typed = line("delete", orders, "--no-final-snapshot") + "; exit ${PIPESTATUS[0]}"
+    assert "and all its keys" in on_screen(server, wrapper=["bash", "--norc", "-ic", typed], answers=["wrong"], code=1).text
+    # As `ssh -t` runs a command.
+    on_screen(server, wrapper=["bash", "-c", "exec " + line("auth", "role", "delete", orders, "absent")])
+
+
 def test_deletion_takes_a_final_snapshot_by_default(server, version):
     instance = create(server, version, "fresh")
     screen = on_screen(server, "delete", "fresh", answers=["", "fresh"])

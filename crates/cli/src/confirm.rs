@@ -3,7 +3,7 @@
 mod losses;
 mod person;
 
-use std::io::{self, Write};
+use std::io;
 
 use anyhow::{Result, ensure};
 use cetcd_api::{
@@ -21,7 +21,7 @@ use super::{
     client::{Client, Error, unless_refused},
     external::is_external,
     names,
-    output::{inform, one_line, wrapped},
+    output::{for_people, inform, last_line, one_line, wrapped},
 };
 
 /// Whether a request needs confirmation: it destroys data, locks clients out at once, or opens the data to every client.
@@ -124,7 +124,10 @@ pub fn subject(instance: &Etcd) -> String {
 
 /// Prints what a command destroys, and on which server.
 pub fn explain(client: &Client, loss: &str) {
-    tell(&format!("{loss}\nServer: {}", client.endpoint()));
+    let text = wrapped(&format!("{loss}\nServer: {}", client.endpoint()), &console::Term::stderr());
+    last_line::erase();
+    // If the terminal is gone, the question fails.
+    let _ = person::show(&format!("{}\n", for_people(&text)));
 }
 
 /// Prints sentences at the terminal's width.
@@ -134,8 +137,8 @@ pub fn tell(text: &str) {
 
 /// Asks, and returns the typed line.
 pub fn read(question: &str) -> Result<String> {
-    super::output::last_line::erase();
-    write!(io::stderr().lock(), "{} ", one_line(question))?;
+    last_line::erase();
+    person::show(&format!("{} ", one_line(question)))?;
     let mut typed = String::new();
     io::stdin().read_line(&mut typed)?;
     ensure!(!typed.is_empty(), "there was no answer, so nothing was changed");

@@ -84,7 +84,12 @@ pub fn write_bytes(bytes: &[u8]) -> Result<()> {
 /// Prints a message on stderr, with the names that the user typed. A closed stderr is no error, because it has no results.
 pub fn note(text: fmt::Arguments<'_>) {
     last_line::erase();
-    let _ = writeln!(io::stderr().lock(), "{}", printable(&super::wording::with_names(&text.to_string())));
+    let _ = writeln!(io::stderr().lock(), "{}", for_people(&text.to_string()));
+}
+
+/// A message as [`note`] prints it.
+pub fn for_people(text: &str) -> String {
+    printable(&super::wording::with_names(text))
 }
 
 /// Escapes all that could steer a terminal, except line ends and tabs.

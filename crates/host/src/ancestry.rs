@@ -11,6 +11,8 @@ pub struct Ancestor {
     pub arguments: Vec<String>,
     /// Whether it leads the foreground process group of its terminal.
     pub leads_terminal: bool,
+    /// Whether it leads its session. A command that an interactive shell starts never does.
+    pub leads_session: bool,
 }
 
 /// This process, its parent, and so on. The chain ends at a process that cannot be read, and is empty without `/proc`.
@@ -27,6 +29,7 @@ fn read(pid: &str) -> Option<(Ancestor, String)> {
     let (name, rest) = rest.rsplit_once(')')?;
     let fields: Vec<&str> = rest.split_ascii_whitespace().collect();
     let arguments = text("cmdline").unwrap_or_default().split_terminator('\0').map(str::to_owned).collect();
-    let process = Ancestor { name: name.to_owned(), arguments, leads_terminal: *fields.get(5)? == own };
+    let (leads_session, leads_terminal) = (*fields.get(3)? == own, *fields.get(5)? == own);
+    let process = Ancestor { name: name.to_owned(), arguments, leads_terminal, leads_session };
     Some((process, (*fields.get(1)?).to_owned()))
 }

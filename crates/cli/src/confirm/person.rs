@@ -4,7 +4,11 @@
 //! started from a terminal leads that group itself, and its commands only inherit the terminal. With a wrapper such as
 //! sudo, the shell's command is the wrapper, whether or not that gives cetcd a terminal of its own.
 
-use std::io::{self, IsTerminal};
+use std::{
+    fs::File,
+    io::{self, IsTerminal, Write},
+    os::fd::AsFd,
+};
 
 use cetcd_host::Ancestor;
 
@@ -18,14 +22,23 @@ const DEEPEST: usize = 16;
 
 /// Whether a person typed the command, and can answer a question.
 pub fn typed_the_command() -> bool {
-    if !(io::stdin().is_terminal() && io::stderr().is_terminal()) {
+    if !io::stdin().is_terminal() {
         return false;
     }
     let chain: Vec<Ancestor> = cetcd_host::ancestry().take(DEEPEST).collect();
     match outermost(&chain) {
-        Some(command) => command.leads_terminal,
-        None => rustix::termios::tcgetpgrp(io::stdin()) == Ok(rustix::process::getpid()),
+        // `ssh -t HOST 'COMMAND 2>log'` leads a terminal too, but has no interactive shell.
+        Some(command) => command.leads_terminal && (io::stderr().is_terminal() || !command.leads_session),
+        None => io::stderr().is_terminal() && rustix::termios::tcgetpgrp(io::stdin()) == Ok(rustix::process::getpid()),
     }
+}
+
+/// Shows a part of a question. If stderr is redirected, the text goes to the terminal that the answer is read from.
+pub fn show(text: &str) -> io::Result<()> {
+    if io::stderr().is_terminal() {
+        return io::stderr().lock().write_all(text.as_bytes());
+    }
+    File::from(io::stdin().as_fd().try_clone_to_owned()?).write_all(text.as_bytes())
 }
 
 /// The last of the wrappers directly above the first process of `chain`, or that process itself.
@@ -64,7 +77,7 @@ mod tests {
         ] {
             let process = |line: &&str| {
                 let arguments: Vec<String> = line.split(',').map(str::to_owned).collect();
-                Ancestor { name: arguments[0].clone(), arguments, leads_terminal: false }
+                Ancestor { name: arguments[0].clone(), arguments, leads_terminal: false, leads_session: false }
             };
             let chain: Vec<Ancestor> = ["cetcd"].iter().chain(parents).map(process).collect();
             assert_eq!(outermost(&chain).map(|process| process.name.as_str()), Some(expected), "{parents:?}");
