@@ -63,13 +63,13 @@ def test_script_turns_on_authentication_only_with_the_flag(server, version):
     create(server, version, "scripted")
 
     def grant(user, *more, **options):
-        return cetcd(server, "auth", "grant", "scripted", user, *PREFIXES, "--out", "out", *more, **options)
+        return cetcd(server, "auth", "grant", "scripted", user, *PREFIXES, "--out", f"out-{user}", *more, **options)
 
     grant("app", "--enable-auth", "--dry-run")
     grant("root", code=3)
     grant("app", "--days", "9999", code=3)
     grant("app", "--read-prefix", "", code=2)
-    assert not names(server, "role", "scripted") and not (server.home / "out").exists()
+    assert not names(server, "role", "scripted") and not (server.home / "out-app").exists()
 
     cetcd(server, "auth", "role", "set", "scripted", "shared")
     cetcd(server, "auth", "user", "set", "scripted", "ann", "--role", "shared")
@@ -81,4 +81,43 @@ def test_script_turns_on_authentication_only_with_the_flag(server, version):
     assert "app" not in names(server, "user", "scripted")
     granted = grant("ann", "--enable-auth", "-o", "json", CETCD_ROOT_PASSWORD="by-hand")
     assert granted["AuthEnabled"] and granted["Roles"] == ["shared", "ann"]
-    assert not allows(server, version, "out", "del", "/config/mode")
+    assert not allows(server, version, "out-ann", "del", "/config/mode")
+
+
+def test_grant_checks_its_directory_and_prefixes_first(server, version):
+    def grant(instance, user, folder, *more, **options):
+        return output_of(server, "auth", "grant", instance, user, *(more or PREFIXES), "--out", folder, **options)
+
+    create(server, version, "guarded")
+    create(server, version, "neighbour")
+    grant("guarded", "first", "kept")
+    cetcd(server, "credentials", "guarded", "--write", "roots")
+    key = (server.home / "kept/client.key").read_bytes()
+    assert "key of the user first." in grant("guarded", "second", "kept", code=1)
+    assert "key of the user root." in grant("guarded", "second", "roots", code=1)
+    assert "of another instance" in grant("neighbour", "first", "kept", code=1)
+    assert "nothing was changed" in on_screen(server, "credentials", "guarded", "--write", "kept", answers=["n"], code=1).text
+    assert (server.home / "kept/client.key").read_bytes() == key
+
+    (server.home / "blocked/client.key").mkdir(parents=True)
+    assert "is a directory" in grant("guarded", "second", "blocked", code=1)
+    assert "cannot write to /proc" in grant("guarded", "second", "/proc", code=1)
+    assert "no final *" in grant("guarded", "second", "new", "--write-prefix", "/app/*", code=2)
+    assert names(server, "user", "guarded") == {"first"}
+    assert len(cetcd(server, "credentials", "list", "guarded", "-o", "json")) == 1
+
+    assert r"read /l/\xff*" in grant("guarded", "second", "new", "--read-prefix", r"/l/\xff", "--escaped")
+    assert "This command replaces them" in output_of(server, "credentials", "guarded", "--write", "kept")
+
+
+@pytest.mark.variant
+def test_restore_names_the_applications_that_it_locks_out(server, version):
+    create(server, version, "rewound")
+    cetcd(server, "auth", "grant", "rewound", "early", *PREFIXES, "--out", "early", "--enable-auth")
+    cetcd(server, "backup", "rewound", "before")
+    cetcd(server, "auth", "grant", "rewound", "late", *PREFIXES, "--out", "late")
+    restore = ["restore", "rewound", "before", "--replace"]
+    assert "users and roles" in output_of(server, *restore, "--dry-run")
+    shown = on_screen(server, *restore, answers=["rewound"]).text
+    assert "users and roles" in shown and "has no role for late, so" in shown
+    assert [allows(server, version, folder, "get", "/config/mode") for folder in ("early", "late")] == [True, False]

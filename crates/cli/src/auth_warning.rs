@@ -1,9 +1,14 @@
-//! Warns that users and roles have no effect while etcd's authentication is off.
+//! Warns if certificates give more or less access than their owner expects.
 
-use cetcd_api::actions::DescribeEtcdUsersRequest;
+use std::collections::BTreeSet;
+
+use cetcd_api::actions::{DescribeEtcdCertificatesRequest, DescribeEtcdUsersRequest};
 use cetcd_core::shell::quote;
 
-use super::{client::Client, output::inform};
+use super::{
+    client::Client,
+    output::{inform, one_line},
+};
 
 /// Warns that users and roles have no effect, unless authentication is on. `subject` names what has full access then.
 pub fn warn_if_off(client: &Client, id: &str, subject: &str) {
@@ -24,4 +29,27 @@ pub fn warn_off(id: &str, subject: &str) {
          Turn it on with `cetcd auth enable {}`.",
         quote(id)
     );
+}
+
+/// After a restore, names the users that have a valid certificate and no role. A failed lookup does not fail the restore.
+pub fn warn_about_lost_users(client: &Client, id: &str) {
+    let Ok(issued) = client.call(&DescribeEtcdCertificatesRequest { instance_id: id.into() }) else { return };
+    let valid = issued.certificates.iter().flatten().filter(|one| one.state == "valid");
+    let mut lost: BTreeSet<&str> = valid.map(|one| one.common_name.as_str()).filter(|name| !name.is_empty()).collect();
+    if lost.is_empty() {
+        return;
+    }
+    let Ok(listed) = client.pages(&DescribeEtcdUsersRequest { instance_id: id.into(), ..Default::default() }) else {
+        return inform!("warning: cannot check whether the restored data has the users of the issued certificates.");
+    };
+    for user in listed.users.iter().flatten().filter(|user| !user.roles.is_empty()) {
+        lost.remove(user.name.as_str());
+    }
+    if listed.auth_enabled && !lost.is_empty() {
+        inform!(
+            "warning: the restored data has no role for {}, so etcd refuses their certificates. Give them access again \
+             with `cetcd auth grant`, or with `cetcd auth role set` and `cetcd auth user set`. Their certificates stay valid.",
+            one_line(&Vec::from_iter(lost).join(", "))
+        );
+    }
 }

@@ -23,6 +23,7 @@ use super::{
     ca_files::CaFiles,
     change::{Wait, change},
     client::{Client, Error},
+    confirm,
     output::{self, Format, cell, cells, inform, print_data, print_items, say},
 };
 
@@ -127,6 +128,7 @@ struct Rotate {
 }
 
 const FILES: [&str; 3] = ["ca.crt", "client.crt", "client.key"];
+const ADDRESS_FILE: &str = "endpoint";
 
 /// Files of a client of an instance.
 pub struct ClientFiles {
@@ -177,6 +179,7 @@ pub fn run(client: &Client, show: &Credentials, format: Format) -> Result<()> {
         return print_data(format, answer.json_of(|f| f.credentials));
     };
     let place = Place::prepare(client, id, show.shown.address, dir)?;
+    confirm_replacing(client, id, Some("root"), dir)?;
     let files = write(client, id, place.here.clone(), dir, false)?;
     if let Some(info) =
         files.files.as_ref().and_then(|[_, cert, _]| cetcd_pki::first_to_expire(&std::fs::read(cert).ok()?))
@@ -233,6 +236,9 @@ fn issue(client: &Client, issue: &Issue, format: Format) -> Result<()> {
     );
     let place =
         issue.write.as_deref().map(|dir| Place::prepare(client, &issue.id, issue.shown.address, dir)).transpose()?;
+    if let Some(dir) = issue.write.as_deref().filter(|_| !client.is_dry_run()) {
+        confirm_replacing(client, &issue.id, issue.user.as_deref().filter(|user| !user.is_empty()), dir)?;
+    }
     let answer = client.call(&request)?;
     let credential = &answer.credential;
     inform!("The client certificate expires at {}. Issue a new one before then.", answer.expires_at);
@@ -344,12 +350,19 @@ pub struct Place {
 }
 
 impl Place {
-    /// Finds the addresses and creates the directory.
+    /// Finds the addresses, creates the directory, and checks that the files can be written.
     pub fn prepare(client: &Client, id: &str, choice: Option<Choice>, dir: &Path) -> Result<Self> {
         let addresses = Addresses::of(client, &*client.instance(id)?)?;
         let here = addresses.for_credentials(choice)?;
         let elsewhere = addresses.public().filter(|_| choice.is_none()).unwrap_or(&here).to_owned();
-        Ok(Self { dir: folder(dir)?, here, elsewhere, addresses })
+        let dir = folder(dir)?;
+        tempfile::NamedTempFile::new_in(&dir)
+            .map_err(|error| std::io::Error::from(error.kind()))
+            .with_context(|| format!("nothing was changed: cannot write to {}", dir.display()))?;
+        for path in FILES.iter().chain(&[ADDRESS_FILE]).map(|name| dir.join(name)) {
+            ensure!(!path.is_dir(), "nothing was changed: {} is a directory", path.display());
+        }
+        Ok(Self { dir, here, elsewhere, addresses })
     }
 
     /// Writes the three files of a credential.
@@ -359,7 +372,7 @@ impl Place {
 
     /// Writes the file `endpoint`.
     pub fn save_address(&self) -> Result<()> {
-        let path = self.dir.join("endpoint");
+        let path = self.dir.join(ADDRESS_FILE);
         write_private(&path, format!("{}\n", self.elsewhere).as_bytes())
             .with_context(|| format!("cannot write {}", path.display()))
     }
@@ -381,6 +394,31 @@ impl Place {
         }
         Ok(())
     }
+}
+
+/// Describes the certificate in `dir`, if it still has its key and belongs to another user or another instance.
+pub fn foreign_certificate(client: &Client, id: &str, user: Option<&str>, dir: &Path) -> Result<Option<String>> {
+    let [_, certificate, key] = FILES.map(|name| dir.join(name));
+    let found = cetcd_text::read_pem(&certificate).ok().and_then(|pem| cetcd_pki::inspect(&pem).ok());
+    let Some(found) = found.filter(|_| key.exists()) else { return Ok(None) };
+    // A generated CA is named after its instance.
+    let is_elsewhere =
+        found.issuer.starts_with("CN=etcd-") && !found.issuer.contains(&client.instance(id)?.instance_id);
+    let owner = found.common_name.as_deref().filter(|name| !name.is_empty());
+    Ok((is_elsewhere || owner != user).then(|| {
+        let owner = owner.map_or_else(|| "a client".to_owned(), |name| format!("the user {}", output::one_line(name)));
+        let instance = if is_elsewhere { " of another instance" } else { "" };
+        format!("{} has the certificate and the key of {owner}{instance}", dir.display())
+    }))
+}
+
+/// Warns before another client's files are replaced, and asks a person.
+fn confirm_replacing(client: &Client, id: &str, user: Option<&str>, dir: &Path) -> Result<()> {
+    if let Some(foreign) = foreign_certificate(client, id, user, dir)? {
+        inform!("warning: {foreign}. This command replaces them.");
+        ensure!(!confirm::is_interactive(client) || confirm::agrees("Replace them? [y/N]"), "nothing was changed");
+    }
+    Ok(())
 }
 
 fn folder(dir: &Path) -> Result<PathBuf> {

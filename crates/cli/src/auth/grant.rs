@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result, bail, ensure};
 use cetcd_api::{
     Code,
     actions::{
@@ -17,14 +17,18 @@ use cetcd_server::system::SystemEntropy;
 use secrecy::ExposeSecret;
 use serde::Serialize;
 
-use super::{Source, VARIABLE, from_terminal, users::Shown};
+use super::{
+    Source, VARIABLE, from_terminal,
+    users::{Shown, permission},
+};
 use crate::{
     address::Choice,
     auth_warning::warn_off,
     change::{Wait, change},
     client::{Client, is_refusal},
     confirm,
-    credentials::Place,
+    credentials::{Place, foreign_certificate},
+    key_text::Escaped,
     output::{Format, inform, one_line, print_data},
 };
 
@@ -50,6 +54,8 @@ pub struct Grant {
     /// Allow reading, writing and deleting the keys with this prefix (repeatable)
     #[arg(long, value_name = "PREFIX", group = "prefixes", value_parser = prefix)]
     write_prefix: Vec<String>,
+    #[command(flatten)]
+    escaped: Escaped,
     /// Write ca.crt, client.crt, client.key and endpoint (the address) to this directory, with mode 0600
     #[arg(long, value_name = "DIR", alias = "write")]
     out: PathBuf,
@@ -88,7 +94,27 @@ fn prefix(text: &str) -> Result<String, &'static str> {
     if text.is_empty() {
         return Err("an empty prefix covers every key. To allow that, use `cetcd auth role set`");
     }
+    // `auth role list` marks a prefix with a final star.
+    if text.ends_with('*') {
+        return Err(
+            r"a prefix needs no final *, and etcd has no wildcards. For a real star, write \x2a and add --escaped",
+        );
+    }
     Ok(text.to_owned())
+}
+
+impl Grant {
+    fn permissions(&self) -> Result<Vec<EtcdPermission>> {
+        let read = self.read_prefix.iter().map(|key| (READ, key));
+        let all = read.chain(self.write_prefix.iter().map(|key| (READ_WRITE, key)));
+        all.map(|(kind, key)| {
+            if key.contains(",/") {
+                inform!("warning: {} is one prefix. For several, repeat the flag.", one_line(key));
+            }
+            permission(kind, key, PREFIX, self.escaped)
+        })
+        .collect()
+    }
 }
 
 /// Checks every step, then makes the changes. The certificate comes last, so a failure leaves none with full access.
@@ -96,12 +122,16 @@ pub fn run(client: &Client, grant: &Grant, format: Format) -> Result<()> {
     let Grant { id, user: name, .. } = grant;
     let issue =
         IssueEtcdCertificateRequest { instance_id: id.into(), common_name: Some(name.clone()), days: grant.days };
+    let wanted = grant.permissions()?;
     client.check(&issue)?;
+    if let Some(foreign) = foreign_certificate(client, id, Some(name), &grant.out)? {
+        bail!("{foreign}. Choose another directory, or remove those files. Nothing was changed");
+    }
     let listed = client.pages(&DescribeEtcdUsersRequest { instance_id: id.into(), ..Default::default() })?;
     let users = listed.users.as_deref().unwrap_or_default();
     let existing = client.list(&DescribeEtcdRolesRequest { instance_id: id.into(), ..Default::default() })?;
     let before = existing.iter().find(|role| role.name == *name).map(|role| role.permissions.clone());
-    let permissions = extended(before.clone().unwrap_or_default(), &grant.read_prefix, &grant.write_prefix);
+    let permissions = extended(before.clone().unwrap_or_default(), wanted);
     let role = SetEtcdRoleRequest { instance_id: id.into(), name: name.clone(), permissions };
     client.check(&role)?;
     if before.as_ref() != Some(&role.permissions) {
@@ -156,20 +186,16 @@ pub fn run(client: &Client, grant: &Grant, format: Format) -> Result<()> {
 }
 
 /// Adds the prefixes to a role's permissions. No permission becomes narrower.
-fn extended(mut all: Vec<EtcdPermission>, read: &[String], write: &[String]) -> Vec<EtcdPermission> {
-    for (kind, key) in read.iter().map(|key| (READ, key)).chain(write.iter().map(|key| (READ_WRITE, key))) {
+fn extended(mut all: Vec<EtcdPermission>, wanted: Vec<EtcdPermission>) -> Vec<EtcdPermission> {
+    let is_binary = |one: &EtcdPermission| one.encoding.as_deref() == Some("base64");
+    for new in wanted {
         let is_same = |known: &&mut EtcdPermission| {
-            known.key == *key && known.scope.as_deref() == Some(PREFIX) && known.encoding.as_deref() != Some("base64")
+            known.key == new.key && known.scope == new.scope && is_binary(known) == is_binary(&new)
         };
         match all.iter_mut().find(is_same) {
-            Some(known) if known.kind == kind => {}
+            Some(known) if known.kind == new.kind => {}
             Some(known) => READ_WRITE.clone_into(&mut known.kind),
-            None => all.push(EtcdPermission {
-                kind: kind.to_owned(),
-                key: key.clone(),
-                scope: Some(PREFIX.to_owned()),
-                ..Default::default()
-            }),
+            None => all.push(new),
         }
     }
     all

@@ -110,13 +110,18 @@ impl FromStr for Grant {
 
 impl Grant {
     fn with(&self, scope: &str, escaped: Escaped) -> Result<EtcdPermission> {
-        let (key, encoding) = match String::from_utf8(escaped.read(self.key.as_bytes())?) {
-            Ok(text) if !text.contains(char::is_control) => (text, None),
-            Ok(text) => (STANDARD.encode(text), Some("base64".to_owned())),
-            Err(binary) => (STANDARD.encode(binary.as_bytes()), Some("base64".to_owned())),
-        };
-        Ok(EtcdPermission { kind: self.kind.clone(), key, scope: Some(scope.to_owned()), range_end: None, encoding })
+        permission(&self.kind, &self.key, scope, escaped)
     }
+}
+
+/// The permission for a key as it was typed.
+pub(super) fn permission(kind: &str, key: &str, scope: &str, escaped: Escaped) -> Result<EtcdPermission> {
+    let (key, encoding) = match String::from_utf8(escaped.read(key.as_bytes())?) {
+        Ok(text) if !text.contains(char::is_control) => (text, None),
+        Ok(text) => (STANDARD.encode(text), Some("base64".to_owned())),
+        Err(binary) => (STANDARD.encode(binary.as_bytes()), Some("base64".to_owned())),
+    };
+    Ok(EtcdPermission { kind: kind.to_owned(), key, scope: Some(scope.to_owned()), range_end: None, encoding })
 }
 
 /// A permission in a line.
