@@ -110,13 +110,13 @@ pub fn worst(conditions: &[Condition]) -> Option<&Condition> {
 /// The lost quorum that `condition` merely follows from, if any.
 pub fn cause_of<'a>(condition: &Condition, all: &'a [Condition]) -> Option<&'a Condition> {
     use ConditionKind::{
-        BackupsRecent, LeaderStable, MembersHealthy, MetricsRead, MonitoringServed, PeersNear, Quorum,
+        ArchiveCurrent, BackupsRecent, LeaderStable, MembersHealthy, MetricsRead, MonitoringServed, PeersNear, Quorum,
     };
     let lost = all.iter().find(|one| one.kind == Quorum && !one.holds)?;
     let follows = match condition.kind {
         MembersHealthy | MetricsRead | MonitoringServed => true,
         // One that began earlier has a cause of its own.
-        BackupsRecent | LeaderStable | PeersNear => condition.since >= lost.since,
+        ArchiveCurrent | BackupsRecent | LeaderStable | PeersNear => condition.since >= lost.since,
         _ => false,
     };
     (follows && !condition.holds).then_some(lost)
@@ -207,6 +207,14 @@ mod tests {
         assert_eq!(beside_a_lost_quorum(HostDiskLeft, Severity::Warning, None), Quorum);
         assert_eq!(beside_a_lost_quorum(LeaseRuns, Severity::Critical, Some(Fact::IsolatedSince { at })), LeaseRuns);
         assert_eq!(beside_a_lost_quorum(LeaseRuns, Severity::Critical, Some(Fact::LeaseEnds { at, days: 0 })), Quorum);
+    }
+
+    #[test]
+    fn an_archive_that_stops_with_the_quorum_is_its_symptom() {
+        let failing = |kind, second| Condition::new(kind, false, "", Timestamp::constant(second, 0));
+        let all = [failing(ConditionKind::Quorum, 10)];
+        let follows = |second| cause_of(&failing(ConditionKind::ArchiveCurrent, second), &all).is_some();
+        assert_eq!([5, 15].map(follows), [false, true]);
     }
 
     #[test]
