@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs'
 import { describe, expect, test } from 'vitest'
 import { type Language, type Translate, translate, translateWord } from '../src/i18n'
-import { capitalized, isUnobserved, problemTitle, reasonLines } from '../src/pages/health'
+import { capitalized, isUnobserved, problemTitle, reasonLines, withoutActions } from '../src/pages/health'
 
 const translator = (language: Language) =>
   Object.assign((...[key, values]: Parameters<Translate>) => translate(language, key, values), {
@@ -10,6 +10,15 @@ const translator = (language: Language) =>
   })
 const [en, zh] = [translator('en'), translator('zh')]
 const members = (...statuses: string[]) => statuses.map((Status) => ({ Name: '', Zone: '', Version: '', Status }))
+
+test('advice keeps its commands and loses the remarks about actions', () => {
+  expect(withoutActions('Run `cetcd recover a` (RecoverEtcdInstance with DryRun). It (also) shows.')).toBe(
+    'Run `cetcd recover a`. It (also) shows.',
+  )
+  expect(withoutActions('请执行 `cetcd recover a`（即 RecoverEtcdInstance 的 DryRun）。')).toBe(
+    '请执行 `cetcd recover a`。',
+  )
+})
 
 test('a problem counts the members that are down', () => {
   const title = (...statuses: string[]) => problemTitle(en, 'MembersHealthy', members(...statuses))

@@ -110,7 +110,7 @@ function options({ info, table, dark, height, plain, range }: Look): uPlot.Optio
   return {
     width: 300,
     height,
-    padding: [8, 8, 0, 0],
+    padding: [8, 16, 0, 0],
     legend: { show: !plain, markers: { width: 0, fill: (_plot, index) => strokes[index - 1] ?? 'transparent' } },
     hooks: { setLegend: [atRest] },
     cursor: { sync: { key: SYNC }, drag: { x: false, y: false }, points: { size: 6 } },

@@ -27,6 +27,11 @@ export function reasonLines(reason: string, title = ''): string {
   return sentences.filter((sentence) => sentence.replace(/[.。]$/, '') !== title).join('\n')
 }
 
+/** Removes remarks for API users, such as "(RecoverEtcdInstance with DryRun)", which follow a command. */
+export function withoutActions(advice: string): string {
+  return advice.replace(/ \([A-Z]\w*Etcd\w+(?: with \w+)?\)|（(?:即 )?[A-Z]\w*Etcd\w+(?: 的 \w+)?）/g, '')
+}
+
 /** Whether a reason contains the server's sentence about a pause. */
 export function isPauseReason(reason: string): boolean {
   return /instance was paused at |实例已于 .+ 暂停托管/.test(reason)

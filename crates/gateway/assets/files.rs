@@ -13,7 +13,7 @@ pub(super) static FILES: &[File] = &[
     File {
         path: "/assets/index.js",
         content_type: "text/javascript; charset=utf-8",
-        etag: r#"W/"02943a47b575afce98d78b4b7a0355d5""#,
+        etag: r#"W/"6131cbef5bc61eb1102549e9eb559586""#,
         brotli: include_bytes!("assets/index.js.br"),
         gzip: include_bytes!("assets/index.js.gz"),
     },
@@ -41,7 +41,7 @@ pub(super) static FILES: &[File] = &[
     File {
         path: "/assets/texts.js",
         content_type: "text/javascript; charset=utf-8",
-        etag: r#"W/"758ba63e3bf8fc9fcfba5de8c1593084""#,
+        etag: r#"W/"893da74e51b8b4e88c509c03e36d3fe9""#,
         brotli: include_bytes!("assets/texts.js.br"),
         gzip: include_bytes!("assets/texts.js.gz"),
     },

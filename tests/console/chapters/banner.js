@@ -97,7 +97,7 @@ chapter(
     lose(await members().evaluateAll((all) => all.map((one) => one.dataset.member)));
     const banner = page.locator('[data-trouble]');
     await banner.getByRole('button', { name: 'Restore from backup' }).click();
-    await dialog().locator('[data-newest]').getByText('Snapshot').waitFor();
+    await dialog().locator('[data-newest]').getByText('Archive').waitFor();
     await isSound(page, 'the restore from the banner');
     await picture(page, 'outage-restore');
     await confirmByName();

@@ -8,7 +8,7 @@ export const snapshots = {
   'snapshots.noneHint':
     'Backup policies take snapshots on a schedule. You can also take one now, for example before a risky change.',
   'snapshots.replaced':
-    'The backup replaces all data in this instance, so later writes are removed. Clients cannot connect until the restored data has been verified.',
+    'The backup replaces all data in this instance, including the etcd users and roles, so later writes are removed. Clients cannot connect until the restored data has been verified.',
   'snapshots.restore': 'Restore',
   'snapshots.restoreTitle': 'Restore {name}',
   'snapshots.title': 'Snapshots',

@@ -8,7 +8,7 @@ export const snapshots: Record<keyof typeof en, string> = {
   'snapshots.newName': '新实例名称',
   'snapshots.none': '还没有快照',
   'snapshots.noneHint': '备份策略会定时创建快照。您也可以立即创建一个，例如在有风险的变更之前。',
-  'snapshots.replaced': '备份将替换此实例的全部数据，备份之后的写入会被清除。在恢复的数据通过验证之前，客户端无法连接。',
+  'snapshots.replaced': '备份将替换此实例的全部数据，包括 etcd 用户和角色，备份之后的写入会被清除。在恢复的数据通过验证之前，客户端无法连接。',
   'snapshots.restore': '恢复',
   'snapshots.restoreTitle': '恢复 {name}',
   'snapshots.title': '快照',
