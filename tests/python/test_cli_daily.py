@@ -103,6 +103,7 @@ def test_backup_takes_the_verbs_of_snapshot(server):
         cetcd(server, "settings", "delete", "--name", "orders")
     on_screen(server, "backup", "delete", "orders", "guessed", answers=["orders"])
     assert "guessed" not in cetcd(server, "backup", "list", "orders")
+    assert "run `cetcd backup ls ID`" in output_of(server, "backup", "orders", "ls")
     assert "'endpoint'" not in cetcd(server, "endpoints", code=2)
 
 
@@ -124,7 +125,21 @@ def test_logs_and_audit_take_any_moment(server, orders):
     assert cetcd(server, "audit", "list", "--before", tomorrow, "-o", "json") and not cetcd(
         server, "audit", "list", "--before", "24h", "-o", "json"
     )
-    assert "offset" in cetcd(server, "logs", "orders", "--since", "2026-12-30 14:12:18 CST", code=2)
+    assert [bool(cetcd(server, "audit", "list", "--since", since, "-o", "json")) for since in ("1h", tomorrow)] == [True, False]
+    refusal = cetcd(server, "logs", "orders", "--since", "2026-12-30 14:12:18 CST", code=2)
+    assert "the zone CST" in refusal and "offset" in refusal
+
+
+def test_undo_and_history_point_out_a_forgotten_prefix_or_at_sign(server):
+    kv(server, "put", "/folder/a", "1")
+    kv(server, "del", "/folder/a")
+    assert "add --prefix" in output_of(server, "history", "orders", "/folder")
+    assert "add --prefix" in output_of(server, "undo", "orders", "/folder", "--to", "1", "--dry-run")
+    assert "add --prefix" in cetcd(server, "undo", "orders", "/folder/", "--deleted", code=3)
+    assert "add --prefix" not in output_of(server, "undo", "orders", "/folder/", "--prefix", "--deleted")
+    assert "0 to create, 0 to update, 0 to delete" in output_of(server, "undo", "orders", "/folder/", "--prefix", "--to", "now")
+    epoch = str(int(datetime.now(UTC).timestamp()))
+    assert f"write @{epoch}" in cetcd(server, "undo", "orders", "/folder/a", "--to", epoch, code=3)
 
 
 def test_messages_use_the_users_terms(server, orders):
@@ -137,6 +152,9 @@ def test_messages_use_the_users_terms(server, orders):
     assert "cetcd auth role set orders" in refusal and "Etcd" not in refusal
     assert "guangzhou" not in cetcd(server, "status", "none", code=4) and "billing" not in cetcd(server, "--help")
     assert "cetcd serve" in cetcd(server, "list", CETCD_DATA_DIR=str(server.home / "none"), code=1)
+    saved = dict(line.split("=", 1) for line in (server.data_dir / "credentials.env").read_text().splitlines() if "_SECRET_" in line)
+    assert "orders" in cetcd(server, "--endpoint", f"http://{server.host}", "list", CETCD_DATA_DIR=str(server.home / "none"), **saved)
+    assert "orders: done" in output_of(server, "apply", "-f", "-", stdin="Name: orders\nDiskSize: 31\n")
     assert f"Next: run `cetcd --data-dir {server.data_dir} create NAME`" in server.log.read_text()
 
 
@@ -147,6 +165,7 @@ def test_minor_version_sizes_and_the_state_of_authentication(server, version):
     assert created.lines[-1].endswith("cetcd kv put minor hello world")
     assert cetcd(server, "get", "minor", "-o", "json")["Version"] == next(one for one in installed if one.startswith(f"v{minor}."))
     assert cetcd(server, "settings", "minor", "-o", "json")["DiskSize"] == 30
+    cetcd(server, "upgrade", "minor", "--version", minor)
     cetcd(server, "diff", "-f", "-", stdin=f"Name: minor\nEtcdVersion: {minor}\n")
     assert "Authentication is off" in on_screen(server, "status", "minor").text
     cetcd(server, "auth", "enable", "minor", CETCD_ROOT_PASSWORD="correct-horse")
@@ -159,5 +178,5 @@ def test_minor_version_sizes_and_the_state_of_authentication(server, version):
 def test_restore_at_now_has_the_last_write(server):
     cetcd(server, "archive", "enable", "orders")
     kv(server, "put", "/now", "last")
-    cetcd(server, "restore", "orders", "--at", "now", "--new", "copy", "--size", "1")
+    assert "copy: done" in output_of(server, "restore", "orders", "--at", "now", "--new", "copy", "--size", "1")
     assert cetcd(server, "kv", "get", "copy", "/now") == "last"

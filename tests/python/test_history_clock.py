@@ -76,3 +76,8 @@ def test_an_age_warns_if_the_clocks_differ(shift, warning, server):
     assert printed.count("the server's clock is") == bool(warning), printed
     assert warning is None or warning in printed
     assert "clock" not in output_of(server, "undo", "absent", "/key", "--to", "2026-01-01T00:00:00Z", code=4, **clock)
+
+
+def test_a_refused_signature_names_the_clock(server):
+    clock = {"LD_PRELOAD": prepared("libfaketime"), "FAKETIME": "-630", "FAKETIME_DONT_FAKE_MONOTONIC": "1"}
+    assert "10 minutes ahead of this machine's, so the server refuses" in cetcd(server, "list", code=3, **clock)

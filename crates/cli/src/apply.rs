@@ -104,13 +104,16 @@ pub fn apply(client: &Client, apply: &Apply, format: Format) -> Result<ExitCode>
         plan.requests.iter().try_for_each(|(update, request)| send(client, *update, request, Some(&wait)))
     };
     for Checked { document, target, plan } in all {
+        let name = text(&document["Name"]);
         let id = match target {
             Target::New(creation) => {
                 let id = client.call(&creation)?.instance_id.clone();
+                names::adopt(client, &id, &name);
                 create::watch(client, &id, Duration::from_secs(apply.timeout))?;
                 id
             }
             Target::Existing(id) => {
+                names::adopt(client, &id, &name);
                 run(&plan)?;
                 if plan.requests.iter().all(|(update, _)| *update != Update::Upgrade) {
                     continue;

@@ -12,6 +12,7 @@ use cetcd_service::{
     audit::{self, Dropped, HostAttempt, HostCommand},
 };
 use clap::{ArgMatches, Subcommand};
+use jiff::Timestamp;
 use serde_json::{Value, json};
 
 use super::{
@@ -38,6 +39,9 @@ pub enum Audit {
         /// Show only requests made before this time, such as 24h or 2026-12-24T18:00:00Z
         #[arg(long, value_name = "TIME")]
         before: Option<String>,
+        /// Show only requests made since this time, such as 5m
+        #[arg(long, value_name = "TIME", value_parser = crate::moment::timestamp)]
+        since: Option<Timestamp>,
         /// Maximum number of records to show
         #[arg(long, default_value_t = 50, value_parser = super::values::up_to::<10_000>)]
         limit: u16,
@@ -49,15 +53,15 @@ pub enum Audit {
 /// Runs one of them. A log that is not whole is a failure.
 pub fn run(global: &Global, command: &Audit) -> Result<ExitCode> {
     match command {
-        Audit::List { instance, user, before, limit } => {
+        Audit::List { instance, user, before, since, limit } => {
             let request = DescribeEtcdAuditLogRequest {
                 instance_id: instance.clone(),
                 user: user.clone(),
                 // Other text may be the position of the next page.
-                before: before.clone().map(|text| crate::moment::time(&text).unwrap_or(text)),
+                before: before.clone().map(crate::moment::time_or_text),
                 limit: None,
             };
-            list(&Client::open(global)?, request, (*limit).into(), global.output)?;
+            list(&Client::open(global)?, request, *since, (*limit).into(), global.output)?;
             Ok(ExitCode::SUCCESS)
         }
         Audit::Verify => verify(global),
@@ -65,15 +69,26 @@ pub fn run(global: &Global, command: &Audit) -> Result<ExitCode> {
 }
 
 /// Prints up to `limit` records, and reports the records that were dropped.
-fn list(client: &Client, mut request: DescribeEtcdAuditLogRequest, limit: usize, format: Format) -> Result<()> {
+fn list(
+    client: &Client,
+    mut request: DescribeEtcdAuditLogRequest,
+    since: Option<Timestamp>,
+    limit: usize,
+    format: Format,
+) -> Result<()> {
     let mut records = Vec::new();
-    let last = loop {
+    let is_wanted = |one: &Reply<EtcdAuditRecord>| {
+        one.time.parse().ok().zip(since).is_none_or(|(time, since): (Timestamp, _)| time >= since)
+    };
+    let (last, has_more) = loop {
         request.limit = Some((limit - records.len()).min(PAGE) as u64);
         let page = client.call(&request)?;
-        records.extend(page.items(|f| f.records));
+        let found = page.items(|f| f.records);
+        let is_past = !found.last().is_none_or(is_wanted);
+        records.extend(found.into_iter().filter(is_wanted));
         // A server of an earlier release may return the same `Next` for ever.
-        if page.next.is_none() || page.next == request.before || records.len() >= limit {
-            break page;
+        if is_past || page.next.is_none() || page.next == request.before || records.len() >= limit {
+            break (page, !is_past);
         }
         request.before.clone_from(&page.next);
     };
@@ -87,7 +102,7 @@ fn list(client: &Client, mut request: DescribeEtcdAuditLogRequest, limit: usize,
     for dropped in last.dropped.iter().flatten() {
         inform!("{} records from {} to {} were dropped. {}", dropped.count, dropped.from, dropped.to, dropped.message);
     }
-    if let Some(next) = last.next.as_ref().filter(|_| format == Format::Table) {
+    if let Some(next) = last.next.as_ref().filter(|_| has_more && format == Format::Table) {
         inform!("There are older records. To list them, add --before {}", quote(next));
     }
     Ok(())

@@ -46,6 +46,9 @@ pub struct Upgrade {
     /// Version to upgrade to, such as v3.5.30 or 3.5. Must be in the same or the next minor version [default: the newest such
     /// version that is installed]
     version: Option<String>,
+    /// The same as VERSION, as `create` takes it
+    #[arg(long = "version", value_name = "VERSION", conflicts_with = "version", hide = true)]
+    version_flag: Option<String>,
     /// Let an upgrade to 3.6 delete the v2 data that a migration brought
     #[arg(long)]
     discard_v2_data: bool,
@@ -97,7 +100,7 @@ pub fn upgrade(client: &Client, upgrade: &Upgrade) -> Result<()> {
     // A caller may be allowed to upgrade an instance that it cannot list.
     let instance = client.instance(&upgrade.id).ok();
     let is_external = instance.as_deref().is_some_and(super::external::is_external);
-    let version = match &upgrade.version {
+    let version = match upgrade.version.as_ref().or(upgrade.version_flag.as_ref()) {
         Some(text) => Some(version::complete(client, text)?),
         // The service refuses this, so no upgrade is announced.
         None if is_external => instance.as_ref().map(|instance| instance.version.clone()),

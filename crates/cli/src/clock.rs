@@ -1,4 +1,4 @@
-//! Warns if an age, such as `5m`, is counted by a clock that differs from the server's.
+//! Warns if this machine's clock differs from the server's enough to matter.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -6,7 +6,10 @@ use super::{duration::rounded, output::inform};
 
 /// The server's time has whole seconds, and a response takes time to arrive.
 const TOLERANCE_SECONDS: u64 = 10;
+/// The server refuses a signature whose time is further off.
+const SIGNATURE_SECONDS: u64 = 300;
 
+static IS_WARNED: AtomicBool = AtomicBool::new(false);
 /// Arguments are parsed before a client exists.
 static HAS_AGE: AtomicBool = AtomicBool::new(false);
 
@@ -17,11 +20,16 @@ pub fn note_age() {
 
 /// Prints the warning at most once. `offset` is the seconds by which the server's clock is ahead.
 pub fn check(offset: i64) {
-    if offset.unsigned_abs() >= TOLERANCE_SECONDS && HAS_AGE.swap(false, Ordering::Relaxed) {
+    let seconds = offset.unsigned_abs();
+    let effect = match seconds {
+        SIGNATURE_SECONDS.. => "the server refuses its requests",
+        TOLERANCE_SECONDS.. if HAS_AGE.load(Ordering::Relaxed) => "an age such as 5m is wrong by that much",
+        _ => return,
+    };
+    if !IS_WARNED.swap(true, Ordering::Relaxed) {
         inform!(
-            "warning: the server's clock is {} {} this machine's, so an age such as 5m is wrong by that much. \
-             Check `timedatectl` on both machines, or give a revision.",
-            rounded(offset.unsigned_abs()),
+            "warning: the server's clock is {} {} this machine's, so {effect}. Check `timedatectl` on both machines.",
+            rounded(seconds),
             if offset > 0 { "ahead of" } else { "behind" }
         );
     }

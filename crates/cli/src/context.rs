@@ -165,7 +165,7 @@ impl Context {
         let endpoint = unnamed_endpoint(global);
         let region = match &global.region {
             Some(region) => region.clone(),
-            None => named("TENCENTCLOUD_REGION")?.unwrap_or_default(),
+            None => named("TENCENTCLOUD_REGION")?.unwrap_or_else(|| super::client::DEFAULT_REGION.to_owned()),
         };
         let ca_file = global.ca_file.clone().or_else(|| Some(dir.join("tls/ca.crt")).filter(|path| path.exists()));
         // The data directory's key is long-term, also when a shell has exported it. The API refuses it with a token.

@@ -94,9 +94,7 @@ pub fn run(client: &Client, create: Create, format: Format) -> Result<()> {
     let began = Instant::now();
     let answer = client.call(&parameters)?;
     let id = &answer.instance_id;
-    if super::names::existing(client, &create.name).is_ok_and(|ids| ids == [id.as_str()]) {
-        wording::use_name(id, &create.name);
-    }
+    super::names::adopt(client, id, &create.name);
     if !create.no_wait {
         watch(client, id, Duration::from_secs(create.timeout))?;
         inform!("{id} is running after {:.1} s", began.elapsed().as_secs_f64());

@@ -21,7 +21,9 @@ const VERBS: [&str; 5] = ["create", "delete", "list", "ls", "restore"];
 /// Parses a command line. `backup VERB` stands for `snapshot VERB`, unless an instance is named VERB.
 pub fn parse(command: &Command, words: Vec<OsString>) -> Result<ArgMatches, clap::Error> {
     let parse = |words| command.clone().try_get_matches_from(words).map_err(|error| public_only(command, error));
-    let Some((verb, rewritten)) = as_snapshot_command(command, &words) else { return parse(words) };
+    let Some((verb, rewritten)) = as_snapshot_command(command, &words) else {
+        return parse(words).inspect(warn_about_late_verb);
+    };
     let (literal, guessed) = (parse(words), parse(rewritten));
     match guessed.as_ref().or(literal.as_ref()).map(|matches| is_instance(matches, verb)) {
         Ok(Ok(true)) => {
@@ -31,6 +33,16 @@ pub fn parse(command: &Command, words: Vec<OsString>) -> Result<ArgMatches, clap
         // The instance may exist, so a valid command line keeps its meaning.
         Ok(Err(_)) => literal.or(guessed),
         Ok(Ok(false)) | Err(_) => guessed,
+    }
+}
+
+/// `backup ID ls` takes a snapshot named `ls`.
+fn warn_about_late_verb(matches: &ArgMatches) {
+    let name = matches.subcommand_matches("backup").and_then(|backup| backup.get_one::<String>("name"));
+    if let Some(verb) = name.filter(|name| VERBS.contains(&name.as_str())) {
+        inform!(
+            "warning: `{verb}` is taken as the name of a new snapshot. For the command, run `cetcd backup {verb} ID`."
+        );
     }
 }
 
@@ -65,17 +77,24 @@ fn next_positional(options: &[&Arg], words: &[OsString], mut at: usize) -> Optio
     }
 }
 
-/// Removes the commands that only cetcd itself runs from clap's suggestions.
+/// Corrects clap's suggestions: none is a command that only cetcd runs, and a verb of another command names that command.
 fn public_only(root: &Command, mut error: clap::Error) -> clap::Error {
+    if error.kind() != ErrorKind::InvalidSubcommand {
+        return error;
+    }
     let is_alias = |command: &Command| command.get_about().is_some_and(|text| text.to_string().starts_with("Same as"));
     let is_internal = |name: &str| root.find_subcommand(name).is_some_and(|one| one.is_hide_set() && !is_alias(one));
-    if error.kind() == ErrorKind::InvalidSubcommand
-        && let Some(ContextValue::Strings(mut names)) = error.remove(ContextKind::SuggestedSubcommand)
-    {
+    let typed = error.get(ContextKind::InvalidSubcommand).map(ContextValue::to_string).unwrap_or_default();
+    let owners = root.get_subcommands().filter(|one| !one.is_hide_set() && one.find_subcommand(&typed).is_some());
+    let mut names: Vec<String> = owners.map(|one| format!("{} {typed}", one.get_name())).collect();
+    let similar = error.remove(ContextKind::SuggestedSubcommand);
+    // A common verb, such as `list`, says nothing about the command.
+    if names.is_empty() || names.len() > 2 || root.find_subcommand(&typed).is_some() {
+        names = if let Some(ContextValue::Strings(similar)) = similar { similar } else { Vec::new() };
         names.retain(|name| !is_internal(name));
-        if !names.is_empty() {
-            error.insert(ContextKind::SuggestedSubcommand, ContextValue::Strings(names));
-        }
+    }
+    if !names.is_empty() {
+        error.insert(ContextKind::SuggestedSubcommand, ContextValue::Strings(names));
     }
     error
 }
@@ -111,5 +130,12 @@ mod tests {
             assert!(!refusal(line).contains(internal), "{line}");
         }
         assert!(refusal("cetcd archives").contains("'archive'"));
+    }
+
+    #[test]
+    fn a_verb_alone_suggests_its_command() {
+        for (line, meant) in [("cetcd grant", "'auth grant'"), ("cetcd export", "'kv export'")] {
+            assert!(parse(&help::command(), words(line)).unwrap_err().to_string().contains(meant), "{line}");
+        }
     }
 }

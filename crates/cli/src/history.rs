@@ -70,6 +70,13 @@ pub fn key_or_prefix(
     }
 }
 
+/// For a single key that matched nothing.
+pub fn suggest_prefix(key: Option<&str>) {
+    if let Some(key) = key {
+        inform!("{} was taken as one key. For all keys that start with it, add --prefix.", one_line(key));
+    }
+}
+
 /// Prints one page of changes, newest first.
 pub fn run(client: &Client, history: &History, format: Format) -> Result<()> {
     let (key, prefix) = key_or_prefix(history.key.as_ref(), history.prefix.as_ref())?;
@@ -96,6 +103,7 @@ pub fn run(client: &Client, history: &History, format: Format) -> Result<()> {
     };
     if format == Format::Table && reply.changes.is_empty() {
         say!("No changes were found.")?;
+        suggest_prefix(request.key.as_deref());
     } else if format == Format::Table && history.values {
         for change in &reply.changes {
             say!("{}", one_line(&row(change).join("  ")))?;

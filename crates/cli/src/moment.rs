@@ -12,7 +12,10 @@ use cetcd_api::{
 use cetcd_text::keyword;
 use jiff::{SignedDuration, Span, SpanRelativeTo, Timestamp, tz::TimeZone};
 
-use super::client::{Client, unless_refused};
+use super::{
+    client::{Client, unless_refused},
+    output::inform,
+};
 
 const LATEST: &str = "latest";
 const NOW: &str = "now";
@@ -41,7 +44,7 @@ impl Moment {
         let is_latest = self.at.as_deref().is_some_and(|text| [LATEST, NOW].contains(&keyword(text).as_str()));
         let point = EtcdPointInTime {
             // The service refuses an unclear time, and can name the usable ones.
-            time: self.at.clone().filter(|_| !is_latest).map(|text| time(&text).unwrap_or(text)),
+            time: self.at.clone().filter(|_| !is_latest).map(time_or_text),
             latest: is_latest.then_some(true),
             index: self.index,
             revision: self.revision,
@@ -54,7 +57,7 @@ impl Moment {
     /// For `--at now`, waits until the archive has the writes that the members have now.
     pub fn await_archive(&self, client: &Client, id: &str) -> anyhow::Result<()> {
         const PATIENCE: Duration = Duration::from_secs(90);
-        if self.at.as_deref().is_none_or(|text| keyword(text) != NOW) {
+        if self.at.as_deref().is_none_or(|text| !is_now(text)) {
             return Ok(());
         }
         // A deleted instance has no members, and its archive is final.
@@ -82,6 +85,31 @@ pub fn time(text: &str) -> Result<String, String> {
     timestamp(text).map(|time| time.to_string())
 }
 
+/// Converts a moment, and leaves other text for the server to read or refuse.
+pub fn time_or_text(text: String) -> String {
+    suggest_epoch(&text);
+    time(&text).unwrap_or(text)
+}
+
+/// Whether the text is the word `now`.
+pub fn is_now(text: &str) -> bool {
+    keyword(text) == NOW
+}
+
+/// Points out `@` if a bare number looks like epoch seconds within a year of now.
+pub fn suggest_epoch(text: &str) {
+    let number = text.trim().parse::<i64>().ok();
+    if let Some(number) = number.filter(|number| number.abs_diff(Timestamp::now().as_second()) < 366 * 86_400) {
+        inform!("If {number} is a time in epoch seconds, write @{number}.");
+    }
+}
+
+/// The word that keeps a date from being read, if it stands where a zone does.
+fn unclear_zone(text: &str) -> Option<&str> {
+    let mut words = text.split_whitespace().filter(|word| word.bytes().all(|byte| byte.is_ascii_uppercase()));
+    words.find(|word| calendar::parse(&keyword(&text.replace(word, "UTC"))).is_some())
+}
+
 /// Reads a moment.
 pub fn timestamp(text: &str) -> Result<Timestamp, String> {
     let time = parse(text, Timestamp::now());
@@ -89,6 +117,11 @@ pub fn timestamp(text: &str) -> Result<Timestamp, String> {
         super::clock::note_age();
     }
     time.ok_or_else(|| {
+        if let Some(zone) = unclear_zone(text) {
+            return format!(
+                "the zone {zone} is unknown or has several meanings. Write UTC, or an offset such as +0800"
+            );
+        }
         "expected a time with UTC or an offset, such as 2026-11-29T20:15:00Z or \"2026-11-30 04:15:00 +0800\", an age \
          such as 10m, `now`, or @ and epoch seconds"
             .to_owned()

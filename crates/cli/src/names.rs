@@ -101,6 +101,13 @@ fn remember(client: &Client, name: &str, ids: Vec<String>) -> Result<Option<Stri
     Ok(id)
 }
 
+/// Makes messages call a new instance by its name, unless another instance has that name too.
+pub fn adopt(client: &Client, id: &str, name: &str) {
+    if existing(client, name).is_ok_and(|ids| ids == [id]) {
+        wording::use_name(id, name);
+    }
+}
+
 /// The single ID that `name` matched, if any. Several are an error.
 fn only(name: &str, mut ids: Vec<String>) -> Result<Option<String>> {
     if ids.len() > 1 {

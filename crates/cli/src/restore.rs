@@ -123,6 +123,9 @@ pub fn run(global: &Global, wanted: &Restore) -> Result<()> {
     if wanted.latest && here.is_dry_run() {
         recovery::preview(&here, id);
     }
+    if wanted.new.is_none() && here.is_dry_run() {
+        inform!("A restore in place also replaces etcd's users and roles with those in the backup.");
+    }
     let mut tried = Vec::new();
     loop {
         let before = if wanted.new.is_none() { change::Before::of(&here, id)? } else { change::Before::default() };
@@ -132,6 +135,9 @@ pub fn run(global: &Global, wanted: &Restore) -> Result<()> {
             }
         })?;
         let (restored, name) = (reply.instance_id.clone(), reply.snapshot_name.clone());
+        if let Some(new) = &wanted.new {
+            names::adopt(there, &restored, new);
+        }
         if let Some(time) = &reply.restored_time {
             inform!("{id}: restoring the archive as of {time}. It will be kept as the snapshot {name}");
         } else if wanted.latest {
@@ -147,6 +153,7 @@ pub fn run(global: &Global, wanted: &Restore) -> Result<()> {
         });
         if outcome.is_ok() && !wanted.wait.no_wait {
             super::data_loss::warn_about_lost_auth(there, &restored);
+            super::auth_warning::warn_about_lost_users(there, &restored);
         }
         match outcome {
             Ok(()) if global.output == Format::Table => return say!("{restored}"),

@@ -23,7 +23,7 @@ use self::{
 use super::{
     client::Client,
     confirm::{agrees, is_interactive},
-    history::when_ready,
+    history::{suggest_prefix, when_ready},
     output::{Format, inform, print_data, say},
     progress::Progress,
     value_display::without_objects,
@@ -64,8 +64,12 @@ struct Outcome {
 
 /// Previews the difference, asks a person, and applies it.
 pub fn run(client: &Client, undo: &Undo, format: Format) -> Result<()> {
-    let preview = Preview::read(client, undo.request()?, undo.show)?;
+    let request = undo.request(client)?;
+    let key = request.key.clone();
+    let preview = Preview::read(client, request, undo.show)
+        .inspect_err(|_| suggest_prefix(key.as_deref().filter(|key| key.ends_with('/'))))?;
     preview.print(undo, format)?;
+    suggest_prefix(key.as_deref().filter(|_| preview.summary.matched_count == 0));
     let (request, total) = (&preview.request, preview.total());
     let (command, mut outcome) = (command(request), Outcome::default());
     let pinned = format!("{command} --preview-revision {}", request.preview_revision);

@@ -38,10 +38,10 @@ def cetcd(server, *arguments, code=0, stdin="", **environment):
     return json.loads(done.stdout) if "json" in arguments else done.stdout
 
 
-def output_of(server, *arguments, code=0, **environment):
+def output_of(server, *arguments, code=0, stdin="", **environment):
     """Runs the command and returns its stdout and stderr together."""
     done = subprocess.run([str(BINARY), *arguments], stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, timeout=120, check=False,
-                          cwd=server.home, input="", env=environment_of(server, **environment))
+                          cwd=server.home, input=stdin, env=environment_of(server, **environment))
     assert done.returncode == code, f"cetcd {' '.join(arguments)} exited with {done.returncode}: {done.stdout}"
     return done.stdout
 

@@ -164,8 +164,8 @@ pub fn describe(
                 None => format!("the snapshot {}", backups.dated(&snapshot)),
             };
             format!(
-                "This replaces all keys of {subject} with {source}. Later writes are lost, and clients are \
-                 disconnected during the restore. {safety}"
+                "This replaces all keys of {subject} with {source}. Later writes are lost, including changes to \
+                 etcd's users and roles, and clients are disconnected during the restore. {safety}"
             )
         }
         "DeleteEtcdArchive" => {

@@ -161,6 +161,9 @@ pub fn run(client: &Client, import: &Import, format: Format) -> Result<()> {
             );
             ensure!(confirm::agrees("Make these changes? [y/N]"), "nothing was changed");
         }
+        if writes.len() > BATCH_KEYS {
+            inform!("If this is interrupted, only some keys are written. Run it again for the rest.");
+        }
         let mut progress = Progress::default();
         for batch in writes.chunks(BATCH_KEYS) {
             session.write(batch, &mut done, &mut changed).with_context(|| {

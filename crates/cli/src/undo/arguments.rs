@@ -1,11 +1,11 @@
 //! The arguments of `cetcd undo`, and the command that repeats a request.
 
 use anyhow::Result;
-use cetcd_api::actions::{DescribeEtcdUndoRequest, UndoEtcdKeysRequest};
+use cetcd_api::actions::{DescribeEtcdKeysRequest, DescribeEtcdUndoRequest, UndoEtcdKeysRequest};
 use cetcd_core::shell::quote;
 use clap::builder::{NonEmptyStringValueParser, PossibleValuesParser};
 
-use crate::{history::key_or_prefix, value_display::ValueDisplay};
+use crate::{client::Client, history::key_or_prefix, moment, value_display::ValueDisplay};
 
 /// Puts keys back.
 #[derive(Debug, clap::Args)]
@@ -72,10 +72,14 @@ pub struct Undo {
 enum Target {
     Revision(u64),
     Time(String),
+    Now,
 }
 
 fn target(text: &str) -> Result<Target, String> {
-    text.trim().parse().map(Target::Revision).or_else(|_| crate::moment::time(text).map(Target::Time))
+    if moment::is_now(text) {
+        return Ok(Target::Now);
+    }
+    text.trim().parse().map(Target::Revision).or_else(|_| moment::time(text).map(Target::Time))
 }
 
 fn allowable() -> PossibleValuesParser {
@@ -85,7 +89,7 @@ fn allowable() -> PossibleValuesParser {
 
 impl Undo {
     /// The request for the first page of the preview.
-    pub(super) fn request(&self) -> Result<DescribeEtcdUndoRequest> {
+    pub(super) fn request(&self, client: &Client) -> Result<DescribeEtcdUndoRequest> {
         let (key, prefix) = key_or_prefix(self.key.as_ref(), self.prefix.as_ref())?;
         let list = |items: &[String]| (!items.is_empty()).then(|| items.to_vec());
         let mut request = DescribeEtcdUndoRequest {
@@ -108,7 +112,17 @@ impl Undo {
             ..Default::default()
         };
         match &self.to {
-            Some(Target::Revision(revision)) => request.revision = Some(*revision),
+            Some(Target::Revision(revision)) => {
+                moment::suggest_epoch(&revision.to_string());
+                request.revision = Some(*revision);
+            }
+            // The archive is always a moment behind.
+            Some(Target::Now) => {
+                let any =
+                    DescribeEtcdKeysRequest { instance_id: self.id.clone(), limit: Some(1), ..Default::default() };
+                request.revision = Some(client.call(&any)?.revision);
+                request.timeline = request.timeline.or(request.snapshot_name.is_none().then(|| "current".to_owned()));
+            }
             Some(Target::Time(time)) => request.time = Some(time.clone()),
             None => {}
         }
