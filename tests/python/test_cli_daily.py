@@ -112,7 +112,7 @@ def test_logs_and_audit_take_any_moment(server, orders):
     def lines(*words):
         return [json.loads(line) for line in cetcd(server, "logs", "orders", "0", *words).splitlines()]
 
-    (log,) = (path for path in server.data_dir.rglob("*.log") if orders in str(path))
+    (log,) = (server.data_dir / "runtime/members" / orders).glob("*/log/etcd.log")
     with open(log, "a", buffering=1) as file:
         file.writelines(json.dumps({"ts": datetime.now(UTC).isoformat(), "msg": "filler " * 20}) + "\n" for _ in range(5000))
     everything = lines("--since", "1h")

@@ -57,7 +57,7 @@ def test_copy_from_before_auth_enable_is_reported(own_server, version, tmp_path)
     source.change(EnableAuth=True, Password=PASSWORD)
 
     copy, output = restore_new(server, source, "open")
-    assert "anyone who can reach the endpoint" in output and f"`cetcd auth enable {copy}`" in output, output
+    assert "anyone who can reach the endpoint" in output and "`cetcd auth enable copy-open`" in output, output
     assert not health(api, copy)["AuthKept"]["Holds"]
     cetcd(server, "auth", "enable", copy, CETCD_ROOT_PASSWORD=PASSWORD)
     assert "AuthKept" not in problems(api, copy)
