@@ -44,7 +44,7 @@ use crate::{
 /// How long a connection may take to come about.
 const CONNECT: Duration = Duration::from_secs(3);
 /// Making data takes at most as long as etcd's tool may.
-const MAKING: Duration = Duration::from_secs(35 * 60);
+const MAKING: Duration = Duration::from_mins(35);
 /// How soon an agent that was lost is looked for again.
 const AGAIN: Duration = Duration::from_millis(250);
 /// How many ends are kept for a receiver.

@@ -207,8 +207,8 @@ impl Call {
             | Self::DropReplaced { .. }
             | Self::Forget { .. }
             | Self::EnsureVersion(_)
-            | Self::RaisesRevisions(_) => Duration::from_secs(15 * 60),
-            Self::Ensure(_) | Self::PutCertificates { .. } | Self::Stop { .. } => Duration::from_secs(60),
+            | Self::RaisesRevisions(_) => Duration::from_mins(15),
+            Self::Ensure(_) | Self::PutCertificates { .. } | Self::Stop { .. } => Duration::from_mins(1),
             Self::Workload(call) => call.longest(),
             _ => Duration::from_secs(15),
         }

@@ -37,7 +37,7 @@ impl Default for Options {
         Self {
             every: Duration::from_secs(2),
             shortest_pause: Duration::from_secs(1),
-            longest_pause: Duration::from_secs(300),
+            longest_pause: Duration::from_mins(5),
         }
     }
 }
@@ -64,7 +64,7 @@ pub struct Dependencies {
 const LAST_DELIVERY: Duration = Duration::from_secs(2);
 
 /// An Alertmanager keeps alerts in memory only, so those that fire are posted again this often.
-const REPEAT_EVERY: Duration = Duration::from_secs(60);
+const REPEAT_EVERY: Duration = Duration::from_mins(1);
 /// How many of them go in one request.
 const REPEAT_AT_ONCE: usize = 100;
 

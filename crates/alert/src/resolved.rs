@@ -12,10 +12,10 @@ use tokio::time::Instant;
 use crate::Alert;
 
 /// How long a resolved alert is sent again.
-const RESEND_FOR: Duration = Duration::from_secs(300);
+const RESEND_FOR: Duration = Duration::from_mins(5);
 /// The pause between two notifications doubles from the first of these to the second.
 const SHORTEST_PAUSE: Duration = Duration::from_secs(2);
-const LONGEST_PAUSE: Duration = Duration::from_secs(60);
+const LONGEST_PAUSE: Duration = Duration::from_mins(1);
 
 /// The stored record of the last notification about an alert.
 #[derive(Serialize, Deserialize)]

@@ -14,7 +14,7 @@ const RETRY: Duration = Duration::from_millis(5);
 /// One attempt may wait for an election at etcd's defaults.
 const ATTEMPT: Duration = Duration::from_secs(10);
 /// When to give up.
-const FIRST_ANSWER: Duration = Duration::from_secs(120);
+const FIRST_ANSWER: Duration = Duration::from_mins(2);
 
 /// What a client shows and trusts, PEM.
 #[derive(Clone)]

@@ -19,7 +19,7 @@ use crate::{
 /// Between two observations of what is being made or deleted: short against what it adds to the time measured.
 const POLL_EVERY: Duration = Duration::from_millis(10);
 /// When to give up. Defragmenting three members with 1 GB each can take over three minutes.
-const LIMIT: Duration = Duration::from_secs(600);
+const LIMIT: Duration = Duration::from_mins(10);
 
 /// An instance that serves.
 pub struct Instance {

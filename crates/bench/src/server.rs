@@ -13,7 +13,7 @@ use anyhow::{Context, Result, bail};
 use crate::{api::Api, processes};
 
 /// How long it may take until it is ready.
-const START: Duration = Duration::from_secs(60);
+const START: Duration = Duration::from_mins(1);
 
 /// A service that runs.
 pub struct Server {

@@ -97,7 +97,7 @@ enum Alarm {
 
 /// How long the command waits for the first health check, so that the next command finds the members.
 const FIRST_CHECK_WITHIN: Duration = Duration::from_secs(30);
-const FIRST_BASE_WITHIN: Duration = Duration::from_secs(600);
+const FIRST_BASE_WITHIN: Duration = Duration::from_mins(10);
 const POLL_EVERY: Duration = Duration::from_millis(150);
 
 /// Attaches the cluster, or replaces its credentials.

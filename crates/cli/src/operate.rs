@@ -21,7 +21,7 @@ use super::{
 /// Between two looks at whether a pause is in force.
 const POLL_EVERY: Duration = Duration::from_millis(100);
 /// A step that has begun is completed before a pause, and the longest take minutes.
-const LONGEST_STEP: Duration = Duration::from_secs(600);
+const LONGEST_STEP: Duration = Duration::from_mins(10);
 
 /// What an operator does by hand.
 #[derive(Debug, clap::Subcommand)]

@@ -80,7 +80,7 @@ pub enum Prometheus {
 const POLL_EVERY: Duration = Duration::from_millis(200);
 
 /// How long a deletion may take.
-const GONE_WITHIN: Duration = Duration::from_secs(60);
+const GONE_WITHIN: Duration = Duration::from_mins(1);
 
 /// Runs one of them. Files are written without asking the service: they are in this binary.
 pub fn run(global: &Global, command: &Prometheus) -> Result<()> {

@@ -8,11 +8,11 @@ use jiff::{Timestamp, fmt::rfc2822::DateTimeParser};
 use crate::{CaError, Error};
 
 /// The limit for a whole request, including the response's body.
-const TIMEOUT: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_mins(1);
 /// How long an upload may stall, or wait for its response. A proxy may pass the whole file on only after it has arrived.
-const UPLOAD_PATIENCE: Duration = Duration::from_secs(600);
+const UPLOAD_PATIENCE: Duration = Duration::from_mins(10);
 /// The limit for a whole download.
-const DOWNLOAD_TIMEOUT: Duration = Duration::from_secs(6 * 3600);
+const DOWNLOAD_TIMEOUT: Duration = Duration::from_hours(6);
 /// The limit for a download's size: twice the largest backend quota.
 const MAX_DOWNLOAD_BYTES: u64 = 16 << 30;
 /// The limit for a response's body.

@@ -29,9 +29,9 @@ pub const CHANGE_TIMEOUT: Duration = Duration::from_secs(10);
 /// How often it is checked whether leadership has been handed over.
 const LEADER_POLL_EVERY: Duration = Duration::from_millis(4);
 /// Hashing or compacting goes through the whole database once.
-pub const SCAN_TIMEOUT: Duration = Duration::from_secs(120);
+pub const SCAN_TIMEOUT: Duration = Duration::from_mins(2);
 /// Reported are 2 to 20 s for each GB.
-pub const DEFRAGMENT_TIMEOUT: Duration = Duration::from_secs(600);
+pub const DEFRAGMENT_TIMEOUT: Duration = Duration::from_mins(10);
 
 /// The user and the role that may do everything.
 pub const ROOT: &str = "root";

@@ -37,7 +37,7 @@ pub struct Options {
 }
 
 /// How often the view is searched for instances that are missing from a queue.
-const RESYNC_EVERY: Duration = Duration::from_secs(60);
+const RESYNC_EVERY: Duration = Duration::from_mins(1);
 
 /// After a start, backups wait for the first observation of every instance: a dead member goes first. They wait so long at the
 /// most, since a first reconciliation may be a restore.
@@ -52,7 +52,7 @@ impl Default for Options {
             steady: Duration::from_secs(2),
             longest_steady: Duration::from_secs(15),
             shortest_pause: Duration::from_millis(20),
-            task_retention: Duration::from_secs(30 * 24 * 3600),
+            task_retention: Duration::from_hours(720),
         }
     }
 }

@@ -21,7 +21,7 @@ pub(crate) const MOST_AT_ONCE: usize = 512;
 pub(crate) const MOST_STEADY: usize = 16;
 
 /// The pause before a task that panicked starts again. An immediate restart would probably hit the same bug.
-pub(crate) const AFTER_PANIC: Duration = Duration::from_secs(60);
+pub(crate) const AFTER_PANIC: Duration = Duration::from_mins(1);
 
 /// What happens to a running step when its driver stops.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -17,7 +17,7 @@ use tokio::{net::TcpStream, time::Instant};
 
 const RESERVE: u64 = 16;
 /// How long a shortage is reported after the last refused connection.
-const REPORTED_FOR: Duration = Duration::from_secs(60);
+const REPORTED_FOR: Duration = Duration::from_mins(1);
 
 /// When a route last refused a connection for lack of descriptors, and the limit at that time.
 #[derive(Default)]

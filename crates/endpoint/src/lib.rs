@@ -67,7 +67,7 @@ impl Options {
             connect_timeout: Duration::from_secs(1),
             timeout: Duration::from_secs(3),
             avoid: Duration::from_secs(2),
-            half_closed_idle: Duration::from_secs(60),
+            half_closed_idle: Duration::from_mins(1),
             max_connections: 4096,
             refresh: Duration::from_secs(3),
             counts_clients: true,

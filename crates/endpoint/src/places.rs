@@ -24,7 +24,7 @@ const FEW_PART: usize = 64;
 const TIMEOUT: Duration = Duration::from_secs(1);
 
 /// How long a refusal counts as one of now.
-const LATELY: Duration = Duration::from_secs(60);
+const LATELY: Duration = Duration::from_mins(1);
 
 /// The places of one instance.
 #[derive(Debug)]
@@ -310,7 +310,7 @@ mod tests {
     async fn a_client_that_says_nothing_for_long_loses_its_place_and_who_is_at_work_never() {
         let places = Places::new(2);
         let (idle, busy) = (places.take(source(1)).unwrap(), used(&places, 1).unwrap());
-        let minute = Duration::from_secs(60);
+        let minute = Duration::from_mins(1);
         idle.lost(minute).await;
         assert!(tokio::time::timeout(minute * 60, busy.lost(minute)).await.is_err());
     }

@@ -25,7 +25,7 @@ const MAX_UNPACKED_BYTES: u64 = 600 * 1024 * 1024;
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(30);
 /// For all of it: at 50 KiB a second, a release takes seven minutes.
-const DOWNLOAD_TIMEOUT: Duration = Duration::from_secs(15 * 60);
+const DOWNLOAD_TIMEOUT: Duration = Duration::from_mins(15);
 
 /// Why a download failed.
 #[derive(Debug, thiserror::Error)]

@@ -34,9 +34,9 @@ use crate::{
 };
 
 /// A download is aborted if the client reads nothing for this long, because an open snapshot blocks defragmentation.
-const STALL: Duration = Duration::from_secs(60);
+const STALL: Duration = Duration::from_mins(1);
 /// The limit for a whole download.
-const LONGEST: Duration = Duration::from_secs(6 * 3600);
+const LONGEST: Duration = Duration::from_hours(6);
 /// How many parts of the snapshot may wait for the client.
 const WAITING: usize = 16;
 /// Limits the downloads that run at once.

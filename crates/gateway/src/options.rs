@@ -68,7 +68,7 @@ impl Default for Options {
             replay_journal: None,
             offline_actions: Vec::new(),
             max_connections: 1024,
-            header_timeout: Duration::from_secs(60),
+            header_timeout: Duration::from_mins(1),
             body_timeout: Duration::from_secs(30),
             body_budget: 64 << 20,
             shutdown_grace: Duration::from_secs(10),

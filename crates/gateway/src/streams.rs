@@ -37,7 +37,7 @@ const MOST_OF_AN_ACCOUNT: usize = 32;
 /// Streams at once of one user: the other users of the account are to have some too.
 const MOST_OF_A_USER: usize = 8;
 /// How long a stream lasts. After that the client asks for another, with a key that is still good.
-const LIFE: Duration = Duration::from_secs(30 * 60);
+const LIFE: Duration = Duration::from_mins(30);
 /// A stream says something at least as often.
 const KEEP_ALIVE: Duration = Duration::from_secs(15);
 /// How long changes are gathered: one thing that happens is several records.

@@ -23,9 +23,9 @@ use uuid::Uuid;
 use crate::{Gateway, common::header, response::response};
 
 /// An upload fails if no byte arrives for this long.
-const STALL: Duration = Duration::from_secs(60);
+const STALL: Duration = Duration::from_mins(1);
 /// The limit for a whole upload.
-const LONGEST: Duration = Duration::from_secs(6 * 3600);
+const LONGEST: Duration = Duration::from_hours(6);
 /// How long the rest of a refused upload is read and dropped. Closing at once could reset the connection before the
 /// client has read the response.
 const DRAIN: Duration = Duration::from_secs(30);

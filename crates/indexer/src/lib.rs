@@ -28,13 +28,13 @@ use tokio_util::sync::CancellationToken;
 use crate::error::{Error, Result};
 pub use crate::past::Pasts;
 
-const UPKEEP_EVERY: Duration = Duration::from_secs(3600);
+const UPKEEP_EVERY: Duration = Duration::from_hours(1);
 /// The result of a job that took longer than `SLOW_JOB` is reused for `REUSE`. Otherwise a client that polls a busy
 /// cluster could start one slow job after another.
 const SLOW_JOB: Duration = Duration::from_secs(4);
 const REUSE: Duration = Duration::from_secs(3);
 /// A restore can index the archive of a deleted instance. That index is kept this long after its last use.
-const KEPT_FOR_RESTORE: Duration = Duration::from_secs(600);
+const KEPT_FOR_RESTORE: Duration = Duration::from_mins(10);
 
 /// The dependencies of [`Histories`].
 pub struct Sources {
@@ -81,7 +81,7 @@ impl Histories {
     /// Indexes finished parts of the archives and applies their retention, until the service stops.
     pub async fn run(self) {
         let stop = self.sources.stop.clone();
-        Driver::new("history", move || self.clone()).delayed(Duration::from_secs(600)).run(stop).await;
+        Driver::new("history", move || self.clone()).delayed(Duration::from_mins(10)).run(stop).await;
     }
 
     fn dir_of(&self, id: &InstanceId) -> PathBuf {

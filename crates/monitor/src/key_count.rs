@@ -17,7 +17,7 @@ const STARTED: &str = "process_start_time_seconds";
 pub(crate) const FAMILIES: [&str; 3] = [KEYS, REVISION, STARTED];
 
 /// A count is compared with the highest one of this period, or of `FEWEST_SAMPLES` if those take longer.
-const WINDOW: Duration = Duration::from_secs(300);
+const WINDOW: Duration = Duration::from_mins(5);
 const FEWEST_SAMPLES: usize = 4;
 /// Losing fewer keys is never sharp.
 const FEWEST_KEYS: u64 = 50;

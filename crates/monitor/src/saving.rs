@@ -15,7 +15,7 @@ use crate::{
 };
 
 /// The shortest pause between two saves.
-const SHORTEST_PAUSE: Duration = Duration::from_secs(300);
+const SHORTEST_PAUSE: Duration = Duration::from_mins(5);
 
 /// How long scraping waits for the load, and shutdown for the last save.
 const TIMEOUT: Duration = Duration::from_secs(5);

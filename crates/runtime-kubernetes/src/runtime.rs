@@ -35,7 +35,7 @@ const AGAIN: Duration = Duration::from_secs(3);
 /// Before an expansion that Kubernetes refused is tried again.
 const EXPAND_AGAIN: Duration = Duration::from_secs(30);
 /// Before members are spread again, after Kubernetes refused the trial pod.
-const SPREAD_AGAIN: Duration = Duration::from_secs(600);
+const SPREAD_AGAIN: Duration = Duration::from_mins(10);
 /// How long a kubelet is given to report that it cannot resize a pod. The member may be back sooner.
 const RESIZE_VERDICT: Duration = Duration::from_secs(4);
 /// After so many applies in a row, something else is changing the object back.

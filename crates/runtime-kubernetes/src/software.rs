@@ -21,7 +21,7 @@ use crate::{
 /// How long one action waits for an image. Its pull goes on.
 const PULL_WITHIN: Duration = Duration::from_secs(10);
 /// The same for a restore test, which keeps nothing else waiting.
-const TEST_WITHIN: Duration = Duration::from_secs(180);
+const TEST_WITHIN: Duration = Duration::from_mins(3);
 
 /// Deletes a pod when it is dropped.
 struct Job(Arc<Shared>, Object);

@@ -17,7 +17,7 @@ const MIN_CRASHES: u32 = 2;
 /// How long the observation that starts a check waits for it. Later observations pick up a slower result.
 const WAIT: Duration = Duration::from_millis(500);
 /// The longest that a check may run.
-const TIMEOUT: Duration = Duration::from_secs(300);
+const TIMEOUT: Duration = Duration::from_mins(5);
 
 /// The check for a member's latest crash.
 #[derive(Default)]

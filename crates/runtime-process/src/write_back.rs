@@ -17,7 +17,7 @@ use crate::{member::blocking, supervised::Supervised};
 
 const INTERVAL: Duration = Duration::from_millis(100);
 /// The time for a member to load its database, find that it is behind, and receive another.
-const CATCH_UP: Duration = Duration::from_secs(300);
+const CATCH_UP: Duration = Duration::from_mins(5);
 
 /// Returns when the process `pid` has exited or has had the time to catch up.
 pub async fn while_catching_up(process: Weak<Supervised>, pid: i32, snap: PathBuf) {

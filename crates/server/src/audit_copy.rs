@@ -19,7 +19,7 @@ use cetcd_host::files::write_private;
 /// Between two reads of the log.
 const EVERY: Duration = Duration::from_secs(2);
 /// The longest pause after a failure.
-const LONGEST: Duration = Duration::from_secs(60);
+const LONGEST: Duration = Duration::from_mins(1);
 /// About how many bytes are posted at once.
 const AT_ONCE: usize = 512 << 10;
 

@@ -15,7 +15,7 @@ use cetcd_service::{ImportFailure, ImportStorage, IncomingSnapshot, PublishedSna
 use cetcd_store::imports::Import;
 
 /// How long the plain copy of an upload waits for its restore. If another replica leads, the restore never takes it.
-const PLAIN_COPY_LIFE: Duration = Duration::from_secs(120);
+const PLAIN_COPY_LIFE: Duration = Duration::from_mins(2);
 
 /// Backup storage as imports write to it.
 pub struct ForImports {

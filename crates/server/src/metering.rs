@@ -21,7 +21,7 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 /// Between two observations of what instances have.
-const EVERY: Duration = Duration::from_secs(60);
+const EVERY: Duration = Duration::from_mins(1);
 /// What is not recorded yet is no older.
 const RECORD_EVERY: SignedDuration = SignedDuration::from_hours(1);
 /// The clock was set where it moved by so much more or less than time has passed.

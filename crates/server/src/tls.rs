@@ -27,7 +27,7 @@ use tokio_util::sync::CancellationToken;
 use crate::{api_certificate, settings::Settings};
 
 /// How often it is checked whether the certificate is another, as where a program renews it.
-const POLL_EVERY: Duration = Duration::from_secs(60);
+const POLL_EVERY: Duration = Duration::from_mins(1);
 
 /// The certificate that the API presents, from where it is read.
 pub struct Presented {

@@ -13,7 +13,7 @@ use tokio::{
 };
 
 /// How long a result waits for the request to be repeated.
-const KEPT: Duration = Duration::from_secs(300);
+const KEPT: Duration = Duration::from_mins(5);
 const AT_ONCE: usize = 2;
 
 type Verdict<T> = Result<T, Unverified>;

@@ -72,7 +72,7 @@ pub const FIRST_REVISION: u64 = 1;
 pub const DEFAULT_HISTORY: u64 = 10_000;
 
 /// The longest time to live of a lease.
-pub const MAX_TTL: Duration = Duration::from_secs(366 * 24 * 3600);
+pub const MAX_TTL: Duration = Duration::from_hours(8784);
 
 /// Refuses a time to live that no store accepts.
 pub fn check_ttl(ttl: Duration) -> Result<()> {

@@ -15,8 +15,8 @@ use tempfile::NamedTempFile;
 use crate::{Error, Plan, Request, Result, plan::Draft};
 
 /// How long a plan is kept after its last use, and how many of an instance are kept: of previews, and of undos that began.
-const PREVIEWS: (Duration, usize) = (Duration::from_secs(3600), 8);
-const BEGUN: (Duration, usize) = (Duration::from_secs(24 * 3600), 64);
+const PREVIEWS: (Duration, usize) = (Duration::from_hours(1), 8);
+const BEGUN: (Duration, usize) = (Duration::from_hours(24), 64);
 const DRAFTS: &str = "drafts";
 const PLAN: &str = "db";
 /// A plan that began has a second file, with the cost of the steps that are done.

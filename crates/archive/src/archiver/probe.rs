@@ -14,7 +14,7 @@ use crate::Mark;
 
 const TIMEOUT: Duration = Duration::from_secs(1);
 /// How long metrics are used after a member refused to give its status without a password.
-const METRICS_FOR: Duration = Duration::from_secs(600);
+const METRICS_FOR: Duration = Duration::from_mins(10);
 
 /// One response of a member.
 #[derive(Debug, Clone)]

@@ -23,7 +23,7 @@ pub(crate) const TICK: Duration = Duration::from_millis(250);
 /// The same if each observation reads a member's metrics.
 const METRICS_TICK: Duration = Duration::from_millis(750);
 /// How often an idle archiver stores a sign of life.
-pub(crate) const HEARTBEAT: Duration = Duration::from_secs(60);
+pub(crate) const HEARTBEAT: Duration = Duration::from_mins(1);
 /// The time between two segments while an upload is pending. Slow storage then gets fewer and larger ones.
 pub(crate) const BACKLOG_INTERVAL: Duration = Duration::from_secs(10);
 const REPORT_EVERY: Duration = Duration::from_secs(1);

@@ -140,7 +140,7 @@ impl Running {
                 sleep(POLL_EVERY).await;
             }
         };
-        assert!(tokio::time::timeout(Duration::from_secs(60), wait).await.is_ok(), "{:?}", self.watcher.report());
+        assert!(tokio::time::timeout(Duration::from_mins(1), wait).await.is_ok(), "{:?}", self.watcher.report());
         self.watcher.report()
     }
 

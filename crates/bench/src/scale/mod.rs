@@ -45,7 +45,7 @@ const SETTLE: Duration = Duration::from_secs(30);
 const REST: Duration = Duration::from_secs(30);
 
 /// How long anything may take that is waited for.
-const LIMIT: Duration = Duration::from_secs(180);
+const LIMIT: Duration = Duration::from_mins(3);
 
 /// Changes that are asked for, one after the other.
 const CHANGES: usize = 10;

@@ -35,7 +35,7 @@ use super::recover;
 use crate::{Global, audit, background::stop_signal, output::inform};
 
 /// How long a step waits for etcd or for another pod. Kubernetes restarts a step that fails.
-const PATIENCE: Duration = Duration::from_secs(300);
+const PATIENCE: Duration = Duration::from_mins(5);
 const POLL_EVERY: Duration = Duration::from_millis(250);
 /// Exists once the SQLite store no longer depends on the etcd that it was migrated from.
 const MIGRATED_FILE: &str = "migrated-from-etcd";

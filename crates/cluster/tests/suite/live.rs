@@ -64,7 +64,7 @@ async fn three_members_of_every_installed_version_form_one_cluster_with_one_lead
 
 #[tokio::test]
 async fn health_check_passes_if_an_election_finishes_in_time() {
-    let admin = ClusterClient::new(Options { timeout: Duration::from_secs(60) });
+    let admin = ClusterClient::new(Options { timeout: Duration::from_mins(1) });
     let (specs, control_plane) = specs(&newest(), 3, true);
     let mut members: Vec<_> = specs.iter().map(|spec| Member::launch(spec, &control_plane)).collect();
     let mut leads = Vec::new();

@@ -149,7 +149,7 @@ impl Member {
 
     /// Waits until it serves. etcd does not report it, so that it has to be asked.
     pub async fn serving(&mut self, admin: &ClusterClient) -> Serving {
-        let deadline = Instant::now() + Duration::from_secs(60);
+        let deadline = Instant::now() + Duration::from_mins(1);
         loop {
             match admin.probe(&self.target).await {
                 Ok(serving) => return serving,

@@ -21,15 +21,15 @@ use crate::{
     backups::{Backups, Source, source},
 };
 
-const UPKEEP_EVERY: Duration = Duration::from_secs(3600);
-const UPKEEP_RETRY: Duration = Duration::from_secs(600);
+const UPKEEP_EVERY: Duration = Duration::from_hours(1);
+const UPKEEP_RETRY: Duration = Duration::from_mins(10);
 /// How soon the size limit may call for an upkeep after one that failed.
-const CUT_RETRY: Duration = Duration::from_secs(60);
+const CUT_RETRY: Duration = Duration::from_mins(1);
 const DELETION_RETRY: Duration = Duration::from_secs(30);
 /// The running time that is kept only in memory, at most. Each save is a write to the store.
-const SAVE_AGE_EVERY: Duration = Duration::from_secs(600);
+const SAVE_AGE_EVERY: Duration = Duration::from_mins(10);
 /// The most running time that one step counts for, in case the monotonic clock jumps too.
-const LONGEST_STEP: Duration = Duration::from_secs(120);
+const LONGEST_STEP: Duration = Duration::from_mins(2);
 /// The planner needs fewer steps before it waits, unless the record keeps changing.
 const MOST_STEPS: usize = 12;
 

@@ -23,7 +23,7 @@ use crate::{
 };
 
 /// The longest delay of a test that is overdue or could not run.
-const SOON: Duration = Duration::from_secs(1200);
+const SOON: Duration = Duration::from_mins(20);
 const EVERY: Duration = Duration::from_secs(30);
 /// The pauses, in seconds, before each look for the sampled moment in storage.
 const UPLOAD_PAUSES: [u64; 4] = [2, 5, 20, 60];

@@ -20,7 +20,7 @@ use super::{Archives, EVERY, lock, unavailable, watch::Watch};
 use crate::{Result, backups::source};
 
 /// How often access to storage is renewed. A grant ends with the temporary credentials that signed it.
-const RENEW_EVERY: Duration = Duration::from_secs(240);
+const RENEW_EVERY: Duration = Duration::from_mins(4);
 /// The same while an archiver fails, because the credentials of the environment may have been rotated.
 const RENEW_FAILING_EVERY: Duration = Duration::from_secs(15);
 /// How often reports are stored for other replicas.

@@ -6,7 +6,7 @@ use cetcd_core::{Clock, task::TaskState};
 use cetcd_driver::{Next, Task};
 use cetcd_store::{Store, Txn, records, view::View};
 
-const EVERY: Duration = Duration::from_secs(3600);
+const EVERY: Duration = Duration::from_hours(1);
 
 /// This many expired tasks are kept, because a clock that jumps forward makes every task look old.
 const TASKS_KEPT: usize = 200;

@@ -19,7 +19,7 @@ use crate::{
 const LONGEST_BRIEF_PAUSE: Duration = Duration::from_millis(100);
 
 /// The longest pause of a backup controller. A change of its records wakes it earlier.
-const LONGEST_INTERVAL: Duration = Duration::from_secs(600);
+const LONGEST_INTERVAL: Duration = Duration::from_mins(10);
 
 /// Decides the reconciler and the runtime of an instance. A migration changes it, and the instance's tasks are then replaced.
 #[derive(Clone, PartialEq, Eq)]

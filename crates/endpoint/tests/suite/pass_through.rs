@@ -519,7 +519,7 @@ async fn a_client_that_comes_while_a_route_is_held_meets_no_member_that_ends() {
 #[tokio::test]
 async fn a_pause_that_no_one_ends_is_over_by_itself() {
     let (endpoint, mut client, mut member, address) = pair(|_| {}).await;
-    endpoint.pause(&[address], 1, Duration::from_secs(3600));
+    endpoint.pause(&[address], 1, Duration::from_hours(1));
     endpoint.status_where(|status| status.quiesced == Some(1)).await;
     client.write_all(b"question").await.unwrap();
     let mut question = [0; 8];

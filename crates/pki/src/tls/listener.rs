@@ -21,7 +21,7 @@ use tracing::{debug, warn};
 /// How long a client may take to present its certificate.
 const HANDSHAKE: Duration = Duration::from_secs(5);
 /// How long a connection may be idle. Prometheus keeps its connections from one scrape to the next.
-const IDLE: Duration = Duration::from_secs(300);
+const IDLE: Duration = Duration::from_mins(5);
 /// How soon it goes on accepting after that failed: the process may have no descriptor left for a moment.
 const RETRY: Duration = Duration::from_millis(200);
 

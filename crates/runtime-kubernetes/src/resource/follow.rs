@@ -9,7 +9,7 @@ use tokio::time::{sleep, timeout};
 use super::{cache::Scope, client::Client, schema::Kind};
 
 /// How often everything is listed again, in case a watch has missed something.
-const RESYNC: Duration = Duration::from_secs(600);
+const RESYNC: Duration = Duration::from_mins(10);
 /// How long one watch request lasts. This bounds the time for which a dead connection goes unnoticed.
 const WATCH_SECONDS: u32 = 60;
 /// The limit for one page of a list.
@@ -17,7 +17,7 @@ const PAGE_WITHIN: Duration = Duration::from_secs(30);
 /// The pause before the list that follows a failure.
 const RETRY: Duration = Duration::from_secs(2);
 /// How often cetcd checks whether it has been given cluster-wide permissions.
-const RETRY_CLUSTER_WIDE: Duration = Duration::from_secs(60);
+const RETRY_CLUSTER_WIDE: Duration = Duration::from_mins(1);
 
 enum Failure {
     /// With the HTTP status, if there was a response.

@@ -31,7 +31,7 @@ const INSTANCE_ID: &str = "cetcd.io/instance-id";
 /// The phase of a resource whose instance is not being observed.
 const UNKNOWN: &str = "unknown";
 /// An unchanged status is written this often.
-const HEARTBEAT: Duration = Duration::from_secs(60);
+const HEARTBEAT: Duration = Duration::from_mins(1);
 
 /// What is remembered about a resource between rounds. It only saves requests.
 #[derive(Default)]

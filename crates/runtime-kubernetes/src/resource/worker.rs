@@ -32,7 +32,7 @@ const EVERY: Duration = Duration::from_secs(2);
 const PAUSE_PER_RESOURCE: Duration = Duration::from_millis(20);
 const LONGEST_PAUSE: Duration = Duration::from_secs(15);
 /// How long after an edit a resource keeps the short pause.
-const ACTIVE_FOR: Duration = Duration::from_secs(60);
+const ACTIVE_FOR: Duration = Duration::from_mins(1);
 /// The pause before a step is repeated with the API server's state.
 const AFTER_OUTDATED: Duration = Duration::from_millis(500);
 

@@ -15,7 +15,7 @@ use tokio_util::sync::CancellationToken;
 use super::Copies;
 
 /// How long minor changes wait for an upload.
-const MINOR_WITHIN: Duration = Duration::from_secs(600);
+const MINOR_WITHIN: Duration = Duration::from_mins(10);
 /// The shortest pause between two steps.
 const TICK: Duration = Duration::from_secs(1);
 const BACKOFF: Backoff = Backoff::seconds(2, 30);

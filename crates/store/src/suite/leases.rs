@@ -8,7 +8,7 @@ use crate::{Error, FIRST_REVISION, LeaseId, Txn};
 pub async fn a_lease_takes_its_keys_along_when_it_expires(fixture: &dyn Fixture) {
     let store = fixture.store();
     let lease = store.grant(Duration::from_secs(4)).await.unwrap();
-    let other = store.grant(Duration::from_secs(60)).await.unwrap();
+    let other = store.grant(Duration::from_mins(1)).await.unwrap();
     assert_ne!(lease, other);
     let transaction = Txn::new()
         .put_with_lease("b", "1", lease)

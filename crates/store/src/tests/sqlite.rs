@@ -21,7 +21,7 @@ async fn what_was_written_is_there_after_opening_again() {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("store.db");
     let store = SqliteStore::open(&path).unwrap();
-    let lease = store.grant(Duration::from_secs(3600)).await.unwrap();
+    let lease = store.grant(Duration::from_hours(1)).await.unwrap();
     store.txn(Txn::new().put_with_lease("a", "1", lease).put("b", "2")).await.unwrap();
     let before = store.range("").await.unwrap();
     store.close().await.unwrap();

@@ -17,7 +17,7 @@ use crate::{Entry, Result, Store, Txn, election::LEADER, records::STATUS};
 const BACKLOG: &str = "control/leader-backlog";
 
 /// An observation older than this is stale. Healthy instances are observed every 2 to 15 seconds.
-const STALE_AFTER: Duration = Duration::from_secs(60);
+const STALE_AFTER: Duration = Duration::from_mins(1);
 
 /// The time that a new leader has to publish its first backlog.
 const FIRST_REPORT: Duration = Duration::from_secs(1);

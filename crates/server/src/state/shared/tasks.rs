@@ -12,7 +12,7 @@ use super::Shared;
 /// How often each replica checks that the store is intact and takes changes.
 const CHECK_EVERY: Duration = Duration::from_secs(1);
 /// How often the leader drops old history.
-const COMPACT_EVERY: Duration = Duration::from_secs(600);
+const COMPACT_EVERY: Duration = Duration::from_mins(10);
 
 impl Shared {
     /// Keeps [`trouble`](Self::trouble) current until `stop`, also while no request arrives.

@@ -24,7 +24,7 @@ const USED_PREFIX: &str = "control/used-sign-in-codes/";
 const CODE_SECONDS: i64 = 60;
 const SESSION_SECONDS: u64 = 12 * 3600;
 /// Longer than a code lasts, because the clocks of replicas may differ.
-const REMEMBER_USE: Duration = Duration::from_secs(15 * 60);
+const REMEMBER_USE: Duration = Duration::from_mins(15);
 
 impl Handler<CreateSignInCode> for Service {
     async fn handle(

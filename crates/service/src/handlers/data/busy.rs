@@ -15,7 +15,7 @@ use super::{
 };
 use crate::{Context, Handler, Service, handlers::lookup::positions};
 
-const DEFAULT_PERIOD: Duration = Duration::from_secs(15 * 60);
+const DEFAULT_PERIOD: Duration = Duration::from_mins(15);
 
 impl Handler<DescribeEtcdBusyKeys> for Service {
     async fn handle(

@@ -35,7 +35,7 @@ pub(super) const MAX_UPLOADS_OF_ACCOUNT: usize = 2;
 /// How often an upload rewrites its record.
 const HEARTBEAT: Duration = Duration::from_secs(15);
 /// An upload whose record has not changed between two sweeps is abandoned.
-const SWEEP_EVERY: Duration = Duration::from_secs(60);
+const SWEEP_EVERY: Duration = Duration::from_mins(1);
 /// How long the removal of an upload's objects may take. The next sweep tries again.
 const DISCARD_LIMIT: Duration = Duration::from_secs(10);
 
