@@ -12,7 +12,7 @@ use std::io::Read;
 use std::sync::OnceLock;
 
 use bytes::Bytes;
-use flate2::read::GzDecoder;
+use flate2::{Compression, read::GzDecoder};
 use http::header::{
     ACCEPT, AUTHORIZATION, CACHE_CONTROL, CONTENT_ENCODING, CONTENT_SECURITY_POLICY, CONTENT_TYPE, ETAG, IF_NONE_MATCH,
     REFERRER_POLICY, VARY, X_CONTENT_TYPE_OPTIONS,
@@ -147,7 +147,7 @@ fn schema(asked: &HeaderMap) -> Response<Full<Bytes>> {
     static PLAIN: OnceLock<Bytes> = OnceLock::new();
     static ZIPPED: OnceLock<Option<Bytes>> = OnceLock::new();
     let plain = PLAIN.get_or_init(|| cetcd_api::schema_of_all().to_string().into());
-    let zipped = ZIPPED.get_or_init(|| gzip(plain).map(Bytes::from));
+    let zipped = ZIPPED.get_or_init(|| gzip(plain, Compression::default()).map(Bytes::from));
     match zipped.as_ref().filter(|_| accepts(asked, "gzip")) {
         Some(zipped) => respond(zipped.clone(), "application/schema+json", Some("gzip"), "no-cache"),
         None => respond(plain.clone(), "application/schema+json", None, "no-cache"),

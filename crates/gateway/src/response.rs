@@ -13,7 +13,8 @@ const GZIP_FROM: usize = 1024;
 
 /// Wraps a body. `close` ends an HTTP/1 connection whose rest cannot be read.
 pub(crate) fn response(body: Vec<u8>, asked: &HeaderMap, close: bool) -> Response<Full<Bytes>> {
-    let zipped = (body.len() >= GZIP_FROM && accepts(asked, "gzip")).then(|| gzip(&body)).flatten();
+    let zipped =
+        (body.len() >= GZIP_FROM && accepts(asked, "gzip")).then(|| gzip(&body, Compression::fast())).flatten();
     let mut response = Response::new(Full::new(Bytes::new()));
     let headers = response.headers_mut();
     headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/json"));
@@ -46,8 +47,8 @@ pub(crate) fn accepts(asked: &HeaderMap, coding: &str) -> bool {
         })
 }
 
-pub(crate) fn gzip(body: &[u8]) -> Option<Vec<u8>> {
-    let mut encoder = GzEncoder::new(Vec::with_capacity(body.len() / 4), Compression::fast());
+pub(crate) fn gzip(body: &[u8], level: Compression) -> Option<Vec<u8>> {
+    let mut encoder = GzEncoder::new(Vec::with_capacity(body.len() / 4), level);
     encoder.write_all(body).ok()?;
     encoder.finish().ok()
 }
