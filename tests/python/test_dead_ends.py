@@ -7,7 +7,7 @@ from support.changes import tasks_of, until_idle
 from support.clients import Sdk
 from support.command import cetcd
 from support.etcd import etcdctl
-from support.life import described, quiet, wait_until_gone, wait_until_running
+from support.life import described, id_of, quiet, wait_until_gone, wait_until_running
 from support.members import health, made, member_processes, wipe
 from support.server import VERSIONS, Server, free_port, needs_own_members, server_fixture
 from support.waiting import RESTORE_TEST_TIMEOUT, until
@@ -96,7 +96,8 @@ def test_new_instance_with_a_damaged_snapshot_fails_and_is_deleted(patient_serve
         flip(data, data.stat().st_size // 2, chance)
 
     error = cetcd(server, "snapshot", "restore", source, "damaged", "--new", "copy", code=1)
-    new = error.split("`cetcd delete ")[1].split("`")[0]
+    assert "`cetcd delete copy`" in error, error
+    new = id_of(api, "copy")
     assert described(api, new)["Status"] == "abnormal" and not member_processes(server, new)
     cetcd(server, "--yes", *until_suggested(api, new, f"cetcd delete {new}"))
     wait_until_gone(api, new)

@@ -5,7 +5,7 @@ from support.changes import until_idle
 from support.clients import Sdk
 from support.command import cetcd, output_of
 from support.etcd import etcdctl
-from support.life import described
+from support.life import described, id_of
 from support.members import health, problems
 from test_auth import Cluster, not_in_plain
 from test_backups import taken
@@ -37,9 +37,9 @@ def test_copy_uses_a_stored_supplied_or_later_root_password(own_server, version,
 
     error = restore("later", code=1, CETCD_ROOT_PASSWORD="wrong")
     assert "timed out" not in error, error
-    waiting = error.rsplit("`cetcd auth password ", 1)[1].split("`")[0]
-    cetcd(server, "auth", "password", waiting, CETCD_ROOT_PASSWORD=PASSWORD)
-    check(waiting)
+    assert "`cetcd auth password later`" in error, error
+    cetcd(server, "auth", "password", "later", CETCD_ROOT_PASSWORD=PASSWORD)
+    check(id_of(api, "later"))
     not_in_plain(server, PASSWORD)
 
 

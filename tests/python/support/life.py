@@ -31,6 +31,11 @@ def described(api, instance):
     return answer["Etcds"][0] if answer["Etcds"] else None
 
 
+def id_of(api, name):
+    (found,) = (etcd for etcd in api.call("DescribeEtcdInstances", {"Limit": 50})["Etcds"] if etcd["Name"] == name)
+    return found["InstanceId"]
+
+
 def wait_until_running(api, instance, patience=60):
     def running():
         etcd = described(api, instance)
