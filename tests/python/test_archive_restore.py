@@ -6,6 +6,7 @@ import shutil
 import signal
 import struct
 import time
+from datetime import UTC, datetime
 from pathlib import Path
 
 import grpc
@@ -45,6 +46,19 @@ def test_quiet_cluster_and_second_attempt(own_server, version, tmp_path):
     subject.put("key", "on the new timeline")
     subject.restore("--at", after_last_write, "--replace")
     assert subject.state() == wanted
+
+
+@pytest.mark.variant
+def test_time_that_has_just_passed_waits_for_the_archiver(own_server, version, tmp_path):
+    subject = Archived(own_server, version, tmp_path)
+    subject.put("key", "wanted")
+    subject.time()
+    subject.restore("--at", datetime.now(UTC).isoformat(), "--replace", "--dry-run")
+    cetcd(own_server, "snapshot", "create", subject.id, "recent", "--at", datetime.now(UTC).isoformat())
+    moment = datetime.now(UTC).isoformat()
+    subject.ctl("put", "key", "broken")
+    cetcd(own_server, "undo", subject.id, "--prefix", "key", "--to", moment)
+    assert subject.ctl("get", "key", "--print-value-only") == "wanted\n"
 
 
 @pytest.mark.variant

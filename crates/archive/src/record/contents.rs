@@ -7,9 +7,13 @@ use cetcd_core::{
         timeline::{ArchiveSummary, TimelineSummary},
     },
 };
+use jiff::{SignedDuration, Timestamp};
 
 use super::ArchiveRecord;
 use crate::{Lineage, Point, Span, is_watched};
+
+/// An upper bound for how far the report of a working archiver is behind the clock.
+const USUAL_LAG: SignedDuration = SignedDuration::from_secs(10);
 
 impl ArchiveRecord {
     pub(crate) fn is_current(&self, timeline: &str) -> bool {
@@ -19,6 +23,13 @@ impl ArchiveRecord {
     /// Whether a watch feeds the current timeline.
     pub fn is_watched(&self) -> bool {
         self.current.as_ref().is_some_and(|current| is_watched(&current.timeline))
+    }
+
+    /// Whether a working archiver is only a few seconds short of `time`, so that waiting for it is worthwhile.
+    pub fn is_about_to_cover(&self, time: Timestamp) -> bool {
+        let Some(current) = self.current.as_ref().filter(|_| self.shipped.error.is_empty()) else { return false };
+        let ahead = time.duration_since(self.shipped.stored.time.max(current.since));
+        ahead.is_positive() && ahead <= USUAL_LAG
     }
 
     /// The retention period in seconds.

@@ -2,7 +2,7 @@
 
 mod refusal;
 
-use std::fmt::Display;
+use std::{fmt::Display, time::Duration};
 
 use cetcd_api::{Error, structures::EtcdPointInTime};
 use cetcd_archive::{Archive, Catalog, Mark, Point, Span, Timeline, is_watched, times::MARK_INTERVAL};
@@ -21,6 +21,9 @@ use crate::{Service, handlers::archive::archive_error};
 /// A time is refused if writes before it may be missing for longer than this.
 const COARSEST: SignedDuration = SignedDuration::from_secs(5);
 
+const LAG_POLL: Duration = Duration::from_millis(250);
+const LAG_POLLS: usize = 24;
+
 /// A moment that can be restored.
 pub(crate) struct Found {
     pub moment: Moment,
@@ -37,6 +40,9 @@ impl Service {
         wanted: &EtcdPointInTime,
         accepts_loss: bool,
     ) -> Result<(Found, Vec<Omission>), Error> {
+        if let Some(time) = &wanted.time {
+            self.await_archived(id, time).await?;
+        }
         let (archive, ListedArchive { record, catalog }) = (self.archive(id).await?, self.list_archive(id).await?);
         if let Some(failure) = record.scan.failure.clone() {
             return Err(archive_error(cetcd_archive::Error::Unavailable(failure)));
@@ -60,6 +66,18 @@ impl Service {
             return Err(refusal::version_missing(need));
         }
         Ok((describe(&catalog, moment)?, omissions))
+    }
+
+    /// Gives the archiver a few seconds to store a time that has just passed. The storage is not listed meanwhile.
+    pub(crate) async fn await_archived(&self, id: &InstanceId, time: &str) -> Result<(), Error> {
+        let Ok(time) = time.parse() else { return Ok(()) };
+        for _ in 0..LAG_POLLS {
+            if !self.archive_state(id).await?.is_about_to_cover(time) {
+                break;
+            }
+            self.timer.sleep(LAG_POLL).await;
+        }
+        Ok(())
     }
 
     /// The term and index of a moment's last entry. The term is 0 if only a base has that entry.

@@ -225,6 +225,7 @@ impl Service {
     /// Returns the timeline and the revision at `time`.
     async fn revision_at(&self, instance: &Instance, time: &str, timeline: Option<String>) -> Result<Moment, Error> {
         let is_without_archive = instance.spec.meta.archive_days.is_none();
+        self.await_archived(&instance.id, time).await?;
         let archive = self.archive(&instance.id).await.map_err(|error| {
             if is_without_archive && error.code() == cetcd_api::Code::OperationDenied {
                 self.needs_archive(&instance.id, time.parse().ok())
