@@ -196,6 +196,9 @@ impl Follower {
         let mut responses = run.feed.watch(run.start).await?.ready_chunks(PARTS_AT_ONCE);
         let mut too_late = pin!(stop.cancelled().then(|()| sleep(CATCH_UP)));
         let mut final_revision = None;
+        // The revision at which the next segment is cut. A segment ends at a mark, so a cut between two marks would leave
+        // the writes since the first one for a whole further interval.
+        let mut cut_from: Option<u64> = None;
         while final_revision.is_none_or(|revision| self.recorder.last() < revision) {
             tokio::select! {
                 parts = responses.next() => {
@@ -206,24 +209,32 @@ impl Follower {
                     let observation = observation?;
                     self.mark(run, &observation)?;
                     final_revision = final_revision.or(observation.is_after_stop.then_some(observation.revision));
+                    if self.is_segment_due() {
+                        // If the watch has not reached the previous mark yet, an earlier one has to do.
+                        cut_from = Some(cut_from.map_or(observation.revision, |_| 0));
+                    }
                 }
                 () = &mut too_late => break,
             }
-            let interval = if self.spool.is_empty() { self.interval } else { self.interval.max(BACKLOG_INTERVAL) };
             let cut = if self.recorder.bytes() >= SEGMENT_BYTES {
                 self.recorder.cut_all(run.version)
-            } else if self.cut_at.elapsed() + self.tick() / 2 >= interval {
+            } else if cut_from.is_some_and(|revision| self.recorder.last() >= revision) {
                 self.recorder.cut_at_mark(run.version)
             } else {
                 None
             };
             if let Some(cut) = cut {
-                self.cut_at = Instant::now();
+                (self.cut_at, cut_from) = (Instant::now(), None);
                 self.unspooled.push(Arc::new(cut));
                 self.spool_all().await?;
             }
         }
         Ok(())
+    }
+
+    fn is_segment_due(&self) -> bool {
+        let interval = if self.spool.is_empty() { self.interval } else { self.interval.max(BACKLOG_INTERVAL) };
+        self.cut_at.elapsed() + self.tick() / 2 >= interval
     }
 
     fn mark(&mut self, run: &mut Run<'_>, &Observation { time, revision, .. }: &Observation) -> Result<(), End> {

@@ -119,6 +119,10 @@ struct Running {
 
 impl Running {
     async fn start(fixture: &Fixture, member: &Member) -> Self {
+        Self::with_interval(fixture, member, POLL_EVERY * 5).await
+    }
+
+    async fn with_interval(fixture: &Fixture, member: &Member, interval: Duration) -> Self {
         let (dir, stop) = (tempfile::tempdir().unwrap(), CancellationToken::new());
         let config = Config {
             archive: fixture.archive.clone(),
@@ -126,7 +130,7 @@ impl Running {
             is_started: true,
             reported: Point::default(),
             dir: dir.path().to_owned(),
-            interval: POLL_EVERY * 5,
+            interval,
             spool_bytes: 1,
         };
         let watcher = Arc::new(Watcher::open(config).await.unwrap());
@@ -178,6 +182,21 @@ async fn entries(fixture: &Fixture) -> Vec<Entry> {
 
 async fn revisions(fixture: &Fixture) -> Vec<u64> {
     entries(fixture).await.iter().map(|entry| entry.index).collect()
+}
+
+#[tokio::test(start_paused = true)]
+async fn busy_cluster_gets_one_segment_in_each_interval() {
+    let (fixture, member) = archived(&["a"]).await;
+    let running = Running::with_interval(&fixture, &member, Duration::from_millis(750)).await;
+    let (before, mut most_unstored) = (fixture.archive.segments(TIMELINE).await.unwrap().len(), 0);
+    for _ in 0..1500 {
+        member.write(&["a"]);
+        sleep(Duration::from_millis(10)).await;
+        most_unstored = most_unstored.max(member.last() - running.watcher.report().stored.index);
+    }
+    let segments = fixture.archive.segments(TIMELINE).await.unwrap().len() - before;
+    assert!((19..=21).contains(&segments) && most_unstored <= 77, "{segments} segments, {most_unstored} writes");
+    running.finish(|_| true).await;
 }
 
 #[tokio::test]
