@@ -49,7 +49,9 @@ pub async fn measure(bench: &mut Bench) -> Result<Section> {
     server.stop().await?;
 
     let mut section = Section::new("replay");
-    let measure = format!("restore of {megabytes} MB and {entries} entries → first read, 1 member, median of {rounds}");
+    let measure = format!(
+        "point-in-time restore of {megabytes} MB and {entries} entries → first read, 1 member, median of {rounds}"
+    );
     let row = Row::headline(measure, spread_seconds(&replayed)).against(format!("snapshot {}", spread_seconds(&plain)));
     let ratio = median(&replayed) / median(&plain);
     section.rows.push(if bench.quick { row.ratio(ratio) } else { row.ratio_to_hold(ratio, Target::AtMost(2.0)) });
