@@ -30,7 +30,12 @@ def folder(subject):
 
 
 def segments(subject):
-    return sorted(folder(subject).glob("*/log/0*"))
+    # A name with `#` is an unfinished upload.
+    return sorted(path for path in folder(subject).glob("*/log/0*") if "#" not in path.name)
+
+
+def is_merged(segment):
+    return segment.name.rsplit("_", 1)[1].startswith("m")
 
 
 def wait(subject, what, holds, patience=60):
@@ -96,8 +101,13 @@ def test_commands_archive_without_serve_and_merge(own_server, version, tmp_path)
         revision = client.put("key", "a value in plain text")
     until("the write is stored", lambda: archive.last_revision(segments(subject)) == revision)
     assert not any(b"plain text" in path.read_bytes() for path in segments(subject))
+    # The upkeep after `enable` may already have merged the first segment, which is then not merged again.
+    earlier = set(filter(is_merged, segments(subject)))
+    small = set(segments(subject)) - earlier
     server.start()
-    until("the segments are merged", lambda: len(segments(subject)) == 1)
+    until("the segments are merged", lambda: small.isdisjoint(segments(subject)))
+    (merged,) = set(filter(is_merged, segments(subject))) - earlier
+    assert archive.last_revision([merged]) == revision
     archive.archived(server, subject.id, revision)
     assert server.processes("archiver") == [archiver]
     assert "Intact bases: 1" in cetcd(server, "archive", "verify", "orders")
