@@ -4,7 +4,7 @@ const assert = require('node:assert/strict');
 const fs = require('node:fs');
 const path = require('node:path');
 const { nothingWentWrong, ORIGIN, pictureOnPhone, signIn } = require('./browser.js');
-const { cetcd, inspect } = require('./newcomer.js');
+const { cetcd, inspect, switchLanguage } = require('./newcomer.js');
 const { NAME, chapter, confirmByName, dialog, lose, story, tab } = require('./story.js');
 
 const button = (name) => story.page.getByRole('button', { name, exact: true });
@@ -74,6 +74,10 @@ chapter('a folder is exported, deleted and imported again', async ({ page }) => 
   await dialog().getByText('Number of keys: 122').waitFor();
   await inspect(page, 'folders-delete');
   cetcd('kv', 'put', NAME, '/app/late', 'v');
+  // A refresh of the page behind the dialog must not add the new key to the deletion.
+  await switchLanguage(page, '中文');
+  await switchLanguage(page, 'English');
+  await page.locator('[data-key="/app/late"]').waitFor();
   await page.getByLabel('Type /app/ to confirm').fill('/app/');
   await page.getByTestId('confirm').click();
   await dialog().getByText('nothing was deleted').waitFor();

@@ -11,6 +11,12 @@ function cetcd(...words) {
   }).trim();
 }
 
+/** Switches to the language with this name, which also refreshes the page's data. */
+function switchLanguage(page, name) {
+  // A real click would not get past an open dialog.
+  return page.locator('header button', { hasText: name }).dispatchEvent('click');
+}
+
 /** Checks the page. If pictures are wanted, saves one in each language. */
 async function inspect(page, name) {
   await isSound(page, name);
@@ -20,9 +26,8 @@ async function inspect(page, name) {
     ['zh', 'English'],
   ]) {
     await picture(page, `${name}-${language}`, { fullPage: true });
-    // A real click would not get past an open dialog.
-    await page.locator('header button', { hasText: other }).dispatchEvent('click');
+    await switchLanguage(page, other);
   }
 }
 
-module.exports = { cetcd, inspect };
+module.exports = { cetcd, inspect, switchLanguage };

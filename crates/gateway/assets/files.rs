@@ -13,7 +13,7 @@ pub(super) static FILES: &[File] = &[
     File {
         path: "/assets/index.js",
         content_type: "text/javascript; charset=utf-8",
-        etag: r#"W/"6131cbef5bc61eb1102549e9eb559586""#,
+        etag: r#"W/"530fd3b9618110ef01bc36c7f8b6519b""#,
         brotli: include_bytes!("assets/index.js.br"),
         gzip: include_bytes!("assets/index.js.gz"),
     },

@@ -21,8 +21,8 @@ import { compare, FILE_BYTES, isWrite, readFolder, type Step, write } from './tr
 import { encoded } from './value'
 
 const MOST_ROWS = 100
-/** A dialog reads once when it opens, so that it acts on what it showed. */
-const ONCE = { gcTime: 0, retry: false, refetchOnWindowFocus: false, refetchOnReconnect: false }
+/** A dialog reads once when it opens, so that it acts on what it showed. Refreshes of the page skip static queries. */
+const ONCE = { gcTime: 0, retry: false, staleTime: 'static' } as const
 
 interface Props {
   prefix: string
