@@ -74,12 +74,19 @@ class Subject:
             member.kill()
             wipe(member)
         until("the loss is confirmed", lambda: self.api.extension("DescribeEtcdHealth", {"InstanceId": self.id})["DataLost"], 90)
-        return self
+        return self.await_last_upload("failing")
 
     def delete(self):
         if described(self.api, self.id):
             self.api.extension("DeleteEtcdInstance", {"InstanceId": self.id})
             wait_until_gone(self.api, self.id)
+            self.await_last_upload("disabled")
+        return self
+
+    def await_last_upload(self, state):
+        """The archiver cuts a last segment when it notices that the member is gone. Its upload is briefly an omission."""
+        if self.is_archived:
+            archive.wait(self.server, self.id, "the last upload", lambda found: (found["State"], found["SpoolBytes"]) == (state, 0))
         return self
 
     @contextlib.contextmanager
