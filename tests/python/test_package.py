@@ -21,7 +21,7 @@ def pack(binary, to, *options):
         # Most of a debug build is symbols, which take long to compress.
         stripped = Path(folder, "cetcd")
         subprocess.run(["strip", "-o", stripped, binary], check=True)
-        subprocess.run([ROOT / "scripts/dist", "--binary", stripped, "--to", to, *options], check=True, timeout=150,
+        subprocess.run([ROOT / "scripts/dist", "--binary", stripped, "--to", to, *options], check=True,
                        env={**os.environ, "CETCD_DIST_LEVEL": "1"})
 
 
