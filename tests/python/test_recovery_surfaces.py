@@ -78,7 +78,7 @@ class Subject:
 
     def delete(self):
         if described(self.api, self.id):
-            self.api.extension("DeleteEtcdInstance", {"InstanceId": self.id})
+            self.server.request_deletion(self.id)
             wait_until_gone(self.api, self.id)
             self.await_last_upload("disabled")
         return self

@@ -258,6 +258,17 @@ class Server:
         everyone = processes.holding(self.data_dir)
         return [process for process in everyone if kind is None or process.kind == kind]
 
+    def request_deletion(self, instance, region=REGION, **options):
+        """Lifts the protection and asks for the deletion. A retained instance is released only after its resource is gone."""
+
+        def is_released():
+            raw.call("DisableEtcdInstanceDeletionProtection", {"InstanceId": instance}, region=region)
+            answer = raw.call("DeleteEtcdInstance", {"InstanceId": instance, **options}, region=region)
+            return " EtcdInstance `" not in answer.message
+
+        with contextlib.closing(self.raw()) as raw:
+            until(f"no resource manages {instance}", is_released, 60)
+
     def delete_everything(self):
         """Deletes every instance, then every Prometheus, through the API and waits until none is listed."""
         raw = self.raw()
@@ -265,9 +276,8 @@ class Server:
             def listed(region=region):
                 return raw.call("DescribeEtcdInstances", {"Limit": 50}, region=region).response["Etcds"]
             for etcd in listed():
-                raw.call("DisableEtcdInstanceDeletionProtection", {"InstanceId": etcd["InstanceId"]}, region=region)
                 discard = {"DiscardData": True} if etcd["Status"] == "hibernated" else {}
-                raw.call("DeleteEtcdInstance", {"InstanceId": etcd["InstanceId"], **discard}, region=region)
+                self.request_deletion(etcd["InstanceId"], region, **discard)
             try:
                 until(f"no instance is listed in {region}", lambda listed=listed: not listed(), 60)
             except AssertionError as left:
