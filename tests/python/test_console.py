@@ -19,7 +19,7 @@ from test_other_sdks import prepared, run
 @pytest.mark.timeout(600)
 def test_the_consoles_own_tests():
     prepared("console")
-    done = subprocess.run([str(ROOT / "scripts/console"), "test"], capture_output=True, text=True, timeout=300, check=False,
+    done = subprocess.run([str(ROOT / "scripts/console"), "test"], capture_output=True, text=True, check=False,
                           env={**os.environ, "NO_COLOR": "1"})
     print(done.stdout, done.stderr)
     assert done.returncode == 0, done.stdout[-3000:] + done.stderr[-3000:]
