@@ -77,6 +77,7 @@ def test_the_installed_program_runs_with_the_installed_settings(packed, tmp_path
 
 
 @pytest.mark.variant
+@pytest.mark.alone
 def test_lintian_reports_no_errors(packed):
     (package,) = packed[0].glob("*.deb")
     done = subprocess.run([prepared("lintian"), "--fail-on", "error", package], capture_output=True, text=True, check=False)
