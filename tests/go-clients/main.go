@@ -48,6 +48,10 @@ func main() {
 		measureStalls(configuration(os.Args[2], os.Args[3], os.Args[4], os.Args[5]))
 		return
 	}
+	if os.Args[1] == "production" {
+		generate(configuration(os.Args[2], os.Args[3], os.Args[4], os.Args[5]))
+		return
+	}
 	if os.Args[1] == "fill" {
 		fill(configuration(os.Args[2], os.Args[3], os.Args[4], os.Args[5]), os.Args[6], os.Args[7])
 		return

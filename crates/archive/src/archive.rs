@@ -2,6 +2,7 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
+    fs::File,
     path::Path,
     sync::Arc,
 };
@@ -13,7 +14,8 @@ use futures::{FutureExt, StreamExt, TryStreamExt, future::BoxFuture, stream};
 use jiff::Timestamp;
 
 use crate::{
-    ArchiveKey, Base, Catalog, Error, Mark, Point, Reader, Result, Segment, SegmentInfo, Shared, Timeline, blocking,
+    ArchiveKey, Base, Catalog, Error, Mark, Picker, Point, Reader, Result, Segment, SegmentInfo, Shared, Timeline,
+    blocking,
     catalog::{Object, folder, prefix},
     downloads::Downloads,
     seal::MAX_BYTES,
@@ -208,6 +210,17 @@ impl Archive {
         let repository = self.bases(base.objects[1].storage, &timeline.id);
         repository.extract(&self.backup_key, &self.instance, &base.manifest.about.id, into, progress).await?;
         Ok(())
+    }
+
+    /// The same, into a file in `dir` that has no name.
+    pub async fn open_base(&self, timeline: &str, base: &Base, dir: &Path, progress: &Progress) -> Result<File> {
+        let repository = self.bases(base.objects[1].storage, timeline);
+        Ok(repository.extract_unnamed(&self.backup_key, &self.instance, &base.manifest.about.id, dir, progress).await?)
+    }
+
+    /// Reads the entries with these indexes.
+    pub fn pick(&self, timeline: &Timeline, indexes: BTreeSet<u64>) -> Picker {
+        Picker::new(self.clone(), timeline, indexes)
     }
 
     /// Reads the entries `first..=last`.

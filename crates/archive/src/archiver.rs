@@ -106,6 +106,9 @@ pub struct Report {
     /// The bytes that this archiver has uploaded since its timeline started.
     #[serde(default)]
     pub uploaded_bytes: u64,
+    /// The size of the entries that it has spooled in that time, before compression.
+    #[serde(default)]
+    pub logged_bytes: u64,
     /// Whether the archiver has stopped on request.
     pub is_final: bool,
     /// The digest of the last stored entry.

@@ -31,7 +31,7 @@ pub use catalog::{Base, Catalog, Object, SegmentInfo, Timeline, base_point, pref
 pub use cetcd_core::backup::timeline::{Point, Span, is_watched};
 pub use cetcd_wal::Entry;
 pub use lineage::Lineage;
-pub use reader::Reader;
+pub use reader::{Picker, Reader};
 pub use refusal::{RefusalCause, UploadRefusal};
 pub use seal::{ArchiveKey, FileKey};
 pub use segment::{Mark, Segment};

@@ -4,6 +4,7 @@
 
 mod chores;
 mod limit;
+mod pace;
 mod resume;
 
 use cetcd_core::{EtcdVersion, Instance, Status, backup::Branch, recovery::QuorumState};
@@ -12,6 +13,7 @@ use jiff::{SignedDuration, Timestamp};
 pub use self::{
     chores::{Chore, chores, deletion},
     limit::{Cut, cut},
+    pace::BasePace,
     resume::{MAX_BACKLOG, Remains, Resume, resume},
 };
 use crate::{
@@ -25,7 +27,7 @@ const BASE_EVERY: SignedDuration = SignedDuration::from_hours(24);
 /// After this many entries a base is taken sooner, to bound the time of a replay.
 const BASE_AFTER_ENTRIES: u64 = 1_000_000;
 const BUSY_BASE_EVERY: SignedDuration = SignedDuration::from_hours(1);
-/// The shortest time between two bases that a size limit calls for.
+/// The shortest time between two bases that the size of the log calls for.
 const LIMITED_BASE_EVERY: SignedDuration = SignedDuration::from_secs(10);
 
 /// The executor's knowledge that need not survive a restart.
@@ -246,7 +248,7 @@ fn needs_base(record: &ArchiveRecord, status: &Status, now: Timestamp) -> bool {
     };
     let is_busy = record.shipped.stored.index.saturating_sub(base.index) >= BASE_AFTER_ENTRIES;
     // On etcd 3.4, only a written key moves a base forward.
-    let is_long = record.has_long_log() && record.shipped.stored.revision > base.revision;
+    let is_long = (record.has_long_log() || record.has_outgrown_base()) && record.shipped.stored.revision > base.revision;
     is_upgraded
         || (is_long && age >= LIMITED_BASE_EVERY)
         || record.data_repairs != status.data_repairs

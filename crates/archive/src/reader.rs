@@ -1,8 +1,8 @@
 //! Reads a range of entries from segments that may overlap.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use crate::{Archive, Error, Mark, Result, Segment, SegmentInfo, Timeline, downloads::Downloads};
+use crate::{Archive, Entry, Error, Mark, Result, Segment, SegmentInfo, Timeline, downloads::Downloads};
 
 /// How often a vanished segment is looked for in a new listing.
 const RELISTINGS: u32 = 3;
@@ -97,5 +97,53 @@ impl Reader {
             return Ok(None);
         }
         Err(damage.unwrap_or_else(|| Error::Missing { timeline: self.timeline.clone(), index: self.next }))
+    }
+}
+
+/// Returns chosen entries once each, and reads only the segments that have them. Read it to the end, like a [`Reader`].
+pub struct Picker {
+    downloads: Downloads,
+    timeline: String,
+    wanted: BTreeSet<u64>,
+    chain: Chain,
+    damage: Option<Error>,
+}
+
+fn having(segments: &[SegmentInfo], indexes: &BTreeSet<u64>) -> VecDeque<SegmentInfo> {
+    let has_one = |info: &&SegmentInfo| indexes.range(info.first..).next().is_some_and(|index| *index <= info.last);
+    segments.iter().filter(has_one).cloned().collect()
+}
+
+impl Picker {
+    pub(crate) fn new(archive: Archive, timeline: &Timeline, wanted: BTreeSet<u64>) -> Self {
+        let downloads = Downloads::new(archive, having(&timeline.segments, &wanted));
+        Self { downloads, timeline: timeline.id.clone(), wanted, chain: Chain::default(), damage: None }
+    }
+
+    /// Returns the chosen entries of the next segment, or `None` after the last one. A missing entry fails the last call.
+    pub async fn next(&mut self) -> Result<Option<Vec<Entry>>> {
+        let mut relistings = 0;
+        while let Some((_, read)) = self.downloads.next().await {
+            match read {
+                Ok(segment) => {
+                    if let Some(index) = self.chain.check(&segment, self.downloads.upcoming()) {
+                        return Err(Error::Conflict { timeline: self.timeline.clone(), index });
+                    }
+                    let mut entries = segment.entries;
+                    entries.retain(|entry| self.wanted.remove(&entry.index));
+                    return Ok(Some(entries));
+                }
+                Err(error) if error.is_not_found() && relistings < RELISTINGS => {
+                    relistings += 1;
+                    let archive = self.downloads.archive.clone();
+                    let segments = archive.segments(&self.timeline).await?;
+                    self.downloads = Downloads::new(archive, having(&segments, &self.wanted));
+                }
+                Err(error @ Error::Damaged { .. }) => self.damage = Some(error),
+                Err(error) => return Err(error),
+            }
+        }
+        let Some(&index) = self.wanted.first() else { return Ok(None) };
+        Err(self.damage.take().unwrap_or_else(|| Error::Missing { timeline: self.timeline.clone(), index }))
     }
 }

@@ -67,6 +67,8 @@ pub struct ArchiveRecord {
     pub breaks: BTreeMap<String, Vec<Point>>,
     /// The instance's `data_repairs` when the newest base was taken.
     pub data_repairs: Option<u32>,
+    /// The size of the database, and [`Shipped::logged`], when the newest base was taken.
+    pub at_base: (u64, BTreeMap<usize, u64>),
     /// The timeline and the index of each base that followed such a repair, until the log has been compared with it.
     pub unchecked_bases: BTreeSet<(String, u64)>,
     /// Why the last attempt to list the archive or to take a base failed.
@@ -147,6 +149,10 @@ pub struct Shipped {
     pub spool_bytes: u64,
     /// The bytes that each archiver has uploaded, by its position among them.
     pub uploaded: BTreeMap<usize, u64>,
+    /// The same for the entries that each has read, before compression.
+    pub logged: BTreeMap<usize, u64>,
+    /// The ID of the member on which the watch is open.
+    pub watched_member: Option<u64>,
     /// Why an archiver makes no progress.
     pub error: String,
     /// Whether a member's log or the watched cluster contradicts the archived entries.

@@ -20,6 +20,7 @@ use crate::{
     archiver::{Cursor, Report},
     catalog::{Object, SHIPPED, folder},
     record::Shipped,
+    segment::weight,
 };
 
 /// The disk space that a growing spool leaves for the members' next WAL files.
@@ -78,6 +79,7 @@ impl Spool {
         let mut state = State { report: saved.unwrap_or_default(), ..State::default() };
         state.report.shipped.timeline.clone_from(&setup.timeline);
         state.report.shipped.spool_bytes = 0;
+        state.report.shipped.watched_member = None;
         let mut cursor = Cursor { point: state.report.shipped.stored, digest: state.report.digest.clone() };
         if setup.start.point.index > cursor.point.index {
             cursor.digest.clone_from(&setup.start.digest);
@@ -140,6 +142,7 @@ impl Spool {
         files::write_atomically(&self.file(&name), &bytes, false)?;
         let mut state = self.state();
         state.report.shipped.spool_bytes += bytes.len() as u64;
+        state.report.logged_bytes += weight(&segment.entries) as u64;
         state.queue.push_back(Waiting { name, bytes: bytes.len() as u64, end: Some(end.clone()) });
         self.pushed.notify_one();
         Ok(())

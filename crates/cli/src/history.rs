@@ -6,7 +6,7 @@ use anyhow::Result;
 use base64::{Engine, prelude::BASE64_STANDARD};
 use cetcd_api::{
     actions::DescribeEtcdHistoryRequest,
-    structures::{EtcdHistoryCoverage, EtcdKeyChange},
+    structures::{EtcdHistoryCoverage, EtcdKeyChange, EtcdReadProgress},
 };
 use cetcd_core::shell::quote;
 use jiff::Timestamp;
@@ -95,7 +95,8 @@ pub fn run(client: &Client, history: &History, format: Format) -> Result<()> {
         after: history.after.clone(),
     };
     let reply = loop {
-        let reply = when_ready(|| client.call(&request), |reply| !reply.coverage.indexing)?;
+        let reply =
+            when_ready(|| client.call(&request), |reply| (reply.coverage.indexing, reply.coverage.progress.clone()))?;
         if !reply.changes.is_empty() || reply.next.is_none() {
             break reply;
         }
@@ -126,16 +127,31 @@ pub fn run(client: &Client, history: &History, format: Format) -> Result<()> {
 }
 
 /// Repeats a request while the server reads the archive. Each request waits there for some seconds.
-pub fn when_ready<T>(call: impl Fn() -> Result<T>, is_ready: impl Fn(&T) -> bool) -> Result<T> {
+/// `state` returns whether a reply asks for that, and the server's progress.
+pub fn when_ready<T>(
+    call: impl Fn() -> Result<T>,
+    state: impl Fn(&T) -> (bool, Option<EtcdReadProgress>),
+) -> Result<T> {
     let mut progress = Progress::default();
     loop {
         let reply = call()?;
-        if is_ready(&reply) {
-            return Ok(reply);
-        }
-        progress.show("Reading earlier keys. From the archive or a snapshot, this can take as long as a restore.");
+        let (true, reached) = state(&reply) else { return Ok(reply) };
+        progress.show(&activity(&reached.unwrap_or_default()));
         std::thread::park_timeout(Duration::from_millis(100));
     }
+}
+
+fn activity(progress: &EtcdReadProgress) -> String {
+    let step = match progress.step.as_str() {
+        "download" => "Downloading a snapshot",
+        "scan" => "Reading the keys of a snapshot",
+        "log" => "Reading the archive",
+        "replay" => "Replaying the archive, which can take as long as a restore",
+        "compare" => return format!("Comparing with the cluster: {} keys", progress.done),
+        _ => "Waiting for the earlier keys",
+    };
+    let percent = progress.total.and_then(|total| progress.done.saturating_mul(100).checked_div(total));
+    percent.map_or_else(|| step.to_owned(), |percent| format!("{step}: {}%", percent.min(100)))
 }
 
 /// Says on stderr which changes are known.

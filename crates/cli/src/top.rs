@@ -96,7 +96,8 @@ fn keys(client: &Client, id: &str, top: &Top, format: Format) -> Result<()> {
         sort_by: top.sort.clone(),
         limit: top.limit.map(u64::from),
     };
-    let reply = when_ready(|| client.call(&request), |reply| !reply.coverage.indexing)?;
+    let reply =
+        when_ready(|| client.call(&request), |reply| (reply.coverage.indexing, reply.coverage.progress.clone()))?;
     if format != Format::Table {
         return print_data(format, reply.json());
     }

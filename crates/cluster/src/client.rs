@@ -18,6 +18,7 @@ use crate::{
     large, metrics,
     session::Passwords,
     target::ConnectionKey,
+    watch::Turns,
 };
 
 /// A name that the certificates of all hosted members are valid for. A connection that moves to a learner is verified
@@ -58,6 +59,7 @@ pub struct ClusterClient {
     /// For reading metrics.
     pub(crate) connectors: metrics::Connectors,
     pub(crate) large: large::Connections,
+    pub(crate) turns: Turns,
 }
 
 /// What a connection is for. Probes have their own, so that they are held up by nothing else, and a token

@@ -103,12 +103,6 @@ pub fn gauge(metrics: &str, name: &str) -> Option<f64> {
     metrics.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' ')?.trim().parse().ok())
 }
 
-/// Returns the member's backend quota in bytes.
-#[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "a positive number of bytes")]
-pub fn quota(metrics: &str) -> Option<u64> {
-    gauge(metrics, "etcd_server_quota_backend_bytes").filter(|bytes| *bytes >= 1.0).map(|bytes| bytes as u64)
-}
-
 /// Whether the member has connected to the peer `id`. etcd probes every peer's URL, and reports a round-trip time of zero
 /// until a probe has succeeded.
 pub fn has_reached(metrics: &str, id: u64) -> bool {

@@ -1,16 +1,22 @@
 //! Follows all writes of a cluster with one long watch. Nothing here changes the cluster.
 
+use std::sync::OnceLock;
+
 use async_trait::async_trait;
 use futures::{StreamExt, stream::BoxStream};
 
 use crate::{
     Error, Result, Target,
-    answers::{Failure, Kind},
-    client::not_serving,
-    large::Connections,
-    messages::{CountKey, CreateWatch, GetLease, Header, Watch, Watched},
+    answers::Failure,
+    client::{not_serving, too_slow},
+    large::{Connections, LARGE_TIMEOUT},
+    messages::{CreateWatch, GetLease, Header},
     session::Session,
+    watch::{Item, Reader},
 };
+
+/// A part ends after the write with which it reaches this size.
+const PART_BYTES: usize = 64 << 10;
 
 /// A write of one key. It has no `Debug`, because a value may be a secret.
 #[derive(Clone)]
@@ -23,7 +29,7 @@ pub struct Write {
     pub state: Option<(Vec<u8>, i64)>,
 }
 
-/// One response of a watch.
+/// One response of a watch, or a piece of a large one.
 #[derive(Clone)]
 pub struct Part {
     /// The member's revision when it collected the writes.
@@ -31,12 +37,15 @@ pub struct Part {
     /// The writes, in their order.
     pub writes: Vec<Write>,
     /// Whether the next part may have more writes of the last revision.
-    pub is_fragment: bool,
+    pub has_more: bool,
 }
 
 /// One connection to a member. Its reads and its watch reach the same member, even through a load balancer.
 #[async_trait]
 pub trait Feed: Send + Sync {
+    /// The ID of the member, once the watch has started.
+    fn member_id(&self) -> Option<u64>;
+
     /// The cluster's revision, from a read that needs a quorum.
     async fn revision(&self) -> Result<u64>;
 
@@ -53,10 +62,11 @@ pub trait Feed: Send + Sync {
 struct Member {
     session: Session,
     cluster_id: u64,
+    id: OnceLock<u64>,
 }
 
 pub(crate) fn open(session: Session, cluster_id: u64) -> Box<dyn Feed> {
-    Box::new(Member { session: Session { large: Connections::default(), ..session }, cluster_id })
+    Box::new(Member { session: Session { large: Connections::default(), ..session }, cluster_id, id: OnceLock::new() })
 }
 
 /// The revision in a header, if that comes from the wanted cluster.
@@ -66,12 +76,8 @@ fn revision_in(header: Option<&Header>, target: &Target, cluster_id: u64) -> Res
 }
 
 impl Member {
-    async fn read(&self, revision: u64) -> Result<Option<u64>> {
-        match self.session.ask_large(CountKey { key: vec![0], revision, count_only: true }).await {
-            Ok(reply) => revision_in(reply.header.as_ref(), &self.session.target, self.cluster_id).map(Some),
-            Err(failure) if failure.kind == Kind::Compacted => Ok(None),
-            Err(failure) => Err(self.explain(failure)),
-        }
+    fn revision_in(&self, header: &Header) -> Result<u64> {
+        revision_in(Some(header), &self.session.target, self.cluster_id)
     }
 
     fn explain(&self, failure: Failure) -> Error {
@@ -81,12 +87,17 @@ impl Member {
 
 #[async_trait]
 impl Feed for Member {
+    fn member_id(&self) -> Option<u64> {
+        self.id.get().copied()
+    }
+
     async fn revision(&self) -> Result<u64> {
-        self.read(0).await?.ok_or(Error::Compacted { revision: 0 })
+        self.revision_in(&self.session.current_header().await.map_err(|failure| self.explain(failure))?)
     }
 
     async fn has(&self, revision: u64) -> Result<bool> {
-        Ok(self.read(revision).await?.is_some())
+        let header = self.session.header_at(revision).await.map_err(|failure| self.explain(failure))?;
+        header.map_or(Ok(false), |header| self.revision_in(&header).map(|_| true))
     }
 
     async fn lease_seconds(&self, id: i64) -> Result<Option<u64>> {
@@ -96,32 +107,30 @@ impl Feed for Member {
     }
 
     async fn watch(&self, from: u64) -> Result<BoxStream<'static, Result<Part>>> {
-        // This read also logs in, which a refused watch would not cause.
-        self.revision().await?;
-        let create = CreateWatch { key: vec![0], range_end: vec![0], start_revision: from, fragment: true };
-        let responses = self.session.watch_large(Watch { create: Some(create) }).await;
         let (target, cluster_id) = (self.session.target.clone(), self.cluster_id);
-        let parts = responses.map_err(|failure| self.explain(failure))?.map(move |response| match response {
-            Ok(response) => part(response, &target, cluster_id),
-            Err(status) => Err(target.explain(Failure::new(target.address(), &status.into()).into())),
+        let header = self.session.current_header().await.map_err(|failure| self.explain(failure))?;
+        self.revision_in(&header)?;
+        self.id.get_or_init(|| header.member_id);
+        let opened = tokio::time::timeout(LARGE_TIMEOUT, self.session.watch(&[CreateWatch::all_keys(from)])).await;
+        let opened = opened.map_err(|_| not_serving(&target, too_slow(LARGE_TIMEOUT)))?;
+        let state = Box::new((opened.map_err(|failure| self.explain(failure))?, target));
+        let parts = futures::stream::try_unfold(state, move |mut state| async move {
+            Ok(Some((next_part(&mut state.0, &state.1, cluster_id).await?, state)))
         });
         Ok(parts.boxed())
     }
 }
 
-fn part(response: Watched, target: &Target, cluster_id: u64) -> Result<Part> {
-    if response.compact_revision != 0 {
-        return Err(Error::Compacted { revision: response.compact_revision - 1 });
-    }
-    if response.canceled {
-        let reason: String = response.cancel_reason.chars().take(200).collect();
-        return Err(not_serving(target, format!("it cancelled the watch: {reason}")));
-    }
-    let revision = revision_in(response.header.as_ref(), target, cluster_id)?;
-    let writes = response.events.into_iter().filter_map(|event| {
-        let pair = event.pair?;
+async fn next_part(reader: &mut Reader, target: &Target, cluster_id: u64) -> Result<Part> {
+    let (mut writes, mut bytes) = (Vec::new(), 0);
+    while bytes < PART_BYTES
+        && let Item::Event(event) = reader.next().await?
+    {
+        let Some(pair) = event.pair else { continue };
+        bytes += size_of::<Write>() + pair.key.len() + pair.value.len();
         let state = (event.kind == 0).then_some((pair.value, pair.lease));
-        Some(Write { revision: pair.mod_revision, key: pair.key, state })
-    });
-    Ok(Part { revision, writes: writes.collect(), is_fragment: response.fragment })
+        writes.push(Write { revision: pair.mod_revision, key: pair.key, state });
+    }
+    let revision = revision_in(reader.head().header.as_ref(), target, cluster_id)?;
+    Ok(Part { revision, writes, has_more: bytes >= PART_BYTES })
 }

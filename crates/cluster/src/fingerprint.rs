@@ -3,18 +3,23 @@
 use std::{collections::BTreeSet, time::Duration};
 
 use cetcd_core::external::fingerprint::{Process, Reading, Write};
-use etcd_client::{KeyValue, WatchOptions};
 use futures::future::join_all;
+use tokio::time::{Instant, error::Elapsed, timeout_at};
 
 use crate::{
     Result,
     browse::KeyRange,
     client::not_serving,
     external::{gauge, member_of},
+    large::Connections,
+    messages::{CreateWatch, Event},
     session::Session,
+    watch::{Item, MAX_BACKLOG, Purpose},
 };
 
 const SAMPLED_KEYS: u32 = 16;
+/// Only the newest of more revisions are compared.
+const MAX_WRITES: usize = 16;
 /// A write that is not reported in this time is left out of the comparison.
 const EVENT_WITHIN: Duration = Duration::from_secs(3);
 /// Longer than a health check, because a busy member's history would otherwise count as unconfirmed.
@@ -28,8 +33,11 @@ pub(crate) fn process(metrics: &str) -> Option<Process> {
 
 impl Session {
     /// See [`ClusterReader::history`](crate::ClusterReader::history).
-    pub async fn history(&self, cluster_id: u64, revisions: &[i64]) -> Result<Reading> {
-        // This read also gets the token for the watches.
+    pub async fn history(mut self, cluster_id: u64, revisions: &[i64]) -> Result<Reading> {
+        // Hosted clusters are many and are rarely compared, so their connections for watches are not kept.
+        if self.target.external.is_none() {
+            self.large = Connections::default();
+        }
         let page = self.keys(&KeyRange { values: true, ..KeyRange::page(Vec::new(), None, SAMPLED_KEYS) }).await?;
         let revision = page.revision.cast_signed();
         // The index and the revision in one status may be from different moments.
@@ -39,14 +47,10 @@ impl Session {
         }
         let upper = second.raft_index.cast_signed().saturating_sub(first.revision);
         let lower = first.applied_index.map(|applied| applied.cast_signed().saturating_sub(second.revision));
-        let wanted: BTreeSet<i64> =
-            revisions.iter().copied().chain([revision]).filter(|one| (2..=revision).contains(one)).collect();
-        let found = wanted.into_iter().map(|one| tokio::time::timeout(EVENT_WITHIN, self.whole_or_remaining(one)));
-        let (mut writes, mut remaining_writes) = (Vec::new(), Vec::new());
-        for (whole, remaining) in join_all(found).await.into_iter().flatten() {
-            writes.extend(whole);
-            remaining_writes.extend(remaining);
-        }
+        let recent = (revision - MAX_BACKLOG.cast_signed()).max(2)..=revision;
+        let wanted = revisions.iter().copied().chain([revision]).filter(|one| recent.contains(one));
+        let wanted = wanted.map(i64::unsigned_abs).collect();
+        let (writes, remaining_writes) = self.writes(wanted).await?;
         let first_keys = page
             .keys
             .iter()
@@ -63,23 +67,41 @@ impl Session {
         })
     }
 
-    /// The first watch starts one revision early, so that it fails if a compaction may have removed part of `revision`.
-    async fn whole_or_remaining(&self, revision: i64) -> (Option<Write>, Option<Write>) {
-        match self.first_write(revision - 1, revision).await {
-            // It can take the whole timeout, and only the history of an attached cluster needs it.
-            None if self.target.external.is_some() => (None, self.first_write(revision, revision).await),
-            whole => (whole, None),
+    /// Returns the first writes of whole revisions, and those of a compacted one. Both are empty during a backoff.
+    async fn writes(&self, revisions: BTreeSet<u64>) -> Result<(Vec<Write>, Vec<Write>)> {
+        if revisions.is_empty() {
+            return Ok(Default::default());
         }
+        self.current_header().await?;
+        let Ok(turn) = self.turns.take(&self.target.instance, Purpose::Fingerprint).await else {
+            return Ok(Default::default());
+        };
+        let found = join_all(revisions.into_iter().rev().take(MAX_WRITES).map(|one| self.whole_or_remaining(one))).await;
+        turn.finish(found.iter().any(Result::is_err));
+        let (whole, remaining): (Vec<_>, Vec<_>) = found.into_iter().rev().flatten().unzip();
+        Ok((whole.into_iter().flatten().collect(), remaining.into_iter().flatten().collect()))
     }
 
-    async fn first_write(&self, start: i64, revision: i64) -> Option<Write> {
-        let options = WatchOptions::new().with_all_keys().with_start_revision(start).with_fragment();
-        let mut stream = self.client.watch_client().watch("", Some(options)).await.ok()?;
+    /// The first watch starts one revision early, so that it fails if a compaction may have removed part of `revision`.
+    async fn whole_or_remaining(&self, revision: u64) -> Result<(Option<Write>, Option<Write>), Elapsed> {
+        let deadline = Instant::now() + EVENT_WITHIN;
+        Ok(match timeout_at(deadline, self.first_write(revision - 1, revision)).await? {
+            // It times out if no write remains, and only the history of an attached cluster needs it.
+            None if self.target.external.is_some() => {
+                (None, timeout_at(deadline, self.first_write(revision, revision)).await.ok().flatten())
+            }
+            whole => (whole, None),
+        })
+    }
+
+    async fn first_write(&self, start: u64, revision: u64) -> Option<Write> {
+        let mut reader = self.watch(&[CreateWatch::all_keys(start)]).await.ok()?;
         loop {
-            let response = stream.message().await.ok().flatten().filter(|response| !response.canceled())?;
-            let is_wanted = |pair: &&KeyValue| pair.mod_revision() >= revision;
-            if let Some(pair) = response.events().iter().filter_map(etcd_client::Event::kv).find(is_wanted) {
-                return Some(Write::new(pair.key(), pair.value(), pair.mod_revision(), pair.version()));
+            if let Item::Event(Event { pair: Some(pair), .. }) = reader.next().await.ok()?
+                && pair.mod_revision >= revision
+            {
+                let (revision, version) = (pair.mod_revision.cast_signed(), pair.version.cast_signed());
+                return Some(Write::new(&pair.key, &pair.value, revision, version));
             }
         }
     }

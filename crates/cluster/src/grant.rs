@@ -128,7 +128,7 @@ impl Disarmer {
 
     /// Passes if the member's size or quota is unknown.
     async fn require_room(&self, member: &Target) -> Result<()> {
-        let quota = self.0.admin.metrics(member).await.ok().and_then(|text| crate::external::quota(&text));
+        let quota = crate::quota::find(&*self.0.admin, member, &[]).await;
         let bytes = self.0.admin.status(member).await.ok().map(|status| status.database_bytes);
         match bytes.zip(quota) {
             Some((bytes, quota)) if bytes >= quota => {

@@ -12,18 +12,18 @@ use std::{
 use async_trait::async_trait;
 use cetcd_core::InstanceId;
 use etcd_client::Client;
-use futures::{StreamExt, stream};
 use http::uri::PathAndQuery;
-use tonic::{Request, Streaming, client::Grpc, metadata::AsciiMetadataValue, transport::Channel};
+use tonic::{Request, client::Grpc, metadata::AsciiMetadataValue, transport::Channel};
 use tonic_prost::ProstCodec;
 
 use crate::{
     Target,
     answers::{Failure, Kind},
     dial,
-    messages::{Call, ListUsers, Watch, Watched},
+    messages::{Call, CountKey, CreateWatch, Header, ListUsers},
     session::{Session, TokenHolder},
     target::ConnectionKey,
+    watch::Reader,
 };
 
 /// The largest response that is read. etcd itself sends up to 2 GiB.
@@ -75,7 +75,7 @@ impl Connection {
         self.token.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    async fn prepare<T>(&self, message: T) -> Result<(Grpc<Channel>, Request<T>), etcd_client::Error> {
+    async fn call<C: Call>(&self, message: C) -> Result<C::Response, etcd_client::Error> {
         let mut request = Request::new(message);
         let token = self.token().clone();
         if let Some(token) = token {
@@ -83,21 +83,8 @@ impl Connection {
         }
         let mut grpc = Grpc::new(self.channel.clone()).max_decoding_message_size(MAX_RESPONSE_BYTES);
         grpc.ready().await?;
-        Ok((grpc, request))
-    }
-
-    async fn call<C: Call>(&self, message: C) -> Result<C::Response, etcd_client::Error> {
-        let (mut grpc, request) = self.prepare(message).await?;
         let response = grpc.unary(request, PathAndQuery::from_static(C::PATH), ProstCodec::default()).await?;
         Ok(response.into_inner())
-    }
-
-    /// etcd ends this watch when its member loses the leader.
-    async fn watch(&self, message: Watch) -> Result<Streaming<Watched>, etcd_client::Error> {
-        let (mut grpc, mut request) = self.prepare(stream::iter([message]).chain(stream::pending())).await?;
-        request.metadata_mut().insert("hasleader", AsciiMetadataValue::from_static("true"));
-        let path = PathAndQuery::from_static("/etcdserverpb.Watch/Watch");
-        Ok(grpc.streaming(request, path, ProstCodec::default()).await?.into_inner())
     }
 }
 
@@ -124,20 +111,40 @@ impl TokenHolder for BorrowedLogin<'_> {
 impl Session {
     /// Makes a call whose response may have up to [`MAX_RESPONSE_BYTES`].
     pub async fn ask_large<C: Call>(&self, message: C) -> Result<C::Response, Failure> {
-        let connection = self.large.get(&self.target, self.read_timeout);
-        let connection = connection.map_err(|reason| Failure::unresponsive(self.target.address(), reason))?;
-        let login = BorrowedLogin { connection: &connection, client: &self.client };
-        let call = || connection.call(message.clone());
-        self.while_healthy(Box::pin(self.ask_with(&login, LARGE_TIMEOUT, call))).await
+        self.while_healthy(Box::pin(self.ask_patiently(message))).await
     }
 
-    /// Starts a watch on the connection and with the token of [`Self::ask_large`]. `etcd-client` hides whether a response
-    /// is a fragment.
-    pub async fn watch_large(&self, message: Watch) -> Result<Streaming<Watched>, Failure> {
-        let connection = self.large.get(&self.target, self.read_timeout);
-        let connection = connection.map_err(|reason| Failure::unresponsive(self.target.address(), reason))?;
+    async fn ask_patiently<C: Call>(&self, message: C) -> Result<C::Response, Failure> {
+        let connection = self.large_connection()?;
         let login = BorrowedLogin { connection: &connection, client: &self.client };
-        self.ask_with(&login, LARGE_TIMEOUT, || connection.watch(message.clone())).await
+        self.ask_with(&login, LARGE_TIMEOUT, || connection.call(message.clone())).await
+    }
+
+    fn large_connection(&self) -> Result<Arc<Connection>, Failure> {
+        let connection = self.large.get(&self.target, self.read_timeout);
+        connection.map_err(|reason| Failure::unresponsive(self.target.address(), reason))
+    }
+
+    /// The header of a read that needs a quorum.
+    pub async fn current_header(&self) -> Result<Header, Failure> {
+        Ok(self.ask_large(CountKey { key: vec![0], revision: 0, count_only: true }).await?.header.unwrap_or_default())
+    }
+
+    /// The same for a read at `revision`, or `None` if that was compacted. It waits for a member that a watch keeps busy.
+    pub async fn header_at(&self, revision: u64) -> Result<Option<Header>, Failure> {
+        match Box::pin(self.ask_patiently(CountKey { key: vec![0], revision, count_only: true })).await {
+            Err(failure) if failure.kind == Kind::Compacted => Ok(None),
+            reply => Ok(Some(reply?.header.unwrap_or_default())),
+        }
+    }
+
+    /// Starts watches on the connection of [`Self::current_header`]. Call that first, because a refused watch causes no
+    /// login. The caller sets the timeout.
+    pub async fn watch(&self, watches: &[CreateWatch]) -> Result<Reader, Failure> {
+        let connection = self.large_connection()?;
+        let token = connection.token().clone();
+        let opened = Box::pin(Reader::open(&self.target, connection.channel.clone(), token, watches)).await;
+        opened.map_err(|error| Failure::of_request(&self.target, &error))
     }
 
     /// Sends a read with an invalid token over a new connection. Returns false if there is no response within `limit`.

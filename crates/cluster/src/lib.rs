@@ -13,7 +13,6 @@ pub mod client;
 mod dial;
 pub mod edit;
 mod error;
-pub mod events;
 pub mod external;
 pub mod external_metrics;
 pub mod feed;
@@ -27,6 +26,7 @@ mod metrics;
 mod operate;
 mod pace;
 mod peer;
+pub mod quota;
 pub mod recent;
 mod session;
 mod snapshot;
@@ -37,6 +37,7 @@ pub mod undo;
 mod url;
 pub mod users;
 mod v2;
+mod watch;
 
 pub use age::must_age;
 pub use client::ClusterClient;
@@ -48,6 +49,7 @@ pub use target::{ClientCredentials, Clusters, Target, Targets};
 pub use traits::{ClusterAdmin, ClusterReader, DataWriter};
 pub use types::{Alarm, AlarmKind, ClusterMember, KvHash, Login, MemberStatus};
 pub use url::{Address, ClientUrl, Scheme, UrlError};
+pub use watch::MAX_BACKLOG;
 
 /// A result of this crate.
 pub type Result<T, E = Error> = std::result::Result<T, E>;

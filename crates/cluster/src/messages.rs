@@ -1,8 +1,10 @@
-//! The messages of the calls in [`crate::large`], with only the fields that are used.
+//! The messages of the calls in [`crate::large`] and [`crate::watch`], with only the fields that are used.
 //!
 //! Source: `api/etcdserverpb/rpc.proto`, `api/mvccpb/kv.proto` and `api/authpb/auth.proto` in etcd.
 
 use prost::Message;
+
+use crate::browse::FoundKey;
 
 /// The request of a unary gRPC method.
 pub trait Call: Message + Clone + 'static {
@@ -125,6 +127,8 @@ pub struct Counted {
 pub struct Header {
     #[prost(uint64, tag = "1")]
     pub cluster_id: u64,
+    #[prost(uint64, tag = "2")]
+    pub member_id: u64,
     #[prost(uint64, tag = "3")]
     pub revision: u64,
 }
@@ -133,7 +137,20 @@ pub struct Header {
 pub struct Watch {
     #[prost(message, optional, tag = "1")]
     pub create: Option<CreateWatch>,
+    #[prost(message, optional, tag = "2")]
+    pub cancel: Option<CancelWatch>,
+    #[prost(message, optional, tag = "3")]
+    pub progress: Option<RequestProgress>,
 }
+
+#[derive(Clone, Message)]
+pub struct CancelWatch {
+    #[prost(int64, tag = "1")]
+    pub watch_id: i64,
+}
+
+#[derive(Clone, Message)]
+pub struct RequestProgress {}
 
 #[derive(Clone, Message)]
 pub struct CreateWatch {
@@ -143,24 +160,41 @@ pub struct CreateWatch {
     pub range_end: Vec<u8>,
     #[prost(uint64, tag = "3")]
     pub start_revision: u64,
-    #[prost(bool, tag = "8")]
-    pub fragment: bool,
+    #[prost(int32, repeated, tag = "5")]
+    pub filters: Vec<i32>,
+    #[prost(bool, tag = "6")]
+    pub with_previous: bool,
 }
 
+impl CreateWatch {
+    pub const NO_PUTS: i32 = 0;
+
+    pub fn all_keys(start_revision: u64) -> Self {
+        Self { key: vec![0], range_end: vec![0], start_revision, ..Self::default() }
+    }
+}
+
+/// A response without its events.
 #[derive(Message)]
 pub struct Watched {
     #[prost(message, optional, tag = "1")]
     pub header: Option<Header>,
+    #[prost(int64, tag = "2")]
+    pub watch_id: i64,
+    #[prost(bool, tag = "3")]
+    pub created: bool,
     #[prost(bool, tag = "4")]
     pub canceled: bool,
     #[prost(int64, tag = "5")]
     pub compact_revision: i64,
     #[prost(string, tag = "6")]
     pub cancel_reason: String,
-    #[prost(bool, tag = "7")]
-    pub fragment: bool,
-    #[prost(message, repeated, tag = "11")]
-    pub events: Vec<Event>,
+}
+
+impl Watched {
+    pub fn revision(&self) -> u64 {
+        self.header.as_ref().map_or(0, |header| header.revision)
+    }
 }
 
 #[derive(Message)]
@@ -170,16 +204,28 @@ pub struct Event {
     pub kind: i32,
     #[prost(message, optional, tag = "2")]
     pub pair: Option<Pair>,
+    #[prost(message, optional, tag = "3")]
+    pub previous: Option<Pair>,
 }
 
 #[derive(Message)]
 pub struct Pair {
     #[prost(bytes = "vec", tag = "1")]
     pub key: Vec<u8>,
+    #[prost(uint64, tag = "2")]
+    pub create_revision: u64,
     #[prost(uint64, tag = "3")]
     pub mod_revision: u64,
+    #[prost(uint64, tag = "4")]
+    pub version: u64,
     #[prost(bytes = "vec", tag = "5")]
     pub value: Vec<u8>,
     #[prost(int64, tag = "6")]
     pub lease: i64,
+}
+
+impl From<Pair> for FoundKey {
+    fn from(Pair { key, create_revision, mod_revision, version, value, lease }: Pair) -> Self {
+        Self { key, value, version, create_revision, mod_revision, lease }
+    }
 }

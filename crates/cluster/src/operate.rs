@@ -65,6 +65,7 @@ impl ClusterClient {
             user: login.flatten().map_or(ROOT, |login| &login.user).to_owned(),
             read_timeout: self.options.timeout,
             large: self.large.clone(),
+            turns: self.turns.clone(),
         })
     }
 
@@ -145,6 +146,7 @@ impl ClusterReader for ClusterClient {
         self.passwords().remove(instance);
         self.connectors.forget(instance);
         self.large.forget(instance);
+        self.turns.forget(instance);
     }
 
     async fn probe(&self, target: &Target) -> Result<Serving> {

@@ -1,46 +1,86 @@
 //! Streams the changes that a member has not compacted yet.
 
-use std::{ops::RangeInclusive, time::Duration};
+mod ranges;
 
-use etcd_client::WatchOptions;
+use std::{
+    collections::BTreeSet,
+    ops::{ControlFlow, RangeInclusive},
+    time::Duration,
+};
 
+use cetcd_core::EtcdVersion;
+use futures::FutureExt;
+use tokio::time::{Instant, timeout, timeout_at};
+
+use self::ranges::Ranges;
 use crate::{
     Error, Result,
-    browse::{FoundKey, KeyRange, found},
+    browse::{FoundKey, KeyRange},
     client::not_serving,
-    large::MAX_RESPONSE_BYTES,
+    messages::{CreateWatch, Event},
     session::Session,
+    watch::{Item, Purpose},
 };
 
 const WATCH_TIMEOUT: Duration = Duration::from_secs(25);
 /// A compaction during the watch makes it start again.
 const ATTEMPTS: usize = 3;
+const PROGRESS_EVERY: Duration = Duration::from_millis(20);
+const PROGRESS_WITHIN: Duration = Duration::from_secs(5);
+/// The watch ID in the response to a request for progress.
+const ALL_WATCHES: i64 = -1;
 
-/// Takes the position within its revision, the written key or a deleted one with the version 0, and the replaced state.
-pub type Visit<'a> = dyn Fn(u32, FoundKey, Option<FoundKey>) + Send + Sync + 'a;
+/// The changes that a member is asked for. The default is all of them, without previous values.
+#[derive(Debug, Clone, Default)]
+pub struct Filter {
+    /// Only their bounds count, and they may overlap. No range stands for all keys.
+    pub ranges: Vec<KeyRange>,
+    /// Costs the member one more read for each change.
+    pub with_previous: bool,
+    /// Leaves out the puts.
+    pub only_deletions: bool,
+}
+
+/// Takes a position, the written key or a deleted one with the version 0, and the replaced state.
+///
+/// Changes are in order within each range. The position counts a revision's matching changes in that range, and its highest
+/// byte tells the ranges apart.
+pub type Visit<'a> = dyn Fn(u32, FoundKey, Option<FoundKey>) -> ControlFlow<()> + Send + Sync + 'a;
 
 impl Session {
-    pub(crate) async fn recent_changes(&self, revisions: &RangeInclusive<u64>, visit: &Visit<'_>) -> Result<u64> {
+    pub(crate) async fn recent_changes(
+        &self,
+        filter: &Filter,
+        revisions: &RangeInclusive<u64>,
+        visit: &Visit<'_>,
+    ) -> Result<u64> {
         let last = *revisions.end();
+        if self.current_header().await?.revision < last {
+            return Err(Error::FutureRevision { revision: last.cast_signed() });
+        }
+        let failed = |reason: String| not_serving(&self.target, reason);
         for _ in 0..ATTEMPTS {
             // A watch may start at the compacted revision, but then silently omits that revision's deletions.
             let before = self.first_readable(revisions.start().saturating_sub(1).max(1), last).await?;
             if before >= last {
                 return Ok(last + 1);
             }
-            let is_whole = self.ask(WATCH_TIMEOUT, || self.watch_until(before + 1, last, visit)).await?;
-            if is_whole && self.is_readable(before).await? {
-                return Ok(before + 1);
+            let turn = self.turns.take(&self.target.instance, Purpose::Changes).await.map_err(|left| {
+                failed(format!("the last read of its history timed out; try again in {} s", left.as_secs() + 1))
+            })?;
+            let read = timeout(WATCH_TIMEOUT, Box::pin(self.watch_until(filter, before + 1, last, visit))).await;
+            turn.finish(matches!(read, Err(_) | Ok(Err(Error::TooLarge { .. }))));
+            match read.map_err(|_| failed(format!("it did not send its history in {} s", WATCH_TIMEOUT.as_secs())))? {
+                Ok(()) if self.is_readable(before).await? => return Ok(before + 1),
+                Ok(()) | Err(Error::Compacted { .. }) => {}
+                Err(error) => return Err(error),
             }
         }
-        Err(not_serving(&self.target, "it cancelled each watch".to_owned()))
+        Err(failed("it was compacted during each read of its history".to_owned()))
     }
 
     async fn is_readable(&self, revision: u64) -> Result<bool> {
-        match self.page_at(KeyRange::one(vec![0]), revision.cast_signed()).await {
-            Err(Error::Compacted { .. }) => Ok(false),
-            read => read.map(|_| true),
-        }
+        Ok(self.header_at(revision).await?.is_some())
     }
 
     /// The first revision from `low` on that was not compacted, or `high`.
@@ -55,30 +95,76 @@ impl Session {
         Ok(high)
     }
 
-    /// Returns false if etcd cancelled the watch before the end.
-    async fn watch_until(&self, first: u64, last: u64, visit: &Visit<'_>) -> Result<bool, etcd_client::Error> {
-        let options = WatchOptions::new().with_all_keys().with_prev_key().with_fragment();
-        let mut client = self.client.watch_client().max_decoding_message_size(MAX_RESPONSE_BYTES);
-        let mut stream = client.watch("", Some(options.with_start_revision(first.cast_signed()))).await?;
-        let (mut reached, mut sub, mut is_ending) = (0, 0, false);
-        while let Some(response) = stream.message().await? {
-            if response.canceled() {
-                return Ok(is_ending);
-            }
-            for event in response.events() {
-                let Some(new) = event.kv().cloned().map(found) else { continue };
-                if new.mod_revision > last {
-                    return Ok(true);
-                }
-                sub = if new.mod_revision == reached { sub + 1 } else { 0 };
-                reached = new.mod_revision;
-                visit(sub, new, event.prev_kv().cloned().map(found));
-            }
-            // More fragments of the last revision may follow. etcd sends them before it confirms the cancellation.
-            if reached == last && !std::mem::replace(&mut is_ending, true) {
-                stream.cancel(response.watch_id()).await?;
+    /// Whether the member can confirm that a watch has nothing more to send. Older versions report progress too early or
+    /// not at all, and etcd's gRPC proxy ignores the request.
+    async fn reports_progress(&self) -> Result<bool> {
+        let is_fixed = |it: EtcdVersion| it >= EtcdVersion::new(3, 5, 13) || (it.minor == 4 && it.patch >= 31);
+        if !self.status().await?.version.parse().is_ok_and(is_fixed) {
+            return Ok(false);
+        }
+        let mut reader = self.watch(&[CreateWatch { key: vec![0], ..CreateWatch::default() }]).await?;
+        reader.request_progress();
+        let deadline = Instant::now() + PROGRESS_WITHIN;
+        while let Ok(item) = timeout_at(deadline, reader.next()).await {
+            if matches!(item?, Item::End) && reader.head().watch_id == ALL_WATCHES {
+                return Ok(true);
             }
         }
         Ok(false)
+    }
+
+    async fn watch_until(&self, filter: &Filter, first: u64, last: u64, visit: &Visit<'_>) -> Result<()> {
+        let ranges = Ranges::new(&filter.ranges);
+        // A watch of all changes needs no confirmation, because every revision has one.
+        let is_narrow = (filter.only_deletions || !ranges.is_everything()) && self.reports_progress().await?;
+        let all = CreateWatch { with_previous: filter.with_previous, ..CreateWatch::all_keys(first) };
+        let filters = Vec::from_iter(filter.only_deletions.then_some(CreateWatch::NO_PUTS));
+        let watches = if is_narrow { ranges.watches(&CreateWatch { filters, ..all }) } else { vec![all] };
+        if watches.is_empty() {
+            return Ok(());
+        }
+        let mut reader = self.watch(&watches).await?;
+        let (mut created, mut finished, mut reached) = (0, BTreeSet::new(), 0);
+        let mut positions = vec![(0, 0); usize::from(u8::MAX) + 1];
+        while finished.len() < watches.len() {
+            let ready = reader.next().now_or_never();
+            let item = match ready {
+                Some(item) => Ok(item),
+                None => timeout(PROGRESS_EVERY, reader.next()).await,
+            };
+            let Ok(item) = item else {
+                // Progress could overtake the events of a watch whose creation is not confirmed yet.
+                if is_narrow && created == watches.len() {
+                    reader.request_progress();
+                }
+                continue;
+            };
+            let head = reader.head();
+            let has_passed = match item? {
+                Item::Event(Event { pair: Some(new), previous, .. }) => {
+                    reached = new.mod_revision;
+                    let is_wanted = reached <= last && (new.version == 0 || !filter.only_deletions);
+                    if let Some(watch) = ranges.watch_of(&new.key).filter(|_| is_wanted) {
+                        let (revision, sub) = &mut positions[usize::from(watch)];
+                        *sub = if *revision == reached { *sub + 1 } else { u32::from(watch) << 24 };
+                        *revision = reached;
+                        if visit(*sub, new.into(), previous.map(Into::into)).is_break() {
+                            break;
+                        }
+                    }
+                    reached > last
+                }
+                Item::Event(_) => false,
+                Item::End if head.watch_id == ALL_WATCHES && head.revision() >= last => break,
+                Item::End => {
+                    created += usize::from(head.created);
+                    std::mem::take(&mut reached) >= last
+                }
+            };
+            if has_passed && finished.insert(head.watch_id) {
+                reader.cancel(head.watch_id);
+            }
+        }
+        Ok(())
     }
 }

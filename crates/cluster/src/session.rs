@@ -22,6 +22,7 @@ use crate::{
     client::too_slow,
     large,
     login::{Backoff, LOGIN_TIMEOUT},
+    watch::Turns,
 };
 
 /// etcd gives up on a proposal after 7 s at its defaults, and then says so.
@@ -138,6 +139,7 @@ pub struct Session {
     /// How long an answer may take that needs no work.
     pub read_timeout: Duration,
     pub large: large::Connections,
+    pub turns: Turns,
 }
 
 impl Session {
@@ -458,6 +460,7 @@ impl Session {
             revision,
             database_bytes: u64::try_from(status.db_size()).unwrap_or(0),
             database_bytes_in_use: u64::try_from(status.raft_used_db_size()).ok().filter(|bytes| *bytes != 0),
+            quota_bytes: u64::try_from(status.db_size_quota()).ok().filter(|bytes| *bytes != 0),
             learner: status.is_learner(),
             version: status.version().to_owned(),
             errors: status.errors().to_vec(),

@@ -84,6 +84,8 @@ pub struct MemberStatus {
     pub database_bytes: u64,
     /// How much of it is in use, in bytes; 3.3 does not tell.
     pub database_bytes_in_use: Option<u64>,
+    /// Its quota, which etcd reports from 3.6 on. Use [`quota::find`](crate::quota::find).
+    pub quota_bytes: Option<u64>,
     /// Whether it has no vote.
     pub learner: bool,
     /// Its version, without a `v`.

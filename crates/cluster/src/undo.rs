@@ -13,7 +13,8 @@ use crate::{
     browse::{KeyPage, KeyRange, found},
     large::MAX_RESPONSE_BYTES,
     messages::GetLease,
-    recent::Visit,
+    quota,
+    recent::{Filter, Visit},
     session::{CHANGE_TIMEOUT, Session},
 };
 
@@ -41,7 +42,7 @@ pub struct Space {
     pub file: u64,
     /// The part of it that is not free for new writes.
     pub used: u64,
-    /// The quota that a member of an attached cluster reports.
+    /// The smallest quota that a member of an attached cluster reports.
     pub quota: Option<u64>,
     /// Whether NOSPACE is raised.
     pub is_full: bool,
@@ -73,7 +74,7 @@ pub trait Revisions: Send + Sync + 'static {
     async fn space(&self, through: &[Target]) -> Result<Space>;
 
     /// Passes each change in `revisions` to `visit`, possibly twice. Returns the first revision that was not compacted.
-    async fn changes(&self, through: &[Target], revisions: &RangeInclusive<u64>, visit: &Visit<'_>) -> Result<u64>;
+    async fn changes(&self, through: &[Target], filter: &Filter, revisions: &RangeInclusive<u64>, visit: &Visit<'_>) -> Result<u64>;
 
     /// Whether a lease exists.
     async fn has_lease(&self, through: &[Target], id: i64) -> Result<bool>;
@@ -99,16 +100,17 @@ impl Revisions for ClusterClient {
 
     async fn space(&self, through: &[Target]) -> Result<Space> {
         let quick: Vec<_> = through.iter().map(|target| timeout(SIZE_WITHIN, self.status(target))).collect();
-        let mut members: Vec<MemberStatus> = join_all(quick).await.into_iter().flatten().flatten().collect();
+        let responses = join_all(quick).await.into_iter().zip(through);
+        let mut members: Vec<(MemberStatus, Target)> =
+            responses.filter_map(|(status, target)| Some((status.ok()?.ok()?, target.clone()))).collect();
         if members.is_empty() {
-            members.push(self.at_first(through, |member| async move { member.status().await }).await?);
+            let status = |member: Session| async move { Ok((member.status().await?, member.target)) };
+            members.push(self.at_first(through, status).await?);
         }
-        let mut quota = None;
-        for target in through.iter().filter(|target| target.external.is_some()) {
-            if quota.is_none() {
-                quota = self.metrics(target).await.ok().and_then(|text| crate::external::quota(&text));
-            }
-        }
+        let (members, mut external): (Vec<_>, Vec<_>) = members.into_iter().unzip();
+        external.retain(|target| target.external.is_some());
+        let quotas: Vec<_> = external.iter().map(|target| quota::find(self, target, &[])).collect();
+        let quota = join_all(quotas).await.into_iter().flatten().min();
         let largest = |of: fn(&MemberStatus) -> u64| members.iter().map(of).max().unwrap_or(0);
         Ok(Space {
             file: largest(|member| member.database_bytes),
@@ -118,8 +120,8 @@ impl Revisions for ClusterClient {
         })
     }
 
-    async fn changes(&self, through: &[Target], revisions: &RangeInclusive<u64>, visit: &Visit<'_>) -> Result<u64> {
-        self.at_first(through, |member| async move { member.recent_changes(revisions, visit).await }).await
+    async fn changes(&self, through: &[Target], filter: &Filter, revisions: &RangeInclusive<u64>, visit: &Visit<'_>) -> Result<u64> {
+        self.at_first(through, |member| async move { Box::pin(member.recent_changes(filter, revisions, visit)).await }).await
     }
 
     async fn has_lease(&self, through: &[Target], id: i64) -> Result<bool> {

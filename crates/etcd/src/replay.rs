@@ -63,7 +63,7 @@ pub fn arguments(version: &EtcdVersion, data: &Path) -> Vec<String> {
 }
 
 /// Prepares `data`, which has a database, so that a member applies the entries that change data.
-pub fn prepare(data: &Path, entries: &[Entry]) -> io::Result<()> {
+pub fn prepare(data: &Path, entries: &mut dyn Iterator<Item = io::Result<Entry>>) -> io::Result<()> {
     let file = open(data)?;
     pages::clear(&file, "members")?;
     // etcd 3.4 first writes the index with the first key.
@@ -76,9 +76,10 @@ pub fn prepare(data: &Path, entries: &[Entry]) -> io::Result<()> {
     log.write(&Record::Metadata(Metadata { member_id: 1, cluster_id: 1 }))?;
     log.write(&Record::Snapshot { index: 0, term: 0, conf_state: None })?;
     let mut index = 0;
-    for data in entries.iter().filter(|entry| entry.changes_data()).map(|entry| entry.data.clone()).chain([marker()]) {
+    let changes = entries.filter(|entry| entry.as_ref().map_or(true, Entry::changes_data));
+    for data in changes.map(|entry| entry.map(|entry| entry.data)).chain([Ok(marker())]) {
         index += 1;
-        log.write(&Record::Entry(Entry { index, term: 1, kind: 0, data }))?;
+        log.write(&Record::Entry(Entry { index, term: 1, kind: 0, data: data? }))?;
     }
     log.write(&Record::State(HardState { term: 1, vote: 0, commit: index }))?;
     log.into_inner().flush()

@@ -10,13 +10,18 @@ use cetcd_wal::Entry;
 use jiff::{SignedDuration, Timestamp};
 
 use crate::{
-    Appender, Effects, Error, Point, Result,
+    Appender, Effect, Effects, Error, Logged, Point, Result,
     clock::SKEW,
+    effects::MAX_WAITING_VALUES,
+    heads::Head,
+    inference::Trial,
     request::{Event, MAX_EVENTS, Request},
 };
 
-/// The memory for the requests between two marks, and again for their events. Beyond it, origins are unknown.
+/// The memory for the requests between two marks. Beyond it, origins are unknown.
 const MAX_BYTES: usize = 64 << 20;
+/// The memory for the effects that are matched at once.
+const MAX_MATCHED_BYTES: usize = 16 << 20;
 /// The most entries between the earliest and the latest candidate.
 const MAX_CANDIDATES: usize = 4096;
 
@@ -100,9 +105,51 @@ impl Candidate {
     }
 }
 
+/// A revision that etcd has reported.
+struct Reported {
+    revision: u64,
+    /// Its first events.
+    events: Vec<Event>,
+    /// Its effects that are not appended yet, with the hashes of their values.
+    effects: Vec<(Effect, Option<i64>)>,
+}
+
+impl Reported {
+    /// Reads its next effect. Returns the memory that this takes, or `None` after the last one.
+    fn read(&mut self, sub: &mut u32, from: &mut Effects, to: &mut Appender<'_>) -> Result<Option<usize>> {
+        let Some(write) = from.next_of(self.revision)? else { return Ok(None) };
+        let hash = write.put.as_ref().map(|(value, _)| value.hash);
+        let (effect, old) = to.apply((self.revision, *sub), write.key, write.put)?;
+        if self.events.len() < MAX_EVENTS {
+            self.events.push(Event {
+                key: effect.key.clone(),
+                hash,
+                previous: old.map(Head::state).unwrap_or_default(),
+            });
+        }
+        let weight = 1024 + 2 * effect.key.len() + effect.values[0].as_ref().map_or(0, Vec::len);
+        self.effects.push((effect, hash));
+        *sub += 1;
+        Ok(Some(weight))
+    }
+
+    /// Appends the effects that were read. `source` is a request that has their values.
+    fn append(&mut self, origin: &Origin, source: Option<&Candidate>, to: &mut Appender<'_>) -> Result<()> {
+        for (mut effect, hash) in self.effects.drain(..) {
+            let logged = source.and_then(|one| Some(Logged::Put(one.index, one.request.slot_of(&effect.key, hash?)?)));
+            effect.logged = logged.unwrap_or(effect.logged);
+            to.append(&effect, origin)?;
+        }
+        Ok(())
+    }
+}
+
 /// Joins consecutive entries with their effects.
 pub struct Attribution {
-    effects: Effects,
+    /// `None` if the effects are inferred from the entries.
+    effects: Option<Effects>,
+    trial: Trial,
+    has_doubt: bool,
     /// The last entry, the last attributed revision and the time of the last mark.
     reached: Point,
     /// The time of the last attributed revision.
@@ -114,18 +161,30 @@ pub struct Attribution {
 }
 
 impl Attribution {
-    /// `effects` has the revisions after `from`, up to `last_revision`. If `is_strict`, a revision that no entry explains
-    /// is an error. Use that for effects that may be from another timeline.
-    pub fn new(effects: Effects, from: Point, last_revision: u64, is_strict: bool) -> Self {
+    /// Infers the effects of the entries after `from`, until it has a doubt.
+    pub fn inferring(from: Point) -> Self {
         Self {
-            effects,
+            effects: None,
+            trial: Trial::after(from.revision),
+            has_doubt: false,
             reached: from,
             changed_at: from.time,
-            last_revision,
-            is_strict,
+            last_revision: u64::MAX,
+            is_strict: true,
             candidates: Vec::new(),
             weight: 0,
         }
+    }
+
+    /// `effects` has the revisions after `from`, up to `last_revision`. If `is_strict`, a revision that no entry explains
+    /// is an error. Use that for effects that may be from another timeline.
+    pub fn new(effects: Effects, from: Point, last_revision: u64, is_strict: bool) -> Self {
+        Self { effects: Some(effects), last_revision, is_strict, ..Self::inferring(from) }
+    }
+
+    /// Whether only etcd knows the effects after [`Self::progress`].
+    pub fn has_doubt(&self) -> bool {
+        self.has_doubt
     }
 
     /// The point from which a later run continues.
@@ -138,6 +197,7 @@ impl Attribution {
 
     /// Takes the next entries and their marks, and appends the revisions that the marks cover.
     pub fn add(&mut self, entries: &[Entry], marks: &[Mark], to: &mut Appender<'_>) -> Result<()> {
+        to.require_at(self.reached.revision)?;
         let mut entries = entries.iter().peekable();
         for same in marks.chunk_by(|a, b| a.index == b.index) {
             let index = same[0].index;
@@ -157,68 +217,129 @@ impl Attribution {
             }
         }
         entries.for_each(|entry| self.push(entry));
-        Ok(())
+        // Requests that no mark has confirmed are tried again with the next entries.
+        self.trial = Trial::after(self.reached.revision);
+        to.end_trial(false)
     }
 
     fn push(&mut self, entry: &Entry) {
         self.reached.index = entry.index;
-        if let Some(request) = Request::decode(entry).filter(|_| self.weight <= MAX_BYTES) {
-            self.weight += request.weight();
+        // The watcher limits how many revisions lack a mark.
+        if self.weight > MAX_BYTES && !entry.is_watched() {
+            self.has_doubt |= self.effects.is_none();
+        } else if let Some(request) = Request::decode(entry, MAX_WAITING_VALUES.saturating_sub(self.weight)) {
+            self.weight += request.weight;
             self.candidates.push(Candidate { request, index: entry.index, not_before: self.reached.time, mark: None });
         }
     }
 
     fn settle(&mut self, mark: Mark, to: &mut Appender<'_>) -> Result<()> {
-        for candidate in &mut self.candidates {
-            candidate.mark.get_or_insert(mark);
+        for candidate in self.candidates.iter_mut().rev().take_while(|candidate| candidate.mark.is_none()) {
+            candidate.mark = Some(mark);
         }
-        let revisions = self.reached.revision + 1..=mark.min_revision.min(self.last_revision);
-        let unknown = Origin { not_before: self.progress().time, time: mark.time, ..Origin::default() };
-        let mut origins = self.origins(revisions.clone())?.into_iter();
-        for revision in revisions {
-            let origin = match origins.next().flatten() {
-                None if self.is_strict => return Err(Error::Mismatch(revision)),
-                origin => origin.unwrap_or_else(|| unknown.clone()),
-            };
-            self.effects.each(revision, |effect| to.append(effect, &origin))?;
-            (self.reached.revision, self.changed_at) = (revision, mark.time);
+        let before = self.reached.revision;
+        if let Some(mut effects) = self.effects.take() {
+            self.match_until(mark, &mut effects, to)?;
+            self.effects = Some(effects);
+        } else if !self.has_doubt {
+            self.has_doubt = !self.infer_until(mark, to)?;
         }
-        let done = self.reached.revision;
-        self.candidates
-            .retain(|candidate| candidate.mark.is_some_and(|own| own.max_revision.min(mark.max_revision) > done));
-        self.weight = self.candidates.iter().map(|candidate| candidate.request.weight()).sum();
+        if self.reached.revision > before {
+            self.changed_at = mark.time;
+        }
         self.reached.time = mark.time;
         Ok(())
     }
 
-    /// Also drops the candidates that no later revision can have. Returns nothing if memory does not suffice.
-    fn origins(&mut self, revisions: impl Iterator<Item = u64>) -> Result<Vec<Option<Origin>>> {
-        let (mut matched, mut next, mut weight) = (Vec::new(), 0, 0);
-        for revision in revisions {
-            let events = self.effects.events(revision, MAX_EVENTS)?;
-            if events.is_empty() {
-                return Err(Error::Mismatch(revision));
+    /// Returns false for a doubt.
+    fn infer_until(&mut self, mark: Mark, to: &mut Appender<'_>) -> Result<bool> {
+        for Candidate { request, index, not_before, mark: own } in &self.candidates[self.trial.requests..] {
+            if !request.is_watched() {
+                to.begin_trial()?;
             }
-            weight += events.iter().map(|event| 128 + event.key.len()).sum::<usize>();
-            if self.weight.max(weight) > MAX_BYTES {
-                self.candidates.clear();
-                return Ok(Vec::new());
+            let (time, users) = (own.unwrap_or(mark).time, vec![request.user.clone()]);
+            let origin = Origin { not_before: *not_before, time, index: Some(*index), cause: Cause::Unknown, users };
+            if !self.trial.apply(request, *index, origin, to)? {
+                return Ok(false);
             }
+        }
+        let revision = self.trial.revision;
+        let watched = self.candidates.last().filter(|last| last.request.is_watched()).map(|last| last.index);
+        if watched.is_some_and(|index| index != revision) {
+            return Err(Error::Mismatch(revision));
+        }
+        if revision == watched.unwrap_or(mark.min_revision).max(self.reached.revision) {
+            to.end_trial(true)?;
+            self.candidates.clear();
+            (self.reached.revision, self.trial, self.weight) = (revision, Trial::after(revision), 0);
+        }
+        Ok((mark.min_revision..=mark.max_revision).contains(&revision))
+    }
+
+    fn match_until(&mut self, mark: Mark, effects: &mut Effects, to: &mut Appender<'_>) -> Result<()> {
+        let last = mark.min_revision.min(self.last_revision);
+        let unknown = Origin { not_before: self.progress().time, time: mark.time, ..Origin::default() };
+        if self.weight > MAX_BYTES {
+            self.candidates.clear();
+        }
+        while self.reached.revision < last {
+            let (mut batch, mut weight, mut sub) = (Vec::new(), 0, 0);
+            while self.reached.revision < last && weight < MAX_MATCHED_BYTES {
+                (self.reached.revision, sub) = (self.reached.revision + 1, 0);
+                let mut next = Reported { revision: self.reached.revision, events: Vec::new(), effects: Vec::new() };
+                while (weight < MAX_MATCHED_BYTES || next.events.len() < MAX_EVENTS)
+                    && let Some(bytes) = next.read(&mut sub, effects, to)?
+                {
+                    weight += bytes;
+                }
+                if next.events.is_empty() {
+                    return Err(Error::Mismatch(next.revision));
+                }
+                batch.push(next);
+            }
+            let (origins, mut used) = (self.origins(&batch), 0);
+            for (mut reported, found) in batch.into_iter().zip(origins) {
+                let (origin, source) = match &found {
+                    None if self.is_strict => return Err(Error::Mismatch(reported.revision)),
+                    None => (&unknown, None),
+                    Some((origin, earliest)) => {
+                        used = earliest + 1;
+                        (origin, self.candidates.get(*earliest))
+                    }
+                };
+                reported.append(origin, source, to)?;
+                // The last revision may have been too large for the batch.
+                while reported.read(&mut sub, effects, to)?.is_some() {
+                    reported.append(origin, source, to)?;
+                }
+            }
+            self.candidates.drain(..used);
+        }
+        let done = self.reached.revision;
+        self.candidates
+            .retain(|candidate| candidate.mark.is_some_and(|own| own.max_revision.min(mark.max_revision) > done));
+        self.weight = self.candidates.iter().map(|candidate| candidate.request.weight).sum();
+        Ok(())
+    }
+
+    /// The origin of each revision, with the position of its earliest candidate.
+    fn origins(&self, batch: &[Reported]) -> Vec<Option<(Origin, usize)>> {
+        let (mut matched, mut next) = (Vec::new(), 0);
+        for Reported { revision, events, .. } in batch {
             let earliest =
-                (next..self.candidates.len()).find(|at| self.candidates[*at].explain(revision, &events).is_some());
+                (next..self.candidates.len()).find(|at| self.candidates[*at].explain(*revision, events).is_some());
             next = earliest.map_or(next, |earliest| earliest + 1);
-            matched.push((revision, events, earliest));
+            matched.push((*revision, events, earliest));
         }
         let (mut origins, mut end) = (Vec::new(), self.candidates.len());
         for (revision, events, earliest) in matched.into_iter().rev() {
             origins.push(earliest.and_then(|earliest| {
-                end = self.candidates[..end].iter().rposition(|one| one.explain(revision, &events).is_some())?;
-                shared(self.candidates.get(earliest..=end)?, revision, &events)
+                end = self.candidates[..end].iter().rposition(|one| one.explain(revision, events).is_some())?;
+                Some((shared(self.candidates.get(earliest..=end)?, revision, events)?, earliest))
             }));
         }
         origins.reverse();
-        self.candidates.drain(..next);
-        Ok(origins)
+        origins
     }
 }
 

@@ -41,6 +41,8 @@ enum Stretch {
 /// The times of all changes in an index.
 pub(crate) struct Times<'a> {
     index: &'a Index,
+    /// Earlier changes have expired.
+    start: Position,
     /// The start and the end of the indexed log.
     bounds: Range<i64>,
     /// Oldest first.
@@ -54,7 +56,9 @@ impl<'a> Times<'a> {
         let select = "SELECT ifnull((SELECT from_time FROM parts ORDER BY start LIMIT 1), 0),
                              ifnull((SELECT to_time FROM parts ORDER BY start DESC LIMIT 1), 0)";
         let bounds = index.database.query_row(select, [], |row| Ok(row.get(0)?..row.get(1)?))?;
-        let mut times = Self { index, bounds, stretches: Vec::new(), repeated: Vec::new() };
+        let start: Option<Position> = index.database.query_row("SELECT min(start) FROM parts", [], |row| row.get(0))?;
+        let mut times =
+            Self { index, start: start.unwrap_or(END), bounds, stretches: Vec::new(), repeated: Vec::new() };
         let falls = times.falls()?;
         // The first change that is not judged yet, and the time before it.
         let (mut start, mut earlier) = times.judge_first(falls.first().map_or(END, |fall| fall.position))?;
@@ -85,8 +89,8 @@ impl<'a> Times<'a> {
 
     /// Compares the first changes, up to `end`, with the start of the log. Returns where and when the others start.
     fn judge_first(&mut self, end: Position) -> Result<(Position, i64)> {
-        let first = "SELECT position, time FROM changes ORDER BY position LIMIT 1";
-        let first = self.index.database.query_row(first, [], |row| row.try_into()).optional()?;
+        let first = "SELECT position, time FROM changes WHERE position >= ? ORDER BY position LIMIT 1";
+        let first = self.index.database.query_row(first, [self.start], |row| row.try_into()).optional()?;
         let Some((position, to)) = first.filter(|(_, time): &(Position, i64)| self.bounds.start - time > SKEW) else {
             return Ok((START, self.bounds.start));
         };
@@ -158,7 +162,7 @@ impl<'a> Times<'a> {
             }
             Ok(END)
         };
-        let start = period.from.map_or(Ok(START), |from| first_from(from.as_millisecond()))?;
+        let start = period.from.map_or(Ok(START), |from| first_from(from.as_millisecond()))?.max(self.start);
         Ok(start..period.to.map_or(Ok(END), |to| first_from(to.as_millisecond() + 1))?)
     }
 

@@ -1,55 +1,23 @@
-//! The changes that etcd really made, in a temporary file until they are attributed.
+//! The changes that etcd really made.
 
-use std::{fs::File, io, path::Path};
-
-use cetcd_etcd::keyspace::{Control, Revision, revisions};
-use cetcd_wal::messages;
-use rusqlite::{Connection, params};
-use tempfile::TempDir;
-
-use crate::{
-    Result,
-    request::{Event, State, hash},
+use std::{
+    fs::File,
+    io::{self, BufWriter, Write as _},
+    os::unix::fs::FileExt,
+    path::Path,
 };
 
-/// The bytes of a value that history keeps.
+use cetcd_etcd::keyspace::{Control, revisions};
+use cetcd_wal::messages;
+
+use crate::{Result, Traits, cipher::hash};
+
+/// The bytes of a value that history shows.
 pub const MAX_VALUE_BYTES: usize = 64 << 10;
-/// Free disk space is checked after this many written bytes.
-const CHECK_EVERY: usize = 16 << 20;
-
-/// A key as etcd stores it.
-#[derive(Clone, Copy, Default)]
-pub struct KeyValue<'a> {
-    /// The key.
-    pub key: &'a [u8],
-    /// Its value.
-    pub value: &'a [u8],
-    /// The number of writes since its creation. 0 for a deletion.
-    pub version: u64,
-    /// The revision of its creation.
-    pub create_revision: u64,
-    /// The revision of this write or deletion.
-    pub mod_revision: u64,
-    /// Its lease, or 0.
-    pub lease: i64,
-}
-
-impl<'a> KeyValue<'a> {
-    pub(crate) fn of(revision: &Revision<'_>, stored: &'a messages::KeyValue) -> Self {
-        Self {
-            key: &stored.key,
-            value: &stored.value,
-            version: if revision.is_tombstone { 0 } else { stored.version },
-            create_revision: stored.create_revision,
-            mod_revision: revision.main,
-            lease: stored.lease,
-        }
-    }
-
-    fn kept(&self) -> &'a [u8] {
-        &self.value[..self.value.len().min(MAX_VALUE_BYTES)]
-    }
-}
+/// The most bytes of values that wait in memory to be cached. The archive has the others.
+pub(crate) const MAX_WAITING_VALUES: usize = 16 << 20;
+/// The memory for the changes from one watch.
+const MAX_WATCHED_BYTES: usize = 64 << 20;
 
 /// The change of one key. It has no `Debug`, because values may be secrets.
 #[derive(Clone, Default)]
@@ -62,126 +30,141 @@ pub struct Effect {
     pub key: Vec<u8>,
     /// The key's lease after a write or before a deletion, or 0.
     pub lease: i64,
+    /// The revision that created the key. 0 for a deletion.
+    pub created: u64,
     /// The size of the new value. `None` for a deletion.
     pub size: Option<u64>,
     /// The size of the previous value. `None` for a creation.
     pub previous_size: Option<u64>,
-    /// The first [`MAX_VALUE_BYTES`] of the new and of the previous value, if they are available.
-    pub values: Option<[Vec<u8>; 2]>,
+    /// The revision that wrote the previous value.
+    pub previous_revision: u64,
+    /// The facts about the new and the previous value.
+    pub traits: [Traits; 2],
+    /// The first [`MAX_VALUE_BYTES`] of the new and of the previous value, if they were read.
+    pub values: [Option<Vec<u8>>; 2],
+    /// Where the log has the new value. Queries leave this unknown.
+    pub logged: Logged,
 }
 
-/// A database that is deleted when it is dropped. It never fills the disk, which members may share.
-pub(crate) struct Scratch {
-    pub database: Connection,
-    dir: TempDir,
-    unchecked: usize,
+/// The place of a written value in the archived log.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum Logged {
+    /// No request is known to have it.
+    #[default]
+    Unknown,
+    /// The put kept the previous value.
+    Kept,
+    /// The index of an entry, and a position among its puts.
+    Put(u64, u32),
 }
 
-impl Scratch {
-    pub fn new(parent: &Path, schema: &str) -> Result<Self> {
-        let dir = tempfile::tempdir_in(parent)?;
-        let database = Connection::open(dir.path().join("scratch.db"))?;
-        database.execute_batch(&format!("PRAGMA journal_mode = OFF; PRAGMA synchronous = OFF; {schema}; BEGIN"))?;
-        Ok(Self { database, dir, unchecked: 0 })
+/// A value, reduced to the parts that the index stores.
+#[derive(Clone, Default)]
+pub(crate) struct Value {
+    pub size: u64,
+    pub hash: i64,
+    pub traits: Traits,
+    /// Its first bytes, if they are worth caching.
+    pub start: Option<Vec<u8>>,
+}
+
+impl Value {
+    pub fn of(key: &[u8], value: &[u8], may_keep: bool) -> Self {
+        let traits = Traits::of(key, value);
+        let start = (may_keep && !traits.is_transient()).then(|| shown(value).to_vec());
+        Self { size: value.len() as u64, hash: hash(value), traits, start }
     }
 
-    pub fn reserve(&mut self, bytes: usize) -> io::Result<()> {
-        self.unchecked += bytes + 100;
-        if self.unchecked > CHECK_EVERY {
-            self.unchecked = 0;
-            cetcd_host::files::require_room(self.dir.path(), 8 * CHECK_EVERY as u64)?;
+    pub fn kept_bytes(&self) -> usize {
+        self.start.as_ref().map_or(0, Vec::len)
+    }
+}
+
+/// The part of a value that history shows.
+pub fn shown(value: &[u8]) -> &[u8] {
+    &value[..value.len().min(MAX_VALUE_BYTES)]
+}
+
+/// A put or a deletion that etcd has reported.
+pub(crate) struct Write {
+    pub revision: u64,
+    pub key: Vec<u8>,
+    /// The value and the lease. `None` for a deletion.
+    pub put: Option<(Value, i64)>,
+}
+
+/// Collects the events of a watch on all keys.
+#[derive(Default)]
+pub struct Watched {
+    writes: Vec<Write>,
+    last: (u64, u32),
+    bytes: usize,
+}
+
+impl Watched {
+    /// Adds an event, unless it is repeated. `put` is the value and the lease.
+    pub fn add(&mut self, revision: u64, sub: u32, key: Vec<u8>, put: Option<(&[u8], i64)>) {
+        if (revision, sub) > self.last {
+            let put = put.map(|(value, lease)| (Value::of(&key, value, self.bytes < MAX_WAITING_VALUES), lease));
+            self.bytes += size_of::<Write>() + key.len() + put.as_ref().map_or(0, |(value, _)| value.kept_bytes());
+            self.last = (revision, sub);
+            self.writes.push(Write { revision, key, put });
         }
-        Ok(())
+    }
+
+    /// Whether the watch must be given up, because its events take too much memory.
+    pub fn is_full(&self) -> bool {
+        self.bytes > MAX_WATCHED_BYTES
     }
 }
 
-/// The effects of consecutive revisions.
-pub struct Effects(Scratch);
+/// The writes of consecutive revisions, oldest first.
+pub struct Effects {
+    writes: std::iter::Peekable<Box<dyn Iterator<Item = io::Result<Write>> + Send>>,
+}
+
+impl From<Watched> for Effects {
+    fn from(watched: Watched) -> Self {
+        Self::new(Box::new(watched.writes.into_iter().map(Ok)))
+    }
+}
+
+/// A revision, the offset and the length of its message, and whether it is a deletion.
+type Record = [[u8; 8]; 4];
 
 impl Effects {
-    /// Creates an empty set in a temporary folder below `parent`.
-    pub fn new(parent: &Path) -> Result<Self> {
-        let schema = "
-            CREATE TABLE effects (revision, sub, key, lacks_previous, lease, size, hash,
-                old_version, old_create, old_mod, old_lease, old_size, old_hash, value, old_value);
-            CREATE UNIQUE INDEX in_order ON effects (revision, sub);
-            CREATE INDEX incomplete ON effects (key) WHERE lacks_previous";
-        Scratch::new(parent, schema).map(Self)
+    fn new(writes: Box<dyn Iterator<Item = io::Result<Write>> + Send>) -> Self {
+        Self { writes: writes.peekable() }
     }
 
-    /// Adds a write or a deletion, with the state that it replaced.
-    pub fn add(&mut self, sub: u64, pair: KeyValue<'_>, previous: Option<KeyValue<'_>>) -> Result<()> {
-        self.0.reserve(2 * pair.key.len() + pair.kept().len())?;
-        let size = (pair.version > 0).then_some(pair.value.len());
-        let insert = "INSERT OR REPLACE INTO effects (revision, sub, key, lacks_previous, lease, size, hash, value)
-                      VALUES (?, ?, ?, ?, ?, ?, ?, ?)";
-        let digest = size.map(|_| hash(pair.value));
-        let row = params![pair.mod_revision, sub, pair.key, pair.version != 1, pair.lease, size, digest, pair.kept()];
-        self.0.database.prepare_cached(insert)?.execute(row)?;
-        previous.map_or(Ok(()), |previous| self.complete(previous))
-    }
-
-    /// Gives `old` to the effect on the same key that lacks its previous state.
-    fn complete(&mut self, old: KeyValue<'_>) -> Result<()> {
-        let update =
-            "UPDATE effects SET lacks_previous = 0, old_version = ?, old_create = ?, old_mod = ?, old_lease = ?,
-                      old_size = ?, old_hash = ?, old_value = ? WHERE key = ? AND lacks_previous";
-        let (size, digest) = (old.value.len(), hash(old.value));
-        let row =
-            params![old.version, old.create_revision, old.mod_revision, old.lease, size, digest, old.kept(), old.key];
-        let updated = self.0.database.prepare_cached(update)?.execute(row)?;
-        Ok(self.0.reserve(updated * old.kept().len())?)
-    }
-
-    /// Adds the revisions after `after` from a database that was not compacted beyond it.
-    pub fn add_database(&mut self, file: &File, after: u64, control: &Control) -> Result<()> {
-        Ok(revisions(file, control, &mut |revision| {
-            let stored = messages::KeyValue::parse(revision.message)?;
-            let pair = KeyValue::of(&revision, &stored);
-            if pair.version > 0 {
-                self.complete(pair).map_err(io::Error::other)?;
+    /// The revisions after `after` in a database that was not compacted beyond it. The walk finds the newest first, so
+    /// their offsets go to a temporary file in `dir`.
+    pub fn of_database(file: File, after: u64, dir: &Path, control: &Control) -> Result<Self> {
+        let (mut records, mut count) = (BufWriter::new(tempfile::tempfile_in(dir)?), 0);
+        revisions(&file, control, &mut |found| {
+            if found.main <= after {
+                return Ok(());
             }
-            if revision.main > after {
-                self.add(revision.sub, pair, None).map_err(io::Error::other)?;
-            }
-            Ok(())
-        })?)
-    }
-
-    /// Returns the first `limit` events of a revision.
-    pub(crate) fn events(&self, revision: u64, limit: usize) -> Result<Vec<Event>> {
-        let mut select = self.0.database.prepare_cached(
-            "SELECT key, hash, old_version, old_create, old_mod, old_hash, old_lease FROM effects
-             WHERE revision = ? ORDER BY sub",
-        )?;
-        let events = select.query_map([revision], |row| {
-            let mut previous = State::default();
-            for (column, field) in previous.iter_mut().enumerate() {
-                *field = row.get::<_, Option<i64>>(column + 2)?.unwrap_or(0);
-            }
-            Ok(Event { key: row.get(0)?, hash: row.get(1)?, previous })
+            count += 1;
+            let record = [found.main, found.offset, found.message.len() as u64, found.is_tombstone.into()];
+            records.write_all(record.map(u64::to_le_bytes).as_flattened())
         })?;
-        Ok(events.take(limit).collect::<Result<_, _>>()?)
+        let records = records.into_inner().map_err(io::Error::from)?;
+        let read = move |number: u64| {
+            let mut record = Record::default();
+            records.read_exact_at(record.as_flattened_mut(), number * size_of::<Record>() as u64)?;
+            let [revision, offset, length, is_deletion] = record.map(u64::from_le_bytes);
+            let mut message = vec![0; usize::try_from(length).map_err(io::Error::other)?];
+            file.read_exact_at(&mut message, offset)?;
+            let stored = messages::KeyValue::parse(&message)?;
+            let put = (is_deletion == 0).then(|| (Value::of(&stored.key, &stored.value, true), stored.lease));
+            Ok(Write { revision, key: stored.key.to_vec(), put })
+        };
+        Ok(Self::new(Box::new((0..count).rev().map(read))))
     }
 
-    pub(crate) fn each(&self, revision: u64, mut visit: impl FnMut(&Effect) -> Result<()>) -> Result<()> {
-        let mut select = self.0.database.prepare_cached(
-            "SELECT sub, key, CASE WHEN size IS NULL THEN ifnull(old_lease, 0) ELSE lease END,
-                size, old_size, value, ifnull(old_value, x'')
-             FROM effects WHERE revision = ? ORDER BY sub",
-        )?;
-        let mut rows = select.query([revision])?;
-        while let Some(row) = rows.next()? {
-            visit(&Effect {
-                revision,
-                sub: row.get(0)?,
-                key: row.get(1)?,
-                lease: row.get(2)?,
-                size: row.get(3)?,
-                previous_size: row.get(4)?,
-                values: Some([row.get(5)?, row.get(6)?]),
-            })?;
-        }
-        Ok(())
+    /// Returns the next write if it belongs to `revision`.
+    pub(crate) fn next_of(&mut self, revision: u64) -> io::Result<Option<Write>> {
+        self.writes.next_if(|next| !next.as_ref().is_ok_and(|write| write.revision != revision)).transpose()
     }
 }

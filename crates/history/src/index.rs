@@ -1,7 +1,6 @@
 //! The index of one instance: an SQLite database that can be deleted and built again at any time.
 
 use std::{
-    collections::HashMap,
     fs::DirBuilder,
     ops::Range,
     os::unix::fs::DirBuilderExt,
@@ -13,28 +12,32 @@ use cetcd_store::seal::Sealer;
 use jiff::Timestamp;
 use rusqlite::{Connection, OptionalExtension, Transaction, TransactionBehavior, params};
 
-use crate::{Effect, MAX_VALUE_BYTES, Origin, Result};
+use crate::{Error, Result, cipher::Cipher};
 
 /// Times are Unix milliseconds. `moments` has the first change of each time. `falls` has every change with an earlier time
-/// than the one before it. `floor` has the newest change that was dropped for lack of space.
+/// than the one before it. A part that is being indexed owns one of the `sets` of `heads`.
 const SCHEMA: &str = "
-    PRAGMA journal_mode = WAL; PRAGMA synchronous = NORMAL; PRAGMA journal_size_limit = 16777216; PRAGMA cache_size = -16384;
-    CREATE TABLE IF NOT EXISTS timelines (number INTEGER PRIMARY KEY, id TEXT UNIQUE);
-    CREATE TABLE IF NOT EXISTS parts (start BLOB PRIMARY KEY, from_time, to_time, raft_index, revision, time) WITHOUT ROWID;
-    CREATE TABLE IF NOT EXISTS keys (id INTEGER PRIMARY KEY, name BLOB UNIQUE);
-    CREATE TABLE IF NOT EXISTS changes (position BLOB PRIMARY KEY, key INTEGER, time, uncertainty, raft_index, cause, users,
-        lease, size, old_size) WITHOUT ROWID;
-    CREATE INDEX IF NOT EXISTS by_key ON changes (key, position);
-    CREATE INDEX IF NOT EXISTS deletions ON changes (key, position) WHERE size IS NULL;
-    CREATE TABLE IF NOT EXISTS moments (time, position, PRIMARY KEY (time, position)) WITHOUT ROWID;
-    CREATE TABLE IF NOT EXISTS falls (position BLOB PRIMARY KEY) WITHOUT ROWID;
-    CREATE TABLE IF NOT EXISTS contents (position BLOB UNIQUE, sealed BLOB);
-    CREATE TABLE IF NOT EXISTS floor (id INTEGER PRIMARY KEY, position BLOB, time)";
-/// Rows are dropped in batches of this size. The newest batch of values outlasts old changes.
-const BATCH: u32 = 200;
-/// The size limit and the free disk space are checked after this many appended bytes.
-const CHECK_EVERY: usize = 8 << 20;
-const SEAL_CONTEXT: &str = "history";
+    PRAGMA journal_mode = WAL; BEGIN IMMEDIATE;
+    CREATE TABLE timelines (number INTEGER PRIMARY KEY, id TEXT UNIQUE);
+    CREATE TABLE parts (start BLOB PRIMARY KEY, from_time, to_time, raft_index, revision, time, last_revision, heads)
+        WITHOUT ROWID;
+    CREATE TABLE sets (id INTEGER PRIMARY KEY, bytes);
+    CREATE TABLE heads (owner INTEGER, name BLOB, version, created, written, lease INTEGER, size, hash, traits,
+        PRIMARY KEY (owner, name)) WITHOUT ROWID;
+    CREATE INDEX leased ON heads (owner, lease, name) WHERE lease <> 0;
+    CREATE TABLE keys (id INTEGER PRIMARY KEY, name BLOB UNIQUE);
+    CREATE TABLE changes (position BLOB PRIMARY KEY, key INTEGER, time, uncertainty, raft_index, cause, users,
+        lease, size, old_size, old_revision, created, traits, old_traits, is_routine, entry, slot) WITHOUT ROWID;
+    CREATE INDEX by_key ON changes (key, position);
+    CREATE INDEX deletions ON changes (key, position) WHERE size IS NULL;
+    CREATE TABLE moments (time, position, PRIMARY KEY (time, position)) WITHOUT ROWID;
+    CREATE TABLE falls (position BLOB PRIMARY KEY) WITHOUT ROWID;
+    CREATE TABLE contents (id INTEGER PRIMARY KEY, key INTEGER, position BLOB, sealed BLOB, UNIQUE (key, position));
+    CREATE TABLE floor (id INTEGER PRIMARY KEY, position BLOB, time, max_bytes)";
+const SETTINGS: &str = "PRAGMA synchronous = NORMAL; PRAGMA journal_size_limit = 16777216; PRAGMA cache_size = -8192;
+    PRAGMA temp_store = MEMORY";
+/// The files of an earlier format. Their content is indexed again.
+const FORMER_FILES: [&str; 3] = ["index-1.db", "index-1.db-wal", "index-1.db-shm"];
 
 /// Orders changes by timeline, revision and position within the revision.
 pub(crate) type Position = [u8; 16];
@@ -78,36 +81,60 @@ pub struct Part {
     pub to: Point,
 }
 
+impl Part {
+    /// Whether `next` starts with the keys that this part ends with.
+    pub fn leads_to(&self, next: &Self) -> bool {
+        self.timeline == next.timeline && self.to.revision == next.from.revision
+    }
+}
+
 /// A connection to an index. Queries do not wait for a writer.
 pub struct Index {
     pub(crate) database: Connection,
-    sealer: Sealer,
-    dir: PathBuf,
-    max_bytes: u64,
+    pub(crate) cipher: Cipher,
+    pub(crate) dir: PathBuf,
+    pub(crate) max_bytes: u64,
 }
 
 impl Index {
-    /// Opens or creates the index in `dir`. Above `max_bytes`, it drops its oldest values, and then its oldest changes.
+    /// Opens or creates the index in `dir`. Above `max_bytes`, it drops its oldest routine changes, and then the others.
+    /// Two calls for one folder must not overlap.
     pub fn open(dir: &Path, sealer: Sealer, max_bytes: u64) -> Result<Self> {
         DirBuilder::new().recursive(true).mode(0o700).create(dir)?;
-        let database = Connection::open(dir.join("index-1.db"))?;
+        let (database, cipher) = (Connection::open(dir.join("index-2.db"))?, Cipher::new(&sealer)?);
         database.busy_timeout(Duration::from_secs(10))?;
-        database.execute_batch(SCHEMA)?;
-        Ok(Self { database, sealer, dir: dir.to_owned(), max_bytes })
+        database.set_prepared_statement_cache_capacity(48);
+        database.execute_batch(SETTINGS)?;
+        let (fingerprint, max_bytes) = (cipher.fingerprint(), max_bytes.min(i64::MAX.cast_unsigned()));
+        let stored: i64 = database.query_row("PRAGMA user_version", [], |row| row.get(0))?;
+        if stored == 0 {
+            FORMER_FILES.iter().try_for_each(|name| cetcd_host::files::remove(&dir.join(name)))?;
+            database.execute_batch(&format!("{SCHEMA}; PRAGMA user_version = {fingerprint}; COMMIT"))?;
+        } else if stored != fingerprint
+            || database.prepare("SELECT 1 FROM floor WHERE max_bytes < ?")?.exists([max_bytes])?
+        {
+            return Err(Error::Outdated);
+        }
+        Ok(Self { database, cipher, dir: dir.to_owned(), max_bytes })
     }
 
-    fn begin(&self) -> Result<Transaction<'_>> {
+    pub(crate) fn begin(&self) -> Result<Transaction<'_>> {
         Ok(Transaction::new_unchecked(&self.database, TransactionBehavior::Immediate)?)
     }
 
     /// The position of the first change in a part.
-    fn start(&self, part: &Part) -> Result<Position> {
-        self.database.execute("INSERT OR IGNORE INTO timelines (id) VALUES (?)", [&part.timeline])?;
+    pub(crate) fn start(&self, part: &Part) -> Result<Position> {
         Ok(position(self.timeline(&part.timeline)?.unwrap_or(0), part.from.revision + 1, 0))
     }
 
     pub(crate) fn timeline(&self, id: &str) -> Result<Option<u32>> {
-        Ok(self.database.query_row("SELECT number FROM timelines WHERE id = ?", [id], |row| row.get(0)).optional()?)
+        let mut select = self.database.prepare_cached("SELECT number FROM timelines WHERE id = ?")?;
+        Ok(select.query_row([id], |row| row.get(0)).optional()?)
+    }
+
+    pub(crate) fn key(&self, name: &[u8]) -> Result<Option<i64>> {
+        let mut select = self.database.prepare_cached("SELECT id FROM keys WHERE name = ?")?;
+        Ok(select.query_row([name], |row| row.get(0)).optional()?)
     }
 
     /// The observed time of the last change among these.
@@ -118,184 +145,61 @@ impl Index {
         Ok(select.query_row((among.start, among.end), |row| row.get(0)).optional()?)
     }
 
-    /// Takes all parts of the archive, oldest first, and forgets everything before them.
+    /// Takes all parts of the archive, oldest first. A finished part passes its keys on to the next, which then needs no
+    /// base. Queries ignore the changes before the first part, and [`Self::expire`] drops them.
     pub fn follow(&self, parts: &[Part]) -> Result<()> {
         let transaction = self.begin()?;
-        let mut oldest = END;
+        transaction.execute("UPDATE parts SET last_revision = NULL", [])?;
+        let mut before: Option<(&Part, Position)> = None;
         for part in parts {
-            let (start, from) = (self.start(part)?, part.from);
-            oldest = oldest.min(start);
-            let row = params![start, from.time.as_millisecond(), from.index, from.revision];
-            transaction.execute("INSERT OR IGNORE INTO parts VALUES (?1, ?2, ?2, ?3, ?4, ?2)", row)?;
-            let row = params![part.to.time.as_millisecond(), start, part.to.revision];
-            transaction.execute("UPDATE parts SET to_time = ? WHERE start = ? AND revision >= ?", row)?;
-        }
-        transaction.execute("DELETE FROM parts WHERE start < ?", [oldest])?;
-        transaction.execute("DELETE FROM floor WHERE position < ?", [oldest])?;
-        transaction.commit()?;
-        loop {
-            let transaction = self.begin()?;
-            if self.drop_changes(oldest)?.is_none() {
-                return Ok(());
+            transaction.prepare_cached("INSERT OR IGNORE INTO timelines (id) VALUES (?)")?.execute([&part.timeline])?;
+            let (start, from, to) = (self.start(part)?, part.from, part.to);
+            let upsert = "INSERT INTO parts VALUES (?1, ?2, ?2, ?3, ?4, ?2, ?5, NULL)
+                          ON CONFLICT DO UPDATE SET last_revision = ?5";
+            let row = params![start, from.time.as_millisecond(), from.index, from.revision, to.revision];
+            transaction.prepare_cached(upsert)?.execute(row)?;
+            if let Some((earlier, earlier_start)) = before.replace((part, start)) {
+                // A base is listed only after its upload, so the earlier part may have been indexed beyond it.
+                let inherit = "UPDATE parts SET (heads, raft_index, revision, time, to_time) =
+                        (earlier.heads, earlier.raft_index, earlier.revision, earlier.time, earlier.to_time)
+                    FROM (SELECT * FROM parts WHERE start = ? AND heads IS NOT NULL) AS earlier
+                    WHERE parts.start = ? AND parts.heads IS NULL AND earlier.revision >= parts.revision";
+                if earlier.leads_to(part) {
+                    transaction.prepare_cached(inherit)?.execute((earlier_start, start))?;
+                }
+                let finish = "UPDATE parts SET heads = NULL, revision = last_revision
+                              WHERE start = ? AND revision >= last_revision";
+                transaction.prepare_cached(finish)?.execute([earlier_start])?;
             }
-            transaction.commit()?;
         }
+        for part in parts {
+            let extend = "UPDATE parts SET to_time = ? WHERE start = ? AND revision = last_revision";
+            transaction.prepare_cached(extend)?.execute((part.to.time.as_millisecond(), self.start(part)?))?;
+        }
+        transaction.execute_batch(
+            "DELETE FROM parts WHERE last_revision IS NULL;
+             DELETE FROM floor WHERE NOT EXISTS (SELECT 1 FROM parts WHERE start <= position);
+             DELETE FROM heads WHERE owner IN (SELECT id FROM sets EXCEPT SELECT heads FROM parts);
+             DELETE FROM sets WHERE id IN (SELECT id FROM sets EXCEPT SELECT heads FROM parts)",
+        )?;
+        Ok(transaction.commit()?)
     }
 
     /// Returns the point from which a followed part still has to be indexed.
     pub fn pending(&self, part: &Part) -> Result<Option<Point>> {
         let start = self.start(part)?;
-        let select = "SELECT time, max(raft_index, ?), revision FROM parts WHERE start = ? AND revision < ?
-                      AND NOT EXISTS (SELECT 1 FROM floor WHERE position >= ?)";
+        let select = "SELECT time, max(raft_index, ?1), revision FROM parts WHERE start = ?2
+            AND revision < min(?3, last_revision) AND NOT EXISTS (SELECT 1 FROM floor WHERE id = 0 AND position >= ?4)";
         let row = params![part.from.index, start, part.to.revision, position(split(start).0, part.to.revision, 0)];
-        let point = self.database.query_row(select, row, |row| {
+        let point = self.database.prepare_cached(select)?.query_row(row, |row| {
             Ok(Point { time: timestamp(row.get(0)?), index: row.get(1)?, revision: row.get(2)? })
         });
         Ok(point.optional()?)
     }
 
-    /// Starts a transaction that adds changes to a followed part.
-    pub fn appender(&self, part: &Part) -> Result<Appender<'_>> {
-        let transaction = self.begin()?;
-        Ok(Appender {
-            index: self,
-            transaction,
-            start: self.start(part)?,
-            keys: HashMap::new(),
-            last: None,
-            unchecked: 0,
-        })
-    }
-
-    fn make_room(&self) -> Result<()> {
-        let database = &self.database;
-        let pragma = |name: &str| database.query_row(&format!("PRAGMA {name}"), [], |row| row.get::<_, u64>(0));
-        let drop_values = "DELETE FROM contents WHERE position IN (SELECT position FROM contents
-            WHERE position <= (SELECT position FROM contents ORDER BY position DESC LIMIT 1 OFFSET ?1) ORDER BY position LIMIT ?1)";
-        while (pragma("page_count")? - pragma("freelist_count")?) * pragma("page_size")? > self.max_bytes {
-            if database.execute(drop_values, [BATCH])? == 0 {
-                let Some(last) = self.drop_changes(END)? else { break };
-                let raise = "INSERT INTO floor VALUES (1, ?1, ?2) ON CONFLICT (id) DO UPDATE SET position = ?1, time = ?2 WHERE position < ?1";
-                database.execute(raise, last)?;
-            }
-        }
-        Ok(cetcd_host::files::require_room(&self.dir, 16 * CHECK_EVERY as u64)?)
-    }
-
-    /// Drops one batch of the oldest changes before `end`. Returns the position and the time of the last one.
-    fn drop_changes(&self, end: Position) -> Result<Option<(Position, i64)>> {
-        let database = &self.database;
-        let mut select = database
-            .prepare_cached("SELECT position, time, key FROM changes WHERE position < ? ORDER BY position LIMIT ?")?;
-        let batch: Vec<(Position, i64, i64)> =
-            select.query_map((end, BATCH), |row| row.try_into())?.collect::<Result<_, _>>()?;
-        let Some(&(last, time, _)) = batch.last() else { return Ok(None) };
-        database.execute("DELETE FROM changes WHERE position <= ?", [last])?;
-        database.execute("DELETE FROM contents WHERE position <= ?", [last])?;
-        database.execute("DELETE FROM falls WHERE position <= ?", [last])?;
-        let mut moment = database.prepare_cached("DELETE FROM moments WHERE time = ? AND position = ?")?;
-        let mut unused = database
-            .prepare_cached("DELETE FROM keys WHERE id = ?1 AND NOT EXISTS (SELECT 1 FROM changes WHERE key = ?1)")?;
-        for (position, time, key) in batch {
-            moment.execute((time, position))?;
-            unused.execute([key])?;
-        }
-        database.execute(
-            "INSERT OR IGNORE INTO moments SELECT time, position FROM changes ORDER BY position LIMIT 1",
-            [],
-        )?;
-        Ok(Some((last, time)))
-    }
-
-    /// Returns `None` if the values were sealed under an earlier master key.
-    pub(crate) fn unseal(&self, sealed: &[u8], size: Option<u64>) -> Option<[Vec<u8>; 2]> {
-        let both = zstd::bulk::decompress(&self.sealer.open(SEAL_CONTEXT, sealed).ok()?, 2 * MAX_VALUE_BYTES).ok()?;
-        let (value, previous) = both.split_at_checked(usize::try_from(size.unwrap_or(0)).ok()?.min(MAX_VALUE_BYTES))?;
-        Some([value.to_vec(), previous.to_vec()])
-    }
-}
-
-/// Adds changes in their order. Dropping it discards them.
-pub struct Appender<'a> {
-    index: &'a Index,
-    transaction: Transaction<'a>,
-    start: Position,
-    /// The IDs of the keys that were seen since the last check.
-    keys: HashMap<Vec<u8>, i64>,
-    /// The position and the time of the last appended change.
-    last: Option<(Position, i64)>,
-    unchecked: usize,
-}
-
-impl Appender<'_> {
-    /// Adds a change, unless the index has it.
-    pub fn append(&mut self, effect: &Effect, origin: &Origin) -> Result<()> {
-        let key = self.key(&effect.key)?;
-        let (at, time) = (position(split(self.start).0, effect.revision, effect.sub), origin.time.as_millisecond());
-        // An escaped name has no spaces.
-        let (users, uncertainty) = (origin.users.join(" "), time - origin.not_before.as_millisecond());
-        let row = (
-            at,
-            key,
-            time,
-            uncertainty,
-            origin.index,
-            origin.cause as u8,
-            users,
-            effect.lease,
-            effect.size,
-            effect.previous_size,
-        );
-        self.transaction.prepare_cached("INSERT OR IGNORE INTO changes VALUES (?,?,?,?,?,?,?,?,?,?)")?.execute(row)?;
-        let last = self.last.replace((at, time)).map(|(_, time)| time);
-        if last != Some(time) {
-            self.transaction.prepare_cached("INSERT OR IGNORE INTO moments VALUES (?, ?)")?.execute((time, at))?;
-            let before = if last.is_some() { last } else { self.index.last_time(START..at)? };
-            if before.is_some_and(|before| before > time) {
-                self.transaction.execute("INSERT OR IGNORE INTO falls VALUES (?)", [at])?;
-            }
-        }
-        if let Some(values) = &effect.values {
-            // The two values are usually similar, so they are compressed together.
-            let sealed = self.index.sealer.seal(SEAL_CONTEXT, &zstd::bulk::compress(&values.concat(), 1)?);
-            self.unchecked += sealed.len();
-            self.transaction.prepare_cached("INSERT OR IGNORE INTO contents VALUES (?, ?)")?.execute((at, sealed))?;
-        }
-        self.unchecked += 100 + effect.key.len();
-        if self.unchecked > CHECK_EVERY {
-            self.unchecked = 0;
-            self.keys.clear();
-            self.index.make_room()?;
-        }
-        Ok(())
-    }
-
-    fn key(&mut self, name: &[u8]) -> Result<i64> {
-        if let Some(id) = self.keys.get(name) {
-            return Ok(*id);
-        }
-        let known =
-            self.transaction.prepare_cached("SELECT id FROM keys WHERE name = ?")?.query_row([name], |row| row.get(0));
-        let id = match known.optional()? {
-            Some(id) => id,
-            None => self.transaction.prepare_cached("INSERT INTO keys (name) VALUES (?)")?.insert([name])?,
-        };
-        self.keys.insert(name.to_vec(), id);
-        Ok(id)
-    }
-
-    /// Stores the changes together with the point from which indexing continues.
-    pub fn commit(self, reached: Point) -> Result<()> {
-        if let Some(last) = self.last {
-            // A later part may have been indexed first.
-            let insert = "INSERT OR IGNORE INTO falls SELECT position
-                FROM (SELECT position, time FROM changes WHERE position > ? ORDER BY position LIMIT 1) WHERE time < ?";
-            self.transaction.execute(insert, last)?;
-        }
-        self.index.make_room()?;
-        let update = "UPDATE parts SET to_time = ?1, time = ?1, raft_index = ?2, revision = ?3 WHERE start = ?4";
-        self.transaction
-            .execute(update, (reached.time.as_millisecond(), reached.index, reached.revision, self.start))?;
-        Ok(self.transaction.commit()?)
+    /// Whether a part has its keys. Otherwise it needs [`Self::seed`].
+    pub fn is_seeded(&self, part: &Part) -> Result<bool> {
+        let mut select = self.database.prepare("SELECT 1 FROM parts WHERE start = ? AND heads IS NOT NULL")?;
+        Ok(select.exists([self.start(part)?])?)
     }
 }

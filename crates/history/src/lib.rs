@@ -3,30 +3,44 @@
 //! The WAL has users and requests, but no results. etcd's revisions have results, but no users.
 //!
 //! ```text
-//! a watch, or a replayed database ──► Effects ──┐
-//!                                               ├──► Attribution ──► Index ──► queries
-//! archived entries and marks ───────────────────┘
+//! a base ──► the state of each key ────────────┐
+//! archived entries and marks ──────────────────┼──► Attribution ──► Index ──► queries
+//! in doubt, a watch or a replay ──► Effects ───┘
 //! ```
 //!
 //! Every function blocks.
 
+mod append;
 mod attribution;
 mod busy;
+mod cipher;
 mod clock;
+mod coverage;
 mod effects;
+mod heads;
 mod index;
+mod inference;
+mod limit;
+mod operations;
 mod past;
 mod query;
 mod request;
 #[cfg(test)]
 mod tests;
+mod traits;
+mod values;
 
+pub use append::Appender;
 pub use attribution::{Attribution, Cause, Mark, Origin};
 pub use busy::{Busy, BusyQuery, Load};
-pub use effects::{Effect, Effects, KeyValue, MAX_VALUE_BYTES};
-pub use index::{Appender, Index, Part, Point};
-pub use past::Past;
-pub use query::{Change, Coverage, Cursor, Gap, Keys, Period, Query};
+pub use coverage::{Coverage, Gap};
+pub use effects::{Effect, Effects, Logged, MAX_VALUE_BYTES, Watched, shown};
+pub use index::{Index, Part, Point};
+pub use operations::puts;
+pub use past::{KeyValue, Past, scan};
+pub use query::{Change, Cursor, Keys, Period, Query};
+pub use traits::{Traits, is_routine};
+pub use values::{Location, LoggedWrite};
 
 /// Why the index cannot be built or read.
 #[derive(Debug, thiserror::Error)]
@@ -40,13 +54,20 @@ pub enum Error {
     /// The effects do not belong to the archived log.
     #[error("revision {0} does not match the archived log")]
     Mismatch(u64),
+    /// Another job has advanced the part, or the index was deleted.
+    #[error("the history index changed while it was being extended")]
+    Moved,
+    /// The index was built under another master key, or was shortened by a lower size limit.
+    #[error("the history index was built with other settings")]
+    Outdated,
 }
 
 impl Error {
     /// Whether the index must be deleted and built again.
     pub fn is_corrupt(&self) -> bool {
         use rusqlite::ErrorCode::{DatabaseCorrupt, NotADatabase};
-        matches!(self, Self::Database(error) if matches!(error.sqlite_error_code(), Some(DatabaseCorrupt | NotADatabase)))
+        matches!(self, Self::Outdated)
+            || matches!(self, Self::Database(error) if matches!(error.sqlite_error_code(), Some(DatabaseCorrupt | NotADatabase)))
     }
 }
 

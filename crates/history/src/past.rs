@@ -3,48 +3,132 @@
 use std::{fs::File, io, path::Path};
 
 use cetcd_etcd::keyspace::{Control, revisions};
+use cetcd_wal::{Entry, messages, proto};
+use rusqlite::Connection;
+use tempfile::TempDir;
 
-use crate::{KeyValue, Result, effects::Scratch};
+use crate::{
+    Error, Result,
+    operations::{self, Operation},
+};
 
-/// Keys with their values and leases.
-pub struct Past(Scratch);
+/// Free disk space is checked after this many written bytes.
+const CHECK_EVERY: usize = 16 << 20;
+
+/// A key as etcd stores it.
+#[derive(Clone, Copy, Default)]
+pub struct KeyValue<'a> {
+    /// The key.
+    pub key: &'a [u8],
+    /// Its value.
+    pub value: &'a [u8],
+    /// The revision of its creation. 0 for a deletion.
+    pub create_revision: u64,
+    /// The revision of this write or deletion.
+    pub mod_revision: u64,
+    /// Its lease, or 0.
+    pub lease: i64,
+}
+
+/// Visits the writes and deletions of the wanted keys in a database, newest first.
+pub fn scan(
+    file: &File,
+    is_wanted: &dyn Fn(&[u8]) -> bool,
+    control: &Control,
+    visit: &mut dyn FnMut(KeyValue<'_>) -> Result<()>,
+) -> Result<()> {
+    Ok(revisions(file, control, &mut |found| {
+        if proto::bytes(found.message, 1).is_some_and(|key| !is_wanted(key)) {
+            return Ok(());
+        }
+        let messages::KeyValue { key, value, create_revision, lease, .. } = messages::KeyValue::parse(found.message)?;
+        let create_revision = if found.is_tombstone { 0 } else { create_revision };
+        visit(KeyValue { key: &key, value: &value, create_revision, mod_revision: found.main, lease })
+            .map_err(io::Error::other)
+    })?)
+}
+
+/// Keys with their values and leases. The file never fills the disk, which members may share.
+pub struct Past {
+    database: Connection,
+    dir: TempDir,
+    unchecked: usize,
+}
 
 impl Past {
-    /// Copies the wanted keys into a folder below `parent`, from a database that was not compacted beyond `revision`.
-    pub fn read(
+    /// Creates an empty set in a temporary folder below `parent`.
+    pub fn new(parent: &Path) -> Result<Self> {
+        let dir = tempfile::tempdir_in(parent)?;
+        let database = Connection::open(dir.path().join("scratch.db"))?;
+        database.execute_batch(
+            "PRAGMA journal_mode = OFF; PRAGMA synchronous = OFF;
+             CREATE TABLE keys (name BLOB UNIQUE, created, written, lease, value); BEGIN",
+        )?;
+        Ok(Self { database, dir, unchecked: 0 })
+    }
+
+    fn write(&mut self, statement: &str, pair: KeyValue<'_>) -> Result<()> {
+        self.unchecked += 100 + 2 * pair.key.len() + pair.value.len();
+        if self.unchecked > CHECK_EVERY {
+            self.unchecked = 0;
+            cetcd_host::files::require_room(self.dir.path(), 8 * CHECK_EVERY as u64)?;
+        }
+        let row = (pair.key, pair.create_revision, pair.mod_revision, pair.lease, pair.value);
+        Ok(self.database.prepare_cached(statement)?.execute(row).map(drop)?)
+    }
+
+    /// Adds a write or a deletion, unless its key has one. So offer the newest first.
+    pub fn offer(&mut self, pair: KeyValue<'_>) -> Result<()> {
+        self.write("INSERT OR IGNORE INTO keys VALUES (?, ?, ?, ?, ?)", pair)
+    }
+
+    /// Offers the wanted keys of a database that was not compacted beyond `revision`.
+    pub fn offer_database(
+        mut self,
         file: &File,
         is_wanted: &dyn Fn(&[u8]) -> bool,
         revision: u64,
-        parent: &Path,
         control: &Control,
     ) -> Result<Self> {
-        let mut scratch =
-            Scratch::new(parent, "CREATE TABLE keys (name BLOB UNIQUE, version, created, written, lease, value)")?;
-        revisions(file, control, &mut |found| {
-            let stored = cetcd_wal::messages::KeyValue::parse(found.message)?;
-            let pair = KeyValue::of(&found, &stored);
-            if found.main > revision || !is_wanted(pair.key) {
-                return Ok(());
-            }
-            scratch.reserve(2 * pair.key.len() + pair.value.len())?;
-            // Revisions come newest first, so the first one of a key counts.
-            let insert = scratch.database.prepare_cached("INSERT OR IGNORE INTO keys VALUES (?, ?, ?, ?, ?, ?)");
-            let row = (pair.key, pair.version, pair.create_revision, pair.mod_revision, pair.lease, pair.value);
-            insert.and_then(|mut insert| insert.execute(row)).map(drop).map_err(io::Error::other)
+        scan(file, is_wanted, control, &mut |pair| {
+            if pair.mod_revision > revision { Ok(()) } else { self.offer(pair) }
         })?;
-        Ok(Self(scratch))
+        Ok(self)
+    }
+
+    /// Applies the next revision of a watched timeline to the wanted keys.
+    pub fn apply(&mut self, entry: &Entry, is_wanted: &dyn Fn(&[u8]) -> bool) -> Result<()> {
+        let upsert = "INSERT INTO keys VALUES (?1, ?2, ?3, ?4, ?5) ON CONFLICT (name) DO UPDATE
+            SET created = iif(created > 0 AND ?2 > 0, created, ?2), written = ?3, lease = ?4, value = ?5";
+        let (mut result, deleted) = (Ok(()), KeyValue { mod_revision: entry.index, ..KeyValue::default() });
+        let is_decoded = operations::of_entry(entry, &mut |operation, _| {
+            let pair = match &operation {
+                Operation::Put(put) => KeyValue {
+                    key: &put.key,
+                    value: &put.value,
+                    lease: put.lease,
+                    create_revision: entry.index,
+                    ..deleted
+                },
+                Operation::Delete(delete) => KeyValue { key: &delete.key, ..deleted },
+                Operation::Nested => return,
+            };
+            if result.is_ok() && is_wanted(pair.key) {
+                result = self.write(upsert, pair);
+            }
+        });
+        if is_decoded && entry.is_watched() { result } else { Err(Error::Mismatch(entry.index)) }
     }
 
     /// Passes each key from `first` on to `take`, until that returns false.
     pub fn visit(&self, first: &[u8], mut take: impl FnMut(KeyValue<'_>) -> bool) -> Result<()> {
-        let mut select = self.0.database.prepare_cached(
-            "SELECT name, value, version, created, written, lease FROM keys WHERE name >= ? AND version > 0 ORDER BY name",
+        let mut select = self.database.prepare_cached(
+            "SELECT name, value, created, written, lease FROM keys WHERE name >= ? AND created > 0 ORDER BY name",
         )?;
         let mut rows = select.query([first])?;
         while let Some(row) = rows.next()? {
-            let (key, value, version, create_revision, mod_revision, lease): (Vec<u8>, Vec<u8>, _, _, _, _) =
-                row.try_into()?;
-            if !take(KeyValue { key: &key, value: &value, version, create_revision, mod_revision, lease }) {
+            let (key, value, create_revision, mod_revision, lease): (Vec<u8>, Vec<u8>, _, _, _) = row.try_into()?;
+            if !take(KeyValue { key: &key, value: &value, create_revision, mod_revision, lease }) {
                 break;
             }
         }

@@ -7,9 +7,9 @@ use jiff::Timestamp;
 use rusqlite::OptionalExtension;
 
 use crate::{
-    Cause, Effect, Index, Origin, Result,
+    Cause, Effect, Index, MAX_VALUE_BYTES, Origin, Result, Traits,
     clock::Times,
-    index::{Position, START, position, split, timestamp},
+    index::{Position, position, split},
 };
 
 /// A busy prefix fills its page from the newest changes. This many are tried for each wanted one.
@@ -55,6 +55,12 @@ impl Keys {
     pub fn first(&self) -> &[u8] {
         let (Self::One(first) | Self::Prefix(first) | Self::Objects { prefix: first, .. }) = self;
         first
+    }
+
+    /// For an object of another namespace, returns the next key that may be one of them.
+    fn skip_from(&self, key: &[u8]) -> Option<Vec<u8>> {
+        let Self::Objects { roots, namespace: Some(namespace), .. } = self else { return None };
+        roots.skip_to_namespace(key, namespace)
     }
 
     /// Whether `key`, which is not below the first, is at or before the last possible key.
@@ -109,7 +115,7 @@ pub struct Query {
     pub after: Option<Cursor>,
     /// Leaves out writes.
     pub only_deletions: bool,
-    /// Also reads the values.
+    /// Whether the values will be read too, which makes a page of large ones shorter.
     pub with_values: bool,
     /// The most changes.
     pub limit: usize,
@@ -140,31 +146,11 @@ impl Change {
     }
 }
 
-/// The period that the index knows.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Coverage {
-    /// Both ends are `None` if the index is empty.
-    pub period: Period,
-    /// Oldest first.
-    pub gaps: Vec<Gap>,
-    /// The periods that the archiver's clock went through twice, so that a time in them is ambiguous.
-    pub repeated: Vec<Range<Timestamp>>,
-}
-
-/// A part of the log whose changes may be missing.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Gap {
-    /// Its times, for display.
-    pub period: Range<Timestamp>,
-    /// The cursor for the changes that are older than the gap.
-    pub cursor: Cursor,
-}
-
 /// A page ends early when its keys and values exceed this.
-const PAGE_BYTES: usize = 4 << 20;
+const PAGE_BYTES: u64 = 4 << 20;
 
 impl Index {
-    /// Returns one page of changes, newest first, and whether more follow.
+    /// Returns one page of changes without their values, newest first, and whether more follow.
     pub fn changes(&self, query: &Query) -> Result<(Vec<Change>, bool)> {
         let _snapshot = self.database.unchecked_transaction()?;
         let times = Times::of(self)?;
@@ -179,8 +165,10 @@ impl Index {
         }
         let (mut page, mut bytes) = (Vec::new(), 0);
         while page.len() < found.len().min(query.limit) && bytes < PAGE_BYTES {
-            let change = self.change(&times, found[page.len()], query.with_values)?;
-            bytes += change.effect.key.len() + change.effect.values.iter().flatten().map(Vec::len).sum::<usize>();
+            let change = self.change(&times, found[page.len()])?;
+            let sizes = [change.effect.size, change.effect.previous_size].into_iter().flatten();
+            let values: u64 = sizes.map(|size| size.min(MAX_VALUE_BYTES as u64)).sum();
+            bytes += change.effect.key.len() as u64 + if query.with_values { values } else { 0 };
             page.push(change);
         }
         let has_more = found.len() > page.len();
@@ -216,14 +204,17 @@ impl Index {
         };
         let mut keys = self.database.prepare("SELECT id, name FROM keys WHERE name >= ? ORDER BY name")?;
         let (mut rows, mut heads) = (keys.query([query.keys.first()])?, Vec::new());
-        while let Some(row) = rows.next()?
-            && let name = row.get::<_, Vec<u8>>(1)?
-            && query.keys.reaches(&name)
-        {
+        loop {
+            let next: Option<(i64, Vec<u8>)> = rows.next()?.map(TryInto::try_into).transpose()?;
+            let Some((id, name)) = next.filter(|(_, name)| query.keys.reaches(name)) else { break };
             if !query.keys.contains(&name) {
+                if let Some(next) = query.keys.skip_from(&name) {
+                    drop(rows);
+                    rows = keys.query([next])?;
+                }
                 continue;
             }
-            heads.extend(newest(row.get(0)?, range.end)?);
+            heads.extend(newest(id, range.end)?);
             // Only the most recently changed keys can be on the page.
             if heads.len() > 4 * (query.limit + 1) {
                 heads.sort_unstable();
@@ -240,16 +231,14 @@ impl Index {
         Ok(found)
     }
 
-    fn change(&self, times: &Times<'_>, position: Position, with_values: bool) -> Result<Change> {
+    fn change(&self, times: &Times<'_>, position: Position) -> Result<Change> {
         let ((timeline, revision, sub), around) = (split(position), times.around(position)?);
         let mut select = self.database.prepare_cached(
             "SELECT name, lease, size, old_size, raft_index, cause, users,
-                (SELECT id FROM timelines WHERE number = ?2), (SELECT sealed FROM contents WHERE ?3 AND position = ?1)
+                (SELECT id FROM timelines WHERE number = ?2), old_revision, created, traits, old_traits
              FROM changes CROSS JOIN keys ON id = key WHERE position = ?1",
         )?;
-        Ok(select.query_row((position, timeline, with_values), |row| {
-            let size = row.get(2)?;
-            let values = row.get::<_, Option<Vec<u8>>>(8)?.and_then(|sealed| self.unseal(&sealed, size));
+        Ok(select.query_row((position, timeline), |row| {
             Ok(Change {
                 timeline: row.get(7)?,
                 effect: Effect {
@@ -257,9 +246,12 @@ impl Index {
                     sub,
                     key: row.get(0)?,
                     lease: row.get(1)?,
-                    size,
+                    size: row.get(2)?,
                     previous_size: row.get(3)?,
-                    values,
+                    previous_revision: row.get(8)?,
+                    created: row.get(9)?,
+                    traits: [Traits(row.get(10)?), Traits(row.get(11)?)],
+                    ..Effect::default()
                 },
                 origin: Origin {
                     time: around.end,
@@ -270,44 +262,5 @@ impl Index {
                 },
             })
         })?)
-    }
-
-    /// Returns the period that is indexed. A change of the timeline, such as a restore, is a gap.
-    pub fn coverage(&self) -> Result<Coverage> {
-        let _snapshot = self.database.unchecked_transaction()?;
-        let times = Times::of(self)?;
-        let floor = self.database.query_row("SELECT position, time FROM floor", [], |row| row.try_into());
-        let floor: Option<(Position, i64)> = floor.optional()?;
-        let mut select =
-            self.database.prepare("SELECT start, revision, from_time, to_time FROM parts ORDER BY start")?;
-        let (mut rows, mut coverage, mut next) = (select.query([])?, Coverage::default(), START);
-        while let Some(row) = rows.next()? {
-            let (start, revision, from, to): (Position, u64, i64, i64) = row.try_into()?;
-            let end = position(split(start).0, revision + 1, 0);
-            let dropped = floor.filter(|(floor, _)| *floor >= start);
-            let first = "SELECT min(position) FROM changes WHERE position >= ? AND position < ?";
-            let first: Option<Position> = self.database.query_row(first, (start, end), |row| row.get(0))?;
-            // A part's own times may be from a wrong clock too.
-            let from = match (first.map(|first| times.around(first)).transpose()?, dropped) {
-                (None, Some(_)) => continue,
-                (None, None) => timestamp(from.min(to)),
-                (Some(first), Some((_, time))) if time < from => first.end,
-                (Some(first), Some((_, time))) => timestamp(time).clamp(first.start, first.end),
-                (Some(first), None) => timestamp(from).min(first.end),
-            };
-            if let Some(before) = coverage.period.to.filter(|_| start > next) {
-                coverage.gaps.push(Gap { period: before.min(from)..from, cursor: self.cursor(next)? });
-            }
-            coverage.period = Period { from: coverage.period.from.or(Some(from)), to: Some(timestamp(to).max(from)) };
-            next = end;
-        }
-        Ok(Coverage { repeated: times.repeated, ..coverage })
-    }
-
-    fn cursor(&self, position: Position) -> Result<Cursor> {
-        let (number, revision, sub) = split(position);
-        let timeline =
-            self.database.query_row("SELECT id FROM timelines WHERE number = ?", [number], |row| row.get(0))?;
-        Ok(Cursor { timeline, revision, sub })
     }
 }

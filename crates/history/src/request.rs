@@ -2,18 +2,14 @@
 //!
 //! No other request is decoded, so the bodies of authentication requests never reach the index.
 
-use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
-
 use cetcd_etcd::keyspace::escape;
 use cetcd_wal::{Entry, messages};
 use prost::Message;
 
-use crate::Cause;
+use crate::{Cause, cipher::hash, effects::Value, operations};
 
 /// A revision is recognised by at most this many of its events.
 pub(crate) const MAX_EVENTS: usize = 256;
-/// The operations of more deeply nested transactions are not decoded.
-const MAX_NESTING: usize = 32;
 
 /// A key's version, create revision, mod revision, value hash and lease, in the order of etcd's `CompareTarget`.
 pub(crate) type State = [i64; 5];
@@ -30,17 +26,15 @@ pub(crate) struct Event {
     pub previous: State,
 }
 
-pub(crate) fn hash(value: &[u8]) -> i64 {
-    BuildHasherDefault::<DefaultHasher>::default().hash_one(value).cast_signed()
-}
-
 pub(crate) struct Request {
     /// The escaped name, or empty.
     pub user: String,
-    body: Body,
+    pub body: Body,
+    /// The approximate memory that it takes.
+    pub weight: usize,
 }
 
-enum Body {
+pub(crate) enum Body {
     Single(Operation),
     Txn {
         compares: Vec<Compare>,
@@ -52,21 +46,30 @@ enum Body {
     Watched(Vec<Operation>),
 }
 
-enum Operation {
-    /// A put in a nested transaction may not have run. A put that keeps the value has no hash.
-    Put {
-        key: Vec<u8>,
-        hash: Option<i64>,
-        is_nested: bool,
-    },
+pub(crate) enum Operation {
+    Put(Box<Put>),
     Delete {
         key: Vec<u8>,
         end: Vec<u8>,
     },
+    /// A nested transaction or an undecodable request. Only etcd knows its effects.
+    Opaque,
 }
 
-struct Compare {
-    key: Vec<u8>,
+pub(crate) struct Put {
+    pub key: Vec<u8>,
+    /// `None` keeps the key's value.
+    pub value: Option<Value>,
+    /// `None` keeps the key's lease.
+    pub lease: Option<i64>,
+    /// Its position among the puts of the request.
+    pub slot: u32,
+    /// A put in a nested transaction may not have run.
+    is_nested: bool,
+}
+
+pub(crate) struct Compare {
+    pub key: Vec<u8>,
     target: usize,
     result: u64,
     operand: i64,
@@ -74,56 +77,71 @@ struct Compare {
 }
 
 impl Request {
-    pub fn decode(entry: &Entry) -> Option<Self> {
+    /// Returns `None` if the entry cannot change a key. Keeps values until the request weighs `room`.
+    pub fn decode(entry: &Entry, room: usize) -> Option<Self> {
         if !entry.is_watched() && !entry.may_raise_revision() {
             return None;
         }
-        let request = messages::Request::decode(entry.data.as_slice()).ok()?;
-        let body = if let Some(txn) = request.txn {
-            let txn = messages::Txn::decode(txn).ok()?;
-            let (success, failure) = (branch(txn.success, 0), branch(txn.failure, 0));
-            let compares = txn.compares.into_iter().map(Compare::new).collect();
-            if entry.is_watched() { Body::Watched(success) } else { Body::Txn { compares, success, failure } }
-        } else if let Some(revoke) = request.revoke {
-            Body::Revoke(revoke.id)
-        } else {
-            let put = request.put.map(|put| Operation::put(put, false));
-            Body::Single(put.or(request.delete.map(Operation::delete))?)
+        let opaque = || Some(Self { user: String::new(), body: Body::Single(Operation::Opaque), weight: 256 });
+        let Ok(mut request) = messages::Request::decode(entry.data.as_slice()) else { return opaque() };
+        let user = request.header.take().unwrap_or_default().username;
+        let (is_txn, revoke) = (request.txn.is_some(), request.revoke.take());
+        let (mut success, mut failure, mut slot, mut weight) = (Vec::new(), Vec::new(), 0, 256 + user.len());
+        let compares = operations::of_request(request, &mut |logged, branch| {
+            let operation = match logged {
+                operations::Operation::Put(put) => {
+                    let value = (!put.ignore_value).then(|| Value::of(&put.key, &put.value, weight < room));
+                    weight += 160 + put.key.len() + value.as_ref().map_or(0, Value::kept_bytes);
+                    let (lease, is_nested) = ((!put.ignore_lease).then_some(put.lease), branch.depth > 0);
+                    slot += 1;
+                    Operation::Put(Box::new(Put { key: put.key.to_vec(), value, lease, slot: slot - 1, is_nested }))
+                }
+                operations::Operation::Delete(delete) => {
+                    weight += 64 + delete.key.len() + delete.range_end.len();
+                    Operation::Delete { key: delete.key, end: delete.range_end }
+                }
+                operations::Operation::Nested => Operation::Opaque,
+            };
+            if branch.is_failure { &mut failure } else { &mut success }.push(operation);
+        });
+        let Some(compares) = compares else { return opaque() };
+        weight += compares.iter().map(|one| 64 + one.key.len()).sum::<usize>();
+        let body = match revoke {
+            Some(revoke) => Body::Revoke(revoke.id),
+            None if success.is_empty() && failure.is_empty() => return None,
+            None if entry.is_watched() => Body::Watched(success),
+            None if is_txn => {
+                Body::Txn { compares: compares.into_iter().map(Compare::new).collect(), success, failure }
+            }
+            None => Body::Single(success.pop()?),
         };
-        let user = request.header.unwrap_or_default().username;
         // etcd logs an expiry as a revocation by root.
         let may_be_expiry = matches!(body, Body::Revoke(_)) && user == b"root";
-        Some(Self { user: if may_be_expiry { String::new() } else { escape(&user) }, body })
+        Some(Self { user: if may_be_expiry { String::new() } else { escape(&user) }, body, weight })
     }
 
-    /// The approximate memory that the request takes.
-    pub fn weight(&self) -> usize {
-        let of = |operation: &Operation| match operation {
-            Operation::Put { key, .. } => 64 + key.len(),
-            Operation::Delete { key, end } => 64 + key.len() + end.len(),
+    pub fn is_watched(&self) -> bool {
+        matches!(self.body, Body::Watched(_))
+    }
+
+    /// The position of a put that gives `key` the value with this hash.
+    pub fn slot_of(&self, key: &[u8], hash: i64) -> Option<u32> {
+        let branches: [&[Operation]; 2] = match &self.body {
+            Body::Single(operation) => [std::slice::from_ref(operation), &[]],
+            Body::Txn { success, failure, .. } => [success, failure],
+            Body::Watched(operations) => [operations, &[]],
+            Body::Revoke(_) => return None,
         };
-        let body = match &self.body {
-            Body::Single(operation) => of(operation),
-            Body::Txn { compares, success, failure } => {
-                success.iter().chain(failure).map(of).chain(compares.iter().map(|one| 64 + one.key.len())).sum()
-            }
-            Body::Revoke(_) => 0,
-            Body::Watched(operations) => operations.iter().map(of).sum(),
-        };
-        128 + self.user.len() + body
+        branches.into_iter().flatten().find_map(|operation| match operation {
+            Operation::Put(put) if put.value.as_ref()?.hash == hash && put.key == key => Some(put.slot),
+            _ => None,
+        })
     }
 
     /// Returns `None` only if the request cannot have caused the events of one revision.
     pub fn explain(&self, events: &[Event]) -> Option<Cause> {
         match &self.body {
-            Body::Single(operation) => {
-                let is_range = matches!(operation, Operation::Delete { end, .. } if !end.is_empty());
-                fits(std::slice::from_ref(operation), events).then_some(if is_range {
-                    Cause::Range
-                } else {
-                    Cause::Request
-                })
-            }
+            Body::Single(operation) => fits(std::slice::from_ref(operation), events).then(|| operation.cause()),
             Body::Watched(operations) => fits(operations, events).then_some(Cause::Unknown),
             Body::Revoke(lease) => events
                 .iter()
@@ -144,39 +162,23 @@ impl Request {
     }
 }
 
-fn branch(logged: Vec<messages::Operation>, depth: usize) -> Vec<Operation> {
-    let mut operations = Vec::new();
-    for operation in logged {
-        operations.extend(operation.put.map(|put| Operation::put(put, depth > 0)));
-        operations.extend(operation.delete.map(Operation::delete));
-        if let Some(Ok(nested)) = operation.txn.filter(|_| depth < MAX_NESTING).map(messages::Txn::decode) {
-            operations.extend(branch(nested.success, depth + 1));
-            operations.extend(branch(nested.failure, depth + 1));
-        }
-    }
-    operations
-}
-
 /// Every event needs an operation, and every put needs an event. A deletion may have found no key.
 fn fits(operations: &[Operation], events: &[Event]) -> bool {
-    let mut puts = operations.iter().filter(|operation| matches!(operation, Operation::Put { is_nested: false, .. }));
+    let mut puts = operations.iter().filter(|operation| matches!(operation, Operation::Put(put) if !put.is_nested));
     events.iter().all(|event| operations.iter().any(|operation| operation.causes(event)))
         && (events.len() == MAX_EVENTS || puts.all(|put| events.iter().any(|event| put.causes(event))))
 }
 
 impl Operation {
-    fn put(put: messages::Put, is_nested: bool) -> Self {
-        Self::Put { key: put.key.to_vec(), hash: (!put.ignore_value).then(|| hash(&put.value)), is_nested }
-    }
-
-    fn delete(delete: messages::DeleteRange) -> Self {
-        Self::Delete { key: delete.key, end: delete.range_end }
+    /// The cause of its effects if it is a request of its own.
+    pub fn cause(&self) -> Cause {
+        if matches!(self, Self::Delete { end, .. } if !end.is_empty()) { Cause::Range } else { Cause::Request }
     }
 
     fn causes(&self, event: &Event) -> bool {
         match (self, event.hash) {
-            (Self::Put { key, hash, .. }, Some(written)) => {
-                *key == event.key && hash.unwrap_or(event.previous[VALUE]) == written
+            (Self::Put(put), Some(written)) => {
+                put.key == event.key && put.value.as_ref().map_or(event.previous[VALUE], |value| value.hash) == written
             }
             (Self::Delete { key, end }, None) if end.is_empty() => *key == event.key,
             (Self::Delete { key, end }, None) => *key <= event.key && (end == b"\0" || event.key < *end),
@@ -188,8 +190,8 @@ impl Operation {
 impl Compare {
     fn new(logged: messages::Compare) -> Self {
         let target = usize::try_from(logged.target).unwrap_or(usize::MAX);
-        let operands: State =
-            [logged.version, logged.create_revision, logged.mod_revision, hash(&logged.value), logged.lease];
+        let value = if target == VALUE { hash(&logged.value) } else { 0 };
+        let operands: State = [logged.version, logged.create_revision, logged.mod_revision, value, logged.lease];
         Self {
             target,
             result: logged.result,
@@ -201,8 +203,12 @@ impl Compare {
 
     /// The outcome is known only if the revision changed the compared key.
     fn outcome(&self, events: &[Event]) -> Option<bool> {
-        let state = events.iter().find(|event| !self.is_range && event.key == self.key)?.previous;
-        let order = state.get(self.target)?.cmp(&self.operand);
+        self.holds_for(events.iter().find(|event| event.key == self.key)?.previous)
+    }
+
+    /// Returns `None` for a range, and for the order of values.
+    pub fn holds_for(&self, state: State) -> Option<bool> {
+        let order = state.get(self.target).filter(|_| !self.is_range)?.cmp(&self.operand);
         match (self.result, self.target == VALUE) {
             (_, true) if state[VERSION] == 0 => Some(false),
             (0, _) => Some(order.is_eq()),

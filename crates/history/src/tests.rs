@@ -1,6 +1,7 @@
 #![allow(clippy::unwrap_used)]
 
 mod clock;
+mod inference;
 
 use cetcd_store::seal::{MasterKey, Sealer};
 use cetcd_wal::{
@@ -29,7 +30,7 @@ fn fill(index: &Index, count: u32, key: impl Fn(u32) -> String) {
     let mut appender = index.appender(&part).unwrap();
     for n in 1..=count {
         let size = (n % 7 != 0).then_some(1);
-        let values = Some([b"n".to_vec(), b"o".to_vec()]);
+        let values = [size.map(|_| b"n".to_vec()), None];
         let effect = Effect { revision: n.into(), key: key(n).into_bytes(), size, values, ..Effect::default() };
         appender.append(&effect, &Origin { time: timestamp(n.into()), ..Origin::default() }).unwrap();
     }
@@ -69,9 +70,46 @@ fn a_full_index_drops_values_first_and_reports_its_start() {
     fill(&index, 3000, |n| format!("/{n}"));
     let kept = all(&index);
     let oldest = kept.last().unwrap();
-    assert!(kept.len() < 3000 && oldest.effect.values.is_none());
-    assert_eq!(kept[0].effect.values, Some([b"n".to_vec(), b"o".to_vec()]));
+    let locate =
+        |Change { timeline, effect, .. }: &Change| index.locate(timeline, &effect.key, effect.revision).unwrap();
+    assert!(kept.len() < 3000 && !matches!(locate(oldest), Location::Cached(_)));
+    assert!(matches!(locate(&kept[0]), Location::Cached(value) if value == b"n"));
+    assert!(index.shortened_to().unwrap().is_some());
     assert_eq!(index.coverage().unwrap().period.from, Some(timestamp(oldest.origin.time.as_millisecond() - 1)));
+}
+
+#[test]
+fn routine_changes_are_dropped_before_any_other() {
+    let (dir, index) = open(400_000);
+    let is_routine = |n: u32| !n.is_multiple_of(7);
+    fill(&index, 6000, |n| format!("/registry/{}/a/{}", if is_routine(n) { "leases" } else { "secrets" }, n % 10));
+    let coverage = index.coverage().unwrap();
+    let thinned = coverage.thinned_to.unwrap();
+    assert!(!coverage.is_shortened && index.used_bytes().unwrap() <= 400_000 && thinned < timestamp(5700));
+    assert!(!index.has_all(&part(0, 6000), 6000).unwrap());
+    let period = Period { from: Some(timestamp(10)), to: None };
+    let (kept, _) = index.changes(&Query { period, ..Query::newest(Keys::Prefix(Vec::new()), 6000) }).unwrap();
+    let expected = (10..=6000).rev().filter(|n| !is_routine(*n) || timestamp((*n).into()) > thinned);
+    assert!(kept.iter().map(|change| change.effect.revision).eq(expected.map(u64::from)));
+    for (key, limit, is_outdated) in [(1, 400_000, false), (2, 400_000, true), (1, 800_000, true)] {
+        let again = Index::open(dir.path(), Sealer::new(&MasterKey::from_bytes([key; 32])), limit);
+        assert_eq!(again.is_err_and(|error| error.is_corrupt()), is_outdated);
+    }
+}
+
+#[test]
+fn a_new_base_continues_with_the_keys_of_the_part_before() {
+    for (next, continues_at) in [(part(50, 90), Some(50)), (part(40, 90), Some(50)), (part(60, 90), None)] {
+        let (_dir, index) = open(u64::MAX);
+        index.follow(&[part(0, 50)]).unwrap();
+        index.seed_with(&part(0, 50), |_| Ok(())).unwrap();
+        fill(&index, 50, |n| format!("/{n}"));
+        let before = if continues_at.is_some() { Part { to: next.from, ..part(0, 0) } } else { part(0, 50) };
+        index.follow(&[before.clone(), next.clone()]).unwrap();
+        let pending = index.pending(&next).unwrap().unwrap().revision;
+        assert_eq!(index.is_seeded(&next).unwrap().then_some(pending), continues_at);
+        assert!(!index.is_seeded(&before).unwrap() && index.pending(&before).unwrap().is_none());
+    }
 }
 
 #[test]
@@ -84,6 +122,8 @@ fn gaps_are_reported_and_expired_parts_are_forgotten() {
     assert_eq!(index.pending(&part(600, 700)).unwrap(), Some(part(600, 700).from));
     index.follow(&[part(600, 700)]).unwrap();
     assert!(all(&index).is_empty());
+    while index.expire().unwrap() {}
+    assert_eq!(index.key(b"/500").unwrap(), None);
 }
 
 fn field(number: u32, content: &[u8]) -> Vec<u8> {
@@ -94,14 +134,11 @@ fn field(number: u32, content: &[u8]) -> Vec<u8> {
 
 /// The log has puts of `(user, value)` to one key, and `written` are the values that etcd stored.
 fn users(log: &[(&str, &str)], written: &[&str], marks: &[[u64; 3]]) -> Result<Vec<String>> {
-    let (dir, index) = open(u64::MAX);
-    let mut effects = Effects::new(dir.path())?;
-    for (value, mod_revision) in written.iter().zip(1..) {
-        effects.add(
-            0,
-            KeyValue { key: b"k", value: value.as_bytes(), version: 1, mod_revision, ..KeyValue::default() },
-            None,
-        )?;
+    let ((_dir, index), mut effects) = (open(u64::MAX), Watched::default());
+    index.follow(&[part(0, 9)])?;
+    index.seed_with(&part(0, 9), |_| Ok(()))?;
+    for (value, revision) in written.iter().zip(1..) {
+        effects.add(revision, 0, b"k".into(), Some((value.as_bytes(), 0)));
     }
     let mut entries = Vec::new();
     for ((user, value), index) in log.iter().zip(1..) {
@@ -113,7 +150,7 @@ fn users(log: &[(&str, &str)], written: &[&str], marks: &[[u64; 3]]) -> Result<V
         .iter()
         .map(|&[index, min_revision, max_revision]| Mark { time: timestamp(1), index, min_revision, max_revision })
         .collect();
-    let mut attribution = Attribution::new(effects, Point::default(), written.len() as u64, true);
+    let mut attribution = Attribution::new(effects.into(), Point::default(), written.len() as u64, true);
     let mut appender = index.appender(&part(0, 9))?;
     attribution.add(&entries, &marks, &mut appender)?;
     appender.commit(attribution.progress())?;

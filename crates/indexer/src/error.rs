@@ -1,5 +1,6 @@
 //! The errors of this crate. Callers get them as text, in `Indexing::Failed` and `cetcd_undo::Error::Source`.
 
+use cetcd_controller::backups::Cause;
 use cetcd_core::InstanceId;
 
 #[derive(Debug, thiserror::Error)]
@@ -19,13 +20,17 @@ pub(crate) enum Error {
     /// A replay agreed with the cluster only up to this point.
     #[error("{1}")]
     Mismatch(cetcd_archive::Point, cetcd_controller::backups::BackupError),
+    #[error("it was interrupted")]
+    Interrupted,
+    #[error("the archive cannot be listed")]
+    Unlisted,
     #[error("the timeline is not in the archive")]
     NoTimeline,
     #[error("the instance's runtime is not configured")]
     NoRuntime,
     #[error("the index is too far behind")]
     TooFarBehind,
-    #[error("the revisions are compacted or too large")]
+    #[error("no member has the revisions, or they are too large")]
     NotWatchable,
     #[error("the instance has no WAL archive (see `cetcd archive enable {0}`)")]
     NoArchive(InstanceId),
@@ -35,6 +40,17 @@ pub(crate) enum Error {
     NoSnapshot,
     #[error("the snapshot has no revision before {0}")]
     CompactedSnapshot(u64),
+}
+
+impl Error {
+    /// Whether the index was deleted or advanced during the work.
+    pub fn needs_restart(&self) -> bool {
+        matches!(self, Self::Index(error) if error.is_corrupt() || matches!(error, cetcd_history::Error::Moved))
+    }
+
+    pub fn is_unusable_base(&self) -> bool {
+        matches!(self, Self::Backups(error) if matches!(error.cause, Cause::Damaged | Cause::Missing))
+    }
 }
 
 pub(crate) type Result<T, E = Error> = std::result::Result<T, E>;

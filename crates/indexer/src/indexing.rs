@@ -1,260 +1,186 @@
-//! Adds the new parts of an archive to its index.
+//! Adds one part of an archive to its index: from the log alone if possible, then by a watch, and last by a replay.
 
 use std::{
-    fs::{DirBuilder, File},
-    os::unix::fs::DirBuilderExt,
-    path::{Path, PathBuf},
-    sync::Arc,
-    time::Duration,
+    ops::ControlFlow,
+    sync::{Arc, Mutex},
 };
 
-use cetcd_archive::{Archive, Catalog, Timeline, plan::needs_watch};
-use cetcd_backup::Progress;
-use cetcd_cluster::{ClusterReader, Target, browse::FoundKey};
-use cetcd_controller::{
-    archives::watched_voters,
-    backups::{Rebuild, UnusableBases},
-};
-use cetcd_core::{InstanceId, backup::Moment, status::MemberPhase};
-use cetcd_etcd::keyspace::Control;
-use cetcd_history::{Attribution, Effects, KeyValue, Mark, Part, Point};
-use cetcd_service::Indexing;
+use cetcd_archive::is_watched;
+use cetcd_cluster::{browse::FoundKey, recent::Filter, undo::Revisions};
+use cetcd_history::{Attribution, Effects, Mark, Part, Point, Watched};
 use tokio::task::spawn_blocking;
 
-use crate::{Error, Histories, Result};
+use crate::{Error, Histories, Result, jobs::Jobs, listing::Listing, lock, meter::Meter};
 
 /// A watch that starts further back delays the member's writes, so the archive is replayed instead.
-const MAX_WATCHED_REVISIONS: u64 = 10_000;
-/// The pauses, in milliseconds, while the archiver ships the latest writes.
-const SHIPPING_PAUSES: [u64; 3] = [800, 800, 1600];
+const MAX_WATCHED_REVISIONS: u64 = 20_000;
+/// If the index is further behind the newest base, reading that base gives the newest changes sooner.
+const MAX_CONTINUED_REVISIONS: u64 = 100_000;
 /// Segments are indexed in batches of about this size.
 const BATCH_BYTES: usize = 4 << 20;
 
-/// An archive and its content at one time.
-pub(crate) struct Listing {
-    archive: Archive,
-    catalog: Catalog,
-    /// Without it, each part would try all the unusable bases before it.
-    unusable: UnusableBases,
-    /// Oldest first.
-    pub parts: Vec<Part>,
+/// How much work a part is worth.
+#[derive(Clone, Copy)]
+pub(crate) struct Effort {
+    /// Whether its last entries cannot wait for a later mark.
+    pub is_final: bool,
+    pub may_replay: bool,
 }
 
-impl Listing {
-    pub fn timeline(&self, part: &Part) -> Result<&Timeline> {
-        self.catalog.timeline(&part.timeline).ok_or(Error::NoTimeline)
-    }
+/// The work of one job on one listing.
+pub(crate) struct Pass<'a> {
+    pub histories: &'a Histories,
+    pub jobs: &'a Arc<Jobs>,
+    pub listing: &'a Listing,
+    pub meter: &'a Meter,
 }
 
-/// Stops a blocking scan if the future that waits for it is dropped.
-pub(crate) struct CancelOnDrop(pub Arc<Control>);
-
-impl Drop for CancelOnDrop {
-    fn drop(&mut self) {
-        self.0.cancel();
-    }
-}
-
-/// Cuts each unbroken span of the log at its bases.
-fn parts(timeline: &Timeline) -> Vec<Part> {
-    let mut parts: Vec<Part> = Vec::new();
-    for span in timeline.spans() {
-        let bases = timeline.bases.iter().filter(|base| (span.from.index..=span.to.index).contains(&base.index));
-        // A snapshot has the state of its start. Writes during its upload keep their own times.
-        let points = bases.map(|base| (base.manifest.started_at, base.index, base.revision)).chain([(
-            span.to.time,
-            span.to.index,
-            span.to.revision,
-        )]);
-        let points: Vec<Point> =
-            points.map(|(time, index, revision)| Point { time, index, revision: revision.unsigned_abs() }).collect();
-        for (from, to) in points.iter().zip(&points[1..]) {
-            // The index knows a part by its first revision, so a part without changes joins the next.
-            let idle = parts.pop_if(|last| last.from.revision == from.revision);
-            parts.push(Part {
-                timeline: timeline.id.clone(),
-                from: Point { time: idle.map_or(from.time, |idle| idle.from.time), ..*from },
-                to: Point { revision: to.revision.max(from.revision), ..*to },
-            });
-        }
-    }
-    parts
-}
-
-impl Histories {
-    pub(crate) async fn listing(&self, id: &InstanceId) -> Result<Option<Listing>> {
-        let Some(archive) = self.sources.backups.archive(id).await? else { return Ok(None) };
-        let catalog = archive.catalog().await?;
-        let parts = catalog.timelines.iter().flat_map(parts).collect();
-        Ok(Some(Listing { archive, catalog, unusable: UnusableBases::default(), parts }))
-    }
-
-    /// Returns a member that responds, and its revision.
-    async fn live(&self, id: &InstanceId) -> Option<(Target, u64)> {
-        let (instance, status) = (self.sources.view.instance(id)?.value, self.sources.view.status(id)?);
-        if needs_watch(&instance) {
-            let (target, member) = watched_voters(&self.sources.world, &instance, &status).await.ok()?.swap_remove(0);
-            return Some((target, member.revision.unsigned_abs()));
-        }
-        let mut members = status.members.clone();
-        members.retain(|member| member.phase == MemberPhase::Running);
-        for target in self.sources.world.clusters().targets.resolve(&instance, &members).await.ok()? {
-            if let Ok(status) = self.sources.client.status(&target).await {
-                return Some((target, status.revision.unsigned_abs()));
-            }
-        }
-        None
-    }
-
-    pub(crate) async fn catch_up(&self, id: &InstanceId) -> Result<Indexing> {
-        let live = self.live(id).await;
-        let revision = live.as_ref().map_or(0, |(_, revision)| *revision);
-        let mut pauses = SHIPPING_PAUSES.into_iter();
-        let (listing, is_behind) = loop {
-            let Some(listing) = self.listing(id).await? else {
-                // A deleted archive must not stay readable through its index.
-                return self.remove(id).await.map(|()| Indexing::Done);
-            };
-            let is_behind = listing.parts.last().is_some_and(|last| last.to.revision < revision);
-            match pauses.next() {
-                Some(pause) if is_behind => tokio::time::sleep(Duration::from_millis(pause)).await,
-                _ => break (listing, is_behind),
-            }
-        };
-        let parts = listing.parts.clone();
-        self.with_index(id, move |index| index.follow(&parts)).await?;
-        // The newest changes are the most wanted, and a damaged part does not hide the others.
-        let mut outcome = Ok(if is_behind { Indexing::Behind } else { Indexing::Done });
-        for part in listing.parts.iter().rev() {
-            let is_current = listing.parts.last().is_some_and(|last| last.timeline == part.timeline);
-            if let Some((target, _)) = live.as_ref().filter(|_| is_current)
-                && let Err(error) = Box::pin(self.index_by_watch(id, &listing, part, target, revision)).await
-            {
-                tracing::debug!(instance = %id, "replaying the archive instead of watching: {error}");
-            }
-            if let Err(error) = Box::pin(self.index_by_replay(id, &listing, part)).await {
-                outcome = outcome.and(Err(error));
-            }
-        }
-        outcome
-    }
-
-    async fn pending(&self, id: &InstanceId, part: &Part) -> Result<Option<Point>> {
+impl Pass<'_> {
+    async fn pending(&self, part: &Part) -> Result<Option<Point>> {
         let part = part.clone();
-        Ok(self.with_index(id, move |index| index.pending(&part)).await?)
+        Ok(self.histories.read(&self.jobs.id, move |index| index.pending(&part)).await?)
     }
 
-    pub(crate) fn work_dir(&self) -> Result<PathBuf> {
-        let dir = self.sources.work_dir.clone();
-        DirBuilder::new().recursive(true).mode(0o700).create(&dir)?;
-        Ok(dir)
+    async fn is_seeded(&self, part: &Part) -> Result<bool> {
+        let part = part.clone();
+        Ok(self.histories.read(&self.jobs.id, move |index| index.is_seeded(&part)).await?)
     }
 
-    async fn index_by_watch(
-        &self,
-        id: &InstanceId,
-        listing: &Listing,
-        part: &Part,
-        target: &Target,
-        revision: u64,
-    ) -> Result<()> {
-        let Some(from) = self.pending(id, part).await? else { return Ok(()) };
+    /// Indexes the newest part, and returns the revision that it reached.
+    pub async fn newest(&self, is_asked: bool, is_final: bool) -> Result<u64> {
+        let part = self.listing.parts.last().ok_or(Error::NoTimeline)?;
+        if let Some(before) = self.listing.before(part).filter(|_| !self.jobs.state.borrow().is_filling)
+            && let Some(from) = self.pending(before).await?
+            && from.revision + MAX_CONTINUED_REVISIONS >= part.from.revision
+            && self.is_seeded(before).await?
+            && !self.is_seeded(part).await?
+        {
+            if let Err(error) = Box::pin(self.part(before, Effort { is_final: true, may_replay: false })).await {
+                tracing::debug!(instance = %self.jobs.id, "indexing starts again at the newest base: {error}");
+            }
+            self.histories.adopt(self.jobs, None).await?;
+        }
+        // A replay can finish so far behind a busy cluster that it needs another. The background waits for a base instead.
+        let was_replayed = self.jobs.state.borrow().replayed == Some((part.timeline.clone(), part.from.revision));
+        Box::pin(self.part(part, Effort { is_final, may_replay: is_asked || !was_replayed })).await?;
+        Ok(self.pending(part).await?.unwrap_or(part.to).revision)
+    }
+
+    pub async fn part(&self, part: &Part, effort: Effort) -> Result<()> {
+        if self.pending(part).await?.is_some() && !self.is_seeded(part).await? {
+            self.seed(part, effort).await?;
+        }
+        self.extend(part, effort).await
+    }
+
+    /// Reads the keys from the part's base. If that is damaged, indexing the parts before it gives them.
+    async fn seed(&self, part: &Part, effort: Effort) -> Result<()> {
+        let (mut first, mut earlier) = (part, Vec::new());
+        while !self.is_seeded(first).await? {
+            match self.histories.base(self.listing, &first.timeline, self.listing.base(first)?, self.meter).await {
+                Err(error) if error.is_unusable_base() => {
+                    first = self.listing.before(first).ok_or(error)?;
+                    earlier.push(first);
+                }
+                base => {
+                    let (base, first) = (base?, first.clone());
+                    let (control, _cancel) = self.meter.scan(&base);
+                    self.histories.write(self.jobs, move |index| index.seed(&first, &base, &control)).await?;
+                    break;
+                }
+            }
+        }
+        while let Some(part) = earlier.pop() {
+            Box::pin(self.extend(part, Effort { is_final: true, ..effort })).await?;
+            self.histories.adopt(self.jobs, None).await?;
+        }
+        Ok(())
+    }
+
+    async fn extend(&self, part: &Part, effort: Effort) -> Result<()> {
+        let Some(from) = self.pending(part).await? else { return Ok(()) };
+        let has_doubt = Box::pin(self.attribute(part, Attribution::inferring(from), effort.is_final)).await?;
+        let Some(reached) = self.pending(part).await?.filter(|_| !is_watched(&part.timeline)) else { return Ok(()) };
+        let needs_etcd = has_doubt || effort.is_final;
+        if !needs_etcd && reached.revision > from.revision {
+            return Ok(());
+        }
+        match Box::pin(self.by_watch(part, reached)).await {
+            Err(_) if !needs_etcd => Ok(()),
+            Err(error) if effort.may_replay && !error.needs_restart() => {
+                tracing::debug!(instance = %self.jobs.id, "replaying the archive instead of watching: {error}");
+                Box::pin(self.by_replay(part)).await
+            }
+            result => result,
+        }
+    }
+
+    async fn by_watch(&self, part: &Part, from: Point) -> Result<()> {
+        if self.listing.parts.last().is_none_or(|last| last.timeline != part.timeline) {
+            return Err(Error::NotWatchable);
+        }
+        let (target, revision) = self.histories.live(&self.jobs.id).await.ok_or(Error::NotWatchable)?;
         if revision > from.revision + MAX_WATCHED_REVISIONS {
             return Err(Error::TooFarBehind);
         }
-        let events = self.sources.client.events(target, &(from.revision + 1..=part.to.revision)).await?;
-        let (events, dir) = (events.ok_or(Error::NotWatchable)?, self.work_dir()?);
-        let effects = spawn_blocking(move || {
-            let mut effects = Effects::new(&dir)?;
-            for revision in events.chunk_by(|a, b| a.0.mod_revision == b.0.mod_revision) {
-                for ((new, previous), sub) in revision.iter().zip(0..) {
-                    effects.add(sub, borrowed(new), previous.as_ref().map(borrowed))?;
-                }
-            }
-            Ok::<_, Error>(effects)
-        });
-        self.attribute(id, listing, part, Attribution::new(effects.await??, from, part.to.revision, true)).await
+        let (watched, revisions) = (Mutex::new(Watched::default()), from.revision + 1..=part.to.revision);
+        let visit = |sub: u32, new: FoundKey, _: Option<FoundKey>| {
+            let mut watched = lock(&watched);
+            watched.add(new.mod_revision, sub, new.key, (new.version > 0).then_some((&new.value, new.lease)));
+            if watched.is_full() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+        };
+        let first = self.histories.sources.client.changes(&[target], &Filter::default(), &revisions, &visit).await?;
+        let watched = std::mem::take(&mut *lock(&watched));
+        if first > *revisions.start() || watched.is_full() {
+            return Err(Error::NotWatchable);
+        }
+        self.attribute(part, Attribution::new(watched.into(), from, part.to.revision, true), true).await.map(drop)
     }
 
     /// If the replay disagrees with the cluster, the changes before that are still indexed.
-    async fn index_by_replay(&self, id: &InstanceId, listing: &Listing, part: &Part) -> Result<()> {
-        let result = Box::pin(self.index_all_by_replay(id, listing, part)).await;
+    async fn by_replay(&self, part: &Part) -> Result<()> {
+        self.meter.wait();
+        let _turn = self.histories.shared.replays.acquire().await;
+        if self.listing.parts.last() == Some(part) {
+            self.jobs.state.send_modify(|state| state.replayed = Some((part.timeline.clone(), part.from.revision)));
+        }
+        let result = Box::pin(self.all_by_replay(part)).await;
         if let Err(Error::Mismatch(verified, _)) = &result
             && verified.index > part.from.index
         {
             let to = Point { time: verified.time, index: verified.index, revision: verified.revision.unsigned_abs() };
-            Box::pin(self.index_all_by_replay(id, listing, &Part { to, ..part.clone() })).await?;
+            Box::pin(self.all_by_replay(&Part { to, ..part.clone() })).await?;
         }
         result
     }
 
-    async fn index_all_by_replay(&self, id: &InstanceId, listing: &Listing, part: &Part) -> Result<()> {
-        let Some(from) = self.pending(id, part).await? else { return Ok(()) };
-        let read = move |file: &File, dir: &Path, control: &Control| {
-            let mut effects = Effects::new(dir)?;
-            effects.add_database(file, from.revision, control).map(|()| effects)
-        };
-        let effects = self.replay(id, listing, part, read).await?;
-        self.attribute(id, listing, part, Attribution::new(effects, from, part.to.revision, false)).await
+    async fn all_by_replay(&self, part: &Part) -> Result<()> {
+        let Some(from) = self.pending(part).await? else { return Ok(()) };
+        let file = self.histories.replay(&self.jobs.id, self.listing, part, self.meter).await?;
+        let ((control, _cancel), dir) = (self.meter.scan(&file), self.histories.work_dir()?);
+        let effects = spawn_blocking(move || Effects::of_database(file, from.revision, &dir, &control)).await??;
+        self.attribute(part, Attribution::new(effects, from, part.to.revision, false), true).await.map(drop)
     }
 
-    /// Rebuilds a database with every revision of `part`. `read` gets it, and a folder for temporary files.
-    pub(crate) async fn replay<T: Send + 'static>(
-        &self,
-        id: &InstanceId,
-        listing: &Listing,
-        part: &Part,
-        read: impl FnOnce(&File, &Path, &Control) -> cetcd_history::Result<T> + Send + 'static,
-    ) -> Result<T> {
-        let _turn = self.replays.acquire().await;
-        let sources = &self.sources;
-        let software = match sources.view.instance(id) {
-            Some(instance) => sources.world.software_of(&instance.value).ok_or(Error::NoRuntime)?,
-            None => Arc::clone(&sources.world.software),
-        };
-        let dir = self.work_dir()?;
-        let temporary = tempfile::tempdir_in(&dir)?;
-        let path = temporary.path().join("history.db");
-        let moment =
-            Moment { timeline: part.timeline.clone(), time: part.to.time, index: part.to.index, revision: None };
-        let rebuild = Rebuild {
-            archive: &listing.archive,
-            timeline: listing.timeline(part)?,
-            instance: id,
-            software: software.as_ref(),
-            moment: &moment,
-            history_from: Some(part.from.index),
-            shrink_above: u64::MAX,
-            unusable: &listing.unusable,
-            compacted_at: None,
-        };
-        if let Some(mismatch) = Box::pin(rebuild.run(&path, &Progress::default())).await? {
-            return Err(Error::Mismatch(mismatch.verified, mismatch.into()));
-        }
-        let (file, control) = (File::open(&path)?, Arc::new(Control::default()));
-        let _cancel = CancelOnDrop(Arc::clone(&control));
-        drop(temporary);
-        Ok(spawn_blocking(move || read(&file, &dir, &control)).await??)
-    }
-
-    async fn attribute(
-        &self,
-        id: &InstanceId,
-        listing: &Listing,
-        part: &Part,
-        mut attribution: Attribution,
-    ) -> Result<()> {
-        let mut reader = listing.archive.read(listing.timeline(part)?, attribution.progress().index + 1, part.to.index);
+    /// Returns whether a doubt has ended it.
+    async fn attribute(&self, part: &Part, mut attribution: Attribution, is_final: bool) -> Result<bool> {
+        let Point { index: first, time: mut marked, .. } = attribution.progress();
+        let mut reader = self.listing.archive.read(self.listing.timeline(part)?, first + 1, part.to.index);
         let mut has_more = true;
-        while has_more {
+        while has_more && !attribution.has_doubt() {
+            self.meter.log(attribution.progress().index.saturating_sub(first), part.to.index.saturating_sub(first));
             let (mut entries, mut marks, mut bytes) = (Vec::new(), Vec::new(), 0);
             while bytes < BATCH_BYTES {
                 let Some(segment) = reader.next().await? else {
                     let Point { time, index, revision } = part.to;
-                    marks.push(Mark { time, index, min_revision: revision, max_revision: u64::MAX });
+                    // The end of a backlog only repeats the time of the mark before it.
+                    if is_final || !is_watched(&part.timeline) || time.as_millisecond() > marked.as_millisecond() {
+                        marks.push(Mark { time, index, min_revision: revision, max_revision: u64::MAX });
+                    }
                     has_more = false;
                     break;
                 };
+                marked = segment.marks.last().map_or(marked, |mark| mark.time);
                 bytes += segment.entries.iter().map(|entry| 100 + entry.data.len()).sum::<usize>();
                 entries.extend(segment.entries);
                 marks.extend(segment.marks.iter().map(|mark| Mark {
@@ -265,18 +191,13 @@ impl Histories {
                 }));
             }
             let part = part.clone();
-            let batch = self.with_index(id, move |index| {
+            let batch = self.histories.write(self.jobs, move |index| {
                 let mut appender = index.appender(&part)?;
                 attribution.add(&entries, &marks, &mut appender)?;
                 appender.commit(attribution.progress()).map(|()| attribution)
             });
             attribution = batch.await?;
         }
-        Ok(())
+        Ok(attribution.has_doubt())
     }
-}
-
-fn borrowed(found: &FoundKey) -> KeyValue<'_> {
-    let FoundKey { version, create_revision, mod_revision, lease, .. } = *found;
-    KeyValue { key: &found.key, value: &found.value, version, create_revision, mod_revision, lease }
 }

@@ -1,38 +1,51 @@
 //! Keeps a history index for each archived instance. Every replica has its own. See `docs/design/history.md`.
 
+mod bases;
+mod earlier;
 mod error;
 mod indexing;
+mod jobs;
+mod listing;
+mod meter;
 mod past;
+mod schedule;
+mod values;
 
 use std::{
     collections::HashMap,
-    path::PathBuf,
+    fs::DirBuilder,
+    os::unix::fs::DirBuilderExt,
+    path::{Path, PathBuf},
     sync::{Arc, Mutex, MutexGuard, PoisonError},
-    time::Duration,
+    time::{Duration, Instant},
 };
 
 use async_trait::async_trait;
 use cetcd_cluster::ClusterClient;
-use cetcd_controller::{World, backups::StoredBackups};
-use cetcd_core::InstanceId;
-use cetcd_driver::{Driver, Next, Task};
+use cetcd_controller::{World, archives::Archives, backups::StoredBackups};
+use cetcd_core::{
+    Instance, InstanceId,
+    condition::{Condition, ConditionKind},
+    reason::{Fact, Reason},
+};
+use cetcd_driver::Driver;
 use cetcd_history::{Busy, BusyQuery, Change, Coverage, Index, Query};
-use cetcd_service::{Indexing, KeyHistory};
+use cetcd_service::{Indexing, KeyHistory, Reach};
 use cetcd_store::{seal::Sealer, view::View};
 use tokio::{
-    sync::{Semaphore, watch},
-    time::{Instant, timeout},
+    sync::{OwnedMutexGuard, Semaphore},
+    time::timeout,
 };
 use tokio_util::sync::CancellationToken;
 
-use crate::error::{Error, Result};
 pub use crate::past::Pasts;
+use crate::{
+    bases::Bases,
+    error::{Error, Result},
+    jobs::Jobs,
+    schedule::Schedule,
+};
 
-const UPKEEP_EVERY: Duration = Duration::from_hours(1);
-/// The result of a job that took longer than `SLOW_JOB` is reused for `REUSE`. Otherwise a client that polls a busy
-/// cluster could start one slow job after another.
-const SLOW_JOB: Duration = Duration::from_secs(4);
-const REUSE: Duration = Duration::from_secs(3);
 /// A restore can index the archive of a deleted instance. That index is kept this long after its last use.
 const KEPT_FOR_RESTORE: Duration = Duration::from_mins(10);
 
@@ -44,6 +57,8 @@ pub struct Sources {
     pub view: Arc<View>,
     /// Their archives.
     pub backups: Arc<StoredBackups>,
+    /// The records of those archives.
+    pub archives: Arc<Archives>,
     /// Their clusters.
     pub client: Arc<ClusterClient>,
     /// Seals the values in an index.
@@ -58,182 +73,203 @@ pub struct Sources {
     pub stop: CancellationToken,
 }
 
+struct Shared {
+    jobs: Mutex<HashMap<InstanceId, Arc<Jobs>>>,
+    bases: Bases,
+    /// Held while an index is opened or removed.
+    opening: Mutex<()>,
+    /// One replay runs at a time, because each needs the memory and the disk space of a member.
+    replays: Semaphore,
+    /// These bound the memory for older parts, for values from the log, and for reading and writing indexes.
+    fillers: Semaphore,
+    fetchers: Semaphore,
+    readers: Arc<Semaphore>,
+    writers: Arc<Semaphore>,
+}
+
 /// The indexes, and the jobs that extend them. Clones share both.
 #[derive(Clone)]
 pub struct Histories {
     sources: Arc<Sources>,
-    jobs: Arc<Mutex<HashMap<InstanceId, watch::Receiver<Indexing>>>>,
-    /// When the index of each deleted instance was last asked for.
-    wanted: Arc<Mutex<HashMap<InstanceId, Instant>>>,
-    /// One replay runs at a time, because each needs the memory and the disk space of a member.
-    replays: Arc<Semaphore>,
-    /// Bounds the memory of reading and writing indexes.
-    readers: Arc<Semaphore>,
+    shared: Arc<Shared>,
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// The instances that have a folder in `dir`.
+fn folders(dir: &Path) -> Vec<InstanceId> {
+    let entries = std::fs::read_dir(dir).into_iter().flatten().flatten();
+    entries.filter_map(|entry| InstanceId::parse(entry.file_name().to_str()?)).collect()
 }
 
 impl Histories {
     /// Starts nothing until a query or [`Self::run`].
     pub fn new(sources: Sources) -> Self {
-        let (replays, readers) = (Arc::new(Semaphore::new(1)), Arc::new(Semaphore::new(4)));
-        Self { sources: Arc::new(sources), jobs: Arc::default(), wanted: Arc::default(), replays, readers }
+        let shared = Shared {
+            jobs: Mutex::default(),
+            bases: Bases::default(),
+            opening: Mutex::default(),
+            replays: Semaphore::new(1),
+            fillers: Semaphore::new(2),
+            fetchers: Semaphore::new(2),
+            readers: Arc::new(Semaphore::new(4)),
+            writers: Arc::new(Semaphore::new(4)),
+        };
+        Self { sources: Arc::new(sources), shared: Arc::new(shared) }
     }
 
-    /// Indexes finished parts of the archives and applies their retention, until the service stops.
+    /// Keeps the indexes current and applies the archives' retention, until the service stops.
     pub async fn run(self) {
         let stop = self.sources.stop.clone();
-        Driver::new("history", move || self.clone()).delayed(Duration::from_mins(10)).run(stop).await;
+        Driver::new("history", move || Schedule::new(self.clone())).run(stop).await;
+    }
+
+    /// Whether the instance's index has room for its archive. An instance without an index has no such condition.
+    pub fn condition(&self, instance: &Instance) -> Option<Condition> {
+        let jobs = lock(&self.shared.jobs).get(&instance.id).cloned().filter(|jobs| lock(&jobs.listing).is_some())?;
+        let (limit, earliest) = (self.sources.max_bytes >> 20, jobs.state.borrow().shortened_to);
+        let reason: Reason = earliest.into_iter().map(|earliest| Fact::HistoryShortened { limit, earliest }).collect();
+        Some(Condition::new(ConditionKind::HistoryWindowKept, earliest.is_none(), reason, instance.created_at))
     }
 
     fn dir_of(&self, id: &InstanceId) -> PathBuf {
         self.sources.index_dir.join(id.as_str())
     }
 
-    fn jobs(&self) -> MutexGuard<'_, HashMap<InstanceId, watch::Receiver<Indexing>>> {
-        self.jobs.lock().unwrap_or_else(PoisonError::into_inner)
+    fn work_dir(&self) -> Result<PathBuf> {
+        let dir = self.sources.work_dir.clone();
+        DirBuilder::new().recursive(true).mode(0o700).create(&dir)?;
+        Ok(dir)
+    }
+
+    fn jobs(&self, id: &InstanceId) -> Arc<Jobs> {
+        let new = || Arc::new(Jobs::new(id.clone(), self.sources.stop.child_token()));
+        Arc::clone(lock(&self.shared.jobs).entry(id.clone()).or_insert_with(new))
     }
 
     /// Runs blocking work on an index. A corrupt index is deleted, so that it is built again.
     async fn with_index<T: Send + 'static>(
         &self,
         id: &InstanceId,
+        turns: &Arc<Semaphore>,
         work: impl FnOnce(&Index) -> cetcd_history::Result<T> + Send + 'static,
     ) -> cetcd_history::Result<T> {
-        let (dir, sources) = (self.dir_of(id), Arc::clone(&self.sources));
-        let permit = Arc::clone(&self.readers).acquire_owned().await;
+        let (histories, dir, turn) = (self.clone(), self.dir_of(id), Arc::clone(turns).acquire_owned().await);
         let run = move || {
-            let result = Index::open(&dir, sources.sealer.clone(), sources.max_bytes).and_then(|index| work(&index));
-            drop(permit);
+            let opening = lock(&histories.shared.opening);
+            let index = Index::open(&dir, histories.sources.sealer.clone(), histories.sources.max_bytes);
+            drop(opening);
+            let result = index.and_then(|index| work(&index));
+            drop(turn);
             if result.as_ref().is_err_and(cetcd_history::Error::is_corrupt) {
-                std::fs::remove_dir_all(&dir)?;
+                histories.remove_folder(&dir)?;
             }
             result
         };
-        tokio::task::spawn_blocking(run).await.map_err(std::io::Error::from)?
+        cetcd_driver::blocking(run).await.map_err(std::io::Error::other)?
     }
 
-    fn find_or_start(&self, id: &InstanceId) -> watch::Receiver<Indexing> {
-        if self.sources.view.instance(id).is_none() {
-            self.wanted.lock().unwrap_or_else(PoisonError::into_inner).insert(id.clone(), Instant::now());
-        }
-        let mut jobs = self.jobs();
-        jobs.retain(|_, job| job.has_changed().is_ok());
-        let start = || {
-            let (state, job) = watch::channel(Indexing::Running);
-            tokio::spawn(self.clone().job(id.clone(), state));
-            job
-        };
-        jobs.entry(id.clone()).or_insert_with(start).clone()
-    }
-
-    async fn job(self, id: InstanceId, state: watch::Sender<Indexing>) {
-        let started = Instant::now();
-        let work = async {
-            let result = Box::pin(self.catch_up(&id)).await;
-            let was_deleted = matches!(&result, Err(Error::Index(error)) if error.is_corrupt());
-            if was_deleted { Box::pin(self.catch_up(&id)).await } else { result }
-        };
-        let Some(result) = self.sources.stop.run_until_cancelled(work).await else { return };
-        state.send_replace(result.unwrap_or_else(|error| {
-            tracing::warn!(instance = %id, "cannot index the archive: {error}");
-            Indexing::Failed(error.to_string())
-        }));
-        // Only the map has a receiver, so no request has seen the result.
-        if started.elapsed() > SLOW_JOB && state.receiver_count() == 1 {
-            tokio::time::sleep(REUSE).await;
+    /// Returns the default if the instance has no index.
+    async fn read<T: Default + Send + 'static>(
+        &self,
+        id: &InstanceId,
+        work: impl FnOnce(&Index) -> cetcd_history::Result<T> + Send + 'static,
+    ) -> cetcd_history::Result<T> {
+        if self.dir_of(id).try_exists()? {
+            self.with_index(id, &self.shared.readers, work).await
+        } else {
+            Ok(T::default())
         }
     }
 
-    async fn upkeep(&self, id: &InstanceId) -> Result<()> {
-        let mut parts = self.listing(id).await?.map(|listing| listing.parts).unwrap_or_default();
-        if parts.is_empty() {
-            return self.remove(id).await;
-        }
-        // The newest part still grows. Leaving it to queries avoids replaying it every hour.
-        let has_work = self.with_index(id, move |index| {
-            index.follow(&parts)?;
-            parts.pop();
-            parts.iter().try_fold(false, |any, part| Ok(any || index.pending(part)?.is_some()))
-        });
-        if has_work.await? {
-            self.refresh(id, UPKEEP_EVERY).await;
-        }
-        Ok(())
+    async fn write<T: Send + 'static>(
+        &self,
+        jobs: &Arc<Jobs>,
+        work: impl FnOnce(&Index) -> cetcd_history::Result<T> + Send + 'static,
+    ) -> Result<T> {
+        self.write_holding(jobs, Arc::clone(&jobs.writing).lock_owned().await, work).await
     }
 
-    /// Removes the indexes of deleted instances, each after its last job.
+    async fn write_holding<T: Send + 'static>(
+        &self,
+        jobs: &Jobs,
+        writing: OwnedMutexGuard<()>,
+        work: impl FnOnce(&Index) -> cetcd_history::Result<T> + Send + 'static,
+    ) -> Result<T> {
+        // The archive was deleted, and its index must not come back.
+        if lock(&jobs.listing).is_none() {
+            return Err(Error::Interrupted);
+        }
+        let work = move |index: &Index| Ok((work(index)?, index.shortened_to()?, writing));
+        let (result, shortened_to, _writing) = self.with_index(&jobs.id, &self.shared.writers, work).await?;
+        jobs.state.send_modify(|state| state.shortened_to = shortened_to);
+        Ok(result)
+    }
+
+    /// Removes the indexes of deleted instances, unless a restore needs them.
     async fn remove_deleted(&self) {
-        for id in past::folders(&self.sources.index_dir) {
-            let is_wanted = {
-                let mut wanted = self.wanted.lock().unwrap_or_else(PoisonError::into_inner);
-                wanted.retain(|_, at| at.elapsed() < KEPT_FOR_RESTORE);
-                wanted.contains_key(&id) || self.jobs().get(&id).is_some_and(|job| job.has_changed().is_ok())
-            };
-            if !is_wanted
-                && self.sources.view.instance(&id).is_none()
-                && let Err(error) = self.remove(&id).await
-            {
-                tracing::warn!(instance = %id, "cannot remove the history index: {error}");
-            }
-        }
-    }
-
-    async fn remove(&self, id: &InstanceId) -> Result<()> {
-        match tokio::fs::remove_dir_all(self.dir_of(id)).await {
-            Err(error) if error.kind() != std::io::ErrorKind::NotFound => Err(error.into()),
-            _ => Ok(()),
-        }
-    }
-}
-
-impl Task for Histories {
-    async fn step(&mut self) -> Next {
-        let archived = self.sources.view.instances_where(|instance| instance.spec.meta.archive_days.is_some());
-        let mut ids: std::collections::BTreeSet<InstanceId> =
-            archived.iter().map(|instance| instance.id.clone()).collect();
-        ids.extend(
-            past::folders(&self.sources.index_dir).into_iter().filter(|id| self.sources.view.instance(id).is_some()),
-        );
+        let mut ids = folders(&self.sources.index_dir);
+        ids.extend(lock(&self.shared.jobs).keys().cloned());
+        ids.retain(|id| self.sources.view.instance(id).is_none());
         for id in ids {
-            if self.jobs().get(&id).is_some_and(|job| job.has_changed().is_ok()) {
+            let jobs = self.jobs(&id);
+            if jobs.state.borrow().is_kept_for_restore(KEPT_FOR_RESTORE) {
                 continue;
             }
-            if let Err(error) = self.upkeep(&id).await {
-                tracing::warn!(instance = %id, "cannot maintain the history index: {error}");
+            jobs.stop.cancel();
+            if let Err(error) = self.remove(&jobs).await {
+                tracing::warn!(instance = %id, "cannot remove the history index: {error}");
             }
+            lock(&self.shared.jobs).remove(&id);
         }
-        Next::After(UPKEEP_EVERY)
+    }
+
+    async fn remove(&self, jobs: &Jobs) -> Result<()> {
+        let _writing = jobs.writing.lock().await;
+        *lock(&jobs.listing) = None;
+        jobs.state.send_modify(|state| state.older_failure = None);
+        let (histories, dir) = (self.clone(), self.dir_of(&jobs.id));
+        Ok(tokio::task::spawn_blocking(move || histories.remove_folder(&dir)).await??)
+    }
+
+    fn remove_folder(&self, dir: &Path) -> std::io::Result<()> {
+        let _opening = lock(&self.shared.opening);
+        match std::fs::remove_dir_all(dir) {
+            Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(()),
+            result => result,
+        }
     }
 }
 
 #[async_trait]
 impl KeyHistory for Histories {
-    async fn refresh(&self, id: &InstanceId, wait: Duration) -> Indexing {
-        let mut job = self.find_or_start(id);
-        let is_lost = matches!(timeout(wait, job.wait_for(|state| *state != Indexing::Running)).await, Ok(Err(_)));
-        let state = job.borrow().clone();
-        if is_lost { Indexing::Failed("it was interrupted".to_owned()) } else { state }
-    }
-
-    async fn refresh_until_now(&self, id: &InstanceId, wait: Duration) -> Indexing {
-        let earlier = self.jobs().get(id).cloned();
-        let both = async {
-            if let Some(mut earlier) = earlier {
-                while earlier.changed().await.is_ok() {}
-            }
-            self.refresh(id, wait).await
-        };
-        timeout(wait, both).await.unwrap_or(Indexing::Running)
+    async fn refresh(&self, id: &InstanceId, since: Instant, reach: Reach, wait: Duration) -> Indexing {
+        let jobs = self.jobs(id);
+        if self.sources.view.instance(id).is_none() {
+            jobs.state.send_modify(|state| state.asked_after_deletion = Some(Instant::now()));
+        }
+        self.start(&jobs, Some(since));
+        let _ = timeout(wait, jobs.state.subscribe().wait_for(|state| state.outcome(since, reach).is_some())).await;
+        let state = jobs.state.borrow();
+        let meter = if state.outcome(since, Reach::Newest).is_some() { &jobs.filling } else { &jobs.following };
+        state.outcome(since, reach).unwrap_or_else(|| Indexing::Running(meter.read()))
     }
 
     async fn coverage(&self, id: &InstanceId) -> cetcd_history::Result<Coverage> {
-        self.with_index(id, Index::coverage).await
+        self.read(id, Index::coverage).await
     }
 
     async fn busy(&self, id: &InstanceId, query: BusyQuery) -> cetcd_history::Result<Busy> {
-        self.with_index(id, move |index| index.busy(&query)).await
+        self.read(id, move |index| index.busy(&query)).await
     }
 
     async fn changes(&self, id: &InstanceId, query: Query) -> cetcd_history::Result<(Vec<Change>, bool)> {
-        self.with_index(id, move |index| index.changes(&query)).await
+        self.read(id, move |index| index.changes(&query)).await
+    }
+
+    async fn add_values(&self, id: &InstanceId, page: &mut Vec<Change>, wait: Duration) -> Indexing {
+        self.read_values(id, page, wait).await.unwrap_or_else(|error| Indexing::Failed(error.to_string()))
     }
 }

@@ -1,21 +1,20 @@
 //! Plans undos in the background, from the cluster, the archive or a snapshot.
 
 use std::{
-    fs::File,
-    path::{Path, PathBuf},
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    path::PathBuf,
+    sync::{
+        Arc, Mutex, MutexGuard,
+        atomic::{AtomicU64, Ordering},
+    },
     time::Duration,
 };
 
 use async_trait::async_trait;
-use cetcd_backup::Progress;
 use cetcd_cluster::undo::Revisions;
-use cetcd_core::InstanceId;
 use cetcd_driver::{Driver, Next, Task};
-use cetcd_etcd::keyspace::{Control, compacted_revision};
-use cetcd_history::{Part, Past, Point};
-use cetcd_service::{PastKeys, UndoJob};
-use cetcd_undo::{Builder, Earlier, Error as UndoError, Page, Scope, Shelf, Source, Summary};
+use cetcd_etcd::keyspace::Control;
+use cetcd_service::{PastKeys, ReadProgress, ReadStep, UndoJob};
+use cetcd_undo::{Builder, Earlier, Error as UndoError, Page, Shelf, Source, Summary};
 use tokio::{
     runtime::Handle,
     sync::{Notify, watch},
@@ -23,7 +22,12 @@ use tokio::{
     time::timeout,
 };
 
-use crate::{Error, Histories, Result, indexing::CancelOnDrop};
+use crate::{
+    Histories, Result,
+    earlier::Reading,
+    folders, lock,
+    meter::{CancelOnDrop, Meter},
+};
 
 const WAIT: Duration = Duration::from_secs(5);
 /// A job is cancelled if nobody asks for it for this long.
@@ -40,6 +44,13 @@ struct Job {
     result: watch::Sender<Option<Built>>,
     asked: Notify,
     cancelled: Notify,
+    meter: Meter,
+}
+
+impl Job {
+    fn is_for(&self, undo: &UndoJob) -> bool {
+        self.undo.instance == undo.instance && self.undo.request == undo.request
+    }
 }
 
 /// The plans of this replica, and the jobs that build them. Clones share both.
@@ -64,7 +75,7 @@ impl Pasts {
     }
 
     fn jobs(&self) -> MutexGuard<'_, Vec<Arc<Job>>> {
-        self.jobs.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.jobs)
     }
 
     async fn on_shelf<T: Send + 'static>(
@@ -79,16 +90,14 @@ impl Pasts {
     /// Returns `None` while the most jobs are running.
     fn find_or_start(&self, undo: &UndoJob) -> Option<Arc<Job>> {
         let mut jobs = self.jobs();
-        if let Some(job) =
-            jobs.iter().find(|job| job.undo.instance == undo.instance && job.undo.request == undo.request)
-        {
+        if let Some(job) = jobs.iter().find(|job| job.is_for(undo)) {
             return Some(Arc::clone(job));
         }
         if jobs.iter().filter(|job| job.result.borrow().is_none()).count() >= MAX_JOBS {
             return None;
         }
-        let (asked, cancelled) = (Notify::new(), Notify::new());
-        let job = Arc::new(Job { undo: undo.clone(), result: watch::Sender::new(None), asked, cancelled });
+        let (asked, cancelled, meter) = Default::default();
+        let job = Arc::new(Job { undo: undo.clone(), result: watch::Sender::new(None), asked, cancelled, meter });
         jobs.push(Arc::clone(&job));
         tokio::spawn(self.clone().run(Arc::clone(&job)));
         Some(job)
@@ -101,7 +110,7 @@ impl Pasts {
     async fn run(self, job: Arc<Job>) {
         let abandoned = async { while timeout(ABANDONED_AFTER, job.asked.notified()).await.is_ok() {} };
         tokio::select! {
-            built = Box::pin(self.build(&job.undo)) => {
+            built = Box::pin(self.build(&job.undo, &job.meter)) => {
                 job.result.send_replace(Some(built.map_err(Arc::new)));
                 tokio::time::sleep(KEPT_FOR).await;
             }
@@ -112,100 +121,61 @@ impl Pasts {
         self.forget(&job);
     }
 
-    async fn build(&self, undo: &UndoJob) -> cetcd_undo::Result<Summary> {
-        let Some(request) = undo.request.reversed() else { return self.build_from_source(undo).await };
+    async fn build(&self, undo: &UndoJob, meter: &Meter) -> cetcd_undo::Result<Summary> {
+        let Some(request) = undo.request.reversed() else { return self.build_from_source(undo, meter).await };
         let reversed = UndoJob { request, ..undo.clone() };
         let mut plan = self.on_shelf(&reversed, Shelf::applied).await?;
         // Another replica may have applied it.
         if plan.is_none() {
-            self.build_from_source(&reversed).await?;
+            self.build_from_source(&reversed, meter).await?;
             plan = self.on_shelf(&reversed, Shelf::open).await?;
         }
-        self.compare(undo, Earlier::Reversed(plan.ok_or(UndoError::Damaged)?)).await
+        self.compare(undo, meter, Earlier::Reversed(plan.ok_or(UndoError::Damaged)?)).await
     }
 
-    async fn build_from_source(&self, undo: &UndoJob) -> cetcd_undo::Result<Summary> {
+    async fn build_from_source(&self, undo: &UndoJob, meter: &Meter) -> cetcd_undo::Result<Summary> {
         if undo.request.source == Source::Cluster {
-            match self.compare(undo, Earlier::Cluster).await {
+            match self.compare(undo, meter, Earlier::Cluster).await {
                 Err(UndoError::Compacted) => {}
                 built => return built,
             }
         }
         if let Some(plan) = self.on_shelf(undo, Shelf::with_source_of).await? {
-            return self.compare(undo, Earlier::Plan(plan)).await;
+            return self.compare(undo, meter, Earlier::Plan(plan)).await;
         }
+        let reading = Reading { histories: &self.histories, undo, meter };
         let copy = match undo.request.source {
-            Source::Snapshot(_) => Box::pin(self.read_snapshot(undo)).await,
-            Source::Cluster | Source::Timeline(_) => Box::pin(self.read_archive(undo)).await,
+            Source::Snapshot(_) => Box::pin(reading.snapshot()).await,
+            Source::Cluster | Source::Timeline(_) => Box::pin(reading.archive()).await,
         };
-        self.compare(undo, Earlier::Copy(copy.map_err(|error| UndoError::Source(error.to_string()))?)).await
+        self.compare(undo, meter, Earlier::Copy(copy.map_err(|error| UndoError::Source(error.to_string()))?)).await
     }
 
-    async fn compare(&self, undo: &UndoJob, earlier: Earlier) -> cetcd_undo::Result<Summary> {
+    async fn compare(&self, undo: &UndoJob, meter: &Meter, earlier: Earlier) -> cetcd_undo::Result<Summary> {
         let (client, through, runtime) =
             (Arc::clone(&self.histories.sources.client), undo.through.clone(), Handle::current());
         let control = Arc::new(Control::default());
         let _cancel = CancelOnDrop(Arc::clone(&control));
+        let compared = Arc::new(AtomicU64::new(0));
+        let count = Arc::clone(&compared);
+        meter.follow(move || ReadProgress {
+            step: ReadStep::Compare,
+            done: count.load(Ordering::Relaxed),
+            total: None,
+        });
         self.on_shelf(undo, move |shelf, instance, request| {
             let builder = Builder {
                 live: client.as_ref(),
                 through: &through,
                 runtime: &runtime,
                 control: &control,
+                compared: &compared,
                 shelf,
                 instance,
             };
             builder.build(request, &earlier)
         })
         .await
-    }
-
-    async fn read_archive(&self, undo: &UndoJob) -> Result<Past> {
-        let (instance, revision) = (&undo.instance, undo.request.revision);
-        let listing = self.histories.listing(instance).await?.filter(|listing| !listing.parts.is_empty());
-        let listing = listing.ok_or_else(|| Error::NoArchive(instance.clone()))?;
-        let is_source = |timeline: &String| match &undo.request.source {
-            Source::Timeline(wanted) => wanted == timeline,
-            _ => !undo.other_timelines.contains(timeline),
-        };
-        let part = listing
-            .parts
-            .iter()
-            .rfind(|part| is_source(&part.timeline) && (part.from.revision..=part.to.revision).contains(&revision));
-        let part = part.ok_or_else(|| Error::NotArchived(instance.clone()))?;
-        let reached =
-            listing.timeline(part)?.segments.iter().find(|segment| segment.revision >= revision.cast_signed());
-        let index = reached.map_or(part.to.index, |segment| segment.last.clamp(part.from.index, part.to.index));
-        let replay = |index: u64| {
-            let (part, scope) =
-                (Part { to: Point { index, ..part.to }, ..part.clone() }, Scope::of(&undo.request.selection));
-            let read = move |file: &File, dir: &Path, control: &Control| {
-                Past::read(file, &|key| scope.contains(key), revision, dir, control)
-            };
-            let listing = &listing;
-            Box::pin(async move { self.histories.replay(instance, listing, &part, read).await })
-        };
-        match replay(index).await {
-            // The replay agreed with the cluster beyond the wanted revision.
-            Err(Error::Mismatch(verified, _)) if verified.revision >= revision.cast_signed() => {
-                replay(verified.index).await
-            }
-            replayed => replayed,
-        }
-    }
-
-    async fn read_snapshot(&self, undo: &UndoJob) -> Result<Past> {
-        let snapshot = undo.snapshot.as_ref().ok_or(Error::NoSnapshot)?;
-        let file = self.histories.sources.backups.open_plain(snapshot, &Progress::default()).await?;
-        let (dir, scope, revision) =
-            (self.histories.work_dir()?, Scope::of(&undo.request.selection), undo.request.revision);
-        let control = Arc::new(Control::default());
-        let _cancel = CancelOnDrop(Arc::clone(&control));
-        let read = move || match compacted_revision(&file, &control)? {
-            compacted if revision < compacted => Err(Error::CompactedSnapshot(compacted)),
-            _ => Ok(Past::read(&file, &|key| scope.contains(key), revision, &dir, &control)?),
-        };
-        spawn_blocking(read).await?
     }
 }
 
@@ -229,6 +199,10 @@ impl PastKeys for Pasts {
         built.inspect(|_| self.forget(&job)).transpose()
     }
 
+    fn progress(&self, undo: &UndoJob) -> ReadProgress {
+        self.jobs().iter().find(|job| job.is_for(undo)).map(|job| job.meter.read()).unwrap_or_default()
+    }
+
     async fn page(&self, undo: &UndoJob, after: Option<Vec<u8>>) -> cetcd_undo::Result<(Page, u64)> {
         self.on_shelf(undo, move |shelf, id, request| {
             let plan = shelf.open(id, request)?.ok_or(UndoError::PreviewGone(request.preview.unwrap_or(0)))?;
@@ -240,12 +214,6 @@ impl PastKeys for Pasts {
     async fn record(&self, undo: &UndoJob, spent: u64) -> cetcd_undo::Result<()> {
         self.on_shelf(undo, move |shelf, id, request| shelf.record(id, request, spent)).await
     }
-}
-
-/// The instances that have a folder in `dir`.
-pub(crate) fn folders(dir: &Path) -> Vec<InstanceId> {
-    let entries = std::fs::read_dir(dir).into_iter().flatten().flatten();
-    entries.filter_map(|entry| InstanceId::parse(entry.file_name().to_str()?)).collect()
 }
 
 impl Task for Pasts {
@@ -264,6 +232,7 @@ impl Task for Pasts {
             }
         };
         let _ = spawn_blocking(sweep).await;
+        self.histories.shared.bases.sweep();
         self.histories.remove_deleted().await;
         Next::After(SWEEP_EVERY)
     }

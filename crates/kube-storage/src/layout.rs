@@ -83,6 +83,17 @@ impl Roots {
         }
     }
 
+    /// For an object of another namespace, returns the next key that may be cluster-scoped or in `namespace`.
+    pub fn skip_to_namespace(&self, key: &[u8], namespace: &str) -> Option<Vec<u8>> {
+        let object = self.object(key)?;
+        if object.namespace.is_empty() || object.namespace == namespace.as_bytes() {
+            return None;
+        }
+        let wanted = [object.resource_prefix, namespace.as_bytes(), b"/"].concat();
+        // A zero is the character after the slash.
+        Some(if *key < *wanted { wanted } else { [object.resource_prefix.strip_suffix(b"/")?, b"0"].concat() })
+    }
+
     /// Splits a key, or a prefix of an [`Object`].
     pub fn object<'a>(&self, key: &'a [u8]) -> Option<Object<'a>> {
         let key = &key[..key.len().min(MAX_PREFIX_BYTES)];

@@ -18,7 +18,8 @@ const fn resource(name: &'static str, kind: &'static str, group: &'static str, s
     Resource { name, kind, group, short }
 }
 
-const ALL: &[Resource] = &[
+/// The common built-in resources.
+pub const ALL: &[Resource] = &[
     resource("apiservices.apiregistration.k8s.io", "APIService", "apiregistration.k8s.io", ""),
     resource("clusterrolebindings", "ClusterRoleBinding", "rbac.authorization.k8s.io", ""),
     resource("clusterroles", "ClusterRole", "rbac.authorization.k8s.io", ""),

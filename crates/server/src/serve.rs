@@ -166,20 +166,23 @@ pub async fn serve(settings: Settings, reload: Arc<Notify>, stop: CancellationTo
     let (store, view) = (Arc::clone(&base.store), Arc::clone(&base.view));
     let archives = archives::open(&base.settings, &base.dir, world.clone(), store, view, Arc::clone(&backups)).await?;
     archives.register(&mut registry);
-    let watched = Arc::clone(&archives);
-    monitor.watch_archives(move |instance, now| watched.conditions(instance, now));
     let probe = storage_probe(&base, &backups);
     let imports = imports(&base, &backups, &world.leadership)?;
     let histories = cetcd_indexer::Histories::new(cetcd_indexer::Sources {
         world: world.clone(),
         view: Arc::clone(&base.view),
         backups: Arc::clone(&backups),
+        archives: Arc::clone(&archives),
         client: Arc::clone(&base.admin),
         sealer: base.sealer.clone(),
         index_dir: base.dir.join("history"),
         work_dir: base.dir.join(crate::storage::WORK_DIR).join("restores"),
         max_bytes: u64::from(base.settings.limits.history_mib.max(16)) << 20,
         stop: stop.clone(),
+    });
+    let (watched, indexed) = (Arc::clone(&archives), histories.clone());
+    monitor.watch_archives(move |one, now| {
+        watched.conditions(one, now).into_iter().chain(indexed.condition(one)).collect()
     });
     let clients: Arc<dyn cetcd_service::EndpointClients> = Arc::clone(&hosts) as _;
     let sites: Arc<dyn cetcd_service::MemberSites> = Arc::clone(&hosts) as _;
@@ -497,6 +500,7 @@ fn service(
         history: None,
         buckets: settings.backup.buckets()?,
         past: None,
+        polls: Arc::default(),
         key_access: settings.console.key_access(&settings.offline_actions),
         audit: gateway_options(settings, &base.dir).audit,
         monitor: Arc::clone(monitor),

@@ -51,8 +51,9 @@ pub use handlers::{
     },
     backups::storage::{BackupStorage, Transferred, Unlisted, Unverified},
     billing::usage::{Charging, Prices},
-    data::history::{Indexing, KeyHistory},
+    data::index::{Indexing, KeyHistory, Reach, ReadProgress, ReadStep},
     data::keyspace::{AnalysisRequest, AnalysisState, keyspace_of, keyspace_options},
+    data::polls::Polls,
     data::undo::{PastKeys, UndoJob},
     instances::release::{
         MemberSites, SiteError,

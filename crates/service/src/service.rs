@@ -78,6 +78,8 @@ pub struct Service {
     pub key_access: Option<KeyAccess>,
     /// Reads earlier keys, and writes them back.
     pub past: Option<Arc<dyn crate::PastKeys>>,
+    /// The requests for history and undo that clients are repeating.
+    pub polls: Arc<crate::Polls>,
     /// Where the audit log is, which is also read from; `None` where none is written.
     pub audit: Option<AuditOptions>,
     /// What members' metrics said over the last two hours.

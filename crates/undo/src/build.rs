@@ -2,7 +2,11 @@
 
 mod planning;
 
-use std::{cmp::Ordering, collections::VecDeque};
+use std::{
+    cmp::Ordering,
+    collections::VecDeque,
+    sync::atomic::{AtomicU64, Ordering::Relaxed},
+};
 
 use cetcd_cluster::{Target, browse::KeyRange, undo::Revisions};
 use cetcd_etcd::keyspace::Control;
@@ -37,6 +41,8 @@ pub struct Builder<'a> {
     pub runtime: &'a Handle,
     /// Cancels the build.
     pub control: &'a Control,
+    /// Counts the keys that were compared.
+    pub compared: &'a AtomicU64,
     /// Keeps the plan.
     pub shelf: &'a Shelf,
     /// The instance's ID.
@@ -76,6 +82,7 @@ impl Builder<'_> {
                 (Some(_), None) => Ordering::Less,
                 (None, Some(_)) => Ordering::Greater,
             };
+            self.compared.fetch_add(1, Relaxed);
             let row = if order.is_le() { std::mem::replace(&mut then, earlier_keys.next().transpose()?) } else { None };
             let current =
                 if order.is_ge() { std::mem::replace(&mut now, current_keys.next().transpose()?) } else { None };

@@ -14,6 +14,7 @@ mod build;
 mod cipher;
 mod compare;
 mod plan;
+pub mod ranges;
 mod reader;
 mod request;
 pub mod room;

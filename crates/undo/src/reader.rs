@@ -20,7 +20,10 @@ use crate::{Error, Result, Scope, Selection, State};
 /// etcd reads all values of a page before a client can refuse the response. So pages start small, and then grow with what
 /// is known about the values.
 const FIRST_PAGE: u32 = 8;
-const MAX_PAGE: u32 = 500;
+const USUAL_PAGE: u32 = 500;
+/// For each page, etcd also counts the rest of the range. A large range therefore gets about this many larger pages.
+const PAGES: u64 = 8;
+const MAX_PAGE: u32 = 20_000;
 pub(crate) const PAGE_BYTES: usize = 8 << 20;
 
 /// A cluster at one revision.
@@ -91,14 +94,16 @@ pub(crate) struct Keys<'a> {
 
 impl<'a> Keys<'a> {
     pub fn new(view: View<'a>, scope: &'a Scope) -> Self {
-        let sizing = Sizing { limit: FIRST_PAGE, held_for: 0 };
+        let sizing = Sizing { limit: FIRST_PAGE, most: USUAL_PAGE, held_for: 0 };
         Self { view, scope, ranges: scope.ranges.clone().into(), page: VecDeque::new(), sizing }
     }
 
     fn read(&mut self, range: KeyRange) -> Result<()> {
-        let KeyPage { keys, more, .. } = self.view.page(&KeyRange { limit: self.sizing.limit, ..range.clone() })?;
+        let KeyPage { keys, more, count, .. } =
+            self.view.page(&KeyRange { limit: self.sizing.limit, ..range.clone() })?;
         if let Some(last) = keys.last().filter(|_| more) {
             let jump = self.scope.jump(&last.key);
+            self.sizing.most = u32::try_from(count / PAGES).unwrap_or(MAX_PAGE).clamp(self.sizing.most, MAX_PAGE);
             self.sizing.adapt(keys.iter().map(|one| one.key.len() + one.value.len()));
             if jump.is_some() {
                 self.sizing.limit = self.sizing.limit.min(FIRST_PAGE);
@@ -129,6 +134,7 @@ impl Iterator for Keys<'_> {
 
 struct Sizing {
     limit: u32,
+    most: u32,
     /// The number of pages for which the limit does not grow. Large values are near if a page was too large.
     held_for: u32,
 }
@@ -140,6 +146,6 @@ impl Sizing {
         // The client has asked again for fewer keys. The values that did not fit are within the first request's range.
         self.held_for = if count < self.limit { self.limit / count.max(1) } else { self.held_for.saturating_sub(1) };
         let fitting = u32::try_from(PAGE_BYTES / sizes.max().unwrap_or(0).max(1)).unwrap_or(MAX_PAGE);
-        self.limit = fitting.min(if self.held_for > 0 { count } else { count * 4 }).clamp(1, MAX_PAGE);
+        self.limit = fitting.min(if self.held_for > 0 { count } else { count * 4 }).clamp(1, self.most);
     }
 }

@@ -1,6 +1,6 @@
 //! Whether an undo fits a cluster's quota. No I/O.
 
-use cetcd_cluster::undo::Space;
+use cetcd_cluster::{quota::DEFAULT_BYTES, undo::Space};
 
 /// bbolt's page, and the part of it that etcd fills.
 const PAGE: u64 = 4096;
@@ -22,8 +22,10 @@ pub(crate) fn cost(key: &[u8], value: &[u8]) -> u64 {
 pub struct Room {
     /// In bytes.
     pub needed: u64,
-    /// In bytes. `None` if the quota is unknown.
+    /// In bytes. `None` if the quota is unknown, and the database has outgrown etcd's default.
     pub free: Option<u64>,
+    /// Whether the quota is unknown, and `free` follows from etcd's default.
+    pub is_assumed: bool,
 }
 
 impl Room {
@@ -34,7 +36,10 @@ impl Room {
             // etcd compares the file's size with the quota, even if the file has free pages.
             if space.file > limit { 0 } else { limit.saturating_sub(space.used) }
         };
-        Self { needed, free: if space.is_full { Some(0) } else { quota.or(space.quota).map(free) } }
+        let known = quota.or(space.quota).filter(|bytes| *bytes > 0);
+        let is_assumed = known.is_none() && !space.is_full && space.file < DEFAULT_BYTES;
+        let quota = known.or(is_assumed.then_some(DEFAULT_BYTES));
+        Self { needed, free: if space.is_full { Some(0) } else { quota.map(free) }, is_assumed }
     }
 
     /// An unknown quota does not stop an undo, because its source is safe and it can continue later.
@@ -46,6 +51,16 @@ impl Room {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn unknown_quota_is_the_default_until_the_database_is_larger() {
+        for quota in [None, Some(0)] {
+            let room = |file| Room::new(1 << 30, Space { file, used: file, ..Space::default() }, quota);
+            assert!(room(1 << 20).is_enough() && room(1 << 20).is_assumed);
+            assert!(!room(1 << 30).is_enough());
+            assert_eq!(room(DEFAULT_BYTES), Room { needed: 1 << 30, free: None, is_assumed: false });
+        }
+    }
 
     #[test]
     fn an_undo_leaves_a_reserve_that_suits_its_size() {

@@ -40,12 +40,7 @@ impl Scope {
     /// For a key that is not wanted, returns the next one that may be.
     pub(crate) fn jump(&self, key: &[u8]) -> Option<Vec<u8>> {
         let (roots, namespace) = self.namespace.as_ref()?;
-        let object = roots.object(key)?;
-        if object.namespace.is_empty() || object.namespace == namespace.as_bytes() {
-            return None;
-        }
-        let wanted = [object.resource_prefix, namespace.as_bytes(), b"/"].concat();
-        Some(if *key < *wanted { wanted } else { KeyRange::end_of(object.resource_prefix) })
+        roots.skip_to_namespace(key, namespace)
     }
 }
 

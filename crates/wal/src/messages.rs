@@ -57,6 +57,8 @@ pub struct Put {
     pub lease: i64,
     #[prost(bool, tag = "5")]
     pub ignore_value: bool,
+    #[prost(bool, tag = "6")]
+    pub ignore_lease: bool,
 }
 
 /// `DeleteRangeRequest`.

@@ -29,7 +29,7 @@ impl Revision {
     /// Adds a put. `lease` is 0 if the key has none.
     pub fn put(&mut self, key: &[u8], value: &[u8], lease: i64) {
         let (key, value) = (Bytes::copy_from_slice(key), Bytes::copy_from_slice(value));
-        self.add(Operation { put: Some(Put { key, value, lease, ignore_value: false }), ..Operation::default() });
+        self.add(Operation { put: Some(Put { key, value, lease, ..Put::default() }), ..Operation::default() });
         if lease != 0 {
             self.leases.insert(lease);
         }

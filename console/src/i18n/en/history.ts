@@ -59,6 +59,12 @@ export const history = {
   'undo.stayed': 'The objects were checked, and are still there.',
   'undo.removed':
     'Kubernetes removed {count} of the objects again. Restart kube-controller-manager, and preview the undo again.',
+  'reading.wait': 'Waiting for the earlier keys',
+  'reading.download': 'Downloading a snapshot',
+  'reading.scan': 'Reading the keys of a snapshot',
+  'reading.log': 'Reading the archive',
+  'reading.replay': 'Replaying the archive, which can take as long as a restore',
+  'reading.compare': 'Comparing keys with the cluster',
   'undoing.Namespace': 'Namespace',
   'undoing.Object': 'Kubernetes object',
   'undoing.Prefix': 'Prefix',

@@ -9,6 +9,7 @@ import { Alert } from '../../ui/Notice'
 import { Waiting } from '../../ui/States'
 import { ExactTime } from '../../ui/Time'
 import { Warnings } from '../../ui/Warnings'
+import { ReadProgress } from './ReadProgress'
 
 /** Shows `children` unless the instance is known to have no archive. */
 export function WithArchive({ id, children }: { id: string; children: ReactNode }) {
@@ -43,6 +44,7 @@ export function Coverage({ coverage }: { coverage: EtcdHistoryCoverage }) {
   return (
     <>
       {coverage.Indexing && <Alert theme="info" role="status" message={t('history.indexing')} />}
+      {coverage.Progress && <ReadProgress progress={coverage.Progress} />}
       <Warnings texts={coverage.Warnings} />
       {coverage.Earliest && coverage.Latest && (
         <p className="quiet small">

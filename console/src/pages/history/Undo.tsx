@@ -3,7 +3,7 @@
 import { useQueryClient } from '@tanstack/react-query'
 import { type ReactNode, useEffect, useState } from 'react'
 import { useMounted } from '../../api/repeat'
-import type { DescribeEtcdUndoRequest, EtcdKeyUndo, EtcdUndoSummary } from '../../api/types'
+import type { DescribeEtcdUndoRequest, EtcdKeyUndo, EtcdReadProgress, EtcdUndoSummary } from '../../api/types'
 import { useT } from '../../i18n'
 import { Dialog } from '../../ui/Dialog'
 import { Field } from '../../ui/Field'
@@ -18,6 +18,7 @@ import { MomentFields } from '../archive/MomentFields'
 import { type Moment, parametersOf } from '../archive/moment'
 import { type Applied, apply, type Preview, preview } from './batches'
 import { Difference } from './Difference'
+import { ReadProgress } from './ReadProgress'
 
 export interface UndoTarget {
   /** The key or prefix, escaped. */
@@ -38,6 +39,7 @@ function useUndo() {
   const [previewed, setPreviewed] = useState<Preview>()
   const [applied, setApplied] = useState<Applied>()
   const [busy, setBusy] = useState(false)
+  const [progress, setProgress] = useState<EtcdReadProgress>()
   const [error, setError] = useState<unknown>()
   async function run<T>(batches: AsyncGenerator<T>, show: (totals: T) => void) {
     setBusy(true)
@@ -51,6 +53,7 @@ function useUndo() {
       setError(failure)
     }
     setBusy(false)
+    setProgress(undefined)
   }
   const reset = () => {
     setPreviewed(undefined)
@@ -58,13 +61,13 @@ function useUndo() {
   }
   const show = (request: DescribeEtcdUndoRequest) => {
     reset()
-    void run(preview({ ...request, Order: 'dependencies' }), setPreviewed)
+    void run(preview({ ...request, Order: 'dependencies' }, setProgress), setPreviewed)
   }
   const putBack = async () => {
     if (previewed) await run(apply(previewed), setApplied)
     await queries.invalidateQueries()
   }
-  return { previewed, applied, busy, error, reset, show, putBack }
+  return { previewed, applied, busy, progress, error, reset, show, putBack }
 }
 
 type State = ReturnType<typeof useUndo>
@@ -203,6 +206,7 @@ function Frame({ title, undo, request, writable, onClose, children }: FrameProps
       <div className="stack">
         {children}
         {busy && <p role="status">{t('undo.busy')}</p>}
+        {undo.progress && <ReadProgress progress={undo.progress} />}
         {error !== undefined && <Failure error={error} />}
         {error !== undefined && canApply && <p>{t('undo.interrupted')}</p>}
         {totals && (

@@ -2,7 +2,7 @@
 
 import { call } from '../../api/client'
 import { pause } from '../../api/repeat'
-import type { DescribeEtcdUndoRequest, EtcdKeyUndo, EtcdUndoSummary, UndoEtcdKeysRequest } from '../../api/types'
+import type { DescribeEtcdUndoRequest, EtcdKeyUndo, EtcdReadProgress, EtcdUndoSummary, UndoEtcdKeysRequest } from '../../api/types'
 
 const MOST_ROWS = 100
 /** The time that Kubernetes' controllers get to remove an object again, in milliseconds. */
@@ -37,11 +37,15 @@ export interface Applied extends Totals {
 }
 
 /** Yields `undefined` while the server reads the earlier keys. */
-export async function* preview(first: DescribeEtcdUndoRequest): AsyncGenerator<Preview | undefined> {
+export async function* preview(
+  first: DescribeEtcdUndoRequest,
+  report?: (progress: EtcdReadProgress | undefined) => void,
+): AsyncGenerator<Preview | undefined> {
   const { Time: _, ...scope } = first
   for (;;) {
     const page = await call('DescribeEtcdUndo', { ...first, WithValues: true })
     const summary = page.Summary
+    report?.(page.Progress ?? undefined)
     if (summary) {
       const sum = (isCounted: (group: EtcdUndoSummary['Groups'][number]) => boolean) =>
         summary.Groups.filter(isCounted).reduce((total, group) => total + group.Count, 0)

@@ -45,6 +45,6 @@ action! {
             "Coverage" coverage: EtcdHistoryCoverage;
         }
         example_request: r#"{"InstanceId":"etcd-abcd1234"}"#,
-        example_response: r#"{"Response":{"From":"2026-01-01T03:00:00.000Z","Prefixes":[],"Keys":[],"Users":[],"Coverage":{"Indexing":true,"Earliest":null,"Latest":null,"Warnings":[]},"RequestId":"84d7d7eb-ba89-45fa-b1ee-9d45698ed2b2"}}"#,
+        example_response: r#"{"Response":{"From":"2026-01-01T03:00:00.000Z","Prefixes":[],"Keys":[],"Users":[],"Coverage":{"Indexing":true,"Progress":null,"Earliest":null,"Latest":null,"Warnings":[]},"RequestId":"84d7d7eb-ba89-45fa-b1ee-9d45698ed2b2"}}"#,
     }
 }

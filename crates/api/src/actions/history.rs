@@ -33,8 +33,9 @@ action! {
             "Namespace" namespace: Option<String> => length(0, 63), key_name(), example("shop");
             /// Leaves out keys with a lease, and state that Kubernetes keeps current, such as Pods. Default: false.
             "WithoutRoutine" without_routine: Option<bool> => example("false");
-            /// If the instance has no archive, returns the changes that etcd has not compacted. Their Time and NotBefore are
-            /// empty, and From and To do not apply. A page can be empty although more follow. Default: false.
+            /// Where the archive has nothing, returns the changes that etcd has not compacted. Their Time and NotBefore are
+            /// empty. With an archive, From or To turns this off. Without one, they do not apply.
+            /// A page can be empty although more follow. Default: false.
             "IncludeUncompacted" include_uncompacted: Option<bool> => example("false");
             /// Maximum number of changes to return, 1 to 1000. A page of large values has fewer. Default: 50.
             "Limit" limit: Option<u64> => range(1, 1000), example("50");
@@ -50,6 +51,6 @@ action! {
             "Coverage" coverage: EtcdHistoryCoverage;
         }
         example_request: r#"{"InstanceId":"etcd-abcd1234","Prefix":"/config/"}"#,
-        example_response: r#"{"Response":{"Changes":[],"Next":null,"Coverage":{"Indexing":true,"Earliest":null,"Latest":null,"Warnings":[]},"RequestId":"84d7d7eb-ba89-45fa-b1ee-9d45698ed2b2"}}"#,
+        example_response: r#"{"Response":{"Changes":[],"Next":null,"Coverage":{"Indexing":true,"Progress":null,"Earliest":null,"Latest":null,"Warnings":[]},"RequestId":"84d7d7eb-ba89-45fa-b1ee-9d45698ed2b2"}}"#,
     }
 }

@@ -1,6 +1,6 @@
 //! Putting keys back.
 
-use crate::structures::{EtcdKeyUndo, EtcdUndoSummary};
+use crate::structures::{EtcdKeyUndo, EtcdReadProgress, EtcdUndoSummary};
 
 /// The checks that `Allow` can override.
 const ALLOWABLE: &[&str] = &[
@@ -86,6 +86,8 @@ action! {
         response: DescribeEtcdUndoResponse {
             /// Whether the earlier keys are still being read. If so, repeat the request.
             "Preparing" preparing: bool => example("false");
+            /// The work that the request waits for. Null unless Preparing is true.
+            "Progress" progress: Option<EtcdReadProgress>;
             /// Value to pass as After to continue. Null after the last key.
             "Next" next: Option<String> => example("L2E=");
             /// The revision to return to. 0 while it is not known yet.
@@ -100,7 +102,7 @@ action! {
             "Summary" summary: Option<EtcdUndoSummary>;
         }
         example_request: r#"{"InstanceId":"etcd-abcd1234","Prefix":"/config/","Revision":1000}"#,
-        example_response: r#"{"Response":{"Preparing":false,"Next":null,"Revision":1000,"Timeline":null,"PreviewRevision":1001,"Changes":[],"Summary":null,"RequestId":"84d7d7eb-ba89-45fa-b1ee-9d45698ed2b2"}}"#,
+        example_response: r#"{"Response":{"Preparing":false,"Progress":null,"Next":null,"Revision":1000,"Timeline":null,"PreviewRevision":1001,"Changes":[],"Summary":null,"RequestId":"84d7d7eb-ba89-45fa-b1ee-9d45698ed2b2"}}"#,
     }
 }
 
@@ -159,6 +161,8 @@ action! {
         response: UndoEtcdKeysResponse {
             /// Whether the earlier keys are still being read. If so, repeat the request.
             "Preparing" preparing: bool => example("false");
+            /// The work that the request waits for. Null unless Preparing is true.
+            "Progress" progress: Option<EtcdReadProgress>;
             /// Value to pass as After to continue. Null after the last key.
             "Next" next: Option<String> => example("L2E=");
             /// Number of keys in this batch that have their earlier state again.
@@ -167,6 +171,6 @@ action! {
             "Skipped" skipped: Vec<EtcdKeyUndo>;
         }
         example_request: r#"{"InstanceId":"etcd-abcd1234","Prefix":"/config/","Revision":1000,"PreviewRevision":1001}"#,
-        example_response: r#"{"Response":{"Preparing":false,"Next":null,"DoneCount":1,"Skipped":[],"RequestId":"84d7d7eb-ba89-45fa-b1ee-9d45698ed2b2"}}"#,
+        example_response: r#"{"Response":{"Preparing":false,"Progress":null,"Next":null,"DoneCount":1,"Skipped":[],"RequestId":"84d7d7eb-ba89-45fa-b1ee-9d45698ed2b2"}}"#,
     }
 }

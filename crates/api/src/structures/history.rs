@@ -45,7 +45,7 @@ structure! {
     out EtcdValue {
         /// Size of the whole value in bytes.
         "Size" size: u64 => example("2");
-        /// The value or its start. Null if values were not requested, or this one is no longer in the index.
+        /// The value or its start. Null if values were not requested, or this one cannot be read from the archive.
         "Content" content: Option<String> => example("on");
         /// The encoding of Content: `utf-8` or `base64`.
         "Encoding" encoding: Option<String> => example("utf-8");
@@ -78,11 +78,26 @@ structure! {
     out EtcdHistoryCoverage {
         /// Whether the archive is still being indexed. If so, the result is incomplete: repeat the request.
         "Indexing" indexing: bool => example("false");
+        /// The work that the request waits for. Null unless Indexing is true.
+        "Progress" progress: Option<EtcdReadProgress>;
         /// Start of the period, RFC 3339 in UTC. Null if nothing is indexed.
         "Earliest" earliest: Option<String> => example("2026-01-01T03:00:00.000Z");
         /// End of the period.
         "Latest" latest: Option<String> => example("2026-01-02T03:00:00.000Z");
         /// Sentences about changes that are missing from the result: gaps, restores and failures.
         "Warnings" warnings: Vec<String> => example("[]");
+    }
+}
+
+structure! {
+    /// The progress of reading earlier keys. This structure is a cetcd extension.
+    out EtcdReadProgress {
+        /// The current step. `download` and `scan` count bytes of a snapshot, `log` counts entries of the archive, and
+        /// `compare` counts keys. `wait` and `replay` count nothing.
+        "Step" step: String => values(&["wait", "download", "scan", "log", "replay", "compare"]), example("log");
+        /// The finished part of the step.
+        "Done" done: u64 => example("250");
+        /// The size of the step. Null if it is unknown.
+        "Total" total: Option<u64> => example("1000");
     }
 }

@@ -39,7 +39,7 @@ pub use health::{
     EtcdActivity, EtcdCondition, EtcdEvent, EtcdHealthSummary, EtcdMetricSeries, EtcdSharedHost, EtcdSilence,
     EtcdSurvivor,
 };
-pub use history::{EtcdHistoryCoverage, EtcdKeyChange, EtcdKubernetesObject, EtcdValue};
+pub use history::{EtcdHistoryCoverage, EtcdKeyChange, EtcdKubernetesObject, EtcdReadProgress, EtcdValue};
 pub use identity::{
     AccessKey, AccessKeyDetail, AttachEntityOfPolicy, AttachPolicyInfo, AttachedPolicyOfRole, Credentials,
     GroupIdOfUidInfo, GroupInfo, GroupMemberInfo, PolicyProblem, RemainingAccess, RoleInfo, SecretIdLastUsed,

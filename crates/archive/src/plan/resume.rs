@@ -1,7 +1,6 @@
 //! Decides where a watch continues after a break.
 
-/// The most revisions that a watch catches up on. etcd holds up the member's writes while it scans them for each response.
-pub const MAX_BACKLOG: u64 = 20_000;
+pub use cetcd_cluster::MAX_BACKLOG;
 
 /// The part of a revision that a compaction has left.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

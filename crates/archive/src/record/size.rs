@@ -13,6 +13,8 @@ const NOTHING: u64 = u64::MAX;
 const BASES_IN_LIMIT: u64 = 4;
 /// A limited archive is listed after it has grown by this part of the limit, but not for less than a MiB.
 const LISTINGS_IN_LIMIT: u64 = 8;
+/// A shorter log is replayed quickly, however small its base is.
+const BASE_AFTER_BYTES: u64 = 256 << 20;
 
 /// The sizes in a listing.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -70,6 +72,14 @@ impl ArchiveRecord {
     pub(crate) fn has_long_log(&self) -> bool {
         let Sizes { base, log, .. } = self.scan.sizes;
         self.cleanup_error.is_empty() && self.max_bytes().is_some_and(|limit| log >= limit.max(base) / BASES_IN_LIMIT)
+    }
+
+    /// Whether the entries since the newest base are larger than that base. Another one then bounds a replay, and makes the
+    /// member send no more than its clients have written.
+    pub(crate) fn has_outgrown_base(&self) -> bool {
+        let (database, before) = &self.at_base;
+        let since = |(archiver, now): (&usize, &u64)| now.saturating_sub(*before.get(archiver).unwrap_or(&0));
+        self.shipped.logged.iter().map(since).sum::<u64>() >= BASE_AFTER_BYTES.max(*database)
     }
 
     /// The size of the newest base, if the archive exceeds its limit before it gets the next one.

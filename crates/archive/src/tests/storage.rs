@@ -184,3 +184,12 @@ async fn upload_during_a_listing_is_counted_once() {
         assert_eq!(record.stored_bytes(), stored << 20);
     }
 }
+
+#[test]
+fn log_outgrows_its_base_at_256_mib_or_the_size_of_the_base() {
+    for (base, logged, expected) in [(1, 255, false), (1, 256, true), (900, 899, false), (900, 900, true)] {
+        let mut record = ArchiveRecord { at_base: (base << 20, [(0, 7 << 20)].into()), ..ArchiveRecord::default() };
+        record.shipped.logged = [(0, 8 << 20), (1, (logged - 1) << 20)].into();
+        assert_eq!(record.has_outgrown_base(), expected, "{logged} MiB after {base} MiB");
+    }
+}

@@ -3,7 +3,7 @@
 use std::{convert::Infallible, pin::pin, sync::Arc, time::Duration};
 
 use cetcd_cluster::feed::{Feed, Part};
-use cetcd_core::EtcdVersion;
+use cetcd_core::{Backoff, EtcdVersion};
 use cetcd_wal::Revision;
 use futures::{FutureExt, StreamExt};
 use jiff::Timestamp;
@@ -27,10 +27,12 @@ use crate::{
 
 /// A larger revision becomes a gap. This bounds the memory, and the size of a segment.
 const MAX_REVISION_BYTES: usize = 64 << 20;
-/// The most responses that are handled together, if they have already arrived.
+/// The most parts that are handled together, if they have already arrived.
 const PARTS_AT_ONCE: usize = 256;
-/// A watch that is behind and delivers nothing for this long is replaced.
-const STALL: Duration = Duration::from_secs(10);
+/// A watch that is behind and delivers nothing for this long is replaced. The next one gets more time.
+const STALL: Backoff = Backoff::seconds(10, 160);
+/// The pause after such a watch, or after one that failed before it delivered anything. The member may still be working on it.
+const AFTER_STALL: Backoff = Backoff::seconds(1, 60);
 /// How long a stopping watch waits for the writes from before then.
 const CATCH_UP: Duration = Duration::from_secs(3);
 const LONGEST_PAUSE: Duration = Duration::from_secs(2);
@@ -40,6 +42,8 @@ const LONGEST_PAUSE: Duration = Duration::from_secs(2);
 enum End {
     #[error("{0}")]
     Failed(String),
+    #[error("the watch has stalled, and is {0} revisions behind")]
+    Stalled(u64),
     #[error("the writes after revision {0} are too large for a watch")]
     TooLarge(u64),
     #[error("the cluster no longer has the archived revision {0}, so it was wiped or restored")]
@@ -74,6 +78,8 @@ struct Run<'a> {
     open: Option<(u64, Revision)>,
     /// When it last delivered something, or had nothing to deliver.
     progressed_at: Instant,
+    /// The cluster's revision when it started.
+    backlog_end: u64,
 }
 
 pub(super) struct Follower {
@@ -85,6 +91,8 @@ pub(super) struct Follower {
     unspooled: Vec<Arc<(Segment, Cursor)>>,
     cut_at: Instant,
     must_skip: bool,
+    /// The number of watches in a row that have stalled or delivered nothing.
+    stalls: u32,
 }
 
 async fn remains(feed: &dyn Feed, revision: u64) -> Result<Remains, End> {
@@ -104,14 +112,14 @@ fn puts_of(digest: &str) -> &str {
 impl Follower {
     pub fn new(spool: Arc<Spool>, cursor: Cursor, interval: Duration) -> Self {
         let (recorder, leases) = (Recorder::new(cursor), Leases::default());
-        Self { spool, interval, recorder, leases, unspooled: Vec::new(), cut_at: Instant::now(), must_skip: false }
+        Self { spool, interval, recorder, leases, unspooled: Vec::new(), cut_at: Instant::now(), must_skip: false, stalls: 0 }
     }
 
     /// Returns after `stop`, once the spool has every revision that was received.
     pub async fn run(mut self, source: &dyn Source, stop: &CancellationToken) {
         let (mut attempt, mut is_finished) = (0, self.spool.report().shipped.diverged);
         loop {
-            let began = Instant::now();
+            let (began, stalls) = (Instant::now(), self.stalls);
             let mut result = self.spool_all().await;
             if result.is_ok() && is_finished {
                 return stop.cancelled().await;
@@ -128,7 +136,9 @@ impl Follower {
                 .update(|shipped| (shipped.is_watching, shipped.diverged) = (false, shipped.diverged || is_replaced));
             self.spool.set_read_error(result.and(spooled).err().map(|end| end.to_string()));
             attempt = if began.elapsed() > HEARTBEAT { 0 } else { attempt + 1 };
-            if !is_finished || !self.unspooled.is_empty() {
+            if self.stalls > stalls && !is_finished {
+                stop.run_until_cancelled(sleep(AFTER_STALL.pause(stalls))).await;
+            } else if !is_finished || !self.unspooled.is_empty() {
                 sleep(LONGEST_PAUSE.min(TICK.saturating_mul(u32::try_from(attempt).unwrap_or(u32::MAX)))).await;
             }
         }
@@ -138,27 +148,38 @@ impl Follower {
     async fn watch(&mut self, source: &dyn Source, attempt: usize, stop: &CancellationToken) -> Result<(), End> {
         let (feed, version) = source.connect(attempt).await.map_err(End::Failed)?;
         let (feed, version) = (feed.as_ref(), &version);
-        let overlap = self.resume(source, feed).await?;
+        let backlog_end = feed.revision().await?;
+        let overlap = self.resume(source, feed, backlog_end).await?;
         let start = self.recorder.last();
-        let mut run = Run { feed, version, start, overlap, open: None, progressed_at: Instant::now() };
+        let mut run = Run { feed, version, start, overlap, open: None, progressed_at: Instant::now(), backlog_end };
         let (marks, received) = mpsc::channel(16);
         let tick = self.tick();
         let result = tokio::select! {
             result = self.follow(&mut run, received, stop) => result,
             never = observe(feed, tick, marks, stop) => match never {},
         };
+        self.spool.update(|shipped| shipped.watched_member = None);
+        let is_fruitless = self.is_catching_up(&run) && self.recorder.last() == start;
+        self.stalls = if is_fruitless || matches!(result, Err(End::Stalled(_))) { self.stalls + 1 } else { 0 };
         self.unspooled.extend(self.recorder.cut_last(version).map(Arc::new));
         result
+    }
+
+    fn is_catching_up(&self, run: &Run<'_>) -> bool {
+        run.overlap.is_some() || self.recorder.last() < run.backlog_end
+    }
+
+    fn has_stalled(&self, run: &Run<'_>) -> bool {
+        run.progressed_at.elapsed() > STALL.pause(self.stalls)
     }
 
     fn tick(&self) -> Duration {
         TICK.min(self.interval)
     }
 
-    /// Chooses the revision at which the watch starts, and makes it the recorder's last one.
-    async fn resume(&mut self, source: &dyn Source, feed: &dyn Feed) -> Result<Option<Overlap>, End> {
+    /// Chooses the revision at which the watch starts, and makes it the recorder's last one. `revision` is the cluster's.
+    async fn resume(&mut self, source: &dyn Source, feed: &dyn Feed, revision: u64) -> Result<Option<Overlap>, End> {
         let Cursor { point: Point { index: last, .. }, digest } = self.recorder.closed().clone();
-        let revision = feed.revision().await?;
         let left = if revision < last { Remains::Nothing } else { remains(feed, last).await? };
         match resume(last, digest.is_some(), left, revision) {
             Resume::Replaced => return Err(End::Replaced(last)),
@@ -194,6 +215,7 @@ impl Follower {
         stop: &CancellationToken,
     ) -> Result<(), End> {
         let mut responses = run.feed.watch(run.start).await?.ready_chunks(PARTS_AT_ONCE);
+        self.spool.update(|shipped| shipped.watched_member = run.feed.member_id());
         let mut too_late = pin!(stop.cancelled().then(|()| sleep(CATCH_UP)));
         let mut final_revision = None;
         // The revision at which the next segment is cut. A segment ends at a mark, so a cut between two marks would leave
@@ -206,6 +228,10 @@ impl Follower {
                     self.receive(run, parts).await?;
                 }
                 Some(observation) = marks.recv() => {
+                    // The scan of a backlog delays reads, and a new watch would only repeat it.
+                    if observation.is_err() && self.is_catching_up(run) && !self.has_stalled(run) {
+                        continue;
+                    }
                     let observation = observation?;
                     self.mark(run, &observation)?;
                     final_revision = final_revision.or(observation.is_after_stop.then_some(observation.revision));
@@ -242,7 +268,10 @@ impl Follower {
         if behind == 0 && run.overlap.is_none() {
             run.progressed_at = Instant::now();
         }
-        if behind > MAX_BACKLOG || run.progressed_at.elapsed() > STALL {
+        if self.has_stalled(run) {
+            return Err(End::Stalled(behind));
+        }
+        if behind > MAX_BACKLOG {
             return Err(End::Failed(format!("the watch does not keep up, and is {behind} revisions behind")));
         }
         if run.overlap.is_none() {
@@ -279,7 +308,6 @@ impl Follower {
     async fn record(&mut self, run: &mut Run<'_>, entry: Entry) -> Result<(), End> {
         let (last, is_start) = (self.recorder.last(), entry.index == run.start);
         let agrees = match &run.overlap {
-            None if is_start => true,
             None if entry.index == last + 1 => {
                 self.recorder.push(entry);
                 return Ok(());
@@ -330,6 +358,10 @@ impl Run<'_> {
             return Err(End::Failed(format!("revision {first} was compacted while it was watched")));
         }
         for write in part.writes {
+            // This may be the revision that was too large.
+            if write.revision == self.start && self.overlap.is_none() {
+                continue;
+            }
             whole.extend(self.open.take_if(|(revision, _)| *revision != write.revision));
             let (_, writes) = self.open.get_or_insert_with(|| (write.revision, Revision::default()));
             match &write.state {
@@ -340,7 +372,7 @@ impl Run<'_> {
                 return Err(End::TooLarge(write.revision - 1));
             }
         }
-        whole.extend(self.open.take_if(|_| !part.is_fragment));
+        whole.extend(self.open.take_if(|_| !part.has_more));
         Ok(())
     }
 }

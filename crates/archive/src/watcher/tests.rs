@@ -27,6 +27,9 @@ struct State {
     breaks_at: Option<&'static str>,
     /// The cluster is compacted at this revision when the watch reaches it.
     compacts_at: Option<u64>,
+    /// Reads succeed, but the watch is silent.
+    is_stalled: bool,
+    watches: u32,
 }
 
 #[derive(Clone, Default)]
@@ -51,7 +54,7 @@ impl Member {
         }));
     }
 
-    /// The response for one revision, in a fragment for each write. Like etcd 3.4.23, it omits compacted deletions.
+    /// The response for one revision, in a part for each write. Like etcd 3.4.23, it omits compacted deletions.
     fn respond(&self, revision: u64) -> Vec<cetcd_cluster::Result<Part>> {
         let (last, mut state) = (self.last(), self.state());
         state.compacted = state.compacts_at.take_if(|at| *at == revision).unwrap_or(state.compacted);
@@ -64,7 +67,7 @@ impl Member {
         let (count, mut parts) = (writes.len(), Vec::new());
         for (number, write) in (1..).zip(writes) {
             let breaks = state.breaks_at.take_if(|key| key.as_bytes() == write.key).is_some();
-            let part = Part { revision: last, writes: vec![write], is_fragment: number < count };
+            let part = Part { revision: last, writes: vec![write], has_more: number < count };
             parts.push(if breaks { Err(cetcd_cluster::Error::NoMemberToAsk) } else { Ok(part) });
         }
         parts
@@ -73,6 +76,10 @@ impl Member {
 
 #[async_trait]
 impl Feed for Member {
+    fn member_id(&self) -> Option<u64> {
+        Some(1)
+    }
+
     async fn revision(&self) -> cetcd_cluster::Result<u64> {
         let last = self.last();
         if self.state().is_cut_off { Err(cetcd_cluster::Error::NoMemberToAsk) } else { Ok(last) }
@@ -87,8 +94,12 @@ impl Feed for Member {
     }
 
     async fn watch(&self, from: u64) -> cetcd_cluster::Result<BoxStream<'static, cetcd_cluster::Result<Part>>> {
+        self.state().watches += 1;
         let responses = stream::unfold((self.clone(), from), |(member, next)| async move {
             sleep(POLL_EVERY).await;
+            while member.state().is_stalled {
+                sleep(Duration::from_secs(1)).await;
+            }
             while member.last() < next || member.state().is_cut_off {
                 sleep(POLL_EVERY).await;
             }
@@ -200,7 +211,7 @@ async fn busy_cluster_gets_one_segment_in_each_interval() {
 }
 
 #[tokio::test]
-async fn revision_that_breaks_between_fragments_is_stored_whole() {
+async fn revision_that_breaks_between_parts_is_stored_whole() {
     let (fixture, member) = archived(&["a"]).await;
     member.write(&["b", "+c", "d"]);
     member.state().breaks_at = Some("d");
@@ -288,4 +299,29 @@ fn long_backlog_and_unknown_last_revision_are_skipped() {
     assert_eq!(resume(5, true, Remains::All, 5 + MAX_BACKLOG), Resume::Compare);
     assert_eq!(resume(5, true, Remains::All, 6 + MAX_BACKLOG), Resume::Skip);
     assert_eq!(resume(5, false, Remains::All, 6), Resume::Skip);
+}
+
+#[tokio::test(start_paused = true)]
+async fn stalled_watch_backs_off_and_leaves_no_gap() {
+    let (fixture, member) = archived(&["a"]).await;
+    member.write(&["b"]);
+    member.state().is_stalled = true;
+    member.state().watches = 0;
+    let running = Running::with_interval(&fixture, &member, Duration::from_secs(1)).await;
+    sleep(Duration::from_mins(5)).await;
+    assert_eq!(member.state().watches, 5);
+    member.state().is_stalled = false;
+    running.finish(|shipped| shipped.stored.index == 3).await;
+    assert_eq!(revisions(&fixture).await, [2, 3]);
+}
+
+#[tokio::test]
+async fn oversized_last_revision_is_skipped_once() {
+    let (fixture, member) = archived(&["a"]).await;
+    member.write(&[&"k".repeat(65 << 20)]);
+    let running = Running::start(&fixture, &member).await;
+    running.until(|shipped| shipped.resumed_at == 4).await;
+    member.write(&["b"]);
+    running.finish(|shipped| shipped.stored.index == 4).await;
+    assert_eq!(revisions(&fixture).await, [2, 4]);
 }

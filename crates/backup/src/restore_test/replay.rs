@@ -21,6 +21,10 @@ use crate::{
 
 /// etcd reads its whole WAL into memory, so it is started once for this many bytes of entries.
 const ROUND_BYTES: usize = 128 << 20;
+/// The search for a revision keeps this many bytes of entries in memory. Other entries go from file to file.
+const SEEK_BYTES: usize = 16 << 20;
+/// The free space is checked for this many bytes of entries at a time.
+const ROOM_STEP: usize = 1 << 20;
 const ROUND_TIMEOUT: Duration = Duration::from_mins(30);
 const POLL_EVERY: Duration = Duration::from_millis(20);
 /// How many characters of etcd's last error are shown.
@@ -69,7 +73,11 @@ impl Member<'_> {
             return Err(Error::Replay(format!("the result has revision {found}, but the cluster had {recorded}")));
         }
         while let Some(target) = self.job.until_revision.filter(|target| state.revision < *target) {
-            let (rest, entries) = self.on_files(move |_| next_round(log, u64::MAX)).await?;
+            let read = self.on_files(move |_| {
+                let entries = round(&mut log, u64::MAX, SEEK_BYTES).collect::<io::Result<Vec<_>>>()?;
+                Ok((log, entries))
+            });
+            let (rest, entries) = read.await?;
             if entries.is_empty() {
                 break;
             }
@@ -88,12 +96,16 @@ impl Member<'_> {
     /// Applies the next `left` entries.
     async fn advance(&self, mut log: Entries, mut left: u64) -> Result<Entries> {
         while left > 0 {
-            let (rest, entries) = self.on_files(move |_| next_round(log, left)).await?;
-            if entries.is_empty() {
+            let prepared = self.on_files(move |data| {
+                let count = prepare(data, round(&mut log, left, ROUND_BYTES))?;
+                Ok((log, count))
+            });
+            let (rest, count) = prepared.await?;
+            if count == 0 {
                 return Err(Error::Replay(format!("the last {left} entries did not arrive")));
             }
-            (log, left) = (rest, left - entries.len() as u64);
-            self.apply(entries).await?;
+            (log, left) = (rest, left - count);
+            self.apply().await?;
         }
         Ok(log)
     }
@@ -119,7 +131,9 @@ impl Member<'_> {
                 .await?;
             }
             let (step, rest) = entries.split_at(count);
-            self.apply(step.to_vec()).await?;
+            let copy = step.to_vec();
+            self.on_files(move |data| prepare(data, copy.into_iter().map(Ok))).await?;
+            self.apply().await?;
             let reached = self.on_files(replay::trim).await?;
             if count > safe && reached.revision >= target {
                 self.on_files(|data| fs::rename(data.join("earlier"), database(data))).await?;
@@ -131,13 +145,9 @@ impl Member<'_> {
         Ok(state)
     }
 
-    async fn apply(&self, entries: Vec<Entry>) -> Result<()> {
-        let log = self.on_files(move |data| {
-            // Once in the WAL, and in the database with pages that may be half empty.
-            require_room(data, WAL_BYTES + 3 * entries.iter().map(|entry| entry.data.len() as u64).sum::<u64>())?;
-            replay::prepare(data, &entries)?;
-            File::create(data.join("etcd.log"))
-        });
+    /// Runs etcd on the prepared entries.
+    async fn apply(&self) -> Result<()> {
+        let log = self.on_files(|data| File::create(data.join("etcd.log")));
         let (log, program) = (log.await?, &self.tester.binaries.etcd);
         let running = || Error::io(format!("run {}", program.display()));
         let mut command = gentle(program, false);
@@ -188,16 +198,36 @@ fn unpack(input: &Path, database_bytes: u64, data: &Path) -> io::Result<Entries>
     Ok(Reader::new(BufReader::with_capacity(64 << 10, entries)))
 }
 
-fn next_round(mut log: Entries, most: u64) -> io::Result<(Entries, Vec<Entry>)> {
-    let (mut entries, mut bytes) = (Vec::new(), 0);
-    while bytes < ROUND_BYTES
-        && (entries.len() as u64) < most
-        && let Some(Record::Entry(entry)) = log.read()?
-    {
-        bytes += size_of::<Entry>() + entry.data.len();
-        entries.push(entry);
-    }
-    Ok((log, entries))
+/// The next entries, up to either limit.
+fn round(log: &mut Entries, mut count: u64, mut bytes: usize) -> impl Iterator<Item = io::Result<Entry>> {
+    std::iter::from_fn(move || {
+        count = count.checked_sub(1).filter(|_| bytes > 0)?;
+        match log.read() {
+            Ok(Some(Record::Entry(entry))) => {
+                bytes = bytes.saturating_sub(size_of::<Entry>() + entry.data.len());
+                Some(Ok(entry))
+            }
+            Ok(_) => None,
+            Err(error) => Some(Err(error.into())),
+        }
+    })
+}
+
+/// Writes the member's WAL while there is room to apply it. Returns the number of entries.
+fn prepare(data: &Path, entries: impl Iterator<Item = io::Result<Entry>>) -> io::Result<u64> {
+    let (mut count, mut bytes, mut checked) = (0, 0, 0);
+    let mut entries = entries.map(|entry| {
+        let (entry, written) = (entry?, bytes);
+        (count, bytes) = (count + 1, bytes + entry.data.len());
+        if bytes >= checked {
+            checked = bytes + ROOM_STEP;
+            // Once in the WAL, and in the database with pages that may be half empty.
+            require_room(data, WAL_BYTES + (3 * checked - written) as u64)?;
+        }
+        Ok(entry)
+    });
+    replay::prepare(data, &mut entries)?;
+    Ok(count)
 }
 
 /// The last line of the log that is not part of a stack trace or of the usage text.

@@ -10,3 +10,4 @@ mod support;
 mod live;
 mod operator;
 mod users;
+mod watches;

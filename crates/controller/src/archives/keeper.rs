@@ -4,7 +4,7 @@ use std::{sync::Arc, time::Duration};
 
 use cetcd_archive::{
     Catalog, Findings,
-    plan::{self, Chore, Inputs, Memory, Step},
+    plan::{self, BasePace, Chore, Inputs, Memory, Step},
     record::{self, ArchiveRecord, Current, Place, Start},
 };
 use cetcd_core::{
@@ -40,6 +40,11 @@ pub(super) struct Keeper {
     upkeep_due: Instant,
     /// When the size limit may call for the next upkeep.
     cut_due: Instant,
+    base_pace: BasePace,
+    /// No base is taken before this time.
+    base_due: Instant,
+    /// Why the last base failed. It is reported for as long as a base is needed.
+    base_error: Option<String>,
     was_discarded: bool,
     stepped_at: Instant,
     /// The time that the clock of retention has yet to be advanced by.
@@ -59,7 +64,7 @@ impl Task for Keeper {
     async fn step(&mut self) -> Next {
         let (next, error) = match Box::pin(self.keep()).await {
             Ok(Next::Done) => return Next::Done,
-            Ok(next) => (next, String::new()),
+            Ok(next) => (next, self.base_error.clone().unwrap_or_default()),
             Err(error) => {
                 tracing::warn!(instance = %self.id, %error, "cannot maintain the WAL archive; retrying");
                 (Next::Retry(Backoff::seconds(1, 60)), error.to_string())
@@ -80,6 +85,9 @@ impl Keeper {
             memory,
             upkeep_due: now,
             cut_due: now,
+            base_pace: BasePace::default(),
+            base_due: now,
+            base_error: None,
             was_discarded: false,
             stepped_at: now,
             aged: Duration::ZERO,
@@ -104,6 +112,9 @@ impl Keeper {
         for _ in 0..MOST_STEPS {
             let seen = self.see().await?;
             let step = self.decide(&seen);
+            if step == Step::Wait {
+                self.base_error = None;
+            }
             if self.aged >= SAVE_AGE_EVERY {
                 self.age(None).await?;
             }
@@ -122,12 +133,16 @@ impl Keeper {
                     }
                     (self.memory, self.cut_due) = (Memory::default(), Instant::now());
                 }
-                Step::StartTimeline { forked } => self.start_timeline(&seen, forked).await?,
+                Step::StartTimeline { forked } => {
+ self.start_timeline(&seen, forked).await?;
+ (self.base_pace, self.base_due) = (BasePace::default(), Instant::now());
+}
                 Step::AddBranch => self.add_branch(&seen).await?,
                 Step::List => {
                     self.archives.list(&self.id, true).await?;
                     self.memory.listed(&seen.record);
                 }
+                Step::TakeBase if Instant::now() < self.base_due => break,
                 Step::TakeBase => {
                     self.take_base().await?;
                     self.memory.has_taken_base = true;
@@ -255,7 +270,7 @@ impl Keeper {
         self.archives.update(&self.id, &change).await
     }
 
-    async fn take_base(&self) -> Result<()> {
+    async fn take_base(&mut self) -> Result<()> {
         let (Dependencies { world, backups, .. }, id) = (&self.archives.parts, &self.id);
         let _slot = world.slots.stream(id).await;
         // The wait for the slot can be long.
@@ -279,8 +294,16 @@ impl Keeper {
         let (source, archive) = (Source { branch: current.branch.clone(), ..source }, self.archives.archive(id).await?);
         // A lifecycle rule that removed a base may have removed the stored key too.
         backups.prepare_archive(id, record.locations.first().and_then(|place| place.bucket.as_deref())).await?;
-        let base = backups.take_base(&archive, &current.timeline, &instance, &source, record.lineage()).await?;
+        let calm = self.base_due.elapsed();
+        let taken = backups.take_base(&archive, &current.timeline, &instance, &source, record.lineage()).await;
+        if taken.is_err() || (current.start.is_some() && record.open_span().is_none()) {
+            self.base_due = Instant::now() + self.base_pace.note(calm);
+        }
+        let taken = taken.map_err(Error::from);
+        self.base_error = taken.as_ref().err().map(ToString::to_string);
+        let (base, logged) = (taken?, &record.shipped.logged);
         let change = |record: &mut ArchiveRecord| {
+            record.at_base = (source.database_bytes, logged.clone());
             if let Some(own) = record.current.as_mut().filter(|own| own.timeline == current.timeline) {
                 own.start.get_or_insert(base);
             }

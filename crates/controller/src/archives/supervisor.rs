@@ -94,7 +94,8 @@ impl Supervisor {
         self.unwanted_since = is_unwanted.then(|| self.unwanted_since.map_or(now, |since| since.min(now)));
         let Shipped { stored, resumed_at, spool_bytes, .. } = record.shipped;
         let (timeline, uploaded) = (current.timeline.clone(), record.shipped.uploaded.clone());
-        let mut shipped = Shipped { timeline, stored, resumed_at, uploaded, ..Shipped::default() };
+        let logged = record.shipped.logged.clone();
+        let mut shipped = Shipped { timeline, stored, resumed_at, uploaded, logged, ..Shipped::default() };
         let mut is_finished = is_unwanted;
         if status.is_asleep() && self.pods.is_some() {
             // The spools wait on the volumes until the pods return.
@@ -134,14 +135,14 @@ impl Supervisor {
             return self.remove(Vec::new()).await;
         }
         let timeline = record.current.as_ref().map(|current| current.timeline.clone()).unwrap_or_default();
-        let mut shipped = Shipped { timeline, is_watching: false, ..record.shipped.clone() };
+        let mut shipped = Shipped { timeline, is_watching: false, watched_member: None, ..record.shipped.clone() };
         let is_finished =
             self.watch.run(&archives, &id, instance, record, &mut shipped).await.unwrap_or_else(|error| {
                 shipped.error = error.to_string();
                 false
             });
-        // The reconciler learns of a replaced history from the store.
-        let is_awaited = shipped.diverged;
+        // The reconciler learns of a replaced history from the store, and so do other replicas of the watched member.
+        let is_awaited = shipped.diverged || shipped.watched_member != record.shipped.watched_member;
         lock(&archives.reports).insert(id.clone(), shipped);
         if is_finished {
             return self.remove(Vec::new()).await;
@@ -210,7 +211,7 @@ impl Supervisor {
     ) -> Result<bool> {
         let workloads = workloads?;
         let view = workloads.observe(&WorkloadId::Archiver(self.id.clone())).await?;
-        let Report { shipped: own, flushed_at, uploaded_bytes, is_final, .. } =
+        let Report { shipped: own, flushed_at, uploaded_bytes, logged_bytes, is_final, .. } =
             serde_json::from_str(&view.report).unwrap_or_default();
         let is_crash_looping = matches!(view.process, Process::Exited { quick_exits: 2.., .. });
         let is_down =
@@ -228,6 +229,7 @@ impl Supervisor {
             all.resumed_at = all.resumed_at.max(own.resumed_at);
             all.spool_bytes += own.spool_bytes;
             all.uploaded.insert(position, uploaded_bytes);
+            all.logged.insert(position, logged_bytes);
             all.diverged |= own.diverged;
             if !own.error.is_empty() {
                 all.error = own.error;

@@ -85,6 +85,7 @@ impl Watch {
         all.stored.advance(own.stored);
         all.resumed_at = all.resumed_at.max(own.resumed_at);
         (all.spool_bytes, all.uploaded, all.error) = (own.spool_bytes, own.uploaded, own.error);
+        (all.logged, all.watched_member) = (own.logged, own.watched_member.filter(|_| outcome.is_none()));
         (all.diverged, all.is_watching) = (all.diverged || own.diverged, own.is_watching && outcome.is_none());
         self.0 = outcome.is_none().then_some(running);
         Ok(outcome.transpose()?.is_some())

@@ -25,8 +25,9 @@ use self::trace::{Trace, View, Voters};
 pub use self::verify::Mismatch;
 use super::{BackupError, Cause, stored::OUTLINE};
 
-/// The most bytes of entries that wait on disk for one replay.
-const BATCH_BYTES: u64 = 1 << 30;
+/// The bytes of entries that wait on disk for one replay. A pod gets the database again for each batch, so a batch may also
+/// have a quarter of the database's size.
+const BATCH_BYTES: u64 = 64 << 20;
 /// The SHA-256 at the end of a snapshot.
 const HASH_BYTES: u64 = 32;
 /// etcd is restarted for each check and then reads the whole database. This limits the bytes that it reads for them.
@@ -134,7 +135,7 @@ impl<'a> Rebuild<'a> {
         }
         while let Some(segment) = segments.next().await? {
             let count = rebuilt.trace.count;
-            if count > batch.after_entries && (segment.version != batch.version || batch.bytes >= BATCH_BYTES) {
+            if count > batch.after_entries && (segment.version != batch.version || batch.is_full()) {
                 let reached = self.replay(into, &batch, pass.checks, u64::MAX, &mut rebuilt).await?;
                 if rebuilt.failure.is_some() {
                     return Ok(rebuilt);
@@ -285,6 +286,10 @@ impl Batch {
             last_index: after_index,
             bytes: 0,
         })
+    }
+
+    fn is_full(&self) -> bool {
+        self.bytes >= BATCH_BYTES.max(self.database_bytes / 4)
     }
 
     async fn append(&mut self, entries: Vec<Entry>, path: &Path) -> io::Result<()> {

@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 
 use cetcd_cluster::{
     AlarmKind, ClientUrl, ClusterMember, ClusterReader, Error, MemberStatus, Target,
-    external::{ExternalCluster, quota},
-    external_metrics,
+    external::ExternalCluster,
+    quota,
 };
 use cetcd_core::{
     clock::is_over,
@@ -120,15 +120,15 @@ impl Surveyor {
         let responding = survey.contacts.iter().filter(|contact| contact.member_id().is_some());
         let targets = cluster.targets(responding.map(|contact| &contact.url));
         let password = async { Some(reader.is_password(targets.get(..1)?, cluster.login()?).await) };
-        let (metrics, certificates, password) = futures::join!(
-            join_all(targets.iter().map(|target| external_metrics::read(reader, target, metrics_urls))),
+        let (quotas, certificates, password) = futures::join!(
+            join_all(targets.iter().map(|target| quota::find(reader, target, metrics_urls))),
             join_all(targets.iter().map(|target| reader.server_certificate(target))),
             password,
         );
         let v2 = join_all(targets.iter().map(|target| reader.v2_data(target))).await;
         let details = &mut self.details;
         details.v2_data = v2.into_iter().flatten().next();
-        details.quota_bytes = metrics.iter().flatten().filter_map(|text| quota(text)).min().or(details.quota_bytes);
+        details.quota_bytes = quotas.into_iter().flatten().min().or(details.quota_bytes);
         details.certificates.retain(|(url, _)| survey.at(url).is_some());
         for (target, validity) in targets.iter().zip(certificates) {
             let (url, Ok(Some(validity))) = (target.url.to_string(), validity) else { continue };

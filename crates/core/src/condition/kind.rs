@@ -301,6 +301,13 @@ conditions! {
         advice: "The oldest moments are deleted early to keep the archive within its limit. The newest base and the writes after it are always kept. Raise the limit with `cetcd archive enable ID --max-size SIZE`, or lower `--retention-days`."
             / "为使归档不超过上限，最早的时间点会被提前删除。最新的基础快照及其后的写入始终保留。请用 `cetcd archive enable ID --max-size SIZE` 提高上限，或调低 `--retention-days`。",
     }
+    /// The history index has room for every archived change that is not routine.
+    HistoryWindowKept {
+        Info, alert: "EtcdHistoryShortened", next: "cetcd archive status ID",
+        trouble: "history is shorter than the archive" / "历史记录短于归档",
+        advice: "`cetcd history` does not list the oldest changes, and `cetcd undo` needs `--to` for them. Restores are not affected. Raise `limits.history_mib` and restart the server, which then indexes the archive again."
+            / "`cetcd history` 不会列出最早的变更，撤销这些变更时须为 `cetcd undo` 指定 `--to`。恢复不受影响。请调高 `limits.history_mib` 并重启服务器，之后会重新为归档建立索引。",
+    }
     /// Every stored snapshot was found at the last check.
     BackupsPresent {
         Warning, alert: "EtcdBackupMissing", next: "cetcd snapshot list ID",

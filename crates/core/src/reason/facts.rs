@@ -553,6 +553,9 @@ facts! {
     ArchiveShortened { limit: u64 as Mebibytes, days: u32, earliest: Timestamp }
         "the size limit of {limit} keeps less than the retention of {days} d: the archive starts at {earliest}"
         / "受 {limit} 的大小上限限制，归档不足 {days} 天的保留期，最早时间点为 {earliest}",
+    HistoryShortened { limit: u64 as Mebibytes, earliest: Timestamp }
+        "the history index has reached `limits.history_mib` ({limit}), so history starts at {earliest}"
+        / "历史索引已达到 `limits.history_mib`（{limit}），因此历史记录从 {earliest} 开始",
     ArchiveLimitTooSmall { limit: u64 as Mebibytes, base: u64 as Bytes }
         "the archive cannot stay within its size limit of {limit}, because one base takes {base}" / "一个基础快照就占用 {base}，归档无法保持在 {limit} 的大小上限内",
     ArchiveUnlisted { error: String } "an earlier location cannot be listed: {error}" / "无法列出先前的存储位置：{error}",

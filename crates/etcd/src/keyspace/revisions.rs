@@ -1,6 +1,6 @@
 //! Reads the revisions of keys from a database file.
 
-use std::{fs::File, io};
+use std::{fs::File, io, ops::ControlFlow};
 
 use super::{Control, TOMBSTONE_BYTES, Tree, failure};
 use crate::bolt::page::{array, broken};
@@ -15,6 +15,8 @@ pub struct Revision<'a> {
     pub is_tombstone: bool,
     /// etcd's `KeyValue` message.
     pub message: &'a [u8],
+    /// The position of that message in the file.
+    pub offset: u64,
 }
 
 /// Visits every revision in a plain snapshot or database, newest first. Blocks.
@@ -25,9 +27,11 @@ pub fn revisions(
 ) -> io::Result<()> {
     let mut tree = Tree::open(file, control).map_err(|error| io::Error::other(failure(error)))?;
     let keys = tree.buckets()?.remove(b"key".as_slice()).ok_or_else(broken)?;
-    tree.walk(&keys, &mut |name, message| {
+    tree.search(&keys, &mut |found| {
+        let (name, message, offset) = (found.key, found.value, found.offset);
         let (main, sub) = (u64::from_be_bytes(array(name, 0)?), u64::from_be_bytes(array(name, 9)?));
-        visit(Revision { main, sub, is_tombstone: name.len() == TOMBSTONE_BYTES, message })
+        visit(Revision { main, sub, is_tombstone: name.len() == TOMBSTONE_BYTES, message, offset })
+            .map(ControlFlow::Continue)
     })
 }
 

@@ -13,13 +13,12 @@ fn point(revision: usize, time: i64) -> Point {
 }
 
 /// Indexes a part in which each entry is one put. `marks` are revisions with their times.
-fn attribute(dir: &TempDir, index: &Index, part: &Part, marks: &[(u64, i64)]) {
+fn attribute(index: &Index, part: &Part, marks: &[(u64, i64)]) {
     let Some(from) = index.pending(part).unwrap() else { return };
-    let (mut effects, mut entries) = (Effects::new(dir.path()).unwrap(), Vec::new());
+    index.seed_with(part, |_| Ok(())).unwrap();
+    let mut entries = Vec::new();
     for revision in from.revision + 1..=part.to.revision {
         let value = revision.to_be_bytes();
-        let pair = KeyValue { key: b"k", value: &value, version: 1, mod_revision: revision, ..KeyValue::default() };
-        effects.add(0, pair, None).unwrap();
         let data = field(4, &[field(1, b"k"), field(2, &value)].concat());
         entries.push(Entry { index: revision, data, ..Entry::default() });
     }
@@ -28,21 +27,21 @@ fn attribute(dir: &TempDir, index: &Index, part: &Part, marks: &[(u64, i64)]) {
         .chain(&[(part.to.revision, part.to.time.as_millisecond())])
         .map(|&(index, time)| Mark { time: timestamp(time), index, min_revision: index, max_revision: index })
         .collect();
-    let mut attribution = Attribution::new(effects, from, part.to.revision, true);
+    let mut attribution = Attribution::inferring(from);
     let mut appender = index.appender(part).unwrap();
     attribution.add(&entries, &marks, &mut appender).unwrap();
     appender.commit(attribution.progress()).unwrap();
 }
 
 /// Revision `n` is observed at `times[n]`, and a base is taken at `cut`. The newest part is indexed first.
-fn follow(dir: &TempDir, index: &Index, times: &[i64], cut: usize) {
+fn follow(index: &Index, times: &[i64], cut: usize) {
     let ends = [0, cut.min(times.len() - 1), times.len() - 1].map(|revision| point(revision, times[revision]));
     let part = |ends: &[Point]| Part { timeline: "1-a".to_owned(), from: ends[0], to: ends[1] };
     let parts: Vec<Part> = ends.windows(2).filter(|ends| ends[0] != ends[1]).map(part).collect();
     index.follow(&parts).unwrap();
     let marks: Vec<(u64, i64)> = (0..).zip(times.iter().copied()).collect();
     for part in parts.iter().rev() {
-        attribute(dir, index, part, &marks);
+        attribute(index, part, &marks);
     }
 }
 
@@ -66,10 +65,10 @@ fn a_briefly_wrong_clock_affects_only_its_own_changes() {
         for (error, cut, is_queried_meanwhile) in
             ERRORS.into_iter().flat_map(|error| (1..=10).flat_map(move |cut| [(error, cut, false), (error, cut, true)]))
         {
-            let ((dir, index), times) = (open(u64::MAX), observed(10, wrong, error));
+            let ((_dir, index), times) = (open(u64::MAX), observed(10, wrong, error));
             let first = if is_queried_meanwhile { 2 } else { times.len() };
             for known in first..=times.len() {
-                follow(&dir, &index, &times[..known], cut);
+                follow(&index, &times[..known], cut);
             }
             let case = format!("{wrong:?} by {error}, base at {cut}, {is_queried_meanwhile}");
             for Change { effect: Effect { revision, .. }, origin, .. } in all(&index) {
@@ -95,8 +94,8 @@ fn a_briefly_wrong_clock_affects_only_its_own_changes() {
 #[test]
 fn the_last_change_is_corrected_while_the_cluster_is_idle() {
     for error in ERRORS {
-        let ((dir, index), times) = (open(u64::MAX), observed(3, &[3], error));
-        follow(&dir, &index, &times, 3);
+        let ((_dir, index), times) = (open(u64::MAX), observed(3, &[3], error));
+        follow(&index, &times, 3);
         index.follow(&[Part { timeline: "1-a".to_owned(), from: point(0, BASE), to: point(3, true_time(9)) }]).unwrap();
         let last = all(&index).remove(0).origin;
         assert_eq!((last.not_before, last.time), (timestamp(true_time(2)), timestamp(true_time(9))));
@@ -106,12 +105,12 @@ fn the_last_change_is_corrected_while_the_cluster_is_idle() {
 #[test]
 fn a_wrong_mark_of_an_idle_cluster_dates_no_change() {
     for error in ERRORS {
-        let (dir, index) = open(u64::MAX);
+        let (_dir, index) = open(u64::MAX);
         let part = Part { timeline: "1-a".to_owned(), from: point(0, BASE), to: point(2, true_time(2)) };
         index.follow(std::slice::from_ref(&part)).unwrap();
         let mut marks = [(1, true_time(1)), (1, true_time(1) + error), (2, true_time(2))];
         marks.sort_unstable();
-        attribute(&dir, &index, &part, &marks);
+        attribute(&index, &part, &marks);
         let times: Vec<_> = all(&index).iter().map(|one| (one.origin.not_before, one.origin.time)).collect();
         assert_eq!(times, [1, 0].map(|before| (timestamp(true_time(before)), timestamp(true_time(before + 1)))));
     }
@@ -119,8 +118,8 @@ fn a_wrong_mark_of_an_idle_cluster_dates_no_change() {
 
 #[test]
 fn a_clock_that_stays_back_makes_its_period_ambiguous() {
-    let (dir, index) = open(u64::MAX);
-    follow(&dir, &index, &[0, 1, 2, 3, 4, 5, 2, 3, 4, 5, 6].map(|hour| BASE + hour * HOUR), 10);
+    let (_dir, index) = open(u64::MAX);
+    follow(&index, &[0, 1, 2, 3, 4, 5, 2, 3, 4, 5, 6].map(|hour| BASE + hour * HOUR), 10);
     assert_eq!(index.coverage().unwrap().repeated, [timestamp(BASE + 2 * HOUR)..timestamp(BASE + 5 * HOUR)]);
     assert_eq!(revisions(&index, None, Some(BASE + 3 * HOUR)), [1, 2, 3]);
     assert_eq!(revisions(&index, Some(BASE + 5 * HOUR), None), [5, 6, 7, 8, 9, 10]);
@@ -128,20 +127,20 @@ fn a_clock_that_stays_back_makes_its_period_ambiguous() {
 
 #[test]
 fn both_sides_are_doubted_if_either_may_be_wrong() {
-    let (dir, index) = open(u64::MAX);
-    follow(&dir, &index, &[0, 1, 20, 10, 30].map(|hour| BASE + hour * HOUR), 4);
+    let (_dir, index) = open(u64::MAX);
+    follow(&index, &[0, 1, 20, 10, 30].map(|hour| BASE + hour * HOUR), 4);
     assert_eq!(revisions(&index, None, Some(BASE + 25 * HOUR)), [1]);
     assert_eq!(revisions(&index, Some(BASE + 25 * HOUR), None), [2, 3, 4]);
 }
 
 #[test]
 fn dropping_wrongly_dated_changes_keeps_the_others() {
-    let (dir, index) = open(200_000);
-    follow(&dir, &index, &observed(3000, &[], 0), 3000);
+    let (_dir, index) = open(200_000);
+    follow(&index, &observed(3000, &[], 0), 3000);
     let oldest = *revisions(&index, None, None).first().unwrap();
     for error in ERRORS {
-        let (dir, index) = open(200_000);
-        follow(&dir, &index, &observed(3000, &[oldest - 2, oldest - 1], error), 3000);
+        let (_dir, index) = open(200_000);
+        follow(&index, &observed(3000, &[oldest - 2, oldest - 1], error), 3000);
         assert_eq!(revisions(&index, None, Some(true_time(3000))), (oldest..=3000).collect::<Vec<_>>());
         let from = index.coverage().unwrap().period.from.unwrap();
         assert!(from <= timestamp(true_time(oldest)) && from >= timestamp(BASE), "{from}");

@@ -4,14 +4,14 @@ use cetcd_api::structures::EtcdPointInTime;
 use cetcd_cluster::{
     Target,
     browse::{KeyPage, KeyRange},
-    recent::Visit,
+    recent::{Filter, Visit},
     undo::{Outcome, PutBack, Revisions, Space},
 };
 use cetcd_history::{Busy, BusyQuery, Change, Coverage, Cursor, Effect, Gap, Origin, Period, Query};
 use cetcd_undo::{Page, Summary};
 
 use super::*;
-use crate::{Indexing, KeyHistory, PastKeys, UndoJob};
+use crate::{Indexing, KeyHistory, PastKeys, Reach, ReadProgress, UndoJob};
 
 /// The history of one key in a cluster that is empty now. Its times run backwards, so only revisions give the order.
 #[derive(Default)]
@@ -19,15 +19,20 @@ pub struct FakeHistory {
     /// The revisions, oldest first, each with the size of the written value or `None` for a deletion.
     changes: Vec<(i64, Option<u64>)>,
     gap_at: Option<i64>,
+    /// Whether the changes before the gap are still being indexed.
+    is_filling: bool,
 }
 
 #[async_trait]
 impl KeyHistory for FakeHistory {
-    async fn refresh(&self, _: &InstanceId, _: Duration) -> Indexing {
-        Indexing::Done
+    async fn refresh(&self, _: &InstanceId, _: std::time::Instant, reach: Reach, _: Duration) -> Indexing {
+        if !self.is_filling || reach == Reach::Newest {
+            return Indexing::Done;
+        }
+        Indexing::Running(ReadProgress::default())
     }
 
-    async fn refresh_until_now(&self, _: &InstanceId, _: Duration) -> Indexing {
+    async fn add_values(&self, _: &InstanceId, _: &mut Vec<Change>, _: Duration) -> Indexing {
         Indexing::Done
     }
 
@@ -36,8 +41,9 @@ impl KeyHistory for FakeHistory {
             period: at(100 - revision)..at(101 - revision),
             cursor: Cursor::parse(&format!("1-a/{revision}/0")).unwrap(),
         };
+        let newest = Some(("1-a".to_owned(), self.gap_at.unwrap_or(0).unsigned_abs()..=100));
         let gaps = self.gap_at.into_iter().map(gap).collect();
-        Ok(Coverage { period: Period { from: Some(at(0)), to: Some(at(100)) }, gaps, repeated: Vec::new() })
+        Ok(Coverage { period: Period { from: Some(at(0)), to: Some(at(100)) }, gaps, newest, ..Coverage::default() })
     }
 
     async fn busy(&self, _: &InstanceId, _: BusyQuery) -> cetcd_history::Result<Busy> {
@@ -68,6 +74,10 @@ impl PastKeys for FakeHistory {
         Ok(Some(Summary { matched: 1, ..Summary::default() }))
     }
 
+    fn progress(&self, _: &UndoJob) -> ReadProgress {
+        ReadProgress::default()
+    }
+
     async fn page(&self, _: &UndoJob, _: Option<Vec<u8>>) -> cetcd_undo::Result<(Page, u64)> {
         Ok(Default::default())
     }
@@ -94,6 +104,7 @@ impl Revisions for FakeHistory {
     async fn changes(
         &self,
         _: &[Target],
+        _: &Filter,
         _: &std::ops::RangeInclusive<u64>,
         _: &Visit<'_>,
     ) -> cetcd_cluster::Result<u64> {
@@ -115,12 +126,27 @@ async fn restore_is_refused_if_a_gap_may_hide_the_deletion() {
     let wanted = EtcdPointInTime { before_delete_of: Some("/a".to_owned()), ..Default::default() };
     for (gap_at, is_refused) in [(None, false), (Some(15), false), (Some(25), false), (Some(35), true)] {
         let changes = vec![(10, Some(1)), (20, None), (30, Some(1))];
-        bench.service.history = Some(Arc::new(FakeHistory { changes, gap_at }));
+        bench.service.history = Some(Arc::new(FakeHistory { changes, gap_at, is_filling: false }));
         let answer = bench.service.resolve_deletion(&context(), &id, &wanted).await;
         if is_refused {
             assert!(refusal(answer, Code::OperationDenied).contains("--revision 19 --timeline 1-a"));
         } else {
             assert_eq!(answer.unwrap().revision, Some(19));
         }
+    }
+}
+
+#[tokio::test]
+async fn a_full_page_does_not_wait_for_older_parts() {
+    use cetcd_api::actions::{DescribeEtcdHistory, DescribeEtcdHistoryRequest};
+    let (mut bench, id) = settled().await;
+    let changes = vec![(10, Some(1)), (20, None), (30, Some(1))];
+    bench.service.history = Some(Arc::new(FakeHistory { changes, gap_at: Some(15), is_filling: true }));
+    for (limit, is_waiting) in [(2, false), (3, true)] {
+        let request =
+            DescribeEtcdHistoryRequest { instance_id: id.to_string(), limit: Some(limit), ..Default::default() };
+        let page = crate::Handler::<DescribeEtcdHistory>::handle(&bench.service, &context(), request).await.unwrap();
+        assert_eq!((page.coverage.indexing, page.coverage.progress.is_some()), (is_waiting, is_waiting));
+        assert_eq!(page.next.is_none(), is_waiting);
     }
 }

@@ -75,6 +75,7 @@ impl Responses for Clusters {
             revision: 7,
             database_bytes: 100,
             database_bytes_in_use: None,
+            quota_bytes: None,
             errors: Vec::new(),
         })
     }

@@ -173,6 +173,7 @@ impl Bench {
             history: None,
             buckets: crate::AllowedBuckets::default(),
             past: None,
+            polls: Arc::default(),
             key_access: Some(KeyAccess::Write),
             audit: None,
             alertmanager: None,

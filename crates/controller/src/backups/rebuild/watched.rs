@@ -4,9 +4,9 @@ use std::{collections::BTreeSet, path::Path};
 
 use cetcd_archive::{Entry, Reader};
 
-use super::{BATCH_BYTES, BackupError, Batch, Checks, Rebuild, Rebuilt, local_error, read};
+use super::{BackupError, Batch, Checks, Rebuild, Rebuilt, local_error, read};
 
-/// The history is compacted this often, so that the database stays near the size of its live keys.
+/// The history is compacted this often and after each batch, so that the database stays near the size of its live keys.
 const COMPACT_EVERY: u64 = 10_000;
 /// Beyond this many, leases are granted again, which etcd ignores.
 const MAX_GRANTED: usize = 100_000;
@@ -36,7 +36,11 @@ impl<'a> Rebuild<'a> {
         while end > start
             && let Some(segment) = log.next().await?
         {
-            if batch.bytes >= BATCH_BYTES {
+            if batch.is_full() {
+                if batch.last_index <= last_compaction {
+                    let compaction = Entry::compacting(batch.last_index - 1);
+                    add(&mut batch, &mut rebuilt, vec![compaction], into).await?;
+                }
                 let reached = self.replay(into, &batch, checks, u64::MAX, &mut rebuilt).await?;
                 if rebuilt.failure.is_some() {
                     return Ok(rebuilt);

@@ -10,7 +10,7 @@ use cetcd_api::{
 use cetcd_history::{BusyQuery, Load};
 
 use super::{
-    history::{period, precise, unreadable},
+    history::{no_archive, period, precise, unreadable},
     names::grouping,
 };
 use crate::{Context, Handler, Service, handlers::lookup::positions};
@@ -25,6 +25,7 @@ impl Handler<DescribeEtcdBusyKeys> for Service {
     ) -> Result<DescribeEtcdBusyKeysResponse, Error> {
         let instance = self.visible(context, &request.instance_id)?;
         self.require_key_names(context, &request.instance_id)?;
+        let mut poll = self.polls.of(context, &request);
         let mut period = period(request.from.as_deref(), request.to.as_deref())?;
         let end = period.to.unwrap_or(context.now);
         let from = *period.from.get_or_insert(end.checked_sub(DEFAULT_PERIOD).unwrap_or(end));
@@ -34,8 +35,11 @@ impl Handler<DescribeEtcdBusyKeys> for Service {
             by_bytes: request.sort_by.as_deref() == Some("bytes"),
             limit: positions(None, request.limit, 20, 1000).end,
         };
-        let (history, mut coverage) = self.indexed(context, &instance.id, period).await?;
-        let busy = history.busy(&instance.id, query).await.map_err(unreadable)?;
+        let id = &instance.id;
+        let indexed = self.indexed(id, poll.known.since, period, None).await?.ok_or_else(|| no_archive(id))?;
+        indexed.require_any()?;
+        let busy = indexed.history.busy(id, query).await.map_err(unreadable)?;
+        let mut coverage = self.coverage(context, id, indexed, (period, None), &mut poll);
         for (applies, english, chinese) in [
             (
                 busy.cut_at.is_some(),

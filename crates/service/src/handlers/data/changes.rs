@@ -2,21 +2,26 @@
 
 use std::{
     collections::BTreeMap,
+    ops::{ControlFlow, RangeInclusive},
     sync::{Mutex, PoisonError},
+    time::Duration,
 };
 
-use cetcd_api::Error;
+use cetcd_api::{Code, Error};
 use cetcd_cluster::{
     Error as ClusterError, Target,
     browse::{FoundKey, KeyRange},
+    recent::Filter,
     undo::Revisions,
 };
 use cetcd_core::InstanceId;
-use cetcd_history::{Change, Cursor, Effect, MAX_VALUE_BYTES, Origin, Query};
+use cetcd_history::{Change, Cursor, Effect, Keys, Origin, Query, Traits, shown};
+use futures::future::try_join_all;
 
 use super::{
     clusters::unresponsive,
-    history::{KeyHistory, unreadable},
+    history::unreadable,
+    index::{Indexing, KeyHistory},
 };
 
 /// The name of the running cluster's history, in place of a timeline.
@@ -27,6 +32,10 @@ pub(super) const WINDOW: u64 = 10_000;
 pub(super) const MAX_DEPTH: u64 = 100_000;
 /// A page ends early when its keys and values exceed this.
 const PAGE_BYTES: usize = 4 << 20;
+/// The previous values that are read from a cluster at once.
+pub(super) const READS_AT_ONCE: usize = 32;
+/// How long a search waits for a base that has a value.
+const VALUE_WAIT: Duration = Duration::from_secs(15);
 
 /// A running cluster.
 #[derive(Clone, Copy)]
@@ -38,14 +47,24 @@ pub(super) struct Cluster<'a> {
     pub current: u64,
 }
 
+/// The revisions and the keys that may be read from a cluster.
+#[derive(Clone, Copy)]
+pub(super) struct Window<'a> {
+    pub cluster: Cluster<'a>,
+    pub first: u64,
+    pub last: u64,
+    /// If there are none, the key or the prefix of a query is watched.
+    pub ranges: &'a [KeyRange],
+}
+
 #[derive(Clone, Copy)]
 pub(super) enum Log<'a> {
     Index(&'a dyn KeyHistory, &'a InstanceId),
-    /// A cluster, and the number of its newest revisions that may be read.
-    Live(Cluster<'a>, u64),
+    Live(Window<'a>),
 }
 
 /// One page, newest first.
+#[derive(Default)]
 pub(super) struct Listed {
     pub changes: Vec<Change>,
     pub next: Option<Cursor>,
@@ -62,35 +81,96 @@ impl Cluster<'_> {
         }
     }
 
-    async fn page(&self, query: &Query, depth: u64) -> Result<Listed, Error> {
+    /// Adds the state that a change replaced. Returns false if that was compacted.
+    async fn add_previous(&self, effect: &mut Effect, with_value: bool) -> Result<bool, Error> {
+        if effect.created == effect.revision || (effect.previous_size.is_some() && !with_value) {
+            return Ok(true);
+        }
+        let Some(previous) = self.key_at(&effect.key, effect.revision - 1).await? else { return Ok(false) };
+        if let Some(FoundKey { key, value, mod_revision, lease, .. }) = previous {
+            (effect.previous_size, effect.previous_revision) = (Some(value.len() as u64), mod_revision);
+            (effect.traits[1], effect.values[1]) =
+                (Traits::of(&key, &value), with_value.then(|| shown(&value).to_vec()));
+            effect.lease = if effect.size.is_some() { effect.lease } else { lease };
+        }
+        Ok(true)
+    }
+}
+
+impl<'a> Window<'a> {
+    /// Those of `revisions` that are among the cluster's newest `depth`.
+    pub fn new(cluster: Cluster<'a>, depth: u64, revisions: RangeInclusive<u64>) -> Self {
+        let first = (cluster.current.saturating_sub(depth).max(1) + 1).max(*revisions.start());
+        Self { cluster, first, last: cluster.current.min(*revisions.end()), ranges: &[] }
+    }
+
+    /// The ranges that leave out other namespaces.
+    pub async fn ranges_of(&self, keys: &Keys) -> Result<Vec<KeyRange>, Error> {
+        let Cluster { id, live, through, .. } = self.cluster;
+        match keys {
+            Keys::Objects { roots, prefix, namespace: Some(namespace), .. } if self.first <= self.last => {
+                let ranges = cetcd_undo::ranges::of_namespace(live, through, roots, prefix, namespace).await;
+                ranges.map_err(|error| unresponsive(id, &error))
+            }
+            _ => Ok(Vec::new()),
+        }
+    }
+
+    /// A page with the state that each change replaced.
+    pub async fn whole_page(&self, query: &Query) -> Result<Listed, Error> {
+        let (mut listed, mut count, mut bytes) = (self.page(query).await?, 0, 0);
+        for changes in listed.changes.chunks_mut(READS_AT_ONCE) {
+            if bytes < PAGE_BYTES {
+                let reads: Vec<_> = changes
+                    .iter_mut()
+                    .map(|one| self.cluster.add_previous(&mut one.effect, query.with_values))
+                    .collect();
+                try_join_all(reads).await?;
+                count += changes.len();
+                bytes += changes.iter().map(|change| size(&change.effect)).sum::<usize>();
+            }
+        }
+        if count < listed.changes.len() {
+            listed.changes.truncate(count);
+            listed.next = listed.changes.last().map(Change::cursor);
+        }
+        Ok(listed)
+    }
+
+    /// The watch asks for no previous values, because the member would read one for every change and not only for the page.
+    async fn page(&self, query: &Query) -> Result<Listed, Error> {
         let before = query.after.as_ref().map_or((u64::MAX, 0), |after| (after.revision, after.sub));
-        let last = before.0.saturating_sub(u64::from(before.1 == 0)).min(self.current);
-        let floor = self.current.saturating_sub(depth).max(1) + 1;
+        let (floor, last) = (self.first, before.0.saturating_sub(u64::from(before.1 == 0)).min(self.last));
         let start = last.saturating_sub(WINDOW - 1).max(floor);
         if last < floor {
             return Ok(Listed { changes: Vec::new(), next: None, first: last + 1 });
         }
         // The newest matches, their size, and whether an older one was dropped.
         let kept = Mutex::new((BTreeMap::<(u64, u32), Effect>::new(), 0, false));
-        let visit = |sub: u32, new: FoundKey, previous: Option<FoundKey>| {
+        let visit = |sub: u32, new: FoundKey, _: Option<FoundKey>| {
             let position = (new.mod_revision, sub);
-            if position >= before || (query.only_deletions && new.version > 0) || !query.keys.contains(&new.key) {
-                return;
+            if position >= before || !query.keys.contains(&new.key) {
+                return ControlFlow::Continue(());
             }
             let (effects, bytes, has_more) = &mut *kept.lock().unwrap_or_else(PoisonError::into_inner);
-            let effect = effect(sub, new, previous, query.with_values.then_some(MAX_VALUE_BYTES));
+            let effect = effect(sub, new, query.with_values);
             *bytes += size(&effect);
             *bytes -= effects.insert(position, effect).as_ref().map_or(0, size);
             while effects.len() > query.limit || (*bytes > PAGE_BYTES && effects.len() > 1) {
                 *bytes -= effects.pop_first().map_or(0, |(_, effect)| size(&effect));
                 *has_more = true;
             }
+            ControlFlow::Continue(())
         };
-        let first = self
-            .live
-            .changes(self.through, &(start..=last), &visit)
-            .await
-            .map_err(|error| unresponsive(self.id, &error))?;
+        let ranges = match (self.ranges, &query.keys) {
+            ([], Keys::One(key)) => vec![KeyRange::one(key.clone())],
+            ([], keys) => vec![KeyRange::page(keys.first().to_vec(), None, 0)],
+            (ranges, _) => ranges.to_vec(),
+        };
+        let filter = Filter { ranges, only_deletions: query.only_deletions, ..Filter::default() };
+        let Cluster { id, live, through, .. } = self.cluster;
+        let first = live.changes(through, &filter, &(start..=last), &visit).await;
+        let first = first.map_err(|error| unresponsive(id, &error))?;
         let (effects, _, has_more) = kept.into_inner().unwrap_or_else(PoisonError::into_inner);
         let changes: Vec<Change> = effects.into_values().rev().map(of_cluster).collect();
         let older =
@@ -103,18 +183,17 @@ fn size(effect: &Effect) -> usize {
     effect.key.len() + effect.values.iter().flatten().map(Vec::len).sum::<usize>()
 }
 
-/// Keeps `kept` bytes of each value.
-fn effect(sub: u32, new: FoundKey, previous: Option<FoundKey>, kept: Option<usize>) -> Effect {
-    let old = previous.as_ref();
-    let start = |value: &[u8], kept: usize| value[..value.len().min(kept)].to_vec();
+fn effect(sub: u32, new: FoundKey, with_value: bool) -> Effect {
     Effect {
         revision: new.mod_revision,
         sub,
-        lease: if new.version > 0 { new.lease } else { old.map_or(0, |old| old.lease) },
+        lease: new.lease,
+        created: new.create_revision,
         size: (new.version > 0).then_some(new.value.len() as u64),
-        previous_size: old.map(|old| old.value.len() as u64),
-        values: kept.map(|kept| [start(&new.value, kept), old.map(|old| start(&old.value, kept)).unwrap_or_default()]),
+        traits: [Traits::of(&new.key, &new.value), Traits::default()],
+        values: [(with_value && new.version > 0).then(|| shown(&new.value).to_vec()), None],
         key: new.key,
+        ..Effect::default()
     }
 }
 
@@ -123,29 +202,50 @@ fn of_cluster(effect: Effect) -> Change {
 }
 
 impl Log<'_> {
+    /// The changes from a cluster lack the state that they replaced, until [`Self::complete`].
     pub async fn page(&self, query: &Query) -> Result<Listed, Error> {
         match self {
             Self::Index(history, id) => {
                 let (changes, has_more) = history.changes(id, query.clone()).await.map_err(unreadable)?;
                 Ok(Listed { next: changes.last().filter(|_| has_more).map(Change::cursor), changes, first: 0 })
             }
-            Self::Live(cluster, depth) => cluster.page(query, *depth).await,
+            Self::Live(window) => window.page(query).await,
         }
     }
 
-    /// The last change of a key before `revision` in `timeline`, with its values. A cluster shows only writes.
+    /// Adds the facts about the state that a change replaced, and if `with_values` at least its previous value.
+    pub async fn complete(&self, change: &mut Change, with_values: bool) -> Result<(), Error> {
+        let (history, id) = match self {
+            Self::Live(window) => return window.cluster.add_previous(&mut change.effect, with_values).await.map(drop),
+            Self::Index(..) if !with_values => return Ok(()),
+            Self::Index(history, id) => (history, id),
+        };
+        let mut page = vec![change.clone()];
+        match history.add_values(id, &mut page, VALUE_WAIT).await {
+            Indexing::Running(_) => Err(Error::new(
+                Code::ResourceUnavailable,
+                "The deleted object is still being read from the archive. Repeat the command.",
+                "仍在从归档中读取被删除的对象。请重新执行该命令。",
+            )),
+            Indexing::Failed(reason) => Err(unreadable(reason)),
+            Indexing::Done | Indexing::Behind => {
+                change.effect.values = page.pop().map(|read| read.effect.values).unwrap_or_default();
+                Ok(())
+            }
+        }
+    }
+
+    /// The last change of a key before `revision` in `timeline`. A cluster shows only writes.
     pub async fn change_before(&self, key: &[u8], timeline: &str, revision: u64) -> Result<Option<Change>, Error> {
-        let Self::Live(cluster, _) = self else {
+        let Self::Live(Window { cluster, .. }) = self else {
             let after = Some(Cursor { timeline: timeline.to_owned(), revision, sub: 0 });
-            let query = Query { after, with_values: true, ..Query::newest(cetcd_history::Keys::One(key.to_vec()), 1) };
+            let query = Query { after, ..Query::newest(Keys::One(key.to_vec()), 1) };
             return Ok(self.page(&query).await?.changes.pop().filter(|change| change.timeline == timeline));
         };
         let Some(Some(written)) = cluster.key_at(key, revision.saturating_sub(1).max(1)).await? else {
             return Ok(None);
         };
-        let Some(previous) = cluster.key_at(key, written.mod_revision.saturating_sub(1).max(1)).await? else {
-            return Ok(None);
-        };
-        Ok(Some(of_cluster(effect(0, written, previous, Some(usize::MAX)))))
+        let mut effect = effect(0, written, false);
+        Ok(cluster.add_previous(&mut effect, false).await?.then(|| of_cluster(effect)))
     }
 }

@@ -1,21 +1,18 @@
 //! Finds a deletion, and the revision at which it began. Kubernetes first marks an object, and removes its key last.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use cetcd_api::Error;
-use cetcd_history::{Change, Cursor, Effect, Keys, Query};
-use cetcd_kube_storage::{
-    layout::Roots,
-    name::Name,
-    object::{Object, is_deleting},
-    undo::Subject,
-};
+use cetcd_history::{Change, Cursor, Effect, Keys, Query, is_routine};
+use cetcd_kube_storage::{layout::Roots, name::Name, object::Object, resources, undo::Subject};
+use futures::future::try_join_all;
 use jiff::SignedDuration;
 
-use super::changes::{CURRENT, Log};
+use super::changes::{CURRENT, Log, READS_AT_ONCE};
 
 const PAGE: usize = 500;
-const MAX_PAGES: usize = 40;
+/// The most changes that a search examines.
+const MAX_CHANGES: usize = 20_000;
 /// The most writes of an object between its mark and its removal, and the most owners above it.
 const MAX_WRITES: usize = 1000;
 const MAX_CAUSES: usize = 16;
@@ -36,6 +33,7 @@ pub(super) struct Search<'a> {
     pub named: Option<&'a Subject>,
 }
 
+#[derive(Clone)]
 pub(super) struct Found {
     pub change: Change,
     /// Whether it is an expiry or the work of a controller, and nothing else was found.
@@ -45,7 +43,7 @@ pub(super) struct Found {
 }
 
 /// A series of deletions that may be from one command.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(super) struct Burst {
     /// Their number, without the last.
     pub count: usize,
@@ -72,68 +70,114 @@ impl Mark {
     }
 }
 
-fn value(effect: &Effect) -> Option<&[u8]> {
-    effect.size.and(effect.values.as_ref()).map(|values| values[0].as_slice())
-}
-
-fn previous(effect: &Effect) -> Option<&[u8]> {
-    effect.previous_size.and(effect.values.as_ref()).map(|values| values[1].as_slice())
-}
-
 /// Whether the change removes the key, or leaves it marked for deletion.
 pub(super) fn is_deletion(effect: &Effect) -> bool {
     effect.size.is_none() || is_mark(effect)
 }
 
 fn is_mark(effect: &Effect) -> bool {
-    value(effect).and_then(is_deleting) == Some(true)
+    effect.traits[0].is_marked() == Some(true)
 }
 
-fn object(effect: &Effect) -> Option<Object> {
-    Object::parse(value(effect).or(previous(effect))?)
+fn is_owned(effect: &Effect) -> bool {
+    effect.traits[usize::from(effect.size.is_none())].is_owned()
 }
 
-/// Whether keys like this one come and go in a healthy cluster.
-pub(super) fn is_routine(effect: &Effect, name: Option<&Name>) -> bool {
-    let is_managed = |name: &Name| matches!(name.resource.as_str(), "endpoints" | "endpointslices");
-    effect.lease != 0 || name.is_some_and(|name| name.is_transient() || name.is_internal() || is_managed(name))
+/// Reads the object that a change wrote or removed. That can take the download of a base.
+async fn object(log: Log<'_>, change: &Change) -> Result<Option<Object>, Error> {
+    let mut change = change.clone();
+    log.complete(&mut change, true).await?;
+    Ok(change.effect.values.iter().flatten().next().and_then(|value| Object::parse(value)))
 }
 
 impl Search<'_> {
+    /// Whether a person may have made this deletion.
     fn is_wanted(&self, effect: &Effect) -> bool {
         let name = Name::of(self.roots, &effect.key);
-        match (self.named, &name) {
-            (Some(subject), Some(name)) => {
-                is_deletion(effect) && subject.is(name, &object(effect).map(|one| one.kind).unwrap_or_default())
-            }
-            (Some(_), None) => false,
-            (None, _) => {
-                !is_routine(effect, name.as_ref())
-                    && (name.is_none() || object(effect).is_none_or(|one| one.owners().is_empty()))
-            }
+        !is_routine(effect.lease, name.as_ref()) && (name.is_none() || !is_owned(effect))
+    }
+
+    /// Returns the most recent match that is older than `after`, and the oldest revision that was read from a cluster.
+    pub async fn run(&self, log: Log<'_>, after: Option<Cursor>) -> Result<(Option<Found>, u64), Error> {
+        // Each page from a cluster is a watch of its own.
+        let limit = if matches!(log, Log::Live(_)) { MAX_CHANGES } else { PAGE };
+        let query = Query { only_deletions: self.named.is_none(), after, ..Query::newest(self.keys.clone(), limit) };
+        match self.named {
+            Some(subject) => Box::pin(self.find_named(log, query, subject)).await,
+            None => Box::pin(self.find_burst(log, query)).await,
         }
     }
 
-    /// Returns the most recent match, and the oldest revision that was read from a cluster.
-    pub async fn run(&self, log: Log<'_>) -> Result<(Option<Found>, u64), Error> {
-        let mut query =
-            Query { only_deletions: self.named.is_none(), with_values: true, ..Query::newest(self.keys.clone(), PAGE) };
-        let (mut routine, mut first) = (None, 0);
+    async fn find_named(
+        &self,
+        log: Log<'_>,
+        mut query: Query,
+        subject: &Subject,
+    ) -> Result<(Option<Found>, u64), Error> {
+        let is_custom = matches!(subject, Subject::Object(pattern, _) if pattern.built_in().is_none());
+        let (mut examined, mut others) = (0, Vec::<(Name, Change)>::new());
+        let first = loop {
+            let page = log.page(&query).await?;
+            examined += page.changes.len();
+            for change in page.changes {
+                let Some(name) = Name::of(self.roots, &change.effect.key).filter(|_| is_deletion(&change.effect))
+                else {
+                    continue;
+                };
+                if subject.is(&name, "") {
+                    return Ok((Some(Found::new(change, false)), page.first));
+                }
+                let is_new = others.len() < MAX_TRACED && others.iter().all(|(known, _)| *known != name);
+                others.extend(
+                    (is_custom && is_new && resources::find(&name.resource).is_none()).then_some((name, change)),
+                );
+            }
+            query.after = page.next;
+            if query.after.is_none() || examined >= MAX_CHANGES {
+                break page.first;
+            }
+        };
+        // Only the value shows a kind whose plural is irregular.
+        for (name, change) in others {
+            if object(log, &change).await?.is_some_and(|one| subject.is(&name, &one.kind)) {
+                return Ok((Some(Found::new(change, false)), first));
+            }
+        }
+        Ok((None, first))
+    }
+
+    /// Reads the leases and the owners of the next deletions. That is needless in a revision that is known to be wanted.
+    async fn complete(&self, log: Log<'_>, changes: &mut [Change], wanted: Option<u64>) -> Result<(), Error> {
+        let mut reads = Vec::new();
+        for change in changes.iter_mut().take(READS_AT_ONCE) {
+            if Some(change.effect.revision) != wanted && self.is_wanted(&change.effect) {
+                reads.push(log.complete(change, false));
+            }
+        }
+        try_join_all(reads).await.map(drop)
+    }
+
+    async fn find_burst(&self, log: Log<'_>, mut query: Query) -> Result<(Option<Found>, u64), Error> {
+        let (mut routine, mut first, mut examined) = (None, 0, 0);
         // The match, and the last deletion and the last wanted one of its burst.
         let mut found: Option<(Found, Mark, Mark)> = None;
-        for _ in 0..MAX_PAGES {
+        while examined < MAX_CHANGES {
             let page = log.page(&query).await?;
-            first = page.first;
-            for change in page.changes {
+            (first, examined) = (page.first, examined + page.changes.len());
+            let mut changes = page.changes.into_iter();
+            for number in 0.. {
+                if number % READS_AT_ONCE == 0 {
+                    self.complete(log, changes.as_mut_slice(), found.as_ref().map(|(.., wanted)| wanted.1)).await?;
+                }
+                let Some(change) = changes.next() else { break };
                 let (is_wanted, mark) = (self.is_wanted(&change.effect), Mark::of(&change));
                 // The deletions before that of a namespace or a CRD are its contents, or were deliberate.
                 if let Some((found, ..)) = found.take_if(|(found, ..)| is_container(self.roots, found.earliest())) {
                     return Ok((Some(found), first));
                 }
                 match found.take() {
-                    None if is_wanted && self.named.is_some() => return Ok((Some(Found::new(change, false)), first)),
                     None if is_wanted => found = Some((Found::new(change, false), mark.clone(), mark)),
-                    None => routine = routine.or(self.named.is_none().then_some(change)),
+                    None => routine = routine.or(Some(change)),
                     Some((found, last, wanted))
                         if !mark.is_within(NEAR, &last) || !mark.is_within(BRIDGED, &wanted) =>
                     {
@@ -175,9 +219,7 @@ impl Found {
         self.burst.count += usize::from(change.effect.revision < self.change.effect.revision);
         let Some(later) = self.burst.first.replace(change) else { return };
         let is_release = Name::of(roots, &later.effect.key).is_some_and(|name| name.helm_release().is_some());
-        if self.burst.slow.len() < MAX_TRACED
-            && (is_release || previous(&later.effect).and_then(is_deleting) == Some(true))
-        {
+        if self.burst.slow.len() < MAX_TRACED && (is_release || later.effect.traits[1].is_marked() == Some(true)) {
             self.burst.slow.push(later);
         }
     }
@@ -197,6 +239,11 @@ impl Found {
             }
         }
         first_cause(log, roots, earliest.clone(), false).await
+    }
+
+    /// Whether deletions before `revision` may belong to the burst.
+    pub fn may_begin_before(&self, revision: u64) -> bool {
+        self.earliest().effect.revision < revision + BRIDGED.1
     }
 
     /// The earliest deletion of the burst.
@@ -221,12 +268,8 @@ impl Found {
                 continue;
             };
             // The status is in a label. If that is encrypted, the write must be close to the deletions.
-            let is_uninstall = match object(&write.effect).and_then(|one| one.meta) {
-                Some(_) => {
-                    value(&write.effect).is_some_and(|value| value.windows(12).any(|word| word == b"uninstalling"))
-                }
-                None => Mark::of(&write).is_within(NEAR, &earliest),
-            };
+            let is_uninstall =
+                write.effect.traits[0].is_uninstalling().unwrap_or_else(|| Mark::of(&write).is_within(NEAR, &earliest));
             let newest = releases.entry(release).or_default();
             *newest = (write.effect.revision, is_uninstall).max(*newest);
         }
@@ -240,16 +283,18 @@ impl Found {
 
 /// The revision that marked the object, or that deleted an unmarked key. `None` if that cannot be seen.
 pub(super) async fn start(log: Log<'_>, roots: &Roots, deletion: &Change) -> Result<Option<u64>, Error> {
-    let mut effect = deletion.effect.clone();
-    if roots.object(&effect.key).is_none() {
-        return Ok(Some(effect.revision));
+    if roots.object(&deletion.effect.key).is_none() {
+        return Ok(Some(deletion.effect.revision));
     }
+    let mut last = deletion.clone();
+    log.complete(&mut last, false).await?;
+    let mut effect = last.effect;
     for _ in 0..MAX_WRITES {
         // A gap in the history may hide the mark.
         if !is_deletion(&effect) {
             return Ok(None);
         }
-        match effect.previous_size.map(|_| previous(&effect).and_then(is_deleting)) {
+        match effect.previous_size.map(|_| effect.traits[1].is_marked()) {
             Some(Some(false)) => return Ok(Some(effect.revision)),
             Some(None) => return Ok(None),
             // An earlier undo may have created the object with its mark.
@@ -282,9 +327,9 @@ pub(super) async fn first_cause(
                     .filter(|change| is_mark(&change.effect));
             }
         }
-        let owners =
-            object(&deletion.effect).filter(|_| with_owners).map(|one| one.owners().to_vec()).unwrap_or_default();
-        for owner in owners {
+        let needs_owners = with_owners && cause.is_none() && is_owned(&deletion.effect);
+        let deleted = if needs_owners { object(log, &deletion).await? } else { None };
+        for owner in deleted.map(|one| one.owners().to_vec()).unwrap_or_default() {
             if cause.is_none() {
                 let keys = Keys::Objects {
                     roots: roots.clone(),
@@ -293,11 +338,20 @@ pub(super) async fn first_cause(
                     name: Some(owner.name),
                 };
                 let after = Some(Cursor { timeline: deletion.timeline.clone(), revision, sub: 0 });
-                let changes = log.page(&Query { after, with_values: true, ..Query::newest(keys, PAGE) }).await?.changes;
-                let last = changes
-                    .into_iter()
-                    .find(|change| object(&change.effect).is_some_and(|one| one.uid() == Some(&owner.uid)));
-                cause = last.filter(|change| change.timeline == deletion.timeline && is_deletion(&change.effect));
+                let mut changes = log.page(&Query { after, ..Query::newest(keys, PAGE) }).await?.changes;
+                // The last change of each life of a key shows its UID.
+                let mut lives = BTreeSet::new();
+                changes.retain(|one| {
+                    one.effect.size.is_none() || lives.insert((one.effect.key.clone(), one.effect.created))
+                });
+                let count = changes.iter().rposition(|change| is_deletion(&change.effect)).map_or(0, |last| last + 1);
+                for change in changes.into_iter().take(count) {
+                    if object(log, &change).await?.is_some_and(|one| one.uid() == Some(&owner.uid)) {
+                        cause =
+                            Some(change).filter(|one| one.timeline == deletion.timeline && is_deletion(&one.effect));
+                        break;
+                    }
+                }
             }
         }
         let Some(cause) = cause else { break };

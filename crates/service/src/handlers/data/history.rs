@@ -1,8 +1,10 @@
 //! DescribeEtcdHistory: who changed a key. See `docs/design/history.md`.
 
-use std::{ops::RangeInclusive, time::Duration};
+use std::{
+    ops::RangeInclusive,
+    time::{Duration, Instant},
+};
 
-use async_trait::async_trait;
 use base64::{Engine, prelude::BASE64_STANDARD};
 use cetcd_api::{
     Code, Error, Language,
@@ -11,7 +13,7 @@ use cetcd_api::{
 };
 use cetcd_core::{Instance, InstanceId};
 use cetcd_etcd::keyspace::{escape, unescape};
-use cetcd_history::{Busy, BusyQuery, Change, Coverage, Cursor, Keys, Period, Query};
+use cetcd_history::{Change, Cursor, Keys, Period, Query, is_routine};
 use cetcd_kube_storage::{
     layout::{DEFAULT_ROOT, OPENSHIFT, Roots},
     name::Name,
@@ -19,54 +21,20 @@ use cetcd_kube_storage::{
 use jiff::Timestamp;
 
 use super::{
-    changes::{CURRENT, Cluster, Listed, Log, MAX_DEPTH},
+    changes::{CURRENT, Cluster, Listed, Log, MAX_DEPTH, Window},
     clusters::unresponsive,
-    deletion::{first_cause, is_deletion, is_routine, start},
+    deletion::{first_cause, is_deletion, start},
     etcd_users::invalid,
+    index::{Indexed, Indexing, Reach, WAIT},
     keys::{SHOWN, Shown},
     object::object_of,
 };
 use crate::{Context, Handler, Service, handlers::lookup::positions};
 
-/// How long a query waits for the index.
-pub(super) const WAIT: Duration = Duration::from_secs(5);
-/// How long a restore waits for it.
+/// How long a restore waits for the index.
 const RESTORE_WAIT: Duration = Duration::from_secs(20);
-const SHOWN_GAPS: usize = 20;
 /// The most pages that one request reads while it leaves out routine changes.
 const FILTERED_PAGES: usize = 10;
-
-/// The outcome of bringing an index up to date.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Indexing {
-    /// It continues in the background.
-    Running,
-    /// The index has everything that was archived.
-    Done,
-    /// The same, but the cluster has newer changes than the archive.
-    Behind,
-    /// A part of the archive could not be indexed, for this reason.
-    Failed(String),
-}
-
-/// The history indexes of all instances.
-#[async_trait]
-pub trait KeyHistory: Send + Sync + 'static {
-    /// Indexes new changes, and waits up to `wait` for that.
-    async fn refresh(&self, id: &InstanceId, wait: Duration) -> Indexing;
-
-    /// The same, but never takes the result of a job that started before this call and may lack the newest changes.
-    async fn refresh_until_now(&self, id: &InstanceId, wait: Duration) -> Indexing;
-
-    /// Returns the period that is indexed.
-    async fn coverage(&self, id: &InstanceId) -> cetcd_history::Result<Coverage>;
-
-    /// Sums the changes of a period.
-    async fn busy(&self, id: &InstanceId, query: BusyQuery) -> cetcd_history::Result<Busy>;
-
-    /// Returns one page of changes, and whether more follow.
-    async fn changes(&self, id: &InstanceId, query: Query) -> cetcd_history::Result<(Vec<Change>, bool)>;
-}
 
 impl Handler<DescribeEtcdHistory> for Service {
     async fn handle(
@@ -76,6 +44,7 @@ impl Handler<DescribeEtcdHistory> for Service {
     ) -> Result<DescribeEtcdHistoryResponse, Error> {
         let instance = self.visible(context, &request.instance_id)?;
         self.require_key_names(context, &request.instance_id)?;
+        let mut poll = self.polls.of(context, &request);
         let bad_cursor = || invalid("After", "must be the `Next` value of a response", "应为响应中 `Next` 的值");
         let after = request.after.filter(|after| !after.is_empty());
         let mut query = Query {
@@ -106,23 +75,26 @@ impl Handler<DescribeEtcdHistory> for Service {
             query.keys = Keys::Objects { roots: roots.clone(), prefix, namespace: namespace.clone(), name: None };
         }
         let name = |key: &[u8]| Name::of(&roots, key).filter(|_| namespace.is_some() || !found.is_empty());
-        let is_shown = |change: &Change| !is_filtered || !is_routine(&change.effect, name(&change.effect.key).as_ref());
-        let is_of_cluster = query.after.as_ref().is_some_and(|after| after.timeline == CURRENT);
-        let index = if is_of_cluster { None } else { self.index_if_any(context, &instance.id, query.period).await? };
-        let (listed, coverage) = match (index, self.past.as_deref()) {
-            (Some((history, coverage)), _) => {
-                (filtered(Log::Index(history, &instance.id), query, FILTERED_PAGES, &is_shown).await?, coverage)
+        let is_shown =
+            |change: &Change| !is_filtered || !is_routine(change.effect.lease, name(&change.effect.key).as_ref());
+        let (id, may_ask) = (&instance.id, request.include_uncompacted == Some(true));
+        let (listed, coverage) = match self.indexed(id, poll.known.since, query.period, Some(&query)).await? {
+            Some(mut indexed) => {
+                let listing = Listing { service: self, instance: &instance, is_shown: &is_shown };
+                let (listed, warnings) = Box::pin(listing.page(&mut indexed, &query, may_ask)).await?;
+                let oldest = listed.next.as_ref().and(listed.changes.last()).map(|last| last.origin.time);
+                let mut coverage = self.coverage(context, id, indexed, (query.period, oldest), &mut poll);
+                coverage.warnings.extend(in_language(context, warnings));
+                (listed, coverage)
             }
-            (None, Some(past)) if request.include_uncompacted == Some(true) => {
-                let (id, live, through) = (&instance.id, past.live(), &self.answering(&instance).await?);
-                let (_, current) = live.head(through).await.map_err(|error| unresponsive(id, &error))?;
-                let has_period = query.period != Period::default();
-                let listed =
-                    filtered(Log::Live(Cluster { id, live, through, current }, MAX_DEPTH), query, 1, &is_shown).await?;
-                let warnings = self.without_archive(context, id, listed.first..=current, has_period);
+            None if may_ask => {
+                let (mut listed, current) = Box::pin(self.uncompacted(&instance, &query, 0..=u64::MAX)).await?;
+                listed.changes.retain(is_shown);
+                let warnings =
+                    self.without_archive(context, id, listed.first..=current, query.period != Period::default());
                 (listed, EtcdHistoryCoverage { warnings, ..EtcdHistoryCoverage::default() })
             }
-            (None, _) => return Err(no_archive(&instance.id)),
+            None => return Err(no_archive(id)),
         };
         let describe = |change: Change| {
             let name = name(&change.effect.key);
@@ -140,34 +112,121 @@ impl Handler<DescribeEtcdHistory> for Service {
     }
 }
 
-/// Reads up to `pages` pages until one has a change to show.
-async fn filtered(
-    log: Log<'_>,
-    mut query: Query,
-    pages: usize,
-    is_shown: &(dyn Fn(&Change) -> bool + Sync),
-) -> Result<Listed, Error> {
-    let mut read = 0;
-    loop {
-        let mut listed = log.page(&query).await?;
-        listed.changes.retain(is_shown);
-        read += 1;
-        if !listed.changes.is_empty() || listed.next.is_none() || read == pages {
-            return Ok(listed);
+fn in_language(context: &Context, sentences: Vec<[String; 2]>) -> Vec<String> {
+    sentences
+        .into_iter()
+        .map(|[english, chinese]| if context.language == Language::Zh { chinese } else { english })
+        .collect()
+}
+
+/// Lists the changes of an instance that has an archive.
+struct Listing<'a> {
+    service: &'a Service,
+    instance: &'a Instance,
+    is_shown: &'a (dyn Fn(&Change) -> bool + Sync),
+}
+
+impl Listing<'_> {
+    /// Returns one page and its warnings. If `may_ask`, the cluster adds the changes after the archive's end, and the earlier
+    /// ones if the archive has none.
+    async fn page(
+        &self,
+        indexed: &mut Indexed<'_>,
+        query: &Query,
+        may_ask: bool,
+    ) -> Result<(Listed, Vec<[String; 2]>), Error> {
+        let continued = query.after.as_ref().filter(|after| after.timeline == CURRENT).map(|after| after.revision);
+        let is_first = may_ask && query.after.is_none() && query.period == Period::default();
+        let (timeline, archived) = indexed.coverage.newest.clone().unwrap_or((String::new(), 0..=0));
+        let (mut listed, mut rest, mut warnings) = (Listed::default(), query.clone(), Vec::new());
+        let is_before = continued.is_some_and(|revision| revision < *archived.start());
+        if continued.is_some() || (is_first && matches!(indexed.indexing, Indexing::Behind | Indexing::Failed(_))) {
+            let first = if is_before { 0 } else { continued.unwrap_or(u64::MAX).min(archived.end() + 1) };
+            listed = match self.of_cluster(query, first..=u64::MAX).await {
+                Err(error) if continued.is_some() => return Err(error),
+                listed => listed.unwrap_or_default(),
+            };
+            rest.after = Some(Cursor { timeline, revision: first, sub: 0 });
+            rest.limit -= listed.changes.len();
         }
-        query.after = listed.next;
+        if listed.changes.is_empty() && listed.next.is_none() {
+            indexed.require_any()?;
+        }
+        if listed.next.is_none() && !is_before && indexed.coverage.newest.is_some() {
+            let older = match rest.limit {
+                0 => Listed { next: rest.after, ..Listed::default() },
+                _ => self.of_index(indexed, rest, &mut warnings).await?,
+            };
+            listed.changes.extend(older.changes);
+            listed.next = older.next;
+        }
+        // The coverage already says that earlier changes are unknown, so a cluster that does not respond is no error.
+        if is_first && listed.changes.is_empty() && listed.next.is_none() && !indexed.indexing.is_running() {
+            listed = self.of_cluster(query, 0..=archived.start().saturating_sub(1)).await.unwrap_or_default();
+        }
+        if listed.changes.iter().any(|change| change.timeline == CURRENT) {
+            warnings.push([
+                "Changes without a time were read from the cluster, because the archive does not have them.".to_owned(),
+                "没有时间的变更读取自集群，因为归档中没有这些变更。".to_owned(),
+            ]);
+        }
+        Ok((listed, warnings))
+    }
+
+    async fn of_cluster(&self, query: &Query, revisions: RangeInclusive<u64>) -> Result<Listed, Error> {
+        let (mut listed, _) = Box::pin(self.service.uncompacted(self.instance, query, revisions)).await?;
+        listed.changes.retain(self.is_shown);
+        Ok(listed)
+    }
+
+    /// Reads pages until one has a change to show.
+    async fn of_index(
+        &self,
+        indexed: &mut Indexed<'_>,
+        mut query: Query,
+        warnings: &mut Vec<[String; 2]>,
+    ) -> Result<Listed, Error> {
+        let (history, id, mut changes) = (indexed.history, &self.instance.id, Vec::new());
+        for _ in 0..FILTERED_PAGES {
+            let has_more;
+            (changes, has_more) = history.changes(id, query.clone()).await.map_err(unreadable)?;
+            let may_have_more = has_more || (indexed.is_partial && changes.len() == query.limit);
+            query.after = changes.last().filter(|_| may_have_more).map(Change::cursor);
+            changes.retain(self.is_shown);
+            if !changes.is_empty() || query.after.is_none() || indexed.is_partial {
+                break;
+            }
+        }
+        let count = changes.len();
+        if query.with_values && !indexed.indexing.is_running() {
+            match history.add_values(id, &mut changes, WAIT).await {
+                Indexing::Failed(reason) => warnings.push([
+                    format!("Some values cannot be read from the archive: {reason}."),
+                    format!("部分值无法从归档中读取：{reason}。"),
+                ]),
+                running @ Indexing::Running(_) => indexed.indexing = running,
+                Indexing::Done | Indexing::Behind => {}
+            }
+        }
+        let next = changes.last().filter(|_| changes.len() < count).map(Change::cursor).or(query.after);
+        Ok(Listed { changes, next, first: 0 })
     }
 }
 
 impl Service {
-    /// Brings the index up to date, and describes the changes in `wanted` that it lacks.
-    pub(super) async fn indexed(
+    /// Reads one page of those `revisions` that etcd has not compacted. Also returns the cluster's revision.
+    async fn uncompacted(
         &self,
-        context: &Context,
-        id: &InstanceId,
-        wanted: Period,
-    ) -> Result<(&dyn KeyHistory, EtcdHistoryCoverage), Error> {
-        self.index_if_any(context, id, wanted).await?.ok_or_else(|| no_archive(id))
+        instance: &Instance,
+        query: &Query,
+        revisions: RangeInclusive<u64>,
+    ) -> Result<(Listed, u64), Error> {
+        let (id, past) = (&instance.id, self.past.as_deref().ok_or_else(|| no_archive(&instance.id))?);
+        let (live, through) = (past.live(), &self.answering(instance).await?);
+        let (_, current) = live.head(through).await.map_err(|error| unresponsive(id, &error))?;
+        let window = Window::new(Cluster { id, live, through, current }, MAX_DEPTH, revisions);
+        let ranges = window.ranges_of(&query.keys).await?;
+        Ok((Window { ranges: &ranges, ..window }.whole_page(query).await?, current))
     }
 
     /// The roots of Kubernetes that `prefix` is below, or else all. Empty if there is none, or the cluster does not respond.
@@ -211,71 +270,7 @@ impl Service {
         ]];
         warnings.extend(has_period.then(|| ["The period was not applied.".to_owned(), "未按时段筛选。".to_owned()]));
         warnings.extend(self.snapshot_advice(id, None).filter(|_| first > 2));
-        warnings
-            .into_iter()
-            .map(|[english, chinese]| if context.language == Language::Zh { chinese } else { english })
-            .collect()
-    }
-
-    /// Like [`Self::indexed`], but returns `None` if the instance has no archive.
-    async fn index_if_any(
-        &self,
-        context: &Context,
-        id: &InstanceId,
-        wanted: Period,
-    ) -> Result<Option<(&dyn KeyHistory, EtcdHistoryCoverage)>, Error> {
-        let Some(history) = self.history.as_deref() else { return Ok(None) };
-        let indexing = history.refresh(id, WAIT).await;
-        let Coverage { period, gaps, repeated } = history.coverage(id).await.map_err(unreadable)?;
-        let mut warnings = Vec::new();
-        let mut warn =
-            |english, chinese| warnings.push(if context.language == Language::Zh { chinese } else { english });
-        match (&indexing, period.from) {
-            (Indexing::Done | Indexing::Behind, None) => return Ok(None),
-            (Indexing::Failed(reason), None) => return Err(unreadable(reason)),
-            (Indexing::Failed(reason), _) => {
-                warn(
-                    format!("Changes may be missing, because indexing failed: {reason}."),
-                    format!("索引失败，可能缺少部分变更：{reason}。"),
-                );
-            }
-            (Indexing::Behind, _) => warn(
-                format!("The latest changes are not in the archive. See `cetcd archive status {id}`."),
-                format!("最新的变更尚未归档，请查看 `cetcd archive status {id}`。"),
-            ),
-            (Indexing::Done | Indexing::Running, _) => {}
-        }
-        let overlapping = gaps
-            .iter()
-            .map(|gap| &gap.period)
-            .filter(|gap| wanted.from.is_none_or(|from| from <= gap.end) && wanted.to.is_none_or(|to| gap.start <= to));
-        for gap in overlapping.rev().take(SHOWN_GAPS) {
-            let (from, to) = (precise(gap.start), precise(gap.end));
-            warn(
-                format!(
-                    "History has a gap from {from} to {to}. Changes in it, such as those of a restore, are not listed."
-                ),
-                format!("历史在 {from} 至 {to} 之间有缺口，其间的变更（例如恢复造成的变更）不会列出。"),
-            );
-        }
-        let is_ambiguous = |twice: &&std::ops::Range<Timestamp>| {
-            wanted.from.into_iter().chain(wanted.to).any(|time| (twice.start..=twice.end).contains(&time))
-        };
-        if let Some(twice) = repeated.iter().find(is_ambiguous) {
-            let (from, to) = (precise(twice.end), precise(twice.start));
-            warn(
-                format!(
-                    "The archiver's clock went back from {from} to {to}, so the times between them occur twice. Their \
-                     first occurrence was used. Omit the period to list all changes in their true order."
-                ),
-                format!(
-                    "归档器的时钟曾从 {from} 回拨到 {to}，其间的时间出现了两次，本次查询按第一次出现处理。不指定时段即可按真实顺序列出全部变更。"
-                ),
-            );
-        }
-        warnings.extend(self.about_authors(id).map(|text| context.language.of(text)));
-        let (earliest, latest) = (period.from.map(precise), period.to.map(precise));
-        Ok(Some((history, EtcdHistoryCoverage { indexing: indexing == Indexing::Running, earliest, latest, warnings })))
+        in_language(context, warnings)
     }
 
     /// Replaces `BeforeDeleteOf` by the revision before that key's latest deletion began.
@@ -291,11 +286,11 @@ impl Service {
         }
         self.require_key_names(context, id.as_str())?;
         let key = unescaped("BeforeDeleteOf", key)?;
-        let newest = Query { with_values: true, ..Query::newest(Keys::One(key.clone()), 1) };
+        let newest = Query::newest(Keys::One(key.clone()), 1);
         let query = Query { only_deletions: true, ..newest.clone() };
         let history = self.history.as_deref().ok_or_else(|| no_archive(id))?;
         // An incomplete index could name an earlier deletion, and the restore would lose more than intended.
-        if history.refresh_until_now(id, RESTORE_WAIT).await != Indexing::Done {
+        if history.refresh(id, Instant::now(), Reach::All, RESTORE_WAIT).await != Indexing::Done {
             return Err(Error::new(
                 Code::ResourceUnavailable,
                 format!(
@@ -313,9 +308,7 @@ impl Service {
         }
         let log = Log::Index(history, id);
         let last = log.page(&newest).await?.changes.pop();
-        let is_object = |change: &Change| {
-            change.effect.values.iter().flatten().any(|value| cetcd_kube_storage::value::is_object(value))
-        };
+        let is_object = |change: &Change| change.effect.traits.iter().any(|traits| traits.is_object());
         let mut roots = Roots::default();
         if roots.object(&key).is_none() && last.as_ref().is_some_and(is_object) {
             let found = match self.find(context, id.as_str()) {
@@ -359,9 +352,10 @@ pub(super) async fn began(log: Log<'_>, roots: &Roots, deletion: &Change) -> Res
     if let Some(revision) = start(log, roots, deletion).await? {
         return Ok((revision, true));
     }
+    let mut deletion = deletion.clone();
+    log.complete(&mut deletion, false).await?;
     let effect = &deletion.effect;
-    let was_marked =
-        effect.values.iter().flatten().any(|value| cetcd_kube_storage::object::is_deleting(value) == Some(true));
+    let was_marked = effect.traits.iter().any(|traits| traits.is_marked() == Some(true));
     if !was_marked && !Name::of(roots, &effect.key).is_some_and(|name| name.is_container()) {
         return Ok((effect.revision, false));
     }
@@ -449,7 +443,7 @@ pub(super) fn value_within(size: u64, start: Option<&[u8]>, most_bytes: usize) -
 }
 
 fn described(Change { timeline, effect, mut origin }: Change) -> EtcdKeyChange {
-    let content = |which: usize| effect.values.as_ref().map(|values| values[which].as_slice());
+    let content = |which: usize| effect.values[which].as_deref();
     let time = |time| if timeline == CURRENT { String::new() } else { precise(time) };
     let user = if origin.users.len() == 1 { origin.users.pop() } else { None };
     EtcdKeyChange {

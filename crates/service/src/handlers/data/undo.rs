@@ -3,6 +3,7 @@
 mod errors;
 mod notes;
 mod parameters;
+mod search;
 mod target;
 
 use std::{sync::Arc, time::Duration};
@@ -30,7 +31,7 @@ use super::{
     history::{no_archive, value_within},
     keys::decoded,
 };
-use crate::{Context, Handler, KeyAccess, Service, dry_run, handlers::lookup::time};
+use crate::{Context, Handler, KeyAccess, ReadProgress, Service, dry_run, handlers::lookup::time};
 
 const SHOWN_BYTES: usize = 4096;
 /// How long a request waits for the store to record what it needs.
@@ -44,6 +45,16 @@ const AFTER_STOP: Duration = Duration::from_secs(5);
 
 /// A text in English and in Chinese.
 type Sentence = [String; 2];
+/// A result, or the progress of the work that it waits for.
+type Ready<T> = Result<T, ReadProgress>;
+
+/// The target of an undo, with the notes on how it was chosen.
+#[derive(Clone)]
+pub(super) struct Chosen {
+    source: cetcd_undo::Source,
+    revision: u64,
+    notes: Vec<Sentence>,
+}
 
 /// An undo, and what is needed to plan it.
 #[derive(Clone)]
@@ -68,6 +79,9 @@ pub trait PastKeys: Send + Sync + 'static {
 
     /// Starts the plan unless it exists, and waits briefly. Returns `None` while it is being built.
     async fn plan(&self, job: &UndoJob) -> Result<Option<Summary>, Arc<cetcd_undo::Error>>;
+
+    /// The progress of a plan that is being built.
+    fn progress(&self, job: &UndoJob) -> ReadProgress;
 
     /// Returns the steps after the key `after`, and the cost of all steps that are known to be done.
     async fn page(&self, job: &UndoJob, after: Option<Vec<u8>>) -> cetcd_undo::Result<(Page, u64)>;
@@ -124,12 +138,19 @@ impl Handler<DescribeEtcdUndo> for Service {
         let (undo, through) = (parameters::of_preview(&request), self.answering(&instance).await?);
         let time_text = request.time.as_deref().filter(|time| !time.is_empty());
         let mut response = DescribeEtcdUndoResponse { preparing: true, ..Default::default() };
-        let Some(resolved) = Box::pin(self.resolve_undo(context, &instance, &through, &undo, time_text)).await? else {
-            return Ok(response);
+        let mut poll = self.polls.of(context, &request);
+        let resolved =
+            Box::pin(self.resolve_undo(context, &instance, &through, &undo, time_text, &mut poll.known)).await?;
+        let resolved = match resolved {
+            Ok(ready) => ready,
+            Err(progress) => return Ok(DescribeEtcdUndoResponse { progress: Some(poll.repeat(progress)), ..response }),
         };
         let Resolved { job, timeline, mut notes } = resolved;
         (response.revision, response.timeline) = (job.request.revision, timeline);
-        let Some(batch) = Box::pin(self.batch(context, &instance, job, &undo)).await? else { return Ok(response) };
+        let batch = match Box::pin(self.batch(context, &instance, job, &undo)).await? {
+            Ok(ready) => ready,
+            Err(progress) => return Ok(DescribeEtcdUndoResponse { progress: Some(poll.repeat(progress)), ..response }),
+        };
         (response.preparing, response.next, response.preview_revision) = (false, batch.next(), batch.summary.preview);
         let (steps, summary) = (&batch.page.steps, &batch.summary);
         if request.check == Some(true) {
@@ -176,12 +197,17 @@ impl Handler<UndoEtcdKeys> for Service {
         let (id, past) = (&instance.id, self.past.as_deref().ok_or_else(|| no_archive(&instance.id))?);
         let through = self.answering(&instance).await?;
         let mut response = UndoEtcdKeysResponse { preparing: true, ..Default::default() };
-        let Some(Resolved { job, .. }) =
-            Box::pin(self.resolve_undo(context, &instance, &through, &request, None)).await?
-        else {
-            return Ok(response);
+        let mut poll = self.polls.of(context, &request);
+        let resolved =
+            Box::pin(self.resolve_undo(context, &instance, &through, &request, None, &mut poll.known)).await?;
+        let Resolved { job, .. } = match resolved {
+            Ok(ready) => ready,
+            Err(progress) => return Ok(UndoEtcdKeysResponse { progress: Some(poll.repeat(progress)), ..response }),
         };
-        let Some(batch) = Box::pin(self.batch(context, &instance, job, &request)).await? else { return Ok(response) };
+        let batch = match Box::pin(self.batch(context, &instance, job, &request)).await? {
+            Ok(ready) => ready,
+            Err(progress) => return Ok(UndoEtcdKeysResponse { progress: Some(poll.repeat(progress)), ..response }),
+        };
         (response.preparing, response.next) = (false, batch.next());
         let room = self.room(past, &instance, &batch).await?;
         if !room.is_enough() && !parameters::allows_no_room(&request) {
@@ -219,14 +245,13 @@ impl Handler<UndoEtcdKeys> for Service {
 }
 
 impl Service {
-    /// Returns `None` while the plan is being built.
     async fn batch(
         &self,
         context: &Context,
         instance: &Instance,
         mut job: UndoJob,
         undo: &UndoEtcdKeysRequest,
-    ) -> Result<Option<Batch>, Error> {
+    ) -> Result<Ready<Batch>, Error> {
         let past = self.past.as_deref().ok_or_else(|| no_archive(&instance.id))?;
         let after =
             undo.after.as_deref().filter(|after| !after.is_empty()).map(|after| decoded("After", after)).transpose()?;
@@ -236,7 +261,9 @@ impl Service {
         if !matches!(planned, Ok(None)) {
             self.hold_snapshot(context, &job, false).await;
         }
-        let Some(summary) = planned.map_err(|error| self.undo_error(&job, &error))? else { return Ok(None) };
+        let Some(summary) = planned.map_err(|error| self.undo_error(&job, &error))? else {
+            return Ok(Err(past.progress(&job)));
+        };
         if let (Selection::Objects(subject, _), 0, None) =
             (&job.request.selection, summary.matched, job.request.reverse)
         {
@@ -244,7 +271,7 @@ impl Service {
         }
         job.request.preview = Some(summary.preview);
         let (page, done) = past.page(&job, after).await.map_err(|error| self.undo_error(&job, &error))?;
-        Ok(Some(Batch { remaining: summary.cost.saturating_sub(done), job, summary, page }))
+        Ok(Ok(Batch { remaining: summary.cost.saturating_sub(done), job, summary, page }))
     }
 
     async fn room(&self, past: &dyn PastKeys, instance: &Instance, batch: &Batch) -> Result<Room, Error> {

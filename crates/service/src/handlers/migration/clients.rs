@@ -31,7 +31,10 @@ impl Service {
     async fn open_streams(&self, instance: &Instance, open: &Migration, member: &SourceMember) -> Option<(u64, u64)> {
         let target = self.clusters.targets.external(instance).await.ok()?.target(member.url.as_deref()?)?;
         let text = external_metrics::read(self.clusters.reader.as_ref(), &target, &open.options.metrics_urls).await;
-        external_metrics::open_streams(&text.ok()?)
+        let (watches, leases) = external_metrics::open_streams(&text.ok()?)?;
+        let archive = self.storage.archives().and_then(|archives| archives.known(&instance.id));
+        let has_own_watch = archive.is_some_and(|archive| archive.shipped.watched_member == Some(member.id));
+        Some((watches.saturating_sub(has_own_watch.into()), leases))
     }
 }
 

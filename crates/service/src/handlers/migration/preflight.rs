@@ -5,8 +5,8 @@ use std::{collections::BTreeSet, sync::Arc, time::Duration};
 use cetcd_api::Error;
 use cetcd_cluster::{
     ClientUrl, ClusterMember, Target, Tokens,
-    external::{Credentials, ExternalCluster, quota},
-    external_metrics,
+    external::{Credentials, ExternalCluster},
+    external_metrics, quota,
 };
 use cetcd_core::{EtcdVersion, Instance, external::Attachment, instance::Spec, member::KeyPair, migration::Options};
 use futures::future::join_all;
@@ -184,7 +184,7 @@ impl Service {
         if !is_on_client_port {
             metrics = external_metrics::elsewhere(reader, member, &options.metrics_urls).await;
         }
-        match metrics.as_deref().and_then(quota).or(options.quota_bytes) {
+        match quota::find_with(reader, member, std::future::ready(metrics.clone())).await.or(options.quota_bytes) {
             _ if metrics.is_none() && !options.metrics_urls.is_empty() => Err(unfit(
                 format!(
                     "None of `MetricsUrls` returned the metrics of the member at {url}. Give one URL for each member, and check that the cetcd server may connect to it."

@@ -41,6 +41,19 @@ pub(super) fn lack_of_room(id: &InstanceId, room: Room) -> Sentence {
     ]
 }
 
+pub(super) fn deletion_dropped(earliest: Timestamp) -> Error {
+    let earliest = time(earliest);
+    denied([
+        format!(
+            "No such deletion was found since {earliest}. Earlier history was dropped, because the index has reached \
+             `limits.history_mib`. Give a time before the deletion with --to, or raise that limit."
+        ),
+        format!(
+            "{earliest} 之后没有相应的删除记录。索引已达到 `limits.history_mib`，更早的历史已被丢弃。请用 --to 指定删除之前的时间，或调高该上限。"
+        ),
+    ])
+}
+
 pub(super) fn not_stopped(key: &[u8]) -> Error {
     let key = escape(key);
     denied([

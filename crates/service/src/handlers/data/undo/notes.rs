@@ -256,6 +256,11 @@ pub(super) fn of_plan(summary: &Summary, request: &Request, room: Room) -> Vec<S
             "删除仍在进行，撤销会先将其中止。请勿通过移除 finalizer 来完成删除，那样可能会删除卷。",
         ),
         sentence(
+            room.is_assumed && room.needed > 0,
+            "The cluster's quota is unknown, so the room for this undo was checked against etcd's default of 2 GiB.",
+            "集群的配额未知，因此按 etcd 的默认配额 2 GiB 检查了此次撤销所需的空间。",
+        ),
+        sentence(
             room.free.is_none() && room.needed > 0,
             "The cluster's quota is unknown, so the room for this undo was not checked.",
             "集群的配额未知，因此未检查此次撤销所需的空间。",

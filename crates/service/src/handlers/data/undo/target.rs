@@ -8,12 +8,6 @@ use cetcd_core::{
     Instance, Status,
     backup::{Branch, Snapshot},
 };
-use cetcd_history::{Cursor, Keys, Query};
-use cetcd_kube_storage::{
-    layout::{OPENSHIFT, Roots},
-    object::is_deleting,
-    undo::Subject,
-};
 use cetcd_undo::{
     Request, Selection, Source,
     branches::{Branches, Copy},
@@ -21,15 +15,15 @@ use cetcd_undo::{
 
 use super::{
     super::{
-        changes::{CURRENT, Cluster, Log, MAX_DEPTH, WINDOW},
-        clusters::unresponsive,
-        deletion::{Found, Search, is_container, start},
+        changes::{CURRENT, Cluster},
         etcd_users::invalid,
-        history::{Indexing, WAIT, began, no_archive, unreadable},
+        history::no_archive,
         keyspace,
+        polls::Known,
     },
-    Sentence, UndoJob, errors, notes,
+    Chosen, Ready, Sentence, UndoJob, errors, notes,
     parameters::{self, given},
+    search::Finder,
 };
 use crate::{
     Context, Service,
@@ -44,7 +38,7 @@ pub(super) struct Resolved {
 }
 
 /// A revision, and its timeline if that is known.
-type Moment = (Option<String>, u64);
+pub(super) type Moment = (Option<String>, u64);
 
 /// The histories of an instance.
 struct Histories {
@@ -55,16 +49,6 @@ struct Histories {
     timelines: [Vec<String>; 2],
 }
 
-/// The result of a search for a deletion.
-enum Lookup<'a> {
-    Found(Log<'a>, Box<Found>),
-    Absent,
-    /// It may be in the gap that begins here.
-    Hidden(Cursor),
-    /// The index is not current yet.
-    Indexing,
-}
-
 /// The revision after which the cluster's history is its own.
 fn fork(status: &Status) -> u64 {
     let restored = status.restored.as_ref().map(|restored| (restored.at, status.revision));
@@ -73,7 +57,6 @@ fn fork(status: &Status) -> u64 {
 }
 
 impl Service {
-    /// Returns `None` while the history that names the revision is being indexed.
     pub(super) async fn resolve_undo(
         &self,
         context: &Context,
@@ -81,8 +64,13 @@ impl Service {
         through: &[Target],
         undo: &UndoEtcdKeysRequest,
         time: Option<&str>,
-    ) -> Result<Option<Resolved>, Error> {
+        known: &mut Known,
+    ) -> Result<Ready<Resolved>, Error> {
         let (cluster, cluster_id) = self.cluster_for_undo(&instance.id, through).await?;
+        if known.head.is_some_and(|(id, revision)| id != cluster_id || revision > cluster.current) {
+            *known = Known::now();
+        }
+        let cluster = Cluster { current: known.head.get_or_insert((cluster_id, cluster.current)).1, ..cluster };
         let selection = parameters::selection(undo, cluster).await?;
         let options = parameters::options(undo, &selection)?;
         let mut histories = self.histories(context, instance, cluster_id, cluster.current).await;
@@ -113,7 +101,12 @@ impl Service {
                 Source::Snapshot(snapshot.as_ref().map_or(name, |snapshot| &snapshot.name).to_owned()),
                 revision.or(own).unwrap_or(1).max(1),
             )
+        } else if let Some(chosen) = known.target.clone() {
+            notes = chosen.notes;
+            (chosen.source, chosen.revision)
         } else {
+            let finder =
+                Finder { service: self, instance, cluster, selection: &selection, timelines: &histories.timelines[0] };
             let given = match (revision, time) {
                 (Some(revision), None) => Some((timeline, revision)),
                 (None, Some(time)) => Some(Box::pin(self.revision_at(instance, time, timeline)).await?),
@@ -121,21 +114,25 @@ impl Service {
                 _ => return Err(invalid("Revision", "give either this or `Time`", "须与 `Time` 二选一")),
             };
             let moment = match given {
-                None => Box::pin(self.before_last_deletion(instance, cluster, &selection, &mut notes)).await?,
+                None => Box::pin(finder.before_last_deletion(known, &mut notes)).await?,
                 Some((timeline, revision)) => {
                     let source = histories.source(timeline.as_deref(), revision)?;
                     let is_first = preview.is_none() && undo.reverse.is_none() && source == Source::Cluster;
                     let moved = match &selection {
                         Selection::Objects(..) if is_first => {
-                            Box::pin(self.outside_deletion(instance, cluster, &selection, revision, &mut notes)).await?
+                            Box::pin(finder.outside_deletion(revision, known, &mut notes)).await?
                         }
-                        _ => revision,
+                        _ => Ok(revision),
                     };
-                    Some((timeline, moved))
+                    moved.map(|moved| (timeline, moved))
                 }
             };
-            let Some((timeline, revision)) = moment else { return Ok(None) };
-            (histories.source(timeline.as_deref(), revision)?, revision)
+            let (source, revision) = match moment {
+                Ok((timeline, revision)) => (histories.source(timeline.as_deref(), revision)?, revision),
+                Err(progress) => return Ok(Err(progress)),
+            };
+            known.target = Some(Chosen { source: source.clone(), revision, notes: notes.clone() });
+            (source, revision)
         };
         let timeline = match &source {
             Source::Timeline(timeline) => Some(timeline.clone()),
@@ -146,7 +143,7 @@ impl Service {
         let request = Request { selection, source, revision, branch, options, preview, reverse: undo.reverse };
         let job =
             UndoJob { instance: instance.id.clone(), request, through: through.to_vec(), snapshot, other_timelines };
-        Ok(Some(Resolved { job, timeline, notes }))
+        Ok(Ok(Resolved { job, timeline, notes }))
     }
 
     /// Uses only cetcd's records, so that an undo does not depend on the backup storage.
@@ -254,126 +251,6 @@ impl Service {
         })?;
         Ok((Some(moment.timeline), revision.unsigned_abs()))
     }
-
-    /// Returns `None` while history is being indexed.
-    async fn before_last_deletion(
-        &self,
-        instance: &Instance,
-        cluster: Cluster<'_>,
-        selection: &Selection,
-        notes: &mut Vec<Sentence>,
-    ) -> Result<Option<Moment>, Error> {
-        let roots = roots_of(selection, cluster).await?;
-        let mut search = search(selection, &roots);
-        // If the namespace itself is well, the most recent deletion is that of something in it.
-        if let Selection::Objects(Subject::Namespace(namespace), root) = selection {
-            let live = cluster.key_at(search.keys.first(), 0).await?.flatten();
-            if live.is_some_and(|found| is_deleting(&found.value) != Some(true)) {
-                search = Search { keys: objects(&roots, root, Some(namespace), None), roots: &roots, named: None };
-            }
-        }
-        let (log, found) = match self.look_up(instance, cluster, &search, MAX_DEPTH).await? {
-            Lookup::Found(log, found) => (log, *found),
-            Lookup::Indexing => return Ok(None),
-            Lookup::Absent => return Err(self.no_deletion(instance)),
-            Lookup::Hidden(gap) => return Err(self.deletion_in_gap(&instance.id, &gap)),
-        };
-        let first = found.burst_start(log, &roots).await?;
-        // One command deletes the objects of a namespace one by one. For a key or a prefix, only the last deletion is meant.
-        let is_namespace = matches!(selection, Selection::Objects(Subject::Namespace(_), _));
-        let deletion = if is_namespace { found.origin(log, &roots).await? } else { found.change.clone() };
-        let (revision, is_seen) = began(log, &roots, &deletion).await?;
-        let is_container = is_container(&roots, &deletion);
-        let (count, last) = (found.burst.count, found.change.effect.revision);
-        if is_namespace && !is_container && first < last {
-            notes.push(notes::burst(count + 1, first, last));
-            return Ok(Some((Some(deletion.timeline), first - 1)));
-        }
-        notes.push(notes::deletion(&deletion, revision, is_seen));
-        notes.extend((count > 0 && first < revision && !is_container).then(|| notes::nearby(count, first - 1)));
-        Ok(Some((Some(deletion.timeline), revision - 1)))
-    }
-
-    /// Moves a given revision that lies within the subject's deletion to before its start.
-    async fn outside_deletion(
-        &self,
-        instance: &Instance,
-        cluster: Cluster<'_>,
-        selection: &Selection,
-        revision: u64,
-        notes: &mut Vec<Sentence>,
-    ) -> Result<u64, Error> {
-        let roots = roots_of(selection, cluster).await?;
-        let began = match self.look_up(instance, cluster, &search(selection, &roots), WINDOW).await {
-            Ok(Lookup::Found(log, found))
-                if found.change.effect.size.is_some() || revision < found.change.effect.revision =>
-            {
-                start(log, &roots, &found.change).await?.filter(|began| *began <= cluster.current)
-            }
-            _ => None,
-        };
-        let note = match began {
-            Some(began) if began <= revision => Some(notes::moved(revision, began)),
-            Some(began) => (began > revision + 1).then(|| notes::earlier_target(began)),
-            None => Some(notes::start_unseen()),
-        };
-        notes.extend(note);
-        Ok(began.map_or(revision, |began| revision.min(began - 1)))
-    }
-
-    /// Searches the cluster, which needs no replay, and then the archive. Without an archive, it reads `depth` revisions.
-    async fn look_up<'a>(
-        &'a self,
-        instance: &Instance,
-        cluster: Cluster<'a>,
-        search: &Search<'_>,
-        depth: u64,
-    ) -> Result<Lookup<'a>, Error> {
-        let live = Log::Live(cluster, if instance.spec.meta.archive_days.is_some() { WINDOW } else { depth });
-        let (recent, first) = search.run(live).await?;
-        let is_complete = match &recent {
-            Some(found) => {
-                !found.is_routine && !found.burst.is_cut && start(live, search.roots, &found.change).await?.is_some()
-            }
-            None => false,
-        };
-        let recent = recent.map(Box::new);
-        let Some(history) = self.history.as_deref().filter(|_| !is_complete) else {
-            return Ok(recent.map_or(Lookup::Absent, |found| Lookup::Found(live, found)));
-        };
-        let (id, index) = (cluster.id, Log::Index(history, cluster.id));
-        let indexing = history.refresh_until_now(id, WAIT).await;
-        let (coverage, (archived, _)) = (history.coverage(id).await.map_err(unreadable)?, search.run(index).await?);
-        let newest = index.page(&Query::newest(Keys::Prefix(Vec::new()), 1)).await?.changes.pop();
-        // Nothing is hidden after the deletion that the cluster showed, or from its first revision on.
-        let shown = recent.as_ref().filter(|found| !found.is_routine);
-        let seen_from = shown.map_or(first, |found| found.change.effect.revision + 1);
-        let is_current = indexing == Indexing::Done && instance.spec.meta.archive_days.is_some();
-        let end =
-            newest.map(|newest| Cursor { revision: newest.effect.revision + 1, sub: 0, timeline: newest.timeline });
-        let has_tail = is_current || end.as_ref().is_some_and(|end| end.revision >= seen_from);
-        let gaps: Vec<Cursor> =
-            coverage.gaps.into_iter().map(|gap| gap.cursor).chain(end.filter(|_| !has_tail)).collect();
-        if let Some(found) = archived.as_ref().filter(|found| !found.is_routine || (recent.is_none() && is_current)) {
-            let Cursor { timeline, revision, .. } = found.change.cursor();
-            let has_gap = !has_tail || gaps.iter().any(|gap| gap.timeline == timeline && gap.revision > revision);
-            // A gap cannot hide the deletion of a key that has not been seen since.
-            let is_one = search.named.is_some() || matches!(search.keys, Keys::One(_));
-            let last = index.page(&Query::newest(Keys::One(found.change.effect.key.clone()), 1)).await?.changes.pop();
-            let stayed_away = is_one && is_current && last.is_some_and(|last| last.cursor() == found.change.cursor());
-            let is_shown = shown.is_none_or(|shown| shown.change.effect.revision <= revision);
-            // The index is built from its newest part on, so it can have the answer long before it is complete.
-            if is_shown && (!has_gap || stayed_away) {
-                return Ok(archived.map_or(Lookup::Absent, |found| Lookup::Found(index, Box::new(found))));
-            }
-        }
-        Ok(match (indexing, recent, gaps.into_iter().next_back()) {
-            (Indexing::Running, ..) => Lookup::Indexing,
-            (_, Some(found), gap) if !found.is_routine || gap.is_none() => Lookup::Found(live, found),
-            (Indexing::Failed(reason), ..) => return Err(unreadable(reason)),
-            (.., gap) => gap.map_or(Lookup::Absent, Lookup::Hidden),
-        })
-    }
 }
 
 impl Histories {
@@ -386,33 +263,4 @@ impl Histories {
             None => self.branches.choose(revision).map_err(|sources| errors::ambiguous_revision(revision, &sources)),
         }
     }
-}
-
-async fn roots_of(selection: &Selection, cluster: Cluster<'_>) -> Result<Roots, Error> {
-    let root = match selection {
-        Selection::Objects(_, root) => Some(root.clone()),
-        Selection::Key(key) | Selection::Prefix(key) => cetcd_undo::roots::of_key(cluster.live, cluster.through, key)
-            .await
-            .map_err(|error| unresponsive(cluster.id, &error))?,
-    };
-    Ok(root.map_or_else(Roots::default, |root| Roots::with(&root)))
-}
-
-fn objects(roots: &Roots, root: &[u8], namespace: Option<&String>, name: Option<&String>) -> Keys {
-    let prefix = if root == OPENSHIFT[0] { b"/" } else { root }.to_vec();
-    Keys::Objects { roots: roots.clone(), prefix, namespace: namespace.cloned(), name: name.cloned() }
-}
-
-fn search<'a>(selection: &'a Selection, roots: &'a Roots) -> Search<'a> {
-    let (keys, named) = match selection {
-        Selection::Key(key) => (Keys::One(key.clone()), None),
-        Selection::Prefix(prefix) => (Keys::Prefix(prefix.clone()), None),
-        Selection::Objects(subject @ Subject::Namespace(name), root) => {
-            (Keys::One([root, b"namespaces/".as_slice(), name.as_bytes()].concat()), Some(subject))
-        }
-        Selection::Objects(subject @ Subject::Object(object, _), root) => {
-            (objects(roots, root, None, object.name.as_ref()), Some(subject))
-        }
-    };
-    Search { keys, roots, named }
 }

@@ -1,0 +1,35 @@
+//! Spaces out the bases that fail or follow a gap. Each makes a member send its whole database.
+
+use std::time::Duration;
+
+use cetcd_core::Backoff;
+
+/// This many are taken without a pause, because later writes are not restorable until one succeeds.
+const PROMPT: u32 = 3;
+const BACKOFF: Backoff = Backoff::seconds(4, 600);
+const FORGOTTEN_AFTER: Duration = Duration::from_hours(1);
+
+/// Counts such bases.
+#[derive(Debug, Default)]
+pub struct BasePace(u32);
+
+impl BasePace {
+    /// Adds one that began `calm` after the last pause was over. Returns the next pause.
+    pub fn note(&mut self, calm: Duration) -> Duration {
+        self.0 = if calm >= FORGOTTEN_AFTER { 1 } else { self.0.saturating_add(1) };
+        self.0.checked_sub(PROMPT).map_or(Duration::ZERO, |doublings| BACKOFF.pause(doublings))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn repeated_bases_back_off_until_a_calm_hour() {
+        let mut pace = BasePace::default();
+        let pauses = [Duration::from_mins(1); 12].map(|calm| pace.note(calm).as_secs());
+        assert_eq!(pauses, [0, 0, 4, 8, 16, 32, 64, 128, 256, 512, 600, 600]);
+        assert_eq!(pace.note(FORGOTTEN_AFTER), Duration::ZERO);
+    }
+}

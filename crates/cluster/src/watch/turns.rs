@@ -1,0 +1,97 @@
+//! Lets one read of past revisions run at a time, and pauses after one that the member may still be working on.
+
+use std::{
+    collections::HashMap,
+    sync::{Arc, Mutex, PoisonError},
+    time::Duration,
+};
+
+use cetcd_core::{Backoff, InstanceId};
+use tokio::{
+    sync::{self, OwnedMutexGuard},
+    time::{Instant, sleep},
+};
+
+const AFTER_STALL: Backoff = Backoff::seconds(5, 300);
+/// The pause after a read that its caller dropped. A read waits out a pause of this length, and fails during a longer one.
+const AFTER_CANCEL: Duration = Duration::from_secs(1);
+
+/// Each purpose has its own queue, so that a long query does not hold up the reconciler.
+#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+pub enum Purpose {
+    Changes,
+    Fingerprint,
+}
+
+#[derive(Default)]
+struct State {
+    stalls: u32,
+    paused_until: Option<Instant>,
+}
+
+type Queues = HashMap<(InstanceId, Purpose), Arc<sync::Mutex<State>>>;
+
+/// Clones share the queues.
+#[derive(Clone, Default)]
+pub struct Turns(Arc<Mutex<Queues>>);
+
+pub struct Turn {
+    state: OwnedMutexGuard<State>,
+    pause: Duration,
+}
+
+impl Turns {
+    /// Waits for the reads before it. The error is the rest of a pause.
+    pub async fn take(&self, instance: &InstanceId, purpose: Purpose) -> Result<Turn, Duration> {
+        let key = (instance.clone(), purpose);
+        let queue = Arc::clone(self.0.lock().unwrap_or_else(PoisonError::into_inner).entry(key).or_default());
+        let state = queue.lock_owned().await;
+        let left = state.paused_until.map_or(Duration::ZERO, |until| until.duration_since(Instant::now()));
+        if left > AFTER_CANCEL {
+            return Err(left);
+        }
+        sleep(left).await;
+        Ok(Turn { state, pause: AFTER_CANCEL })
+    }
+
+    pub fn forget(&self, instance: &InstanceId) {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner).retain(|(own, _), _| own != instance);
+    }
+}
+
+impl Turn {
+    pub fn finish(mut self, has_stalled: bool) {
+        let stalls = self.state.stalls;
+        (self.pause, self.state.stalls) =
+            if has_stalled { (AFTER_STALL.pause(stalls), stalls.saturating_add(1)) } else { (Duration::ZERO, 0) };
+    }
+}
+
+impl Drop for Turn {
+    fn drop(&mut self) {
+        self.state.paused_until = Some(Instant::now() + self.pause);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn reads_take_turns_and_back_off_after_stalls() {
+        let (turns, id) = (Turns::default(), InstanceId::parse("etcd-abcd1234").unwrap());
+        let take = || turns.take(&id, Purpose::Changes);
+        let running = take().await.unwrap();
+        assert!(tokio::time::timeout(Duration::from_hours(1), take()).await.is_err());
+        assert!(turns.take(&id, Purpose::Fingerprint).await.is_ok());
+        drop(running);
+        let cancelled_at = Instant::now();
+        take().await.unwrap().finish(false);
+        assert!(cancelled_at.elapsed() >= AFTER_CANCEL);
+        for pause in [5, 10, 20, 0, 5].map(Duration::from_secs) {
+            take().await.unwrap().finish(!pause.is_zero());
+            assert_eq!(take().await.err().unwrap_or_default(), pause);
+            sleep(pause).await;
+        }
+    }
+}

@@ -1,0 +1,225 @@
+//! Adds changes to an index.
+
+use std::collections::HashMap;
+
+use cetcd_kube_storage::{layout::Roots, name::Name};
+use rusqlite::{OptionalExtension, Transaction, params};
+
+use crate::{
+    Effect, Error, Index, Logged, Origin, Part, Point, Result,
+    effects::Value,
+    heads::{Head, Heads},
+    index::{Position, START, position, split},
+    is_routine,
+    values::KEPT,
+};
+
+/// The free disk space is checked after this many appended bytes.
+const CHECK_EVERY: usize = 4 << 20;
+
+/// Adds changes in their order. Dropping it discards them.
+pub struct Appender<'a> {
+    index: &'a Index,
+    transaction: Transaction<'a>,
+    start: Position,
+    pub(crate) heads: Heads<'a>,
+    /// The values of an older part must not push newer ones out of the cache.
+    is_newest: bool,
+    /// Routine changes up to here have been dropped.
+    thinned: Position,
+    roots: Roots,
+    /// The keys that were seen since the last check, with their IDs and whether their names are routine.
+    keys: HashMap<Vec<u8>, (i64, bool)>,
+    /// The position and the time of the last appended change.
+    last: Option<(Position, i64)>,
+    /// The same when the open trial began.
+    before_trial: Option<(Position, i64)>,
+    is_trial: bool,
+    unchecked: usize,
+}
+
+impl Index {
+    /// Starts a transaction that adds changes to a followed part.
+    pub fn appender(&self, part: &Part) -> Result<Appender<'_>> {
+        let (transaction, start) = (self.begin()?, self.start(part)?);
+        let select = "SELECT ifnull(heads, 0), start = (SELECT max(start) FROM parts) FROM parts WHERE start = ?";
+        let row = transaction.query_row(select, [start], |row| row.try_into());
+        let (set, is_newest) = row.optional()?.ok_or(Error::Moved)?;
+        Ok(Appender {
+            index: self,
+            transaction,
+            start,
+            heads: Heads::new(self, set),
+            is_newest,
+            thinned: self.thinned()?,
+            roots: Roots::default(),
+            keys: HashMap::new(),
+            last: None,
+            before_trial: None,
+            is_trial: false,
+            unchecked: 0,
+        })
+    }
+}
+
+impl Appender<'_> {
+    /// Fails unless the part has the keys of `revision`. Another job may have advanced it, or deleted the index.
+    pub(crate) fn require_at(&self, revision: u64) -> Result<()> {
+        let select = "SELECT 1 FROM parts WHERE start = ? AND revision = ? AND heads IS NOT NULL";
+        self.transaction.query_row(select, (self.start, revision), |_| Ok(())).optional()?.ok_or(Error::Moved)
+    }
+
+    /// Writes or deletes a key. Returns the effect, which the caller appends, and the replaced state.
+    pub(crate) fn apply(
+        &mut self,
+        (revision, sub): (u64, u32),
+        key: Vec<u8>,
+        put: Option<(Value, i64)>,
+    ) -> Result<(Effect, Option<Head>)> {
+        let old = self.heads.get(&key)?;
+        let new = put.as_ref().map(|&(Value { size, hash, traits, .. }, lease)| {
+            let (version, created) = old.map_or((1, revision), |old| (old.version + 1, old.created));
+            Head { version, created, written: revision, lease, size, hash, traits }
+        });
+        self.heads.set(&key, new, old.is_some())?;
+        let traits = |head: Option<Head>| head.map(|head| head.traits).unwrap_or_default();
+        let is_kept = new.zip(old).is_some_and(|(new, old)| new.hash == old.hash);
+        let effect = Effect {
+            revision,
+            sub,
+            key,
+            lease: new.or(old).map_or(0, |head| head.lease),
+            created: new.map_or(0, |new| new.created),
+            size: new.map(|new| new.size),
+            previous_size: old.map(|old| old.size),
+            previous_revision: old.map_or(0, |old| old.written),
+            traits: [traits(new), traits(old)],
+            values: [put.and_then(|(value, _)| value.start), None],
+            logged: if is_kept { Logged::Kept } else { Logged::Unknown },
+        };
+        Ok((effect, old))
+    }
+
+    /// Adds a change.
+    pub fn append(&mut self, effect: &Effect, origin: &Origin) -> Result<()> {
+        let (timeline, [new, old]) = (split(self.start).0, effect.traits);
+        let (at, time) = (position(timeline, effect.revision, effect.sub), origin.time.as_millisecond());
+        if effect.lease != 0 && at <= self.thinned {
+            return Ok(());
+        }
+        let (key, has_routine_name) = self.key(&effect.key)?;
+        // The search for an accident follows the deletions of Pods, so those are not routine here.
+        let is_update = effect.size.is_some() && new.is_marked() != Some(true);
+        let is_routine = effect.lease != 0 || (is_update && (has_routine_name || new.is_transient()));
+        if is_routine && at <= self.thinned && effect.previous_size.is_some() {
+            return Ok(());
+        }
+        let (entry, slot) = match effect.logged {
+            Logged::Unknown => (None, None),
+            Logged::Kept => (None, Some(KEPT)),
+            Logged::Put(entry, slot) => ((origin.index != Some(entry)).then_some(entry), Some(slot.into())),
+        };
+        // An escaped name has no spaces.
+        let (users, uncertainty) = (origin.users.join(" "), time - origin.not_before.as_millisecond());
+        let Effect { lease, size, previous_size, previous_revision, created, .. } = effect;
+        let insert = "REPLACE INTO changes VALUES (?,?,?,?,?,?,?,?,?,?,?,?,?,?,?,?,?)";
+        self.transaction.prepare_cached(insert)?.execute(params![
+            at,
+            key,
+            time,
+            uncertainty,
+            origin.index,
+            origin.cause as u8,
+            users,
+            lease,
+            size,
+            previous_size,
+            previous_revision,
+            created,
+            new.0,
+            old.0,
+            is_routine,
+            entry,
+            slot
+        ])?;
+        self.note_time(at, time)?;
+        if let Some(value) = &effect.values[0]
+            && ((self.is_newest && !is_routine) || effect.logged == Logged::Unknown)
+        {
+            self.index.cache_value(timeline, effect.revision, key, value)?;
+            self.unchecked += value.len();
+        }
+        self.unchecked += 100 + effect.key.len();
+        if self.unchecked > CHECK_EVERY {
+            self.unchecked = 0;
+            self.keys.clear();
+            self.index.require_room()?;
+        }
+        Ok(())
+    }
+
+    fn note_time(&mut self, at: Position, time: i64) -> Result<()> {
+        let last = self.last.replace((at, time)).map(|(_, time)| time);
+        if last != Some(time) {
+            self.transaction.prepare_cached("INSERT OR IGNORE INTO moments VALUES (?, ?)")?.execute((time, at))?;
+            let before = if last.is_some() { last } else { self.index.last_time(START..at)? };
+            if before.is_some_and(|before| before > time) {
+                self.transaction.execute("INSERT OR IGNORE INTO falls VALUES (?)", [at])?;
+            }
+        }
+        Ok(())
+    }
+
+    fn key(&mut self, name: &[u8]) -> Result<(i64, bool)> {
+        if let Some(known) = self.keys.get(name) {
+            return Ok(*known);
+        }
+        let id = match self.index.key(name)? {
+            Some(id) => id,
+            None => self.transaction.prepare_cached("INSERT INTO keys (name) VALUES (?)")?.insert([name])?,
+        };
+        let known = (id, is_routine(0, Name::of(&self.roots, name).as_ref()));
+        self.keys.insert(name.to_vec(), known);
+        Ok(known)
+    }
+
+    /// Makes the following changes provisional, unless a trial is open.
+    pub(crate) fn begin_trial(&mut self) -> Result<()> {
+        if !std::mem::replace(&mut self.is_trial, true) {
+            self.heads.flush()?;
+            self.before_trial = self.last;
+            self.transaction.prepare_cached("SAVEPOINT trial")?.execute([])?;
+        }
+        Ok(())
+    }
+
+    /// Keeps or discards the changes of the open trial, if there is one.
+    pub(crate) fn end_trial(&mut self, is_kept: bool) -> Result<()> {
+        if std::mem::take(&mut self.is_trial) {
+            if !is_kept {
+                self.transaction.execute_batch("ROLLBACK TO trial")?;
+                self.heads.discard();
+                self.keys.clear();
+                self.last = self.before_trial;
+            }
+            self.transaction.prepare_cached("RELEASE trial")?.execute([])?;
+        }
+        Ok(())
+    }
+
+    /// Stores the changes together with the point from which indexing continues.
+    pub fn commit(mut self, reached: Point) -> Result<()> {
+        self.heads.flush()?;
+        if let Some(last) = self.last {
+            // A later part may have been indexed first.
+            let insert = "INSERT OR IGNORE INTO falls SELECT position
+                FROM (SELECT position, time FROM changes WHERE position > ? ORDER BY position LIMIT 1) WHERE time < ?";
+            self.transaction.execute(insert, last)?;
+        }
+        let update = "UPDATE parts SET to_time = ?1, time = ?1, raft_index = ?2, revision = ?3 WHERE start = ?4";
+        self.transaction
+            .execute(update, (reached.time.as_millisecond(), reached.index, reached.revision, self.start))?;
+        self.index.make_room()?;
+        Ok(self.transaction.commit()?)
+    }
+}

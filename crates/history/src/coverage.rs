@@ -1,0 +1,94 @@
+//! Describes which changes an index has.
+
+use std::ops::{Range, RangeInclusive};
+
+use jiff::Timestamp;
+
+use crate::{
+    Cursor, Index, Period, Result,
+    clock::Times,
+    index::{Position, START, position, split, timestamp},
+    limit::Floor,
+};
+
+/// The period that the index knows.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Coverage {
+    /// Both ends are `None` if the index is empty.
+    pub period: Period,
+    /// Oldest first.
+    pub gaps: Vec<Gap>,
+    /// The periods that the archiver's clock went through twice, so that a time in them is ambiguous.
+    pub repeated: Vec<Range<Timestamp>>,
+    /// The timeline and the revisions after the last gap.
+    pub newest: Option<(String, RangeInclusive<u64>)>,
+    /// Whether the size limit has cut the start of the period.
+    pub is_shortened: bool,
+    /// Routine changes up to this time were dropped for lack of space.
+    pub thinned_to: Option<Timestamp>,
+}
+
+/// A part of the log whose changes may be missing.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Gap {
+    /// Its times, for display.
+    pub period: Range<Timestamp>,
+    /// The cursor for the changes that are older than the gap.
+    pub cursor: Cursor,
+}
+
+impl Coverage {
+    /// Whether a change is in [`Self::newest`].
+    pub fn is_in_newest(&self, timeline: &str, revision: u64) -> bool {
+        self.newest.as_ref().is_some_and(|(own, revisions)| own == timeline && revisions.contains(&revision))
+    }
+}
+
+impl Index {
+    /// Returns the period that is indexed. A change of the timeline, such as a restore, is a gap.
+    pub fn coverage(&self) -> Result<Coverage> {
+        let _snapshot = self.database.unchecked_transaction()?;
+        let times = Times::of(self)?;
+        let (floor, mut newest) = (self.floor(Floor::All)?, START);
+        let mut select =
+            self.database.prepare("SELECT start, revision, from_time, to_time FROM parts ORDER BY start")?;
+        let (mut rows, mut coverage, mut next) = (select.query([])?, Coverage::default(), START);
+        while let Some(row) = rows.next()? {
+            let (start, revision, from, to): (Position, u64, i64, i64) = row.try_into()?;
+            let end = position(split(start).0, revision + 1, 0);
+            let dropped = floor.filter(|(floor, _)| *floor >= start);
+            let first = "SELECT min(position) FROM changes WHERE position >= ? AND position < ?";
+            let first: Option<Position> = self.database.query_row(first, (start, end), |row| row.get(0))?;
+            // A part's own times may be from a wrong clock too.
+            let from = match (first.map(|first| times.around(first)).transpose()?, dropped) {
+                (None, Some(_)) => continue,
+                (None, None) => timestamp(from.min(to)),
+                (Some(first), Some((_, time))) if time < from => first.end,
+                (Some(first), Some((_, time))) => timestamp(time).clamp(first.start, first.end),
+                (Some(first), None) => timestamp(from).min(first.end),
+            };
+            if start > next {
+                newest = start.max(floor.map_or(START, |(floor, _)| floor));
+            }
+            if let Some(before) = coverage.period.to.filter(|_| start > next) {
+                coverage.gaps.push(Gap { period: before.min(from)..from, cursor: self.cursor(next)? });
+            }
+            coverage.period = Period { from: coverage.period.from.or(Some(from)), to: Some(timestamp(to).max(from)) };
+            next = end;
+        }
+        if next > START {
+            let Cursor { timeline, revision, .. } = self.cursor(newest)?;
+            coverage.newest = Some((timeline, revision..=split(next).1 - 1));
+        }
+        coverage.is_shortened = floor.is_some();
+        coverage.thinned_to = self.floor(Floor::Routine)?.filter(|own| Some(*own) > floor).map(|own| timestamp(own.1));
+        Ok(Coverage { repeated: times.repeated, ..coverage })
+    }
+
+    fn cursor(&self, position: Position) -> Result<Cursor> {
+        let (number, revision, sub) = split(position);
+        let timeline =
+            self.database.query_row("SELECT id FROM timelines WHERE number = ?", [number], |row| row.get(0))?;
+        Ok(Cursor { timeline, revision, sub })
+    }
+}

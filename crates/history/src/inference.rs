@@ -1,0 +1,139 @@
+//! Derives the effects of logged requests from the state of the keys, without asking etcd.
+//!
+//! The log does not show which requests etcd refused. So every request is applied on trial, and counting checks the result.
+//! A request adds at most one revision. If a mark has as many new revisions as the trial, and no other request can have
+//! added one, then etcd refused none of those that wrote in the trial. Anything else is a doubt.
+
+use std::{collections::BTreeSet, ops::Bound};
+
+use crate::{
+    Appender, Cause, Logged, Origin, Result,
+    effects::Value,
+    heads::{Group, Head},
+    request::{Body, Operation, Put, Request},
+};
+
+/// Beyond this many changed keys, any key counts as changed.
+const MAX_TOUCHED: usize = 20_000;
+
+/// The requests that were applied since the last confirmed revision.
+#[derive(Default)]
+pub(crate) struct Trial {
+    /// Their number.
+    pub requests: usize,
+    /// The revision after them.
+    pub revision: u64,
+    /// The position of the next change within its revision.
+    sub: u32,
+    /// The keys and the leases that may differ if etcd refused one of them.
+    touched: BTreeSet<Vec<u8>>,
+    leases: BTreeSet<i64>,
+    /// Whether any key may differ.
+    has_touched_all: bool,
+}
+
+impl Trial {
+    pub fn after(revision: u64) -> Self {
+        Self { revision, ..Self::default() }
+    }
+
+    /// Applies the next request, which is the entry `index`. Returns false for a doubt.
+    pub fn apply(&mut self, request: &Request, index: u64, mut origin: Origin, to: &mut Appender<'_>) -> Result<bool> {
+        let (mut untaken, mut is_settled): (&[Operation], _) = (&[], true);
+        let operations;
+        (operations, origin.cause) = match &request.body {
+            Body::Single(operation) => (std::slice::from_ref(operation), operation.cause()),
+            Body::Watched(operations) => (operations.as_slice(), Cause::Unknown),
+            Body::Revoke(_) => (untaken, Cause::Lease),
+            Body::Txn { compares, success, failure } => {
+                let mut has_succeeded = true;
+                for compare in compares {
+                    let state = to.heads.get(&compare.key)?.map(Head::state).unwrap_or_default();
+                    let Some(outcome) = compare.holds_for(state) else { return Ok(false) };
+                    has_succeeded &= outcome;
+                    is_settled &= self.is_settled(Group::Range(&compare.key, &[]));
+                }
+                untaken = if has_succeeded { failure } else { success };
+                if has_succeeded { (&success[..], Cause::TxnSuccess) } else { (&failure[..], Cause::TxnFailure) }
+            }
+        };
+        // After a refusal, etcd may have run the other branch.
+        let may_write_others = !is_settled && !untaken.is_empty();
+        let mut may_delete_more = false;
+        if let Body::Revoke(lease) = request.body {
+            may_delete_more = !self.is_settled(Group::Lease(lease));
+            self.delete(Group::Lease(lease), &origin, to)?;
+        }
+        for operation in operations {
+            match operation {
+                Operation::Put(put) => {
+                    let Some(written) = completed(put, to)? else { return Ok(false) };
+                    let logged = put.value.as_ref().map(|_| Logged::Put(index, put.slot));
+                    self.write(put.key.clone(), Some(written), logged, &origin, to)?;
+                }
+                Operation::Delete { key, .. } if request.is_watched() => {
+                    self.write(key.clone(), None, None, &origin, to)?;
+                }
+                Operation::Delete { key, end } => {
+                    may_delete_more |= !self.is_settled(Group::Range(key, end));
+                    self.delete(Group::Range(key, end), &origin, to)?;
+                }
+                Operation::Opaque => return Ok(false),
+            }
+        }
+        let has_written = std::mem::take(&mut self.sub) > 0;
+        self.has_touched_all |= may_write_others;
+        self.revision += u64::from(has_written);
+        self.requests += 1;
+        Ok(has_written || !(may_write_others || may_delete_more))
+    }
+
+    /// Whether these keys have the same state whichever requests of the trial were refused.
+    fn is_settled(&self, group: Group<'_>) -> bool {
+        let first_from = |key| self.touched.range::<[u8], _>((Bound::Included(key), Bound::Unbounded)).next();
+        !self.has_touched_all
+            && match group {
+                Group::Lease(lease) => !self.leases.contains(&lease),
+                Group::Range(key, []) => !self.touched.contains(key),
+                Group::Range(key, [0]) => first_from(key).is_none(),
+                Group::Range(key, end) => first_from(key).is_none_or(|first| first.as_slice() >= end),
+            }
+    }
+
+    fn delete(&mut self, group: Group<'_>, origin: &Origin, to: &mut Appender<'_>) -> Result<()> {
+        loop {
+            let keys = to.heads.first_of(group)?;
+            if keys.is_empty() {
+                return Ok(());
+            }
+            keys.into_iter().try_for_each(|key| self.write(key, None, None, origin, to))?;
+        }
+    }
+
+    fn write(
+        &mut self,
+        key: Vec<u8>,
+        put: Option<(Value, i64)>,
+        logged: Option<Logged>,
+        origin: &Origin,
+        to: &mut Appender<'_>,
+    ) -> Result<()> {
+        let (mut effect, old) = to.apply((self.revision + 1, self.sub), key, put)?;
+        effect.logged = logged.unwrap_or(effect.logged);
+        to.append(&effect, origin)?;
+        self.sub += 1;
+        self.has_touched_all |= self.touched.len() >= MAX_TOUCHED;
+        if !self.has_touched_all {
+            self.leases.insert(effect.lease);
+            self.leases.extend(old.map(|old| old.lease));
+            self.touched.insert(effect.key);
+        }
+        Ok(())
+    }
+}
+
+/// The value and the lease that a put writes. `None` if it keeps one of them from a key that does not exist.
+fn completed(put: &Put, to: &Appender<'_>) -> Result<Option<(Value, i64)>> {
+    let old = if put.value.is_none() || put.lease.is_none() { to.heads.get(&put.key)? } else { None };
+    Ok(put.value.clone().or(old.map(Head::value)).zip(put.lease.or(old.map(|old| old.lease))))
+}

@@ -1,0 +1,147 @@
+//! Keeps an index within its size limit. Routine changes are dropped first.
+
+use jiff::Timestamp;
+use rusqlite::OptionalExtension;
+
+use crate::{
+    Index, Result,
+    index::{END, Position, START, timestamp},
+};
+
+/// Rows are dropped in batches of this size.
+const BATCH: u32 = 200;
+/// The disk keeps this much free space, because members may share it.
+const FREE_BYTES: u64 = 128 << 20;
+/// One of the newest changes is spared for this many bytes of the limit, even if it is routine. That is about a tenth.
+const BYTES_PER_SPARED: u64 = 1000;
+/// A full index frees this part of its limit at once.
+const SLACK: u64 = 50;
+
+/// The newest change that was dropped for lack of space. The index stores the position of a variant.
+#[derive(Clone, Copy)]
+pub(crate) enum Floor {
+    All,
+    Routine,
+}
+
+/// The position, the time and the key of a change, and whether it is routine.
+type Row = (Position, i64, i64, bool);
+
+impl Index {
+    pub(crate) fn require_room(&self) -> Result<()> {
+        Ok(cetcd_host::files::require_room(&self.dir, FREE_BYTES)?)
+    }
+
+    pub(crate) fn floor(&self, floor: Floor) -> Result<Option<(Position, i64)>> {
+        let mut select = self.database.prepare_cached("SELECT position, time FROM floor WHERE id = ?")?;
+        Ok(select.query_row([floor as u8], |row| row.try_into()).optional()?)
+    }
+
+    /// No change after this position has been dropped.
+    pub(crate) fn thinned(&self) -> Result<Position> {
+        Ok(self.floor(Floor::All)?.max(self.floor(Floor::Routine)?).map_or(START, |(position, _)| position))
+    }
+
+    /// The time of the newest change that the archive has, and that was dropped although it is not routine.
+    pub fn shortened_to(&self) -> Result<Option<Timestamp>> {
+        Ok(self.floor(Floor::All)?.map(|(_, time)| timestamp(time)))
+    }
+
+    fn raise(&self, floor: Floor, (position, time, ..): Row) -> Result<()> {
+        let raise = "INSERT INTO floor VALUES (?1, ?2, ?3, ?4)
+            ON CONFLICT (id) DO UPDATE SET position = ?2, time = ?3, max_bytes = ?4 WHERE position < ?2";
+        Ok(self.database.prepare_cached(raise)?.execute((floor as u8, position, time, self.max_bytes)).map(drop)?)
+    }
+
+    pub(crate) fn used_bytes(&self) -> Result<u64> {
+        let pragma = |name: &str| self.database.query_row(&format!("PRAGMA {name}"), [], |row| row.get::<_, u64>(0));
+        Ok((pragma("page_count")? - pragma("freelist_count")?) * pragma("page_size")?)
+    }
+
+    pub(crate) fn make_room(&self) -> Result<()> {
+        let heads: u64 = self.database.query_row("SELECT ifnull(sum(bytes), 0) FROM sets", [], |row| row.get(0))?;
+        // Heads cannot be dropped, and must not take all the room.
+        let limit = self.max_bytes.max(heads + self.max_bytes / 2);
+        if self.used_bytes()? > limit {
+            let goal = limit - self.max_bytes / SLACK;
+            let select = "SELECT position FROM changes ORDER BY position DESC LIMIT 1 OFFSET ?";
+            let spared = self.database.query_row(select, [self.max_bytes / BYTES_PER_SPARED], |row| row.get(0));
+            let (spared, mut after) = (spared.optional()?.unwrap_or(START), self.thinned()?);
+            while self.used_bytes()? > goal
+                && let rows = self.rows(after, spared)?
+                && let Some(&(last, ..)) = rows.last()
+            {
+                if let Some(dropped) = self.drop_rows(&rows, Floor::Routine)? {
+                    self.raise(Floor::Routine, dropped)?;
+                }
+                after = last;
+            }
+            let is_full = self.used_bytes()? > limit;
+            while is_full
+                && self.used_bytes()? > goal
+                && let Some(dropped) = self.drop_rows(&self.rows(START, END)?, Floor::All)?
+            {
+                self.raise(Floor::All, dropped)?;
+            }
+        }
+        self.require_room()
+    }
+
+    /// Drops some of the changes that the archive no longer has. Returns whether more may follow.
+    pub fn expire(&self) -> Result<bool> {
+        let transaction = self.begin()?;
+        let oldest: Option<Position> = transaction.query_row("SELECT min(start) FROM parts", [], |row| row.get(0))?;
+        let mut has_more = true;
+        for _ in 0..50 {
+            has_more = has_more && self.drop_rows(&self.rows(START, oldest.unwrap_or(END))?, Floor::All)?.is_some();
+        }
+        transaction.commit()?;
+        Ok(has_more)
+    }
+
+    /// One batch of the oldest changes between two positions.
+    fn rows(&self, after: Position, end: Position) -> Result<Vec<Row>> {
+        let mut select = self.database.prepare_cached(
+            "SELECT position, time, key, is_routine FROM changes WHERE position > ? AND position < ?
+             ORDER BY position LIMIT ?",
+        )?;
+        Ok(select.query_map((after, end, BATCH), |row| row.try_into())?.collect::<Result<_, _>>()?)
+    }
+
+    /// Drops all of these consecutive changes, or the routine ones. Returns the last one that was dropped.
+    fn drop_rows(&self, rows: &[Row], which: Floor) -> Result<Option<Row>> {
+        let (database, mut dropped) = (&self.database, None);
+        let is_dropped = |row: &Row| row.3 || matches!(which, Floor::All);
+        let mut moment = database.prepare_cached("DELETE FROM moments WHERE time = ? AND position = ?")?;
+        let mut unused = database
+            .prepare_cached("DELETE FROM keys WHERE id = ?1 AND NOT EXISTS (SELECT 1 FROM changes WHERE key = ?1)")?;
+        let mut values = database.prepare_cached("DELETE FROM contents WHERE key = ?")?;
+        for run in rows.split(|row| !is_dropped(row)) {
+            let Some((first, last)) = run.first().zip(run.last()) else { continue };
+            let delete = |table: &str| {
+                let delete = format!("DELETE FROM {table} WHERE position BETWEEN ? AND ?");
+                database.prepare_cached(&delete)?.execute((first.0, last.0))
+            };
+            // The next change takes over a moment or a fall that began in this run.
+            let pass_on = |table: &str, columns: &str| {
+                let insert = format!(
+                    "INSERT OR IGNORE INTO {table} SELECT {columns} FROM changes WHERE position > ? ORDER BY position LIMIT 1"
+                );
+                database.prepare_cached(&insert)?.execute([last.0])
+            };
+            delete("changes")?;
+            pass_on("moments", "time, position")?;
+            if delete("falls")? > 0 {
+                pass_on("falls", "position")?;
+            }
+            for (position, time, key, _) in run {
+                moment.execute((time, position))?;
+                if unused.execute([key])? > 0 {
+                    values.execute([key])?;
+                }
+            }
+            dropped = Some(*last);
+        }
+        Ok(dropped)
+    }
+}

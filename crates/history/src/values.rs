@@ -1,0 +1,144 @@
+//! Finds the value of a write. The index caches the newest values, and knows where the archive has the others.
+
+use rusqlite::OptionalExtension;
+
+use crate::{
+    Index, KeyValue, Part, Past, Result,
+    index::{position, split},
+};
+
+/// The slot of a put that kept the previous value.
+pub(crate) const KEPT: i64 = -1;
+/// The most such puts in a row that are followed back.
+const MAX_KEPT: usize = 1000;
+/// Cached values take at most this part of the size limit.
+const CACHE_SHARE: u64 = 16;
+
+/// Where a value is. It has no `Debug`, because a value may be a secret.
+pub enum Location {
+    /// Its first [`MAX_VALUE_BYTES`](crate::MAX_VALUE_BYTES) are cached.
+    Cached(Vec<u8>),
+    /// The index of an entry, and a position among its puts.
+    Log(u64, u32),
+    /// The index does not know the request that wrote it at this revision. A later base may have it.
+    Unindexed(u64),
+}
+
+/// A write whose value must be read from the log.
+pub struct LoggedWrite {
+    /// The index of the entry, and the position among its puts.
+    pub at: (u64, u32),
+    /// The key.
+    pub key: Vec<u8>,
+    /// The size of the value.
+    pub size: u64,
+    /// The revisions and the lease.
+    pub facts: KeyValue<'static>,
+}
+
+impl Index {
+    /// The ID of a row counts all bytes that were cached up to it, so the oldest rows are found without a sum.
+    pub(crate) fn cache_value(&self, timeline: u32, revision: u64, key: i64, value: &[u8]) -> Result<()> {
+        let sealed = self.cipher.seal(value)?;
+        let insert = "REPLACE INTO contents VALUES ((SELECT ifnull(max(id), 0) FROM contents) + ?, ?, ?, ?)";
+        let row = (sealed.len() + 64, key, position(timeline, revision, 0), sealed);
+        let id = self.database.prepare_cached(insert)?.insert(row)?;
+        let mut evict = self.database.prepare_cached("DELETE FROM contents WHERE id < ? - ?")?;
+        Ok(evict.execute((id, self.max_bytes / CACHE_SHARE)).map(drop)?)
+    }
+
+    /// Caches values that were read from a base. Each comes after its key and the revision that wrote it.
+    pub fn cache(&self, timeline: &str, values: &[(Vec<u8>, u64, Vec<u8>)]) -> Result<()> {
+        self.require_room()?;
+        let transaction = self.begin()?;
+        for (key, revision, value) in values {
+            if let Some((timeline, key)) = self.timeline(timeline)?.zip(self.key(key)?) {
+                self.cache_value(timeline, *revision, key, value)?;
+            }
+        }
+        Ok(transaction.commit()?)
+    }
+
+    /// Locates the value that `key` got at `revision`.
+    pub fn locate(&self, timeline: &str, key: &[u8], revision: u64) -> Result<Location> {
+        match self.timeline(timeline)?.zip(self.key(key)?) {
+            Some((timeline, key)) => self.location(timeline, key, revision, 0),
+            None => Ok(Location::Unindexed(revision)),
+        }
+    }
+
+    /// Ignores a cached value that has fewer than `min_bytes`.
+    fn location(&self, timeline: u32, key: i64, mut revision: u64, min_bytes: u64) -> Result<Location> {
+        let mut cached = self.database.prepare_cached("SELECT sealed FROM contents WHERE key = ? AND position = ?")?;
+        let mut logged = self.database.prepare_cached(
+            "SELECT ifnull(entry, raft_index), slot, old_revision FROM changes INDEXED BY by_key
+             WHERE key = ? AND position >= ? AND position < ? AND size IS NOT NULL ORDER BY position DESC",
+        )?;
+        for _ in 0..MAX_KEPT {
+            let (at, next) = (position(timeline, revision, 0), position(timeline, revision + 1, 0));
+            let value = cached.query_row((key, at), |row| row.get(0)).optional()?.and_then(|it| self.cipher.open(it));
+            if let Some(value) = value.filter(|value| value.len() as u64 >= min_bytes) {
+                return Ok(Location::Cached(value));
+            }
+            match logged.query_row((key, at, next), |row| row.try_into()).optional()? {
+                Some((_, Some(KEPT), previous)) => revision = previous,
+                Some((Some(entry), Some(slot), _)) => {
+                    return Ok(Location::Log(entry, u32::try_from(slot).unwrap_or(u32::MAX)));
+                }
+                _ => break,
+            }
+        }
+        Ok(Location::Unindexed(revision))
+    }
+
+    /// Whether the index has every change of `part` up to `revision`.
+    pub fn has_all(&self, part: &Part, revision: u64) -> Result<bool> {
+        let start = self.start(part)?;
+        let mut select = self.database.prepare("SELECT 1 FROM parts WHERE start = ? AND revision >= ?")?;
+        Ok(select.exists((start, revision))? && self.thinned()? < start)
+    }
+
+    /// Gives `past` the last change of each wanted key in `part` up to `revision`, and returns those whose values are not
+    /// cached. Returns `None` if the index lacks one of them, and `past` is then of no use.
+    pub fn last_writes(
+        &self,
+        part: &Part,
+        revision: u64,
+        is_wanted: &dyn Fn(&[u8]) -> bool,
+        past: &mut Past,
+    ) -> Result<Option<Vec<LoggedWrite>>> {
+        let _snapshot = self.database.unchecked_transaction()?;
+        if !self.has_all(part, revision)? {
+            return Ok(None);
+        }
+        let (start, mut logged) = (self.start(part)?, Vec::new());
+        let mut last = self.database.prepare(
+            "SELECT position, size, created, lease FROM changes INDEXED BY by_key
+             WHERE key = ? AND position >= ? AND position < ? ORDER BY position DESC LIMIT 1",
+        )?;
+        let mut keys = self.database.prepare("SELECT id, name FROM keys")?;
+        let (mut rows, end) = (keys.query([])?, position(split(start).0, revision + 1, 0));
+        while let Some(row) = rows.next()? {
+            let (id, key): (i64, Vec<u8>) = row.try_into()?;
+            if !is_wanted(&key) {
+                continue;
+            }
+            let found = last.query_row((id, start, end), |row| row.try_into()).optional()?;
+            let Some((at, size, create_revision, lease)) = found else { continue };
+            let (timeline, mod_revision, _) = split(at);
+            let facts = KeyValue { create_revision, mod_revision, lease, ..KeyValue::default() };
+            let Some(size) = size else {
+                past.offer(KeyValue { key: &key, ..facts })?;
+                continue;
+            };
+            match self.location(timeline, id, mod_revision, size)? {
+                Location::Cached(value) => past.offer(KeyValue { key: &key, value: &value, ..facts })?,
+                Location::Log(entry, slot) if entry > part.from.index => {
+                    logged.push(LoggedWrite { at: (entry, slot), key, size, facts });
+                }
+                Location::Log(..) | Location::Unindexed(_) => return Ok(None),
+            }
+        }
+        Ok(Some(logged))
+    }
+}

@@ -1,0 +1,93 @@
+//! Downloads bases. A download outlasts the request that started it, so that the next request finds it.
+
+use std::{
+    fs::File,
+    sync::{Arc, Mutex},
+    time::{Duration, Instant},
+};
+
+use cetcd_archive::Base;
+use cetcd_backup::Progress;
+use cetcd_controller::backups::BackupError;
+use cetcd_service::ReadStep;
+use tokio::{sync::watch, task::JoinHandle};
+
+use crate::{Error, Histories, Result, listing::Listing, lock, meter::Meter};
+
+/// A download is dropped when nobody has waited for it for this long.
+const KEPT_FOR: Duration = Duration::from_mins(1);
+/// The start of a larger download drops the finished ones of this size.
+pub(crate) const LARGE_BYTES: u64 = 64 << 20;
+
+struct Download {
+    object: String,
+    progress: Progress,
+    file: watch::Receiver<Option<Result<Arc<File>, BackupError>>>,
+    task: JoinHandle<()>,
+}
+
+impl Drop for Download {
+    fn drop(&mut self) {
+        self.task.abort();
+    }
+}
+
+/// The downloads, each with the time of its last use.
+#[derive(Default)]
+pub(crate) struct Bases(Mutex<Vec<(Arc<Download>, Instant)>>);
+
+impl Bases {
+    pub fn sweep(&self) {
+        lock(&self.0).retain_mut(|(download, used)| {
+            if Arc::strong_count(download) > 1 {
+                *used = Instant::now();
+            }
+            used.elapsed() < KEPT_FOR
+        });
+    }
+}
+
+impl Histories {
+    /// Returns a base as a plain snapshot, in a file that has no name.
+    pub(crate) async fn base(
+        &self,
+        listing: &Listing,
+        timeline: &str,
+        base: &Base,
+        meter: &Meter,
+    ) -> Result<Arc<File>> {
+        let download = self.download(listing, timeline, base)?;
+        meter.download(&download.progress, ReadStep::Scan);
+        let file = download.file.clone().wait_for(Option::is_some).await.ok().and_then(|file| file.clone());
+        if !matches!(file, Some(Ok(_))) {
+            lock(&self.shared.bases.0).retain(|(other, _)| !Arc::ptr_eq(other, &download));
+        }
+        Ok(file.ok_or(Error::Interrupted)??)
+    }
+
+    fn download(&self, listing: &Listing, timeline: &str, base: &Base) -> Result<Arc<Download>> {
+        let (mut all, object) = (lock(&self.shared.bases.0), base.objects[1].name.clone());
+        if let Some((download, used)) = all.iter_mut().find(|(download, _)| download.object == object) {
+            *used = Instant::now();
+            return Ok(Arc::clone(download));
+        }
+        let (dir, bytes) = (self.work_dir()?, base.manifest.contents.bytes);
+        all.retain(|(other, _)| bytes.min(other.progress.done()) <= LARGE_BYTES || other.file.borrow().is_none());
+        let promised: u64 = all
+            .iter()
+            .map(|(other, _)| other.progress.total().unwrap_or(0).saturating_sub(other.progress.done()))
+            .sum();
+        cetcd_backup::restore::require_room(&dir, bytes + promised)?;
+        let ((finish, file), progress) = (watch::channel(None), Progress::default());
+        progress.expect(bytes);
+        let (archive, timeline, base, own) =
+            (listing.archive.clone(), timeline.to_owned(), base.clone(), progress.clone());
+        let task = cetcd_driver::spawn(async move {
+            let file = Box::pin(archive.open_base(&timeline, &base, &dir, &own)).await;
+            finish.send_replace(Some(file.map(Arc::new).map_err(BackupError::from)));
+        });
+        let download = Arc::new(Download { object, progress, file, task });
+        all.push((Arc::clone(&download), Instant::now()));
+        Ok(download)
+    }
+}

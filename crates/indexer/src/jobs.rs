@@ -1,0 +1,222 @@
+//! The two jobs of an index: one follows the newest part of the archive, and one fills in the older parts.
+
+use std::{
+    sync::{Arc, Mutex},
+    time::{Duration, Instant},
+};
+
+use cetcd_core::{Backoff, InstanceId};
+use cetcd_history::{Index, Part};
+use cetcd_service::{Indexing, Reach};
+use jiff::Timestamp;
+use tokio::sync::watch;
+use tokio_util::sync::CancellationToken;
+
+use crate::{
+    Error, Histories, Result,
+    indexing::{Effort, Pass},
+    listing::Listing,
+    lock,
+    meter::Meter,
+};
+
+/// The milliseconds after a request at which the archive is listed again, while the archiver ships the latest writes.
+const LISTINGS: [u64; 6] = [300, 600, 900, 1300, 2000, 3200];
+const RETRY: Backoff = Backoff::seconds(10, 600);
+/// Unless a request asks for them, older parts that failed are tried again after this time.
+const RETRY_OLDER: Duration = Duration::from_hours(1);
+/// How often work starts again because the index was deleted or advanced meanwhile.
+const RESTARTS: usize = 2;
+
+#[derive(Default)]
+pub(crate) struct State {
+    pub is_following: bool,
+    pub is_filling: bool,
+    /// The newest time that a request needs.
+    wanted: Option<Instant>,
+    pub asked_after_deletion: Option<Instant>,
+    /// The start and the outcome of the last run that a request waited for.
+    answered: Option<(Instant, Indexing)>,
+    /// The failed runs in a row, and when the background may try again.
+    pub retry: Option<(u32, Instant)>,
+    /// When and why an older part failed.
+    pub older_failure: Option<(Instant, String)>,
+    /// The timeline and the first revision of the last part that was replayed.
+    pub replayed: Option<(String, u64)>,
+    /// See [`Index::shortened_to`].
+    pub shortened_to: Option<Timestamp>,
+}
+
+impl State {
+    pub fn is_kept_for_restore(&self, kept_for: Duration) -> bool {
+        self.asked_after_deletion.is_some_and(|at| at.elapsed() < kept_for || self.is_following || self.is_filling)
+    }
+
+    fn is_asked(&self) -> bool {
+        self.wanted > self.answered.as_ref().map(|(started, _)| *started)
+    }
+
+    /// Returns `None` while a request from `since` has to wait.
+    pub fn outcome(&self, since: Instant, reach: Reach) -> Option<Indexing> {
+        let (_, newest) = self.answered.as_ref().filter(|(started, _)| *started >= since)?;
+        match (reach, &self.older_failure) {
+            (Reach::All, _) if self.is_filling => None,
+            (Reach::All, Some((_, reason))) => Some(Indexing::Failed(reason.clone())),
+            _ => Some(newest.clone()),
+        }
+    }
+}
+
+/// The work on one instance's index.
+pub(crate) struct Jobs {
+    pub id: InstanceId,
+    pub state: watch::Sender<State>,
+    /// The last listing. It changes only under `writing`.
+    pub listing: Mutex<Option<Arc<Listing>>>,
+    pub writing: Arc<tokio::sync::Mutex<()>>,
+    pub following: Meter,
+    pub filling: Meter,
+    pub stop: CancellationToken,
+}
+
+impl Jobs {
+    pub fn new(id: InstanceId, stop: CancellationToken) -> Self {
+        let (state, listing, writing, following, filling) = Default::default();
+        Self { id, state, listing, writing, following, filling, stop }
+    }
+
+    /// Runs `work` as a task of its own, so that a panic is reported like any failure.
+    async fn run<T: Send + 'static>(&self, work: impl Future<Output = Result<T>> + Send + 'static) -> Result<T> {
+        let task = tokio::spawn(self.stop.clone().run_until_cancelled_owned(Box::pin(work)));
+        let result = task.await?.ok_or(Error::Interrupted)?;
+        result.inspect_err(|error| tracing::warn!(instance = %self.id, "cannot index the archive: {error}"))
+    }
+}
+
+impl Histories {
+    /// Starts to index the newest changes: for the background, or for a request that needs those before `since`.
+    pub(crate) fn start(&self, jobs: &Arc<Jobs>, since: Option<Instant>) {
+        jobs.state.send_modify(|state| {
+            state.wanted = state.wanted.max(since);
+            if (since.is_none() || state.is_asked()) && !std::mem::replace(&mut state.is_following, true) {
+                cetcd_driver::spawn(self.clone().follow(Arc::clone(jobs)));
+            }
+        });
+    }
+
+    async fn follow(self, jobs: Arc<Jobs>) {
+        let (mut is_needed, mut restarts) = (true, 0);
+        while is_needed {
+            let (is_asked, started) = (jobs.state.borrow().is_asked(), Instant::now());
+            let result = jobs.run(self.clone().catch_up(Arc::clone(&jobs), is_asked)).await;
+            if result.as_ref().is_err_and(Error::needs_restart) && restarts < RESTARTS {
+                restarts += 1;
+                continue;
+            }
+            restarts = 0;
+            jobs.state.send_modify(|state| {
+                let failures = state.retry.map_or(0, |(failures, _)| failures);
+                state.retry = result.is_err().then(|| (failures + 1, Instant::now() + RETRY.pause(failures)));
+                if is_asked {
+                    state.answered =
+                        Some((started, result.unwrap_or_else(|error| Indexing::Failed(error.to_string()))));
+                }
+                is_needed = state.is_asked();
+                state.is_following = is_needed;
+            });
+        }
+    }
+
+    /// For a request, the goal is the revision that the cluster has at the start.
+    async fn catch_up(self, jobs: Arc<Jobs>, is_asked: bool) -> Result<Indexing> {
+        jobs.following.wait();
+        let goal = if is_asked { self.live(&jobs.id).await.map_or(0, |(_, revision)| revision) } else { 0 };
+        let (started, mut listings) = (Instant::now(), LISTINGS.into_iter().map(Duration::from_millis));
+        loop {
+            let next = listings.find(|after| *after > started.elapsed());
+            let Some(listing) = self.listing(&jobs.id).await?.map(Arc::new) else {
+                // A deleted archive must not stay readable through its index.
+                return self.remove(&jobs).await.map(|()| Indexing::Done);
+            };
+            self.adopt(&jobs, Some(Arc::clone(&listing))).await?;
+            let pass = Pass { histories: &self, jobs: &jobs, listing: &listing, meter: &jobs.following };
+            // Without a cluster, no later mark will confirm the last entries.
+            let reached = Box::pin(pass.newest(is_asked, is_asked && (next.is_none() || goal == 0))).await;
+            // A damaged part does not hide the others.
+            self.start_filling(&jobs, &listing, is_asked).await?;
+            match (reached? >= goal, next) {
+                (true, _) => return Ok(Indexing::Done),
+                (false, None) => return Ok(Indexing::Behind),
+                (false, Some(after)) => {
+                    jobs.following.wait();
+                    tokio::time::sleep_until((started + after).into()).await;
+                }
+            }
+        }
+    }
+
+    /// Tells the index the parts of a new listing, or again those of the last one.
+    pub(crate) async fn adopt(&self, jobs: &Arc<Jobs>, new: Option<Arc<Listing>>) -> Result<()> {
+        let writing = Arc::clone(&jobs.writing).lock_owned().await;
+        let listing = new.or_else(|| lock(&jobs.listing).clone()).ok_or(Error::Interrupted)?;
+        *lock(&jobs.listing) = Some(Arc::clone(&listing));
+        self.write_holding(jobs, writing, move |index| index.follow(&listing.parts)).await
+    }
+
+    /// The newest part before the last one that is neither complete nor among `tried`.
+    async fn next_older(&self, id: &InstanceId, listing: &Listing, tried: &[Part]) -> Result<Option<Part>> {
+        let older: Vec<Part> =
+            listing.parts.iter().rev().skip(1).filter(|part| !tried.contains(part)).cloned().collect();
+        let find = move |index: &Index| {
+            older
+                .into_iter()
+                .find_map(|part| index.pending(&part).map(|from| from.and(Some(part))).transpose())
+                .transpose()
+        };
+        Ok(self.read(id, find).await?)
+    }
+
+    async fn start_filling(&self, jobs: &Arc<Jobs>, listing: &Listing, is_asked: bool) -> Result<()> {
+        // Expiry takes turns with requests. An earlier location that cannot be listed may still have its parts.
+        while !is_asked
+            && listing.catalog.unlisted.is_empty()
+            && self.write(jobs, Index::expire).await?
+            && !jobs.state.borrow().is_asked()
+        {}
+        let has_work = self.next_older(&jobs.id, listing, &[]).await?.is_some();
+        jobs.state.send_modify(|state| {
+            state.older_failure.take_if(|(at, _)| !has_work || is_asked || at.elapsed() > RETRY_OLDER);
+            if has_work && state.older_failure.is_none() && !std::mem::replace(&mut state.is_filling, true) {
+                let (histories, jobs) = (self.clone(), Arc::clone(jobs));
+                cetcd_driver::spawn(async move {
+                    let result = jobs.run(histories.fill(Arc::clone(&jobs))).await;
+                    let failure = result.err().map(|error| (Instant::now(), error.to_string()));
+                    jobs.state.send_modify(|state| (state.is_filling, state.older_failure) = (false, failure));
+                });
+            }
+        });
+        Ok(())
+    }
+
+    async fn fill(self, jobs: Arc<Jobs>) -> Result<()> {
+        let (mut outcome, mut tried, mut restarts) = (Ok(()), Vec::new(), 0);
+        loop {
+            jobs.filling.wait();
+            let Some(listing) = lock(&jobs.listing).clone() else { return Ok(()) };
+            self.adopt(&jobs, None).await?;
+            let Some(part) = self.next_older(&jobs.id, &listing, &tried).await? else { return outcome };
+            let _turn = self.shared.fillers.acquire().await;
+            let pass = Pass { histories: &self, jobs: &jobs, listing: &listing, meter: &jobs.filling };
+            match Box::pin(pass.part(&part, Effort { is_final: true, may_replay: true })).await {
+                Err(error) if error.needs_restart() && restarts < RESTARTS => {
+                    restarts += 1;
+                    tried.clear();
+                }
+                result => {
+                    outcome = outcome.and(result);
+                    tried.push(part);
+                }
+            }
+        }
+    }
+}

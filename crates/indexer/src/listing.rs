@@ -1,0 +1,127 @@
+//! The sources of an index: the parts of an archive, their replay, and the running cluster.
+
+use std::{fs::File, sync::Arc};
+
+use cetcd_archive::{Archive, Base, Catalog, Timeline, plan::needs_watch};
+use cetcd_backup::Progress;
+use cetcd_cluster::{ClusterReader, Target};
+use cetcd_controller::{
+    archives::watched_voters,
+    backups::{Rebuild, UnusableBases},
+};
+use cetcd_core::{InstanceId, backup::Moment, status::MemberPhase};
+use cetcd_history::{Part, Point};
+use cetcd_service::ReadStep;
+
+use crate::{Error, Histories, Result, meter::Meter};
+
+/// An archive and its content at one time.
+pub(crate) struct Listing {
+    pub archive: Archive,
+    pub catalog: Catalog,
+    /// Without it, each part would try all the unusable bases before it.
+    unusable: UnusableBases,
+    /// Oldest first, and never empty.
+    pub parts: Vec<Part>,
+}
+
+impl Listing {
+    pub fn timeline(&self, part: &Part) -> Result<&Timeline> {
+        self.catalog.timeline(&part.timeline).ok_or(Error::NoTimeline)
+    }
+
+    pub fn base(&self, part: &Part) -> Result<&Base> {
+        self.timeline(part)?.bases.iter().rfind(|base| base.index == part.from.index).ok_or(Error::NoTimeline)
+    }
+
+    /// The part that ends with the keys of this one's base.
+    pub fn before(&self, part: &Part) -> Option<&Part> {
+        self.parts.iter().rfind(|other| other.leads_to(part) && other.from.revision < part.from.revision)
+    }
+}
+
+/// Cuts each unbroken span of the log at its bases.
+fn parts(timeline: &Timeline) -> Vec<Part> {
+    let mut parts: Vec<Part> = Vec::new();
+    for span in timeline.spans() {
+        let bases = timeline.bases.iter().filter(|base| (span.from.index..=span.to.index).contains(&base.index));
+        // A snapshot has the state of its start. Writes during its upload keep their own times.
+        let points = bases.map(|base| (base.manifest.started_at, base.index, base.revision)).chain([(
+            span.to.time,
+            span.to.index,
+            span.to.revision,
+        )]);
+        let points: Vec<Point> = points
+            .map(|(time, index, revision)| Point { time, index, revision: revision.unsigned_abs().max(1) })
+            .collect();
+        for (from, to) in points.iter().zip(&points[1..]) {
+            // The index knows a part by its first revision, so a part without changes joins the next.
+            let idle = parts.pop_if(|last| last.from.revision == from.revision);
+            parts.push(Part {
+                timeline: timeline.id.clone(),
+                from: Point { time: idle.map_or(from.time, |idle| idle.from.time), ..*from },
+                to: Point { revision: to.revision.max(from.revision), ..*to },
+            });
+        }
+    }
+    parts
+}
+
+impl Histories {
+    /// Returns `None` if the instance has no archive, or an empty one.
+    pub(crate) async fn listing(&self, id: &InstanceId) -> Result<Option<Listing>> {
+        let Some(archive) = self.sources.backups.archive(id).await? else { return Ok(None) };
+        let catalog = archive.catalog().await?;
+        let parts: Vec<Part> = catalog.timelines.iter().flat_map(parts).collect();
+        Ok((!parts.is_empty()).then(|| Listing { archive, catalog, unusable: UnusableBases::default(), parts }))
+    }
+
+    /// Returns a member that responds, and its revision.
+    pub(crate) async fn live(&self, id: &InstanceId) -> Option<(Target, u64)> {
+        let (instance, status) = (self.sources.view.instance(id)?.value, self.sources.view.status(id)?);
+        if needs_watch(&instance) {
+            let (target, member) = watched_voters(&self.sources.world, &instance, &status).await.ok()?.swap_remove(0);
+            return Some((target, member.revision.unsigned_abs()));
+        }
+        let mut members = status.members.clone();
+        members.retain(|member| member.phase == MemberPhase::Running);
+        for target in self.sources.world.clusters().targets.resolve(&instance, &members).await.ok()? {
+            if let Ok(status) = self.sources.client.status(&target).await {
+                return Some((target, status.revision.unsigned_abs()));
+            }
+        }
+        None
+    }
+
+    /// Rebuilds a database with every revision of `part`. The caller holds the permit for replays while it has the file.
+    pub(crate) async fn replay(&self, id: &InstanceId, listing: &Listing, part: &Part, meter: &Meter) -> Result<File> {
+        tracing::info!(instance = %id, from = part.from.index, to = part.to.index, "replaying the archive for history");
+        let sources = &self.sources;
+        let software = match sources.view.instance(id) {
+            Some(instance) => sources.world.software_of(&instance.value).ok_or(Error::NoRuntime)?,
+            None => Arc::clone(&sources.world.software),
+        };
+        let dir = self.work_dir()?;
+        let temporary = tempfile::tempdir_in(&dir)?;
+        let path = temporary.path().join("history.db");
+        let moment =
+            Moment { timeline: part.timeline.clone(), time: part.to.time, index: part.to.index, revision: None };
+        let rebuild = Rebuild {
+            archive: &listing.archive,
+            timeline: listing.timeline(part)?,
+            instance: id,
+            software: software.as_ref(),
+            moment: &moment,
+            history_from: Some(part.from.index),
+            shrink_above: u64::MAX,
+            unusable: &listing.unusable,
+            compacted_at: None,
+        };
+        let progress = Progress::default();
+        meter.download(&progress, ReadStep::Replay);
+        if let Some(mismatch) = Box::pin(rebuild.run(&path, &progress)).await? {
+            return Err(Error::Mismatch(mismatch.verified, mismatch.into()));
+        }
+        Ok(File::open(&path)?)
+    }
+}

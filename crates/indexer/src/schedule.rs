@@ -1,0 +1,71 @@
+//! Keeps the indexes current. It reads only the archives' records in memory until one of them shows a change.
+
+use std::{
+    collections::{BTreeSet, HashMap},
+    time::{Duration, Instant},
+};
+
+use cetcd_core::InstanceId;
+use cetcd_driver::{Next, Task};
+use cetcd_service::KeyAccess;
+
+use crate::{Histories, folders, lock};
+
+const EVERY: Duration = Duration::from_secs(2);
+/// Listings are billed, so changes are collected for this long, or until there are this many.
+const MAX_AGE: Duration = Duration::from_secs(30);
+const MAX_REVISIONS: u64 = 1000;
+/// No further index is started in the background while this many are being extended.
+const AT_ONCE: usize = 4;
+
+/// The timeline, the first and the last revision of each span that has a change.
+type Extent = Vec<(String, i64, i64)>;
+
+pub(crate) struct Schedule {
+    histories: Histories,
+    /// The time of each index's last run, and the archive's extent then.
+    runs: HashMap<InstanceId, (Instant, Extent)>,
+}
+
+fn is_due(indexed: &Extent, archived: &Extent, age: Duration) -> bool {
+    let end = |extent: &Extent| extent.last().map_or(0, |(.., last)| *last);
+    indexed != archived && (age >= MAX_AGE || end(indexed).abs_diff(end(archived)) >= MAX_REVISIONS)
+}
+
+impl Schedule {
+    pub fn new(histories: Histories) -> Self {
+        Self { histories, runs: HashMap::new() }
+    }
+}
+
+impl Task for Schedule {
+    async fn step(&mut self) -> Next {
+        let (histories, sources) = (&self.histories, &self.histories.sources);
+        let indexed: BTreeSet<InstanceId> = folders(&sources.index_dir).into_iter().collect();
+        let mut instances = sources.view.instances_where(|instance| {
+            let is_readable = instance.spec.allowed_keys() != Some(KeyAccess::Off);
+            is_readable && (instance.spec.meta.archive_days.is_some() || indexed.contains(&instance.id))
+        });
+        self.runs.retain(|id, _| sources.view.instance(id).is_some());
+        instances.sort_by_key(|instance| self.runs.get(&instance.id).map(|(at, _)| *at));
+        let mut running = lock(&histories.shared.jobs).values().filter(|jobs| jobs.state.borrow().is_following).count();
+        for id in instances.iter().map(|instance| &instance.id) {
+            let mut spans = sources.archives.known(id).map(|record| record.spans_now()).unwrap_or_default();
+            spans.retain(|span| span.from.revision.max(1) < span.to.revision);
+            let extent: Extent =
+                spans.into_iter().map(|one| (one.timeline, one.from.revision, one.to.revision)).collect();
+            let jobs = histories.jobs(id);
+            let is_due = match (jobs.state.borrow().retry, self.runs.get(id)) {
+                (Some((_, at)), _) => at <= Instant::now(),
+                (None, Some((at, before))) => is_due(before, &extent, at.elapsed()),
+                (None, None) => !extent.is_empty() || indexed.contains(id),
+            };
+            if is_due && running < AT_ONCE && !jobs.state.borrow().is_following {
+                running += 1;
+                self.runs.insert(id.clone(), (Instant::now(), extent));
+                histories.start(&jobs, None);
+            }
+        }
+        Next::After(EVERY)
+    }
+}

@@ -1,0 +1,259 @@
+//! The history index as the handlers see it: waiting for it, and describing the changes that it lacks.
+
+use std::time::{Duration, Instant};
+
+use async_trait::async_trait;
+use cetcd_api::{
+    Error, Language,
+    structures::{EtcdHistoryCoverage, EtcdReadProgress},
+};
+use cetcd_core::InstanceId;
+use cetcd_history::{Busy, BusyQuery, Change, Coverage, Period, Query};
+use jiff::Timestamp;
+
+use super::{
+    history::{precise, unreadable},
+    polls::Poll,
+};
+use crate::{Context, Service};
+
+/// How long a query waits for the index.
+pub(super) const WAIT: Duration = Duration::from_secs(5);
+/// How often it checks meanwhile whether enough of the older parts is indexed.
+const CHECK_EVERY: Duration = Duration::from_secs(1);
+const SHOWN_GAPS: usize = 20;
+
+/// A step of reading earlier keys.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum ReadStep {
+    /// Waits for the storage, the archiver or other jobs.
+    #[default]
+    Wait,
+    /// Downloads a base or a snapshot.
+    Download,
+    /// Reads its keys.
+    Scan,
+    /// Reads entries of the archive.
+    Log,
+    /// Replays them in a temporary etcd.
+    Replay,
+    /// Compares the keys with the cluster.
+    Compare,
+}
+
+/// The progress of reading earlier keys.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct ReadProgress {
+    /// The current step.
+    pub step: ReadStep,
+    /// Its finished bytes, entries or keys.
+    pub done: u64,
+    /// All of them, if that is known.
+    pub total: Option<u64>,
+}
+
+impl From<ReadProgress> for EtcdReadProgress {
+    fn from(ReadProgress { step, done, total }: ReadProgress) -> Self {
+        let step = match step {
+            ReadStep::Wait => "wait",
+            ReadStep::Download => "download",
+            ReadStep::Scan => "scan",
+            ReadStep::Log => "log",
+            ReadStep::Replay => "replay",
+            ReadStep::Compare => "compare",
+        };
+        Self { step: step.to_owned(), done, total }
+    }
+}
+
+/// The parts of an archive that a request waits for.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Reach {
+    /// The changes since the newest base.
+    Newest,
+    /// All changes.
+    All,
+}
+
+/// The outcome of bringing an index up to date.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Indexing {
+    /// It continues in the background.
+    Running(ReadProgress),
+    /// The index has everything that was archived.
+    Done,
+    /// The same, but the cluster has newer changes than the archive.
+    Behind,
+    /// A part of the archive could not be indexed, for this reason.
+    Failed(String),
+}
+
+impl Indexing {
+    pub(super) fn is_running(&self) -> bool {
+        matches!(self, Self::Running(_))
+    }
+}
+
+/// The history indexes of all instances.
+#[async_trait]
+pub trait KeyHistory: Send + Sync + 'static {
+    /// Indexes the changes before `since`, and waits up to `wait` for that. Repeating the call starts no further work.
+    async fn refresh(&self, id: &InstanceId, since: Instant, reach: Reach, wait: Duration) -> Indexing;
+
+    /// Returns the period that is indexed.
+    async fn coverage(&self, id: &InstanceId) -> cetcd_history::Result<Coverage>;
+
+    /// Sums the changes of a period.
+    async fn busy(&self, id: &InstanceId, query: BusyQuery) -> cetcd_history::Result<Busy>;
+
+    /// Returns one page of changes without their values, and whether more follow.
+    async fn changes(&self, id: &InstanceId, query: Query) -> cetcd_history::Result<(Vec<Change>, bool)>;
+
+    /// Reads the values of a page, and shortens it if they are spread over much of the archive. Waits up to `wait` for a base.
+    async fn add_values(&self, id: &InstanceId, page: &mut Vec<Change>, wait: Duration) -> Indexing;
+}
+
+/// An index, and its state for one request.
+pub(super) struct Indexed<'a> {
+    pub history: &'a dyn KeyHistory,
+    pub indexing: Indexing,
+    pub coverage: Coverage,
+    /// Whether it has enough for this request, although older parts are still being indexed.
+    pub is_partial: bool,
+}
+
+impl Indexed<'_> {
+    /// Fails if indexing has failed before it had anything.
+    pub fn require_any(&self) -> Result<(), Error> {
+        match (&self.indexing, self.coverage.period.from) {
+            (Indexing::Failed(reason), None) => Err(unreadable(reason)),
+            _ => Ok(()),
+        }
+    }
+
+    /// Whether the changes after the last gap span the period, or fill the page.
+    async fn suffices(&self, id: &InstanceId, period: Period, page: Option<&Query>) -> Result<bool, Error> {
+        let Self { history, coverage, .. } = self;
+        let Some(gap) = coverage.gaps.last() else { return Ok(false) };
+        if period.from.is_some_and(|from| from > gap.period.end) && coverage.repeated.is_empty() {
+            return Ok(true);
+        }
+        let Some(query) = page else { return Ok(false) };
+        let (changes, has_more) = history.changes(id, query.clone()).await.map_err(unreadable)?;
+        let is_unbroken =
+            changes.last().is_some_and(|last| coverage.is_in_newest(&last.timeline, last.effect.revision));
+        Ok(is_unbroken && (has_more || changes.len() == query.limit))
+    }
+}
+
+impl Service {
+    /// Waits briefly until the index has the changes of a period, or one page of them, up to the time of the first request.
+    /// Returns `None` if the instance has no archive.
+    pub(super) async fn indexed(
+        &self,
+        id: &InstanceId,
+        since: Instant,
+        period: Period,
+        page: Option<&Query>,
+    ) -> Result<Option<Indexed<'_>>, Error> {
+        let Some(history) = self.history.as_deref() else { return Ok(None) };
+        let began = Instant::now();
+        let newest = history.refresh(id, since, Reach::Newest, WAIT).await;
+        let (mut waited, mut pause) = (began.elapsed(), Duration::ZERO);
+        loop {
+            let indexing = history.refresh(id, since, Reach::All, pause).await;
+            let coverage = history.coverage(id).await.map_err(unreadable)?;
+            let indexed = Indexed { history, indexing, coverage, is_partial: false };
+            match (&indexed.indexing, indexed.coverage.period.from) {
+                (Indexing::Done | Indexing::Behind, None) => return Ok(None),
+                (Indexing::Running(_), _) if !newest.is_running() && waited < WAIT => {}
+                _ => return Ok(Some(indexed)),
+            }
+            if indexed.suffices(id, period, page).await? {
+                return Ok(Some(Indexed { indexing: newest, is_partial: true, ..indexed }));
+            }
+            (waited, pause) = (waited + CHECK_EVERY, CHECK_EVERY);
+        }
+    }
+
+    /// Describes the changes in `wanted` that the index lacks. `oldest` is the time at which the response ends early.
+    pub(super) fn coverage(
+        &self,
+        context: &Context,
+        id: &InstanceId,
+        indexed: Indexed<'_>,
+        (wanted, oldest): (Period, Option<Timestamp>),
+        poll: &mut Poll<'_>,
+    ) -> EtcdHistoryCoverage {
+        let Indexed { indexing, coverage, is_partial, .. } = indexed;
+        let Coverage { mut period, mut gaps, repeated, is_shortened, thinned_to, .. } = coverage;
+        let mut warnings = Vec::new();
+        let mut warn =
+            |english, chinese| warnings.push(if context.language == Language::Zh { chinese } else { english });
+        let mut progress = None;
+        match indexing {
+            Indexing::Failed(reason) => {
+                warn(
+                    format!("Changes may be missing, because indexing failed: {reason}."),
+                    format!("索引失败，可能缺少部分变更：{reason}。"),
+                );
+            }
+            Indexing::Behind => warn(
+                format!("The latest changes are not in the archive. See `cetcd archive status {id}`."),
+                format!("最新的变更尚未归档，请查看 `cetcd archive status {id}`。"),
+            ),
+            Indexing::Running(running) => progress = Some(poll.repeat(running)),
+            Indexing::Done => {}
+        }
+        let is_reached = |time: &Timestamp| oldest.or(wanted.from).is_none_or(|from| from <= *time);
+        if let Some(from) = period.from.filter(|from| is_shortened && is_reached(from)).map(precise) {
+            warn(
+                format!("Changes before {from} are missing, because the index has reached `limits.history_mib`."),
+                format!("索引已达到 `limits.history_mib`，因此缺少 {from} 之前的变更。"),
+            );
+        }
+        if let Some(to) = thinned_to.filter(is_reached).map(precise) {
+            warn(
+                format!(
+                    "Routine writes up to {to}, such as Lease renewals, were dropped to stay within `limits.history_mib`."
+                ),
+                format!("为了不超过 `limits.history_mib`，{to} 及之前的例行写入（例如 Lease 续约）已被丢弃。"),
+            );
+        }
+        if is_partial {
+            period.from = std::mem::take(&mut gaps).pop().map(|gap| gap.period.end);
+            warn("Older changes are still being indexed.".to_owned(), "更早的变更仍在建立索引。".to_owned());
+        }
+        let overlapping = gaps
+            .iter()
+            .map(|gap| &gap.period)
+            .filter(|gap| wanted.from.is_none_or(|from| from <= gap.end) && wanted.to.is_none_or(|to| gap.start <= to));
+        for gap in overlapping.rev().take(SHOWN_GAPS) {
+            let (from, to) = (precise(gap.start), precise(gap.end));
+            warn(
+                format!(
+                    "History has a gap from {from} to {to}. Changes in it, such as those of a restore, are not listed."
+                ),
+                format!("历史在 {from} 至 {to} 之间有缺口，其间的变更（例如恢复造成的变更）不会列出。"),
+            );
+        }
+        let is_ambiguous = |twice: &&std::ops::Range<Timestamp>| {
+            wanted.from.into_iter().chain(wanted.to).any(|time| (twice.start..=twice.end).contains(&time))
+        };
+        if let Some(twice) = repeated.iter().find(is_ambiguous) {
+            let (from, to) = (precise(twice.end), precise(twice.start));
+            warn(
+                format!(
+                    "The archiver's clock went back from {from} to {to}, so the times between them occur twice. Their \
+                     first occurrence was used. Omit the period to list all changes in their true order."
+                ),
+                format!(
+                    "归档器的时钟曾从 {from} 回拨到 {to}，其间的时间出现了两次，本次查询按第一次出现处理。不指定时段即可按真实顺序列出全部变更。"
+                ),
+            );
+        }
+        warnings.extend(self.about_authors(id).map(|text| context.language.of(text)));
+        let (earliest, latest) = (period.from.map(precise), period.to.map(precise));
+        EtcdHistoryCoverage { indexing: progress.is_some(), progress, earliest, latest, warnings }
+    }
+}

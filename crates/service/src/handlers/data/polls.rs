@@ -1,0 +1,85 @@
+//! Remembers a request while its client repeats it, so that "now" stays the time of the first one. Otherwise a busy cluster
+//! would always be ahead of the answer, and would be searched again for each repetition.
+
+use std::{
+    collections::HashMap,
+    hash::{BuildHasher, RandomState},
+    sync::{Mutex, MutexGuard, PoisonError},
+    time::{Duration, Instant},
+};
+
+use cetcd_api::structures::EtcdReadProgress;
+
+use super::{deletion::Found, index::ReadProgress, undo::Chosen};
+use crate::Context;
+
+/// An equal request that comes later after the last response is a new one.
+const PAUSE: Duration = Duration::from_secs(5);
+const MAX_POLLS: usize = 256;
+
+/// The findings of the earlier repetitions.
+#[derive(Clone)]
+pub(super) struct Known {
+    /// When the first request arrived.
+    pub since: Instant,
+    /// The cluster's ID and revision then.
+    pub head: Option<(u64, u64)>,
+    /// The deletion that the cluster showed, and the oldest revision that was read from it.
+    pub recent: Option<(Option<Box<Found>>, u64)>,
+    /// The target of the undo.
+    pub target: Option<Chosen>,
+}
+
+impl Known {
+    pub fn now() -> Self {
+        Self { since: Instant::now(), head: None, recent: None, target: None }
+    }
+}
+
+/// The requests that clients were told to repeat.
+#[derive(Default)]
+pub struct Polls {
+    hasher: RandomState,
+    waiting: Mutex<HashMap<u64, (Instant, Known)>>,
+}
+
+/// One repetition. It is the last, unless [`Self::repeat`] is called.
+pub(super) struct Poll<'a> {
+    polls: &'a Polls,
+    key: u64,
+    is_repeated: bool,
+    pub known: Known,
+}
+
+impl Polls {
+    fn waiting(&self) -> MutexGuard<'_, HashMap<u64, (Instant, Known)>> {
+        let mut waiting = self.waiting.lock().unwrap_or_else(PoisonError::into_inner);
+        waiting.retain(|_, (answered, _)| answered.elapsed() < PAUSE);
+        waiting
+    }
+
+    pub(super) fn of(&self, context: &Context, request: &impl serde::Serialize) -> Poll<'_> {
+        let action = context.action.map(|action| action.name);
+        let key = self.hasher.hash_one((&context.secret_id, action, serde_json::to_vec(request).ok()));
+        let known = self.waiting().get(&key).map_or_else(Known::now, |(_, known)| known.clone());
+        Poll { polls: self, key, is_repeated: false, known }
+    }
+}
+
+impl Poll<'_> {
+    /// Notes that the client is told to repeat the request.
+    pub fn repeat(&mut self, progress: ReadProgress) -> EtcdReadProgress {
+        self.is_repeated = true;
+        progress.into()
+    }
+}
+
+impl Drop for Poll<'_> {
+    fn drop(&mut self) {
+        let mut waiting = self.polls.waiting();
+        waiting.remove(&self.key);
+        if self.is_repeated && waiting.len() < MAX_POLLS {
+            waiting.insert(self.key, (Instant::now(), self.known.clone()));
+        }
+    }
+}

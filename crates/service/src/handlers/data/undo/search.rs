@@ -1,0 +1,284 @@
+//! Finds the deletion that an undo means: in the index, and in the cluster if the index cannot tell.
+
+use std::time::{Duration, Instant};
+
+use cetcd_api::Error;
+use cetcd_core::Instance;
+use cetcd_history::{Cursor, Keys, Query};
+use cetcd_kube_storage::{
+    layout::{OPENSHIFT, Roots},
+    object::is_deleting,
+    resources,
+    undo::Subject,
+};
+use cetcd_undo::Selection;
+use jiff::Timestamp;
+
+use super::{
+    super::{
+        changes::{Cluster, Log, MAX_DEPTH, WINDOW, Window},
+        clusters::unresponsive,
+        deletion::{Found, Search, is_container, start},
+        history::{began, unreadable},
+        index::{Indexing, KeyHistory, Reach, ReadStep, WAIT},
+        polls::Known,
+    },
+    Ready, Sentence, errors, notes,
+    target::Moment,
+};
+use crate::{ReadProgress, Service};
+
+/// An index that is nearly current and at work gets this long before the cluster is searched.
+const PATIENCE: Duration = Duration::from_secs(20);
+
+/// The result of a search for a deletion.
+enum Lookup<'a> {
+    Found(Log<'a>, Box<Found>),
+    Absent,
+    /// It may be before this time, at which the size limit has cut the index.
+    Dropped(Timestamp),
+    /// It may be in the gap that begins here.
+    Hidden(Cursor),
+    /// The index is not current yet.
+    Indexing(ReadProgress),
+}
+
+/// The search of one request.
+pub(super) struct Finder<'a> {
+    pub service: &'a Service,
+    pub instance: &'a Instance,
+    /// The cluster at the revision of the first request.
+    pub cluster: Cluster<'a>,
+    pub selection: &'a Selection,
+    /// The timelines that the cluster is known to continue.
+    pub timelines: &'a [String],
+}
+
+/// The result of asking the index first.
+enum Archived<'a> {
+    Decides(Lookup<'a>),
+    /// It has every change from this revision on, and at most a routine deletion among them.
+    HasNoneFrom(u64, bool),
+    Unsure,
+}
+
+impl<'a> Finder<'a> {
+    pub async fn before_last_deletion(
+        &self,
+        known: &mut Known,
+        notes: &mut Vec<Sentence>,
+    ) -> Result<Ready<Moment>, Error> {
+        let Self { service, instance, cluster, selection, .. } = *self;
+        let roots = roots_of(selection, cluster).await?;
+        let mut search = search(selection, &roots);
+        // If the namespace itself is well, the most recent deletion is that of something in it.
+        if let Selection::Objects(Subject::Namespace(namespace), root) = selection {
+            let live = cluster.key_at(search.keys.first(), 0).await?.flatten();
+            if live.is_some_and(|found| is_deleting(&found.value) != Some(true)) {
+                search = Search { keys: objects(&roots, root, Some(namespace), None), roots: &roots, named: None };
+            }
+        }
+        let (log, found) = match Box::pin(self.look_up(&search, MAX_DEPTH, known)).await? {
+            Lookup::Found(log, found) => (log, *found),
+            Lookup::Indexing(progress) => return Ok(Err(progress)),
+            Lookup::Dropped(time) => return Err(errors::deletion_dropped(time)),
+            Lookup::Absent => return Err(service.no_deletion(instance)),
+            Lookup::Hidden(gap) => return Err(service.deletion_in_gap(&instance.id, &gap)),
+        };
+        let first = found.burst_start(log, &roots).await?;
+        // One command deletes the objects of a namespace one by one. For a key or a prefix, only the last deletion is meant.
+        let is_namespace = matches!(selection, Selection::Objects(Subject::Namespace(_), _));
+        let deletion = if is_namespace { found.origin(log, &roots).await? } else { found.change.clone() };
+        let (revision, is_seen) = began(log, &roots, &deletion).await?;
+        let is_container = is_container(&roots, &deletion);
+        let (count, last) = (found.burst.count, found.change.effect.revision);
+        if is_namespace && !is_container && first < last {
+            notes.push(notes::burst(count + 1, first, last));
+            return Ok(Ok((Some(deletion.timeline), first - 1)));
+        }
+        notes.push(notes::deletion(&deletion, revision, is_seen));
+        notes.extend((count > 0 && first < revision && !is_container).then(|| notes::nearby(count, first - 1)));
+        Ok(Ok((Some(deletion.timeline), revision - 1)))
+    }
+
+    /// Moves a given revision that lies within the subject's deletion to before its start.
+    pub async fn outside_deletion(
+        &self,
+        revision: u64,
+        known: &mut Known,
+        notes: &mut Vec<Sentence>,
+    ) -> Result<Ready<u64>, Error> {
+        let Self { cluster, selection, .. } = *self;
+        let roots = roots_of(selection, cluster).await?;
+        let began = match Box::pin(self.look_up(&search(selection, &roots), WINDOW, known)).await {
+            Ok(Lookup::Indexing(progress)) if known.recent.is_none() => return Ok(Err(progress)),
+            Ok(Lookup::Found(log, found))
+                if found.change.effect.size.is_some() || revision < found.change.effect.revision =>
+            {
+                start(log, &roots, &found.change).await?.filter(|began| *began <= cluster.current)
+            }
+            _ => None,
+        };
+        let note = match began {
+            Some(began) if began <= revision => Some(notes::moved(revision, began)),
+            Some(began) => (began > revision + 1).then(|| notes::earlier_target(began)),
+            None => Some(notes::start_unseen()),
+        };
+        notes.extend(note);
+        Ok(Ok(began.map_or(revision, |began| revision.min(began - 1))))
+    }
+
+    /// Searches the changes after the index's last gap, if they reach the cluster's revision.
+    async fn in_newest(
+        &self,
+        history: &'a dyn KeyHistory,
+        search: &Search<'_>,
+        since: Instant,
+    ) -> Result<Archived<'a>, Error> {
+        let Cluster { id, current, .. } = self.cluster;
+        let indexing = history.refresh(id, since, Reach::Newest, WAIT).await;
+        let coverage = history.coverage(id).await.map_err(unreadable)?;
+        let Some((timeline, revisions)) = coverage.newest.clone().filter(|(one, _)| self.timelines.contains(one))
+        else {
+            return Ok(Archived::Unsure);
+        };
+        if *revisions.end() < current {
+            let is_near = revisions.end() + WINDOW >= current && since.elapsed() < PATIENCE;
+            return Ok(match indexing {
+                Indexing::Running(progress) if is_near && progress.step != ReadStep::Wait => {
+                    Archived::Decides(Lookup::Indexing(progress))
+                }
+                _ => Archived::Unsure,
+            });
+        }
+        let index = Log::Index(history, id);
+        let (found, _) = search.run(index, Some(Cursor { timeline, revision: current + 1, sub: 0 })).await?;
+        let found = match found.filter(|one| coverage.is_in_newest(&one.change.timeline, one.change.effect.revision)) {
+            Some(found) if !found.is_routine => found,
+            routine => return Ok(Archived::HasNoneFrom(*revisions.start(), routine.is_some())),
+        };
+        let is_cut = search.named.is_none() && !coverage.gaps.is_empty() && found.may_begin_before(*revisions.start());
+        let is_whole = !is_cut && start(index, search.roots, &found.change).await?.is_some();
+        Ok(if is_whole { Archived::Decides(Lookup::Found(index, Box::new(found))) } else { Archived::Unsure })
+    }
+
+    async fn in_cluster(&self, window: Window<'_>, search: &Search<'_>) -> Result<(Option<Box<Found>>, u64), Error> {
+        let ranges = match self.selection {
+            Selection::Objects(Subject::Object(object, _), root) if object.built_in().is_none() => {
+                cetcd_undo::ranges::of_other_resources(search.keys.first(), root)
+            }
+            _ => window.ranges_of(&search.keys).await?,
+        };
+        let (found, first) = search.run(Log::Live(Window { ranges: &ranges, ..window }), None).await?;
+        Ok((found.map(Box::new), first))
+    }
+
+    /// The cluster is searched at most once for all repetitions of a request, and at most `depth` revisions back.
+    async fn look_up(&self, search: &Search<'_>, depth: u64, known: &mut Known) -> Result<Lookup<'a>, Error> {
+        let (history, began) = (self.service.history.as_deref(), Instant::now());
+        let archived = match history.filter(|_| self.instance.spec.meta.archive_days.is_some()) {
+            // An undo must not depend on the index. The error comes again below if the cluster has no answer either.
+            Some(history) => Box::pin(self.in_newest(history, search, known.since)).await.unwrap_or(Archived::Unsure),
+            None => Archived::Unsure,
+        };
+        let (last, has_routine) = match archived {
+            Archived::Decides(lookup) => return Ok(lookup),
+            Archived::HasNoneFrom(first, has_routine) => (first - 1, has_routine),
+            Archived::Unsure => (u64::MAX, false),
+        };
+        let window = Window::new(self.cluster, depth, 0..=last);
+        let (recent, first) = match &known.recent {
+            Some(recent) => recent.clone(),
+            None => known.recent.insert(Box::pin(self.in_cluster(window, search)).await?).clone(),
+        };
+        let (live, recent) = (Log::Live(window), recent.filter(|found| !(found.is_routine && has_routine)));
+        let is_complete = match &recent {
+            Some(found) => {
+                !found.is_routine && !found.burst.is_cut && start(live, search.roots, &found.change).await?.is_some()
+            }
+            None => false,
+        };
+        let Some(history) = history.filter(|_| !is_complete) else {
+            return Ok(recent.map_or(Lookup::Absent, |found| Lookup::Found(live, found)));
+        };
+        match history.refresh(self.cluster.id, known.since, Reach::All, WAIT.saturating_sub(began.elapsed())).await {
+            Indexing::Running(progress) => Ok(Lookup::Indexing(progress)),
+            indexing => Box::pin(self.in_both(history, indexing, search, live, (recent, first))).await,
+        }
+    }
+
+    /// Chooses between the whole index and what the cluster showed from the revision `first` on.
+    async fn in_both(
+        &self,
+        history: &'a dyn KeyHistory,
+        indexing: Indexing,
+        search: &Search<'_>,
+        live: Log<'a>,
+        (recent, first): (Option<Box<Found>>, u64),
+    ) -> Result<Lookup<'a>, Error> {
+        let (instance, id) = (self.instance, self.cluster.id);
+        let (index, coverage) = (Log::Index(history, id), history.coverage(id).await.map_err(unreadable)?);
+        let (archived, _) = search.run(index, None).await?;
+        let absent = coverage.period.from.filter(|_| coverage.is_shortened).map_or(Lookup::Absent, Lookup::Dropped);
+        let newest = index.page(&Query::newest(Keys::Prefix(Vec::new()), 1)).await?.changes.pop();
+        // Nothing is hidden after the deletion that the cluster showed, or from its first revision on.
+        let shown = recent.as_ref().filter(|found| !found.is_routine);
+        let seen_from = shown.map_or(first, |found| found.change.effect.revision + 1);
+        let is_current = indexing == Indexing::Done && instance.spec.meta.archive_days.is_some();
+        let end =
+            newest.map(|newest| Cursor { revision: newest.effect.revision + 1, sub: 0, timeline: newest.timeline });
+        let has_tail = is_current || end.as_ref().is_some_and(|end| end.revision >= seen_from);
+        let gaps: Vec<Cursor> =
+            coverage.gaps.into_iter().map(|gap| gap.cursor).chain(end.filter(|_| !has_tail)).collect();
+        if let Some(found) = archived.as_ref().filter(|found| !found.is_routine || (recent.is_none() && is_current)) {
+            let Cursor { timeline, revision, .. } = found.change.cursor();
+            let has_gap = !has_tail || gaps.iter().any(|gap| gap.timeline == timeline && gap.revision > revision);
+            // A gap cannot hide the deletion of a key that has not been seen since.
+            let is_one = search.named.is_some() || matches!(search.keys, Keys::One(_));
+            let last = index.page(&Query::newest(Keys::One(found.change.effect.key.clone()), 1)).await?.changes.pop();
+            let stayed_away = is_one && is_current && last.is_some_and(|last| last.cursor() == found.change.cursor());
+            let is_shown = shown.is_none_or(|shown| shown.change.effect.revision <= revision);
+            if is_shown && (!has_gap || stayed_away) {
+                return Ok(archived.map_or(Lookup::Absent, |found| Lookup::Found(index, Box::new(found))));
+            }
+        }
+        Ok(match (indexing, recent, gaps.into_iter().next_back()) {
+            (_, Some(found), gap) if !found.is_routine || gap.is_none() => Lookup::Found(live, found),
+            (Indexing::Failed(reason), ..) => return Err(unreadable(reason)),
+            (.., gap) => gap.map_or(absent, Lookup::Hidden),
+        })
+    }
+}
+
+async fn roots_of(selection: &Selection, cluster: Cluster<'_>) -> Result<Roots, Error> {
+    let root = match selection {
+        Selection::Objects(_, root) => Some(root.clone()),
+        Selection::Key(key) | Selection::Prefix(key) => cetcd_undo::roots::of_key(cluster.live, cluster.through, key)
+            .await
+            .map_err(|error| unresponsive(cluster.id, &error))?,
+    };
+    Ok(root.map_or_else(Roots::default, |root| Roots::with(&root)))
+}
+
+fn objects(roots: &Roots, root: &[u8], namespace: Option<&String>, name: Option<&String>) -> Keys {
+    let prefix = if root == OPENSHIFT[0] { b"/" } else { root }.to_vec();
+    Keys::Objects { roots: roots.clone(), prefix, namespace: namespace.cloned(), name: name.cloned() }
+}
+
+fn search<'a>(selection: &'a Selection, roots: &'a Roots) -> Search<'a> {
+    let (keys, named) = match selection {
+        Selection::Key(key) => (Keys::One(key.clone()), None),
+        Selection::Prefix(prefix) => (Keys::Prefix(prefix.clone()), None),
+        Selection::Objects(subject @ Subject::Namespace(name), root) => {
+            (Keys::One([root, b"namespaces/".as_slice(), name.as_bytes()].concat()), Some(subject))
+        }
+        Selection::Objects(subject @ Subject::Object(object, _), root) => {
+            let mut keys = objects(roots, root, None, object.name.as_ref());
+            if let (Keys::Objects { prefix, .. }, Some(resource)) = (&mut keys, object.built_in()) {
+                *prefix = resources::folder(root, resource);
+            }
+            (keys, Some(subject))
+        }
+    };
+    Search { keys, roots, named }
+}

@@ -1,0 +1,94 @@
+//! The ranges that a watch needs to see the changes of some Kubernetes objects.
+//!
+//! A resource whose objects were all deleted cannot be found in the cluster. So the ranges leave out the keys that are known
+//! to be of no interest, and include all others.
+
+use std::collections::BTreeSet;
+
+use cetcd_cluster::{Result, Target, browse::KeyRange, undo::Revisions};
+use cetcd_kube_storage::{
+    layout::{DEFAULT_ROOT, Roots},
+    resources,
+};
+
+/// The most requests that look for resources. A watch takes up to two ranges for each.
+const MAX_REQUESTS: usize = 200;
+
+/// The keys with `prefix`, without the `holes`. Each hole is a first key and an end, and they are in order.
+fn without(prefix: &[u8], holes: impl IntoIterator<Item = (Vec<u8>, Vec<u8>)>) -> Vec<KeyRange> {
+    let (mut rest, mut ranges) = (KeyRange::page(prefix.to_vec(), None, 0), Vec::new());
+    for (from, to) in holes.into_iter().filter(|(from, _)| from.starts_with(prefix)) {
+        ranges.extend((rest.from < from).then(|| KeyRange { to: from, ..rest.clone() }));
+        rest.from = rest.from.max(to);
+    }
+    ranges.extend((rest.to == [0] || rest.from < rest.to).then_some(rest));
+    // No range would stand for all keys.
+    if ranges.is_empty() { vec![KeyRange::one(prefix.to_vec())] } else { ranges }
+}
+
+fn built_in(root: &[u8]) -> BTreeSet<Vec<u8>> {
+    resources::ALL.iter().map(|resource| resources::folder(root, resource.name)).collect()
+}
+
+/// The keys with `prefix`, without the common built-in resources below `root`.
+pub fn of_other_resources(prefix: &[u8], root: &[u8]) -> Vec<KeyRange> {
+    without(prefix, built_in(root).into_iter().map(|folder| (folder.clone(), KeyRange::end_of(&folder))))
+}
+
+fn outside(namespace: &str, roots: &Roots, folder: &[u8]) -> [(Vec<u8>, Vec<u8>); 2] {
+    let own = [folder, namespace.as_bytes()].concat();
+    let kept = if roots.object(folder).is_some_and(|object| object.resource() == b"namespaces") {
+        KeyRange::one(own)
+    } else {
+        KeyRange::page([&own[..], b"/"].concat(), None, 0)
+    };
+    [(folder.to_vec(), kept.from), (kept.to, KeyRange::end_of(folder))]
+}
+
+/// The keys with `prefix` that may be a namespace or its objects.
+pub async fn of_namespace(
+    live: &dyn Revisions,
+    through: &[Target],
+    roots: &Roots,
+    prefix: &[u8],
+    namespace: &str,
+) -> Result<Vec<KeyRange>> {
+    let is_root = roots.object(&[prefix, b"pods/"].concat()).is_some_and(|object| object.root == prefix);
+    let mut folders = built_in(if is_root { prefix } else { DEFAULT_ROOT });
+    let mut unknown = without(prefix, folders.iter().map(|folder| (folder.clone(), KeyRange::end_of(folder))));
+    for _ in 0..MAX_REQUESTS {
+        let Some(range) = unknown.pop() else { break };
+        let page = live.keys_at(through, &KeyRange { limit: 1, ..range.clone() }, 0).await?;
+        let Some(first) = page.keys.first() else { continue };
+        let folder = roots.object(&first.key).map(|object| object.resource_prefix);
+        folders.extend(folder.map(<[u8]>::to_vec));
+        let from = folder.map_or_else(|| KeyRange::behind(&first.key), KeyRange::end_of);
+        unknown.extend((range.to == [0] || from < range.to).then_some(KeyRange { from, ..range }));
+    }
+    // A stray key, such as one directly in an API group's folder, must not hide the resources below it.
+    folders
+        .retain(|folder| roots.object(&[folder, &b"specs/"[..]].concat()).is_some_and(|it| it.namespace == b"specs"));
+    Ok(without(prefix, folders.iter().flat_map(|folder| outside(namespace, roots, folder))))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_namespace_keeps_its_objects_and_unknown_resources() {
+        let (roots, folders) = (Roots::default(), built_in(DEFAULT_ROOT));
+        let ranges = without(DEFAULT_ROOT, folders.iter().flat_map(|folder| outside("shop", &roots, folder)));
+        let is_watched = |key: &str| {
+            let key = format!("/registry/{key}").into_bytes();
+            ranges.iter().any(|range| range.from <= key && key < range.to)
+        };
+        for key in ["pods/shop/a", "namespaces/shop", "services/specs/shop/a", "example.com/mice/shop/a", "zoos/shop/a"]
+        {
+            assert!(is_watched(key), "{key}");
+        }
+        for key in ["pods/shop-2/a", "pods/shopping/a", "namespaces/shop2", "leases/kube-node-lease/a", "minions/a"] {
+            assert!(!is_watched(key), "{key}");
+        }
+    }
+}
