@@ -30,6 +30,8 @@ REMOTE = os.environ.get("CETCD_TEST_REMOTE") == "1"
 # keeps the members' processes.
 needs_own_members = pytest.mark.skipif(REMOTE, reason="members run under an agent here")
 VERSIONS = Path(os.environ.get("CETCD_ETCD_VERSIONS_DIR") or CACHE / "versions")
+# The use of each version that the tests are written for.
+PINNED = {f"v{row[0]}": row[2] for row in map(str.split, (ROOT / "tests/etcd-versions.txt").read_text().splitlines()) if row[0] != "#"}
 NO_RATE_LIMIT = {"CETCD_LIMITS_REQUESTS_PER_SECOND": "1000000"}
 
 # The document's own network, and a second VPC for the requests that mix the two up.
@@ -75,14 +77,21 @@ def newest_of_each_line():
     return list({version.rsplit(".", 1)[0]: version for version in installed_versions()}.values())
 
 
+def installed(name):
+    """Returns the version `v3.5.16`, or the newest one of the line `v3.5`. Skips the test if it is not installed."""
+    found = [version for version in installed_versions() if f"{version}.".startswith(f"{name}.")]
+    return found[-1] if found else pytest.skip(f"needs etcd {name}; run `make versions`")
+
+
 def version_to_test():
-    """CETCD_TEST_ETCD_VERSION, or the newest 3.5 that is installed, or the newest of all."""
+    """CETCD_TEST_ETCD_VERSION, or the pinned default, or the newest 3.5 that is installed, or the newest of all."""
     chosen = os.environ.get("CETCD_TEST_ETCD_VERSION")
     if chosen:
         return chosen
     versions = installed_versions()
     assert versions, f"no etcd in {VERSIONS}: run scripts/versions --quick first"
-    return ([name for name in versions if name.startswith("v3.5.")] or versions)[-1]
+    default = [name for name in versions if PINNED.get(name) == "default"]
+    return (default or [name for name in versions if name.startswith("v3.5.")] or versions)[-1]
 
 
 def _reserve_address_block():
