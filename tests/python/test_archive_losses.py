@@ -11,7 +11,7 @@ from support.etcd import Client
 from support.life import described, quiet, wait_until_gone
 from support.members import health, made, member_processes, wipe
 from support.moments import Archived
-from support.server import NO_RATE_LIMIT, VERSIONS, Server, needs_own_members
+from support.server import NO_RATE_LIMIT, VERSIONS, Server, installed, needs_own_members
 from support.terminal import on_screen
 from support.waiting import until
 from test_disaster_recovery import restore_all
@@ -145,7 +145,7 @@ def test_status_and_the_prompt_of_delete_name_the_newest_data(own_server, versio
 
 def test_missing_patch_version_is_named_before_a_restore(tmp_path):
     versions = tmp_path / "versions"
-    for version in ("v3.5.16", "v3.5.30"):
+    for version in map(installed, ("v3.5.16", "v3.5.30")):
         shutil.copytree(VERSIONS / version, versions / version, copy_function=os.symlink)
     settings = {"CETCD_ETCD_VERSIONS_DIR": str(versions), "CETCD_ETCD_DOWNLOAD": "false", "CETCD_ETCD_SEARCH_PATH": "false"}
     with Server({**NO_RATE_LIMIT, **settings}) as server:

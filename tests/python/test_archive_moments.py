@@ -9,7 +9,7 @@ from support.command import cetcd
 from support.etcd import Client, _field, _int_field
 from support.members import client_url, member_processes
 from support.moments import Archived, call, state
-from support.server import needs_own_members, newest_of_each_line
+from support.server import installed, needs_own_members
 from support.waiting import until
 
 TARGETS = int(os.environ.get("CETCD_TEST_MOMENTS", "20"))
@@ -85,7 +85,7 @@ def differences(recorded, restored, path=()):
 
 
 def test_random_moments_equal_the_recorded_states(own_server, chance, tmp_path):
-    subject = Archived(own_server, "v3.5.16", tmp_path)
+    subject = Archived(own_server, installed("v3.5.16"), tmp_path)
     recorder = Recorder(subject, chance)
     recorder.work()
     cetcd(own_server, "auth", "enable", subject.id, CETCD_ROOT_PASSWORD="root-secret")
@@ -101,14 +101,14 @@ def test_random_moments_equal_the_recorded_states(own_server, chance, tmp_path):
     cetcd(own_server, "resize", subject.id, "3")
     move_leader(subject)
     recorder.work()
-    cetcd(own_server, "upgrade", subject.id, "v3.5.30")
+    cetcd(own_server, "upgrade", subject.id, installed("v3.5.30"))
     with pytest.raises(grpc.RpcError, match="permission denied"):
         put_returning_previous(subject)
     recorder.work()
     subject.restore("--at", needs_old_patch[0]["Time"], "--replace")
     assert subject.state() == needs_old_patch[2]
     recorder.work()
-    cetcd(own_server, "upgrade", subject.id, next(line for line in newest_of_each_line() if line.startswith("v3.6.")))
+    cetcd(own_server, "upgrade", subject.id, installed("v3.6"))
     subject.ctl("user", "delete", "writer")
     recorder.work()
     cetcd(own_server, "resize", subject.id, "1")

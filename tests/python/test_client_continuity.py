@@ -11,6 +11,7 @@ from support.clients import Sdk
 from support.command import cetcd
 from support.etcd import Client, _field, _fields
 from support.members import health, made, member_processes
+from support.server import installed
 from support.waiting import until
 from test_auth import Cluster
 
@@ -42,7 +43,7 @@ def test_token_from_before_a_restore_is_refused_at_once(own_server, version, tmp
 @pytest.mark.timeout(300)
 @pytest.mark.variant
 def test_slow_requests_survive_a_rolling_restart(own_server, tmp_path):
-    instance, etcd, certificates = made(own_server, "v3.5.16", tmp_path, size=3)
+    instance, etcd, certificates = made(own_server, installed("v3.5.16"), tmp_path, size=3)
     failures, answers, over = [], [], threading.Event()
     with Client(etcd["Endpoint"], certificates) as client:
         # etcd hashes the password for tens of milliseconds, and sends nothing meanwhile.
@@ -70,7 +71,7 @@ def test_slow_requests_survive_a_rolling_restart(own_server, tmp_path):
 @pytest.mark.timeout(300)
 @pytest.mark.variant
 def test_learners_are_promoted_through_the_leader(own_server, tmp_path):
-    cluster = Cluster(own_server, "v3.5.16", tmp_path, "certificates", size=3)
+    cluster = Cluster(own_server, installed("v3.5.16"), tmp_path, "certificates", size=3)
     cluster.change(EnableAuth=True, Password=PASSWORD)
     members = member_processes(own_server, cluster.instance)
     cetcd(own_server, "move-leader", cluster.instance, max(members))

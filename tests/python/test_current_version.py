@@ -1,4 +1,4 @@
-"""The etcd version that `make up` installs. A folder stands in for the download site."""
+"""The etcd versions that `make up` and the tests install. A folder stands in for the download site."""
 
 import hashlib
 import os
@@ -7,7 +7,7 @@ import subprocess
 import tarfile
 
 import pytest
-from support.server import ROOT
+from support.server import PINNED, ROOT
 
 FIXED = "v3.6.999"
 
@@ -22,7 +22,7 @@ def fake_etcd(folder, version):
 @pytest.mark.parametrize("is_intact", [True, False])
 def test_version_with_an_advisory_is_superseded_by_a_verified_download(tmp_path, is_intact):
     sums = "crates/etcd/src/release-sums.txt"
-    for file in ("scripts/versions", "deploy/advisories.toml", sums):
+    for file in ("scripts/versions", "deploy/advisories.toml", "tests/etcd-versions.txt", sums):
         (tmp_path / file).parent.mkdir(parents=True)
         shutil.copy(ROOT / file, tmp_path / file)
     for arch in ("amd64", "arm64"):
@@ -39,6 +39,7 @@ def test_version_with_an_advisory_is_superseded_by_a_verified_download(tmp_path,
         "CETCD_ETCD_DOWNLOAD": "true",
         "CETCD_ETCD_DOWNLOAD_URL": tmp_path.as_uri() + "/{version}-{arch}",
         "GOPROXY": "off",
+        "GOMODCACHE": str(tmp_path / "modules"),
     }
 
     def install():
@@ -50,3 +51,33 @@ def test_version_with_an_advisory_is_superseded_by_a_verified_download(tmp_path,
         assert install().stderr == ""
     else:
         assert "wrong checksum" in done.stderr and "v3.5.30 has known bugs" in done.stderr
+
+
+def test_pinned_versions_come_from_the_official_releases(tmp_path):
+    for file in ("scripts/versions", "tests/etcd-versions.txt"):
+        (tmp_path / file).parent.mkdir()
+        shutil.copy(ROOT / file, tmp_path / file)
+    (tmp_path / "crates/etcd/src").mkdir(parents=True)
+    (tmp_path / "crates/etcd/src/release-sums.txt").touch()
+    *intact, damaged = PINNED
+    for version in PINNED:
+        for arch in ("amd64", "arm64"):
+            folder = tmp_path / version / f"etcd-{version}-linux-{arch}"
+            fake_etcd(folder, version)
+            if version < "v3.5":
+                (folder / "etcdutl").unlink()
+            with tarfile.open(folder.parent / arch, "w:gz") as files:
+                files.add(folder, folder.name)
+            content = b"" if version == damaged else (folder.parent / arch).read_bytes()
+            with open(folder.parent / "SHA256SUMS", "a") as sums:
+                sums.write(f"{hashlib.sha256(content).hexdigest()}  {folder.name}.tar.gz\n")
+    environment = os.environ | {
+        "CETCD_ETCD_VERSIONS_DIR": str(tmp_path / "versions"),
+        "CETCD_ETCD_DOWNLOAD": "true",
+        "CETCD_ETCD_DOWNLOAD_URL": tmp_path.as_uri() + "/{version}/{arch}",
+        "GOPROXY": "off",
+        "GOMODCACHE": str(tmp_path / "modules"),
+    }
+    done = subprocess.run([tmp_path / "scripts/versions", "--all"], env=environment, capture_output=True, text=True, check=False)
+    assert sorted(os.listdir(tmp_path / "versions")) == intact and done.stderr.count("downloaded in") == len(intact), done.stderr
+    assert done.returncode == 1 and f"{damaged}: the download has the wrong checksum" in done.stderr

@@ -10,7 +10,7 @@ from support.command import cetcd, output_of
 from support.imports import imported, warnings
 from support.members import problems
 from support.migration import peer_flags
-from support.server import free_port, newest_of_each_line
+from support.server import free_port, installed
 from support.source import Source
 from support.waiting import until
 from test_attach import served
@@ -22,7 +22,7 @@ pytestmark = pytest.mark.timeout(600)
 
 
 def newest(line):
-    return next(version for version in newest_of_each_line() if version.startswith(f"v{line}."))
+    return installed(f"v{line}")
 
 
 def v2_source(folder, *flags):

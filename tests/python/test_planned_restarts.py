@@ -8,7 +8,7 @@ from support.clients import Sdk
 from support.command import cetcd
 from support.members import made, member_processes
 from support.restarts import without_outage
-from support.server import installed_versions, needs_own_members
+from support.server import installed, needs_own_members
 from support.waiting import until
 
 
@@ -54,11 +54,10 @@ def test_corruption_check_follows_a_crash_but_no_rolling_restart(cluster):
 @pytest.mark.alone  # a starved leader loses its leadership, which fails writes without any change
 @needs_own_members
 def test_writes_continue_between_the_restarts_of_planned_changes(own_server, tmp_path):
-    server, patches = own_server, [version for version in installed_versions() if version.startswith("v3.5.")]
+    server, patches = own_server, [installed("v3.5.16"), installed("v3.5.30")]
     instance, etcd, certificates = made(server, patches[0], tmp_path)
     changes = [(["settings", instance, "--option", "metrics=extensive"], 3)]
-    if len(patches) > 1:
-        changes += [(["upgrade", instance, patches[-1]], 3), (["downgrade", instance, patches[0]], 3)]
+    changes += [(["upgrade", instance, patches[-1]], 3), (["downgrade", instance, patches[0]], 3)]
     # The logs of removed members are deleted with them.
     changes += [(["resize", instance, "5"], 0), (["resize", instance, "3"], 0)]
     for command, restarts in changes:

@@ -11,7 +11,7 @@ from support.command import cetcd, output_of
 from support.etcd import Client
 from support.life import described, quiet
 from support.members import client_url, health, made, member_processes, problems, wipe
-from support.server import NO_RATE_LIMIT, Server, needs_own_members, newest_of_each_line
+from support.server import NO_RATE_LIMIT, Server, installed, needs_own_members
 from support.waiting import until
 from test_backups import backups, taken
 
@@ -165,7 +165,7 @@ def test_cluster_that_wrote_past_the_old_revision_is_reported(server, version, t
 @pytest.mark.variant
 def test_own_restore_and_recovery_raise_no_alarm(server, tmp_path):
     """etcd 3.4 restores without a revision bump."""
-    version = next(version for version in newest_of_each_line() if version.startswith("v3.4."))
+    version = installed("v3.4")
     host = Host(server, version, tmp_path, 3)
     taken(host.api, host.id, "empty")
     host.write("replaced", 30)

@@ -70,6 +70,12 @@ def test_release_is_verified_installed_and_pinned(site):
     assert "already installed" in site.add().stderr
 
 
+def test_version_probe_lets_etcd_3_4_run_on_arm64(site):
+    site.publish(comment='The check of etcd 3.4 on arm64:\n[ "$ETCD_UNSUPPORTED_ARCH" = arm64 ] || exit 1')
+    done = site.add()
+    assert done.returncode == 0, done.stderr
+
+
 def test_pinned_sum_outlasts_a_changed_site(site):
     line = site.publish()
     assert site.add().returncode == 0

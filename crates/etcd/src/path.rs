@@ -54,10 +54,12 @@ pub fn is_executable(path: &Path) -> bool {
     fs::metadata(path).is_ok_and(|m| m.is_file() && m.permissions().mode() & 0o111 != 0)
 }
 
-/// What `etcd --version` says, or in words why it says nothing. Blocks for up to five seconds.
+/// Returns the version that `etcd --version` prints, or the reason why it failed. Blocks for up to five seconds.
 pub fn version_of(etcd: &Path) -> Result<EtcdVersion, String> {
     let mut command = Command::new(etcd);
     command.arg("--version").env_clear().stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::null());
+    // Without this, etcd 3.4 exits on arm64 before it reads its flags. Other architectures ignore the value.
+    command.env("ETCD_UNSUPPORTED_ARCH", "arm64");
     let mut child =
         spawn(&mut command).map_err(|error| format!("its etcd binary does not run on this machine: {error}"))?;
 
