@@ -82,3 +82,15 @@ chapter('the newest backup brings a deleted instance back', async ({ page }) => 
   assert.match(cetcd('kv', 'get', `${NAME}-restored`, KEY), /green$/);
   nothingWentWrong();
 });
+
+chapter('a known issue of the version is one quiet line', async ({ page }) => {
+  const id = cetcd('create', 'older', '--size', '1', '--version', process.env.CETCD_TEST_ETCD_VERSION);
+  const { VersionNotice } = JSON.parse(cetcd('status', id, '-o', 'json')).Health;
+  await page.getByRole('link', { name: 'Instances', exact: true }).first().click();
+  await page.getByRole('link', { name: 'older', exact: true }).click();
+  await page.locator('[data-healthy=true]').waitFor();
+  assert.equal(await page.locator('[data-trouble], .condition-bad').count(), 0);
+  assert.equal(await page.locator('[data-version-notice]').count(), VersionNotice ? 1 : 0);
+  await inspect(page, 'first-notice');
+  nothingWentWrong();
+});

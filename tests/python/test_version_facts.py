@@ -1,22 +1,21 @@
 """Known bugs and upgrade rules of etcd versions. Installed binaries stand in for older patch releases."""
 
+import re
+
 import pytest
 from support.clients import Sdk
-from support.command import cetcd
+from support.command import cetcd, output_of
 from support.life import refused
 from support.members import health, made
-from support.server import VERSIONS, Server, newest_of_each_line
+from support.server import VERSIONS, Server, installed
 from support.waiting import until
 
 
 @pytest.fixture(scope="module")
 def server(tmp_path_factory):
-    installed = {version.rsplit(".", 1)[0]: version for version in newest_of_each_line()}
-    if not {"v3.6", "v3.7"} <= set(installed):
-        pytest.skip("needs etcd 3.6 and 3.7; run scripts/versions --all")
     versions = tmp_path_factory.mktemp("versions")
-    (versions / "v3.6.4").symlink_to(VERSIONS / installed["v3.6"])
-    (versions / "v3.7.1").symlink_to(VERSIONS / installed["v3.7"])
+    (versions / "v3.6.4").symlink_to(VERSIONS / installed("v3.6"))
+    (versions / "v3.7.1").symlink_to(VERSIONS / installed("v3.7"))
     with Server({"CETCD_ETCD_VERSIONS_DIR": str(versions), "CETCD_LIMITS_REQUESTS_PER_SECOND": "1000000"}) as server:
         yield server.start()
 
@@ -46,3 +45,29 @@ def test_unknown_version_names_the_command_that_adds_it(server, tmp_path):
     for command in (["create", "other", "--version", "3.6.999"], ["upgrade", instance, "v3.6.999"]):
         assert "`cetcd versions add v3.6.999`" in cetcd(server, *command, code=3)
     assert "versions add" not in cetcd(server, "create", "other", "--version", "v3.5.1", code=3)
+
+
+def notice_of(server, name):
+    """Checks that the instance looks healthy everywhere, and returns the one line about its version."""
+    cetcd(server, "wait", name, "--for", "healthy", "--timeout", "60")
+    for command in ("list", "status"):
+        assert not re.search(r"upgrade|etcd version|bug|info", output_of(server, command)), command
+    status = cetcd(server, "status", name)
+    (notice,) = (line for line in status.splitlines() if re.search(r"upgrade|bug", line))
+    assert notice == status.splitlines()[1] and "No problems found." in status
+    return notice
+
+
+def test_version_notice_is_quiet_and_advises_only_possible_upgrades(tmp_path):
+    for version in map(installed, ("v3.5.16", "v3.6.18")):
+        (tmp_path / version).symlink_to(VERSIONS / version)
+    with Server({"CETCD_ETCD_VERSIONS_DIR": str(tmp_path), "CETCD_ETCD_DOWNLOAD": "false", "CETCD_ETCD_SEARCH_PATH": "false"}) as server:
+        cetcd(server.start(), "create", "new", "--size", "1")
+        assert notice_of(server, "new") == "Notice: etcd v3.6.18 has a rare bug that is fixed in v3.7.0. No action is needed."
+        cetcd(server, "create", "old", "--size", "1", "--version", "v3.5.16")
+        notice = notice_of(server, "old")
+        assert "serious bug that is fixed in v3.5.33" in notice and "cetcd upgrade" not in notice
+
+        (tmp_path / "v3.5.37").symlink_to(VERSIONS / installed("v3.5.30"))
+        command = until("the upgrade is advised", lambda: re.search(r"`cetcd (upgrade old v3.5.37)`", notice_of(server, "old")))
+        cetcd(server, *command[1].split(), "--dry-run")

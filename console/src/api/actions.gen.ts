@@ -729,6 +729,7 @@ export interface DescribeEtcdHealthResponse {
   Healthy: boolean
   Conditions?: EtcdCondition[] | null
   MainCondition?: string | null
+  VersionNotice?: string | null
   Activity?: EtcdActivity | null
   StaleSince?: string | null
   DataLost: boolean

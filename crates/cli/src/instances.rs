@@ -109,7 +109,7 @@ fn summary_cells(client: &Client, all: &[Reply<Etcd>]) -> Result<SummaryCells> {
         // A server of an earlier release does not send the field.
         let is_reported = summary.is_some_and(|one| one.json().get(one.name_of(|f| f.public_endpoint)).is_some());
         let public = addresses.public().unwrap_or(if is_reported { "-" } else { "unknown" });
-        // A notice, such as an advisory about the etcd version, does not make the instance unhealthy.
+        // An informational condition, such as a pause, does not make the instance unhealthy.
         let has_notice = summary.is_some_and(|one| one.healthy && !one.trouble.is_empty());
         let health = if has_notice { format!("healthy ({health})") } else { health.to_owned() };
         let health = marked(instance, &health);

@@ -164,6 +164,9 @@ fn one(client: &Client, id: &str, format: Format) -> Result<()> {
     let [name, id, state, version] = cells!(instance; name, instance_id, status, version);
     say!("{name} ({id}) is {state}, {}", marked(&instance, &version))?;
     let is_outage = print_outage(&health)?;
+    if let Some(notice) = health.version_notice.as_ref().filter(|_| !is_outage) {
+        say!("Notice: {}", plain(notice))?;
+    }
     say!("")?;
     print_members(&members, format)?;
     // An election or a restart loses no data, so the writes that a restore would lack are beside the point.
@@ -212,12 +215,7 @@ pub fn print_health(id: &str, health: &DescribeEtcdHealthResponse, statuses: &[&
         let state = if *waiting { "Waiting" } else { "In progress" };
         paragraph(&format!("{state} since {since}: {purpose}\n  Reason: {reason}"))?;
     }
-    let mut broken = problems(health);
-    // Nearly every etcd release has some known bug. One that is only a notice does not count as a problem.
-    if let Some(notice) = broken.iter().position(|one| health.healthy && one.kind == "VersionSupported") {
-        let EtcdCondition { reason, advice, .. } = broken.remove(notice);
-        paragraph(&format!("Notice: {reason}.\n  {advice}"))?;
-    }
+    let broken = problems(health);
     for condition in &broken {
         let EtcdCondition { since, reason, advice, .. } = condition;
         paragraph(&format!(
@@ -232,6 +230,8 @@ pub fn print_health(id: &str, health: &DescribeEtcdHealthResponse, statuses: &[&
 fn problems(health: &DescribeEtcdHealthResponse) -> Vec<&EtcdCondition> {
     let mut all: Vec<_> =
         health.conditions.iter().flatten().filter(|one| !one.holds && one.caused_by.is_none()).collect();
+    // A server of an earlier release sends no `VersionNotice`.
+    all.retain(|one| one.kind != "VersionSupported" || !(health.healthy || health.version_notice.is_some()));
     let main = health.main_condition.as_deref().unwrap_or(QUORUM);
     all.sort_by_key(|one| one.kind != main);
     all

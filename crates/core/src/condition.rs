@@ -100,11 +100,16 @@ pub fn exact_title(reason: &Reason) -> Option<[&'static str; 2]> {
     }
 }
 
-/// What a person should look at first: the most urgent, and a cause before what follows from it. The advice for a lost
-/// quorum would mislead where the disk is full.
+/// The problem to deal with first: the most urgent one, and a cause before its consequences. The advice for a lost quorum
+/// would mislead if the disk is full.
 pub fn worst(conditions: &[Condition]) -> Option<&Condition> {
-    let broken = conditions.iter().filter(|condition| !condition.holds);
+    let broken = conditions.iter().filter(|condition| !condition.holds && !is_version_notice(condition));
     broken.max_by_key(|condition| (condition.severity(), condition.stops_serving(), Reverse(condition.kind)))
+}
+
+/// Whether the condition only informs about the etcd version. Nearly every release has a known issue, so that is no problem.
+pub fn is_version_notice(condition: &Condition) -> bool {
+    condition.kind == ConditionKind::VersionSupported && !condition.holds && condition.severity() == Severity::Info
 }
 
 /// The lost quorum that `condition` merely follows from, if any.

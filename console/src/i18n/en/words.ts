@@ -230,7 +230,7 @@ export const words = {
   'problem.ResourcesLimited': 'CPU and memory limits are not enforced',
   'problem.SpaceLeft': 'The backend quota is exhausted',
   'problem.UpgradeSucceeded': 'The last upgrade or downgrade failed',
-  'problem.VersionSupported': 'The etcd version needs an upgrade',
+  'problem.VersionSupported': 'The etcd version has known issues',
   'problem.VolumesExpanded': 'The volumes cannot be expanded',
   'problem.onlyMember': 'The only member is down',
   'problem.oneMember': '1 of {all} members is down',

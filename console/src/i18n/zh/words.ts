@@ -232,7 +232,7 @@ export const words: Record<keyof typeof en, string> = {
   'problem.ResourcesLimited': 'CPU 和内存限制未生效',
   'problem.SpaceLeft': '后端配额已用尽',
   'problem.UpgradeSucceeded': '上一次升级或降级失败',
-  'problem.VersionSupported': 'etcd 版本需要升级',
+  'problem.VersionSupported': 'etcd 版本存在已知问题',
   'problem.VolumesExpanded': '存储卷无法扩容',
   'problem.onlyMember': '唯一的成员不可用',
   'problem.oneMember': '{all} 个成员中有 1 个不可用',

@@ -40,7 +40,10 @@ export function Overview() {
               <dd>{instance.Endpoint ? <AddressList addresses={addresses} /> : t('facts.noEndpoint')}</dd>
             )}
             <dt>{t('column.version')}</dt>
-            <dd>{instance.Version}</dd>
+            <dd>
+              {instance.Version}
+              <VersionNotice id={instance.InstanceId} />
+            </dd>
             <dt>{t('column.members')}</dt>
             <dd>{instance.Members?.length ?? 0}</dd>
             {hasNetworks && !isExternal(instance) && (
@@ -73,6 +76,16 @@ export function Overview() {
   )
 }
 
+function VersionNotice({ id }: { id: string }) {
+  const health = useHealth(id).data
+  if (!health?.VersionNotice) return null
+  return (
+    <div className="quiet small" data-version-notice title={health.Conditions?.find(({ Type }) => Type === 'VersionSupported')?.Reason}>
+      <Prose text={health.VersionNotice} />
+    </div>
+  )
+}
+
 /** What is being done to the instance now. */
 function Progress({ instance }: { instance: Etcd }) {
   const t = useT()
@@ -101,6 +114,7 @@ function Health({ id }: { id: string }) {
   const conditions = current?.Conditions ?? []
   const bad = conditions
     .filter((condition) => !condition.Holds && !condition.CausedBy)
+    .filter((condition) => !(condition.Type === 'VersionSupported' && current?.VersionNotice))
     .sort((a, b) => Number(b.Type === current?.MainCondition) - Number(a.Type === current?.MainCondition))
   // The banner above the tabs already has the title and the cause of an outage.
   const hasBanner = Boolean(useSummaries(id)?.[0]?.Trouble)

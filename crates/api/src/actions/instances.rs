@@ -225,8 +225,12 @@ action! {
             "Healthy" healthy: bool => example("true");
             /// The health conditions.
             "Conditions" conditions: Option<Vec<EtcdCondition>>;
-            /// Type of the failing condition to deal with first. Null if none fails.
+            /// Type of the failing condition to deal with first. Null if none fails, apart from a version notice.
             "MainCondition" main_condition: Option<String> => example("Quorum");
+            /// One line about known issues of the etcd version that leave the instance healthy. If it is set, the failing
+            /// condition `VersionSupported` has the details and is not a problem.
+            "VersionNotice" version_notice: Option<String> =>
+                example("etcd v3.6.18 has a rare bug that is fixed in v3.7.0. No action is needed.");
             /// What cetcd is doing or waiting for, if that takes more than a moment. Null if the instance is in its
             /// desired state.
             "Activity" activity: Option<EtcdActivity>;
@@ -247,7 +251,7 @@ action! {
             "FinalBackupComplete" final_backup_complete: Option<bool> => example("true");
         }
         example_request: r#"{"InstanceId":"etcd-abcd1234"}"#,
-        example_response: r#"{"Response":{"Healthy":true,"Conditions":[{"Type":"MembersHealthy","Holds":true,"Reason":"","Since":"2026-11-23T10:00:00Z","Advice":"","CausedBy":null,"Title":null}],"MainCondition":null,"Activity":null,"StaleSince":null,"DataLost":false,"SharedHosts":[],"Hibernation":null,"FinalBackup":null,"FinalBackupComplete":null,"RequestId":"51abd77d-f503-41e7-ab28-010083e02a78"}}"#,
+        example_response: r#"{"Response":{"Healthy":true,"Conditions":[{"Type":"MembersHealthy","Holds":true,"Reason":"","Since":"2026-11-23T10:00:00Z","Advice":"","CausedBy":null,"Title":null}],"MainCondition":null,"VersionNotice":null,"Activity":null,"StaleSince":null,"DataLost":false,"SharedHosts":[],"Hibernation":null,"FinalBackup":null,"FinalBackupComplete":null,"RequestId":"51abd77d-f503-41e7-ab28-010083e02a78"}}"#,
     }
 }
 

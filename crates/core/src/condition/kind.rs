@@ -343,12 +343,12 @@ conditions! {
         advice: "Nothing is repaired during hibernation. Run `cetcd wake ID`. If a majority of the members has its data, the others are then replaced automatically. Otherwise `cetcd status ID` shows how to recover."
             / "休眠期间不会进行修复。请执行 `cetcd wake ID`。若过半成员仍有数据，其余成员随后会被自动替换；否则可用 `cetcd status ID` 查看恢复方法。",
     }
-    /// Nothing is known against its version of etcd.
+    /// The etcd version has no known issue.
     VersionSupported {
-        Info, alert: "EtcdVersionUnsupported", next: "cetcd upgrade ID",
-        trouble: "the etcd version needs an upgrade" / "etcd 版本需要升级",
-        advice: "Run `cetcd upgrade ID` to move to the newest version that the instance can upgrade to. `cetcd versions add VERSION` installs a newer release on the server. Before an upgrade from 3.5 to 3.6, etcd recommends 3.5.32 or later. To apply patch releases automatically, run `cetcd settings ID --auto-upgrade patch`."
-            / "执行 `cetcd upgrade ID` 可升级到可用的最新版本；`cetcd versions add VERSION` 可在服务器上安装更新的版本；`cetcd settings ID --auto-upgrade patch` 可让实例自动升级补丁版本。从 3.5 升级到 3.6 之前，etcd 建议先升级到 3.5.32 或更高版本。",
+        Info, alert: "EtcdVersionUnsupported", next: "cetcd status ID",
+        trouble: "the etcd version has known issues" / "etcd 版本存在已知问题",
+        advice: "Nearly every etcd release has a known issue, and one with the severity `info` leaves the instance healthy. If the server offers a version with a fix, `cetcd status ID` prints the command that upgrades to it. To offer another version, run `cetcd versions add VERSION` on the server, or add it to the chart's `etcd.versions`. Before an upgrade from 3.5 to 3.6, etcd recommends 3.5.32 or later. To apply patch releases automatically, run `cetcd settings ID --auto-upgrade patch`."
+            / "几乎每个 etcd 版本都有已知问题，级别为 `info` 的问题不影响实例的健康状态。若服务器提供已修复的版本，`cetcd status ID` 会给出升级命令。如需提供其他版本，请在服务器上执行 `cetcd versions add VERSION`，或将其加入 Chart 的 `etcd.versions`。从 3.5 升级到 3.6 之前，etcd 建议先升级到 3.5.32 或更高版本。`cetcd settings ID --auto-upgrade patch` 可让实例自动升级补丁版本。",
     }
     /// Authentication is on after a restore, if it was on before.
     AuthKept {

@@ -10,3 +10,4 @@ pub(crate) mod selection;
 mod shared_hosts;
 pub(crate) mod silences;
 pub(crate) mod slow;
+mod version_issues;

@@ -91,6 +91,13 @@ fn shown(name: &str, feature_gates: &str) -> RegionInstance {
     }
 }
 
+impl Service {
+    /// Whether members can run the version without a download by cetcd.
+    pub(crate) fn is_installed(&self, version: &EtcdVersion) -> bool {
+        self.images.contains(version) || self.versions.binaries(version).is_some()
+    }
+}
+
 impl Handler<DescribeEtcdAvailableVersions> for Service {
     /// Newest first. The remark says whether the version is on the machine already.
     async fn handle(
@@ -101,14 +108,7 @@ impl Handler<DescribeEtcdAvailableVersions> for Service {
         let shown = |version: EtcdVersion| VersionInstance {
             name: Some("etcd".to_owned()),
             version: Some(version.to_string()),
-            remark: Some(
-                if self.images.contains(&version) || self.versions.binaries(&version).is_some() {
-                    "installed"
-                } else {
-                    "downloadable"
-                }
-                .to_owned(),
-            ),
+            remark: Some(if self.is_installed(&version) { "installed" } else { "downloadable" }.to_owned()),
         };
         Ok(DescribeEtcdAvailableVersionsResponse { versions: Some(self.offered().into_iter().map(shown).collect()) })
     }

@@ -13,7 +13,7 @@ use cetcd_api::{
 use cetcd_core::{
     Instance,
     activity::Activity,
-    condition::{self, Condition, Severity},
+    condition::{self, Condition, ConditionKind, Severity},
     next_step::{NextStep, Outlook, Situation},
     plan::Rule,
     recovery::QuorumLoss,
@@ -35,16 +35,20 @@ impl Handler<DescribeEtcdHealth> for Service {
         let conditions = self.monitor.all_conditions(&instance, context.now);
         let step = self.next_step(&instance, context.now);
         let backup = self.final_backup(&instance);
+        let version = self.version_report(context, &instance, &conditions);
         Ok(DescribeEtcdHealthResponse {
             healthy: is_healthy(&conditions) && self.is_awake(&instance),
             hibernation: self.hibernation_state(&instance),
             final_backup_complete: backup.as_ref().map(|backup| backup.is_complete),
             final_backup: backup.map(|backup| backup.snapshot.name.clone()),
             main_condition: condition::worst(&conditions).map(|worst| worst.kind.as_str().to_owned()),
+            version_notice: version.notice,
             conditions: Some(
                 conditions
                     .iter()
-                    .map(|condition| shown(context, &instance, condition, &conditions, step.as_ref()))
+                    .map(|condition| {
+                        shown(context, &instance, condition, &conditions, step.as_ref(), version.advice.as_deref())
+                    })
                     .collect(),
             ),
             activity: self.view.status(&instance.id).and_then(|status| Some(doing(context, status.activity.as_ref()?))),
@@ -171,13 +175,15 @@ fn shown(
     condition: &Condition,
     all: &[Condition],
     step: Option<&NextStep>,
+    version_advice: Option<&str>,
 ) -> EtcdCondition {
     let is_external = !instance.spec.hosting.is_hosted();
     let cause = condition::cause_of(condition, all);
     let kind = cause.unwrap_or(condition).kind;
-    let advice = match step.filter(|step| step.answers(kind)) {
-        Some(step) => context.language.of(step.advice(&instance.id)),
-        None => condition::for_instance(context.language.of(kind.advice_for(is_external)), &instance.id),
+    let advice = match (step.filter(|step| step.answers(kind)), version_advice) {
+        (Some(step), _) => context.language.of(step.advice(&instance.id)),
+        (None, Some(advice)) if kind == ConditionKind::VersionSupported => advice.to_owned(),
+        (None, _) => condition::for_instance(context.language.of(kind.advice_for(is_external)), &instance.id),
     };
     EtcdCondition {
         kind: condition.kind.as_str().to_owned(),

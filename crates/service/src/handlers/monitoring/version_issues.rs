@@ -1,0 +1,119 @@
+//! The known issues of an instance's etcd version, with advice that can be followed on this server.
+
+use cetcd_core::{
+    EtcdVersion, Instance,
+    condition::{self, Condition, ConditionKind},
+    progress::phase,
+    reason::Fact,
+    status::Phase,
+    upgrade,
+};
+
+use crate::{Context, Service};
+
+/// Texts in the language of the request.
+#[derive(Default)]
+pub(super) struct VersionReport {
+    /// One line, if the issues leave the instance healthy.
+    pub notice: Option<String>,
+    /// Replaces the condition's general advice.
+    pub advice: Option<String>,
+}
+
+impl Service {
+    pub(super) fn version_report(&self, context: &Context, instance: &Instance, all: &[Condition]) -> VersionReport {
+        let failing = all.iter().filter(|one| one.kind == ConditionKind::VersionSupported && !one.holds);
+        let issues: Vec<Issue<'_>> = failing.flat_map(|one| one.reason.facts()).filter_map(Issue::of).collect();
+        let Some(gravest) = issues.iter().max_by_key(|issue| (issue.kind, issue.fixed)) else {
+            return VersionReport::default();
+        };
+        let status = self.view.status(&instance.id);
+        let can_upgrade = instance.spec.hosting.is_hosted()
+            && self.changing_task(&instance.id).is_none()
+            && phase(instance, status.as_deref(), None, context.now) == Phase::Running;
+        let advice = can_upgrade.then(|| context.language.of(self.version_advice(instance, gravest)));
+        let notice = all.iter().any(condition::is_version_notice).then(|| {
+            let summary = context.language.of(gravest.summary(issues.len() - 1));
+            let space = context.language.of([" ", ""]);
+            advice.iter().fold(summary, |summary, advice| format!("{summary}{space}{advice}"))
+        });
+        VersionReport { notice, advice }
+    }
+
+    fn version_advice(&self, Instance { id, .. }: &Instance, issue: &Issue<'_>) -> [String; 2] {
+        if issue.kind == Kind::Rare {
+            return ["No action is needed.", "无需处理。"].map(str::to_owned);
+        }
+        let is_installed = |version: &EtcdVersion| self.is_installed(version);
+        match issue.upgrade(self.offered(), is_installed) {
+            Some(to) if is_installed(&to) => [
+                format!("To upgrade, run `cetcd upgrade {id} {to}`."),
+                format!("如需升级，请执行 `cetcd upgrade {id} {to}`。"),
+            ],
+            Some(to) => [
+                format!("To download the fix and upgrade, run `cetcd upgrade {id} {to}`."),
+                format!("如需下载已修复的版本并升级，请执行 `cetcd upgrade {id} {to}`。"),
+            ],
+            None => [
+                "An administrator must add a version with the fix to this server before you can upgrade.",
+                "管理员需要先在此服务器上添加已修复的版本，之后才能升级。",
+            ]
+            .map(str::to_owned),
+        }
+    }
+}
+
+/// The least serious comes first.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Kind {
+    Rare,
+    Serious,
+    EndOfLife,
+    AuthBypass,
+}
+
+struct Issue<'a> {
+    kind: Kind,
+    version: &'a EtcdVersion,
+    /// `None` at the end of life, which any later minor version improves on.
+    fixed: Option<&'a EtcdVersion>,
+}
+
+impl<'a> Issue<'a> {
+    fn of(fact: &'a Fact) -> Option<Self> {
+        let (kind, version, fixed) = match fact {
+            Fact::VersionRareBug { version, fixed, .. } => (Kind::Rare, version, Some(fixed)),
+            Fact::VersionKnownBad { version, fixed, .. } => (Kind::Serious, version, Some(fixed)),
+            Fact::VersionEndOfLife { version, .. } => (Kind::EndOfLife, version, None),
+            Fact::VersionAuthBypass { version, fixed, .. } => (Kind::AuthBypass, version, Some(fixed)),
+            _ => return None,
+        };
+        Some(Self { kind, version, fixed })
+    }
+
+    /// The best valid upgrade that has the fix. An early patch of a later minor version may lack it, so those are left out.
+    fn upgrade(&self, offered: Vec<EtcdVersion>, is_installed: impl Fn(&EtcdVersion) -> bool) -> Option<EtcdVersion> {
+        let has_fix = |to: &EtcdVersion| {
+            self.fixed.map_or(to.minor > self.version.minor, |fixed| to.minor == fixed.minor && to >= fixed)
+        };
+        let valid = offered.into_iter().filter(|to| has_fix(to) && upgrade::check(self.version, to).is_ok());
+        valid.max_by_key(|to| (is_installed(to), to.clone()))
+    }
+
+    fn summary(&self, others: usize) -> [String; 2] {
+        let [issue, issue_zh] = match self.kind {
+            Kind::Rare => ["has a rare bug", "存在罕见缺陷"],
+            Kind::Serious => ["has a serious bug", "存在严重缺陷"],
+            Kind::EndOfLife => ["has reached end of life", "已停止维护"],
+            Kind::AuthBypass => ["has a permission bypass", "存在权限绕过漏洞"],
+        };
+        let [fix, fix_zh] =
+            self.fixed.map(|to| [format!(" that is fixed in {to}"), format!("，已在 {to} 中修复")]).unwrap_or_default();
+        let [more, more_zh] = match others + 1 {
+            1 => Default::default(),
+            all => [format!(" (1 of {all} known issues)"), format!("（共 {all} 个已知问题）")],
+        };
+        let version = self.version;
+        [format!("etcd {version} {issue}{fix}{more}."), format!("etcd {version} {issue_zh}{fix_zh}{more_zh}。")]
+    }
+}
