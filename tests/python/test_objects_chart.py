@@ -243,6 +243,29 @@ def test_an_upgrade_keeps_secrets_access_modes_and_the_user(kube):
     assert {pod["spec"]["securityContext"]["runAsUser"] for pod in pods(kube, installed).values()} == {4711}
 
 
+def test_new_installation_offers_fixed_versions_and_upgrades_keep_theirs(kube):
+    def images(verb, *flags):
+        kube.run("helm", verb, "offers", CHART, "-n", "offers", "--create-namespace", "--set=createNamespaces=false", *flags)
+        return tomllib.loads(kube.get("-n", "offers", "configmap", "offers")["data"]["cetcd.toml"])["kubernetes"]["images"]
+
+    def number(version):
+        return [int(part) for part in version[1:].split(".")]
+
+    new = images("install")
+    assert f"[{', '.join(new)}]" in (CHART / "values.yaml").read_text()
+    for bug in tomllib.loads((ROOT / "deploy/advisories.toml").read_text())["advisory"]:
+        assert bug.get("rare") or not any(number(bug["from"]) <= number(version) < number(bug["fixed"]) for version in new), bug
+    assert images("upgrade", "--reset-then-reuse-values") == new
+
+    # Earlier charts wrote no annotation.
+    kube("-n", "offers", "annotate", "configmap", "offers", "cetcd/default-versions-")
+    earlier = FIRST_DEFAULTS["etcd"]["versions"]
+    assert list(images("upgrade", "--reset-then-reuse-values")) == earlier
+    assert images("upgrade", "-f", CHART / "values-quickstart.yaml") == {one: f"gcr.io/etcd-development/etcd:{one}" for one in earlier}
+    assert list(images("upgrade", "--set=etcd.versions={v3.7.5}")) == ["v3.7.5"]
+    assert all(f"localhost/etcd:{version}" in render(kube, OWN_SECRETS) for version in earlier)
+
+
 def test_the_notes_warn_if_backups_share_the_claim(kube):
     notes = lambda *flags: kube.run(
         "helm", "install", "other", CHART, "-n", "default", "--dry-run=server", "--set=createNamespaces=false", *flags

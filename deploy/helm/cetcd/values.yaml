@@ -1,12 +1,16 @@
 # The registry that has the cetcd image as REGISTRY/cetcd. `localhost` is for an image that you load into the nodes.
-# etcd's images are REGISTRY/etcd, unless `etcd.images` names others, as values-quickstart.yaml does.
+# etcd's images are REGISTRY/etcd, unless `etcd.repository` or `etcd.images` names others.
 registry: localhost
 # The full name of the cetcd image. If empty, it is REGISTRY/cetcd:VERSION.
 image: ""
 
 etcd:
-  # The etcd versions that instances can use. Each needs the image REGISTRY/etcd:VERSION.
-  versions: [v3.5.30, v3.6.17]
+  # The etcd versions that instances can use. Each needs the image REPOSITORY:VERSION.
+  # If null, a new installation gets [v3.5.37, v3.6.17], and an existing one keeps the default that it was installed with.
+  # Set it if you render the chart without access to the cluster, as Argo CD does: see docs/reference/kubernetes.md.
+  versions: null
+  # If empty, it is REGISTRY/etcd.
+  repository: ""
   # Images for more versions, or replacements for the images above. Prefer digests.
   # Example: {v3.6.17: "example.com/etcd@sha256:…"}
   images: {}

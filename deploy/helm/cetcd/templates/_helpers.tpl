@@ -54,7 +54,9 @@ metrics_namespace = {{ .Values.monitoring.namespace | quote }}
 {{- include "cetcd.allMemberSettings" . }}
 
 [kubernetes.images]
-{{- range concat .Values.etcd.versions (keys .Values.etcd.images) | uniq | sortAlpha }}
+{{- $versions := .Values.etcd.versions }}
+{{- if not (kindIs "slice" $versions) }}{{ $versions = include "cetcd.defaultVersions" . | splitList "," }}{{ end }}
+{{- range concat $versions (keys .Values.etcd.images) | uniq | sortAlpha }}
 {{ quote . }} = {{ include "cetcd.etcdImage" (list $ .) | quote }}
 {{- end }}
 {{- include "cetcd.prometheusSettings" . }}
@@ -77,7 +79,17 @@ subnets = [
 {{- end }}
 {{- end }}
 
+{{- /* An upgrade keeps these, because instances and snapshots need their images, and a private registry may lack newer ones.
+Charts up to 0.3.0 recorded no default. Without access to the cluster, such an installation may exist. */}}
+{{- define "cetcd.defaultVersions" }}
+{{- $existing := lookup "v1" "ConfigMap" .Release.Namespace .Release.Name }}
+{{- if or $existing .Release.IsUpgrade (not (include "cetcd.seesCluster" .)) }}
+{{- dig "metadata" "annotations" "cetcd/default-versions" "v3.5.30,v3.6.17" $existing }}
+{{- else }}v3.5.37,v3.6.17{{ end }}
+{{- end }}
+
 {{- /* Takes the root and a version. */}}
 {{- define "cetcd.etcdImage" }}
-{{- $values := (first .).Values }}{{ get $values.etcd.images (last .) | default (printf "%s/etcd:%s" $values.registry (last .)) }}
+{{- $values := (first .).Values }}{{ $repository := $values.etcd.repository | default (printf "%s/etcd" $values.registry) }}
+{{- get $values.etcd.images (last .) | default (printf "%s:%s" $repository (last .)) }}
 {{- end }}

@@ -8,7 +8,10 @@
 {{- if kindIs "float64" $recover }}{{ $recover = int64 $recover }}{{ end }}
 apiVersion: v1
 kind: ConfigMap
-metadata: {name: {{ $name }}, namespace: {{ $namespace }}}
+metadata:
+  name: {{ $name }}
+  namespace: {{ $namespace }}
+  annotations: {cetcd/default-versions: {{ include "cetcd.defaultVersions" . | quote }}}
 data:
   cetcd.toml: {{ include "cetcd.settings" . | toJson }}
 ---
