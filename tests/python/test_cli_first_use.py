@@ -144,6 +144,7 @@ def test_guessed_commands_work(server, orders):
 def test_top_level_help_is_short_and_names_the_full_one(server):
     short, full = cetcd(server, "--help"), cetcd(server, "help", "--all")
     assert "cetcd help --all" in short and "Exit codes" not in short
+    assert all(f"\n  {command} " in short.partition("More commands")[0] for command in ("history", "undo"))
     assert "Exit codes" in full and "--data-dir" in full and "list, ls" in full
 
 

@@ -179,11 +179,15 @@ def test_guides_that_use_the_archive_work(fresh_shell, guide):
             assert printed == line.partition("# ")[2]
 
 
-def test_the_python_program_makes_an_instance(shell):
-    program, = (text for language, text in blocks(SDKS) if language == "python")
-    shell.type(ENVIRONMENT)
-    (shell.home / "program.py").write_text(program.replace("127.0.0.1:8379", shell.server.host))
-    assert re.match(r"etcd-\w{8} https://127\.", shell.type("python program.py"))
+def test_the_python_program_writes_backs_up_and_resizes(fresh_shell):
+    server, program = fresh_shell.server, "".join(text for language, text in blocks(SDKS) if language == "python")
+    (server.home / "program.py").write_text(program.replace("127.0.0.1:8379", server.host))
+    created, *others = fresh_shell.type("python program.py").splitlines()
+    assert re.match(r"etcd-\w{8} https://127\.", created)
+    assert others == ["Wrote revision 2", "create_snapshot done", "resize_instance done"]
+    assert cetcd(server, "kv", "get", "from-python", "hello") == "world"
+    assert "first" in cetcd(server, "snapshot", "list", "from-python")
+    assert len(cetcd(server, "get", "from-python", "-o", "json")["Members"]) == 5
 
 
 @pytest.mark.variant

@@ -58,7 +58,7 @@ pub const GROUPS: [(&str, &[&str]); 9] = [
 ];
 
 /// The commands that the short help describes. It lists only the names of the others.
-const COMMON: [&str; 14] = [
+const COMMON: [&str; 16] = [
     "serve",
     "login",
     "create",
@@ -69,6 +69,8 @@ const COMMON: [&str; 14] = [
     "status",
     "resize",
     "upgrade",
+    "history",
+    "undo",
     "backup",
     "restore",
     "recover",
@@ -106,10 +108,9 @@ fn with_short_help(command: Command) -> Command {
     });
     let others: String = others.collect();
     command.help_template(format!(
-        "{{about}}\n\n{{usage-heading}} {{usage}}\n\n{bold}Common commands:{bold:#}\n{common}\n\
+        "{{about}}\n{{usage-heading}} {{usage}}\n\n{bold}Common commands:{bold:#}\n{common}\n\
          {bold}More commands:{bold:#}\n{others}\n\
-         Run `cetcd COMMAND --help` for the options of a command.\n\
-         Run `cetcd help --all` for all commands, global options and exit codes."
+         Run `cetcd COMMAND --help` for its options, or `cetcd help --all` for global options and exit codes."
     ))
 }
 
