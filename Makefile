@@ -1,7 +1,7 @@
 # Each target runs a script in scripts/. `make` lists the targets.
 SHELL := /bin/sh
 .DEFAULT_GOAL := help
-.PHONY: help up down check test test-all e2e e2e-remote night e2e-kubernetes kubernetes-up kubernetes-debug kubernetes-down image kubernetes lint bench scale recovery sim fuzz versions console pictures dist install-test docs
+.PHONY: help up down check test test-rest test-all e2e e2e-remote night e2e-kubernetes kubernetes-up kubernetes-debug kubernetes-down image kubernetes lint bench scale recovery sim fuzz test-tools versions console pictures dist install-test docs
 # One thing at a time: each target uses all cores by itself.
 .NOTPARALLEL:
 # These come only from the command line, so that a variable in the environment cannot narrow a test run.
@@ -28,11 +28,14 @@ check:  ## run the linters except rustdoc, and the fast tests; do this before ea
 	@scripts/lint --quick
 	@scripts/test --fast
 
-test:  ## run the first tier of tests (CRATE=core or SUITE=life: only that one; ARGS goes to the test runner)
+test:  ## run the Rust tests and one scenario for each feature (CRATE=core or SUITE=life: only that one; ARGS goes to the test runner)
 	@scripts/test $(if $(CRATE),--crate '$(CRATE)' $(ARGS),$(if $(SUITE),--suite '$(SUITE)' $(ARGS)))
 
-test-all:  ## run both tiers, which takes hours (AREA=migration: one area of tests/areas.txt; FORM=short|long|agent)
-	@scripts/test --all '$(AREA)' '$(FORM)'
+test-rest:  ## run the client tests of the first tier that `make test` leaves out
+	@scripts/test --rest
+
+test-all:  ## run both tiers, which takes hours (AREA=migration: one area of tests/areas.txt; FORM=short|long|agent|variants)
+	@scripts/test $(if $(filter variants,$(FORM)),--variants '$(AREA)',--all '$(AREA)' '$(FORM)')
 
 e2e:  ## the same as test-all FORM=long
 	@scripts/test --all '' long
@@ -79,7 +82,7 @@ fuzz:  ## fuzz the WAL reader (needs cargo-fuzz; ARGS=600: seconds)
 dist:  ## build the release files: a tarball, a Debian package, an OCI image, the chart, the API schema and an SBOM
 	@scripts/dist
 
-install-test:  ## install from the tarball and with cargo, and serve a key with each (ONLY=tarball|git|dockerfile, TARBALL=FILE, PROFILE=quick)
+install-test:  ## install from the tarball, on Debian 11 and 13 and with cargo, and serve a key with each (ONLY=tarball|debian|git|dockerfile, TARBALL=FILE, PROFILE=quick)
 	@scripts/install-test $(if $(ONLY),--only '$(ONLY)') $(if $(TARBALL),--tarball '$(TARBALL)') $(if $(PROFILE),--profile '$(PROFILE)')
 
 image: dist  ## build the release files; the container image is target/dist/*.oci.tar
@@ -92,6 +95,9 @@ console:  ## build the web console into crates/gateway/assets (needs Node)
 
 pictures:  ## retake the screenshots in docs/images
 	@scripts/console look
+
+test-tools:  ## install every program and etcd version that the first tier uses
+	@scripts/test --install
 
 versions:  ## install every etcd version that the tests use
 	@scripts/versions

@@ -249,15 +249,24 @@ ENV
     )
 }
 
-# Builds target/debug/cetcd. With `-p`, or without `--examples`, its dependencies would have other features than they have for
-# the tests, and most crates would be compiled a second time.
-build_server() {
-    cargo build --profile test --locked --workspace --all-features --bin cetcd --examples </dev/null
-}
+# `make up` and the tests share these. CI and the weekly jobs choose the profile `test`, whose optimised dependencies pay
+# off in a long run. Both profiles build into target/debug.
+build_flags=(--profile "${CETCD_TEST_PROFILE:-dev}" --locked --all-features)
+
+# build_server [CARGO_ARGUMENT...]: builds target/debug/cetcd. `--examples` makes Cargo apply the features of the
+# dev-dependencies, without which the tests would compile most crates again.
+# shellcheck disable=SC2120 # only scripts/test passes arguments
+build_server() { cargo build "${build_flags[@]}" --bin cetcd --examples "$@" </dev/null; }
 
 # build_release [PROFILE]: builds the binary that is shipped, as target/release/cetcd. It is static and has every feature.
 # Only the last step gets the flag, because procedural macros cannot be linked statically.
 build_release() {
+    local libc
+    libc=$(getconf GNU_LIBC_VERSION 2>/dev/null) || libc=''
+    if [ -n "$libc" ] && ! printf '%s\n' 'glibc 2.34' "$libc" | sort -C -V; then
+        die "a release needs glibc 2.34 or later to build (found $libc)." \
+            "An older one loads name-service modules from the host, and crashes on other systems. Build it with the Dockerfile."
+    fi
     cargo rustc --profile "${1:-release}" --locked -p cetcd --all-features --bin cetcd -- -C target-feature=+crt-static </dev/null
 }
 

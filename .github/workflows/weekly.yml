@@ -9,7 +9,7 @@ permissions:
   contents: read
 
 env:
-  CARGO_INCREMENTAL: "0"
+  CETCD_TEST_PROFILE: test
 
 jobs:
   # `make test-all` is split, because GitHub stops a job after six hours.
@@ -23,6 +23,7 @@ jobs:
           - make test-all FORM=long
           - make test-all AREA=simulation
           - make kubernetes
+          - make install-test
           - scripts/lint advisories
     runs-on: ubuntu-24.04
     # ci.yml explains these options.

@@ -3,6 +3,7 @@
 import json
 import os
 import random
+import re
 from collections import Counter
 from pathlib import Path
 
@@ -14,7 +15,7 @@ os.environ["NO_PROXY"] = os.environ["no_proxy"] = "127.0.0.0/8,127.0.0.1,localho
 
 pytest.register_assert_rewrite("support")
 
-from support import durations, skips, thrift  # noqa: E402  (after the line above, which must come first)
+from support import capacity, durations, scenarios, skips, thrift  # noqa: E402  (after the line above, which must come first)
 from support.bed import pod_server  # noqa: E402, F401
 from support.light_bed import kube, kube_server  # noqa: E402, F401
 from support.server import NO_RATE_LIMIT, Server, server_fixture, version_to_test  # noqa: E402
@@ -34,10 +35,20 @@ def pytest_report_header():
     return f"CETCD_TEST_SEED={SEED} (set it to repeat this run's random choices)"
 
 
-def pytest_collection_modifyitems(config, items):
-    """For several workers: tests that share a server stay together, and what took longest the last time begins first.
+def pytest_xdist_auto_num_workers(config):
+    return capacity.workers(capacity.cores(), capacity.memory(), config.getoption("--e2e"))
 
-    A test that never ran here counts with what it is marked to wait, or else with a tenth of its time limit.
+
+def pytest_itemcollected(item):
+    if scenarios.includes(item.nodeid):
+        item.add_marker(pytest.mark.scenario)
+
+
+def pytest_collection_modifyitems(config, items):
+    """Groups and orders the tests for several workers, with the longest group first.
+
+    Tests that share a server form a group. Tests that keep a core busy are spread over one group for each core.
+    A test that never ran here counts with its `waits` mark, or else with a tenth of its time limit.
     """
     if "PYTEST_XDIST_WORKER" not in os.environ:
         return
@@ -46,18 +57,28 @@ def pytest_collection_modifyitems(config, items):
     known = durations.known(config.getoption("--e2e"))
     seconds = Counter()
     for item, group in together.items():
-        if group == item.path.name:
-            item.add_marker(pytest.mark.xdist_group(group))
         waits, limit = item.get_closest_marker("waits"), item.get_closest_marker("timeout")
         seconds[group] += known.get(item.nodeid, waits.args[0] if waits else (limit.args[0] if limit else 60) / 10)
+    lanes, lane_of = [f"core-{number}" for number in range(capacity.cores())], {}
+    for group, duration in seconds.most_common():
+        if group.startswith(capacity.BUSY_SUITES):
+            lane_of[group] = min(lanes, key=lambda lane: seconds[lane])
+            seconds[lane_of[group]] += duration
+    together = {item: lane_of.get(group, group) for item, group in together.items()}
+    for item, group in together.items():
+        if group != item.nodeid:
+            item.add_marker(pytest.mark.xdist_group(group))
     items.sort(key=lambda item: seconds[together[item]], reverse=True)
+
+
+def _reason_of_skip(report):
+    return report.wasxfail if hasattr(report, "wasxfail") else report.longrepr[2].removeprefix("Skipped: ")
 
 
 def _fail_if_unexpectedly_skipped(report):
     """Turns a skip or an expected failure into a failure if CI does not allow it."""
     if report.skipped:
-        reason = report.wasxfail if hasattr(report, "wasxfail") else report.longrepr[2].removeprefix("Skipped: ")
-        if error := skips.objection(report.nodeid, reason):
+        if error := skips.objection(report.nodeid, _reason_of_skip(report)):
             report.outcome, report.longrepr = "failed", error
             vars(report).pop("wasxfail", None)
     return report
@@ -101,14 +122,17 @@ patient_server = server_fixture(NO_RATE_LIMIT, scope="module")
 own_server = server_fixture(NO_RATE_LIMIT)
 
 
-# The closing lines: how long each file took, then the counts alone on a line. With CETCD_TEST_TALLY, a file, they
+# The closing lines: the skips, then the counts alone on a line. With CETCD_TEST_TALLY, a file, they
 # include those of the runs before it that used the same file.
 
-_seconds, _counts = Counter(), {"passed": 0, "failed": 0, "skipped": 0}
+_seconds, _skips, _counts = Counter(), [], {"passed": 0, "failed": 0, "skipped": 0}
 
 
 def pytest_runtest_logreport(report):
-    _seconds[report.nodeid] += report.duration
+    test = re.sub(r"@[\w.-]+$", "", report.nodeid)  # xdist appends the group
+    _seconds[test] += report.duration
+    if report.skipped:
+        _skips.append(f"SKIPPED {test.partition('[')[0]}: {_reason_of_skip(report)}")
     if report.when == "call" or report.outcome != "passed":
         _counts[report.outcome] += 1
 
@@ -122,11 +146,8 @@ def pytest_unconfigure(config):
     if "PYTEST_XDIST_WORKER" in os.environ:
         return
     durations.remember(config.getoption("--e2e"), _seconds)
-    files = Counter()
-    for test, seconds in _seconds.items():
-        files[test.split("::")[0]] += seconds
-    for file, seconds in files.items():
-        print(f"{seconds:7.1f} s  {file}")
+    for line in _skips:
+        print(line)
     tally = os.environ.get("CETCD_TEST_TALLY")
     if tally:
         path = Path(tally)

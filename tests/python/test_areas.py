@@ -1,9 +1,13 @@
-"""Every test of the second tier belongs to an area, and CI runs every phase."""
+"""Which tests `make test` and CI run, and how many at once."""
 
 import os
+import re
 import subprocess
 from collections import Counter
+from fnmatch import fnmatchcase
 
+import pytest
+from support import capacity, scenarios
 from support.server import ROOT
 from support.skips import SECOND_TIER
 
@@ -26,12 +30,74 @@ def test_second_tier_rust_tests_are_in_the_simulation_area():
     assert {path.relative_to(ROOT).parts[1] for path in files} == {"core", "sim"}
 
 
+def test_every_feature_in_the_readme_has_a_scenario():
+    features = re.findall(r"^- \*\*(.+?)\.\*\*", (ROOT / "README.md").read_text().split("## Features")[1].split("\n## ")[0], re.MULTILINE)
+    assert features and set(features) <= set(scenarios.SUBJECTS)
+    tests = [f"{path.name}::{name}" for path in SUITES.glob("test_*.py") for name in re.findall(r"def (test_\w+)", path.read_text())]
+    assert [pattern for pattern in scenarios.PATTERNS if not any(fnmatchcase(test, pattern) for test in tests)] == []
+
+
+@pytest.mark.parametrize(("cores", "gibibytes", "workers"), [(1, 8, 3), (2, 24, 5), (8, 4, 2), (2, 1, 1), (64, 256, 16)])
+def test_workers_fit_the_cores_and_the_memory(cores, gibibytes, workers):
+    assert capacity.workers(cores, gibibytes * 2**30) == workers
+
+
+class Repository:
+    """Commits of its own for CI's scripts, and a `make` that only reports a result."""
+
+    def __init__(self, folder):
+        self.folder = folder
+        own = {"GIT_DIR": folder / ".git", "HOME": folder, "XDG_CACHE_HOME": folder, "CETCD_TEST_PICTURES": folder}
+        self.environment = os.environ | own | {"PATH": f"{folder}:{os.environ['PATH']}", "CETCD_TEST_BASE": ""}
+        self.run("git", "init")
+
+    def run(self, *command, check=True):
+        return subprocess.run(command, cwd=self.folder, env=self.environment, capture_output=True, text=True, check=check)
+
+    def commit(self, *paths, message="Change"):
+        for path in paths:
+            (self.folder / path).parent.mkdir(parents=True, exist_ok=True)
+            (self.folder / path).touch()
+        self.run("git", "add", *paths)
+        self.run("git", "-c", "user.name=test", "-c", "user.email=test@cetcd.invalid", "commit", "-m", message)
+
+    def areas(self):
+        return self.run(ROOT / "scripts/changed-areas").stdout.splitlines()
+
+    def ci(self, failing):
+        (self.folder / "make").write_text(f'#!/bin/sh\n[ "$1" != {failing} ]\n')
+        (self.folder / "make").chmod(0o755)
+        done = self.run("bash", ROOT / ".ci/run", check=False)
+        return done.returncode, re.findall(r" s  make (.*)", done.stdout)
+
+
+def test_changed_paths_choose_the_areas(tmp_path):
+    repository = Repository(tmp_path)
+    repository.commit("crates/indexer/src/lib.rs")
+    repository.commit("docs/design/history.md")
+    assert repository.areas() == ["archive required"]
+    repository.commit("crates/pki/src/a.rs", "crates/pki/src/b.rs", "tests/python/test_package.py")
+    assert repository.areas() == ["console required", "access optional", "archive optional"]
+    repository.commit("tests/python/support/shop.py", message="Fix\n\nTest-Area: healing\nTest-Area: misspelt")
+    repository.environment["CETCD_TEST_BASE"] = "HEAD~1"
+    assert repository.areas()[:2] == ["healing required", "kubernetes required"]
+
+
 def test_ci_reports_every_phase_after_a_failure(tmp_path):
-    make = tmp_path / "make"
-    make.write_text('#!/bin/sh\n[ "$1" != lint ]\n')
-    make.chmod(0o755)
-    environment = os.environ | {"PATH": f"{tmp_path}:{os.environ['PATH']}", "CETCD_TEST_PICTURES": str(tmp_path)}
-    done = subprocess.run(["bash", ROOT / ".ci/run"], env=environment, capture_output=True, text=True, check=False)
-    lint, test, area = (line.split(" s  ")[1] for line in done.stdout.splitlines()[-4:-1])
-    assert (done.returncode, lint, test) == (1, "make lint: FAILED", "make test: passed")
-    assert area.startswith("make test-all AREA=") and area.endswith(": passed")
+    repository = Repository(tmp_path)
+    repository.commit("console/src/main.tsx")
+    assert repository.ci("lint") == (
+        1,
+        ["lint: FAILED", "test: passed", "test-rest: passed", "test-all AREA=console FORM=variants: passed"],
+    )
+
+
+def test_failed_area_runs_again_until_it_passes(tmp_path):
+    repository = Repository(tmp_path)
+    repository.commit("console/src/main.tsx")
+    assert repository.ci("test-all")[0] == 1
+    repository.commit("unrelated.txt")
+    repository.environment["CETCD_TEST_BASE"] = "HEAD~1"
+    first_tier = ["lint: passed", "test: passed", "test-rest: passed"]
+    assert repository.ci("none") == (0, [*first_tier, "test-all AREA=console FORM=variants: passed"])
+    assert repository.ci("none") == (0, first_tier)

@@ -8,7 +8,7 @@ from .server import Server
 from .waiting import until
 
 needs_light_bed = [
-    pytest.mark.skipif(not PROGRAMS, reason="CETCD_TEST_KUBE=$(scripts/test-env kube) names the programs"),
+    pytest.mark.skipif(not PROGRAMS, reason="needs Kubernetes: install micromamba, or set CETCD_TEST_KUBE=$(scripts/test-env kube)"),
     pytest.mark.timeout(400),
 ]
 VERSION = "v3.6.17"

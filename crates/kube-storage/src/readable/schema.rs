@@ -1,10 +1,10 @@
-//! The messages of Kubernetes' built-in objects, from the table that `build.rs` makes.
+//! The messages of Kubernetes' built-in objects, from the table that `scripts/kubernetes-messages` generates.
 
 use std::{collections::HashMap, sync::LazyLock};
 
 /// The fields of each message, by its full name.
 static MESSAGES: LazyLock<HashMap<&str, &str>> = LazyLock::new(|| {
-    let lines = include_str!(concat!(env!("OUT_DIR"), "/messages.txt")).lines();
+    let lines = include_str!("messages.txt").lines().filter(|line| !line.starts_with('#'));
     lines.map(|line| line.split_once(' ').unwrap_or((line, ""))).collect()
 });
 
