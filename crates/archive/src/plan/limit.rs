@@ -9,14 +9,17 @@ pub struct Cut<'a> {
     pub timeline: &'a Timeline,
     /// Its first base that stays.
     pub base: &'a Base,
-    /// The earlier timelines. `base` must be read and found intact before they are given up.
+    /// The earlier timelines.
     pub dropped: Vec<&'a Timeline>,
+    /// The bases that must be read and found intact before `dropped` is given up.
+    pub verify: Vec<(&'a Timeline, &'a Base)>,
 }
 
 /// Returns the earliest base from which the archive fits its limit, or else the newest base. Returns `None` if that gives
 /// up nothing more.
 ///
-/// Only this service's timelines count, and none that may have writes which the newest one lacks.
+/// Only this service's timelines count, and none that may have writes which the newest one lacks. No timeline is
+/// given up before the current one has a base: after a rollback, any of the others may have the newest data.
 pub fn cut<'a>(record: &ArchiveRecord, catalog: &'a Catalog) -> Option<Cut<'a>> {
     let limit = record.max_bytes()?;
     let counts = |timeline: &&Timeline| {
@@ -29,8 +32,11 @@ pub fn cut<'a>(record: &ArchiveRecord, catalog: &'a Catalog) -> Option<Cut<'a>> 
     if total <= limit {
         return None;
     }
+    let current = timelines.iter().copied().find(|timeline| record.is_current(&timeline.id));
+    let newest = current.and_then(|timeline| Some((timeline, timeline.bases.last()?)));
+    let candidates = if newest.is_some() { timelines.len() } else { 1 };
     let (mut chosen, mut earlier) = (None, 0);
-    'search: for (position, timeline) in timelines.iter().copied().enumerate() {
+    'search: for (position, timeline) in timelines.iter().copied().enumerate().take(candidates) {
         let mut ends: Vec<(u64, u64)> = timeline.segments.iter().map(|segment| (segment.last, segment.bytes)).collect();
         ends.sort_unstable();
         let (mut ends, mut freed) = (ends.into_iter().peekable(), earlier);
@@ -51,5 +57,7 @@ pub fn cut<'a>(record: &ArchiveRecord, catalog: &'a Catalog) -> Option<Cut<'a>> 
     // An archiver that is behind adds segments before the last cut. Deletions that fail are left to their own retries.
     let is_due =
         record.cleanup_error.is_empty() || !dropped.is_empty() || record.floors.get(&timeline.id) < Some(&base.index);
-    (is_due && !dropped.iter().any(|one| record.is_current(&one.id))).then_some(Cut { timeline, base, dropped })
+    let needed = [Some((timeline, base)), newest.filter(|(current, _)| current.id != timeline.id)];
+    let verify = needed.into_iter().flatten().filter(|_| !dropped.is_empty()).collect();
+    (is_due && !dropped.iter().any(|one| record.is_current(&one.id))).then_some(Cut { timeline, base, dropped, verify })
 }

@@ -335,12 +335,15 @@ impl Keeper {
         let (archive, (_, mut catalog)) = (archives.archive(&id).await?, archives.list(&id, true).await?);
         let (mut record, now) = (self.age(Some(&catalog)).await?, archives.parts.world.clock.now());
         let may_cut = seen.instance.as_deref().is_some_and(|instance| plan::may_cut(instance, &seen.status));
-        if may_cut
-            && let Some(cut) = plan::cut(&record, &catalog)
-            && (cut.dropped.is_empty() || archive.verify_base(cut.timeline, cut.base, findings).await?)
-        {
-            archives.update(&id, &|record| record.note_cut(&cut)).await?;
-            record.note_cut(&cut);
+        if may_cut && let Some(cut) = plan::cut(&record, &catalog) {
+            let mut is_safe = true;
+            for (timeline, base) in &cut.verify {
+                is_safe &= archive.verify_base(timeline, base, findings).await?;
+            }
+            if is_safe {
+                archives.update(&id, &|record| record.note_cut(&cut)).await?;
+                record.note_cut(&cut);
+            }
         }
         let (mut outcome, mut has_deleted) = (Ok(()), false);
         for chore in plan::chores(&record, &catalog, seen.incarnation, now) {

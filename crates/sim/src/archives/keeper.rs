@@ -205,8 +205,8 @@ impl Keeper<'_> {
         if plan::may_cut(&host.instance, &host.status)
             && let Some(cut) = plan::cut(&host.record, &catalog)
         {
-            let data = &cut.base.objects[1].name;
-            if !cut.dropped.is_empty() && self.world.objects[data].is_damaged {
+            let mut needed = cut.verify.iter().map(|(_, base)| &base.objects[1].name);
+            if let Some(data) = needed.find(|data| self.world.objects[*data].is_damaged) {
                 findings.damaged.insert(data.clone());
             } else {
                 self.survive()?;
@@ -250,9 +250,9 @@ impl Keeper<'_> {
         let gone: BTreeSet<Data> = &before - &self.world.recoverable(id);
         let retention = SignedDuration::from_hours(24) * self.host.record.retention_days.cast_signed();
         let is_current = self.host.record.current.as_ref().is_some_and(|current| current.timeline == *id);
-        // A size limit gives up young data, but only the oldest.
+        // A size limit gives up young data, but only if another copy has that write or a later one.
         let is_cut = self.host.record.floors.contains_key(id)
-            && self.host.record.owned.iter().any(|own| self.world.recoverable(own).last() > gone.last());
+            && self.host.record.owned.iter().any(|own| self.world.recoverable(own).last() >= gone.last());
         match gone.last().map(|data| (data, self.world.now.duration_since(self.world.writes[*data].at))) {
             Some((data, age)) if age < retention && !is_cut => {
                 Err(Stop::Violation(format!("the write {data} of timeline {id} expires at the age of {age:#}")))

@@ -19,6 +19,13 @@ fn archive_offers_the_right_data_and_expires_nothing_early() {
 }
 
 #[test]
+fn size_limit_keeps_the_newest_data_after_a_rollback() {
+    for seed in [603, 312_260_015, 312_260_159, 312_260_223, 312_260_303] {
+        archives::run(seed, Bug::None, &mut Counts::default()).unwrap();
+    }
+}
+
+#[test]
 #[ignore = "second tier"]
 fn rare_events_keep_the_invariants_too() {
     let counts = run(200);
