@@ -1,5 +1,7 @@
 """Restores through custom resources. The members are processes. `test_pods_corrections.py` also starts a new instance in pods."""
 
+from datetime import UTC, datetime, timedelta
+
 import pytest
 from support import archive, processes
 from support.api_proxy import ApiProxy
@@ -135,6 +137,32 @@ def test_a_restore_in_place_runs_once(orders):
     etcd.apply("EtcdInstance", "orders", manifest)
     orders.outcome("RestoreIgnored")
     assert orders.keys() == {} and len(orders.restores()) == 2
+
+
+@pytest.mark.parametrize("kind", ["time", "revision"])
+def test_a_future_moment_stays_refused_after_it_has_passed(orders, kind):
+    etcd, token = orders.etcd, orders.etcd.recovery("orders")["restoreToken"]
+    time = datetime.now(UTC) + timedelta(seconds=30 if kind == "time" else 0)
+    moment = {"time": f"{time:%Y-%m-%dT%H:%M:%SZ}", "revision": orders.revision + 1}[kind]
+    manifest = {**orders.spec, "restore": {"token": token, "pointInTime": {kind: moment}}}
+    etcd.apply("EtcdInstance", "orders", manifest)
+    etcd.condition("orders", "Refused")
+    until("the archive has passed the time", lambda: datetime.fromisoformat(orders.describe()["Latest"]) > time, 90)
+    later = {"/app/a": "acknowledged", "/app/b": "acknowledged"}
+    for key, value in later.items():
+        orders.put(key, value)
+
+    # Neither the process nor the resource remembers the refusal.
+    etcd("delete", "etcdinstance", "orders")
+    orders.server.kill()
+    orders.server.start()
+    etcd.apply("EtcdInstance", "orders", manifest)
+    assert "was in the future" in etcd.condition("orders", "Refused")
+    assert orders.restores() == [] and orders.keys() == KEYS | later
+
+    etcd.edit("orders", restore={"pointInTime": {"time": None, "revision": orders.revision}})
+    orders.outcome("Restored")
+    assert orders.keys() == KEYS
 
 
 def test_bootstrap_takes_a_moment_of_its_own_namespace(kube, orders):

@@ -23,6 +23,9 @@ pub struct Owner {
     /// The restores in place. They outlive a resource, so that one with the same manifest does not repeat them.
     #[serde(default, skip_serializing_if = "Restores::is_empty")]
     pub restores: Restores,
+    /// The resource's `spec.restore` as JSON, if its moment was in the future when it was first seen.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub premature_restore: Option<String>,
 }
 
 /// The restores in place of an instance that has an owner. Unlike the request itself, a cancellation does not revert them.

@@ -133,6 +133,12 @@ pub enum Error {
          time, a revision or a snapshot."
     )]
     HasNewestData,
+    /// Waiting for the moment would discard the writes between it and the next attempt.
+    #[error(
+        "The moment in `spec.restore.pointInTime` was in the future when cetcd first saw it, so this restore is not \
+         retried. A time that ends in `Z` is in UTC. Correct or remove `spec.restore`."
+    )]
+    PrematureRestore,
     /// `spec.restore.backup` names a snapshot of another instance.
     #[error("The EtcdBackup is of the instance {0}. Only a new resource can start from it, with `spec.bootstrap`.")]
     OtherInstance(String),

@@ -221,7 +221,9 @@ impl<'a> Reconciler<'a> {
 
     async fn converge(self, instance: &Instance, memory: &mut Memory) -> Result<Report, Error> {
         let Self { round, resource } = self;
-        let owner = Owner { name: resource.key(), fields: requests::owned_fields(&resource.spec), ..Owner::default() };
+        let premature_restore = self.premature_restore(instance).await?;
+        let (is_premature, fields) = (premature_restore.is_some(), requests::owned_fields(&resource.spec));
+        let owner = Owner { name: resource.key(), fields, premature_restore, ..Owner::default() };
         round.api.set_owner(instance, owner).await?;
         if resource.annotation(INSTANCE_ID) != Some(instance.id.as_str()) {
             round.client.patch_metadata(resource, json!({ "annotations": { INSTANCE_ID: instance.id } })).await?;
@@ -235,7 +237,7 @@ impl<'a> Reconciler<'a> {
         report.advice = advice::for_instance(instance, &progress, &report.recovery, round.now());
         report.notes.extend(self.creation_notes(instance));
         report.notes.extend(self.predecessor_note(instance).await?);
-        self.restore_or_change(instance, &progress, &mut report, memory).await;
+        self.restore_or_change(instance, &progress, is_premature, &mut report, memory).await;
         let secret = self.keep_secret(instance, has_served, &mut memory.connection).await;
         report.refusal = report.refusal.or(secret.err());
         let address = self.keep_address(instance, &mut report, &mut memory.connection).await;
@@ -271,12 +273,13 @@ impl<'a> Reconciler<'a> {
         self,
         instance: &Instance,
         progress: &Progress,
+        is_premature: bool,
         report: &mut Report,
         memory: &mut Memory,
     ) {
         let mut refusal = None;
         if let Some(wanted) = &self.resource.spec.restore {
-            match self.restore(instance, &progress.status, wanted, &mut memory.restore).await {
+            match self.restore(instance, &progress.status, wanted, is_premature, &mut memory.restore).await {
                 Outcome::Accepted(note) => {
                     report.notes.push(note);
                     report.advice = None;

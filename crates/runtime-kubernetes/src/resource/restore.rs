@@ -2,8 +2,12 @@
 
 use std::time::Duration;
 
-use cetcd_api::actions::{DescribeEtcdRecoveryRequest, DescribeEtcdRecoveryResponse, RestoreEtcdSnapshotRequest};
+use cetcd_api::actions::{
+    DescribeEtcdMembersRequest, DescribeEtcdRecoveryRequest, DescribeEtcdRecoveryResponse, RestoreEtcdSnapshotRequest,
+};
 use cetcd_core::{Instance, Status};
+use jiff::Timestamp;
+use serde_json::json;
 use tokio::time::Instant;
 
 use super::{
@@ -96,8 +100,43 @@ impl<'a> Reconciler<'a> {
         outcome
     }
 
+    /// The new value of [`cetcd_core::owner::Owner::premature_restore`]. The store keeps it, so it outlasts a restart and
+    /// a resource that is created again from the same manifest.
+    pub async fn premature_restore(self, instance: &Instance) -> Result<Option<String>, Error> {
+        let wanted = self.resource.spec.restore.as_ref();
+        let open = wanted.filter(|wanted| recovery::started_by(instance, &wanted.token).is_none());
+        let Some(point) = open.and_then(|wanted| wanted.point_in_time.as_ref()) else { return Ok(None) };
+        let request = json!(wanted).to_string();
+        let known = instance.spec.meta.owner.as_ref().and_then(|owner| owner.premature_restore.as_ref());
+        Ok((known == Some(&request) || self.is_in_future(instance.id.as_str(), point).await?).then_some(request))
+    }
+
+    async fn is_in_future(self, id: &str, point: &PointInTime) -> Result<bool, Error> {
+        let Some(revision) = point.revision else {
+            let time = point.time.as_ref().and_then(|time| time.parse::<Timestamp>().ok());
+            return Ok(time.is_some_and(|time| time > self.round.now()));
+        };
+        let stored = self.recovery(id, false).await?;
+        if stored.ranges.iter().chain(&stored.gaps).any(|span| revision <= span.last_revision) {
+            return Ok(false);
+        }
+        let members = self.read(&DescribeEtcdMembersRequest { instance_id: id.to_owned() }).await?.members;
+        Ok(match members.iter().flatten().filter_map(|member| member.revision).max() {
+            Some(current) => revision.unsigned_abs() > current,
+            // A lost cluster creates no revision while its token lasts, and its storage may only be unreadable.
+            None => stored.state == recovery::SERVING,
+        })
+    }
+
     /// Requests the restore in place if its token is the current one.
-    pub async fn restore(self, instance: &Instance, status: &Status, wanted: &Restore, memory: &mut Memory) -> Outcome {
+    pub async fn restore(
+        self,
+        instance: &Instance,
+        status: &Status,
+        wanted: &Restore,
+        is_premature: bool,
+        memory: &mut Memory,
+    ) -> Outcome {
         let token = &wanted.token;
         let known = self.resource.status.conditions.iter().find(|one| one.type_ == RESTORE);
         // A store that was recovered from an older copy has forgotten the restore, but the resource has not.
@@ -105,6 +144,10 @@ impl<'a> Reconciler<'a> {
             known.is_some_and(|one| one.reason == RESTORED && one.message.starts_with(&recovery::subject(token)));
         if was_restored || *token != recovery::restore_token(instance, status) {
             return Outcome::NotRequested(recovery::outcome(instance, status, token, was_restored));
+        }
+        if is_premature {
+            let note = recovery::restore_note(token, "RestoreRefused", "named a future moment, and will not start.");
+            return Outcome::Refused(note, Error::PrematureRestore);
         }
         let attempt = Box::pin(self.request_restore(instance, wanted));
         match if wanted.point_in_time.is_some() { self.paced(memory, attempt).await } else { attempt.await } {
