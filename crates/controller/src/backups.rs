@@ -178,7 +178,7 @@ pub struct StoppedMember<'a> {
 }
 
 /// Why object storage, or the member, did not do it. In words for the owner of the instance: without secrets.
-#[derive(Debug, thiserror::Error)]
+#[derive(Debug, Clone, thiserror::Error)]
 #[error("{reason}")]
 pub struct BackupError {
     /// What went wrong, on what, and what to do.

@@ -175,7 +175,7 @@ pub fn first_difference(databases: [&Path; 2]) -> io::Result<Option<i64>> {
     let width = ends[0].max(ends[1]).saturating_sub(compacted) / PARTS + 1;
     let (hasher, mut sums) = (RandomState::new(), BTreeMap::<u64, u64>::new());
     for file in &files {
-        revisions(file, &Control::default(), &mut |Revision { main, sub, is_tombstone, message }| {
+        revisions(file, &Control::default(), &mut |Revision { main, sub, is_tombstone, message, .. }| {
             let start = main.checked_sub(compacted + 1).map_or(0, |offset| main - offset % width);
             *sums.entry(start).or_default() ^= hasher.hash_one((main, sub, is_tombstone, message));
             Ok(())

@@ -98,14 +98,14 @@ impl Index {
         Ok(select.exists((start, revision))? && self.thinned()? < start)
     }
 
-    /// Gives `past` the last change of each wanted key in `part` up to `revision`, and returns those whose values are not
-    /// cached. Returns `None` if the index lacks one of them, and `past` is then of no use.
+    /// Gives `earlier` the last change of each wanted key in `part` up to `revision`, and returns those whose values are not
+    /// cached. Returns `None` if the index lacks one of them, and `earlier` is then of no use.
     pub fn last_writes(
         &self,
         part: &Part,
         revision: u64,
         is_wanted: &dyn Fn(&[u8]) -> bool,
-        past: &mut Past,
+        earlier: &mut Past,
     ) -> Result<Option<Vec<LoggedWrite>>> {
         let _snapshot = self.database.unchecked_transaction()?;
         if !self.has_all(part, revision)? {
@@ -128,11 +128,11 @@ impl Index {
             let (timeline, mod_revision, _) = split(at);
             let facts = KeyValue { create_revision, mod_revision, lease, ..KeyValue::default() };
             let Some(size) = size else {
-                past.offer(KeyValue { key: &key, ..facts })?;
+                earlier.offer(KeyValue { key: &key, ..facts })?;
                 continue;
             };
             match self.location(timeline, id, mod_revision, size)? {
-                Location::Cached(value) => past.offer(KeyValue { key: &key, value: &value, ..facts })?,
+                Location::Cached(value) => earlier.offer(KeyValue { key: &key, value: &value, ..facts })?,
                 Location::Log(entry, slot) if entry > part.from.index => {
                     logged.push(LoggedWrite { at: (entry, slot), key, size, facts });
                 }

@@ -36,11 +36,11 @@ impl Reading<'_> {
         Ok(Past::new(&self.histories.work_dir()?)?)
     }
 
-    /// Adds the keys of a database that `past` does not have yet.
-    async fn complete(&self, past: Past, file: Arc<File>) -> Result<Past> {
+    /// Adds the keys of a database that `earlier` does not have yet.
+    async fn complete(&self, earlier: Past, file: Arc<File>) -> Result<Past> {
         let (is_wanted, revision) = (self.is_wanted(), self.undo.request.revision);
         let (control, _cancel) = self.meter.scan(&file);
-        Ok(spawn_blocking(move || past.offer_database(&file, &is_wanted, revision, &control)).await??)
+        Ok(spawn_blocking(move || earlier.offer_database(&file, &is_wanted, revision, &control)).await??)
     }
 
     pub async fn snapshot(&self) -> Result<Past> {
@@ -67,7 +67,7 @@ impl Reading<'_> {
             .rfind(|part| is_source(&part.timeline) && (part.from.revision..=part.to.revision).contains(&revision));
         let part = part.ok_or_else(|| Error::NotArchived(id.clone()))?;
         match Box::pin(self.by_index(&listing, part)).await {
-            Ok(Some(past)) => return Ok(past),
+            Ok(Some(earlier)) => return Ok(earlier),
             Ok(None) => {}
             Err(error) => tracing::warn!(instance = %id, "an undo cannot use the history index: {error}"),
         }
@@ -99,10 +99,13 @@ impl Reading<'_> {
     /// Reads the last write of each key that has changed since the base, and the other keys from the base.
     async fn by_index(&self, listing: &Listing, part: &Part) -> Result<Option<Past>> {
         self.await_index(part).await?;
-        let (mut past, own) = (self.empty()?, part.clone());
+        let (mut earlier, own) = (self.empty()?, part.clone());
         let (is_wanted, revision) = (self.is_wanted(), self.undo.request.revision);
-        let find = move |index: &Index| Ok(index.last_writes(&own, revision, &is_wanted, &mut past)?.zip(Some(past)));
-        let Some((writes, mut past)) = self.histories.read(&self.undo.instance, find).await? else { return Ok(None) };
+        let find =
+            move |index: &Index| Ok(index.last_writes(&own, revision, &is_wanted, &mut earlier)?.zip(Some(earlier)));
+        let Some((writes, mut earlier)) = self.histories.read(&self.undo.instance, find).await? else {
+            return Ok(None);
+        };
         let mut wanted = BTreeMap::<u64, Vec<LoggedWrite>>::new();
         for write in writes {
             wanted.entry(write.at.0).or_default().push(write);
@@ -119,15 +122,15 @@ impl Reading<'_> {
                         let put =
                             puts.get(at.1 as usize).filter(|put| put.key == key && put.value.len() as u64 == size);
                         let put = put.ok_or(cetcd_history::Error::Mismatch(facts.mod_revision))?;
-                        past.offer(KeyValue { key: &key, value: &put.value, ..facts })?;
+                        earlier.offer(KeyValue { key: &key, value: &put.value, ..facts })?;
                     }
                 }
-                Ok::<_, Error>(past)
+                Ok::<_, Error>(earlier)
             };
-            past = spawn_blocking(copy).await??;
+            earlier = spawn_blocking(copy).await??;
         }
         let base = self.histories.base(listing, &part.timeline, listing.base(part)?, self.meter).await?;
-        self.complete(past, base).await.map(Some)
+        self.complete(earlier, base).await.map(Some)
     }
 
     /// Applies every watched revision to the newest base that can be read.
@@ -138,16 +141,17 @@ impl Reading<'_> {
                 base => break base?,
             }
         };
-        let mut past = self.complete(self.empty()?, base).await?;
+        let mut earlier = self.complete(self.empty()?, base).await?;
         let (first, last) = (part.from.revision, self.undo.request.revision);
         let mut reader = listing.archive.read(listing.timeline(part)?, first + 1, last);
         while let Some(segment) = reader.next().await? {
             self.meter.log(segment.last() - first, last - first);
             let is_wanted = self.is_wanted();
-            let apply = move || segment.entries.iter().try_for_each(|one| past.apply(one, &is_wanted)).map(|()| past);
-            past = spawn_blocking(apply).await??;
+            let apply =
+                move || segment.entries.iter().try_for_each(|one| earlier.apply(one, &is_wanted)).map(|()| earlier);
+            earlier = spawn_blocking(apply).await??;
         }
-        Ok(past)
+        Ok(earlier)
     }
 
     async fn by_replay(&self, listing: &Listing, part: &Part) -> Result<Past> {
