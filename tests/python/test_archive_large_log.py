@@ -33,4 +33,5 @@ def test_large_log_gets_a_base_and_restores_across_batches(kind, version, tmp_pa
                 subject.ctl("compact", str(revisions[-1]))
                 assert bases() == first
         until("another base is taken", lambda: bases() > first, 120)
-        assert subject.restored("key", Revision=revisions[160]).strip() == "160"
+        with subject.copy(Revision=revisions[160]) as (copy, _):
+            assert copy.get("key").strip() == "160"

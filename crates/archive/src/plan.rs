@@ -248,7 +248,8 @@ fn needs_base(record: &ArchiveRecord, status: &Status, now: Timestamp) -> bool {
     };
     let is_busy = record.shipped.stored.index.saturating_sub(base.index) >= BASE_AFTER_ENTRIES;
     // On etcd 3.4, only a written key moves a base forward.
-    let is_long = (record.has_long_log() || record.has_outgrown_base()) && record.shipped.stored.revision > base.revision;
+    let is_long =
+        (record.has_long_log() || record.has_outgrown_base()) && record.shipped.stored.revision > base.revision;
     is_upgraded
         || (is_long && age >= LIMITED_BASE_EVERY)
         || record.data_repairs != status.data_repairs

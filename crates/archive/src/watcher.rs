@@ -120,7 +120,11 @@ impl Watcher {
 
     fn report(&self) -> Shipped {
         let report = self.spool.report();
-        Shipped { uploaded: [(0, report.uploaded_bytes)].into(), logged: [(0, report.logged_bytes)].into(), ..report.shipped }
+        Shipped {
+            uploaded: [(0, report.uploaded_bytes)].into(),
+            logged: [(0, report.logged_bytes)].into(),
+            ..report.shipped
+        }
     }
 
     /// The same after it was saved, so that the next run knows every moment that was offered.

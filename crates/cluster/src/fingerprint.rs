@@ -76,7 +76,8 @@ impl Session {
         let Ok(turn) = self.turns.take(&self.target.instance, Purpose::Fingerprint).await else {
             return Ok(Default::default());
         };
-        let found = join_all(revisions.into_iter().rev().take(MAX_WRITES).map(|one| self.whole_or_remaining(one))).await;
+        let found =
+            join_all(revisions.into_iter().rev().take(MAX_WRITES).map(|one| self.whole_or_remaining(one))).await;
         turn.finish(found.iter().any(Result::is_err));
         let (whole, remaining): (Vec<_>, Vec<_>) = found.into_iter().rev().flatten().unzip();
         Ok((whole.into_iter().flatten().collect(), remaining.into_iter().flatten().collect()))

@@ -74,7 +74,13 @@ pub trait Revisions: Send + Sync + 'static {
     async fn space(&self, through: &[Target]) -> Result<Space>;
 
     /// Passes each change in `revisions` to `visit`, possibly twice. Returns the first revision that was not compacted.
-    async fn changes(&self, through: &[Target], filter: &Filter, revisions: &RangeInclusive<u64>, visit: &Visit<'_>) -> Result<u64>;
+    async fn changes(
+        &self,
+        through: &[Target],
+        filter: &Filter,
+        revisions: &RangeInclusive<u64>,
+        visit: &Visit<'_>,
+    ) -> Result<u64>;
 
     /// Whether a lease exists.
     async fn has_lease(&self, through: &[Target], id: i64) -> Result<bool>;
@@ -120,8 +126,15 @@ impl Revisions for ClusterClient {
         })
     }
 
-    async fn changes(&self, through: &[Target], filter: &Filter, revisions: &RangeInclusive<u64>, visit: &Visit<'_>) -> Result<u64> {
-        self.at_first(through, |member| async move { Box::pin(member.recent_changes(filter, revisions, visit)).await }).await
+    async fn changes(
+        &self,
+        through: &[Target],
+        filter: &Filter,
+        revisions: &RangeInclusive<u64>,
+        visit: &Visit<'_>,
+    ) -> Result<u64> {
+        self.at_first(through, |member| async move { Box::pin(member.recent_changes(filter, revisions, visit)).await })
+            .await
     }
 
     async fn has_lease(&self, through: &[Target], id: i64) -> Result<bool> {

@@ -112,7 +112,16 @@ fn puts_of(digest: &str) -> &str {
 impl Follower {
     pub fn new(spool: Arc<Spool>, cursor: Cursor, interval: Duration) -> Self {
         let (recorder, leases) = (Recorder::new(cursor), Leases::default());
-        Self { spool, interval, recorder, leases, unspooled: Vec::new(), cut_at: Instant::now(), must_skip: false, stalls: 0 }
+        Self {
+            spool,
+            interval,
+            recorder,
+            leases,
+            unspooled: Vec::new(),
+            cut_at: Instant::now(),
+            must_skip: false,
+            stalls: 0,
+        }
     }
 
     /// Returns after `stop`, once the spool has every revision that was received.

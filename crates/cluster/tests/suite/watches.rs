@@ -19,18 +19,27 @@ use futures::StreamExt;
 use crate::support::{Member, newest, versions};
 
 async fn started(version: &EtcdVersion) -> (Member, ClusterClient, Client) {
-    let (mut member, own) = (Member::start(version, false), ClusterClient::new(Options { timeout: Duration::from_secs(20) }));
+    let (mut member, own) =
+        (Member::start(version, false), ClusterClient::new(Options { timeout: Duration::from_secs(20) }));
     member.serving(&own).await;
     let client = Client::connect([member.target.url.to_string()], None).await.unwrap();
     (member, own, client)
 }
 
 fn prefixes(prefixes: &[&str]) -> Filter {
-    Filter { ranges: prefixes.iter().map(|one| KeyRange::page(one.as_bytes().to_vec(), None, 0)).collect(), ..Filter::default() }
+    Filter {
+        ranges: prefixes.iter().map(|one| KeyRange::page(one.as_bytes().to_vec(), None, 0)).collect(),
+        ..Filter::default()
+    }
 }
 
 /// The first whole revision, and the sorted changes as `REVISION KEY SIZE_BEFORE>SIZE`.
-async fn read(own: &ClusterClient, target: &Target, filter: Filter, revisions: RangeInclusive<u64>) -> (u64, Vec<String>) {
+async fn read(
+    own: &ClusterClient,
+    target: &Target,
+    filter: Filter,
+    revisions: RangeInclusive<u64>,
+) -> (u64, Vec<String>) {
     let found = Mutex::new(Vec::new());
     let first = own
         .changes(slice::from_ref(target), &filter, &revisions, &|_, new, old| {

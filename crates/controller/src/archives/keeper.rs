@@ -134,9 +134,9 @@ impl Keeper {
                     (self.memory, self.cut_due) = (Memory::default(), Instant::now());
                 }
                 Step::StartTimeline { forked } => {
- self.start_timeline(&seen, forked).await?;
- (self.base_pace, self.base_due) = (BasePace::default(), Instant::now());
-}
+                    self.start_timeline(&seen, forked).await?;
+                    (self.base_pace, self.base_due) = (BasePace::default(), Instant::now());
+                }
                 Step::AddBranch => self.add_branch(&seen).await?,
                 Step::List => {
                     self.archives.list(&self.id, true).await?;

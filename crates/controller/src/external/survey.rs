@@ -3,9 +3,7 @@
 use std::collections::BTreeSet;
 
 use cetcd_cluster::{
-    AlarmKind, ClientUrl, ClusterMember, ClusterReader, Error, MemberStatus, Target,
-    external::ExternalCluster,
-    quota,
+    AlarmKind, ClientUrl, ClusterMember, ClusterReader, Error, MemberStatus, Target, external::ExternalCluster, quota,
 };
 use cetcd_core::{
     clock::is_over,

@@ -359,7 +359,7 @@ impl ClusterReader for SimEtcd {
                 revision: data.index.min(cluster.acknowledged).cast_signed(),
                 database_bytes: SMALL,
                 database_bytes_in_use: Some(SMALL),
-quota_bytes: None,
+                quota_bytes: None,
                 learner: !cluster.has_voter(data.id),
                 version: String::new(),
                 errors: Vec::new(),

@@ -49,7 +49,7 @@ impl Sim {
             revision: revision.cast_signed(),
             database_bytes: 0,
             database_bytes_in_use: None,
-quota_bytes: None,
+            quota_bytes: None,
             learner: false,
             version,
             errors: Vec::new(),

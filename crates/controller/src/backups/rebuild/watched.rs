@@ -27,11 +27,7 @@ impl<'a> Rebuild<'a> {
         let version = self.software.reader_of(&rebuilt.base.manifest.about.etcd_version);
         let mut batch = Batch::open(into, version, bytes, 0, start).await?;
         let end = self.moment.revision.map_or(self.moment.index, i64::unsigned_abs);
-        let last_compaction = match (self.history_from, self.compacted_at) {
-            (None, Some(revision)) => revision,
-            (None, None) if end > start => end - 1,
-            _ => 0,
-        };
+        let last_compaction = self.compacted_at.unwrap_or(if end > start { end - 1 } else { 0 });
         let mut granted = BTreeSet::new();
         while end > start
             && let Some(segment) = log.next().await?
