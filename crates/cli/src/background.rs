@@ -4,6 +4,7 @@ use std::{
     ffi::OsString,
     io::{self, IsTerminal},
     net::SocketAddr,
+    os::unix::process::CommandExt,
     path::{Path, PathBuf},
     process::ExitCode,
     sync::Arc,
@@ -25,8 +26,27 @@ use cetcd_server::{
 /// Worker threads of the endpoint at most: it only copies bytes.
 const ENDPOINT_THREADS: usize = 4;
 
+/// glibc raises its thresholds whenever a large block is freed, and then keeps up to 64 MiB in each arena. Without `unsafe`,
+/// only the environment can fix them, so this replaces the process once. The user's own values win.
+fn restart_with_fixed_malloc_thresholds() {
+    // glibc removes its own variables for a program with capabilities, so they cannot show that this was done.
+    const MARKER: &str = "_CETCD_MALLOC";
+    const VARIABLES: [(&str, &str); 3] =
+        [(MARKER, "1"), ("MALLOC_MMAP_THRESHOLD_", "1048576"), ("MALLOC_TRIM_THRESHOLD_", "2097152")];
+    let mut arguments = std::env::args_os();
+    if cfg!(target_env = "gnu")
+        && std::env::var_os(MARKER).is_none()
+        && let (Ok(program), Some(name)) = (std::env::current_exe(), arguments.next())
+    {
+        let unset = VARIABLES.into_iter().filter(|(name, _)| std::env::var_os(name).is_none());
+        // If this fails, the service only keeps more memory.
+        let _ = std::process::Command::new(program).arg0(name).args(arguments).envs(unset).exec();
+    }
+}
+
 /// Runs the service until SIGTERM or SIGINT, or until the terminal is closed that it was started in.
 pub fn serve(config: Option<&Path>, flags: Flags) -> Result<()> {
+    restart_with_fixed_malloc_thresholds();
     let settings = serve::settings(config, flags)?;
     let _log = log::start(&settings.log)?;
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().thread_name("cetcd").build()?;

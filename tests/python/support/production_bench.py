@@ -92,16 +92,16 @@ class Cluster(contextlib.ExitStack):
         return timed([BINARY, *words], env=environment_of(self.server))
 
     def enable_archive(self):
-        """Returns once the first base is stored and the first snapshot is tested."""
+        """Returns once the first base is stored and any snapshot is tested."""
         self.id = self.id or next(word for word in self.cetcd("attach", "prod", *self.flags)[1].split() if word.startswith("etcd-"))
         api, about = Sdk(self.server), {"InstanceId": self.id}
         api.extension("EnableEtcdArchive", about)
         self.archived(0)
 
         def is_tested():
-            return any(one["ProofState"] == "passed" for one in api.extension("DescribeEtcdBackups", about)["Backups"])
+            return all(one["ProofState"] == "passed" for one in api.extension("DescribeEtcdBackups", about)["Backups"])
 
-        until("the first snapshot is tested", is_tested, PATIENCE)
+        until("the snapshots are tested", is_tested, PATIENCE)
 
     def archived(self, revision):
         def has_it(found):
