@@ -218,19 +218,21 @@ def test_nothing_is_indexed_if_keys_are_off(archived):
 
 def test_undo_ends_although_every_replay_finishes_behind(archived):
     server, subject, client = archived("hosted")
-    before, stop = create_shop(client), threading.Event()
+    before, stop, comparing = create_shop(client), threading.Event(), threading.Event()
 
     def keep_ahead():
         while not stop.wait(0.02):
             # Only etcd knows the effects of a nested transaction, and they are compacted at once.
             call(client, "KV/Txn", _field(2, _field(4, _field(2, _field(2, _field(1, b"/nested"))))))
-            call(client, "KV/Compact", _int_field(1, client.put("/busy", "")))
+            if not comparing.is_set():
+                call(client, "KV/Compact", _int_field(1, client.put("/busy", "")))
 
     with ThreadPoolExecutor() as pool:
         writer = pool.submit(keep_ahead)
         try:
             until("the background has replayed", lambda: replays(server), 60)
             delete_shop(client)
+            assert len(history(server, subject.id, "--namespace", "shop", "--deleted")["Changes"]) == 3
             request = {"InstanceId": subject.id, "Namespace": "shop"}
             with contextlib.closing(sqlite3.connect(server.data_dir / "history" / subject.id / "index-2.db", timeout=60)) as slow:
                 slow.execute("BEGIN IMMEDIATE")
@@ -239,6 +241,7 @@ def test_undo_ends_although_every_replay_finishes_behind(archived):
             assert waiting["Progress"]["Step"]
             client.put("/registry/namespaces/shop", stored("Namespace", "later"))
             delete(client, "/registry/namespaces/shop")
+            comparing.set()
             preview = until("it is ready", lambda: (it := subject.api.extension("DescribeEtcdUndo", request))["Summary"] and it, 120)
             assert len(preview["Changes"]) == 3, "the deletion after the first request is not meant"
             pinned = {name: preview[name] for name in ("Revision", "PreviewRevision")}

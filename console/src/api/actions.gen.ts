@@ -44,6 +44,7 @@ import type {
   EtcdPermission,
   EtcdPointInTime,
   EtcdPrometheus,
+  EtcdReadProgress,
   EtcdRecoveryOmission,
   EtcdRecoveryPoint,
   EtcdReleaseFile,
@@ -1083,6 +1084,7 @@ export interface DescribeEtcdUndoRequest {
 
 export interface DescribeEtcdUndoResponse {
   Preparing: boolean
+  Progress?: EtcdReadProgress | null
   Next?: string | null
   Revision: number
   Timeline?: string | null
@@ -1933,6 +1935,7 @@ export interface UndoEtcdKeysRequest {
 
 export interface UndoEtcdKeysResponse {
   Preparing: boolean
+  Progress?: EtcdReadProgress | null
   Next?: string | null
   DoneCount: number
   Skipped: EtcdKeyUndo[]

@@ -252,6 +252,7 @@ export interface EtcdHealthSummary {
 
 export interface EtcdHistoryCoverage {
   Indexing: boolean
+  Progress?: EtcdReadProgress | null
   Earliest?: string | null
   Latest?: string | null
   Warnings: string[]
@@ -442,6 +443,12 @@ export interface EtcdPrometheusWatched {
   Members: number
   Read: number
   Reason: string
+}
+
+export interface EtcdReadProgress {
+  Step: string
+  Done: number
+  Total?: number | null
 }
 
 export interface EtcdRecoveryOmission {

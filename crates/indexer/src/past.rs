@@ -173,7 +173,11 @@ impl Pasts {
                 shelf,
                 instance,
             };
-            builder.build(request, &earlier)
+            match builder.build(request, &earlier) {
+                // A compaction has overtaken the comparison. The earlier keys took long to read, and are still good.
+                Err(UndoError::PreviewGone(_)) if request.preview.is_none() => builder.build(request, &earlier),
+                built => built,
+            }
         })
         .await
     }

@@ -2,7 +2,13 @@
 
 import { call } from '../../api/client'
 import { pause } from '../../api/repeat'
-import type { DescribeEtcdUndoRequest, EtcdKeyUndo, EtcdReadProgress, EtcdUndoSummary, UndoEtcdKeysRequest } from '../../api/types'
+import type {
+  DescribeEtcdUndoRequest,
+  EtcdKeyUndo,
+  EtcdReadProgress,
+  EtcdUndoSummary,
+  UndoEtcdKeysRequest,
+} from '../../api/types'
 
 const MOST_ROWS = 100
 /** The time that Kubernetes' controllers get to remove an object again, in milliseconds. */
