@@ -38,7 +38,9 @@ class Earlier(Server):
     def __init__(self, archive, settings=None):
         super().__init__({"CETCD_RUNTIME_ADDRESS_BLOCK": str(BLOCK), **(settings or {})})
         with tarfile.open(archive) as packed:
-            packed.extractall(self.home, filter="fully_trusted")  # modes and holes as they were; it is our own
+            # Keeps the modes of our own archive. Debian 12's Python lacks the argument `filter`.
+            packed.extraction_filter = lambda member, _: member
+            packed.extractall(self.home)
         self.commands = json.loads((self.home / COMMANDS).read_text())
         self.started = []
 
