@@ -92,7 +92,8 @@ def test_attach_migrate_and_release_by_the_console(version, tmp_path):
             visit(server, version, "moving.test.js", CETCD_TEST_SOURCE_URL=source.urls[0], CETCD_TEST_SOURCE_PKI=str(source.pki.folder),
                   CETCD_TEST_ARCHIVE=str(archive))
             with tarfile.open(archive) as files:
-                files.extractall(tmp_path / "release", filter="data")
+                files.extraction_filter = getattr(tarfile, "data_filter", None)  # Debian 12's Python has no filters
+                files.extractall(tmp_path / "release")
             (folder,) = (tmp_path / "release").iterdir()
             ((name, member),) = member_processes(server, folder.name).items()
             for file in ("README.md", "renew.sh", f"systemd/{name}.service", f"{name}/tls/server.crt", "client/client.key"):
