@@ -240,7 +240,7 @@ impl Reading {
             match (field, to_image) {
                 (Ok(field), [image]) if field.0 == *image => self.field(Aspect::Image, field),
                 (Ok((number, Wire::Bytes(inner))), [next, rest @ ..]) if number == *next => {
-                    self.workload(inner, rest, false)
+                    self.workload(inner, rest, false);
                 }
                 (Ok(field @ (1, _)), _) if has_replicas => self.field(Aspect::Replicas, field),
                 (Ok(field), _) => self.field(Aspect::Body, field),

@@ -184,12 +184,12 @@ impl Pasts {
     }
 
     async fn compare(&self, undo: &UndoJob, meter: &Meter, earlier: Earlier) -> cetcd_undo::Result<Summary> {
-        self.with_builder(undo, meter, move |builder, request|             match builder.build(request, &earlier) {
-                // A compaction has overtaken the comparison. The earlier keys took long to read, and are still good.
-                Err(UndoError::PreviewGone(_)) if request.preview.is_none() => builder.build(request, &earlier),
-                built => built,
-            }
-).await
+        self.with_builder(undo, meter, move |builder, request| match builder.build(request, &earlier) {
+            // A compaction has overtaken the comparison. The earlier keys took long to read, and are still good.
+            Err(UndoError::PreviewGone(_)) if request.preview.is_none() => builder.build(request, &earlier),
+            built => built,
+        })
+        .await
     }
 
     async fn with_builder<T: Send + 'static>(

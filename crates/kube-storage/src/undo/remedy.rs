@@ -133,17 +133,18 @@ fn deletion<L: Live>(change: &Change, world: &mut World<'_, L>) -> Result<Remedy
         let is_removed = |(_, one): &mut (Name, Object)| {
             is_container || one.owners().iter().any(|owner| owners.contains(&owner.uid))
         };
-        let removed: Vec<_> = others.extract_if(.., is_removed).collect();
-        if removed.is_empty() {
+        let found: Vec<_> = others.extract_if(.., is_removed).collect();
+        if found.is_empty() {
             break;
         }
-        for (name, object) in removed {
+        for (name, object) in found {
             *removes.entry(name.resource).or_default() += 1;
             owners.extend(object.uid().map(str::to_owned));
         }
     }
+    let loses_data = removes.keys().chain([&name.resource]).any(|resource| resource.starts_with("persistentvolume"));
     Ok(Remedy::Delete {
-        loses_data: removes.keys().chain([&name.resource]).any(|resource| resource.starts_with("persistentvolume")),
+        loses_data,
         is_container,
         command: format!("{} --ignore-not-found", kubectl("delete", name)),
         removes,

@@ -171,7 +171,7 @@ impl<'a> Planning<'a> {
         }
         match aside.filter(|_| touch.is_none_or(|touch| touch.link.is_none())) {
             Some(aside) if self.selector.is_some() && aside != Aside::Added => {
-                self.asides.push((step.key.clone(), aside))
+                self.asides.push((step.key.clone(), aside));
             }
             Some(aside) => self.name(&step.key, aside),
             None => {}

@@ -21,7 +21,7 @@ use super::{
         polls::Known,
         rows::named::{self, Lookup},
     },
-    Chosen, Ready, Sentence, UndoJob, errors, notes, of_changes,
+    Chosen, Ready, Sentence, UndoJob, notes, of_changes,
     parameters::{self, given},
     search::Finder,
     source::{Histories, Running, fork, newest_snapshot},
@@ -170,7 +170,7 @@ impl Service {
             };
             match chosen {
                 Ok(chosen) => {
-                    Chosen { notes, spans: job.request.changes.spans, .. } = known.target.insert(chosen).clone()
+                    Chosen { notes, spans: job.request.changes.spans, .. } = known.target.insert(chosen).clone();
                 }
                 Err(progress) => return Ok(Err(progress)),
             }
