@@ -22,7 +22,7 @@ use crate::{Error, Result, Scope, Selection, State};
 const FIRST_PAGE: u32 = 8;
 const USUAL_PAGE: u32 = 500;
 /// For each page, etcd also counts the rest of the range. A large range therefore gets about this many larger pages.
-const PAGES: u64 = 8;
+const PAGES: u64 = 5;
 const MAX_PAGE: u32 = 20_000;
 pub(crate) const PAGE_BYTES: usize = 8 << 20;
 
@@ -146,6 +146,7 @@ impl Sizing {
         // The client has asked again for fewer keys. The values that did not fit are within the first request's range.
         self.held_for = if count < self.limit { self.limit / count.max(1) } else { self.held_for.saturating_sub(1) };
         let fitting = u32::try_from(PAGE_BYTES / sizes.max().unwrap_or(0).max(1)).unwrap_or(MAX_PAGE);
-        self.limit = fitting.min(if self.held_for > 0 { count } else { count * 4 }).clamp(1, self.most);
+        let growth = if self.most > 16 * USUAL_PAGE { 16 } else { 4 };
+        self.limit = fitting.min(if self.held_for > 0 { count } else { count * growth }).clamp(1, self.most);
     }
 }

@@ -29,7 +29,7 @@ use super::{
 use crate::{ReadProgress, Service};
 
 /// An index that is nearly current and at work gets this long before the cluster is searched.
-const PATIENCE: Duration = Duration::from_secs(20);
+const PATIENCE: Duration = Duration::from_mins(1);
 
 /// The result of a search for a deletion.
 enum Lookup<'a> {
@@ -145,7 +145,9 @@ impl<'a> Finder<'a> {
         if *revisions.end() < current {
             let is_near = revisions.end() + WINDOW >= current && since.elapsed() < PATIENCE;
             return Ok(match indexing {
-                Indexing::Running(progress) if is_near && progress.step != ReadStep::Wait => {
+                Indexing::Running(progress)
+                    if is_near && !matches!(progress.step, ReadStep::Wait | ReadStep::Replay) =>
+                {
                     Archived::Decides(Lookup::Indexing(progress))
                 }
                 _ => Archived::Unsure,
