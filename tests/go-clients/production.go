@@ -20,6 +20,7 @@ const (
 	nodes               = 100
 	objectsPerNamespace = 200
 	objectBytes         = 6000
+	batch               = 20
 )
 
 type resource struct{ folder, version, kind string }
@@ -86,6 +87,9 @@ type production struct {
 
 func (p *production) do(operation clientv3.Op) clientv3.OpResponse {
 	response, err := p.client.Do(context.Background(), operation)
+	for attempt := 1; attempt < 5 && err != nil && strings.Contains(err.Error(), "timed out"); attempt++ {
+		response, err = p.client.Do(context.Background(), operation)
+	}
 	if err != nil {
 		log.Fatal(err)
 	}
@@ -93,12 +97,12 @@ func (p *production) do(operation clientv3.Op) clientv3.OpResponse {
 }
 
 // guarded makes a write in the transaction that the API server uses. It returns the new revision.
-func (p *production) guarded(write clientv3.Op, revision int64) int64 {
+func (p *production) guarded(write clientv3.Op, revision int64, more ...clientv3.Op) int64 {
 	key := string(write.KeyBytes())
 	unchanged := []clientv3.Cmp{clientv3.Compare(clientv3.ModRevision(key), "=", revision)}
-	response := p.do(clientv3.OpTxn(unchanged, []clientv3.Op{write}, []clientv3.Op{clientv3.OpGet(key)})).Txn()
-	if !response.Succeeded {
-		return p.guarded(write, response.Responses[0].GetResponseRange().Kvs[0].ModRevision)
+	response := p.do(clientv3.OpTxn(unchanged, append(more, write), []clientv3.Op{clientv3.OpGet(key)})).Txn()
+	if !response.Succeeded && len(response.Responses[0].GetResponseRange().Kvs) > 0 {
+		return p.guarded(write, response.Responses[0].GetResponseRange().Kvs[0].ModRevision, more...)
 	}
 	return response.Header.Revision
 }
@@ -107,14 +111,23 @@ func (p *production) change(write clientv3.Op) {
 	p.guarded(write, p.do(clientv3.OpGet(string(write.KeyBytes()))).Get().Kvs[0].ModRevision)
 }
 
-func (p *production) renew(number int) {
-	node := number % nodes
+func lease(node int) clientv3.Op {
 	name, uid := fmt.Sprintf("node-%03d", node), fmt.Sprintf("00000000-0000-4000-8000-%012x", node)
 	fields := `{"f:metadata":{"f:ownerReferences":{".":{},"k:{\"uid\":\"` + uid + `\"}":{}}},` +
 		`"f:spec":{"f:holderIdentity":{},"f:leaseDurationSeconds":{},"f:renewTime":{}}}`
 	metadata := append(field(13, text(1, "Node"), text(3, name), text(4, uid), text(5, "v1")), managed("kubelet", leases, fields)...)
 	spec := field(2, text(1, name), []byte{16, 40}, timestamp(4, time.Now()))
-	p.renewed[node] = p.guarded(leases.put("kube-node-lease", name, node, metadata, spec), p.renewed[node])
+	return leases.put("kube-node-lease", name, node, metadata, spec)
+}
+
+// renew writes the Leases of count nodes in one transaction.
+func (p *production) renew(number, count int) {
+	node := number % nodes
+	var more []clientv3.Op
+	for next := 1; next < count; next++ {
+		more = append(more, lease(node+next))
+	}
+	p.renewed[node] = p.guarded(lease(node), p.renewed[node], more...)
 }
 
 // inParallel gives each node's numbers to one goroutine.
@@ -156,7 +169,13 @@ func generate(config clientv3.Config) {
 			inParallel(number, func(index int) { p.guarded(namespace(team(index), index, "Active", nil), 0) })
 			inParallel(number*objectsPerNamespace, func(index int) { p.guarded(object(index), 0) })
 		case "renew":
-			inParallel(number, p.renew)
+			inParallel(number, func(index int) { p.renew(index, 1) })
+		case "renew-batched":
+			inParallel(number, func(index int) {
+				if index%batch == 0 {
+					p.renew(index, batch)
+				}
+			})
 		case "delete":
 			p.change(namespace(team(number), number, "Terminating", timestamp(9, time.Now())))
 			for index := range objectsPerNamespace {
@@ -174,7 +193,7 @@ func generate(config clientv3.Config) {
 				defer writer.Done()
 				for count, began := 0, time.Now(); isWriting.Load(); count++ {
 					time.Sleep(time.Until(began.Add(time.Duration(count) * time.Second / time.Duration(number))))
-					p.renew(count)
+					p.renew(count, 1)
 				}
 			}()
 		case "stop":

@@ -8,6 +8,7 @@ use std::{
     path::{Path, PathBuf},
     process::ExitCode,
     sync::Arc,
+    time::Duration,
 };
 
 use anyhow::{Context, Result};
@@ -25,6 +26,8 @@ use cetcd_server::{
 
 /// Worker threads of the endpoint at most: it only copies bytes.
 const ENDPOINT_THREADS: usize = 4;
+/// How long a stopped service waits for blocking work, such as indexing a large revision. That work is repeated after a start.
+const BLOCKING_WORK_GRACE: Duration = Duration::from_secs(5);
 
 /// glibc raises its thresholds whenever a large block is freed, and then keeps up to 64 MiB in each arena. Without `unsafe`,
 /// only the environment can fix them, so this replaces the process once. The user's own values win.
@@ -50,7 +53,7 @@ pub fn serve(config: Option<&Path>, flags: Flags) -> Result<()> {
     let settings = serve::settings(config, flags)?;
     let _log = log::start(&settings.log)?;
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().thread_name("cetcd").build()?;
-    runtime.block_on(async {
+    let result = runtime.block_on(async {
         let (stop, reload) = (CancellationToken::new(), Arc::new(Notify::new()));
         let (asked, renewed) = (stop.clone(), Arc::clone(&reload));
         let signalled = stop_signal()?;
@@ -71,7 +74,9 @@ pub fn serve(config: Option<&Path>, flags: Flags) -> Result<()> {
         });
         cetcd_driver::spawn(log::keep_small(settings.log.rotate_mib));
         Box::pin(serve::serve(settings, reload, stop)).await
-    })
+    });
+    runtime.shutdown_timeout(BLOCKING_WORK_GRACE);
+    result
 }
 
 /// Runs members for a service in another process until SIGTERM.

@@ -40,14 +40,16 @@ class Production:
     def compact(self):
         return self._run("compact", self._run("revision"))
 
-    def live_a_day(self, wait_until_archived, days=1.0):
-        """Renews the nodes' Leases without pauses, compacts regularly, and deletes a namespace half-way. Returns the revision."""
+    def live_a_day(self, wait_until_archived, days=1.0, batched=False):
+        """Renews the nodes' Leases without pauses, compacts regularly, and deletes a namespace half-way. Returns the revision.
+
+        `batched` puts 20 renewals into each transaction, which is faster but makes fewer revisions."""
         renewals = round(RENEWALS * self.scale * days)
         steps, revision = max(4, -(-renewals // RENEWALS_PER_STEP)), self._run("revision")
         for step in range(steps):
             if step == steps // 2:
                 self._run("delete", int(DELETED.removeprefix("team-")))
-            earlier, revision = revision, self._run("renew", renewals // steps)
+            earlier, revision = revision, self._run("renew-batched" if batched else "renew", renewals // steps)
             wait_until_archived(earlier)
             self._run("compact", earlier)
         wait_until_archived(revision)

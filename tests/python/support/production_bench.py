@@ -109,6 +109,12 @@ class Cluster(contextlib.ExitStack):
 
         assert not archive.wait(self.server, self.id, f"{revision} is archived", has_it, PATIENCE)["Gaps"]
 
+    def await_quiet_index(self):
+        """A day's writes have arrived within minutes. A request would start work of its own, so this looks at the files."""
+        size = None
+        while size != (size := round(disk_mib(self.server.data_dir / "history"))):
+            time.sleep(20)
+
     def history(self):
         seconds, printed = self.cetcd("history", self.id, "--namespace", DELETED, "-o", "json")
         assert json.loads(printed)["Changes"][0]["Operation"] == "delete", printed
@@ -120,16 +126,17 @@ class Cluster(contextlib.ExitStack):
         return seconds
 
 
-def measure_day(kind, scale, days=1.0):
+def measure_day(kind, options, days=1.0):
     """Returns the median seconds of the history and of the preview after a restart."""
     name, histories, previews, growth = kind if days == 1 else f"{kind}, {days:g} days", [], [], []
     with Cluster() as cluster:
         cluster.start(kind)
-        server, production = cluster.server, cluster.enter_context(Production(cluster.url, cluster.certificates, scale))
+        server, production = cluster.server, cluster.enter_context(Production(cluster.url, cluster.certificates, options.scale))
         production.create_objects()
         disk = cluster.enter_context(sampled(lambda: disk_mib(server.data_dir), 2))
         cluster.enable_archive()
-        production.live_a_day(cluster.archived, days)
+        production.live_a_day(cluster.archived, days, options.batched)
+        cluster.await_quiet_index()
         with production.writing():
             unit = statistics.median(timed([*cluster.etcdctl, "snapshot", "save", cluster.folder / "unit.db"])[0] for _ in range(ROUNDS))
             for number in range(1 + ROUNDS):
@@ -198,15 +205,16 @@ def main():
     parts = ["attached", "hosted", "deletion"]
     parser = argparse.ArgumentParser(prog="scripts/bench-history", description=__doc__)
     parser.add_argument("--scale", type=float, default=1.0, help="multiplies the objects and the renewals (default: 1)")
+    parser.add_argument("--batched", action="store_true", help="renew 20 Leases in each transaction, for a slow machine")
     parser.add_argument("--only", nargs="+", choices=parts, default=parts)
     options = parser.parse_args()
     print("| measured | result | target | |\n|---|---|---|---|")
     if "attached" in options.only:
-        long, short = (measure_day("attached", options.scale, days) for days in (1, 0.1))
+        long, short = (measure_day("attached", options, days) for days in (1, 0.1))
         for what, day, tenth in zip(("history", "preview"), long, short, strict=True):
             row(f"attached: {what} against a tenth of the history", f"{day / tenth:.2f} times", day / tenth, 1.5)
     if "hosted" in options.only:
-        measure_day("hosted", options.scale)
+        measure_day("hosted", options)
     if "deletion" in options.only:
         for kind in ("attached", "hosted"):
             measure_deletion(kind, 100_000)
