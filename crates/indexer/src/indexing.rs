@@ -16,8 +16,8 @@ use crate::{Error, Histories, Result, jobs::Jobs, listing::Listing, lock, meter:
 const MAX_WATCHED_REVISIONS: u64 = 20_000;
 /// If the index is further behind the newest base, reading that base gives the newest changes sooner.
 const MAX_CONTINUED_REVISIONS: u64 = 100_000;
-/// Segments are indexed in batches of about this size.
-const BATCH_BYTES: usize = 4 << 20;
+/// Segments are indexed in batches of about this size. Progress and cancellation wait for the end of a batch.
+const BATCH_BYTES: usize = 1 << 20;
 
 /// How much work a part is worth.
 #[derive(Clone, Copy)]
