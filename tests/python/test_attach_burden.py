@@ -6,7 +6,7 @@ from support.command import cetcd, output_of
 from support.members import problems
 from support.migration import peer_flags, watch
 from support.production import put_many
-from support.server import free_port, installed_versions
+from support.server import free_port, installed
 from support.waiting import until
 from support.watched import Watched
 from test_attach import served
@@ -16,6 +16,7 @@ REFUSED = 3
 pytestmark = pytest.mark.variant
 
 
+@pytest.mark.alone  # an unoptimised build indexes these keys for most of a minute
 @pytest.mark.parametrize("flags", [(), ("--archive",)], ids=["plain", "archived"])
 def test_one_deletion_of_many_keys_is_recorded_and_previewed(version, tmp_path, flags):
     # These keys make a response that is larger than a fragment.
@@ -31,7 +32,7 @@ def test_one_deletion_of_many_keys_is_recorded_and_previewed(version, tmp_path, 
 
 
 def test_quota_is_found_without_metrics_on_the_client_port(tmp_path):
-    source = local_source(tmp_path / "source", installed_versions()[-1])
+    source = local_source(tmp_path / "source", installed("v3.6"))
     source.flags = [f"--listen-client-http-urls=https://127.0.0.1:{free_port()}", f"--quota-backend-bytes={32 << 20}"]
     with source, served(CETCD_CONSOLE_KEYS="write") as server:
         subject = Watched(server, source, tmp_path, ())
