@@ -449,6 +449,10 @@ async fn a_frozen_or_dead_member_is_passed_over_in_time() {
     eventually(|| admin.compact(&all, 1)).await;
     let error = admin.defragment(&all[0]).await.unwrap_err();
     assert!(matches!(error, Error::NotServing { .. }), "{error}");
+    // Debian's etcd 3.5 still counts a frozen peer as active after 30 s.
+    if !newest().at_least(3, 6) {
+        members[frozen].signal(Signal::KILL);
+    }
     let error = eventually_unsafe(&admin, &all).await;
     assert!(error.is_retryable(), "{error}");
     members[frozen].signal(Signal::CONT);
