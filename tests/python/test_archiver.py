@@ -382,7 +382,9 @@ def test_storage_requests_of_a_busy_and_an_idle_instance(version, tmp_path):
         if "archive" in path:
             requests.append("LIST" if "list-type" in path else method)
 
-    with Minio() as minio, proxy(minio, count) as url, Server({**NO_RATE_LIMIT, **minio.settings(endpoint=url)}) as server:
+    # The history index reads each new segment. test_history_index.py checks that it rests while the instance is idle.
+    settings = {**NO_RATE_LIMIT, "CETCD_CONSOLE_KEYS": "off"}
+    with Minio() as minio, proxy(minio, count) as url, Server({**settings, **minio.settings(endpoint=url)}) as server:
         subject = Archived(server.start(), version, tmp_path)
         for value in "abc":
             subject.put("key", value)
