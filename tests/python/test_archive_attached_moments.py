@@ -14,7 +14,8 @@ from test_attach import served
 
 TARGETS = int(os.environ.get("CETCD_TEST_MOMENTS", "20"))
 BULK_KEYS, KEYS_PER_TXN = 50_000, 1000
-pytestmark = [pytest.mark.variant, pytest.mark.timeout(600 + 30 * TARGETS)]
+# Beside other tests, etcd itself times out on the large transactions.
+pytestmark = [pytest.mark.variant, pytest.mark.alone, pytest.mark.timeout(600 + 30 * TARGETS)]
 
 
 def pytest_generate_tests(metafunc):
