@@ -27,6 +27,7 @@ import { Logs } from './pages/instance/Logs'
 import { Metrics } from './pages/instance/Metrics'
 import { Overview } from './pages/instance/Overview'
 import { Space } from './pages/instance/Space'
+import { Changes } from './pages/history/Changes'
 import { Load } from './pages/load/Load'
 import { TasksPage } from './pages/TasksPage'
 import { UsersPage } from './pages/users/UsersPage'
@@ -107,6 +108,13 @@ const metrics = createRoute({
     const range = RANGES.find(({ name }) => name === search['range'])?.name
     return range ? { range } : {}
   },
+})
+
+const changes = createRoute({
+  getParentRoute: () => instance,
+  path: 'changes',
+  component: Changes,
+  validateSearch: (search): { large?: boolean } => (String(search['large']) === 'true' ? { large: true } : {}),
 })
 
 const load = createRoute({
@@ -216,7 +224,7 @@ const tree = root.addChildren([
     home,
     instances,
     create,
-    instance.addChildren([overview, connect, metrics, load, configuration, access, keys, space, backups, snapshots, instanceTasks, events, logs]),
+    instance.addChildren([overview, connect, metrics, changes, load, configuration, access, keys, space, backups, snapshots, instanceTasks, events, logs]),
     tasks,
     audit,
     users,

@@ -56,15 +56,20 @@ chapter('an undo skips the key that changed after its preview', async ({ page })
   assert.match(kv('get', '/config/b'), /newer/);
 });
 
-chapter('a recent deletion is previewed, undone and reversed', async ({ page }) => {
+chapter('a change is compared, previewed, undone and reversed', async ({ page }) => {
   kv('put', '/orders/1', 'one');
   kv('put', '/orders/2', 'two');
   kv('del', '/orders/', '--prefix');
   kv('put', '/orders/3', 'later');
-  await button('Recently deleted').click();
-  await region('History').getByRole('row').filter({ hasText: '/orders/' }).getByRole('button', { name: 'Undo' }).click();
+  await page.getByRole('link', { name: 'Changes', exact: true }).click();
+  await button('deleted 2 keys in /orders/').click();
+  await page.locator('[data-sign="-"]').getByText('two').waitFor();
+  const undo = region('Changes').getByRole('row').filter({ hasText: 'deleted 2 keys in /orders/' }).getByRole('button', { name: 'Undo' });
+  assert.ok(await undo.evaluate((one) => one.getBoundingClientRect().bottom + window.scrollY < window.innerHeight), 'no scrolling');
+  await inspect(page, 'changes');
+  await undo.click();
   await dialog().getByText('Keys to change: 2, of which 0 will be deleted.').waitFor();
-  await inspect(page, 'recently-deleted');
+  await inspect(page, 'undo-change');
   await button('Put keys back').click();
   await dialog().getByText('Keys put back: 2.').waitFor();
   assert.match(kv('get', '/orders/', '--prefix'), /one[\s\S]*two[\s\S]*later/);
@@ -85,6 +90,22 @@ chapter('the load page lists clients and busy keys', async ({ page }) => {
   const size = page.viewportSize();
   await page.setViewportSize({ width: 390, height: 844 });
   await isSound(page, 'the load on a phone');
+  await page.setViewportSize(size);
+});
+
+chapter('the backups timeline marks a large deletion', async ({ page }) => {
+  for (let number = 0; number < 10; number++) kv('put', `/services/${number}/address`, 'a');
+  kv('del', '/services/', '--prefix');
+  await tab('Backups').click();
+  await page.locator('.mark-deletion').waitFor();
+  await inspect(page, 'large-deletion');
+  await page.getByRole('link', { name: 'View or undo large deletions' }).click();
+  await button('deleted 10 keys in /services/').click();
+  assert.equal(await button('Undo').count(), 1);
+  await page.getByText('/services/9/address').waitFor();
+  const size = page.viewportSize();
+  await page.setViewportSize({ width: 390, height: 844 });
+  await isSound(page, 'the changes on a phone');
   await page.setViewportSize(size);
 });
 

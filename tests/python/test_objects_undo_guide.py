@@ -22,7 +22,7 @@ HOSTS = ["127.0.0.1", "127.0.0.2", "127.0.0.3"]
 
 def test_a_namespace_comes_back_on_an_attached_cluster(version, tmp_path):
     settings = {"CETCD_EXTERNAL_ALLOWED_NETWORKS": "127.0.0.0/8", "CETCD_LIMITS_REQUESTS_PER_SECOND": "0"}
-    attach, status, history, preview, undo, one_object, crd = commands("docs/guides/kubernetes-undo.md")
+    attach, status, history, difference, change, undo, one_object = commands("docs/guides/kubernetes-undo.md")
     with Source(tmp_path / "etcd", version, HOSTS, ports=(free_port(), free_port())) as source, Server(settings, remote=False) as server:
         pki = source.pki.folder
         source.pki.issue("apiserver-etcd-client")
@@ -55,10 +55,13 @@ def test_a_namespace_comes_back_on_an_attached_cluster(version, tmp_path):
             other("label", "secret", "edited", "later=yes")
             compact()
 
-            assert "/registry/namespaces/shop" in typed(history)
-            assert re.search(r"Secret +30 to create", typed(preview))
+            (listed,) = re.findall(r"^(\S+) .* deleted namespace shop ", typed(history), re.MULTILINE)
+            difference, change = (re.sub(r"shop@\S+", listed, line) for line in (difference, change))
+            assert "/registry/namespaces/shop" in typed(difference)
+            for line in (undo, change):
+                assert re.search(r"Secret +30 to create", typed(f"{line} --dry-run"))
             assert not shop.get("namespace", "shop")
-            typed(undo)
+            typed(change)
             collect_garbage(shop)
             assert uids(shop) == before
             assert shop.get("secret", "secret-7")["data"] == {"password": "c2hvcC03"}
@@ -69,7 +72,7 @@ def test_a_namespace_comes_back_on_an_attached_cluster(version, tmp_path):
             shop("delete", "crd", CRD)
             until("the widgets' ConfigMaps are collected", lambda: len(uids(shop, "configmaps")) == 110, 120)
             compact()
-            typed(crd)
+            typed(f"cetcd undo prod --object crd/{CRD}")
             collect_garbage(shop)
             assert uids(shop) == before
 

@@ -14,7 +14,7 @@ from support.load import fill
 from support.members import made
 from support.server import VERSIONS, free_port, needs_own_members, newest_of_each_line, server_fixture
 from support.source import Source
-from support.undo import reversal, suggested
+from support.undo import printed_commands, reversal, suggested
 from support.waiting import until
 
 MB = 1_000_000
@@ -109,6 +109,36 @@ def test_deleted_puts_back_only_the_last_deletion_and_can_be_reversed(cluster, s
     assert "has changed since" in output_of(server, *reversal(output))
     assert client.prefix("/e/") == {**before, "/e/lost/b": "edited since"}
     assert "No key matched" in cluster.undo("--prefix", "/nothing/", "--to", client.status()["revision"])
+
+
+def test_keys_that_are_left_alone_are_listed_with_their_commands(cluster, server):
+    target = cluster.client.put("/l/edited", "old")
+    for key in ("/l/edited", "/l/added"):
+        cluster.client.put(key, "new")
+    commands = printed_commands(cluster.undo("--prefix", "/l/", "--deleted", "--to", target))
+    assert cluster.client.prefix("/l/") == {"/l/edited": "new", "/l/added": "new"}
+    for command in commands:
+        cetcd(server, *command.split()[1:])
+    assert cluster.client.prefix("/l/") == {"/l/edited": "old"}
+
+
+def test_a_large_change_is_applied_and_reversed_after_a_compaction(cluster, server):
+    client = cluster.client
+    fill(client, "/m/", 1100, "old")
+    wanted = client.prefix("/m/")
+    cluster.ctl("del", "--prefix", "/m/")
+    change = cetcd(server, "history", cluster.id, "--output", "json")["Changes"][0]["Id"]
+    later = {"/m/000007": "later", **{f"/m/000003/{number}": "later" for number in range(20)}}
+    for key, value in later.items():
+        client.put(key, value)
+    assert "10 to create" in cluster.undo("--change", change, "--prefix", "/m/00001", "--dry-run")
+    pinned = suggested(cluster.undo("--change", change, "--dry-run"), "To apply this preview, run")
+    cluster.ctl("compact", client.put("/other", ""), "--physical")
+    output = output_of(server, *pinned, code=1)
+    assert "incomplete for /m/000007." in output
+    assert client.prefix("/m/") == wanted | later
+    cetcd(server, *reversal(output))
+    assert client.prefix("/m/") == later
 
 
 def test_a_snapshot_is_offered_and_read_after_a_compaction(cluster, server):

@@ -79,6 +79,7 @@ macro_rules! for_each_action {
             DescribeEtcdEvents,
             DescribeEtcdHealth,
             DescribeEtcdHealthSummary,
+            DescribeEtcdChanges,
             DescribeEtcdHistory,
             DescribeEtcdInstances,
             DescribeEtcdInternet,

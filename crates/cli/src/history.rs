@@ -1,4 +1,6 @@
-//! `cetcd history`: who changed a key.
+//! `cetcd history`: the list of changes, and who changed a key.
+
+mod list;
 
 use std::time::Duration;
 
@@ -24,8 +26,7 @@ use super::{
 pub struct History {
     /// Name or ID of the instance
     id: String,
-    /// The key. Write any byte as \xNN, and a backslash as \\
-    #[arg(required_unless_present_any = ["prefix", "namespace", "deleted"])]
+    /// List every write of this key. Write any byte as \xNN, and a backslash as \\
     #[arg(value_parser = clap::builder::NonEmptyStringValueParser::new())]
     key: Option<String>,
     /// List the changes of all keys with this prefix. Without a value, KEY is the prefix
@@ -35,13 +36,20 @@ pub struct History {
     /// List the changes of the Kubernetes objects in this namespace
     #[arg(long, conflicts_with = "key", value_parser = clap::builder::NonEmptyStringValueParser::new())]
     namespace: Option<String>,
+    /// Show the differences of this change from the list, such as shop@612-630
+    #[arg(long, value_name = "ID", conflicts_with_all = ["from", "to"])]
+    #[arg(value_parser = clap::builder::NonEmptyStringValueParser::new())]
+    change: Option<String>,
+    /// The timeline of that change, or `current`, if a restore has made its ID ambiguous
+    #[arg(long, requires = "change")]
+    timeline: Option<String>,
     /// Start of the period, such as 24h, "2 hours ago" or 2026-01-01T03:00:00Z
     #[arg(long, visible_alias = "since", value_name = "TIME", value_parser = crate::moment::time)]
     from: Option<String>,
     /// End of the period
     #[arg(long, value_name = "TIME", value_parser = crate::moment::time)]
     to: Option<String>,
-    /// List only deletions
+    /// List only deletions, and the marks with which Kubernetes begins them
     #[arg(long)]
     deleted: bool,
     /// Show the previous and the new value of each change
@@ -80,7 +88,14 @@ pub fn suggest_prefix(key: Option<&str>) {
 /// Prints one page of changes, newest first.
 pub fn run(client: &Client, history: &History, format: Format) -> Result<()> {
     let (key, prefix) = key_or_prefix(history.key.as_ref(), history.prefix.as_ref())?;
+    if !history.deleted && [&key, &prefix, &history.namespace, &history.change].iter().all(|one| one.is_none()) {
+        return list::run(client, history, format);
+    }
+    // JSON has the values as they are, including Secrets, so it gets them only on request.
+    let with_values = history.values || (history.change.is_some() && format == Format::Table);
     let mut request = DescribeEtcdHistoryRequest {
+        change_id: history.change.clone(),
+        timeline: history.timeline.clone(),
         instance_id: history.id.clone(),
         key,
         prefix,
@@ -90,7 +105,7 @@ pub fn run(client: &Client, history: &History, format: Format) -> Result<()> {
         from: history.from.clone(),
         to: history.to.clone(),
         only_deletions: Some(history.deleted),
-        with_values: Some(history.values),
+        with_values: Some(with_values),
         limit: history.limit.map(u64::from),
         after: history.after.clone(),
     };
@@ -105,7 +120,7 @@ pub fn run(client: &Client, history: &History, format: Format) -> Result<()> {
     if format == Format::Table && reply.changes.is_empty() {
         say!("No changes were found.")?;
         suggest_prefix(request.key.as_deref());
-    } else if format == Format::Table && history.values {
+    } else if format == Format::Table && with_values {
         for change in &reply.changes {
             say!("{}", one_line(&row(change).join("  ")))?;
             history.display.print(change.previous.as_ref(), change.value.as_ref())?;
@@ -115,12 +130,16 @@ pub fn run(client: &Client, history: &History, format: Format) -> Result<()> {
         print(format, &without_objects(reply.json().clone()), &headings, reply.changes.iter().map(row).collect())?;
     }
     if let Some(next) = &reply.next {
-        inform!("For older changes, add --after {}", quote(next));
+        let rest = if history.change.is_some() { "more of this change" } else { "older changes" };
+        inform!("For {rest}, add --after {}", quote(next));
     }
     if reply.changes.iter().any(|change| {
         change.user.is_none() && change.possible_users.is_empty() && !matches!(&*change.cause, "lease" | "unknown")
     }) {
         inform!("etcd records a user only for a client with a certificate or a password.");
+    }
+    if history.deleted && reply.changes.iter().any(|change| change.marks_deletion) {
+        inform!("Each put in this list marked a Kubernetes object for deletion.");
     }
     print_coverage(&reply.coverage);
     Ok(())

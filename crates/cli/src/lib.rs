@@ -267,7 +267,7 @@ enum Command {
     Archive(archive::Archive),
     /// Put keys back as they were at an earlier time, while the cluster serves
     Undo(undo::Undo),
-    /// Show who wrote or deleted a key, and when
+    /// List recent changes, or show who wrote or deleted a key
     History(history::History),
     /// Show the slow requests that the members logged, and their clients
     Slow(slow::Slow),

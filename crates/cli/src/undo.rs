@@ -18,7 +18,7 @@ use serde::Serialize;
 pub use self::arguments::Undo;
 use self::{
     arguments::command,
-    preview::{Preview, line},
+    preview::{Preview, is_routine, line, print_commands},
 };
 use super::{
     client::Client,
@@ -51,7 +51,7 @@ struct Report<'a> {
     done_count: u64,
     skipped: &'a [EtcdKeyUndo],
     summary: &'a EtcdUndoSummary,
-    /// The objects that Kubernetes removed again.
+    /// The objects that were removed or changed again.
     removed: &'a [EtcdKeyUndo],
 }
 
@@ -60,6 +60,10 @@ struct Outcome {
     done: u64,
     skipped: Vec<EtcdKeyUndo>,
     removed: Vec<EtcdKeyUndo>,
+    /// The totals of the last preview, if the undo was repeated.
+    last: Option<EtcdUndoSummary>,
+    /// Whether a marked object was removed after the preview, and cannot be put back.
+    is_too_late: bool,
 }
 
 /// Previews the difference, asks a person, and applies it.
@@ -87,10 +91,14 @@ pub fn run(client: &Client, undo: &Undo, format: Format) -> Result<()> {
     }
     // After a deletion was stopped, further rounds put back whatever is still missing.
     let is_complete = outcome.done >= total || preview.summary.stops_deletion;
-    if outcome.done > 0 && preview.summary.needs_check {
+    let is_stopping = preview.summary.stops_deletion && !client.is_dry_run();
+    if is_stopping || outcome.done > 0 && preview.summary.needs_check {
         settle(client, &preview, &mut outcome)
             .context("the keys were put back, but the check that they stayed failed")?;
     }
+    let EtcdUndoSummary { remaining_count, remaining, commands, .. } =
+        outcome.last.unwrap_or_else(|| preview.summary.clone());
+    let summary = EtcdUndoSummary { remaining_count, remaining, commands, ..preview.summary.clone() };
     if format == Format::Table {
         let unexpected = outcome.skipped.iter().filter(|change| preview.is_unexpected(change));
         unexpected.chain(&outcome.removed).try_for_each(|change| say!("{}", line(change)))?;
@@ -103,11 +111,12 @@ pub fn run(client: &Client, undo: &Undo, format: Format) -> Result<()> {
             total_count: total + preview.left_out(),
             done_count: outcome.done,
             skipped: &outcome.skipped,
-            summary: &preview.summary,
+            summary: &summary,
             removed: &outcome.removed,
         };
         print_data(format, &without_objects(serde_json::to_value(report)?))?;
     }
+    print_commands(&summary);
     if client.is_dry_run() {
         // Checks that the user may also apply it, and that there is room.
         return client.call(request).map(drop);
@@ -116,14 +125,38 @@ pub fn run(client: &Client, undo: &Undo, format: Format) -> Result<()> {
         !preview.is_refused(),
         "nothing was put back, because that would do harm. The notes above give the reasons"
     );
-    ensure!(is_complete, "some previewed keys were skipped. To preview them again, run: {command} --dry-run");
+    let changed = outcome.removed.iter().filter(|change| is_changed_again(change)).count();
+    ensure!(
+        changed == 0,
+        "another program changed {changed} of the objects again. If it is Argo CD, Flux or an operator, revert the change in \
+         its source, or suspend it and run: {command}"
+    );
+    ensure!(
+        is_complete && !outcome.is_too_late,
+        "some previewed keys were skipped. To preview them again, run: {command} --dry-run"
+    );
     ensure!(
         outcome.removed.is_empty(),
         "Kubernetes removed {} of the objects again. If the target lies within their deletion, choose an earlier one. Otherwise \
          restart kube-controller-manager, stop any other program that deletes them, and run: {command}",
         outcome.removed.len()
     );
+    ensure!(
+        remaining_count == 0,
+        "the undo is incomplete for {}{}. {}",
+        summary.remaining.join(", "),
+        if remaining_count > summary.remaining.len() as u64 { " and more" } else { "" },
+        if summary.commands.iter().any(|one| one.required) {
+            "Run the commands above"
+        } else {
+            "The notes above give the reasons"
+        }
+    );
     Ok(())
+}
+
+fn is_changed_again(change: &EtcdKeyUndo) -> bool {
+    change.skip_reason.as_deref() == Some("changed-again")
 }
 
 /// Sends every batch.
@@ -157,7 +190,7 @@ fn settle(client: &Client, first: &Preview, outcome: &mut Outcome) -> Result<()>
     let mut applied = vec![first.request.clone()];
     let unpinned = DescribeEtcdUndoRequest {
         preview_revision: None,
-        only_deleted: Some(true),
+        only_deleted: if first.request.change_ids.is_some() { first.request.only_deleted } else { Some(true) },
         ..preview::describing(&first.request)?
     };
     loop {
@@ -166,6 +199,14 @@ fn settle(client: &Client, first: &Preview, outcome: &mut Outcome) -> Result<()>
             break;
         }
         let again = Preview::read(client, unpinned.clone(), MAX_LISTED)?;
+        let is_left_out =
+            |key: &str| again.shown.iter().any(|now| now.key == key && now.skip_reason.is_some() && !is_routine(now));
+        let has_missed = |one: &EtcdKeyUndo| one.operation == "update" && one.skip_reason.as_deref() == Some("changed");
+        outcome.is_too_late |= outcome.skipped.iter().any(|one| has_missed(one) && is_left_out(&one.key));
+        // With other options, the second preview says nothing about the keys that the first left out.
+        if command(&again.request) == command(&first.request) || again.summary.remaining_count > 0 {
+            outcome.last = Some(again.summary.clone());
+        }
         let is_known = |change: &EtcdKeyUndo| again.shown.iter().any(|now| now.key == change.key);
         outcome.skipped.retain(|change| change.skip_reason.as_deref() != Some("changed") && !is_known(change));
         outcome.skipped.extend(again.shown.iter().filter(|change| change.skip_reason.is_some()).cloned());
@@ -188,7 +229,7 @@ fn settle(client: &Client, first: &Preview, outcome: &mut Outcome) -> Result<()>
             inform!("After {} seconds, the objects that were put back are still there.", SETTLE.as_secs());
             return Ok(());
         }
-        if rewrites == REWRITES {
+        if rewrites == REWRITES || outcome.removed.iter().any(is_changed_again) {
             return Ok(());
         }
         // Soon after a deletion, the garbage collector may still have the objects in its queue.

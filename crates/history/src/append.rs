@@ -6,11 +6,12 @@ use cetcd_kube_storage::{layout::Roots, name::Name};
 use rusqlite::{OptionalExtension, Transaction, params};
 
 use crate::{
-    Effect, Error, Index, Logged, Origin, Part, Point, Result,
+    Effect, Error, Index, Logged, Origin, Part, Point, Result, Traits,
     effects::Value,
     heads::{Head, Heads},
     index::{Position, START, position, split},
     is_routine,
+    rows::Action,
     values::KEPT,
 };
 
@@ -122,7 +123,13 @@ impl Appender<'_> {
         // An escaped name has no spaces.
         let (users, uncertainty) = (origin.users.join(" "), time - origin.not_before.as_millisecond());
         let Effect { lease, size, previous_size, previous_revision, created, .. } = effect;
-        let insert = "REPLACE INTO changes VALUES (?,?,?,?,?,?,?,?,?,?,?,?,?,?,?,?,?)";
+        let insert = "REPLACE INTO changes VALUES (?,?,?,?,?,?,?,?,?,?,?,?,?,?,?,?,?,?,?)";
+        // Only a query knows the other roots, so it decides about the objects below those.
+        let is_object = (new.is_object() || old.is_object()) && !is_routine && self.roots.object(&effect.key).is_some();
+        let is_notable = !is_routine && (!is_object || Action::of_object(effect).is_some());
+        let encode = |traits: Traits, revision| {
+            if is_notable { traits.encode(&self.index.cipher, &effect.key, revision) } else { traits.encode_flags() }
+        };
         self.transaction.prepare_cached(insert)?.execute(params![
             at,
             key,
@@ -136,11 +143,13 @@ impl Appender<'_> {
             previous_size,
             previous_revision,
             created,
-            new.0,
-            old.0,
+            encode(new, effect.revision),
+            encode(old, *previous_revision),
             is_routine,
             entry,
-            slot
+            slot,
+            size.is_none() || effect.sets_mark(),
+            is_notable
         ])?;
         self.note_time(at, time)?;
         if let Some(value) = &effect.values[0]

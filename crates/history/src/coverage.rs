@@ -22,6 +22,8 @@ pub struct Coverage {
     pub repeated: Vec<Range<Timestamp>>,
     /// The timeline and the revisions after the last gap.
     pub newest: Option<(String, RangeInclusive<u64>)>,
+    /// The timelines and the revisions between the gaps, oldest first.
+    pub stretches: Vec<(String, RangeInclusive<u64>)>,
     /// Whether the size limit has cut the start of the period.
     pub is_shortened: bool,
     /// Routine changes up to this time were dropped for lack of space.
@@ -74,6 +76,11 @@ impl Index {
                 coverage.gaps.push(Gap { period: before.min(from)..from, cursor: self.cursor(next)? });
             }
             coverage.period = Period { from: coverage.period.from.or(Some(from)), to: Some(timestamp(to).max(from)) };
+            let Cursor { timeline, revision: first, .. } = self.cursor(start)?;
+            // The size limit may have dropped only a part of a revision.
+            let first = dropped.map_or(first, |(floor, _)| split(floor).1 + 1);
+            let first = coverage.stretches.pop_if(|_| start <= next).map_or(first, |(_, before)| *before.start());
+            coverage.stretches.push((timeline, first..=revision));
             next = end;
         }
         if next > START {

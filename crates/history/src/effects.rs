@@ -46,6 +46,13 @@ pub struct Effect {
     pub logged: Logged,
 }
 
+impl Effect {
+    /// Whether it marks a Kubernetes object for deletion. It must have its previous state.
+    pub fn sets_mark(&self) -> bool {
+        self.traits[0].is_marked() == Some(true) && self.traits[1].is_marked() != Some(true)
+    }
+}
+
 /// The place of a written value in the archived log.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum Logged {

@@ -67,9 +67,17 @@ impl<'a> Heads<'a> {
             "SELECT version, created, written, lease, size, hash, traits FROM heads WHERE owner = ? AND name = ?",
         )?;
         let row = select.query_row((self.set, key), |row| row.try_into()).optional()?;
-        Ok(row.map(|(version, created, written, lease, size, hash, traits)| {
+        Ok(row.map(|(version, created, written, lease, size, hash, traits): (_, _, _, _, _, _, Vec<u8>)| {
             let hash = self.index.cipher.mask(hash, key, written);
-            Head { version, created, written, lease, size, hash, traits: Traits(traits) }
+            Head {
+                version,
+                created,
+                written,
+                lease,
+                size,
+                hash,
+                traits: Traits::decode(&traits, &self.index.cipher, key, written),
+            }
         }))
     }
 
@@ -103,7 +111,8 @@ impl<'a> Heads<'a> {
                 None => delete.execute((self.set, key))?,
                 Some(Head { version, created, written, lease, size, hash, traits }) => {
                     let hash = cipher.mask(hash, &key, written);
-                    replace.execute((self.set, key, version, created, written, lease, size, hash, traits.0))?
+                    let traits = traits.encode(cipher, &key, written);
+                    replace.execute((self.set, key, version, created, written, lease, size, hash, traits))?
                 }
             };
         }

@@ -27,13 +27,17 @@ const SCHEMA: &str = "
     CREATE INDEX leased ON heads (owner, lease, name) WHERE lease <> 0;
     CREATE TABLE keys (id INTEGER PRIMARY KEY, name BLOB UNIQUE);
     CREATE TABLE changes (position BLOB PRIMARY KEY, key INTEGER, time, uncertainty, raft_index, cause, users,
-        lease, size, old_size, old_revision, created, traits, old_traits, is_routine, entry, slot) WITHOUT ROWID;
+        lease, size, old_size, old_revision, created, traits, old_traits, is_routine, entry, slot, is_deletion, is_notable)
+        WITHOUT ROWID;
     CREATE INDEX by_key ON changes (key, position);
-    CREATE INDEX deletions ON changes (key, position) WHERE size IS NULL;
+    CREATE INDEX deletions ON changes (key, position) WHERE is_deletion;
+    CREATE INDEX notable ON changes (position, is_deletion) WHERE is_notable;
     CREATE TABLE moments (time, position, PRIMARY KEY (time, position)) WITHOUT ROWID;
     CREATE TABLE falls (position BLOB PRIMARY KEY) WITHOUT ROWID;
     CREATE TABLE contents (id INTEGER PRIMARY KEY, key INTEGER, position BLOB, sealed BLOB, UNIQUE (key, position));
     CREATE TABLE floor (id INTEGER PRIMARY KEY, position BLOB, time, max_bytes)";
+/// An index with another number is built again. Raise it when the schema or the stored traits change.
+const FORMAT: i64 = 1;
 const SETTINGS: &str = "PRAGMA synchronous = NORMAL; PRAGMA journal_size_limit = 16777216; PRAGMA cache_size = -8192;
     PRAGMA temp_store = MEMORY";
 /// The files of an earlier format. Their content is indexed again.
@@ -105,7 +109,7 @@ impl Index {
         database.busy_timeout(Duration::from_secs(10))?;
         database.set_prepared_statement_cache_capacity(48);
         database.execute_batch(SETTINGS)?;
-        let (fingerprint, max_bytes) = (cipher.fingerprint(), max_bytes.min(i64::MAX.cast_unsigned()));
+        let (fingerprint, max_bytes) = (cipher.fingerprint() ^ (FORMAT << 1), max_bytes.min(i64::MAX.cast_unsigned()));
         let stored: i64 = database.query_row("PRAGMA user_version", [], |row| row.get(0))?;
         if stored == 0 {
             FORMER_FILES.iter().try_for_each(|name| cetcd_host::files::remove(&dir.join(name)))?;

@@ -4,7 +4,7 @@ use std::{collections::BinaryHeap, fmt, ops::Range};
 
 use cetcd_kube_storage::{layout::Roots, name::Name};
 use jiff::Timestamp;
-use rusqlite::OptionalExtension;
+use rusqlite::{OptionalExtension, Row};
 
 use crate::{
     Cause, Effect, Index, MAX_VALUE_BYTES, Origin, Result, Traits,
@@ -14,6 +14,10 @@ use crate::{
 
 /// A busy prefix fills its page from the newest changes. This many are tried for each wanted one.
 const SCAN_FACTOR: usize = 50;
+
+/// The columns from which an effect and its origin are read.
+pub(crate) const COLUMNS: &str =
+    "position, name, lease, size, old_size, old_revision, created, traits, old_traits, raft_index, cause, users";
 
 /// One key, all keys with a prefix, or Kubernetes objects.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -113,7 +117,7 @@ pub struct Query {
     pub period: Period,
     /// Only changes that are older than this one.
     pub after: Option<Cursor>,
-    /// Leaves out writes.
+    /// Leaves out the puts that are no deletion marks.
     pub only_deletions: bool,
     /// Whether the values will be read too, which makes a page of large ones shorter.
     pub with_values: bool,
@@ -178,7 +182,7 @@ impl Index {
     /// Looks among the newest changes for one more than the limit.
     fn scan(&self, query: &Query, range: &Range<Position>) -> Result<Vec<Position>> {
         let mut select = self.database.prepare(
-            "SELECT position, name, size IS NULL FROM changes CROSS JOIN keys ON id = key
+            "SELECT position, name, is_deletion FROM changes CROSS JOIN keys ON id = key
              WHERE position >= ? AND position < ? ORDER BY position DESC LIMIT ?",
         )?;
         let (mut rows, mut found) = (select.query((range.start, range.end, query.limit * SCAN_FACTOR))?, Vec::new());
@@ -195,7 +199,7 @@ impl Index {
 
     /// Merges the changes of the matching keys, up to one more than the limit.
     fn merge(&self, query: &Query, range: &Range<Position>) -> Result<Vec<Position>> {
-        let source = if query.only_deletions { "deletions WHERE size IS NULL AND" } else { "by_key WHERE" };
+        let source = if query.only_deletions { "deletions WHERE is_deletion AND" } else { "by_key WHERE" };
         let mut select = self.database.prepare(&format!(
             "SELECT position FROM changes INDEXED BY {source} key = ? AND position >= ? AND position < ? ORDER BY position DESC LIMIT 1"
         ))?;
@@ -232,35 +236,41 @@ impl Index {
     }
 
     fn change(&self, times: &Times<'_>, position: Position) -> Result<Change> {
-        let ((timeline, revision, sub), around) = (split(position), times.around(position)?);
-        let mut select = self.database.prepare_cached(
-            "SELECT name, lease, size, old_size, raft_index, cause, users,
-                (SELECT id FROM timelines WHERE number = ?2), old_revision, created, traits, old_traits
-             FROM changes CROSS JOIN keys ON id = key WHERE position = ?1",
-        )?;
-        Ok(select.query_row((position, timeline), |row| {
-            Ok(Change {
-                timeline: row.get(7)?,
-                effect: Effect {
-                    revision,
-                    sub,
-                    key: row.get(0)?,
-                    lease: row.get(1)?,
-                    size: row.get(2)?,
-                    previous_size: row.get(3)?,
-                    previous_revision: row.get(8)?,
-                    created: row.get(9)?,
-                    traits: [Traits(row.get(10)?), Traits(row.get(11)?)],
-                    ..Effect::default()
-                },
-                origin: Origin {
-                    time: around.end,
-                    not_before: around.start,
-                    index: row.get(4)?,
-                    cause: Cause::ALL.get(row.get::<_, usize>(5)?).copied().unwrap_or_default(),
-                    users: row.get::<_, String>(6)?.split(' ').map(str::to_owned).collect(),
-                },
-            })
-        })?)
+        let mut select = self.database.prepare_cached(&format!(
+            "SELECT {COLUMNS}, (SELECT id FROM timelines WHERE number = ?2)
+             FROM changes CROSS JOIN keys ON id = key WHERE position = ?1"
+        ))?;
+        let timeline = select.column_count() - 1;
+        let mut rows = select.query((position, split(position).0))?;
+        let row = rows.next()?.ok_or(rusqlite::Error::QueryReturnedNoRows)?;
+        Ok(Change { timeline: row.get(timeline)?, effect: self.effect(row)?, origin: Self::origin(times, row)? })
+    }
+
+    pub(crate) fn effect(&self, row: &Row<'_>) -> Result<Effect> {
+        let ((_, revision, sub), key, previous_revision) = (split(row.get(0)?), row.get::<_, Vec<u8>>(1)?, row.get(5)?);
+        let traits = |bytes: Vec<u8>, revision| Traits::decode(&bytes, &self.cipher, &key, revision);
+        Ok(Effect {
+            revision,
+            sub,
+            lease: row.get(2)?,
+            size: row.get(3)?,
+            previous_size: row.get(4)?,
+            previous_revision,
+            created: row.get(6)?,
+            traits: [traits(row.get(7)?, revision), traits(row.get(8)?, previous_revision)],
+            key,
+            ..Effect::default()
+        })
+    }
+
+    pub(crate) fn origin(times: &Times<'_>, row: &Row<'_>) -> Result<Origin> {
+        let around = times.around(row.get(0)?)?;
+        Ok(Origin {
+            time: around.end,
+            not_before: around.start,
+            index: row.get(9)?,
+            cause: Cause::ALL.get(row.get::<_, usize>(10)?).copied().unwrap_or_default(),
+            users: row.get::<_, String>(11)?.split(' ').map(str::to_owned).collect(),
+        })
     }
 }

@@ -1,66 +1,134 @@
-//! The facts about a value that the search for a deletion needs, so that it reads no value.
+//! The facts about a value that the list of changes needs, so that it reads no value.
 
 use cetcd_kube_storage::{
     name::Name,
-    object::{Object, is_deleting},
+    object::{Body, Object, is_deleting},
 };
 
-const OBJECT: u8 = 1;
-const OPAQUE: u8 = 1 << 1;
-const MARKED: u8 = 1 << 2;
-const MARK_UNKNOWN: u8 = 1 << 3;
-const OWNED: u8 = 1 << 4;
-const UNINSTALLING: u8 = 1 << 5;
-const TRANSIENT: u8 = 1 << 6;
+use crate::{
+    cipher::Cipher,
+    outline::{Aspect, Outline, Reading, take},
+};
 
-/// Facts about a value. None of them is secret. The default is that of a plain value.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct Traits(pub(crate) u8);
+const OBJECT: u16 = 1;
+const OPAQUE: u16 = 1 << 1;
+const MARKED: u16 = 1 << 2;
+const MARK_UNKNOWN: u16 = 1 << 3;
+const OWNED: u16 = 1 << 4;
+const EXPIRING: u16 = 1 << 5;
+const TRANSIENT: u16 = 1 << 6;
+/// The higher bits have a position in [`HELM_COMMANDS`], from 1.
+const HELM_SHIFT: u16 = 8;
+/// The status of a release's record while a command runs, and that command.
+const HELM_COMMANDS: [(&str, &str); 4] = [
+    ("pending-install", "install"),
+    ("pending-upgrade", "upgrade"),
+    ("pending-rollback", "rollback"),
+    ("uninstalling", "uninstall"),
+];
+
+/// Facts about a value. The default is that of a plain value.
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+pub struct Traits {
+    flags: u16,
+    pub(crate) outline: Outline,
+}
 
 impl Traits {
     /// Examines the value of `key`.
     pub fn of(key: &[u8], value: &[u8]) -> Self {
         let Some(object) = Object::parse(value) else { return Self::default() };
         let mark = object.meta.as_ref().map(|meta| meta.is_deleting).or_else(|| is_deleting(value));
-        let is_release = key.rsplit(|byte| *byte == b'/').next().is_some_and(|name| name.starts_with(b"sh.helm."));
         // Only built-in kinds are stored as protobuf.
         let is_transient = value.starts_with(b"k8s\0")
             && matches!(&*object.kind, "Lease" | "Event" | "Pod" | "Node" | "Endpoints" | "EndpointSlice");
-        let flag = |flag: u8, is_set: bool| if is_set { flag } else { 0 };
-        Self(
-            OBJECT
-                | flag(OPAQUE, object.meta.is_none())
-                | flag(MARKED, mark == Some(true))
-                | flag(MARK_UNKNOWN, mark.is_none())
-                | flag(OWNED, !object.owners().is_empty())
-                | flag(UNINSTALLING, is_release && value.windows(12).any(|word| word == b"uninstalling"))
-                | flag(TRANSIENT, is_transient),
-        )
+        let flag = |flag: u16, is_set: bool| if is_set { flag } else { 0 };
+        let flags = OBJECT
+            | flag(OPAQUE, object.meta.is_none())
+            | flag(MARKED, mark == Some(true))
+            | flag(MARK_UNKNOWN, mark.is_none())
+            | flag(OWNED, !object.owners().is_empty())
+            | flag(TRANSIENT, is_transient);
+        if is_transient || object.meta.is_none() {
+            let is_frequent = matches!(&*object.kind, "Lease" | "Event");
+            return Self {
+                flags,
+                outline: if is_frequent { Outline::default() } else { Outline::of_identity(&object) },
+            };
+        }
+        let Reading { outline, status, has_ttl, .. } = Reading::of(&object, value);
+        let is_release = key.rsplit(|byte| *byte == b'/').next().is_some_and(|name| name.starts_with(b"sh.helm."));
+        let command = (1..).zip(HELM_COMMANDS).find(|(_, (known, _))| is_release && known.as_bytes() == status);
+        let command: u16 = command.map_or(0, |(number, _)| number);
+        let is_expiring = has_ttl && matches!(object.body, Body::Job { is_finished: true, .. });
+        Self { flags: flags | flag(EXPIRING, is_expiring) | (command << HELM_SHIFT), outline }
     }
 
     /// Whether the value is a Kubernetes object.
-    pub fn is_object(self) -> bool {
-        self.0 & OBJECT != 0
+    pub fn is_object(&self) -> bool {
+        self.flags & OBJECT != 0
     }
 
     /// Whether the object is marked for deletion. `None` if that cannot be seen.
-    pub fn is_marked(self) -> Option<bool> {
-        (self.0 & MARK_UNKNOWN == 0).then_some(self.0 & MARKED != 0)
+    pub fn is_marked(&self) -> Option<bool> {
+        (self.flags & MARK_UNKNOWN == 0).then_some(self.flags & MARKED != 0)
     }
 
     /// Whether the object is known to have an owner.
-    pub fn is_owned(self) -> bool {
-        self.0 & OWNED != 0
+    pub fn is_owned(&self) -> bool {
+        self.flags & OWNED != 0
     }
 
-    /// Whether the object records that `helm uninstall` has begun. `None` if that cannot be seen.
-    pub fn is_uninstalling(self) -> Option<bool> {
-        (self.0 & (OBJECT | OPAQUE) == OBJECT).then_some(self.0 & UNINSTALLING != 0)
+    pub(crate) fn is_readable(&self) -> bool {
+        self.flags & (OBJECT | OPAQUE) == OBJECT
+    }
+
+    /// Whether it is a finished Job that Kubernetes deletes by itself.
+    pub(crate) fn is_expiring(&self) -> bool {
+        self.flags & EXPIRING != 0
+    }
+
+    /// For the record of a Helm release, the command that is running.
+    pub(crate) fn helm_command(&self) -> Option<&'static str> {
+        Some(HELM_COMMANDS.get(usize::from(self.flags >> HELM_SHIFT).checked_sub(1)?)?.1)
     }
 
     /// Recognises routine objects also below a root that the index does not know.
-    pub(crate) fn is_transient(self) -> bool {
-        self.0 & TRANSIENT != 0
+    pub(crate) fn is_transient(&self) -> bool {
+        self.flags & TRANSIENT != 0
+    }
+
+    /// The stored form without the outline, for a write that is never listed.
+    pub(crate) fn encode_flags(&self) -> Vec<u8> {
+        self.flags.to_le_bytes().to_vec()
+    }
+
+    /// The stored form of the value that `key` got at `revision`.
+    pub(crate) fn encode(self, cipher: &Cipher, key: &[u8], revision: u64) -> Vec<u8> {
+        let mut bytes = self.encode_flags();
+        if self.outline.uid != 0 || !self.is_transient() && self.is_readable() {
+            self.masked(cipher, key, revision).outline.encode(&mut bytes);
+        }
+        bytes
+    }
+
+    pub(crate) fn decode(mut bytes: &[u8], cipher: &Cipher, key: &[u8], revision: u64) -> Self {
+        let flags = u16::from_le_bytes(take(&mut bytes));
+        if bytes.is_empty() {
+            return Self { flags, ..Self::default() };
+        }
+        Self { flags, outline: Outline::decode(bytes) }.masked(cipher, key, revision)
+    }
+
+    /// A Secret's data, or a tool's copy of it in an annotation, could be guessed from its hash.
+    fn masked(mut self, cipher: &Cipher, key: &[u8], revision: u64) -> Self {
+        for aspect in [Aspect::Body, Aspect::Annotations] {
+            let hash = &mut self.outline.aspects[aspect as usize];
+            if *hash != 0 {
+                *hash = cipher.mask(*hash, &[&[aspect as u8], key].concat(), !revision);
+            }
+        }
+        self
     }
 }
 

@@ -23,16 +23,17 @@ const POLL: Duration = Duration::from_secs(1);
 pub(crate) struct Reading<'a> {
     pub histories: &'a Histories,
     pub undo: &'a UndoJob,
+    pub scopes: &'a [Scope],
     pub meter: &'a Meter,
 }
 
 impl Reading<'_> {
     fn is_wanted(&self) -> impl Fn(&[u8]) -> bool + Send + use<> {
-        let scope = Scope::of(&self.undo.request.selection);
-        move |key: &[u8]| scope.contains(key)
+        let scopes = self.scopes.to_vec();
+        move |key: &[u8]| scopes.iter().any(|scope| scope.contains(key))
     }
 
-    fn empty(&self) -> Result<Past> {
+    pub fn empty(&self) -> Result<Past> {
         Ok(Past::new(&self.histories.work_dir()?)?)
     }
 

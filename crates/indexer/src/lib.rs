@@ -29,7 +29,7 @@ use cetcd_core::{
     reason::{Fact, Reason},
 };
 use cetcd_driver::Driver;
-use cetcd_history::{Busy, BusyQuery, Change, Coverage, Index, Query};
+use cetcd_history::{Busy, BusyQuery, Change, Coverage, Index, Query, WriteQuery, Writes};
 use cetcd_service::{Indexing, KeyHistory, Reach};
 use cetcd_store::{seal::Sealer, view::View};
 use tokio::{
@@ -267,6 +267,12 @@ impl KeyHistory for Histories {
 
     async fn changes(&self, id: &InstanceId, query: Query) -> cetcd_history::Result<(Vec<Change>, bool)> {
         self.read(id, move |index| index.changes(&query)).await
+    }
+
+    async fn writes(&self, id: &InstanceId, query: WriteQuery) -> cetcd_history::Result<Writes> {
+        // An index that was deleted meanwhile has none of the revisions.
+        let read = self.read(id, move |index| index.writes(&query).map(Some)).await?;
+        read.ok_or(cetcd_history::Error::Moved)
     }
 
     async fn add_values(&self, id: &InstanceId, page: &mut Vec<Change>, wait: Duration) -> Indexing {

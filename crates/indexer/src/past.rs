@@ -13,8 +13,9 @@ use async_trait::async_trait;
 use cetcd_cluster::undo::Revisions;
 use cetcd_driver::{Driver, Next, Task};
 use cetcd_etcd::keyspace::Control;
+use cetcd_history::Past;
 use cetcd_service::{PastKeys, ReadProgress, ReadStep, UndoJob};
-use cetcd_undo::{Builder, Earlier, Error as UndoError, Page, Shelf, Source, Summary};
+use cetcd_undo::{Builder, Earlier, Error as UndoError, Page, Request, Scope, Shelf, Source, Summary};
 use tokio::{
     runtime::Handle,
     sync::{Notify, watch},
@@ -81,7 +82,7 @@ impl Pasts {
     async fn on_shelf<T: Send + 'static>(
         &self,
         undo: &UndoJob,
-        work: impl FnOnce(&Shelf, &str, &cetcd_undo::Request) -> cetcd_undo::Result<T> + Send + 'static,
+        work: impl FnOnce(&Shelf, &str, &Request) -> cetcd_undo::Result<T> + Send + 'static,
     ) -> cetcd_undo::Result<T> {
         let (plans, id, request) = (Arc::clone(&self.shelf), undo.instance.clone(), undo.request.clone());
         spawn_blocking(move || work(&plans, id.as_str(), &request)).await.map_err(std::io::Error::from)?
@@ -134,6 +135,9 @@ impl Pasts {
     }
 
     async fn build_from_source(&self, undo: &UndoJob, meter: &Meter) -> cetcd_undo::Result<Summary> {
+        if !undo.request.changes.ids.is_empty() {
+            return Box::pin(self.build_from_spans(undo, meter)).await;
+        }
         if undo.request.source == Source::Cluster {
             match self.compare(undo, meter, Earlier::Cluster).await {
                 Err(UndoError::Compacted) => {}
@@ -143,7 +147,8 @@ impl Pasts {
         if let Some(plan) = self.on_shelf(undo, Shelf::with_source_of).await? {
             return self.compare(undo, meter, Earlier::Plan(plan)).await;
         }
-        let reading = Reading { histories: &self.histories, undo, meter };
+        let scopes = [Scope::of(&undo.request.selection)];
+        let reading = Reading { histories: &self.histories, undo, scopes: &scopes, meter };
         let copy = match undo.request.source {
             Source::Snapshot(_) => Box::pin(reading.snapshot()).await,
             Source::Cluster | Source::Timeline(_) => Box::pin(reading.archive()).await,
@@ -151,7 +156,48 @@ impl Pasts {
         self.compare(undo, meter, Earlier::Copy(copy.map_err(|error| UndoError::Source(error.to_string()))?)).await
     }
 
+    async fn build_from_spans(&self, undo: &UndoJob, meter: &Meter) -> cetcd_undo::Result<Summary> {
+        let (spans, mut copies) = (&*undo.request.changes.spans, Vec::new());
+        // The plan has expired since the request found it.
+        if let Some(preview) = undo.request.preview.filter(|_| spans.is_empty()) {
+            return Err(UndoError::PreviewGone(preview));
+        }
+        for span in spans {
+            let before = Box::pin(self.copy(undo, meter, span.scopes_before(), span.before)).await?;
+            copies.push([before, Box::pin(self.copy(undo, meter, span.scopes_after(), span.after)).await?]);
+        }
+        self.compare(undo, meter, Earlier::Spans(copies)).await
+    }
+
+    /// Reads keys at a revision from the cluster, or else from the archive.
+    async fn copy(&self, undo: &UndoJob, meter: &Meter, scopes: Vec<Scope>, revision: u64) -> cetcd_undo::Result<Past> {
+        let undo = &UndoJob { request: Request { revision, ..undo.request.clone() }, ..undo.clone() };
+        let reading = Reading { histories: &self.histories, undo, scopes: &scopes, meter };
+        if undo.request.source == Source::Cluster || scopes.is_empty() {
+            let (empty, scopes) = (reading.empty().map_err(std::io::Error::other)?, scopes.clone());
+            match self.with_builder(undo, meter, move |builder, _| builder.copy(&scopes, revision, empty)).await {
+                Err(UndoError::Compacted) => {}
+                copied => return copied,
+            }
+        }
+        Box::pin(reading.archive()).await.map_err(|error| UndoError::Source(error.to_string()))
+    }
+
     async fn compare(&self, undo: &UndoJob, meter: &Meter, earlier: Earlier) -> cetcd_undo::Result<Summary> {
+        self.with_builder(undo, meter, move |builder, request| match builder.build(request, &earlier) {
+            // A compaction has overtaken the comparison. The earlier keys took long to read, and are still good.
+            Err(UndoError::PreviewGone(_)) if request.preview.is_none() => builder.build(request, &earlier),
+            built => built,
+        })
+        .await
+    }
+
+    async fn with_builder<T: Send + 'static>(
+        &self,
+        undo: &UndoJob,
+        meter: &Meter,
+        work: impl FnOnce(&Builder<'_>, &Request) -> cetcd_undo::Result<T> + Send + 'static,
+    ) -> cetcd_undo::Result<T> {
         let (client, through, runtime) =
             (Arc::clone(&self.histories.sources.client), undo.through.clone(), Handle::current());
         let control = Arc::new(Control::default());
@@ -173,11 +219,7 @@ impl Pasts {
                 shelf,
                 instance,
             };
-            match builder.build(request, &earlier) {
-                // A compaction has overtaken the comparison. The earlier keys took long to read, and are still good.
-                Err(UndoError::PreviewGone(_)) if request.preview.is_none() => builder.build(request, &earlier),
-                built => built,
-            }
+            work(&builder, request)
         })
         .await
     }
@@ -201,6 +243,14 @@ impl PastKeys for Pasts {
         let _ = timeout(WAIT, job.result.subscribe().wait_for(Option::is_some)).await;
         let built = job.result.borrow().clone();
         built.inspect(|_| self.forget(&job)).transpose()
+    }
+
+    async fn is_planned(&self, undo: &UndoJob) -> bool {
+        let find = |shelf: &Shelf, id: &str, request: &Request| match request.reversed() {
+            Some(reversed) => shelf.applied(id, &reversed),
+            None => shelf.open(id, request),
+        };
+        matches!(self.on_shelf(undo, find).await, Ok(Some(_)))
     }
 
     fn progress(&self, undo: &UndoJob) -> ReadProgress {

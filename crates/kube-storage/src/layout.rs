@@ -69,6 +69,11 @@ impl Roots {
         }
     }
 
+    /// Every root.
+    pub fn all(&self) -> &[Vec<u8>] {
+        &self.0
+    }
+
     /// The known roots and `root`.
     pub fn with(root: &[u8]) -> Self {
         let mut roots = Self::default();

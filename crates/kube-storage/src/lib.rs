@@ -1,5 +1,6 @@
 //! How Kubernetes stores its objects in etcd. No I/O.
 
+pub mod content;
 pub mod layout;
 pub mod name;
 pub mod object;

@@ -89,6 +89,17 @@ impl Name {
         Some(self.name.strip_prefix("sh.helm.release.v1.")?.rsplit_once(".v")?.0)
     }
 
+    /// The revision of the Helm release that it records.
+    pub fn helm_version(&self) -> Option<u64> {
+        self.helm_release().and(self.name.rsplit_once(".v"))?.1.parse().ok()
+    }
+
+    /// The key of another record of the same Helm release.
+    pub fn helm_key(&self, version: u64) -> Vec<u8> {
+        let name = format!("{}{version}", self.name.trim_end_matches(|c: char| c.is_ascii_digit()));
+        key(&self.folder, &self.namespace, &name)
+    }
+
     /// `RESOURCE/NAME`, after the namespace if there is one.
     pub fn label(&self) -> String {
         let separator = if self.namespace.is_empty() { "" } else { " " };
@@ -137,7 +148,9 @@ impl Pattern {
         let is_kind = wanted == plural
             || kind.eq_ignore_ascii_case(wanted)
             || resources::plurals(wanted).iter().any(|guess| guess == plural);
-        is_kind && (wanted_group.is_empty() || wanted_group == group)
+        // The key of a built-in resource has no group.
+        let is_unlisted = group.is_empty() && resources::find(plural).is_none();
+        is_kind && (wanted_group.is_empty() || is_unlisted || resources::is_group(wanted_group, group))
     }
 }
 
@@ -167,6 +180,16 @@ mod tests {
             assert!(!matches(pattern, "/registry/services/specs/shop/web", "Service"), "{pattern}");
         }
         assert!(matches("deployment.apps/web", "/registry/deployments/shop/web", ""));
+        for (pattern, key) in [
+            ("ingressclass.networking.k8s.io/o", "ingressclasses/o"),
+            ("csr/o", "certificatesigningrequests/o"),
+            ("deployments.v1.apps/o", "deployments/shop/o"),
+            ("role.rbac/o", "roles/shop/o"),
+            ("widgets.v1beta1.example.com/o", "example.com/widgets/o"),
+            ("devicetaintrule.resource.k8s.io/o", "devicetaintrules/o"),
+        ] {
+            assert!(matches(pattern, &format!("/registry/{key}"), ""), "{pattern}");
+        }
         assert!(matches("mouse", "/registry/example.com/mice/a", "Mouse"));
         assert!(matches("crd/a.b", "/registry/apiextensions.k8s.io/customresourcedefinitions/a.b", ""));
         assert!(!matches("cm/web", "/registry/configmaps/shop/website", ""));

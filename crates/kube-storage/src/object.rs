@@ -115,6 +115,16 @@ impl Object {
         self.meta.as_ref().map_or(&[], |meta| &meta.owners)
     }
 
+    /// Whether it records a rollout, so that its owner's controller creates, updates and prunes it.
+    pub fn is_rollout(&self) -> bool {
+        matches!(self.kind.as_str(), "ReplicaSet" | "ControllerRevision") && !self.owners().is_empty()
+    }
+
+    /// Whether Kubernetes destroys this volume's data if it loses its claim. That is assumed of an opaque volume.
+    pub fn is_reclaimed(&self) -> bool {
+        !matches!(&self.body, Body::Volume { reclaim_policy, .. } if matches!(reclaim_policy.as_str(), "Retain" | ""))
+    }
+
     /// Whether it may be the object with this UID.
     pub fn may_be(&self, uid: &str) -> bool {
         self.uid().is_none_or(|own| own == uid)

@@ -57,6 +57,16 @@ impl Readable {
     }
 }
 
+/// Decodes an object in protobuf.
+pub(crate) fn decoded(envelope: &[u8]) -> Option<Value> {
+    protobuf::object(envelope, false)
+}
+
+/// The number of a built-in kind's field `status`.
+pub(crate) fn status_field(api_version: &str, kind: &str) -> Option<u32> {
+    schema::Message::of_object(api_version, kind).number_of("status")
+}
+
 impl Yaml {
     fn of(mut object: Value) -> Self {
         if let Some(metadata) = object.get_mut("metadata").and_then(Value::as_object_mut) {

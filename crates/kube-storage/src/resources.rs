@@ -21,22 +21,33 @@ const fn resource(name: &'static str, kind: &'static str, group: &'static str, s
 /// The common built-in resources.
 pub const ALL: &[Resource] = &[
     resource("apiservices.apiregistration.k8s.io", "APIService", "apiregistration.k8s.io", ""),
+    resource("certificatesigningrequests", "CertificateSigningRequest", "certificates.k8s.io", "csr"),
     resource("clusterrolebindings", "ClusterRoleBinding", "rbac.authorization.k8s.io", ""),
     resource("clusterroles", "ClusterRole", "rbac.authorization.k8s.io", ""),
+    resource("clustertrustbundles", "ClusterTrustBundle", "certificates.k8s.io", ""),
     resource("configmaps", "ConfigMap", "", "cm"),
     resource("controllerrevisions", "ControllerRevision", "apps", ""),
     resource("cronjobs", "CronJob", "batch", "cj"),
+    resource("csidrivers", "CSIDriver", "storage.k8s.io", ""),
+    resource("csinodes", "CSINode", "storage.k8s.io", ""),
+    resource("csistoragecapacities", "CSIStorageCapacity", "storage.k8s.io", ""),
     resource(DEFINITIONS, "CustomResourceDefinition", "apiextensions.k8s.io", "crd"),
     resource("daemonsets", "DaemonSet", "apps", "ds"),
     resource("deployments", "Deployment", "apps", "deploy"),
+    resource("deviceclasses", "DeviceClass", "resource.k8s.io", ""),
     resource("endpoints", "Endpoints", "", "ep"),
     resource("endpointslices", "EndpointSlice", "discovery.k8s.io", ""),
     resource("events", "Event", "", "ev"),
+    resource("flowschemas", "FlowSchema", "flowcontrol.apiserver.k8s.io", ""),
     resource("horizontalpodautoscalers", "HorizontalPodAutoscaler", "autoscaling", "hpa"),
+    resource("ingressclasses", "IngressClass", "networking.k8s.io", ""),
     resource("ingresses", "Ingress", "networking.k8s.io", "ing"),
+    resource("ipaddresses", "IPAddress", "networking.k8s.io", "ip"),
     resource("jobs", "Job", "batch", ""),
     resource("leases", "Lease", "coordination.k8s.io", ""),
     resource("limitranges", "LimitRange", "", "limits"),
+    resource("mutatingadmissionpolicies", "MutatingAdmissionPolicy", "admissionregistration.k8s.io", ""),
+    resource("mutatingadmissionpolicybindings", "MutatingAdmissionPolicyBinding", "admissionregistration.k8s.io", ""),
     resource("mutatingwebhookconfigurations", "MutatingWebhookConfiguration", "admissionregistration.k8s.io", ""),
     resource("namespaces", "Namespace", "", "ns"),
     resource("networkpolicies", "NetworkPolicy", "networking.k8s.io", "netpol"),
@@ -45,18 +56,34 @@ pub const ALL: &[Resource] = &[
     resource("persistentvolumes", "PersistentVolume", "", "pv"),
     resource("poddisruptionbudgets", "PodDisruptionBudget", "policy", "pdb"),
     resource("pods", "Pod", "", "po"),
+    resource("podtemplates", "PodTemplate", "", ""),
     resource("priorityclasses", "PriorityClass", "scheduling.k8s.io", "pc"),
+    resource("prioritylevelconfigurations", "PriorityLevelConfiguration", "flowcontrol.apiserver.k8s.io", ""),
     resource("replicasets", "ReplicaSet", "apps", "rs"),
     resource("replicationcontrollers", "ReplicationController", "", "rc"),
+    resource("resourceclaims", "ResourceClaim", "resource.k8s.io", ""),
+    resource("resourceclaimtemplates", "ResourceClaimTemplate", "resource.k8s.io", ""),
     resource("resourcequotas", "ResourceQuota", "", "quota"),
+    resource("resourceslices", "ResourceSlice", "resource.k8s.io", ""),
     resource("rolebindings", "RoleBinding", "rbac.authorization.k8s.io", ""),
     resource("roles", "Role", "rbac.authorization.k8s.io", ""),
+    resource("runtimeclasses", "RuntimeClass", "node.k8s.io", ""),
     resource("secrets", "Secret", "", ""),
     resource("serviceaccounts", "ServiceAccount", "", "sa"),
+    resource("servicecidrs", "ServiceCIDR", "networking.k8s.io", ""),
     resource("services", "Service", "", "svc"),
     resource("statefulsets", "StatefulSet", "apps", "sts"),
     resource("storageclasses", "StorageClass", "storage.k8s.io", "sc"),
+    resource("validatingadmissionpolicies", "ValidatingAdmissionPolicy", "admissionregistration.k8s.io", ""),
+    resource(
+        "validatingadmissionpolicybindings",
+        "ValidatingAdmissionPolicyBinding",
+        "admissionregistration.k8s.io",
+        "",
+    ),
     resource("validatingwebhookconfigurations", "ValidatingWebhookConfiguration", "admissionregistration.k8s.io", ""),
+    resource("volumeattachments", "VolumeAttachment", "storage.k8s.io", ""),
+    resource("volumeattributesclasses", "VolumeAttributesClass", "storage.k8s.io", "vac"),
 ];
 
 /// Looks up a resource by its exact name.
@@ -71,9 +98,18 @@ pub fn named(text: &str) -> Option<Resource> {
         let is_short =
             !resource.short.is_empty() && (word == resource.short || (resource.short, word) == ("crd", "crds"));
         let is_word = resource.kind.eq_ignore_ascii_case(word) || resource.name.split('.').next() == Some(word);
-        (is_short || is_word) && group.is_none_or(|group| group == resource.group)
+        (is_short || is_word) && group.is_none_or(|group| is_group(group, resource.group))
     };
     ALL.iter().find(is_it).copied()
+}
+
+/// Whether `text` names an API group. As for kubectl, it may start with a version, and may leave out the end of the group.
+pub fn is_group(text: &str, group: &str) -> bool {
+    let is_version =
+        |word: &str| word.strip_prefix('v').is_some_and(|rest| rest.starts_with(|c: char| c.is_ascii_digit()));
+    let unversioned = text.split_once('.').filter(|(first, _)| is_version(first)).map(|(_, rest)| rest);
+    let is_start = |start: &str| group.strip_prefix(start).is_some_and(|rest| rest.is_empty() || rest.starts_with('.'));
+    is_start(text) || unversioned.is_some_and(is_start)
 }
 
 /// The usual plurals of a kind in lower case.

@@ -1,8 +1,10 @@
 //! Plans an undo of Kubernetes objects. A write to etcd bypasses admission and validation, and controllers act on each key
 //! as it arrives. So some objects must be left out, and the others need an order. See `docs/design/undo.md`.
 
+mod facts;
 mod judge;
 mod order;
+mod remedy;
 mod select;
 #[cfg(test)]
 mod tests;
@@ -11,7 +13,9 @@ mod world;
 use serde::{Deserialize, Serialize};
 
 pub use self::{
-    order::{BEFORE_NAMESPACE, Guard, Place, STOP_STAGE},
+    facts::{Backend, Facts},
+    order::{BEFORE_NAMESPACE, Guard, Place, STOP_STAGE, UNMARK_STAGE},
+    remedy::{MAX_REMEDIES, Remedy},
     select::{Link, Selector, Subject},
     world::Live,
 };
@@ -38,8 +42,10 @@ pub struct Change {
     pub is_replaced: bool,
     /// Whether the key is left alone for a reason outside Kubernetes, such as its lease.
     pub is_held: bool,
-    /// Whether it is a volume that was selected only through its claim.
+    /// Whether it is a volume that was selected only through its claim, or whose data may have been deleted with it.
     pub is_companion: bool,
+    /// The facts about its two values.
+    pub facts: Facts,
 }
 
 /// Why an object is left out.
@@ -77,11 +83,23 @@ pub enum Hazard {
     NotEmpty,
     /// Another Service has its cluster IP or its node port.
     AddressInUse,
+    /// Its controller has already created it again.
+    Recreated,
+    /// It was created later, and Kubernetes should delete it.
+    Created,
+    /// Helm should change it, so that the release has one deployed revision.
+    Helm,
+    /// It differs in a field that the API server guards.
+    Immutable,
+    /// It is encrypted, so its generation cannot be raised.
+    Opaque,
+    /// It is a webhook that fails closed, and its backend is not known to run.
+    BackendMissing,
 }
 
 impl Hazard {
     /// All of them.
-    pub const ALL: [Self; 16] = [
+    pub const ALL: [Self; 22] = [
         Self::Excluded,
         Self::StaleState,
         Self::Internal,
@@ -98,6 +116,12 @@ impl Hazard {
         Self::VolumeData,
         Self::NotEmpty,
         Self::AddressInUse,
+        Self::Recreated,
+        Self::Created,
+        Self::Helm,
+        Self::Immutable,
+        Self::Opaque,
+        Self::BackendMissing,
     ];
 
     /// Its name in the API.
@@ -119,6 +143,12 @@ impl Hazard {
             Self::VolumeData => "volume-data",
             Self::NotEmpty => "not-empty",
             Self::AddressInUse => "address-in-use",
+            Self::Recreated => "re-created",
+            Self::Created => "created",
+            Self::Helm => "helm",
+            Self::Immutable => "immutable",
+            Self::Opaque => "opaque",
+            Self::BackendMissing => "backend-missing",
         }
     }
 }
@@ -146,11 +176,45 @@ pub enum Caution {
     Owned,
     /// It is written before its owner, because the request asked for key order.
     BeforeOwner,
+    /// A CronJob starts Jobs, also for a time that it missed.
+    Scheduled,
+    /// A workload starts, replaces or scales Pods.
+    StartsPods,
+    /// An operator acts on a custom resource.
+    Reconciled,
+    /// A webhook, a policy or a quota can refuse requests or traffic.
+    Enforced,
+    /// A Service or an Ingress accepts traffic.
+    Routes,
+    /// Argo CD or Flux may apply the change again.
+    Synced,
+}
+
+impl Caution {
+    /// Whether the object runs or acts again.
+    pub fn acts(self) -> bool {
+        use Caution::{Enforced, GrantsAccess, Reconciled, Routes, RunsAgain, Scheduled, StartsPods};
+        matches!(self, RunsAgain | GrantsAccess | Scheduled | StartsPods | Reconciled | Enforced | Routes)
+    }
+}
+
+/// The purpose of an undo.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum Goal {
+    /// It returns keys to a revision.
+    #[default]
+    Moment,
+    /// It reverts the writes of some changes.
+    Change,
+    /// It reverses an undo, which bypassed the API server too.
+    Reversal,
 }
 
 /// The choices of the user.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Rules<'a> {
+    /// The purpose.
+    pub goal: Goal,
     /// Never replaces a live object.
     pub only_deleted: bool,
     /// Writes in the order of the keys.
@@ -172,6 +236,8 @@ pub struct Verdict {
     pub place: Place,
     /// A condition to check just before it is written.
     pub guard: Option<Guard>,
+    /// The next step, if it is left out.
+    pub remedy: Option<Remedy>,
 }
 
 impl Change {
@@ -192,6 +258,23 @@ impl Change {
         !self.is_replaced && is_deleting(&self.current) == Some(true) && is_deleting(&self.wanted) == Some(false)
     }
 
+    /// Whether both states are of one object.
+    pub fn is_update(&self) -> bool {
+        self.wanted.is_some() && self.current.is_some() && !self.is_replaced
+    }
+
+    /// Whether it is a ReplicaSet or a ControllerRevision with an owner.
+    pub fn is_rollout(&self) -> bool {
+        self.object().is_some_and(Object::is_rollout)
+    }
+
+    /// Whether no repair is needed if it is left out. A claim or a custom resource can have other data behind the same content.
+    pub fn is_as_good(&self) -> bool {
+        let has_data = self.name.is_custom() || self.name.resource.starts_with("persistentvolume");
+        let is_same = self.facts.is_same_content && !has_data;
+        self.is_rollout() || self.is_replaced && (is_same || self.name.resource == "namespaces")
+    }
+
     /// Whether the live object ceases to exist.
     fn removes(&self) -> bool {
         self.current.is_some() && (self.wanted.is_none() || self.is_replaced)
@@ -202,16 +285,27 @@ impl Change {
         let Some(wanted) = &self.wanted else { return Vec::new() };
         let is_new = self.current.is_none() || self.is_replaced;
         let caution = match (self.name.resource.as_str(), &wanted.body) {
-            ("jobs", body) if is_new && *body != (Body::Job { is_finished: true }) => Some(Caution::RunsAgain),
+            ("jobs", body) if *body != (Body::Job { is_finished: true }) => Some(Caution::RunsAgain),
             // A controller would create it anyway.
             ("serviceaccounts", _) if self.name.name == "default" => None,
             ("roles" | "rolebindings" | "clusterroles" | "clusterrolebindings" | "serviceaccounts", _)
             | (_, Body::Token { .. }) => Some(Caution::GrantsAccess),
             ("persistentvolumes", _) if is_new || self.stops_deletion() => Some(Caution::Disk),
-            (_, Body::Service { has_node_port: true, .. }) if is_new => Some(Caution::NodePort),
-            _ => None,
+            ("cronjobs", _) => Some(Caution::Scheduled),
+            ("services" | "ingresses", _) if is_new => Some(Caution::Routes),
+            ("jobs", _) => None,
+            _ if wanted.is_rollout() => None,
+            _ => order::effect(&self.name),
         };
-        caution.into_iter().chain((is_new && !wanted.owners().is_empty()).then_some(Caution::Owned)).collect()
+        let others = [
+            (Caution::NodePort, is_new && matches!(wanted.body, Body::Service { has_node_port: true, .. })),
+            (Caution::Owned, is_new && !wanted.owners().is_empty()),
+            (Caution::Synced, self.facts.is_synced && !wanted.is_rollout()),
+        ];
+        caution
+            .into_iter()
+            .chain(others.into_iter().filter_map(|(caution, applies)| applies.then_some(caution)))
+            .collect()
     }
 }
 

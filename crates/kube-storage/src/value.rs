@@ -25,17 +25,39 @@ impl<'a> Stored<'a> {
     pub fn of(value: &'a [u8]) -> Option<Self> {
         if let Some(rest) = value.strip_prefix(b"k8s:enc:") {
             // PROVIDER:VERSION:KEY:CIPHERTEXT
-            let mut parts = rest.splitn(4, |byte| *byte == b':').map(|part| str::from_utf8(part).unwrap_or_default());
-            return Some(Self::Encrypted {
-                provider: parts.next().unwrap_or_default(),
-                key: parts.nth(1).unwrap_or_default(),
-            });
+            let mut parts = rest.splitn(3, |byte| *byte == b':');
+            let provider = str::from_utf8(parts.next().unwrap_or_default()).unwrap_or_default();
+            return Some(Self::Encrypted { provider, key: key_name(provider, parts.nth(1).unwrap_or_default()) });
         }
         if value.starts_with(b"{\"apiVersion\"") || value.starts_with(b"{\"kind\"") {
             return Some(Self::Json(value));
         }
         value.strip_prefix(b"k8s\0").map(Self::Protobuf).or(value.starts_with(b"\xd9\xd9\xf7").then_some(Self::Cbor))
     }
+}
+
+/// Finds the end of the name in `KEY:CIPHERTEXT`. A name can have colons, and the ciphertext can begin like a name. So a
+/// later colon ends the name only if chance cannot explain it.
+fn key_name<'a>(provider: &str, rest: &'a [u8]) -> &'a str {
+    const MAX_NAME: usize = 256;
+    const BLOCK: usize = 16;
+    const UNLIKELY_LENGTH: usize = 10;
+    let first = rest.iter().position(|byte| *byte == b':').unwrap_or(rest.len());
+    let is_usual = |byte: &&u8| byte.is_ascii_alphanumeric() || b":-+._/".contains(byte);
+    let length = first + rest[first..].iter().take(MAX_NAME).take_while(is_usual).count();
+    let text = str::from_utf8(&rest[..length]).unwrap_or_default();
+    // k3s and RKE2 name a key after the time of its creation.
+    let ends_with_time =
+        |name: &str| name.match_indices("20").any(|(at, _)| name[at..].parse::<jiff::Timestamp>().is_ok());
+    let mut end = first;
+    for (colon, _) in text.match_indices(':').skip(1) {
+        // The ciphertext of KMS begins with a control character, and that of AES-CBC has whole blocks.
+        let fits = provider == "kms" || provider == "aescbc" && (rest.len() - colon - 1).is_multiple_of(BLOCK);
+        if fits || colon - end > UNLIKELY_LENGTH || ends_with_time(&text[..colon]) {
+            end = colon;
+        }
+    }
+    text.get(..end).unwrap_or_default()
 }
 
 /// Whether a value looks like a Kubernetes object.
@@ -64,4 +86,27 @@ pub struct TypeMeta {
     /// Such as `Deployment`.
     #[prost(string, tag = "2")]
     pub kind: String,
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_name_of_a_key_can_have_colons() {
+        for (provider, name) in [
+            ("aescbc", "key1"),
+            ("aescbc", "aescbckey-2026-12-31T10:05:00Z"),
+            ("aescbc", "prod:2"),
+            ("secretbox", "secretboxkey-2026-12-31T10:45:00+08:00"),
+            ("secretbox", "secretboxkey-2026-12-31T10:45:00Z"),
+            ("aesgcm", "key1"),
+        ] {
+            for start in ["", ":", "a:", "07:"] {
+                let value = format!("k8s:enc:{provider}:v1:{name}:{start:\0<48}");
+                let found = Stored::of(value.as_bytes());
+                assert!(matches!(found, Some(Stored::Encrypted { key, .. }) if key == name), "{value:?}");
+            }
+        }
+    }
 }

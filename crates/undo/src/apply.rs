@@ -8,8 +8,9 @@ use cetcd_cluster::{
     undo::{Outcome, PutBack, Revisions},
 };
 use cetcd_kube_storage::{
+    content::{self, Edit},
     object::Object,
-    undo::{BEFORE_NAMESPACE, STOP_STAGE},
+    undo::{BEFORE_NAMESPACE, STOP_STAGE, UNMARK_STAGE},
 };
 use futures::{
     StreamExt, TryStreamExt,
@@ -25,7 +26,8 @@ const AT_ONCE: usize = 32;
 const FAMILIES_AT_ONCE: usize = 4;
 /// When an owned object is sent after its owner, without waiting for a response.
 const EARLY: [Duration; 3] = [Duration::ZERO, Duration::from_millis(1), Duration::from_millis(4)];
-const STOP_ATTEMPTS: usize = 10;
+/// How often an object is read again while a controller keeps writing it.
+const ATTEMPTS: usize = 10;
 
 async fn in_order<T>(tasks: Vec<BoxFuture<'_, Result<T>>>, at_once: usize) -> Result<Vec<T>> {
     stream::iter(tasks).buffered(at_once).try_collect().await
@@ -113,6 +115,9 @@ async fn write(live: &dyn Revisions, through: &[Target], step: &Step) -> Result<
         }
         guard = Some((wanted.key.as_slice(), Some(found.map_or(0, |found| found.create_revision))));
     }
+    if let Some(edit) = step.decision.edit {
+        return write_edit(live, through, step, edit, guard).await;
+    }
     let mod_revision = step.current.as_ref().map_or(0, |current| current.written);
     Ok(match live.put_back(through, &PutBack { key: &step.key, state: step.written(), mod_revision, guard }).await? {
         Outcome::Done => None,
@@ -125,11 +130,47 @@ async fn write(live: &dyn Revisions, through: &[Target], step: &Step) -> Result<
     })
 }
 
+/// Controllers keep writing the status of a live object. So its UID and its content are compared in place of its revision,
+/// and the edit is applied to its newest value.
+async fn write_edit(
+    live: &dyn Revisions,
+    through: &[Target],
+    step: &Step,
+    edit: Edit,
+    guard: Option<(&[u8], Option<u64>)>,
+) -> Result<Option<Skip>> {
+    let Some(((earlier, lease), previewed)) = step.written().zip(step.current.as_ref()) else {
+        return Ok(Some(Skip::Changed));
+    };
+    // The UID, the mark and, if it is edited, the content.
+    let essence = |value: &[u8]| {
+        let meta = Object::parse(value)?.meta?;
+        Some((meta.uid, meta.is_deleting, content::digest(value).filter(|_| edit == Edit::Content)))
+    };
+    for _ in 0..ATTEMPTS {
+        let Some(found) = get(live, through, &step.key).await? else { break };
+        let now = (essence(&found.value), found.lease);
+        if now == (essence(earlier), lease) {
+            return Ok(None);
+        }
+        let is_as_previewed = now == (essence(&previewed.value), previewed.lease);
+        let Some(value) = content::edited(edit, earlier, &found.value).filter(|_| is_as_previewed) else { break };
+        let change = PutBack { key: &step.key, state: Some((&value, lease)), mod_revision: found.mod_revision, guard };
+        match live.put_back(through, &change).await? {
+            Outcome::Done => return Ok(None),
+            Outcome::Changed => {}
+            Outcome::LeaseGone => return Ok(Some(Skip::LeaseGone)),
+            Outcome::TooLarge => return Ok(Some(Skip::TooLarge)),
+        }
+    }
+    Ok(Some(Skip::Changed))
+}
+
 /// The controller that deletes a namespace or a CRD keeps writing its status, and finally removes it. So its UID is compared
 /// in place of its revision.
 async fn stop_deletion(live: &dyn Revisions, through: &[Target], step: &Step) -> Result<Option<Skip>> {
     let wanted = step.wanted.as_ref().and_then(|wanted| Object::parse(&wanted.value));
-    for _ in 0..STOP_ATTEMPTS {
+    for _ in 0..ATTEMPTS {
         let found = get(live, through, &step.key).await?;
         match found.as_ref().map(|found| Object::parse(&found.value)) {
             Some(object) if object.as_ref().map(Object::uid) != wanted.as_ref().map(Object::uid) => break,
@@ -150,6 +191,10 @@ async fn stop_deletion(live: &dyn Revisions, through: &[Target], step: &Step) ->
 async fn is_in_place(live: &dyn Revisions, through: &[Target], step: &Step) -> Result<Option<bool>> {
     let wanted = step.wanted.as_ref().filter(|_| step.decision.kind.is_some());
     let Some(wanted) = wanted.and_then(|wanted| Object::parse(&wanted.value)) else { return Ok(None) };
+    // Its owner's controller may be faster, or may prune it. Either way the owner has the rollouts that it needs.
+    if wanted.is_rollout() {
+        return Ok(Some(true));
+    }
     let Some(found) = get(live, through, &step.key).await?.and_then(|found| Object::parse(&found.value)) else {
         return Ok(Some(false));
     };
@@ -157,9 +202,12 @@ async fn is_in_place(live: &dyn Revisions, through: &[Target], step: &Step) -> R
 }
 
 /// Writes the objects that precede a namespace once more. Before its deletion stopped, that may have removed them, and a
-/// controller then creates empty ones. Only such an untouched copy is replaced.
+/// controller then creates empty ones. Only such an untouched copy is replaced. It may also have marked objects again.
 pub async fn reinstate(live: &dyn Revisions, through: &[Target], steps: &[Step]) -> Result<()> {
     for step in steps {
+        if step.place.stage == UNMARK_STAGE {
+            write(live, through, step).await?;
+        }
         if step.place.stage != BEFORE_NAMESPACE || step.decision.skip.is_some() || step.current.is_some() {
             continue;
         }
@@ -174,12 +222,30 @@ pub async fn reinstate(live: &dyn Revisions, through: &[Target], steps: &[Step])
     Ok(())
 }
 
-/// Returns for each step whether Kubernetes has removed or replaced the object that it wrote.
-pub async fn check(live: &dyn Revisions, through: &[Target], steps: &[Step]) -> Result<Vec<bool>> {
+/// Whether an updated object has lost the content that the step gave it.
+async fn is_changed_again(live: &dyn Revisions, through: &[Target], step: &Step) -> Result<bool> {
+    let Some(wanted) = step.wanted.as_ref().filter(|_| step.current.is_some() && step.decision.kind.is_some()) else {
+        return Ok(false);
+    };
+    let Some(found) = get(live, through, &step.key).await? else { return Ok(false) };
+    Ok(match content::digest(&wanted.value) {
+        Some(digest) => step.decision.edit == Some(Edit::Content) && content::digest(&found.value) != Some(digest),
+        None => found.value != wanted.value,
+    })
+}
+
+/// Returns for each step whether the object that it wrote has been removed or changed again.
+pub async fn check(live: &dyn Revisions, through: &[Target], steps: &[Step]) -> Result<Vec<Option<Skip>>> {
     let mut reads: Vec<BoxFuture<'_, _>> = Vec::new();
     for step in steps {
         reads.push(Box::pin(async move {
-            Ok(step.decision.skip.is_none() && is_in_place(live, through, step).await? == Some(false))
+            Ok(if step.decision.skip.is_some() {
+                None
+            } else if is_in_place(live, through, step).await? == Some(false) {
+                Some(Skip::Removed)
+            } else {
+                is_changed_again(live, through, step).await?.then_some(Skip::ChangedAgain)
+            })
         }));
     }
     in_order(reads, AT_ONCE).await

@@ -1,6 +1,8 @@
 //! Compares the earlier keys with the cluster, and stores the plan. Every function blocks.
 
+mod gather;
 mod planning;
+mod triage;
 
 use std::{
     cmp::Ordering,
@@ -10,10 +12,10 @@ use std::{
 
 use cetcd_cluster::{Target, browse::KeyRange, undo::Revisions};
 use cetcd_etcd::keyspace::Control;
-use cetcd_history::Past;
+use cetcd_history::{KeyValue, Past};
 use tokio::runtime::Handle;
 
-use self::planning::Planning;
+use self::{gather::Gathered, planning::Planning};
 use crate::{
     Plan, Request, Result, Scope, Shelf, State, Step, Summary,
     reader::{Keys, PAGE_BYTES, View},
@@ -29,6 +31,8 @@ pub enum Earlier {
     Plan(Plan),
     /// The plan of the undo that is reversed.
     Reversed(Plan),
+    /// Copies from before and after each span of the request.
+    Spans(Vec<[Past; 2]>),
 }
 
 /// The dependencies of a build.
@@ -50,6 +54,18 @@ pub struct Builder<'a> {
 }
 
 impl Builder<'_> {
+    /// Adds the keys that the running cluster had at `revision` to a copy.
+    pub fn copy(&self, scopes: &[Scope], revision: u64, mut copy: Past) -> Result<Past> {
+        let Self { live, through, runtime, control, .. } = *self;
+        let view = View { live, through, runtime, control, revision, is_preview: false };
+        for found in scopes.iter().flat_map(|scope| Keys::new(view, scope)) {
+            let (key, State { value, lease, created, written }) = found?;
+            copy.offer(KeyValue { key: &key, value: &value, create_revision: created, mod_revision: written, lease })?;
+            self.compared.fetch_add(1, Relaxed);
+        }
+        Ok(copy)
+    }
+
     /// Builds and stores the plan.
     pub fn build(&self, request: &Request, earlier: &Earlier) -> Result<Summary> {
         let Self { live, through, runtime, control, .. } = *self;
@@ -60,11 +76,19 @@ impl Builder<'_> {
         }
         let preview = View { revision: request.preview.unwrap_or(0), is_preview: true, ..past };
         let preview = View { revision: preview.page(&any_key)?.revision, ..preview };
-        let scope = Scope::of(&request.selection);
+        let gathered = if let Earlier::Spans(copies) = earlier { Some(Gathered::of(request, copies)?) } else { None };
+        let scope = match (&gathered, earlier) {
+            (Some(gathered), _) => Scope::of_keys(gathered.keys.keys().cloned().collect()),
+            (_, Earlier::Reversed(plan)) if !request.changes.ids.is_empty() => {
+                Scope::of_keys(plan.rows(true).map(|row| Ok(row?.key)).collect::<Result<_>>()?)
+            }
+            _ => Scope::of(&request.selection),
+        };
         let only_wanted = |(key, state)| Step { key, wanted: Some(state), ..Step::default() };
         let mut earlier_keys: Box<dyn Iterator<Item = Result<Step>>> = match earlier {
             Earlier::Cluster => Box::new(Keys::new(past, &scope).map(|found| found.map(only_wanted))),
             Earlier::Copy(copy) => Box::new(copied(copy).map(|found| found.map(only_wanted))),
+            Earlier::Spans(_) => Box::new(gathered.iter().flat_map(Gathered::steps)),
             Earlier::Plan(plan) => {
                 Box::new(plan.rows(false).filter(|row| !row.as_ref().is_ok_and(|row| row.wanted.is_none())))
             }
@@ -73,7 +97,7 @@ impl Builder<'_> {
             }
         };
         let mut current_keys = Keys::new(preview, &scope);
-        let mut planning = Planning::new(request, earlier, preview, self.shelf.draft()?);
+        let mut planning = Planning::new(request, earlier, gathered.as_ref(), preview, self.shelf.draft()?);
         let (mut then, mut now) = (earlier_keys.next().transpose()?, current_keys.next().transpose()?);
         loop {
             let order = match (&then, &now) {
@@ -108,11 +132,7 @@ fn copied(copy: &Past) -> impl Iterator<Item = Result<(Vec<u8>, State)>> {
         if page.is_empty() {
             let mut bytes = 0;
             copy.visit(&first, |pair| {
-                let (created, written) = (pair.create_revision, pair.mod_revision);
-                page.push_back((
-                    pair.key.to_vec(),
-                    State { value: pair.value.to_vec(), lease: pair.lease, created, written },
-                ));
+                page.push_back((pair.key.to_vec(), State::copied(pair)));
                 bytes += 100 + pair.key.len() + pair.value.len();
                 bytes < PAGE_BYTES
             })?;

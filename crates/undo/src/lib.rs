@@ -11,6 +11,7 @@
 mod apply;
 pub mod branches;
 mod build;
+mod changes;
 mod cipher;
 mod compare;
 mod plan;
@@ -26,6 +27,7 @@ mod summary;
 
 pub use apply::{apply, check, reinstate};
 pub use build::{Builder, Earlier};
+pub use changes::{Changes, Span};
 pub use plan::{Page, Plan};
 pub use request::{Options, Request, Selection, Source};
 pub use scope::Scope;

@@ -35,6 +35,14 @@ pub fn of_other_resources(prefix: &[u8], root: &[u8]) -> Vec<KeyRange> {
     without(prefix, built_in(root).into_iter().map(|folder| (folder.clone(), KeyRange::end_of(&folder))))
 }
 
+/// The keys with `prefix`, without the resources that have most of a cluster's routine writes.
+pub fn without_busy(prefix: &[u8], roots: &Roots) -> Vec<KeyRange> {
+    let busy = ["endpoints", "endpointslices", "events", "leases", "nodes", "pods"];
+    let folders: BTreeSet<_> =
+        roots.all().iter().flat_map(|root| busy.map(|one| resources::folder(root, one))).collect();
+    without(prefix, folders.into_iter().map(|folder| (folder.clone(), KeyRange::end_of(&folder))))
+}
+
 fn outside(namespace: &str, roots: &Roots, folder: &[u8]) -> [(Vec<u8>, Vec<u8>); 2] {
     let own = [folder, namespace.as_bytes()].concat();
     let kept = if roots.object(folder).is_some_and(|object| object.resource() == b"namespaces") {

@@ -2,12 +2,12 @@
 
 use cetcd_kube_storage::{
     name::Pattern,
-    undo::{Hazard, Subject},
+    undo::{Goal, Hazard, Subject},
 };
 use serde::Serialize;
 use sha2::{Digest, Sha256};
 
-use crate::Skip;
+use crate::{Changes, Skip};
 
 /// The keys to put back.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
@@ -54,6 +54,8 @@ pub struct Options {
 pub struct Request {
     /// The keys.
     pub selection: Selection,
+    /// The changes to revert among them.
+    pub changes: Changes,
     /// Where their earlier state is.
     pub source: Source,
     /// The revision of that state.
@@ -86,7 +88,17 @@ impl Request {
 
     /// The start of the name of every plan with the same earlier keys.
     pub(crate) fn source_name(&self) -> String {
-        format!("{}-", digest(&(&self.selection, &self.source, self.revision, &self.branch, self.reverse)))
+        let source = digest(&(&self.selection, &self.source, self.revision, &self.branch, self.reverse));
+        format!("{}-", if self.changes.ids.is_empty() { source } else { digest(&(source, &self.changes.ids)) })
+    }
+
+    /// Its purpose.
+    pub fn goal(&self) -> Goal {
+        match self.reverse {
+            Some(_) => Goal::Reversal,
+            None if self.changes.ids.is_empty() => Goal::Moment,
+            None => Goal::Change,
+        }
     }
 
     /// The name of its plan at a preview revision.

@@ -1,9 +1,14 @@
 //! The keys that must be read for a selection. No I/O.
 
+use std::sync::Arc;
+
 use cetcd_cluster::browse::KeyRange;
 use cetcd_kube_storage::layout::{Roots, roots_of_cluster};
 
 use crate::Selection;
+
+/// Up to this many single keys are read one by one, and more in ranges with this many.
+const KEYS_IN_RANGE: usize = 500;
 
 /// Ranges of keys, of which only one namespace may be wanted.
 #[derive(Debug, Clone)]
@@ -12,33 +17,54 @@ pub struct Scope {
     pub(crate) ranges: Vec<KeyRange>,
     /// Limits the namespaced objects. Cluster-scoped ones are all read, because they can be owned too.
     namespace: Option<(Roots, String)>,
+    /// The only keys that are wanted, in order.
+    keys: Option<Arc<[Vec<u8>]>>,
 }
 
 impl Scope {
     /// The keys that `selection` can include.
     pub fn of(selection: &Selection) -> Self {
         match selection {
-            Selection::Key(key) => Self { ranges: vec![KeyRange::one(key.clone())], namespace: None },
+            Selection::Key(key) => Self { ranges: vec![KeyRange::one(key.clone())], namespace: None, keys: None },
             Selection::Prefix(prefix) => Self::prefix(prefix),
             Selection::Objects(subject, root) => Self {
                 ranges: roots_of_cluster(root).into_iter().flat_map(|root| Self::prefix(root).ranges).collect(),
                 namespace: subject.namespace().map(|namespace| (Roots::with(root), namespace.to_owned())),
+                keys: None,
             },
         }
     }
 
     pub(crate) fn prefix(prefix: &[u8]) -> Self {
-        Self { ranges: vec![KeyRange { values: true, ..KeyRange::page(prefix.to_vec(), None, 0) }], namespace: None }
+        Self {
+            ranges: vec![KeyRange { values: true, ..KeyRange::page(prefix.to_vec(), None, 0) }],
+            namespace: None,
+            keys: None,
+        }
+    }
+
+    /// Exactly these keys, which are in order.
+    pub(crate) fn of_keys(keys: Vec<Vec<u8>>) -> Self {
+        let size = if keys.len() > KEYS_IN_RANGE { KEYS_IN_RANGE } else { 1 };
+        let range =
+            |some: &[Vec<u8>]| KeyRange { from: some[0].clone(), ..KeyRange::one(some[some.len() - 1].clone()) };
+        Self { ranges: keys.chunks(size).map(range).collect(), namespace: None, keys: Some(keys.into()) }
     }
 
     /// Whether the key must be read.
     pub fn contains(&self, key: &[u8]) -> bool {
+        if let Some(keys) = &self.keys {
+            return keys.binary_search_by(|one| one.as_slice().cmp(key)).is_ok();
+        }
         let is_within = |range: &KeyRange| *range.from <= *key && (range.to == [0] || *key < *range.to);
         self.ranges.iter().any(is_within) && self.jump(key).is_none()
     }
 
     /// For a key that is not wanted, returns the next one that may be.
     pub(crate) fn jump(&self, key: &[u8]) -> Option<Vec<u8>> {
+        if let Some(keys) = &self.keys {
+            return keys.get(keys.binary_search_by(|one| one.as_slice().cmp(key)).err()?).cloned();
+        }
         let (roots, namespace) = self.namespace.as_ref()?;
         roots.skip_to_namespace(key, namespace)
     }

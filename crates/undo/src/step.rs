@@ -1,7 +1,11 @@
 //! One key of an undo.
 
 use cetcd_cluster::browse::FoundKey;
-use cetcd_kube_storage::undo::{Guard, Hazard, Place};
+use cetcd_history::KeyValue;
+use cetcd_kube_storage::{
+    content::{self, Edit},
+    undo::{Guard, Hazard, Place},
+};
 use serde::{Deserialize, Serialize};
 
 /// A key at one revision. It has no `Debug`, because the value may be a secret.
@@ -18,6 +22,15 @@ pub struct State {
 }
 
 impl State {
+    pub(crate) fn copied(pair: KeyValue<'_>) -> Self {
+        Self {
+            value: pair.value.to_vec(),
+            lease: pair.lease,
+            created: pair.create_revision,
+            written: pair.mod_revision,
+        }
+    }
+
     pub(crate) fn of(found: FoundKey) -> (Vec<u8>, Self) {
         let FoundKey { key, value, lease, create_revision, mod_revision, .. } = found;
         (key, Self { value, lease, created: create_revision, written: mod_revision })
@@ -61,6 +74,10 @@ pub enum Skip {
     TooLarge,
     /// It was written, and Kubernetes removed it again.
     Removed,
+    /// It changed after the change that is reverted.
+    ChangedSince,
+    /// It was updated, and another program changed it again.
+    ChangedAgain,
     /// Writing it would do harm in Kubernetes.
     Kubernetes(Hazard),
 }
@@ -75,6 +92,8 @@ impl Skip {
             Self::Changed => "changed",
             Self::TooLarge => "too-large",
             Self::Removed => "removed",
+            Self::ChangedSince => "changed-since",
+            Self::ChangedAgain => "changed-again",
             Self::Kubernetes(hazard) => hazard.word(),
         }
     }
@@ -82,7 +101,7 @@ impl Skip {
     /// The reasons that a user can override.
     pub fn allowable() -> impl Iterator<Item = Self> {
         let hazards = Hazard::ALL.into_iter().filter(|hazard| *hazard != Hazard::Excluded);
-        [Self::LiveLease, Self::Lock].into_iter().chain(hazards.map(Self::Kubernetes))
+        [Self::LiveLease, Self::Lock, Self::ChangedSince].into_iter().chain(hazards.map(Self::Kubernetes))
     }
 }
 
@@ -97,6 +116,8 @@ pub struct Decision {
     pub kind: Option<String>,
     /// A condition on another key.
     pub guard: Option<Guard>,
+    /// The part of a live object that is changed. `None` writes the earlier bytes.
+    pub edit: Option<Edit>,
 }
 
 /// A key that differs from its earlier state.
@@ -124,7 +145,12 @@ impl Step {
         }
     }
 
-    /// The value and the lease that are written.
+    /// For an edit, the value that is written if the object has not changed since the preview.
+    pub fn edited(&self) -> Option<Vec<u8>> {
+        content::edited(self.decision.edit?, &self.wanted.as_ref()?.value, &self.current.as_ref()?.value)
+    }
+
+    /// The value and the lease that are written, unless it is an edit.
     pub(crate) fn written(&self) -> Option<(&[u8], i64)> {
         self.wanted
             .as_ref()

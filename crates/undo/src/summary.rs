@@ -1,11 +1,14 @@
 //! The totals of a plan.
 
-use cetcd_kube_storage::undo::Caution;
+use cetcd_etcd::keyspace::escape;
+use cetcd_kube_storage::undo::{Caution, Remedy};
 use serde::{Deserialize, Serialize};
 
 use crate::{Operation, Skip};
 
 const NAMED: usize = 5;
+/// The most names of keys that a person must check one by one.
+const LISTED: usize = 100;
 /// Further kinds are counted without their names.
 const MAX_GROUPS: usize = 1000;
 
@@ -33,6 +36,7 @@ pub struct Sample {
 
 /// The totals of a plan.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
 pub struct Summary {
     /// The revision that the earlier keys were compared with.
     pub preview: u64,
@@ -44,9 +48,19 @@ pub struct Summary {
     pub skipped: Vec<(Skip, Sample)>,
     /// The objects that a person should know about.
     pub cautions: Vec<(Caution, Sample)>,
+    /// The keys that keep a mark or a change which the undo should remove.
+    pub remaining: Sample,
+    /// Those of them that were marked for deletion before the target.
+    pub marked: Sample,
+    /// The next steps for objects that are left out.
+    pub remedies: Vec<Remedy>,
+    /// The keys that have other content, and that the options leave alone.
+    pub edited: Sample,
+    /// The keys that were created later, and that the options leave alone.
+    pub added: Sample,
     /// The estimated growth of the database.
     pub cost: u64,
-    /// Whether it stops the deletion of a namespace or a CRD.
+    /// Whether it stops a deletion that may still remove other objects.
     pub stops_deletion: bool,
     /// Whether it writes objects that controllers can remove again.
     pub needs_check: bool,
@@ -54,16 +68,25 @@ pub struct Summary {
     pub is_whole: bool,
 }
 
-fn sample<T: PartialEq>(samples: &mut Vec<(T, Sample)>, reason: T, name: &dyn Fn() -> String) {
+impl Sample {
+    fn add(&mut self, most: usize, name: &dyn Fn() -> String) {
+        self.count += 1;
+        if self.names.len() < most {
+            self.names.push(name());
+        }
+    }
+
+    pub(crate) fn list(&mut self, key: &[u8]) {
+        self.add(LISTED, &|| escape(key));
+    }
+}
+
+fn sample<T: PartialEq>(samples: &mut Vec<(T, Sample)>, reason: T, most: usize, name: &dyn Fn() -> String) {
     let position = samples.iter().position(|(known, _)| *known == reason).unwrap_or_else(|| {
         samples.push((reason, Sample::default()));
         samples.len() - 1
     });
-    let sample = &mut samples[position].1;
-    sample.count += 1;
-    if sample.names.len() < NAMED {
-        sample.names.push(name());
-    }
+    samples[position].1.add(most, name);
 }
 
 impl Summary {
@@ -82,16 +105,18 @@ impl Summary {
             None => self.groups.push(Group { skip, kind: kind.map(str::to_owned), operation, count: 1 }),
         }
         if let Some(skip) = skip {
-            sample(&mut self.skipped, skip, name);
+            sample(&mut self.skipped, skip, NAMED, name);
         }
     }
 
     pub(crate) fn caution(&mut self, caution: Caution, name: &dyn Fn() -> String) {
-        sample(&mut self.cautions, caution, name);
+        sample(&mut self.cautions, caution, if caution.acts() { LISTED } else { NAMED }, name);
     }
 
     pub(crate) fn sort(&mut self) {
         self.groups.sort();
+        self.remedies.sort();
+        self.remedies.dedup();
         self.skipped.sort_by_key(|(skip, _)| *skip);
         self.cautions.sort_by_key(|(caution, _)| *caution);
     }

@@ -42,5 +42,6 @@ def apiserver(home, version, namespace, etcd_flags=None, controllers=CONTROLLERS
               f"--service-account-key-file={home}/key", f"--service-account-signing-key-file={home}/key")
         ready = ["kubectl", "get", "--raw", "/readyz"]
         until("the API server is ready", lambda: not subprocess.run(ready, capture_output=True, check=False, env=environment).returncode, 300, 1)
-        start("kube-controller-manager", f"--kubeconfig={admin}", "--leader-elect=false", "--secure-port=0", f"--controllers={controllers}")
+        start("kube-controller-manager", f"--kubeconfig={admin}", "--leader-elect=false", "--secure-port=0", f"--controllers={controllers}",
+              f"--flex-volume-plugin-dir={home}/plugins")
         yield Kubectl(namespace, environment), cluster

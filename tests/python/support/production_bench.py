@@ -120,6 +120,14 @@ class Cluster(contextlib.ExitStack):
         assert json.loads(printed)["Changes"][0]["Operation"] == "delete", printed
         return seconds
 
+    def list_after_restart(self, production):
+        self.archived(production.compact())
+        self.server.stop()
+        self.server.start()
+        seconds, printed = self.cetcd("history", self.id, "-o", "json")
+        assert json.loads(printed)["Changes"][0]["DeletedCount"] == OBJECTS_PER_NAMESPACE + 1, printed
+        return seconds
+
     def preview(self, count, *scope):
         seconds, printed = self.cetcd("undo", self.id, *scope, "--dry-run", "-o", "json")
         assert json.loads(printed)["TotalCount"] == count, printed[-2000:]
@@ -127,7 +135,7 @@ class Cluster(contextlib.ExitStack):
 
 
 def measure_day(kind, options, days=1.0):
-    """Returns the median seconds of the history and of the preview after a restart."""
+    """Returns the median seconds of the history, the preview and the list after a restart."""
     name, histories, previews, growth = kind if days == 1 else f"{kind}, {days:g} days", [], [], []
     with Cluster() as cluster:
         cluster.start(kind)
@@ -148,16 +156,19 @@ def measure_day(kind, options, days=1.0):
                     histories.append(cluster.history())
                     previews.append(cluster.preview(OBJECTS_PER_NAMESPACE + 1, "--namespace", DELETED))
                 growth.append(max(memory) - memory[0])
+            lists = [cluster.list_after_restart(production) for _ in range(ROUNDS)]
         row(f"{name}: `etcdctl snapshot save`, the unit", f"{unit:.2f} s for {disk_mib(cluster.folder / 'unit.db'):.0f} MiB")
         for what, (first, *later), limit in (("history", histories, 1), ("preview", previews, 15 if kind == "hosted" else 5)):
             for when, seconds in ((f"first {what}", first), (f"{what} after a compaction and a restart", statistics.median(later))):
                 row(f"{name}: {when}", f"{seconds:.2f} s, {seconds / unit:.2f} units", seconds / unit, limit)
+        listed = statistics.median(lists)
+        row(f"{name}: list of changes after a compaction and a restart", f"{listed:.2f} s, {listed / unit:.2f} units", listed / unit, 1)
         row(f"{name}: growth of `serve`", f"{max(growth):.0f} MiB", max(growth), 128)
         index, stored = (disk_mib(server.data_dir / folder) for folder in ("history", "backups/archive"))
         if days == 1:
             row(f"{name}: seven times the index", f"{7 * index:.0f} MiB", 7 * index, 1024)
             row(f"{name}: data directory at its largest", f"{max(disk):.0f} MiB; the archive has {stored:.0f} MiB")
-    return statistics.median(histories[1:]), statistics.median(previews[1:])
+    return statistics.median(histories[1:]), statistics.median(previews[1:]), listed
 
 
 def measure_deletion(kind, keys):
@@ -211,7 +222,7 @@ def main():
     print("| measured | result | target | |\n|---|---|---|---|")
     if "attached" in options.only:
         long, short = (measure_day("attached", options, days) for days in (1, 0.1))
-        for what, day, tenth in zip(("history", "preview"), long, short, strict=True):
+        for what, day, tenth in zip(("history", "preview", "list of changes"), long, short, strict=True):
             row(f"attached: {what} against a tenth of the history", f"{day / tenth:.2f} times", day / tenth, 1.5)
     if "hosted" in options.only:
         measure_day("hosted", options)

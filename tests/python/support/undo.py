@@ -13,3 +13,8 @@ def suggested(output: str, words_before: str) -> list[str]:
 
 def reversal(output: str) -> list[str]:
     return suggested(output, "To reverse this, run")
+
+
+def printed_commands(output: str) -> list[str]:
+    """The commands for the keys that an undo did not write."""
+    return re.findall(r"^  ((?:cetcd|kubectl|helm) .*)", output, re.MULTILINE)

@@ -26,6 +26,8 @@ export const backups = {
   'omission.version_not_installed': 'An etcd version is not installed',
   'omission.later_writes': 'Later writes are not backed up',
   'timeline.snapshots': 'Snapshots ({count})',
+  'timeline.deletions': 'Large deletions ({count})',
+  'timeline.viewDeletions': 'View or undo large deletions',
   'timeline.restores': 'Restores ({count})',
   'timeline.range': 'Every moment can be restored',
   'timeline.gap': 'Gap: cannot be restored',

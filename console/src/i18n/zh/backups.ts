@@ -28,6 +28,8 @@ export const backups: Record<keyof typeof en, string> = {
   'omission.version_not_installed': '所需的 etcd 版本尚未安装',
   'omission.later_writes': '此后的写入没有备份',
   'timeline.snapshots': '快照（{count}）',
+  'timeline.deletions': '大量删除（{count}）',
+  'timeline.viewDeletions': '查看或撤销大量删除',
   'timeline.restores': '恢复记录（{count}）',
   'timeline.range': '可恢复到任意时间点',
   'timeline.gap': '缺口：不可恢复',

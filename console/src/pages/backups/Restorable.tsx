@@ -1,5 +1,6 @@
 // The first card of the Backups page: everything that can be restored.
 
+import { Link } from '@tanstack/react-router'
 import { serverTime } from '../../api/client'
 import { useArchive, useTasks } from '../../api/queries'
 import type { EtcdArchiveSpan, EtcdTaskInfo } from '../../api/types'
@@ -7,6 +8,7 @@ import { useT } from '../../i18n'
 import { Failure } from '../../ui/States'
 import { ExactTime } from '../../ui/Time'
 import { Button } from '../../ui/td'
+import { LARGE_DELETION, useChangeList } from '../history/pages'
 import { LastBackup } from './NewestData'
 import { type Point, useRecovery } from './recovery'
 import { Timeline } from './Timeline'
@@ -19,6 +21,9 @@ export function Restorable({ id, onRestore }: { id: string; onRestore: (point?: 
   const restores = (useTasks(id).data ?? []).filter(
     (task) => RESTORES.includes(task.TaskType) && task.LifeState === 'done',
   )
+  // With a period, only the archive is read. A user who may not read keys gets no marks.
+  const From = recovery?.Ranges[0]?.From
+  const deletions = useChangeList({ InstanceId: id, MinDeletions: LARGE_DELETION, From }, !!From).changes
   const hasMarks = recovery && recovery.Snapshots.length + recovery.Ranges.length + recovery.Gaps.length > 0
   return (
     <section className="card stack backups-card" aria-labelledby="restorable">
@@ -32,7 +37,12 @@ export function Restorable({ id, onRestore }: { id: string; onRestore: (point?: 
       {isDenied && <WithoutTimeline id={id} />}
       {error && <Failure error={error} retry={() => void retry()} />}
       {hasMarks && (
-        <Timeline key={id} recovery={recovery} restores={restores} now={serverTime(readAt)} onRestore={onRestore} />
+        <Timeline key={id} recovery={recovery} restores={restores} deletions={deletions} now={serverTime(readAt)} onRestore={onRestore} />
+      )}
+      {deletions.length > 0 && (
+        <Link to="/instances/$id/changes" params={{ id }} search={{ large: true }}>
+          {t('timeline.viewDeletions')}
+        </Link>
       )}
       {recovery && <Periods ranges={recovery.Ranges} gaps={recovery.Gaps} restores={restores} />}
     </section>

@@ -1,17 +1,18 @@
 // Snapshots, the archive's ranges and gaps, and restores on one time axis. A click or a key chooses a moment.
 
 import { useId, useState } from 'react'
-import type { EtcdTaskInfo } from '../../api/types'
+import type { EtcdChange, EtcdTaskInfo } from '../../api/types'
 import { useT } from '../../i18n'
 import { Button } from '../../ui/td'
 import { axisOf, drawnAt, extentOf, isShown, type Period, ZOOMS } from './axis'
 import { archiveLanes, holds, type Lane, snapshotLane } from './lanes'
 import { labelOf, type Point, type Recovery } from './recovery'
-import { Legend, Restores, Scale, Track } from './Track'
+import { Deletions, Legend, Restores, Scale, Track } from './Track'
 
 interface Props {
   recovery: Recovery
   restores: EtcdTaskInfo[]
+  deletions: EtcdChange[]
   now: number
   onRestore: (point: Point) => void
 }
@@ -22,7 +23,7 @@ interface Zoom {
   end?: number
 }
 
-export function Timeline({ recovery, restores, now, onRestore }: Props) {
+export function Timeline({ recovery, restores, deletions, now, onRestore }: Props) {
   const t = useT()
   const help = useId()
   const [zoom, setZoom] = useState<Zoom>()
@@ -115,6 +116,7 @@ export function Timeline({ recovery, restores, now, onRestore }: Props) {
         {Snapshots.length > 0 &&
           track('snapshots', t('timeline.snapshots', { count: Snapshots.length }), snapshotLane(Snapshots))}
         {lanes.map((lane, place) => track(place, titleOf(lane), lane))}
+        {deletions.length > 0 && <Deletions changes={deletions} axis={axis} />}
         {shownRestores.length > 0 && <Restores tasks={shownRestores} axis={axis} />}
         <Scale axis={axis} />
       </div>

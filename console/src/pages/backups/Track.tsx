@@ -1,7 +1,7 @@
 // The rows of the timeline. They are SVG with positions in percent, because the page's policy allows no inline styles.
 
 import { type KeyboardEvent, type MouseEvent, type ReactNode, useId, useState } from 'react'
-import type { EtcdArchiveSpan, EtcdTaskInfo } from '../../api/types'
+import type { EtcdArchiveSpan, EtcdChange, EtcdTaskInfo } from '../../api/types'
 import { useT } from '../../i18n'
 import { type Axis, drawnAt, isShown, percentOf, ticksOf } from './axis'
 import { isInGap, type Lane, pointAfterKey, pointAt } from './lanes'
@@ -175,6 +175,30 @@ export function Restores({ tasks, axis }: { tasks: EtcdTaskInfo[]; axis: Axis })
               <path d={DIAMOND} />
             </svg>
           ))}
+        </Canvas>
+      </div>
+    </Row>
+  )
+}
+
+const TRIANGLE = 'M-7 -6 7 -6 0 7Z'
+
+/** The Changes view has the same deletions as text. */
+export function Deletions({ changes, axis }: { changes: EtcdChange[]; axis: Axis }) {
+  const t = useT()
+  return (
+    <Row title={t('timeline.deletions', { count: changes.length })} note={changes[0]?.Summary}>
+      <div className="lane lane-still">
+        <Canvas axis={axis}>
+          {changes.map(
+            ({ Id, Timeline, Time, Summary }) =>
+              Time && (
+                <svg key={`${Timeline}/${Id}`} className="mark-deletion" x={x(axis, drawnAt(axis, Time))} y="50%">
+                  <title>{`${new Date(Time).toLocaleString(t.language)} · ${Summary}`}</title>
+                  <path d={TRIANGLE} />
+                </svg>
+              ),
+          )}
         </Canvas>
       </div>
     </Row>

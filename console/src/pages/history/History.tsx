@@ -11,9 +11,8 @@ import { given } from '../../ui/useForm'
 import { useShownInstance } from '../instance/context'
 import { encoded, escaped } from '../keys/value'
 import { ArchiveOffer, Coverage } from './Coverage'
-import { Deleted } from './Deleted'
 import { Difference } from './Difference'
-import { Earlier, useChanges } from './pages'
+import { Earlier, operationOf, useChanges } from './pages'
 import { Undo, type UndoTarget } from './Undo'
 
 const PAGE = 20
@@ -31,8 +30,7 @@ export function History({ prefix, selected, writable }: Props) {
   const t = useT()
   const instance = useShownInstance()
   const id = instance.InstanceId
-  const [view, setView] = useState<'changes' | 'deleted'>()
-  const toggle = (one: typeof view) => setView(view === one ? undefined : one)
+  const [isShown, setShown] = useState(false)
   const [showsAll, setShowsAll] = useState(false)
   const [onlyDeletions, setOnlyDeletions] = useState(false)
   const [undoing, setUndoing] = useState<UndoTarget>()
@@ -50,11 +48,8 @@ export function History({ prefix, selected, writable }: Props) {
       <div className="bar">
         <h2 id="history">{t('history.title')}</h2>
         <div className="inline">
-          <Button size="small" variant="outline" aria-pressed={view === 'deleted'} onClick={() => toggle('deleted')}>
-            {t('recent.title')}
-          </Button>
-          <Button size="small" variant="outline" onClick={() => toggle('changes')}>
-            {t(view === 'changes' ? 'history.hide' : 'history.show')}
+          <Button size="small" variant="outline" onClick={() => setShown(!isShown)}>
+            {t(isShown ? 'history.hide' : 'history.show')}
           </Button>
           {writable && (
             <Button
@@ -67,9 +62,8 @@ export function History({ prefix, selected, writable }: Props) {
           )}
         </div>
       </div>
-      {view && <ArchiveOffer id={id} />}
-      {view === 'deleted' && <Deleted id={id} writable={writable} />}
-      {view === 'changes' && (
+      {isShown && <ArchiveOffer id={id} />}
+      {isShown && (
         <>
           <div className="choices">
             {selected && (
@@ -102,8 +96,6 @@ function Timeline({ request, onUndo }: TimelineProps) {
   const { isOpen, disclose } = useDisclosure()
   const { read, coverage, changes } = useChanges({ ...request, WithValues: true, Limit: PAGE })
   const idOf = (change: EtcdKeyChange) => `${change.Timeline}/${change.Revision}/${change.Encoded}`
-  const operation = (change: EtcdKeyChange) =>
-    t(change.Operation === 'delete' ? 'history.deleted' : change.Previous ? 'history.changed' : 'history.created')
   const user = ({ User, PossibleUsers }: EtcdKeyChange) =>
     User ??
     (PossibleUsers.length > 0
@@ -122,7 +114,7 @@ function Timeline({ request, onUndo }: TimelineProps) {
             id={idOf}
             below={(change) => isOpen(idOf(change)) && <Difference before={change.Previous} after={change.Value} />}
             columns={[
-              { title: t('history.change'), cell: (change) => disclose(idOf(change), operation(change)) },
+              { title: t('history.change'), cell: (change) => disclose(idOf(change), t(operationOf(change))) },
               { title: t('keys.key'), className: 'mono wrap', cell: (change) => change.Key },
               { title: t('metrics.time'), cell: (change) => <When change={change} /> },
               { title: t('history.user'), cell: user },

@@ -3,8 +3,9 @@
 import { useQueryClient } from '@tanstack/react-query'
 import { type ReactNode, useEffect, useState } from 'react'
 import { useMounted } from '../../api/repeat'
-import type { DescribeEtcdUndoRequest, EtcdKeyUndo, EtcdReadProgress, EtcdUndoSummary } from '../../api/types'
+import type { DescribeEtcdUndoRequest, EtcdChange, EtcdKeyUndo, EtcdReadProgress, EtcdUndoSummary } from '../../api/types'
 import { useT } from '../../i18n'
+import { Code } from '../../ui/Copy'
 import { Dialog } from '../../ui/Dialog'
 import { Field } from '../../ui/Field'
 import { Input } from '../../ui/Input'
@@ -136,22 +137,24 @@ export function Undo({ id, target, onClose }: { id: string; target: UndoTarget; 
   )
 }
 
-interface DeletionProps {
-  name: string
-  request: DescribeEtcdUndoRequest
+interface ChangeProps {
+  id: string
+  change: EtcdChange
   writable: boolean
   onClose: () => void
 }
 
-/** Opens with the preview of one group of deleted keys. */
-export function UndoDeletion({ name, request, writable, onClose }: DeletionProps) {
+/** Opens with the preview of one change. */
+export function UndoChange({ id, change, writable, onClose }: ChangeProps) {
   const t = useT()
   const undo = useUndo()
+  const request = { InstanceId: id, ChangeIds: [change.Id], Timeline: change.Timeline }
   // biome-ignore lint/correctness/useExhaustiveDependencies: the first preview is requested once
   useEffect(() => undo.show(request), [])
   return (
-    <Frame title={t('recent.undo', { name })} undo={undo} request={request} writable={writable} onClose={onClose}>
-      <p className="quiet">{t('recent.hint')}</p>
+    <Frame title={t('changes.undo', { id: change.Id })} undo={undo} request={request} writable={writable} onClose={onClose}>
+      <p className="strong wrap">{change.Summary}</p>
+      <p className="quiet">{t('changes.hint')}</p>
     </Frame>
   )
 }
@@ -172,6 +175,8 @@ function Frame({ title, undo, request, writable, onClose, children }: FrameProps
   const canApply = !busy && !!previewed?.count && !previewed.summary.LacksRoom && !applied?.isComplete
   const totals = applied ?? previewed
   const figures = totals && { count: totals.count, deleted: totals.deleted, skipped: totals.skipped }
+  const summary = applied?.last ?? previewed?.summary
+  const isUnfinished = !!summary?.RemainingCount || !!applied?.removed
   const reverse = () => {
     if (!previewed) return
     const { PreviewRevision, ...same } = previewed.request
@@ -212,17 +217,37 @@ function Frame({ title, undo, request, writable, onClose, children }: FrameProps
         {totals && (
           <Alert
             role="status"
-            theme={totals.skipped > 0 ? 'warning' : applied?.isComplete ? 'success' : 'info'}
+            theme={totals.skipped > 0 || isUnfinished ? 'warning' : applied?.isComplete ? 'success' : 'info'}
             message={t(applied ? 'undo.applied' : 'undo.previewed', figures)}
           />
         )}
         {applied?.removed === 0 && <p>{t('undo.stayed')}</p>}
-        {!!applied?.removed && <Alert theme="error" message={t('undo.removed', { count: applied.removed })} />}
-        {previewed && !applied && <Kinds preview={previewed} show={undo.show} />}
+        {!!applied?.removed && <Alert theme="error" message={t(applied.isContested ? 'undo.contested' : 'undo.removed', { count: applied.removed })} />}
+        {summary && <Remaining summary={summary} />}
+{previewed && !applied && <Kinds preview={previewed} show={undo.show} />}
         {previewed && <Warnings texts={previewed.summary.Notes} />}
         {totals && <Changes rows={totals.rows} total={totals.skipped + (applied ? 0 : totals.count)} />}
       </div>
     </Dialog>
+  )
+}
+
+/** The damage that the undo does not repair, and the commands that do. */
+function Remaining({ summary }: { summary: EtcdUndoSummary }) {
+  const t = useT()
+  const names = summary.Remaining.join(', ')
+  return (
+    <>
+      {summary.RemainingCount > 0 && (
+        <Alert theme="warning" message={t('undo.remaining', { count: summary.RemainingCount, names })} />
+      )}
+      {summary.Commands.map(({ Command, Purpose }) => (
+        <div key={Command}>
+          <p>{Purpose}</p>
+          <Code code={Command} label={Purpose} />
+        </div>
+      ))}
+    </>
   )
 }
 
@@ -252,8 +277,8 @@ function Kinds({ preview: { request, summary }, show }: { preview: Preview; show
           rows={groups}
           id={(group: Group) => `kind-${groups.indexOf(group)}`}
           columns={[
-            { title: t('recent.kind'), cell: (group) => group.Kind },
-            { title: t('recent.keys'), cell: (group) => group.Count },
+            { title: t('undo.kind'), cell: (group) => group.Kind },
+            { title: t('undo.count'), cell: (group) => group.Count },
             {
               title: t('history.change'),
               cell: (group) =>

@@ -38,8 +38,12 @@ export interface Preview extends Totals {
 }
 
 export interface Applied extends Totals {
-  /** The objects that Kubernetes removed again, once that was checked. */
+  /** The objects that were removed or changed again, once that was checked. */
   removed?: number
+  /** Whether another program changed some of them. */
+  isContested?: boolean
+  /** The totals of the last preview, if the undo was repeated. */
+  last?: EtcdUndoSummary
 }
 
 /** Yields `undefined` while the server reads the earlier keys. */
@@ -117,26 +121,29 @@ async function removedBy(request: UndoEtcdKeysRequest): Promise<EtcdKeyUndo[]> {
 export async function* apply({ request, summary }: Preview): AsyncGenerator<Applied> {
   let totals: Applied = yield* write(request, { count: 0, deleted: 0, skipped: 0, rows: [], isComplete: false })
   yield totals
-  if (summary.NeedsCheck && totals.count > 0) {
+  if (summary.StopsDeletion || (summary.NeedsCheck && totals.count > 0)) {
     const applied = [request]
     while (applied.length <= MOST_ROUNDS) {
       await settle()
       if (!summary.StopsDeletion || request.Reverse) break
       let again: Preview | undefined
-      for await (const step of preview({ ...request, PreviewRevision: undefined, OnlyDeleted: true })) again = step
+      const OnlyDeleted = request.ChangeIds ? request.OnlyDeleted : true
+      for await (const step of preview({ ...request, PreviewRevision: undefined, OnlyDeleted })) again = step
+      if (again && (request.ChangeIds || again.summary.RemainingCount > 0)) totals = { ...totals, last: again.summary }
       if (!again?.count) break
       totals = { ...totals, count: (yield* write(again.request, totals)).count }
       applied.push(again.request)
     }
     const check = async () => (await Promise.all(applied.map(removedBy))).flat()
     let removed = await check()
+    const isContested = () => removed.some((one) => one.SkipReason === 'changed-again')
     // Soon after a deletion, the garbage collector may still have the objects in its queue.
-    for (let rewrites = 0; removed.length > 0 && rewrites < REWRITES; rewrites++) {
+    for (let rewrites = 0; removed.length > 0 && !isContested() && rewrites < REWRITES; rewrites++) {
       for (const one of applied) for await (const _ of write(one, totals)) yield totals
       await settle()
       removed = await check()
     }
-    totals = { ...totals, removed: removed.length, rows: [...removed, ...totals.rows].slice(0, MOST_ROWS) }
+    totals = { ...totals, removed: removed.length, isContested: isContested(), rows: [...removed, ...totals.rows].slice(0, MOST_ROWS) }
   }
   yield { ...totals, isComplete: true }
 }

@@ -7,7 +7,7 @@ import { placeOf } from '../keys/place'
 
 type Path =
   | '/instances/$id'
-  | `/instances/$id/${'keys' | 'space' | 'connect' | 'access' | 'metrics' | 'load' | 'logs' | 'backups' | 'tasks' | 'events' | 'configuration'}`
+  | `/instances/$id/${'keys' | 'changes' | 'space' | 'connect' | 'access' | 'metrics' | 'load' | 'logs' | 'backups' | 'tasks' | 'events' | 'configuration'}`
 
 interface View {
   to: Path
@@ -25,6 +25,7 @@ export function InstanceTabs({ id, isHosted }: { id: string; isHosted: boolean }
     {
       views: [
         { to: '/instances/$id/keys', title: 'instance.keys' },
+        { to: '/instances/$id/changes', title: 'changes.title' },
         { to: '/instances/$id/space', title: 'space.title' },
       ],
     },

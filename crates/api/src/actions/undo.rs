@@ -7,6 +7,7 @@ const ALLOWABLE: &[&str] = &[
     "no-room",
     "live-lease",
     "lock",
+    "changed-since",
     "stale-state",
     "internal",
     "conflict",
@@ -22,6 +23,12 @@ const ALLOWABLE: &[&str] = &[
     "volume-data",
     "not-empty",
     "address-in-use",
+    "re-created",
+    "created",
+    "helm",
+    "immutable",
+    "opaque",
+    "backend-missing",
 ];
 
 action! {
@@ -55,14 +62,16 @@ action! {
             "Namespace" namespace: Option<String> => length(0, 63), key_name(), example("shop");
             /// Puts back one Kubernetes object, as KIND/NAME, with what it owned. A CRD includes its resources.
             "Object" object: Option<String> => length(0, 1024), key_name(), example("deployment/web");
+            /// Reverts these changes of DescribeEtcdChanges. Key, Prefix, Namespace and Object then narrow them.
+            "ChangeIds" change_ids: Option<Vec<String>> => items(0, 100), length(1, 512), key_name(), example("[\"shop@612-630\"]");
             /// Kubernetes objects to leave out, each as KIND or KIND/NAME.
             "Exclude" exclude: Option<Vec<String>> => items(0, 100), length(1, 1024), key_name(), example("[\"jobs\"]");
-            /// Only creates keys that are missing. Default: false.
+            /// Only creates missing keys, and removes deletion marks. Default: false.
             "OnlyDeleted" only_deleted: Option<bool> => example("false");
             /// Reads the earlier keys from this snapshot of the instance.
             "SnapshotName" snapshot_name: Option<String> => length(0, 256), example("nightly");
-            /// `dependencies` writes Kubernetes objects after their owners and after what else they need. Namespace and
-            /// Object always use it. Default: `keys`.
+            /// `dependencies` writes Kubernetes objects after their owners and after what else they need. Namespace,
+            /// Object and ChangeIds always use it. Default: `keys`.
             "Order" order: Option<String> => values(&["keys", "dependencies"]), example("dependencies");
             /// Checks to override: `no-room`, or a SkipReason. Each of them can cause an outage or lose data.
             "Allow" allow: Option<Vec<String>> => items(0, 32), values(ALLOWABLE), example("[\"conflict\"]");
@@ -80,7 +89,7 @@ action! {
             "PreviewRevision" preview_revision: Option<u64> => range(1, 9_223_372_036_854_775_807), example("1001");
             /// Also returns the first 4 KiB of each value. Default: false.
             "WithValues" with_values: Option<bool> => example("false");
-            /// After UndoEtcdKeys: lists only the objects that Kubernetes has removed again. Default: false.
+            /// After UndoEtcdKeys: lists only the objects that were removed or changed again. Default: false.
             "Check" check: Option<bool> => example("false");
         }
         response: DescribeEtcdUndoResponse {
@@ -137,14 +146,16 @@ action! {
             "Namespace" namespace: Option<String> => length(0, 63), key_name(), example("shop");
             /// Puts back one Kubernetes object, as KIND/NAME, with what it owned. A CRD includes its resources.
             "Object" object: Option<String> => length(0, 1024), key_name(), example("deployment/web");
+            /// Reverts these changes of DescribeEtcdChanges. Key, Prefix, Namespace and Object then narrow them.
+            "ChangeIds" change_ids: Option<Vec<String>> => items(0, 100), length(1, 512), key_name(), example("[\"shop@612-630\"]");
             /// Kubernetes objects to leave out, each as KIND or KIND/NAME.
             "Exclude" exclude: Option<Vec<String>> => items(0, 100), length(1, 1024), key_name(), example("[\"jobs\"]");
-            /// Only creates keys that are missing. Default: false.
+            /// Only creates missing keys, and removes deletion marks. Default: false.
             "OnlyDeleted" only_deleted: Option<bool> => example("false");
             /// Reads the earlier keys from this snapshot of the instance.
             "SnapshotName" snapshot_name: Option<String> => length(0, 256), example("nightly");
-            /// `dependencies` writes Kubernetes objects after their owners and after what else they need. Namespace and
-            /// Object always use it. Default: `keys`.
+            /// `dependencies` writes Kubernetes objects after their owners and after what else they need. Namespace,
+            /// Object and ChangeIds always use it. Default: `keys`.
             "Order" order: Option<String> => values(&["keys", "dependencies"]), example("dependencies");
             /// Checks to override: `no-room`, or a SkipReason. Each of them can cause an outage or lose data.
             "Allow" allow: Option<Vec<String>> => items(0, 32), values(ALLOWABLE), example("[\"conflict\"]");
@@ -172,5 +183,37 @@ action! {
         }
         example_request: r#"{"InstanceId":"etcd-abcd1234","Prefix":"/config/","Revision":1000,"PreviewRevision":1001}"#,
         example_response: r#"{"Response":{"Preparing":false,"Progress":null,"Next":null,"DoneCount":1,"Skipped":[],"RequestId":"84d7d7eb-ba89-45fa-b1ee-9d45698ed2b2"}}"#,
+    }
+}
+
+impl UndoEtcdKeysRequest {
+    /// The command that previews and applies the same undo. `quote` makes one word for a shell.
+    pub fn command(&self, quote: fn(&str) -> String) -> String {
+        // A key that starts with a dash would be taken for an option.
+        let key =
+            |key: &String| quote(&key.strip_prefix('-').map_or_else(|| key.clone(), |rest| format!(r"\x2d{rest}")));
+        let valued = |flag: &str, value: Option<&String>| value.map(|value| format!("--{flag} {}", quote(value)));
+        let switch = |flag: &str, value: Option<bool>| (value == Some(true)).then(|| format!("--{flag}"));
+        let changes = self.change_ids.as_deref().unwrap_or_default();
+        let implies_deleted = changes.is_empty() && (self.namespace.is_some() || self.object.is_some());
+        let mut words = vec![
+            Some(format!("cetcd undo {}", quote(&self.instance_id))),
+            self.key.as_ref().map(key),
+            self.prefix.as_ref().map(|prefix| format!("--prefix {}", key(prefix))),
+            valued("namespace", self.namespace.as_ref()),
+            valued("object", self.object.as_ref()),
+            switch("deleted", self.only_deleted.filter(|_| !implies_deleted)),
+            valued("from-snapshot", self.snapshot_name.as_ref()),
+            changes.is_empty().then(|| format!("--to {}", self.revision)),
+            valued("timeline", self.timeline.as_ref()),
+            switch("keep-new", self.keep_new),
+            switch("drop-leases", self.drop_leases),
+        ];
+        let change = |id: &String| format!("--change{}{}", if id.starts_with('-') { '=' } else { ' ' }, quote(id));
+        words.extend(changes.iter().map(change).map(Some));
+        words.extend(self.exclude.iter().flatten().map(|pattern| valued("exclude", Some(pattern))));
+        words.extend(self.allow.iter().flatten().map(|reason| valued("allow", Some(reason))));
+        words.push(self.reverse.map(|revision| format!("--reverse {revision}")));
+        words.into_iter().flatten().collect::<Vec<_>>().join(" ")
     }
 }

@@ -1,6 +1,39 @@
 //! The changes of keys.
 
 structure! {
+    /// Writes that probably belong together, such as those of one command. This structure is a cetcd extension.
+    out EtcdChange {
+        /// Names the writes by a scope and a range of revisions, for DescribeEtcdHistory and DescribeEtcdUndo.
+        "Id" id: String => example("shop@612-630");
+        /// The timeline in the archive, or `current` for a change that was read from the cluster.
+        "Timeline" timeline: String => example("1-k2x9ab");
+        /// When the change began, RFC 3339 in UTC. Null if it was read from the cluster.
+        "Time" time: Option<String> => example("2026-01-01T03:00:00.250Z");
+        /// The first revision of the range.
+        "FirstRevision" first_revision: u64 => example("612");
+        /// The last revision of the range.
+        "LastRevision" last_revision: u64 => example("630");
+        /// A namespace or a top folder. `_cluster` has cluster-scoped objects, `_top` keys without a folder, and `_all`
+        /// one request that spans several scopes.
+        "Scope" scope: String => example("shop");
+        /// Up to three of the etcd users that made or may have made the writes.
+        "Users" users: Vec<String> => example("[]");
+        /// Up to three of the field managers. Kubernetes records none for a deletion.
+        "Tools" tools: Vec<String> => example("[]");
+        /// A description for people. It contains no value.
+        "Summary" summary: String => example("deleted namespace shop (18 objects)");
+        /// Number of created keys.
+        "CreatedCount" created_count: u64 => example("0");
+        /// Number of updates.
+        "UpdatedCount" updated_count: u64 => example("0");
+        /// Number of keys that were deleted or marked for deletion, with their dependents.
+        "DeletedCount" deleted_count: u64 => example("19");
+        /// Whether it stands for the frequent updates of one key. Id and Time are then those of the last.
+        "Running" running: bool => example("false");
+    }
+}
+
+structure! {
     /// A write or a deletion of one key. This structure is a cetcd extension.
     out EtcdKeyChange {
         /// When the archiver first saw the change, RFC 3339 in UTC.
@@ -15,6 +48,8 @@ structure! {
         "Revision" revision: u64 => example("1001");
         /// Whether the key was written or deleted.
         "Operation" operation: String => values(&["put", "delete"]), example("delete");
+        /// Whether it is a put that marks a Kubernetes object for deletion.
+        "MarksDeletion" marks_deletion: bool => example("false");
         /// A `request` for this key, the deletion of a `range`, an expired or revoked `lease`, or the branch of a
         /// transaction that ran. `txn` means that both branches have this effect.
         "Cause" cause: String => values(&["request", "range", "lease", "txn-success", "txn-failure", "txn", "unknown"]),
@@ -23,7 +58,7 @@ structure! {
         "Key" key: String => example("/config/a");
         /// The exact key, base64-encoded.
         "Encoded" encoded: String => example("L2NvbmZpZy9h");
-        /// The Kubernetes object, as RESOURCE/NAME. Only a request with Namespace or WithoutRoutine gets it.
+        /// The Kubernetes object, as RESOURCE/NAME. Only a request with Namespace, WithoutRoutine or ChangeId gets it.
         "Object" object: Option<String> => example("configmaps/settings");
         /// The namespace that this object is in, or that it is.
         "Namespace" namespace: Option<String> => example("shop");

@@ -39,7 +39,7 @@ pub use health::{
     EtcdActivity, EtcdCondition, EtcdEvent, EtcdHealthSummary, EtcdMetricSeries, EtcdSharedHost, EtcdSilence,
     EtcdSurvivor,
 };
-pub use history::{EtcdHistoryCoverage, EtcdKeyChange, EtcdKubernetesObject, EtcdReadProgress, EtcdValue};
+pub use history::{EtcdChange, EtcdHistoryCoverage, EtcdKeyChange, EtcdKubernetesObject, EtcdReadProgress, EtcdValue};
 pub use identity::{
     AccessKey, AccessKeyDetail, AttachEntityOfPolicy, AttachPolicyInfo, AttachedPolicyOfRole, Credentials,
     GroupIdOfUidInfo, GroupInfo, GroupMemberInfo, PolicyProblem, RemainingAccess, RoleInfo, SecretIdLastUsed,
@@ -61,4 +61,4 @@ pub use settings::{
 pub use slow::{EtcdSlowClient, EtcdSlowGroup};
 pub use snapshot::{EtcdBackupSettings, EtcdSnapshot, EtcdSnapshotPolicy};
 pub use task::{EtcdTaskInfo, TaskStepInfo};
-pub use undo::{EtcdKeyUndo, EtcdUndoGroup, EtcdUndoSummary};
+pub use undo::{EtcdKeyUndo, EtcdUndoCommand, EtcdUndoGroup, EtcdUndoSummary};

@@ -25,6 +25,14 @@ const SKIP_REASONS: &[&str] = &[
     "volume-data",
     "not-empty",
     "address-in-use",
+    "re-created",
+    "created",
+    "helm",
+    "immutable",
+    "opaque",
+    "backend-missing",
+    "changed-since",
+    "changed-again",
 ];
 
 structure! {
@@ -38,7 +46,7 @@ structure! {
         "SkipReason" skip_reason: Option<String> => values(SKIP_REASONS), example("changed");
         /// The value at the preview. Null if the key did not exist.
         "Current" current: Option<EtcdValue>;
-        /// The earlier value. Null if the key did not exist.
+        /// The earlier value, for a live object with its current status. Null if the key did not exist.
         "Wanted" wanted: Option<EtcdValue>;
     }
 }
@@ -62,11 +70,31 @@ structure! {
         "FreeBytes" free_bytes: Option<u64> => example("1073741824");
         /// Whether UndoEtcdKeys would be refused, because the undo does not fit the quota.
         "LacksRoom" lacks_room: bool => example("false");
-        /// Whether it stops the deletion of a namespace or a CRD. That deletion can still remove objects for some seconds, so
+        /// Whether it stops a deletion, such as that of a namespace. That deletion can still remove objects for some seconds, so
         /// preview the undo again afterwards.
         "StopsDeletion" stops_deletion: bool => example("false");
         /// Whether it writes Kubernetes objects. Some seconds after the undo, `Check` shows whether they stayed.
         "NeedsCheck" needs_check: bool => example("false");
+        /// The keys that keep a deletion mark, or a part of the changes. If there are any, the undo alone is not enough.
+        "RemainingCount" remaining_count: u64 => example("0");
+        /// The first 100 of them.
+        "Remaining" remaining: Vec<String> => example("[]");
+        /// The keys that differ, and that the parameters leave alone.
+        "LeftAloneCount" left_alone_count: u64 => example("0");
+        /// The commands for keys that are left out or left alone, in the order in which to run them after the undo.
+        "Commands" commands: Vec<EtcdUndoCommand>;
+    }
+}
+
+structure! {
+    /// A command that changes keys which an undo does not write. This structure is a cetcd extension.
+    out EtcdUndoCommand {
+        /// A command line of cetcd, kubectl or Helm.
+        "Command" command: String => example("helm rollback app 1 -n shop");
+        /// Its effect, and when to run it.
+        "Purpose" purpose: String => example("Roll the release back with Helm.");
+        /// Whether it completes the undo. Otherwise it reverts another difference, which may be deliberate.
+        "Required" required: bool => example("true");
     }
 }
 

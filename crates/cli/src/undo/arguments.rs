@@ -14,8 +14,11 @@ pub struct Undo {
     /// Name or ID of the instance
     id: String,
     /// The key. Write any byte as \xNN, and a backslash as \\
-    #[arg(required_unless_present_any = ["prefix", "namespace", "object"], value_parser = NonEmptyStringValueParser::new())]
+    #[arg(required_unless_present_any = ["prefix", "namespace", "object", "change"], value_parser = NonEmptyStringValueParser::new())]
     key: Option<String>,
+    /// Revert this change of `cetcd history` (repeatable). A key, --prefix, --namespace or --object narrows it
+    #[arg(long, value_name = "ID", group = "moment", conflicts_with = "from_snapshot", value_parser = NonEmptyStringValueParser::new())]
+    change: Vec<String>,
     /// Put back all keys with this prefix. Without a value, KEY is the prefix
     #[arg(long, value_parser = NonEmptyStringValueParser::new())]
     #[expect(clippy::option_option, reason = "clap's form of a flag with an optional value")]
@@ -26,19 +29,19 @@ pub struct Undo {
     /// Bring back a deleted Kubernetes object with what it owned, or a CRD with its resources
     #[arg(long, value_name = "KIND/NAME", conflicts_with = "key", value_parser = NonEmptyStringValueParser::new())]
     object: Option<String>,
-    /// Put back only missing keys, and change nothing else
+    /// Put back only missing keys and objects that are being deleted, and change nothing else
     #[arg(long)]
     deleted: bool,
     /// A revision, or a time such as "10 minutes ago", which needs the archive [default with --deleted, --namespace or
     /// --object: before the most recent deletion]
-    #[arg(long, value_name = "TIME|REVISION", value_parser = target)]
-    #[arg(required_unless_present_any = ["deleted", "namespace", "object", "from_snapshot"])]
+    #[arg(long, value_name = "TIME|REVISION", group = "moment", value_parser = target)]
+    #[arg(required_unless_present_any = ["deleted", "namespace", "object", "from_snapshot", "change"])]
     to: Option<Target>,
     /// Read the earlier keys from this snapshot of the instance, or from the latest
     #[arg(long, value_name = "NAME", conflicts_with = "timeline", value_parser = NonEmptyStringValueParser::new())]
     from_snapshot: Option<String>,
     /// The archive's timeline, or current for the running cluster. Needed if several have the revision
-    #[arg(long, requires = "to")]
+    #[arg(long, requires = "moment")]
     timeline: Option<String>,
     /// Leave out a Kubernetes kind, or one object (repeatable)
     #[arg(long, value_name = "KIND[/NAME]", value_delimiter = ',')]
@@ -56,7 +59,7 @@ pub struct Undo {
     #[arg(long, value_name = "REVISION")]
     preview_revision: Option<u64>,
     /// Reverse the undo with these arguments and this preview revision. Every undo prints that command
-    #[arg(long, value_name = "REVISION", requires = "to")]
+    #[arg(long, value_name = "REVISION", requires = "moment")]
     reverse: Option<u64>,
     /// Show the values in the preview
     #[arg(long)]
@@ -96,6 +99,7 @@ impl Undo {
             instance_id: self.id.clone(),
             key,
             prefix,
+            change_ids: list(&self.change),
             keep_new: Some(self.keep_new),
             drop_leases: Some(self.drop_leases),
             namespace: self.namespace.clone(),
@@ -132,26 +136,5 @@ impl Undo {
 
 /// The same undo with a revision, because a relative time and the most recent deletion move on.
 pub(super) fn command(request: &UndoEtcdKeysRequest) -> String {
-    // A key that starts with a dash would be taken for an option.
-    let key = |key: &String| quote(&key.strip_prefix('-').map_or_else(|| key.clone(), |rest| format!(r"\x2d{rest}")));
-    let valued = |flag: &str, value: Option<&String>| value.map(|value| format!("--{flag} {}", quote(value)));
-    let switch = |flag: &str, value: Option<bool>| (value == Some(true)).then(|| format!("--{flag}"));
-    let has_subject = request.namespace.is_some() || request.object.is_some();
-    let mut words = vec![
-        Some(format!("cetcd undo {}", quote(&request.instance_id))),
-        request.key.as_ref().map(key),
-        request.prefix.as_ref().map(|prefix| format!("--prefix {}", key(prefix))),
-        valued("namespace", request.namespace.as_ref()),
-        valued("object", request.object.as_ref()),
-        switch("deleted", request.only_deleted.filter(|_| !has_subject)),
-        valued("from-snapshot", request.snapshot_name.as_ref()),
-        Some(format!("--to {}", request.revision)),
-        valued("timeline", request.timeline.as_ref()),
-        switch("keep-new", request.keep_new),
-        switch("drop-leases", request.drop_leases),
-    ];
-    words.extend(request.exclude.iter().flatten().map(|pattern| valued("exclude", Some(pattern))));
-    words.extend(request.allow.iter().flatten().map(|reason| valued("allow", Some(reason))));
-    words.push(request.reverse.map(|revision| format!("--reverse {revision}")));
-    words.into_iter().flatten().collect::<Vec<_>>().join(" ")
+    request.command(quote)
 }

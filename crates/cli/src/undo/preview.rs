@@ -15,7 +15,7 @@ use crate::{
 };
 
 /// Keys are left out for these reasons in an undo that does what its user wants.
-const EXPECTED: [&str; 4] = ["lease-gone", "live-lease", "lock", "excluded"];
+const EXPECTED: [&str; 5] = ["lease-gone", "live-lease", "lock", "excluded", "re-created"];
 /// The same holds for these, unless nothing else was selected.
 const ROUTINE: [&str; 2] = ["stale-state", "internal"];
 
@@ -75,13 +75,14 @@ impl Preview {
     pub fn is_refused(&self) -> bool {
         let has_others = self.summary.matched_count > self.left_out();
         let is_harm = |reason: &str| !(EXPECTED.contains(&reason) || (has_others && ROUTINE.contains(&reason)));
-        self.total() == 0 && self.count(|group| group.skip_reason.as_deref().is_some_and(is_harm)) > 0
+        self.request.change_ids.as_ref().is_none_or(|_| self.request.reverse.is_some())
+            && self.total() == 0
+            && self.count(|group| group.skip_reason.as_deref().is_some_and(is_harm)) > 0
     }
 
     /// Whether a skipped key is worth a line after the undo.
     pub fn is_unexpected(&self, change: &EtcdKeyUndo) -> bool {
-        let is_routine = change.skip_reason.as_deref().is_some_and(|reason| ROUTINE.contains(&reason));
-        !is_routine
+        !is_routine(change)
             && !self.shown.iter().any(|shown| (&shown.key, &shown.skip_reason) == (&change.key, &change.skip_reason))
     }
 
@@ -113,13 +114,29 @@ impl Preview {
         }
         let [create, update, delete] = ["create", "update", "delete"]
             .map(|name| self.count(|group| group.skip_reason.is_none() && group.operation == name));
-        let goal = self
-            .request
-            .reverse
-            .map_or_else(|| format!("return to revision {}", self.request.revision), |_| "reverse the undo".to_owned());
+        let goal = match (self.request.reverse, &self.request.change_ids) {
+            (Some(_), _) => "reverse the undo".to_owned(),
+            (None, Some(ids)) => format!("revert {}", one_line(&ids.join(", "))),
+            (None, None) => format!("return to revision {}", self.request.revision),
+        };
         inform!("To {goal}: {create} to create, {update} to update, {delete} to delete.");
         Ok(())
     }
+}
+
+/// Prints each command on a line of its own, so that it is not wrapped.
+pub(super) fn print_commands(summary: &EtcdUndoSummary) {
+    for commands in summary.commands.chunk_by(|a, b| a.purpose == b.purpose) {
+        tell(&one_line(&commands[0].purpose));
+        for one in commands {
+            inform!("  {}", one_line(&one.command));
+        }
+    }
+}
+
+/// Whether a key is left out only because Kubernetes maintains it.
+pub(super) fn is_routine(change: &EtcdKeyUndo) -> bool {
+    change.skip_reason.as_deref().is_some_and(|reason| ROUTINE.contains(&reason) || reason == "re-created")
 }
 
 pub(super) fn line(change: &EtcdKeyUndo) -> String {
@@ -130,6 +147,7 @@ pub(super) fn line(change: &EtcdKeyUndo) -> String {
         "live-lease" => ("skip", "it has a live lease"),
         "too-large" => ("skip", "it exceeds etcd's max-request-bytes"),
         "removed" => ("lost", "Kubernetes removed it again"),
+        "changed-again" => ("lost", "another program changed it again"),
         other => ("skip", other),
     };
     format!("{word:6}  {}  ({reason})", change.key)

@@ -62,6 +62,10 @@ impl Message {
         self.full_name.rsplit('.').next().unwrap_or_default()
     }
 
+    pub fn number_of(self, name: &str) -> Option<u32> {
+        self.fields.split(' ').find(|field| field.split(':').nth(1) == Some(name))?.split(':').next()?.parse().ok()
+    }
+
     pub fn field(self, number: u32) -> Option<Field> {
         self.fields.split(' ').find_map(|field| {
             let mut parts = field.split(':');

@@ -3,8 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{
-    Caution, Change, Guard, Hazard, Live, Rules, Verdict,
+    Caution, Change, Goal, Guard, Hazard, Live, Rules, Verdict,
     order::{BEFORE_NAMESPACE, stage},
+    remedy,
     world::{Owner, World},
 };
 use crate::{
@@ -24,6 +25,8 @@ struct Judge<'a, L> {
     addresses: BTreeMap<Vec<u8>, BTreeMap<String, Vec<Vec<u8>>>>,
     /// For each root, the keys whose removal would make Kubernetes delete a volume's data. Reset in each round.
     protected: BTreeMap<Vec<u8>, BTreeSet<Vec<u8>>>,
+    /// The Helm releases that get no earlier state, because they keep a later revision.
+    releases: BTreeSet<&'a (String, String)>,
 }
 
 /// The findings about one change.
@@ -42,8 +45,9 @@ impl Findings {
 
 /// Leaving an object out can endanger others, so the rounds continue until none is added.
 pub(super) fn judge<L: Live>(changes: &[Change], rules: Rules<'_>, live: &mut L) -> Result<Vec<Verdict>, L::Error> {
-    let world = World::new(changes, live);
-    let mut judge = Judge { world, rules, addresses: BTreeMap::new(), protected: BTreeMap::new() };
+    let mut world = World::new(changes, live);
+    let releases = left_to_helm(changes, rules.goal, &mut world)?;
+    let mut judge = Judge { world, rules, addresses: BTreeMap::new(), protected: BTreeMap::new(), releases };
     let mut verdicts = vec![Verdict::default(); changes.len()];
     let mut is_settled = false;
     while !is_settled {
@@ -66,12 +70,24 @@ pub(super) fn judge<L: Live>(changes: &[Change], rules: Rules<'_>, live: &mut L)
             }
         }
     }
+    remedy::add(changes, &mut verdicts, &mut judge.world)?;
     Ok(verdicts)
 }
 
-/// Whether Kubernetes destroys the data of a volume that loses its claim. That is assumed of an opaque volume.
-fn is_reclaimed(volume: &Object) -> bool {
-    !matches!(&volume.body, Body::Volume { reclaim_policy, .. } if matches!(reclaim_policy.as_str(), "Retain" | ""))
+fn left_to_helm<'a, L: Live>(
+    changes: &'a [Change],
+    goal: Goal,
+    world: &mut World<'_, L>,
+) -> Result<BTreeSet<&'a (String, String)>, L::Error> {
+    let mut releases = BTreeSet::new();
+    for change in changes.iter().filter(|_| goal != Goal::Reversal) {
+        let Some(version) = change.name.helm_version() else { continue };
+        let has_later = change.is_update() && world.after(&change.name.helm_key(version.saturating_add(1)))?.is_some();
+        if has_later || goal == Goal::Change && change.wanted.is_none() {
+            releases.extend(&change.facts.release);
+        }
+    }
+    Ok(releases)
 }
 
 fn is_bound_to(volume: &Object, claim: &Object) -> bool {
@@ -87,8 +103,8 @@ impl<L: Live> Judge<'_, L> {
         found.flag(Hazard::Excluded, self.rules.exclude.iter().any(|pattern| pattern.matches(name, change.kind())));
         found.flag(Hazard::Internal, name.is_internal());
         found.flag(Hazard::StaleState, name.is_transient() || self.is_managed_endpoint(change)?);
-        found.flag(Hazard::Conflict, change.is_replaced && self.rules.only_deleted);
-        found.flag(Hazard::VolumeMissing, change.is_companion);
+        self.existence(change, &mut found);
+        found.flag(Hazard::VolumeMissing, change.is_companion && !self.is_still_bound(change)?);
         if change.is_held || found.hazards.iter().any(|hazard| !self.rules.allow.contains(hazard)) {
             return Ok(found);
         }
@@ -99,11 +115,57 @@ impl<L: Live> Judge<'_, L> {
             self.readability(change, wanted, &mut found)?;
             self.owners(change, wanted, &mut found)?;
             self.references(change, wanted, &mut found)?;
+            found.flag(Hazard::BackendMissing, self.world.are_running(name, &change.facts.backends)? != Some(true));
+            if change.is_update() {
+                let is_encrypted =
+                    change.current.as_ref().is_some_and(|now| matches!(now.format, Format::Encrypted(_)));
+                let has_controller = !matches!(name.resource.as_str(), "secrets" | "configmaps");
+                found.flag(Hazard::Opaque, (wanted.meta.is_none() || is_encrypted) && has_controller);
+                found.flag(Hazard::Immutable, change.facts.is_fixed && !change.stops_deletion());
+            }
         }
         if change.removes() {
             self.removal(change, &mut found)?;
+            let skips_finalizers = change.wanted.is_none() && change.facts.has_finalizers;
+            found.flag(Hazard::Created, skips_finalizers && self.rules.goal == Goal::Moment);
         }
         Ok(found)
+    }
+
+    /// Checks whether the object is better left to its controller, to Helm or to kubectl.
+    fn existence(&self, change: &Change, found: &mut Findings) {
+        let (Change { name, facts, .. }, goal) = (change, self.rules.goal);
+        if goal == Goal::Reversal {
+            return;
+        }
+        if change.is_rollout() && change.current.is_some() && !change.stops_deletion() {
+            found.hazards.push(if change.is_replaced { Hazard::Recreated } else { Hazard::StaleState });
+            return;
+        }
+        let has_finished = change.wanted.as_ref().is_some_and(|job| job.body == Body::Job { is_finished: true });
+        found.flag(Hazard::StaleState, has_finished && facts.expires && change.current.is_none());
+        // Helm cannot remove a mark, and would create these without their data or contents.
+        let has_data = name.is_container() || [CLAIMS, VOLUMES].contains(&name.resource.as_str());
+        let is_rescue = change.stops_deletion() || has_data && change.current.is_none();
+        found.flag(Hazard::Helm, !is_rescue && facts.release.as_ref().is_some_and(|one| self.releases.contains(one)));
+        if change.is_held {
+            return;
+        }
+        // Without UIDs, encrypted data that an undo put back cannot be told from a replacement.
+        let is_sealed_data = matches!(name.resource.as_str(), "secrets" | "configmaps")
+            && change.object().is_some_and(|object| object.meta.is_none());
+        let may_replace = is_sealed_data && goal == Goal::Moment && !self.rules.only_deleted;
+        found.flag(Hazard::Conflict, change.is_replaced && !may_replace);
+        found.flag(Hazard::Created, change.wanted.is_none() && goal == Goal::Change);
+    }
+
+    /// Whether it is a marked volume that has not lost its claim yet, and so still has its data.
+    fn is_still_bound(&mut self, change: &Change) -> Result<bool, L::Error> {
+        let Some(Object { body: Body::Volume { claim: Some(claim), .. }, .. }) = &change.current else {
+            return Ok(false);
+        };
+        let live = self.world.now(&change.name.key_of(CLAIMS, &claim.namespace, &claim.name))?;
+        Ok(change.stops_deletion() && live.is_some_and(|live| live.may_be(&claim.uid)))
     }
 
     /// The endpoints of a Service with a selector list its Pods. Others were written by a person.
@@ -221,8 +283,8 @@ impl<L: Live> Judge<'_, L> {
                 let key = name.key_of(CLAIMS, &claim.namespace, &claim.name);
                 let has_claim =
                     self.world.after(&key)?.is_some_and(|live| live.uid() == Some(&claim.uid) && !live.is_deleting());
-                found.flag(Hazard::ClaimMissing, !has_claim && is_reclaimed(wanted));
-                found.guard = (has_claim && is_reclaimed(wanted)).then(|| Guard { key, uid: Some(claim.uid.clone()) });
+                found.flag(Hazard::ClaimMissing, !has_claim && wanted.is_reclaimed());
+                found.guard = (has_claim && wanted.is_reclaimed()).then(|| Guard { key, uid: Some(claim.uid.clone()) });
             }
             Body::Other if name.resource == VOLUMES => found.flag(Hazard::ClaimMissing, true),
             Body::Claim { volume } if !volume.is_empty() && (change.current.is_none() || change.is_replaced) => {
@@ -232,7 +294,7 @@ impl<L: Live> Judge<'_, L> {
                 found.flag(Hazard::VolumeMissing, volume.is_none());
                 found
                     .cautions
-                    .extend(self.world.now(&key)?.is_some_and(|now| is_reclaimed(&now)).then_some(Caution::Disk));
+                    .extend(self.world.now(&key)?.is_some_and(|now| now.is_reclaimed()).then_some(Caution::Disk));
             }
             Body::Token { account } if !account.is_empty() => {
                 let account = self.world.after(&name.key_of("serviceaccounts", &name.namespace, account))?;
@@ -323,7 +385,8 @@ impl<L: Live> Judge<'_, L> {
             // Deletions begin with the volumes, and a volume whose key is gone is not reclaimed.
             let are_dropped =
                 volumes[1].is_none() && after.is_none() && claim.owners().is_empty() && !self.rules.in_key_order;
-            if !are_dropped && volumes.iter().flatten().any(|volume| is_bound_to(volume, claim) && is_reclaimed(volume))
+            if !are_dropped
+                && volumes.iter().flatten().any(|volume| is_bound_to(volume, claim) && volume.is_reclaimed())
             {
                 return Ok(true);
             }

@@ -4,9 +4,11 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use super::{Change, Verdict};
+use super::{Caution, Change, Verdict};
 use crate::{object::Body, resources::DEFINITIONS};
 
+/// The stage that takes marks off. It is the first, because a marked claim goes as soon as its last Pod has stopped.
+pub const UNMARK_STAGE: u32 = 50;
 /// The stage of the objects that controllers create, with new UIDs, as soon as a namespace is active.
 pub const BEFORE_NAMESPACE: u32 = 100;
 /// The stage that takes the mark off namespaces and CRDs that are being deleted. A pause must follow it.
@@ -79,6 +81,19 @@ pub(super) fn stage(name: &crate::name::Name) -> u32 {
     }
 }
 
+/// How an object acts on the cluster, as far as its stage shows that.
+pub(super) fn effect(name: &crate::name::Name) -> Option<Caution> {
+    match stage(name) {
+        WORKLOADS => Some(Caution::StartsPods),
+        CUSTOM => Some(Caution::Reconciled),
+        POLICIES | WEBHOOKS => Some(Caution::Enforced),
+        _ => {
+            let is_limit = matches!(name.resource.as_str(), "poddisruptionbudgets" | "flowschemas");
+            (is_limit || name.resource.contains("admissionpolic")).then_some(Caution::Enforced)
+        }
+    }
+}
+
 /// Whether objects of this stage commonly own others.
 pub(super) fn is_active(stage: u32) -> bool {
     (CUSTOM..WEBHOOKS).contains(&stage)
@@ -112,9 +127,13 @@ pub(super) fn arrange(changes: &[Change], verdicts: &mut [Verdict], in_key_order
         stage(&change.name) == DATA && change.wanted.as_ref().is_some_and(|wanted| wanted.meta.is_none())
     };
     let custom = if created.iter().copied().any(is_opaque_data) { LATE_CUSTOM } else { CUSTOM };
+    // A controller that gets its object back would replace missing data.
+    let lacks_data =
+        created.iter().map(|at| &changes[*at]).any(|one| stage(&one.name) == DATA && one.current.is_none());
     let own_stage = |change: &Change| match stage(&change.name) {
         _ if change.wanted.is_none() => deletion_stage(change),
         _ if change.name.is_container() && change.stops_deletion() => STOP_STAGE,
+        stage if change.stops_deletion() && !(is_active(stage) && lacks_data) => UNMARK_STAGE,
         CUSTOM => custom,
         stage => stage,
     };

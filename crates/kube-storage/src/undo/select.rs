@@ -50,7 +50,8 @@ impl Subject {
         }
     }
 
-    fn contains(&self, name: &Name) -> bool {
+    /// Whether an object is in the namespace, or is a resource of the CRD.
+    pub fn contains(&self, name: &Name) -> bool {
         match self {
             Self::Namespace(namespace) => name.namespace == *namespace,
             Self::Object(object, _) => {
@@ -81,8 +82,10 @@ struct Candidate {
 }
 
 /// Is shown every earlier object, and then names those of a [`Subject`].
+#[derive(Default)]
 pub struct Selector<'a> {
-    subject: &'a Subject,
+    /// Without one, the caller chooses the objects to start from.
+    subject: Option<&'a Subject>,
     candidates: Vec<Candidate>,
     seeds: Vec<usize>,
     /// The labels of the objects that match the user's words.
@@ -96,22 +99,21 @@ pub struct Selector<'a> {
 impl<'a> Selector<'a> {
     /// Starts with no objects.
     pub fn new(subject: &'a Subject) -> Self {
-        Self {
-            subject,
-            candidates: Vec::new(),
-            seeds: Vec::new(),
-            named: Vec::new(),
-            by_owner: BTreeMap::new(),
-            opaque: Vec::new(),
-            volumes: BTreeMap::new(),
-        }
+        Self { subject: Some(subject), ..Self::default() }
     }
 
     /// Adds an object, and returns false if it cannot belong to the subject.
     pub fn add(&mut self, key: &[u8], name: &Name, object: &Object, revisions: (u64, u64)) -> bool {
-        let (position, is_named) = (self.candidates.len(), self.subject.is(name, &object.kind));
+        let is_named = self.subject.is_some_and(|subject| subject.is(name, &object.kind));
         self.named.extend(is_named.then(|| name.label()));
-        if is_named || self.subject.contains(name) {
+        let is_chosen = is_named || self.subject.is_some_and(|subject| subject.contains(name));
+        self.offer(key, name, object, revisions, is_chosen)
+    }
+
+    /// Adds an object that `is_chosen`, or that may belong to one that is. Returns false if it cannot.
+    pub fn offer(&mut self, key: &[u8], name: &Name, object: &Object, revisions: (u64, u64), is_chosen: bool) -> bool {
+        let position = self.candidates.len();
+        if is_chosen {
             self.seeds.push(position);
         } else if object.meta.is_none() && !name.namespace.is_empty() && !name.is_transient() {
             self.opaque.push(position);

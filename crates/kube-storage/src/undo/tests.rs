@@ -2,6 +2,8 @@
 
 #![allow(clippy::unwrap_used)]
 
+mod updates;
+
 use std::{
     collections::{BTreeMap, BTreeSet},
     convert::Infallible,
@@ -53,6 +55,7 @@ fn version_and_kind(key: &str) -> (&'static str, &'static str) {
     match name(key).resource.as_str() {
         "widgets.example.com" => ("example.com/v1", "Widget"),
         "deployments" => ("apps/v1", "Deployment"),
+        "replicasets" => ("apps/v1", "ReplicaSet"),
         "jobs" => ("batch/v1", "Job"),
         resources::DEFINITIONS => ("apiextensions.k8s.io/v1", "CustomResourceDefinition"),
         resource => ("v1", resources::find(resource).map_or("Other", |resource| resource.kind)),
@@ -110,6 +113,10 @@ impl Cluster {
         Self(self.0.clone().into_iter().filter(|(key, _)| !keys.contains(&key.as_str())).collect())
     }
 
+    fn value(&self, key: &str) -> Option<&[u8]> {
+        Some(&self.0.get(key)?.0)
+    }
+
     fn object(&self, key: &str) -> Option<Object> {
         Object::parse(&self.0.get(key)?.0)
     }
@@ -131,10 +138,11 @@ impl Cluster {
                 is_replaced,
                 is_held: false,
                 is_companion: false,
+                facts: Facts::of(&name(key), earlier.value(key), self.value(key)),
             }
         };
         let changes: Vec<Change> =
-            keys.into_iter().filter(|key| self.object(key) != earlier.object(key)).map(change).collect();
+            keys.into_iter().filter(|key| self.value(key) != earlier.value(key)).map(change).collect();
         let Ok(verdicts) = plan(&changes, rules, &mut self.clone());
         let mut steps: Vec<_> = changes.iter().map(|change| short(&change.key).to_owned()).zip(verdicts).collect();
         steps.sort_by_key(|(_, verdict)| verdict.place);
@@ -273,7 +281,10 @@ fn a_port_in_use_is_reported_unless_it_is_allowed() {
     let earlier = live.clone().with("services/specs/shop/a", &[], service());
     assert_eq!(live.hazards(&earlier), only("services/specs/shop/a", Hazard::AddressInUse));
     let steps = live.undo(&earlier, Rules { allow: &[Hazard::AddressInUse], ..Rules::default() });
-    assert_eq!((steps[0].1.hazard, steps[0].1.cautions.as_slice()), (None, [Caution::NodePort].as_slice()));
+    assert_eq!(
+        (steps[0].1.hazard, steps[0].1.cautions.as_slice()),
+        (None, [Caution::Routes, Caution::NodePort].as_slice())
+    );
 }
 
 #[test]

@@ -2,9 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::Change;
+use serde_json::Value;
+
+use super::{Backend, Change, facts::items};
 use crate::{
-    layout,
+    content, layout,
     name::{self, Name},
     object::{Body, Format, Object, Reference},
     resources::{self, DEFINITIONS},
@@ -81,6 +83,33 @@ impl<'a, L: Live> World<'a, L> {
             Some(position) if self.is_written[position] => Ok(self.changes[position].wanted.clone()),
             _ => self.now(key),
         }
+    }
+
+    /// All fields of a live object. Null if it is missing or opaque.
+    pub fn fields(&mut self, key: &[u8]) -> Result<Value, L::Error> {
+        Ok(self.live.get(key)?.and_then(|value| content::fields(&value)).unwrap_or_default())
+    }
+
+    /// Whether each backend has a ready endpoint now. `None` if that cannot be seen.
+    pub fn are_running(&mut self, of: &Name, backends: &[Backend]) -> Result<Option<bool>, L::Error> {
+        let mut are_ready = true;
+        for backend in backends {
+            let Backend::Service(namespace, name) = backend else { return Ok(None) };
+            let (mut is_ready, mut is_opaque) = (false, false);
+            self.live.scan(&of.key_of("endpointslices", namespace, ""), &mut |_, value| {
+                let slice = content::fields(value).unwrap_or_default();
+                is_opaque |= slice.is_null();
+                is_ready = slice["metadata"]["labels"]["kubernetes.io/service-name"] == *name
+                    && items(&slice["endpoints"]).any(|endpoint| endpoint["conditions"]["ready"] != false);
+                !is_ready
+            })?;
+            let key = of.key_of("services", namespace, name);
+            if !is_ready && (is_opaque || self.fields(&key)?["spec"]["type"] == "ExternalName") {
+                return Ok(None);
+            }
+            are_ready &= is_ready && self.now(&key)?.is_some() && self.after(&key)?.is_some();
+        }
+        Ok(Some(are_ready))
     }
 
     /// Whether an API server uses the root. Other programs may keep copies of single objects.

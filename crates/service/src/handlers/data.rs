@@ -16,5 +16,6 @@ pub(crate) mod members;
 pub(crate) mod names;
 mod object;
 pub(crate) mod polls;
+mod rows;
 pub(crate) mod rpc_methods;
 pub(crate) mod undo;

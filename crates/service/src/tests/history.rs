@@ -7,7 +7,9 @@ use cetcd_cluster::{
     recent::{Filter, Visit},
     undo::{Outcome, PutBack, Revisions, Space},
 };
-use cetcd_history::{Busy, BusyQuery, Change, Coverage, Cursor, Effect, Gap, Origin, Period, Query};
+use cetcd_history::{
+    Busy, BusyQuery, Change, Coverage, Cursor, Effect, Gap, Origin, Period, Query, WriteQuery, Writes,
+};
 use cetcd_undo::{Page, Summary};
 
 use super::*;
@@ -30,6 +32,10 @@ impl KeyHistory for FakeHistory {
             return Indexing::Done;
         }
         Indexing::Running(ReadProgress::default())
+    }
+
+    async fn writes(&self, _: &InstanceId, _: WriteQuery) -> cetcd_history::Result<Writes> {
+        Ok(Writes::default())
     }
 
     async fn add_values(&self, _: &InstanceId, _: &mut Vec<Change>, _: Duration) -> Indexing {
@@ -72,6 +78,10 @@ impl PastKeys for FakeHistory {
 
     async fn plan(&self, _: &UndoJob) -> Result<Option<Summary>, Arc<cetcd_undo::Error>> {
         Ok(Some(Summary { matched: 1, ..Summary::default() }))
+    }
+
+    async fn is_planned(&self, _: &UndoJob) -> bool {
+        false
     }
 
     fn progress(&self, _: &UndoJob) -> ReadProgress {

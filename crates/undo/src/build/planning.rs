@@ -4,17 +4,23 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use cetcd_etcd::keyspace::escape;
 use cetcd_kube_storage::{
+    content::{self, Edit},
     layout::{DEFAULT_ROOT, Roots, is_internal_key, marker},
-    name::Name,
-    object::Object,
-    undo::{self, Caution, Change, Hazard, Link, Live, Place, Rules, STOP_STAGE, Selector, Subject},
+    name::{Name, Pattern},
+    object::{Body, Object, is_deleting},
+    undo::{self, Caution, Change, Facts, Goal, Hazard, Link, Live, Place, Rules, STOP_STAGE, Selector, Subject},
     value::is_object,
 };
 use tempfile::NamedTempFile;
 
-use super::Earlier;
+use super::{
+    Earlier,
+    gather::{Gathered, Touch},
+    triage::{Aside, Triage, remains, triage},
+};
 use crate::{
     Error, MAX_OBJECTS, Operation, Options, Request, Result, Selection, Skip, State, Step, Summary,
+    changes::Written,
     compare::{Pair, decide},
     plan::Draft,
     reader::View,
@@ -38,9 +44,10 @@ struct Pending {
 
 pub(super) struct Planning<'a> {
     options: Options,
-    /// Whether the selection is a namespace or an object, whose deletion may still be under way.
-    stops_deletions: bool,
-    is_namespace: bool,
+    goal: Goal,
+    /// The namespace or the object, unless changes or a reversed undo give the keys.
+    subject: Option<&'a Subject>,
+    gathered: Option<&'a Gathered<'a>>,
     preview: View<'a>,
     draft: Draft,
     summary: Summary,
@@ -52,14 +59,29 @@ pub(super) struct Planning<'a> {
     /// The stored keys that the selector may still drop.
     candidates: Vec<Vec<u8>>,
     objects: Vec<(Change, Pending)>,
+    /// The keys that are named if the selector chooses them.
+    asides: Vec<(Vec<u8>, Aside)>,
+    /// The exclusions that match an object which has no step.
+    used: Vec<Pattern>,
 }
 
 impl<'a> Planning<'a> {
-    pub fn new(request: &'a Request, earlier: &Earlier, preview: View<'a>, draft: Draft) -> Self {
-        let (subject, roots) = match &request.selection {
+    pub fn new(
+        request: &'a Request,
+        earlier: &Earlier,
+        gathered: Option<&'a Gathered<'a>>,
+        preview: View<'a>,
+        draft: Draft,
+    ) -> Self {
+        let (subject, mut roots) = match &request.selection {
             Selection::Objects(subject, root) => (Some(subject), Roots::with(root)),
             Selection::Key(_) | Selection::Prefix(_) => (None, Roots::default()),
         };
+        for root in request.changes.spans.iter().filter_map(|span| span.root.as_deref()) {
+            roots.add(root);
+        }
+        let goal = request.goal();
+        let subject = subject.filter(|_| goal == Goal::Moment);
         let Options { by_dependencies, allow, .. } = request.options.clone();
         let is_reversal = request.reverse.is_some();
         let is_cheap = matches!(earlier, Earlier::Cluster) && subject.is_none();
@@ -69,24 +91,29 @@ impl<'a> Planning<'a> {
             } else {
                 request.options.clone()
             },
-            stops_deletions: subject.is_some(),
-            is_namespace: matches!(subject, Some(Subject::Namespace(_))),
+            goal,
+            subject,
+            gathered,
             preview,
             draft,
-            summary: Summary { preview: preview.revision, is_whole: !is_reversal, ..Summary::default() },
+            summary: Summary { preview: preview.revision, is_whole: goal == Goal::Moment, ..Summary::default() },
             spare_bytes: if is_cheap { MAX_SPARE_BYTES } else { usize::MAX },
             leases: BTreeMap::new(),
             roots,
             tried_roots: BTreeSet::new(),
-            selector: subject.filter(|_| !is_reversal).map(Selector::new),
+            selector: subject.map(Selector::new),
             candidates: Vec::new(),
             objects: Vec::new(),
+            asides: Vec::new(),
+            used: Vec::new(),
         }
     }
 
     /// Adds a key of the scope.
     pub fn add(&mut self, key: Vec<u8>, wanted: Option<State>, current: Option<State>) -> Result<()> {
-        if let Some(selector) = &mut self.selector {
+        let is_in = |subject: &Subject| Name::of(&self.roots, &key).is_some_and(|name| subject.contains(&name));
+        let is_added = wanted.is_none() && self.subject.is_some_and(is_in);
+        if let Some(selector) = self.selector.as_mut().filter(|_| !is_added) {
             let Some(((name, object), state)) = wanted
                 .as_ref()
                 .and_then(|state| Name::of(&self.roots, &key).zip(Object::parse(&state.value)).zip(Some(state)))
@@ -95,7 +122,8 @@ impl<'a> Planning<'a> {
             };
             if !selector.add(&key, &name, &object, (state.created, state.written)) {
                 let is_routine = name.is_transient() || name.is_internal() || name.resource == "namespaces";
-                if self.is_namespace && current.is_none() && name.namespace.is_empty() && !is_routine {
+                let is_namespace = matches!(self.subject, Some(Subject::Namespace(_)));
+                if is_namespace && current.is_none() && name.namespace.is_empty() && !is_routine {
                     self.summary.caution(Caution::NotIncluded, &|| name.label());
                 }
                 return Ok(());
@@ -109,8 +137,10 @@ impl<'a> Planning<'a> {
     pub fn reverse(&mut self, step: Step, current: Option<State>) -> Result<()> {
         let uid = |state: Option<&State>| Some(Object::parse(&state?.value)?.uid()?.to_owned());
         // Controllers update the status of an object at once.
-        let is_same_object =
-            step.current.is_none() && uid(current.as_ref()).is_some_and(|now| Some(now) == uid(step.wanted.as_ref()));
+        let has_content =
+            |value: Vec<u8>| current.as_ref().is_some_and(|now| content::digest(&now.value) == content::digest(&value));
+        let is_same_object = (step.current.is_none() || step.edited().is_some_and(has_content))
+            && uid(current.as_ref()).is_some_and(|now| Some(now) == uid(step.wanted.as_ref()));
         let is_own =
             is_same_object || step.written() == current.as_ref().map(|state| (state.value.as_slice(), state.lease));
         self.compare(Step { key: step.key, wanted: step.current, current, ..Step::default() }, Some(is_own))
@@ -120,16 +150,39 @@ impl<'a> Planning<'a> {
         self.summary.matched += 1;
         let mut pair =
             Pair { key: &step.key, wanted: step.wanted.as_ref(), current: step.current.as_ref(), is_lease_gone: false };
-        let change = if pair.differs() { self.change(&step)? } else { None };
-        let is_deleted = |change: &Change| change.is_replaced || (self.stops_deletions && change.stops_deletion());
-        let is_wanted = !self.options.only_deleted || step.current.is_none() || change.as_ref().is_some_and(is_deleted);
-        if is_wanted && pair.differs() {
-            pair.is_lease_gone = !self.has_lease(pair.wanted.map_or(0, |wanted| wanted.lease))?;
+        let touch = self.touch(&step.key);
+        let is_marked = |state: &State| is_object(&state.value) && is_deleting(&state.value) == Some(true);
+        let may_stay_marked = || (self.options.only_deleted || touch.is_some()) && pair.current.is_some_and(is_marked);
+        let mut change = if pair.differs() || may_stay_marked() { self.change(&step)? } else { None };
+        if !pair.differs() && change.is_none() {
+            return self.spare(&step);
         }
-        let Some(mut decision) = decide(pair, &self.options).filter(|_| is_wanted) else { return self.spare(&step) };
+        let is_superseded = touch.is_some_and(|touch| self.is_superseded(&touch, &step, change.as_mut()));
+        // A deleted plain key that has a new value is reported, unless it did not exist before the change either.
+        let is_deletion =
+            |touch: Touch| touch.written == Written::Deleted && (change.is_some() || step.wanted.is_none());
+        let only_deleted = self.options.only_deleted || touch.is_some_and(is_deletion);
+        let Triage { is_step, edit, aside } = triage(&step, change.as_ref(), only_deleted, &self.options);
+        for pattern in self.options.exclude.iter().filter(|_| !is_step) {
+            if change.as_ref().is_some_and(|one| pattern.matches(&one.name, one.kind())) && !self.used.contains(pattern)
+            {
+                self.used.push(pattern.clone());
+            }
+        }
+        match aside.filter(|_| touch.is_none_or(|touch| touch.link.is_none())) {
+            Some(aside) if self.selector.is_some() && aside != Aside::Added => {
+                self.asides.push((step.key.clone(), aside));
+            }
+            Some(aside) => self.name(&step.key, aside),
+            None => {}
+        }
+        pair.is_lease_gone = is_step && !self.has_lease(pair.wanted.map_or(0, |wanted| wanted.lease))?;
+        let Some(mut decision) = decide(pair, &self.options).filter(|_| is_step) else { return self.spare(&step) };
+        decision.edit = edit;
         decision.skip = match (is_own, decision.skip) {
             (Some(false), _) => Some(Skip::Changed),
             (Some(true), Some(Skip::LiveLease)) => None,
+            (_, None) if is_superseded && !self.options.allows(Skip::ChangedSince) => Some(Skip::ChangedSince),
             (_, skip) => skip,
         };
         let internal = Skip::Kubernetes(Hazard::Internal);
@@ -140,18 +193,59 @@ impl<'a> Planning<'a> {
             decision.skip = Some(internal);
         }
         step.decision = decision;
+        let edited = step.edited();
+        step.decision.edit = edit.filter(|_| edited.is_some());
+        if let (Some(change), Some(value), Some(Edit::Mark)) = (&mut change, &edited, edit) {
+            (change.wanted, change.facts.backends) = (Object::parse(value), Vec::new());
+        }
         let pending = Pending {
             id: self.draft.add(&step.key, step.wanted.as_ref(), step.current.as_ref())?,
             operation: step.operation(),
-            cost: cost(&step.key, step.written().unwrap_or_default().0),
+            cost: cost(&step.key, edited.as_deref().unwrap_or(step.written().unwrap_or_default().0)),
             decision: step.decision,
         };
-        let Some(change) = change else { return self.store(&pending, Place::default(), &|| escape(&step.key)) };
+        let Some(change) = change else {
+            if pending.decision.skip.is_some_and(|skip| remains(skip, None, self.goal)) {
+                self.summary.remaining.list(&step.key);
+            }
+            return self.store(&pending, Place::default(), &|| escape(&step.key));
+        };
         if self.objects.len() == MAX_OBJECTS {
             return Err(Error::TooMany);
         }
         self.objects.push((Change { is_held: pending.decision.skip.is_some(), ..change }, pending));
         Ok(())
+    }
+
+    fn touch(&self, key: &[u8]) -> Option<Touch> {
+        self.gathered?.keys.get(key).copied()
+    }
+
+    /// Whether reverting the changes would also revert a later one.
+    fn is_superseded(&self, touch: &Touch, step: &Step, change: Option<&mut Change>) -> bool {
+        let is_intact = touch.is_intact(&self.roots, &step.key, step.current.as_ref());
+        touch.is_interrupted
+            || match change {
+                Some(change) if touch.written == Written::Put => {
+                    // The same ciphertext is the same object, even if an undo has created its key again.
+                    change.is_replaced &= !is_intact || change.current.as_ref().and_then(Object::uid).is_some();
+                    !is_intact || change.is_replaced
+                }
+                // A replacement is a conflict. Once it is deleted, the earlier object can return.
+                Some(change) if change.is_replaced || step.current.is_none() => false,
+                _ => !is_intact,
+            }
+    }
+
+    fn name(&mut self, key: &[u8], aside: Aside) {
+        match aside {
+            Aside::Edited => self.summary.edited.list(key),
+            Aside::Added => self.summary.added.list(key),
+            Aside::Marked => {
+                self.summary.marked.list(key);
+                self.summary.remaining.list(key);
+            }
+        }
     }
 
     /// Keeps the earlier state of a key that is not part of the undo.
@@ -202,8 +296,10 @@ impl<'a> Planning<'a> {
         let is_new_key = states[0].zip(states[1]).is_some_and(|(then, now)| then.created != now.created);
         let is_replaced = uids.map_or(is_new_key && current.is_some(), |(then, now)| then != now);
         let revisions = states[0].map_or((0, 0), |state| (state.created, state.written));
+        let [then, now] = states.map(|state| Some(state?.value.as_slice()));
         Ok(Some(Change {
             key: step.key.clone(),
+            facts: Facts::of(&name, then, now),
             name,
             wanted,
             current,
@@ -222,28 +318,53 @@ impl<'a> Planning<'a> {
                 .filter(|key| !chosen.contains_key(*key))
                 .try_for_each(|key| self.draft.forget(key))?;
             self.objects.retain(|(change, _)| chosen.contains_key(&change.key));
-            for (change, _) in &mut self.objects {
-                change.is_companion = chosen.get(&change.key) == Some(&Link::Volume);
+            for (key, aside) in std::mem::take(&mut self.asides) {
+                if chosen.get(&key).is_some_and(|link| *link == Link::Certain || aside == Aside::Marked) {
+                    self.name(&key, aside);
+                }
             }
             self.summary.matched = chosen.len() as u64;
         }
-        let (changes, pending): (Vec<Change>, Vec<Pending>) = std::mem::take(&mut self.objects).into_iter().unzip();
+        let gathered = self.gathered;
+        let link =
+            |key: &[u8]| chosen.as_ref().map_or_else(|| gathered?.keys.get(key)?.link, |all| all.get(key).copied());
+        let (mut changes, pending): (Vec<Change>, Vec<Pending>) = std::mem::take(&mut self.objects).into_iter().unzip();
+        for change in &mut changes {
+            let is_reclaimed =
+                |one: &Object| matches!(one.body, Body::Volume { claim: Some(_), .. }) && one.is_reclaimed();
+            let is_deleted = self.goal == Goal::Change && (change.current.is_none() || change.stops_deletion());
+            change.is_companion = link(&change.key) == Some(Link::Volume)
+                || is_deleted && change.wanted.as_ref().is_some_and(is_reclaimed);
+        }
         let Options { only_deleted, by_dependencies, exclude, .. } = &self.options;
         // A misspelt kind would bring back what the user wanted to leave out.
-        let mut unknown = exclude.iter().filter(|pattern| pattern.built_in().is_none() && !changes.is_empty());
+        let mut unknown = exclude
+            .iter()
+            .filter(|pattern| pattern.built_in().is_none() && !changes.is_empty() && !self.used.contains(pattern));
         if let Some(pattern) =
             unknown.find(|pattern| !changes.iter().any(|change| pattern.matches(&change.name, change.kind())))
         {
             return Err(Error::UnknownKind(pattern.to_string()));
         }
         let allow = self.options.hazards();
-        let rules = Rules { only_deleted: *only_deleted, in_key_order: !by_dependencies, exclude, allow: &allow };
+        let repeats = *only_deleted || self.goal == Goal::Change;
+        let rules = Rules {
+            goal: self.goal,
+            only_deleted: *only_deleted,
+            in_key_order: !by_dependencies,
+            exclude,
+            allow: &allow,
+        };
         let verdicts = undo::plan(&changes, rules, &mut self.preview)?;
         for ((change, mut pending), verdict) in changes.iter().zip(pending).zip(verdicts) {
             let (decision, name) = (&mut pending.decision, || change.name.label());
             decision.skip = verdict.hazard.map(Skip::Kubernetes).or(decision.skip);
             (decision.kind, decision.guard) = (Some(change.kind().to_owned()), verdict.guard);
-            let is_guess = chosen.as_ref().is_some_and(|chosen| chosen.get(&change.key) == Some(&Link::Guess));
+            let is_guess = link(&change.key) == Some(Link::Guess);
+            self.summary.remedies.extend(verdict.remedy);
+            if decision.skip.is_some_and(|skip| remains(skip, Some(change), self.goal)) {
+                self.summary.remaining.list(&change.key);
+            }
             for caution in verdict
                 .cautions
                 .into_iter()
@@ -252,7 +373,8 @@ impl<'a> Planning<'a> {
                 self.summary.caution(caution, &name);
             }
             let is_written = decision.skip.is_none();
-            self.summary.stops_deletion |= is_written && verdict.place.stage == STOP_STAGE;
+            self.summary.stops_deletion |=
+                is_written && (verdict.place.stage == STOP_STAGE || repeats && change.stops_deletion());
             self.summary.needs_check |= is_written && change.wanted.is_some();
             // A namespace that is left alone needs no pause.
             let place = if is_written || verdict.place.stage != STOP_STAGE { verdict.place } else { Place::default() };

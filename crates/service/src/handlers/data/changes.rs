@@ -20,6 +20,7 @@ use futures::future::try_join_all;
 
 use super::{
     clusters::unresponsive,
+    deletion::is_deletion,
     history::unreadable,
     index::{Indexing, KeyHistory},
 };
@@ -31,7 +32,7 @@ pub(super) const WINDOW: u64 = 10_000;
 /// etcd reads every later revision to serve a watch, and delays writes meanwhile. So no watch starts further back.
 pub(super) const MAX_DEPTH: u64 = 100_000;
 /// A page ends early when its keys and values exceed this.
-const PAGE_BYTES: usize = 4 << 20;
+pub(super) const PAGE_BYTES: usize = 4 << 20;
 /// The previous values that are read from a cluster at once.
 pub(super) const READS_AT_ONCE: usize = 32;
 /// How long a search waits for a base that has a value.
@@ -55,6 +56,8 @@ pub(super) struct Window<'a> {
     pub last: u64,
     /// If there are none, the key or the prefix of a query is watched.
     pub ranges: &'a [KeyRange],
+    /// Whether the keys may be Kubernetes objects, whose deletion begins with a put.
+    pub has_marks: bool,
 }
 
 #[derive(Clone, Copy)]
@@ -87,11 +90,8 @@ impl Cluster<'_> {
             return Ok(true);
         }
         let Some(previous) = self.key_at(&effect.key, effect.revision - 1).await? else { return Ok(false) };
-        if let Some(FoundKey { key, value, mod_revision, lease, .. }) = previous {
-            (effect.previous_size, effect.previous_revision) = (Some(value.len() as u64), mod_revision);
-            (effect.traits[1], effect.values[1]) =
-                (Traits::of(&key, &value), with_value.then(|| shown(&value).to_vec()));
-            effect.lease = if effect.size.is_some() { effect.lease } else { lease };
+        if let Some(previous) = previous {
+            replaces(effect, &previous, with_value);
         }
         Ok(true)
     }
@@ -101,7 +101,7 @@ impl<'a> Window<'a> {
     /// Those of `revisions` that are among the cluster's newest `depth`.
     pub fn new(cluster: Cluster<'a>, depth: u64, revisions: RangeInclusive<u64>) -> Self {
         let first = (cluster.current.saturating_sub(depth).max(1) + 1).max(*revisions.start());
-        Self { cluster, first, last: cluster.current.min(*revisions.end()), ranges: &[] }
+        Self { cluster, first, last: cluster.current.min(*revisions.end()), ranges: &[], has_marks: false }
     }
 
     /// The ranges that leave out other namespaces.
@@ -113,6 +113,15 @@ impl<'a> Window<'a> {
                 ranges.map_err(|error| unresponsive(id, &error))
             }
             _ => Ok(Vec::new()),
+        }
+    }
+
+    /// The ranges that a watch of these keys covers.
+    pub fn watched(&self, keys: &Keys) -> Vec<KeyRange> {
+        match (self.ranges, keys) {
+            ([], Keys::One(key)) => vec![KeyRange::one(key.clone())],
+            ([], keys) => vec![KeyRange::page(keys.first().to_vec(), None, 0)],
+            (ranges, _) => ranges.to_vec(),
         }
     }
 
@@ -134,6 +143,7 @@ impl<'a> Window<'a> {
             listed.changes.truncate(count);
             listed.next = listed.changes.last().map(Change::cursor);
         }
+        listed.changes.retain(|one| !query.only_deletions || one.effect.size.is_none() || one.effect.sets_mark());
         Ok(listed)
     }
 
@@ -154,6 +164,9 @@ impl<'a> Window<'a> {
             }
             let (effects, bytes, has_more) = &mut *kept.lock().unwrap_or_else(PoisonError::into_inner);
             let effect = effect(sub, new, query.with_values);
+            if query.only_deletions && !is_deletion(&effect) {
+                return ControlFlow::Continue(());
+            }
             *bytes += size(&effect);
             *bytes -= effects.insert(position, effect).as_ref().map_or(0, size);
             while effects.len() > query.limit || (*bytes > PAGE_BYTES && effects.len() > 1) {
@@ -162,12 +175,8 @@ impl<'a> Window<'a> {
             }
             ControlFlow::Continue(())
         };
-        let ranges = match (self.ranges, &query.keys) {
-            ([], Keys::One(key)) => vec![KeyRange::one(key.clone())],
-            ([], keys) => vec![KeyRange::page(keys.first().to_vec(), None, 0)],
-            (ranges, _) => ranges.to_vec(),
-        };
-        let filter = Filter { ranges, only_deletions: query.only_deletions, ..Filter::default() };
+        let only_deletions = query.only_deletions && !self.has_marks;
+        let filter = Filter { ranges: self.watched(&query.keys), only_deletions, ..Filter::default() };
         let Cluster { id, live, through, .. } = self.cluster;
         let first = live.changes(through, &filter, &(start..=last), &visit).await;
         let first = first.map_err(|error| unresponsive(id, &error))?;
@@ -183,7 +192,21 @@ fn size(effect: &Effect) -> usize {
     effect.key.len() + effect.values.iter().flatten().map(Vec::len).sum::<usize>()
 }
 
-fn effect(sub: u32, new: FoundKey, with_value: bool) -> Effect {
+/// Adds the state that a change replaced.
+pub(super) fn replaces(effect: &mut Effect, previous: &FoundKey, with_value: bool) {
+    let FoundKey { key, value, mod_revision, lease, .. } = previous;
+    (effect.previous_size, effect.previous_revision) = (Some(value.len() as u64), *mod_revision);
+    (effect.traits[1], effect.values[1]) = (Traits::of(key, value), with_value.then(|| shown(value).to_vec()));
+    effect.lease = if effect.size.is_some() { effect.lease } else { *lease };
+}
+
+/// Whether some of the keys may be below a root.
+pub(super) fn may_be_objects(keys: &Keys, roots: &[Vec<u8>]) -> bool {
+    matches!(keys, Keys::Objects { .. })
+        || roots.iter().any(|root| root.starts_with(keys.first()) || keys.first().starts_with(root))
+}
+
+pub(super) fn effect(sub: u32, new: FoundKey, with_value: bool) -> Effect {
     Effect {
         revision: new.mod_revision,
         sub,

@@ -13,7 +13,7 @@ use cetcd_api::{
 };
 use cetcd_core::{Instance, InstanceId};
 use cetcd_etcd::keyspace::{escape, unescape};
-use cetcd_history::{Change, Cursor, Keys, Period, Query, is_routine};
+use cetcd_history::{Change, Cursor, Keys, Period, Query, Traits, is_routine};
 use cetcd_kube_storage::{
     layout::{DEFAULT_ROOT, OPENSHIFT, Roots},
     name::Name,
@@ -21,7 +21,7 @@ use cetcd_kube_storage::{
 use jiff::Timestamp;
 
 use super::{
-    changes::{CURRENT, Cluster, Listed, Log, MAX_DEPTH, Window},
+    changes::{CURRENT, Cluster, Listed, Log, MAX_DEPTH, Window, may_be_objects},
     clusters::unresponsive,
     deletion::{first_cause, is_deletion, start},
     etcd_users::invalid,
@@ -44,8 +44,13 @@ impl Handler<DescribeEtcdHistory> for Service {
     ) -> Result<DescribeEtcdHistoryResponse, Error> {
         let instance = self.visible(context, &request.instance_id)?;
         self.require_key_names(context, &request.instance_id)?;
+        if let Some(id) = request.change_id.as_deref().filter(|id| !id.is_empty()) {
+            return Box::pin(self.writes_of_change(context, &instance, &request, id)).await;
+        }
+        if request.timeline.as_deref().is_some_and(|timeline| !timeline.is_empty()) {
+            return Err(invalid("Timeline", "needs `ChangeId`", "须与 `ChangeId` 同时使用"));
+        }
         let mut poll = self.polls.of(context, &request);
-        let bad_cursor = || invalid("After", "must be the `Next` value of a response", "应为响应中 `Next` 的值");
         let after = request.after.filter(|after| !after.is_empty());
         let mut query = Query {
             keys: selection(request.key.as_deref(), request.prefix.as_deref())?,
@@ -98,11 +103,7 @@ impl Handler<DescribeEtcdHistory> for Service {
         };
         let describe = |change: Change| {
             let name = name(&change.effect.key);
-            EtcdKeyChange {
-                object: name.as_ref().map(|name| format!("{}/{}", name.resource, name.name)),
-                namespace: name.map(|name| name.home().to_owned()).filter(|namespace| !namespace.is_empty()),
-                ..described(change)
-            }
+            described(change, name.as_ref())
         };
         Ok(DescribeEtcdHistoryResponse {
             next: listed.next.as_ref().map(Cursor::to_string),
@@ -165,10 +166,7 @@ impl Listing<'_> {
             listed = self.of_cluster(query, 0..=archived.start().saturating_sub(1)).await.unwrap_or_default();
         }
         if listed.changes.iter().any(|change| change.timeline == CURRENT) {
-            warnings.push([
-                "Changes without a time were read from the cluster, because the archive does not have them.".to_owned(),
-                "没有时间的变更读取自集群，因为归档中没有这些变更。".to_owned(),
-            ]);
+            warnings.push(read_from_cluster());
         }
         Ok((listed, warnings))
     }
@@ -200,10 +198,7 @@ impl Listing<'_> {
         let count = changes.len();
         if query.with_values && !indexed.indexing.is_running() {
             match history.add_values(id, &mut changes, WAIT).await {
-                Indexing::Failed(reason) => warnings.push([
-                    format!("Some values cannot be read from the archive: {reason}."),
-                    format!("部分值无法从归档中读取：{reason}。"),
-                ]),
+                Indexing::Failed(reason) => warnings.push(unread_values(&reason)),
                 running @ Indexing::Running(_) => indexed.indexing = running,
                 Indexing::Done | Indexing::Behind => {}
             }
@@ -226,11 +221,13 @@ impl Service {
         let (_, current) = live.head(through).await.map_err(|error| unresponsive(id, &error))?;
         let window = Window::new(Cluster { id, live, through, current }, MAX_DEPTH, revisions);
         let ranges = window.ranges_of(&query.keys).await?;
-        Ok((Window { ranges: &ranges, ..window }.whole_page(query).await?, current))
+        let has_marks =
+            query.only_deletions && may_be_objects(&query.keys, &self.roots_in(instance, query.keys.first()).await);
+        Ok((Window { ranges: &ranges, has_marks, ..window }.whole_page(query).await?, current))
     }
 
     /// The roots of Kubernetes that `prefix` is below, or else all. Empty if there is none, or the cluster does not respond.
-    async fn roots_in(&self, instance: &Instance, prefix: &[u8]) -> Vec<Vec<u8>> {
+    pub(super) async fn roots_in(&self, instance: &Instance, prefix: &[u8]) -> Vec<Vec<u8>> {
         let (Some(past), Ok(through)) = (self.past.as_deref(), self.answering(instance).await) else {
             return Vec::new();
         };
@@ -244,7 +241,7 @@ impl Service {
     }
 
     /// The warnings for changes that were read from the cluster.
-    fn without_archive(
+    pub(super) fn without_archive(
         &self,
         context: &Context,
         id: &InstanceId,
@@ -308,7 +305,7 @@ impl Service {
         }
         let log = Log::Index(history, id);
         let last = log.page(&newest).await?.changes.pop();
-        let is_object = |change: &Change| change.effect.traits.iter().any(|traits| traits.is_object());
+        let is_object = |change: &Change| change.effect.traits.iter().any(Traits::is_object);
         let mut roots = Roots::default();
         if roots.object(&key).is_none() && last.as_ref().is_some_and(is_object) {
             let found = match self.find(context, id.as_str()) {
@@ -340,7 +337,7 @@ impl Service {
                 return Err(maybe_deleted_again(&deletion, gap.period.start));
             }
         }
-        let deletion = Box::pin(first_cause(log, &roots, deletion, true)).await?;
+        let deletion = Box::pin(first_cause(log, &roots, deletion)).await?;
         let revision = Some(began(log, &roots, &deletion).await?.0.cast_signed() - 1);
         Ok(EtcdPointInTime { revision, timeline: Some(deletion.timeline), before_delete_of: None, ..wanted.clone() })
     }
@@ -442,7 +439,7 @@ pub(super) fn value_within(size: u64, start: Option<&[u8]>, most_bytes: usize) -
     EtcdValue { size, content: Some(text), encoding: Some(encoding.to_owned()), truncated: size > bytes as u64, object }
 }
 
-fn described(Change { timeline, effect, mut origin }: Change) -> EtcdKeyChange {
+pub(super) fn described(Change { timeline, effect, mut origin }: Change, name: Option<&Name>) -> EtcdKeyChange {
     let content = |which: usize| effect.values[which].as_deref();
     let time = |time| if timeline == CURRENT { String::new() } else { precise(time) };
     let user = if origin.users.len() == 1 { origin.users.pop() } else { None };
@@ -450,8 +447,9 @@ fn described(Change { timeline, effect, mut origin }: Change) -> EtcdKeyChange {
         time: time(origin.time),
         not_before: time(origin.not_before),
         timeline,
-        object: None,
-        namespace: None,
+        object: name.map(|name| format!("{}/{}", name.resource, name.name)),
+        namespace: name.map(|name| name.home().to_owned()).filter(|namespace| !namespace.is_empty()),
+        marks_deletion: effect.sets_mark(),
         index: origin.index,
         revision: effect.revision,
         operation: if effect.size.is_some() { "put" } else { "delete" }.to_owned(),
@@ -482,4 +480,19 @@ pub(super) fn unreadable(reason: impl std::fmt::Display) -> Error {
         format!("History cannot be read: {reason}."),
         format!("无法读取历史：{reason}。"),
     )
+}
+
+pub(super) fn bad_cursor() -> Error {
+    invalid("After", "must be the `Next` value of a response", "应为响应中 `Next` 的值")
+}
+
+pub(super) fn read_from_cluster() -> [String; 2] {
+    [
+        "Changes without a time were read from the cluster, because the archive does not have them.".to_owned(),
+        "没有时间的变更读取自集群，因为归档中没有这些变更。".to_owned(),
+    ]
+}
+
+pub(super) fn unread_values(reason: &str) -> [String; 2] {
+    [format!("Some values cannot be read from the archive: {reason}."), format!("部分值无法从归档中读取：{reason}。")]
 }

@@ -8,7 +8,7 @@ use cetcd_api::{
     structures::{EtcdHistoryCoverage, EtcdReadProgress},
 };
 use cetcd_core::InstanceId;
-use cetcd_history::{Busy, BusyQuery, Change, Coverage, Period, Query};
+use cetcd_history::{Busy, BusyQuery, Change, Coverage, Period, Query, WriteQuery, Writes};
 use jiff::Timestamp;
 
 use super::{
@@ -108,6 +108,9 @@ pub trait KeyHistory: Send + Sync + 'static {
 
     /// Returns one page of changes without their values, and whether more follow.
     async fn changes(&self, id: &InstanceId, query: Query) -> cetcd_history::Result<(Vec<Change>, bool)>;
+
+    /// Returns the newest writes that the list of changes needs.
+    async fn writes(&self, id: &InstanceId, query: WriteQuery) -> cetcd_history::Result<Writes>;
 
     /// Reads the values of a page, and shortens it if they are spread over much of the archive. Waits up to `wait` for a base.
     async fn add_values(&self, id: &InstanceId, page: &mut Vec<Change>, wait: Duration) -> Indexing;

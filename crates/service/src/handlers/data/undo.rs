@@ -1,9 +1,12 @@
 //! DescribeEtcdUndo and UndoEtcdKeys. See `docs/design/undo.md`.
 
+mod commands;
 mod errors;
 mod notes;
+mod of_changes;
 mod parameters;
 mod search;
+pub(super) mod source;
 mod target;
 
 use std::{sync::Arc, time::Duration};
@@ -21,7 +24,7 @@ use cetcd_api::{
 use cetcd_cluster::{Target, undo::Revisions};
 use cetcd_core::{Instance, InstanceId, backup::Snapshot};
 use cetcd_etcd::keyspace::escape;
-use cetcd_kube_storage::undo::STOP_STAGE;
+use cetcd_kube_storage::undo::{Goal, STOP_STAGE};
 use cetcd_undo::{Group, Page, Request, Selection, Skip, State, Step, Summary, room::Room};
 
 use self::target::Resolved;
@@ -54,6 +57,8 @@ pub(super) struct Chosen {
     source: cetcd_undo::Source,
     revision: u64,
     notes: Vec<Sentence>,
+    /// The writes of the changes that the request names.
+    spans: Arc<[cetcd_undo::Span]>,
 }
 
 /// An undo, and what is needed to plan it.
@@ -79,6 +84,9 @@ pub trait PastKeys: Send + Sync + 'static {
 
     /// Starts the plan unless it exists, and waits briefly. Returns `None` while it is being built.
     async fn plan(&self, job: &UndoJob) -> Result<Option<Summary>, Arc<cetcd_undo::Error>>;
+
+    /// Whether this replica has the plan, or that of the undo which is reversed.
+    async fn is_planned(&self, job: &UndoJob) -> bool;
 
     /// The progress of a plan that is being built.
     fn progress(&self, job: &UndoJob) -> ReadProgress;
@@ -108,12 +116,13 @@ impl Batch {
 fn described(step: &Step, skip: Option<Skip>, with_values: bool) -> EtcdKeyUndo {
     let value =
         |state: &State| value_within(state.value.len() as u64, with_values.then_some(&state.value), SHOWN_BYTES);
+    let edited = step.edited().map(|value| State { value, ..State::default() });
     EtcdKeyUndo {
         key: escape(&step.key),
         operation: step.operation().word().to_owned(),
         skip_reason: skip.map(|skip| skip.word().to_owned()),
         current: step.current.as_ref().map(value),
-        wanted: step.wanted.as_ref().map(value),
+        wanted: edited.as_ref().or(step.wanted.as_ref()).map(value),
     }
 }
 
@@ -156,8 +165,8 @@ impl Handler<DescribeEtcdUndo> for Service {
         if request.check == Some(true) {
             let removed =
                 cetcd_undo::check(past.live(), &through, steps).await.map_err(|error| unresponsive(id, &error))?;
-            let removed = steps.iter().zip(removed).filter(|(_, is_removed)| *is_removed);
-            response.changes = removed.map(|(step, _)| described(step, Some(Skip::Removed), false)).collect();
+            let removed = steps.iter().zip(removed).filter(|(_, reason)| reason.is_some());
+            response.changes = removed.map(|(step, reason)| described(step, reason, false)).collect();
             return Ok(response);
         }
         response.changes =
@@ -168,6 +177,12 @@ impl Handler<DescribeEtcdUndo> for Service {
             notes.extend(notes::of_plan(summary, &batch.job.request, room));
             notes.extend(lacks_room.then(|| errors::lack_of_room(id, room)));
             let snapshot = batch.job.snapshot.as_ref();
+            let pinned = UndoEtcdKeysRequest {
+                revision: response.revision,
+                timeline: response.timeline.clone(),
+                snapshot_name: snapshot.map(|snapshot| snapshot.name.clone()).or(undo.snapshot_name),
+                ..undo
+            };
             response.summary = Some(EtcdUndoSummary {
                 matched_count: summary.matched,
                 groups: summary.groups.iter().map(group).collect(),
@@ -182,6 +197,10 @@ impl Handler<DescribeEtcdUndo> for Service {
                 lacks_room,
                 stops_deletion: summary.stops_deletion,
                 needs_check: summary.needs_check,
+                remaining_count: summary.remaining.count,
+                remaining: summary.remaining.names.clone(),
+                left_alone_count: summary.edited.count + summary.added.count,
+                commands: commands::of_plan(summary, &pinned, context.language),
             });
         }
         Ok(response)
@@ -264,6 +283,9 @@ impl Service {
         let Some(summary) = planned.map_err(|error| self.undo_error(&job, &error))? else {
             return Ok(Err(past.progress(&job)));
         };
+        if summary.matched == 0 && job.request.goal() == Goal::Change {
+            return Err(errors::outside_changes());
+        }
         if let (Selection::Objects(subject, _), 0, None) =
             (&job.request.selection, summary.matched, job.request.reverse)
         {
@@ -317,7 +339,7 @@ impl Service {
     }
 
     /// Returns the running cluster, and its ID.
-    async fn cluster_for_undo<'a>(
+    pub(super) async fn cluster_for_undo<'a>(
         &'a self,
         id: &'a InstanceId,
         through: &'a [Target],

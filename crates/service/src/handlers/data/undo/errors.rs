@@ -3,7 +3,11 @@
 use std::sync::Arc;
 
 use cetcd_api::{Code, Error};
-use cetcd_core::{Instance, InstanceId, backup::Snapshot, shell::quote};
+use cetcd_core::{
+    Instance, InstanceId,
+    backup::{Snapshot, timeline::ArchiveSummary},
+    shell::quote,
+};
 use cetcd_etcd::keyspace::escape;
 use cetcd_history::Cursor;
 use cetcd_kube_storage::undo::Subject;
@@ -13,6 +17,7 @@ use jiff::Timestamp;
 use super::{
     super::{changes::CURRENT, clusters::unresponsive, etcd_users::invalid},
     Sentence, UndoJob,
+    source::newest_snapshot,
 };
 use crate::{Service, handlers::lookup::time};
 
@@ -61,6 +66,14 @@ pub(super) fn not_stopped(key: &[u8]) -> Error {
             "The deletion of {key} was not stopped, because that key changed after the preview. Start with a new preview."
         ),
         format!("{key} 在预览之后发生了变化，因此未能中止其删除。请重新预览。"),
+    ])
+}
+
+pub(super) fn outside_changes() -> Error {
+    denied([
+        "No key of the change matched. Check the key, the prefix, the namespace or the object, or leave it out."
+            .to_owned(),
+        "该变更中没有匹配的键。请检查键、前缀、命名空间或对象，或者不指定它们。".to_owned(),
     ])
 }
 
@@ -217,19 +230,14 @@ impl Service {
 
     /// Names the newest usable snapshot that is not after `before`.
     pub(in super::super) fn snapshot_advice(&self, id: &InstanceId, before: Option<Before>) -> Option<Sentence> {
-        let revision =
-            |snapshot: &Snapshot| snapshot.contents.as_ref().map_or(0, |contents| contents.revision.unsigned_abs());
-        let snapshots = self.view.snapshots_of(id);
-        let usable =
-            snapshots.iter().filter(|snapshot| snapshot.is_good() && !snapshot.deleting && revision(snapshot) > 1);
-        let snapshot = usable
-            .filter(|snapshot| match before {
-                Some(Before::Revision(wanted)) => revision(snapshot) <= wanted,
-                Some(Before::Time(wanted)) => snapshot.taken_at() <= wanted,
-                None => true,
-            })
-            .max_by(|a, b| a.order().cmp(&b.order()))?;
-        let (name, revision, taken) = (quote(&snapshot.name), revision(snapshot), time(snapshot.taken_at()));
+        let restorable = self.restorable(id, &self.view.snapshots_of(id), &[], &ArchiveSummary::default());
+        let (name, snapshot) = newest_snapshot(&restorable, |snapshot| match before {
+            _ if snapshot.revision() <= 1 => false,
+            Some(Before::Revision(wanted)) => snapshot.revision().unsigned_abs() <= wanted,
+            Some(Before::Time(wanted)) => snapshot.time() <= wanted,
+            None => true,
+        })?;
+        let (name, revision, taken) = (quote(name), snapshot.revision(), time(snapshot.time()));
         Some([
             format!(
                 "A snapshot from {taken} has revision {revision}: `cetcd undo` can read it with `--from-snapshot {name}`."

@@ -1,12 +1,16 @@
 //! The sentences of a preview.
 
+use cetcd_core::InstanceId;
 use cetcd_etcd::keyspace::escape;
-use cetcd_history::Change;
+use cetcd_history::{
+    Change,
+    rows::{ChangeId, Write},
+};
 use cetcd_kube_storage::undo::{Caution, Hazard};
 use cetcd_undo::{Request, Sample, Skip, Summary, room::Room};
 
 use super::{
-    super::{changes::CURRENT, history::precise},
+    super::{changes::CURRENT, deletion::Grouped, history::precise},
     Sentence,
 };
 
@@ -36,15 +40,66 @@ pub(super) fn nearby(count: usize, revision: u64) -> Sentence {
     ]
 }
 
-pub(super) fn burst(count: usize, first: u64, last: u64) -> Sentence {
-    let only = last - 1;
+/// The revision of a write, with its time if that is known.
+fn moment(write: &Write) -> String {
+    write.time().map_or_else(|| write.revision.to_string(), |time| format!("{} ({})", write.revision, precise(time)))
+}
+
+pub(super) fn row(row: &Grouped) -> Sentence {
+    let (count, began) = (row.counts.0, moment(&row.start));
+    [
+        format!("The most recent deletions are used ({count}). They began at revision {began}."),
+        format!("将撤销最近的一批删除（{count} 个），其始于修订版本 {began}。"),
+    ]
+}
+
+/// No single revision may have the last value of every key, so this suggests no `--to`.
+pub(super) fn earlier_rows(row: &Grouped) -> Sentence {
+    let named = &row.neighbours[..row.neighbours.len().min(20)];
+    let count: usize = named.iter().map(|(_, count)| count).sum();
+    let flags: Vec<String> =
+        named.iter().map(|(id, _)| id).chain([&row.id]).map(|id| format!("--change {id}")).collect();
+    let flags = flags.join(" ");
     [
         format!(
-            "The namespace exists, so its most recent deletions are used: {count} in revisions {first} to {last}. For only the last, add `--to {only}`."
+            "The deletions of other changes shortly before it are not included ({count}). To include them, add `{flags}`."
         ),
-        format!(
-            "命名空间仍然存在，因此撤销其中最近的一批删除：修订版本 {first} 至 {last} 之间共 {count} 次。如果只需最后一次，请加上 `--to {only}`。"
-        ),
+        format!("在此之前不久的其他变更还有 {count} 次删除，未包含在内。如需包含，请加上 `{flags}`。"),
+    ]
+}
+
+pub(super) fn change(id: &ChangeId, first: &Write) -> Sentence {
+    let Some(time) = first.time().map(precise) else {
+        let revision = first.revision;
+        return [
+            format!(
+                "The change {id} began at revision {revision}. Its time is unknown, because it was read from the cluster."
+            ),
+            format!("变更 {id} 始于修订版本 {revision}。它读取自集群，因此时间未知。"),
+        ];
+    };
+    [format!("The change {id} began at {time}."), format!("变更 {id} 始于 {time}。")]
+}
+
+pub(super) fn neighbour(id: &ChangeId, [english, chinese]: Sentence) -> Sentence {
+    [
+        format!("Not included, but made at about the same time: {id}, {english}."),
+        format!("以下变更大约同时发生，但未包含在内：{id}，{chinese}。"),
+    ]
+}
+
+pub(super) fn more_neighbours(instance: &InstanceId, count: usize) -> Sentence {
+    [
+        format!("`cetcd history {instance}` lists {count} more from about that time."),
+        format!("同一时段还有 {count} 项变更，可用 `cetcd history {instance}` 查看。"),
+    ]
+}
+
+pub(super) fn after_target(next: &Change) -> Sentence {
+    let (revision, time) = (next.effect.revision - 1, precise(next.origin.time));
+    [
+        format!("The changes after revision {revision} began at {time}."),
+        format!("修订版本 {revision} 之后的变更始于 {time}。"),
     ]
 }
 
@@ -101,10 +156,38 @@ fn skipped(skip: Skip, sample: &Sample) -> Sentence {
         Skip::Changed => ("Such a key has changed since the undo wrote it.", "这类键在撤销写入之后又发生了变化。"),
         Skip::TooLarge => ("Such a key exceeds etcd's limit for a request.", "这类键超出了 etcd 的请求大小上限。"),
         Skip::Removed => ("Kubernetes removed such an object again.", "Kubernetes 再次移除了这类对象。"),
+        Skip::ChangedSince => (
+            "Such a key was changed again later, and reverting it would lose that edit. To revert both, add the later change with `--change`.",
+            "这类键之后又被修改过，还原会丢失那次修改。如需一并还原，请用 `--change` 加上后来的变更。",
+        ),
+        Skip::ChangedAgain => ("Another program changed such an object again.", "其他程序再次修改了这类对象。"),
+        Skip::Kubernetes(Hazard::Recreated) => {
+            ("Its controller has already created such an object again.", "控制器已经重新创建了这类对象。")
+        }
+        Skip::Kubernetes(Hazard::Created) => (
+            "Removing the key of a created object would bypass its finalizers, so kubectl should delete it.",
+            "直接移除新建对象的键会绕过其 finalizer，因此应使用 kubectl 删除。",
+        ),
+        Skip::Kubernetes(Hazard::Helm) => (
+            "Helm should revert its own release. Otherwise its hooks would not run, and two revisions could be marked as deployed.",
+            "应由 Helm 回滚其 release，否则钩子不会运行，还可能出现两个处于 deployed 状态的版本。",
+        ),
+        Skip::Kubernetes(Hazard::Immutable) => (
+            "The API server must check a change of a claim, of a volume or of a Service's addresses, and refuses one of immutable data. `--values` shows the earlier state.",
+            "PVC、卷和 Service 地址的修改必须经过 API 服务器校验，不可变的数据则不允许修改。`--values` 可显示先前的状态。",
+        ),
+        Skip::Kubernetes(Hazard::Opaque) => (
+            "The generation of an encrypted object cannot be raised, so its controller might ignore the update. Change it with kubectl.",
+            "无法递增加密对象的 generation，其控制器可能会忽略此次更新。请使用 kubectl 修改。",
+        ),
+        Skip::Kubernetes(Hazard::BackendMissing) => (
+            "Such a webhook fails closed, and its backend is not known to be ready. It could block every Pod, including its own.",
+            "这类 webhook 在调用失败时会拒绝请求，而其后端尚未确认就绪。它可能阻止创建任何 Pod，包括它自己的 Pod。",
+        ),
         Skip::Kubernetes(Hazard::Excluded) => ("They were excluded.", "这些对象已被排除。"),
         Skip::Kubernetes(Hazard::StaleState) => (
-            "Controllers and kubelets keep Pods, endpoints, Events, Leases and Nodes current, so an old copy would be wrong.",
-            "Pod、端点、Event、Lease 和 Node 由控制器和 kubelet 实时维护，旧副本与实际不符。",
+            "Controllers and kubelets keep Pods, ReplicaSets, expiring Jobs, endpoints, Events, Leases and Nodes current, so an old copy would be wrong.",
+            "Pod、ReplicaSet、会过期的 Job、端点、Event、Lease 和 Node 由控制器和 kubelet 实时维护，旧副本与实际不符。",
         ),
         Skip::Kubernetes(Hazard::Internal) => (
             "The API server or the distribution maintains these records itself.",
@@ -181,6 +264,42 @@ fn caution(caution: Caution, sample: &Sample) -> Sentence {
             "`--exclude jobs` leaves them out.",
             "未完成的 Job 会再次运行",
             "`--exclude jobs` 可将其排除。",
+        ],
+        Caution::Scheduled => [
+            "CronJobs would run again, and may start a missed run at once",
+            "`--exclude cronjobs` leaves them out.",
+            "CronJob 会恢复调度，并可能立即补上错过的一次运行",
+            "`--exclude cronjobs` 可将其排除。",
+        ],
+        Caution::StartsPods => [
+            "Workloads and autoscalers would start or replace Pods",
+            "`--exclude KIND/NAME` leaves one out.",
+            "工作负载和自动扩缩器会启动或替换 Pod",
+            "`--exclude KIND/NAME` 可排除其中某个。",
+        ],
+        Caution::Reconciled => [
+            "Operators would act on custom resources, and may repeat a task such as a backup or a restore",
+            "`--exclude KIND/NAME` leaves one out.",
+            "Operator 会处理这些自定义资源，并可能重复执行备份、恢复等任务",
+            "`--exclude KIND/NAME` 可排除其中某个。",
+        ],
+        Caution::Enforced => [
+            "Webhooks, APIServices, policies and quotas would apply again, and can refuse requests or traffic",
+            "`--exclude KIND/NAME` leaves one out.",
+            "webhook、APIService、策略和配额将重新生效，可能拒绝请求或流量",
+            "`--exclude KIND/NAME` 可排除其中某个。",
+        ],
+        Caution::Routes => [
+            "Services and Ingresses would accept traffic again",
+            "A load balancer may get another address.",
+            "Service 和 Ingress 将重新接收流量",
+            "负载均衡器的地址可能会改变。",
+        ],
+        Caution::Synced => [
+            "Argo CD or Flux may apply the change again",
+            "Revert it in Git, or suspend the sync first.",
+            "Argo CD 或 Flux 可能再次应用该变更",
+            "请在 Git 中还原，或先暂停同步。",
         ],
         Caution::GrantsAccess => [
             "Roles, bindings, accounts and tokens would be valid again",
@@ -268,5 +387,34 @@ pub(super) fn of_plan(summary: &Summary, request: &Request, room: Room) -> Vec<S
     ];
     let skipped = summary.skipped.iter().map(|(skip, sample)| skipped(*skip, sample));
     let cautions = summary.cautions.iter().map(|(kind, sample)| caution(*kind, sample));
-    general.into_iter().flatten().chain(skipped).chain(cautions).collect()
+    general.into_iter().flatten().chain(skipped).chain(cautions).chain(left_alone(summary)).collect()
+}
+
+fn left_alone(summary: &Summary) -> impl Iterator<Item = Sentence> {
+    let named = |sample: &Sample| (sample.count > 0).then(|| (sample.count, names(sample)));
+    let marked = named(&summary.marked).map(|(count, names)| {
+        [
+            format!(
+                "Objects that were marked before the target are still being deleted ({count}: {names}). \
+                 `--object KIND/NAME` without a target stops such a deletion, and `--exclude KIND/NAME` accepts it."
+            ),
+            format!(
+                "在目标时刻之前已被标记的对象仍在删除中（{count} 个：{names}）。\
+                 不指定目标的 `--object KIND/NAME` 可中止其删除，`--exclude KIND/NAME` 则表示接受该删除。"
+            ),
+        ]
+    });
+    let edited = named(&summary.edited).map(|(count, names)| {
+        [
+            format!("Keys that were edited after the target differ, and are left alone ({count}: {names})."),
+            format!("目标时刻之后被修改的键与目标不同，将保持不变（{count} 个：{names}）。"),
+        ]
+    });
+    let added = named(&summary.added).map(|(count, names)| {
+        [
+            format!("Keys that were created after the target are left alone ({count}: {names})."),
+            format!("目标时刻之后创建的键将保持不变（{count} 个：{names}）。"),
+        ]
+    });
+    [marked, edited, added].into_iter().flatten()
 }

@@ -22,6 +22,7 @@ pub(super) fn of_preview(request: &DescribeEtcdUndoRequest) -> UndoEtcdKeysReque
         after: request.after,
         namespace: request.namespace,
         object: request.object,
+        change_ids: request.change_ids,
         exclude: request.exclude,
         only_deleted: request.only_deleted,
         snapshot_name: request.snapshot_name,
@@ -37,6 +38,10 @@ pub(super) fn of_preview(request: &DescribeEtcdUndoRequest) -> UndoEtcdKeysReque
 /// An empty text counts as absent.
 pub(super) fn given(text: Option<&String>) -> Option<&str> {
     text.map(String::as_str).filter(|text| !text.is_empty())
+}
+
+fn has_changes(request: &UndoEtcdKeysRequest) -> bool {
+    request.change_ids.as_ref().is_some_and(|ids| !ids.is_empty())
 }
 
 fn allows(request: &UndoEtcdKeysRequest, word: &str) -> bool {
@@ -63,10 +68,10 @@ pub(super) async fn selection(request: &UndoEtcdKeysRequest, cluster: Cluster<'_
     let subject = Subject::new(object.transpose()?, namespace);
     match (subject, history::selection(request.key.as_deref(), request.prefix.as_deref())?) {
         (None, Keys::One(key)) => Ok(Selection::Key(key)),
-        (None, keys) if keys.first().is_empty() => Err(invalid(
+        (None, keys) if keys.first().is_empty() && !has_changes(request) => Err(invalid(
             "Prefix",
-            "give a key, a prefix that is not empty, a namespace or an object",
-            "请提供键、非空的前缀、命名空间或对象",
+            "give a change, a key, a prefix that is not empty, a namespace or an object",
+            "请提供变更、键、非空的前缀、命名空间或对象",
         )),
         (None, keys) => Ok(Selection::Prefix(keys.first().to_vec())),
         (Some(_), Keys::One(_)) => Err(invalid(
@@ -117,8 +122,8 @@ pub(super) fn options(request: &UndoEtcdKeysRequest, selection: &Selection) -> R
     Ok(Options {
         keep_new: request.keep_new == Some(true),
         drop_leases: request.drop_leases == Some(true),
-        only_deleted: has_subject || request.only_deleted == Some(true),
-        by_dependencies: has_subject || request.order.as_deref() == Some("dependencies"),
+        only_deleted: has_subject && !has_changes(request) || request.only_deleted == Some(true),
+        by_dependencies: has_subject || has_changes(request) || request.order.as_deref() == Some("dependencies"),
         exclude: request
             .exclude
             .iter()

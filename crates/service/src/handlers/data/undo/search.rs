@@ -7,6 +7,7 @@ use cetcd_core::Instance;
 use cetcd_history::{Cursor, Keys, Query};
 use cetcd_kube_storage::{
     layout::{OPENSHIFT, Roots},
+    name::Name,
     object::is_deleting,
     resources,
     undo::Subject,
@@ -16,9 +17,9 @@ use jiff::Timestamp;
 
 use super::{
     super::{
-        changes::{Cluster, Log, MAX_DEPTH, WINDOW, Window},
+        changes::{Cluster, Log, MAX_DEPTH, WINDOW, Window, may_be_objects},
         clusters::unresponsive,
-        deletion::{Found, Search, is_container, start},
+        deletion::{Found, Search, marked, start},
         history::{began, unreadable},
         index::{Indexing, KeyHistory, Reach, ReadStep, WAIT},
         polls::Known,
@@ -85,19 +86,32 @@ impl<'a> Finder<'a> {
             Lookup::Absent => return Err(service.no_deletion(instance)),
             Lookup::Hidden(gap) => return Err(service.deletion_in_gap(&instance.id, &gap)),
         };
-        let first = found.burst_start(log, &roots).await?;
-        // One command deletes the objects of a namespace one by one. For a key or a prefix, only the last deletion is meant.
-        let is_namespace = matches!(selection, Selection::Objects(Subject::Namespace(_), _));
-        let deletion = if is_namespace { found.origin(log, &roots).await? } else { found.change.clone() };
-        let (revision, is_seen) = began(log, &roots, &deletion).await?;
-        let is_container = is_container(&roots, &deletion);
-        let (count, last) = (found.burst.count, found.change.effect.revision);
-        if is_namespace && !is_container && first < last {
-            notes.push(notes::burst(count + 1, first, last));
-            return Ok(Ok((Some(deletion.timeline), first - 1)));
+        let Found { change: mut deletion, mut row, .. } = found;
+        if let (Selection::Objects(Subject::Namespace(_), _), Some(own)) = (selection, &row) {
+            let key = Name::of(&roots, &deletion.effect.key).and_then(|name| name.namespace_key());
+            // The namespace has been created again since, or its deletion was stopped.
+            if let Some(mark) = marked(log, key, &deletion.timeline, own.id.first + 1).await? {
+                (deletion, row) = (mark, None);
+            }
         }
-        notes.push(notes::deletion(&deletion, revision, is_seen));
-        notes.extend((count > 0 && first < revision && !is_container).then(|| notes::nearby(count, first - 1)));
+        // kubectl deletes objects one by one. For plain keys, only the last request is meant.
+        let whole = row.as_ref().filter(|row| row.start.object.is_some() && row.id.first < deletion.effect.revision);
+        let revision = if let Some(row) = whole {
+            notes.push(notes::row(row));
+            row.id.first
+        } else {
+            let (revision, is_seen) = began(log, &roots, &deletion).await?;
+            let first = match log {
+                Log::Index(..) => log.change_before(&deletion.effect.key, &deletion.timeline, revision + 1).await?,
+                Log::Live(_) => None,
+            };
+            notes.push(notes::deletion(first.as_ref().unwrap_or(&deletion), revision, is_seen));
+            notes.extend(
+                row.as_ref().filter(|row| row.counts.1 > 0).map(|row| notes::nearby(row.counts.1, row.id.first - 1)),
+            );
+            revision
+        };
+        notes.extend(row.as_ref().filter(|row| !row.neighbours.is_empty()).map(notes::earlier_rows));
         Ok(Ok((Some(deletion.timeline), revision - 1)))
     }
 
@@ -171,7 +185,8 @@ impl<'a> Finder<'a> {
             }
             _ => window.ranges_of(&search.keys).await?,
         };
-        let (found, first) = search.run(Log::Live(Window { ranges: &ranges, ..window }), None).await?;
+        let has_marks = may_be_objects(&search.keys, search.roots.all());
+        let (found, first) = search.run(Log::Live(Window { ranges: &ranges, has_marks, ..window }), None).await?;
         Ok((found.map(Box::new), first))
     }
 
@@ -196,7 +211,8 @@ impl<'a> Finder<'a> {
         let (live, recent) = (Log::Live(window), recent.filter(|found| !(found.is_routine && has_routine)));
         let is_complete = match &recent {
             Some(found) => {
-                !found.is_routine && !found.burst.is_cut && start(live, search.roots, &found.change).await?.is_some()
+                let is_cut = first > 2 && found.may_begin_before(first);
+                !found.is_routine && !is_cut && start(live, search.roots, &found.change).await?.is_some()
             }
             None => false,
         };

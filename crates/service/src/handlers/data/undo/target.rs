@@ -5,25 +5,26 @@ use std::sync::Arc;
 use cetcd_api::{Error, actions::UndoEtcdKeysRequest, structures::EtcdPointInTime};
 use cetcd_cluster::Target;
 use cetcd_core::{
-    Instance, Status,
-    backup::{Branch, Snapshot},
+    Instance, InstanceId,
+    backup::{Branch, Snapshot, timeline::ArchiveSummary},
 };
-use cetcd_undo::{
-    Request, Selection, Source,
-    branches::{Branches, Copy},
-};
+use cetcd_history::{Cursor, Keys, Query};
+use cetcd_undo::{Changes, Request, Selection, Source};
 
 use super::{
     super::{
         changes::{CURRENT, Cluster},
         etcd_users::invalid,
         history::no_archive,
+        index::Reach,
         keyspace,
         polls::Known,
+        rows::named::{self, Lookup},
     },
-    Chosen, Ready, Sentence, UndoJob, errors, notes,
+    Chosen, Ready, Sentence, UndoJob, notes, of_changes,
     parameters::{self, given},
     search::Finder,
+    source::{Histories, Running, fork, newest_snapshot},
 };
 use crate::{
     Context, Service,
@@ -39,22 +40,6 @@ pub(super) struct Resolved {
 
 /// A revision, and its timeline if that is known.
 pub(super) type Moment = (Option<String>, u64);
-
-/// The histories of an instance.
-struct Histories {
-    /// The ID of the running cluster's.
-    branch: String,
-    branches: Branches,
-    /// The timelines that the running cluster is known to continue, and those that it is known not to.
-    timelines: [Vec<String>; 2],
-}
-
-/// The revision after which the cluster's history is its own.
-fn fork(status: &Status) -> u64 {
-    let restored = status.restored.as_ref().map(|restored| (restored.at, status.revision));
-    let recovered = status.recovered.as_ref().map(|recovered| (recovered.at, recovered.from.revision));
-    restored.max(recovered).filter(|_| !status.has_lost_history()).map_or(0, |(_, revision)| revision.unsigned_abs())
-}
 
 impl Service {
     pub(super) async fn resolve_undo(
@@ -79,10 +64,26 @@ impl Service {
         let preview = Some(undo.preview_revision).filter(|preview| *preview > 0);
         if timeline.is_some() && (preview.is_some() || undo.reverse.is_some()) {
             // The preview returned a timeline only if it read from that, and later requests must find its plan.
-            histories.timelines[0].clear();
+            histories.own.clear();
         }
         let (mut notes, mut snapshot) = (Vec::new(), None);
-        let (source, revision) = if let Some(name) = given(undo.snapshot_name.as_ref()) {
+        let changes = Changes { ids: undo.change_ids.clone().unwrap_or_default(), ..Changes::default() };
+        let ids = changes.ids.iter().map(|id| named::parse("ChangeIds", id)).collect::<Result<Vec<_>, _>>()?;
+        let (source, revision) = if let Some(before) = ids.iter().map(|id| id.first - 1).min() {
+            if time.is_some()
+                || given(undo.snapshot_name.as_ref()).is_some()
+                || revision.is_some_and(|own| own != before)
+            {
+                return Err(invalid(
+                    "ChangeIds",
+                    "cannot be combined with a time, a snapshot or another revision",
+                    "不能与时间、快照或其他修订版本同时使用",
+                ));
+            }
+            // The timeline can be confirmed or doubted between two repetitions.
+            let chosen = known.target.as_ref().map(|chosen| chosen.source.clone());
+            (chosen.map_or_else(|| histories.source_of(timeline.as_deref(), &ids), Ok)?, before)
+        } else if let Some(name) = given(undo.snapshot_name.as_ref()) {
             if time.is_some() || timeline.is_some() {
                 return Err(invalid(
                     "SnapshotName",
@@ -105,8 +106,7 @@ impl Service {
             notes = chosen.notes;
             (chosen.source, chosen.revision)
         } else {
-            let finder =
-                Finder { service: self, instance, cluster, selection: &selection, timelines: &histories.timelines[0] };
+            let finder = Finder { service: self, instance, cluster, selection: &selection, timelines: &histories.own };
             let given = match (revision, time) {
                 (Some(revision), None) => Some((timeline, revision)),
                 (None, Some(time)) => Some(Box::pin(self.revision_at(instance, time, timeline)).await?),
@@ -118,6 +118,11 @@ impl Service {
                 Some((timeline, revision)) => {
                     let source = histories.source(timeline.as_deref(), revision)?;
                     let is_first = preview.is_none() && undo.reverse.is_none() && source == Source::Cluster;
+                    if preview.is_none() && undo.reverse.is_none() {
+                        let timeline =
+                            if let Source::Timeline(one) = &source { Some(one) } else { histories.own.first() };
+                        notes.extend(self.time_after(&instance.id, timeline, revision, known).await);
+                    }
                     let moved = match &selection {
                         Selection::Objects(..) if is_first => {
                             Box::pin(finder.outside_deletion(revision, known, &mut notes)).await?
@@ -131,23 +136,72 @@ impl Service {
                 Ok((timeline, revision)) => (histories.source(timeline.as_deref(), revision)?, revision),
                 Err(progress) => return Ok(Err(progress)),
             };
-            known.target = Some(Chosen { source: source.clone(), revision, notes: notes.clone() });
+            known.target =
+                Some(Chosen { source: source.clone(), revision, notes: notes.clone(), spans: Arc::default() });
             (source, revision)
         };
+        let unnamed = if ids.is_empty() { histories.source(None, revision) } else { histories.source_of(None, &ids) };
         let timeline = match &source {
             Source::Timeline(timeline) => Some(timeline.clone()),
-            Source::Cluster if histories.branches.choose(revision) != Ok(Source::Cluster) => Some(CURRENT.to_owned()),
+            Source::Cluster if !matches!(unnamed, Ok(Source::Cluster)) => Some(CURRENT.to_owned()),
             Source::Cluster | Source::Snapshot(_) => None,
         };
-        let Histories { branch, timelines: [_, other_timelines], .. } = histories;
-        let request = Request { selection, source, revision, branch, options, preview, reverse: undo.reverse };
-        let job =
+        let (branch, other_timelines) = (histories.branch.clone(), histories.others.clone());
+        let request = Request { selection, changes, source, revision, branch, options, preview, reverse: undo.reverse };
+        let mut job =
             UndoJob { instance: instance.id.clone(), request, through: through.to_vec(), snapshot, other_timelines };
+        // A plan outlasts the history of its changes.
+        if let Some(past) = self.past.as_deref().filter(|_| !ids.is_empty())
+            && !past.is_planned(&job).await
+        {
+            let chosen = if let Some(chosen) = known.target.clone() {
+                Ok(chosen)
+            } else {
+                let lookup = Lookup {
+                    instance: &instance.id,
+                    history: self.history.as_deref(),
+                    cluster: Some(cluster),
+                    histories: &histories,
+                    source: &job.request.source,
+                    roots: &self.all_roots(instance).await,
+                    since: known.since,
+                };
+                Box::pin(of_changes::choose(&lookup, &ids, revision)).await?
+            };
+            match chosen {
+                Ok(chosen) => {
+                    Chosen { notes, spans: job.request.changes.spans, .. } = known.target.insert(chosen).clone();
+                }
+                Err(progress) => return Ok(Err(progress)),
+            }
+        }
         Ok(Ok(Resolved { job, timeline, notes }))
     }
 
+    /// Says when the first write after a revision happened, if the index knows that or soon will.
+    async fn time_after(
+        &self,
+        id: &InstanceId,
+        timeline: Option<&String>,
+        revision: u64,
+        known: &Known,
+    ) -> Option<Sentence> {
+        let (history, timeline) = (self.history.as_deref()?, timeline?);
+        let after = Some(Cursor { timeline: timeline.clone(), revision: revision + 2, sub: 0 });
+        history.refresh(id, known.since, Reach::Newest, super::HOLD_WITHIN).await;
+        let next =
+            history.changes(id, Query { after, ..Query::newest(Keys::Prefix(Vec::new()), 1) }).await.ok()?.0.pop()?;
+        (next.timeline == *timeline && next.effect.revision == revision + 1).then(|| notes::after_target(&next))
+    }
+
     /// Uses only cetcd's records, so that an undo does not depend on the backup storage.
-    async fn histories(&self, context: &Context, instance: &Instance, cluster_id: u64, current: u64) -> Histories {
+    pub(in super::super) async fn histories(
+        &self,
+        context: &Context,
+        instance: &Instance,
+        cluster_id: u64,
+        current: u64,
+    ) -> Histories {
         let status = self.view.status(&instance.id).unwrap_or_default();
         let branch = Branch::id_of(instance, &status, cluster_id);
         let record = self
@@ -155,40 +209,23 @@ impl Service {
             .await
             .and_then(Result::ok)
             .unwrap_or_default();
-        let archive = record.summary();
-        let (mut timelines, mut others) = ([Vec::new(), Vec::new()], Vec::new());
-        for timeline in archive.timelines.iter().rev() {
-            // An earlier release recorded no branch, and a new timeline may not have its first base yet.
-            let is_newest = archive.timelines.last().is_some_and(|last| last.id == timeline.id);
-            let seems_own =
-                timeline.cluster_id.is_none_or(|own| own == cluster_id) && (is_newest || status.recovered.is_none());
-            let is_own = timeline.branch.as_ref().map_or(seems_own, |own| own.id == branch);
-            // Only a running watch shows that an attached cluster was not replaced. Otherwise that is unknown.
-            let is_watched = cetcd_archive::is_watched(&timeline.id);
-            let is_own = is_own && !(is_watched && is_newest && record.shipped.diverged);
-            if !is_own || !is_watched || record.is_continued(&timeline.id, instance, &status, context.now) {
-                timelines[usize::from(!is_own)].push(timeline.id.clone());
-            }
-            others.extend(archive.spans.iter().filter(|span| !is_own && span.timeline == timeline.id).map(|span| {
-                Copy {
-                    branch: timeline.branch.as_ref().map_or(&timeline.id, |own| &own.id).clone(),
-                    source: Source::Timeline(timeline.id.clone()),
-                    revisions: span.from.revision.unsigned_abs()..=span.to.revision.unsigned_abs(),
-                }
-            }));
-        }
-        let mut snapshots = self.view.snapshots_of(&instance.id);
-        snapshots.sort_by_key(|snapshot| snapshot.contents.as_ref().map(|contents| contents.revision));
-        for snapshot in snapshots.iter().filter(|snapshot| !snapshot.deleting) {
-            if let Some((own, contents)) =
-                snapshot.branch().filter(|own| own.id != branch).zip(snapshot.contents.as_ref())
-            {
-                let (source, revisions) =
-                    (Source::Snapshot(snapshot.name.clone()), 0..=contents.revision.unsigned_abs());
-                others.push(Copy { branch: own.id.clone(), source, revisions });
-            }
-        }
-        Histories { branch, branches: Branches { current, fork: fork(&status), others }, timelines }
+        let (archive, snapshots) = (record.summary(), self.view.snapshots_of(&instance.id));
+        let mut timelines = archive.timelines.iter().map(|timeline| &timeline.id);
+        let running = Running {
+            cluster_id,
+            branch,
+            revision: current,
+            fork: fork(&status),
+            was_recovered: status.recovered.is_some(),
+            has_diverged: record.shipped.diverged,
+            continued: timelines.rfind(|id| record.is_continued(id, instance, &status, context.now)).cloned(),
+        };
+        Histories::of(
+            running,
+            &self.restorable(&instance.id, &snapshots, &[], &archive),
+            &archive.timelines,
+            &snapshots,
+        )
     }
 
     fn snapshot_for_undo(
@@ -199,10 +236,10 @@ impl Service {
         revision: Option<u64>,
     ) -> Result<Arc<Snapshot>, Error> {
         let snapshots = self.visible_snapshots(context, instance.id.as_str())?;
-        let newest =
-            || snapshots.iter().filter(|snapshot| snapshot.is_good()).max_by(|a, b| a.order().cmp(&b.order())).cloned();
+        let restorable = self.restorable(&instance.id, &snapshots, &[], &ArchiveSummary::default());
+        let newest = newest_snapshot(&restorable, |_| name == "latest").map_or(name, |(newest, _)| newest);
         let snapshot = keyspace::find(&snapshots, &instance.id, name)
-            .or_else(|error| newest().filter(|_| name == "latest").ok_or(error))?;
+            .or_else(|_| keyspace::find(&snapshots, &instance.id, newest))?;
         let last = snapshot
             .contents
             .as_ref()
@@ -250,17 +287,5 @@ impl Service {
             )
         })?;
         Ok((Some(moment.timeline), revision.unsigned_abs()))
-    }
-}
-
-impl Histories {
-    fn source(&self, timeline: Option<&str>, revision: u64) -> Result<Source, Error> {
-        match timeline {
-            Some(timeline) if timeline == CURRENT || self.timelines[0].iter().any(|own| own == timeline) => {
-                Ok(Source::Cluster)
-            }
-            Some(timeline) => Ok(Source::Timeline(timeline.to_owned())),
-            None => self.branches.choose(revision).map_err(|sources| errors::ambiguous_revision(revision, &sources)),
-        }
     }
 }

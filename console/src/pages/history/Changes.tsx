@@ -1,0 +1,114 @@
+// The list of changes, each with its differences and its undo.
+
+import { useNavigate, useSearch } from '@tanstack/react-router'
+import { useState } from 'react'
+import { ApiError } from '../../api/client'
+import { useRead } from '../../api/queries'
+import type { EtcdChange } from '../../api/types'
+import { useT } from '../../i18n'
+import { Prose } from '../../ui/Prose'
+import { Empty, Failure, Waiting } from '../../ui/States'
+import { Scrolling, Table, useDisclosure } from '../../ui/Table'
+import { ExactTime } from '../../ui/Time'
+import { Button, Checkbox, RowButton } from '../../ui/td'
+import { useShownInstance } from '../instance/context'
+import { ArchiveOffer, Coverage } from './Coverage'
+import { Difference } from './Difference'
+import { Earlier, LARGE_DELETION, operationOf, useChangeList, useChanges } from './pages'
+import { UndoChange } from './Undo'
+
+const KEYS_PER_PAGE = 10
+
+const idOf = (change: EtcdChange) => `${change.Timeline}/${change.Id}`
+
+export function Changes() {
+  const t = useT()
+  const { InstanceId: id } = useShownInstance()
+  const { large = false } = useSearch({ from: '/shell/instances/$id/changes' })
+  const navigate = useNavigate({ from: '/instances/$id/changes' })
+  const { isOpen, disclose } = useDisclosure()
+  const [undoing, setUndoing] = useState<EtcdChange>()
+  const writable = useRead('DescribeEtcdKeys', { InstanceId: id, Limit: 1 }).data?.Writable === true
+  const { read, coverage, changes, hidden } = useChangeList({
+    InstanceId: id,
+    ...(large ? { MinDeletions: LARGE_DELETION } : {}),
+  })
+  if (read.error instanceof ApiError && read.error.code === 'UnauthorizedOperation') {
+    return (
+      <Empty title={t('keys.off')}>
+        <Prose text={read.error.message} />
+      </Empty>
+    )
+  }
+  return (
+    <section className="card stack" aria-labelledby="changes">
+      <div className="bar">
+        <h2 id="changes">{t('changes.title')}</h2>
+        {hidden > 0 && !large && <span className="quiet small">{t('changes.hidden', { count: hidden })}</span>}
+        <div className="inline">
+          <Checkbox checked={large} onChange={(only) => void navigate({ search: only ? { large: true } : {} })}>
+            {t('changes.onlyLarge')}
+          </Checkbox>
+          <Button size="small" variant="outline" loading={read.isRefetching} onClick={() => void read.refetch()}>
+            {t('keys.refresh')}
+          </Button>
+        </div>
+      </div>
+      {read.isPending && <Waiting />}
+      {read.error && <Failure error={read.error} retry={() => void read.refetch()} />}
+      {coverage?.Indexing === false && changes.length === 0 && !read.hasNextPage && <p>{t('history.none')}</p>}
+      {changes.length > 0 && (
+        <Scrolling label={t('changes.title')}>
+          <Table
+            rows={changes}
+            id={idOf}
+            below={(change) => isOpen(idOf(change)) && <Writes id={id} change={change} />}
+            columns={[
+              { title: t('history.change'), className: 'wrap', cell: (change) => disclose(idOf(change), change.Summary) },
+              { title: t('metrics.time'), cell: ({ Time }) => (Time ? <ExactTime at={Time} /> : '–') },
+              { title: t('changes.by'), cell: ({ Tools, Users }) => Tools.join(', ') || Users.join(', ') || '–' },
+              { title: t('changes.id'), className: 'mono wrap', cell: (change) => change.Id },
+            ]}
+            actions={(change) => (
+              <RowButton className="row-link" onClick={() => setUndoing(change)}>
+                {t(writable ? 'history.undo' : 'undo.preview')}
+              </RowButton>
+            )}
+          />
+        </Scrolling>
+      )}
+      <Earlier read={read} />
+      {coverage && <Coverage coverage={coverage} />}
+      <ArchiveOffer id={id} />
+      {undoing && <UndoChange id={id} change={undoing} writable={writable} onClose={() => setUndoing(undefined)} />}
+    </section>
+  )
+}
+
+function Writes({ id, change }: { id: string; change: EtcdChange }) {
+  const t = useT()
+  const { read, coverage, changes } = useChanges({
+    InstanceId: id,
+    ChangeId: change.Id,
+    Timeline: change.Timeline,
+    WithValues: true,
+    Limit: KEYS_PER_PAGE,
+  })
+  return (
+    <div className="stack">
+      {read.isPending && <Waiting />}
+      {read.error && <Failure error={read.error} retry={() => void read.refetch()} />}
+      {coverage && <Coverage coverage={coverage} />}
+      {changes.map((write) => (
+        // A whole object is long, so only updates and small changes start open.
+        <details key={`${write.Revision}/${write.Encoded}`} open={changes.length <= 3 || !!(write.Previous && write.Value)}>
+          <summary>
+            <span className="mono wrap">{write.Key}</span> <span className="quiet">{t(operationOf(write))}</span>
+          </summary>
+          <Difference before={write.Previous} after={write.Value} />
+        </details>
+      ))}
+      <Earlier read={read} label="changes.moreKeys" />
+    </div>
+  )
+}

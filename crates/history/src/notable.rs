@@ -1,0 +1,124 @@
+//! Reads the writes that [`rows`](crate::rows::rows) needs. The cost does not depend on the number of routine writes.
+
+use std::{ops::RangeInclusive, sync::Arc};
+
+use cetcd_kube_storage::layout::Roots;
+use jiff::{SignedDuration, Timestamp};
+
+use crate::{
+    Index, Keys, Origin, Period, Result,
+    clock::Times,
+    index::{Position, position, split, timestamp},
+    query::COLUMNS,
+    rows::{Distance, Write},
+};
+
+/// The most memory for the writes of one request.
+pub const MAX_WRITE_BYTES: usize = 64 << 20;
+/// A row that begins this long after the oldest write that was read is taken to be whole.
+const MARGIN: Distance = (SignedDuration::from_secs(10), 1000);
+
+/// Selects the newest writes of some revisions.
+#[derive(Debug, Clone)]
+pub struct WriteQuery {
+    /// The timeline.
+    pub timeline: String,
+    /// Revisions without a gap.
+    pub revisions: RangeInclusive<u64>,
+    /// When the writes were observed.
+    pub period: Period,
+    /// The written keys.
+    pub keys: Keys,
+    /// The roots of Kubernetes.
+    pub roots: Roots,
+    /// Leaves out the puts that are no deletion marks.
+    pub only_deletions: bool,
+    /// No further revision is read after this many writes were examined.
+    pub limit: u64,
+    /// The read ends at this size, even within a revision.
+    pub max_bytes: usize,
+}
+
+impl WriteQuery {
+    /// Selects the writes of all keys.
+    pub fn new(timeline: &str, revisions: RangeInclusive<u64>, roots: &Roots) -> Self {
+        Self {
+            timeline: timeline.to_owned(),
+            revisions,
+            period: Period::default(),
+            keys: Keys::Prefix(Vec::new()),
+            roots: roots.clone(),
+            only_deletions: false,
+            limit: 2000,
+            max_bytes: MAX_WRITE_BYTES,
+        }
+    }
+}
+
+/// The writes of consecutive revisions.
+#[derive(Debug, Default)]
+pub struct Writes {
+    /// Oldest first.
+    pub writes: Vec<Write>,
+    /// The first revision that was read.
+    pub first: u64,
+    /// The revision after the last.
+    pub end: u64,
+    /// The time of the first revision, if it is known.
+    pub since: Option<Timestamp>,
+    /// Whether earlier revisions can be read.
+    pub has_more: bool,
+    /// Whether the size limit has left out some writes of the first revision.
+    pub is_cut: bool,
+}
+
+impl Writes {
+    /// Whether they begin so long before `write` that earlier ones are not part of its row.
+    pub fn begin_well_before(&self, write: &Write) -> bool {
+        let mut times = self.since.iter().zip(write.time());
+        self.first + MARGIN.1 <= write.revision
+            && times.all(|(since, time)| time.duration_since(*since).abs() >= MARGIN.0)
+    }
+}
+
+impl Index {
+    /// Returns the newest writes that are not routine, and the routine deletions among them.
+    pub fn writes(&self, query: &WriteQuery) -> Result<Writes> {
+        let _snapshot = self.database.unchecked_transaction()?;
+        let (times, timeline) = (Times::of(self)?, self.timeline(&query.timeline)?.unwrap_or(0));
+        let period = times.positions(query.period)?;
+        let start = period.start.max(position(timeline, *query.revisions.start(), 0));
+        let end = period.end.min(position(timeline, query.revisions.end() + 1, 0));
+        if start >= end {
+            let end = query.revisions.end() + 1;
+            return Ok(Writes { first: end, end, ..Writes::default() });
+        }
+        let mut select = self.database.prepare(&format!(
+            "SELECT {COLUMNS}, time FROM changes INDEXED BY notable CROSS JOIN keys ON id = key
+             WHERE is_notable AND position >= ? AND position < ? AND is_deletion >= ? ORDER BY position DESC"
+        ))?;
+        let mut found = Writes { first: split(start).1, end: split(end).1, ..Writes::default() };
+        let time = select.column_count() - 1;
+        let mut rows = select.query((start, end, query.only_deletions))?;
+        let (mut examined, mut bytes, mut reached, mut origin) = (0, 0, 0, None::<Arc<Origin>>);
+        while let Some(row) = rows.next()? {
+            let (revision, key) = (split(row.get::<_, Position>(0)?).1, row.get::<_, Vec<u8>>(1)?);
+            if bytes > query.max_bytes || (revision != reached && examined >= query.limit) {
+                found.is_cut = revision == reached;
+                (found.first, found.has_more) = (revision + u64::from(!found.is_cut), true);
+                found.since = Some(timestamp(row.get(time)?));
+                break;
+            }
+            origin = origin.filter(|_| revision == reached);
+            (examined, reached) = (examined + 1, revision);
+            if query.keys.contains(&key) {
+                let own = origin.take().map_or_else(|| Self::origin(&times, row).map(Arc::new), Ok)?;
+                let write = Write::of(&query.roots, &self.effect(row)?, origin.insert(own));
+                bytes += write.as_ref().map_or(0, Write::weight);
+                found.writes.extend(write);
+            }
+        }
+        found.writes.reverse();
+        Ok(found)
+    }
+}

@@ -1,0 +1,278 @@
+//! Reduces a Kubernetes object to a few hashes. Two outlines show which part an update changed, and which tool made it.
+
+use cetcd_kube_storage::object::{Body, Object};
+use cetcd_wal::proto::{self, Value as Wire};
+use ring::digest::{Context, SHA256};
+use serde_json::Value;
+
+use crate::cipher::hash;
+
+/// Kubernetes' own field managers start with one of these. k3s runs all components in one program.
+const OWN_MANAGERS: [&str; 7] = [
+    "kube-controller-manager",
+    "kube-apiserver",
+    "kube-scheduler",
+    "kubelet",
+    "k3s",
+    "clusterrole-aggregation-controller",
+    "api-priority-and-fairness-config",
+];
+/// Annotations that only follow other changes.
+const DERIVED: [&[u8]; 3] = [
+    b"deployment.kubernetes.io/revision",
+    b"deprecated.daemonset.template.generation",
+    b"kubectl.kubernetes.io/last-applied-configuration",
+];
+/// The kinds whose third field in protobuf is their status. A status update of any other kind is listed.
+const WITH_STATUS: &str = "APIService CertificateSigningRequest CronJob DaemonSet Deployment FlowSchema \
+    HorizontalPodAutoscaler Ingress Job Namespace PersistentVolume PersistentVolumeClaim PodDisruptionBudget \
+    PriorityLevelConfiguration ReplicaSet ReplicationController ResourceClaim ResourceQuota Service ServiceCIDR \
+    StatefulSet ValidatingAdmissionPolicy";
+const TOOL_BYTES: usize = 32;
+
+/// A part of an object's content.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Aspect {
+    /// The images of a workload's containers.
+    Image,
+    /// A workload's number of replicas.
+    Replicas,
+    /// The rest of the spec, or the data.
+    Body,
+    /// The labels.
+    Labels,
+    /// The annotations.
+    Annotations,
+}
+
+impl Aspect {
+    pub(crate) const ALL: [Self; 5] = [Self::Image, Self::Replicas, Self::Body, Self::Labels, Self::Annotations];
+}
+
+/// The `managedFields` entries of some managers, apart from those for the status.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) struct Managed {
+    /// The newest entry's time, in seconds.
+    pub time: i64,
+    pub bytes: i64,
+    /// The size of the entries for the `scale` subresource, which have no time.
+    pub scale_bytes: i64,
+}
+
+impl Managed {
+    pub fn has_advanced_from(self, old: Self) -> bool {
+        (self.time, self.bytes) > (old.time, old.bytes)
+    }
+}
+
+/// The default is that of a value that is opaque or no object. A hash of 0 stands for none.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) struct Outline {
+    pub uid: i64,
+    /// The UIDs of the first owners, or of a volume's claim.
+    pub owners: [i64; 2],
+    /// The Helm release that installed the object.
+    pub release: i64,
+    pub aspects: [i64; Aspect::ALL.len()],
+    pub by_kubernetes: Managed,
+    pub by_others: Managed,
+    /// The newest of the other managers, padded with zeros.
+    tool: [u8; TOOL_BYTES],
+}
+
+pub(crate) fn release_hash(namespace: &[u8], name: &[u8]) -> i64 {
+    hash(&[namespace, b"/", name].concat())
+}
+
+impl Outline {
+    /// Only the UID and the owners.
+    pub fn of_identity(object: &Object) -> Self {
+        let claim = if let Body::Volume { claim, .. } = &object.body { claim.as_ref() } else { None };
+        let mut owners = object.owners().iter().chain(claim).map(|owner| hash(owner.uid.as_bytes()));
+        let uid = object.uid().filter(|uid| !uid.is_empty()).map_or(0, |uid| hash(uid.as_bytes()));
+        Self { uid, owners: [(); 2].map(|()| owners.next().unwrap_or(0)), ..Self::default() }
+    }
+
+    pub fn tool(&self) -> String {
+        self.tool.iter().filter(|byte| byte.is_ascii_graphic()).map(|byte| char::from(*byte)).collect()
+    }
+
+    fn numbers(&mut self) -> impl Iterator<Item = &mut i64> {
+        let managed = [&mut self.by_kubernetes, &mut self.by_others];
+        let managed = managed.into_iter().flat_map(|one| [&mut one.time, &mut one.bytes, &mut one.scale_bytes]);
+        std::iter::once(&mut self.uid)
+            .chain(&mut self.owners)
+            .chain([&mut self.release])
+            .chain(&mut self.aspects)
+            .chain(managed)
+    }
+
+    /// Leaves out the zeros at the end.
+    pub fn encode(mut self, bytes: &mut Vec<u8>) {
+        self.numbers().for_each(|number| bytes.extend_from_slice(&number.to_le_bytes()));
+        bytes.extend_from_slice(&self.tool);
+        bytes.truncate(bytes.iter().rposition(|byte| *byte != 0).map_or(0, |last| last + 1));
+    }
+
+    pub fn decode(mut bytes: &[u8]) -> Self {
+        let mut outline = Self::default();
+        outline.numbers().for_each(|number| *number = i64::from_le_bytes(take(&mut bytes)));
+        Self { tool: take(&mut bytes), ..outline }
+    }
+}
+
+/// Takes the first bytes, and pads them with zeros.
+pub(crate) fn take<const N: usize>(bytes: &mut &[u8]) -> [u8; N] {
+    let ((first, rest), mut padded) = (bytes.split_at(bytes.len().min(N)), [0; N]);
+    padded[..first.len()].copy_from_slice(first);
+    *bytes = rest;
+    padded
+}
+
+/// An object that has been read.
+pub(crate) struct Reading {
+    pub outline: Outline,
+    /// The label `status`, which Helm gives to its records.
+    pub status: Vec<u8>,
+    /// Whether it is a Job with `ttlSecondsAfterFinished`.
+    pub has_ttl: bool,
+    digests: [Context; Aspect::ALL.len()],
+    /// The namespace and the name of its Helm release.
+    release: [Vec<u8>; 2],
+}
+
+fn bytes_of(message: &[u8], number: u32) -> &[u8] {
+    proto::bytes(message, number).unwrap_or_default()
+}
+
+impl Reading {
+    pub fn of(object: &Object, value: &[u8]) -> Self {
+        let mut reading = Self {
+            outline: Outline::of_identity(object),
+            status: Vec::new(),
+            has_ttl: false,
+            digests: Aspect::ALL.map(|_| Context::new(&SHA256)),
+            release: Default::default(),
+        };
+        match value.strip_prefix(b"k8s\0") {
+            Some(envelope) => reading.protobuf(&object.kind, bytes_of(envelope, 2)),
+            None => reading.json(&serde_json::from_slice(value).unwrap_or_default()),
+        }
+        reading.outline.aspects =
+            reading.digests.clone().map(|one| i64::from_le_bytes(take(&mut one.finish().as_ref())));
+        let [namespace, name] = &reading.release;
+        reading.outline.release = if name.is_empty() { 0 } else { release_hash(namespace, name) };
+        reading
+    }
+
+    fn add(&mut self, aspect: Aspect, name: &[u8], value: &[u8]) {
+        for bytes in [name, value] {
+            self.digests[aspect as usize].update(&(bytes.len() as u64).to_le_bytes());
+            self.digests[aspect as usize].update(bytes);
+        }
+    }
+
+    fn label(&mut self, name: &[u8], value: &[u8]) {
+        if name == b"status" {
+            self.status = value.to_vec();
+        }
+        self.add(Aspect::Labels, name, value);
+    }
+
+    fn annotation(&mut self, name: &[u8], value: &[u8]) {
+        match name {
+            b"meta.helm.sh/release-namespace" => self.release[0] = value.to_vec(),
+            b"meta.helm.sh/release-name" => self.release[1] = value.to_vec(),
+            _ if DERIVED.contains(&name) => return,
+            _ => {}
+        }
+        self.add(Aspect::Annotations, name, value);
+    }
+
+    fn manager(&mut self, mut name: &[u8], subresource: &[u8], time: i64, size: usize) {
+        if subresource == b"status" {
+            return;
+        }
+        let Outline { by_kubernetes, by_others, tool, .. } = &mut self.outline;
+        let is_own = OWN_MANAGERS.iter().any(|own| name.starts_with(own.as_bytes()));
+        let (managed, size) = (if is_own { by_kubernetes } else { by_others }, (size as u64).cast_signed());
+        if !is_own && time >= managed.time {
+            *tool = take(&mut name);
+        }
+        managed.time = managed.time.max(time);
+        managed.bytes += size;
+        managed.scale_bytes += if subresource == b"scale" { size } else { 0 };
+    }
+
+    /// The field numbers are those of `generated.proto` in k8s.io/api and k8s.io/apimachinery.
+    fn protobuf(&mut self, kind: &str, object: &[u8]) {
+        for field in proto::fields(bytes_of(object, 1)).flatten() {
+            match field {
+                (11, Wire::Bytes(entry)) => self.label(bytes_of(entry, 1), bytes_of(entry, 2)),
+                (12, Wire::Bytes(entry)) => self.annotation(bytes_of(entry, 1), bytes_of(entry, 2)),
+                (17, Wire::Bytes(entry)) => {
+                    let time = proto::number(bytes_of(entry, 4), 1).unwrap_or(0).cast_signed();
+                    self.manager(bytes_of(entry, 1), bytes_of(entry, 8), time, entry.len());
+                }
+                _ => {}
+            }
+        }
+        self.has_ttl = kind == "Job" && proto::fields(bytes_of(object, 2)).flatten().any(|(number, _)| number == 8);
+        let (to_image, has_replicas): (&[u32], bool) = match kind {
+            "Deployment" | "StatefulSet" | "ReplicaSet" | "ReplicationController" => (&[3, 2, 2, 2], true),
+            "DaemonSet" => (&[2, 2, 2, 2], false),
+            "CronJob" => (&[5, 2, 6, 2, 2, 2], false),
+            _ => (&[], false),
+        };
+        for field in proto::fields(object) {
+            match field {
+                Ok((1, _)) => {}
+                Ok((3, _)) if WITH_STATUS.split(' ').any(|known| known == kind) => {}
+                Ok((2, Wire::Bytes(spec))) if !to_image.is_empty() => self.workload(spec, to_image, has_replicas),
+                Ok(field) => self.field(Aspect::Body, field),
+                Err(_) => self.add(Aspect::Body, b"", object),
+            }
+        }
+    }
+
+    fn workload(&mut self, message: &[u8], to_image: &[u32], has_replicas: bool) {
+        for field in proto::fields(message) {
+            match (field, to_image) {
+                (Ok(field), [image]) if field.0 == *image => self.field(Aspect::Image, field),
+                (Ok((number, Wire::Bytes(inner))), [next, rest @ ..]) if number == *next => {
+                    self.workload(inner, rest, false);
+                }
+                (Ok(field @ (1, _)), _) if has_replicas => self.field(Aspect::Replicas, field),
+                (Ok(field), _) => self.field(Aspect::Body, field),
+                (Err(_), _) => self.add(Aspect::Body, b"", message),
+            }
+        }
+    }
+
+    fn field(&mut self, aspect: Aspect, (number, value): (u32, Wire<'_>)) {
+        match value {
+            Wire::Number(value) => self.add(aspect, &number.to_le_bytes(), &value.to_le_bytes()),
+            Wire::Bytes(value) => self.add(aspect, &number.to_le_bytes(), value),
+        }
+    }
+
+    fn json(&mut self, object: &Value) {
+        fn members(value: &Value) -> impl Iterator<Item = (&[u8], &Value)> {
+            value.as_object().into_iter().flatten().map(|(name, value)| (name.as_bytes(), value))
+        }
+        fn text(value: &Value) -> &[u8] {
+            value.as_str().unwrap_or_default().as_bytes()
+        }
+        let metadata = &object["metadata"];
+        members(&metadata["labels"]).for_each(|(name, value)| self.label(name, text(value)));
+        members(&metadata["annotations"]).for_each(|(name, value)| self.annotation(name, text(value)));
+        for entry in metadata["managedFields"].as_array().into_iter().flatten() {
+            let time = entry["time"].as_str().and_then(|time| time.parse().ok()).map_or(0, jiff::Timestamp::as_second);
+            self.manager(text(&entry["manager"]), text(&entry["subresource"]), time, entry.to_string().len());
+        }
+        self.has_ttl = !object["spec"]["ttlSecondsAfterFinished"].is_null();
+        for (name, value) in members(object).filter(|(name, _)| !matches!(*name, b"metadata" | b"status")) {
+            self.add(Aspect::Body, name, value.to_string().as_bytes());
+        }
+    }
+}

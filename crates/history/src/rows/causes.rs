@@ -1,0 +1,46 @@
+//! Connects each deletion with the one that caused it.
+
+use std::collections::HashMap;
+
+use jiff::SignedDuration;
+
+use super::{Action, Distance, Write};
+
+/// A volume that is deleted later after its claim was retained, so its deletion is a change of its own.
+const RECLAIMED_WITHIN: Distance = (SignedDuration::from_mins(5), 10_000);
+
+/// For each write, returns the position of the deletion that started it all: that of its namespace, its CRD, its owners or
+/// its claim. Any other write gets its own position. `writes` are oldest first.
+pub fn causes(writes: &[Write]) -> Vec<usize> {
+    let mut marked = HashMap::<&[u8], usize>::new();
+    // By UID, the cause and the latest write.
+    let mut deleted = HashMap::<i64, (usize, &Write)>::new();
+    let mut causes: Vec<usize> = (0..writes.len()).collect();
+    for (write, cause) in writes.iter().zip(&mut causes) {
+        let Some(object) = &write.object else { continue };
+        let own_mark = marked.remove(write.key.as_slice());
+        let of_owner = |uid: &i64| {
+            let (cause, last) = deleted.get(uid)?;
+            (object.name.resource != "persistentvolumes" || last.is_within(RECLAIMED_WITHIN, write)).then_some(*cause)
+        };
+        let found = match write.action {
+            Action::Create | Action::Update => {
+                deleted.remove(&object.uid);
+                continue;
+            }
+            Action::Finish => own_mark,
+            Action::Delete => {
+                let mut containers = [object.name.namespace_key(), object.name.definition_key()].into_iter().flatten();
+                // An object is collected when the last of its owners is gone.
+                let owners: Option<Vec<usize>> = object.owners.iter().filter(|uid| **uid != 0).map(of_owner).collect();
+                containers.find_map(|key| marked.get(key.as_slice()).copied()).or_else(|| owners?.into_iter().max())
+            }
+        };
+        *cause = found.unwrap_or(*cause);
+        deleted.insert(object.uid, (*cause, write));
+        if write.is_mark() {
+            marked.insert(&write.key, *cause);
+        }
+    }
+    causes
+}

@@ -1,0 +1,216 @@
+//! Decides whether a write matters to the list of changes, and keeps the facts that grouping needs.
+
+use std::sync::Arc;
+
+use cetcd_kube_storage::{layout::Roots, name::Name};
+use jiff::{SignedDuration, Timestamp};
+
+use crate::{
+    Aspect, Change, Effect, Origin, is_routine,
+    outline::{Outline, release_hash},
+};
+
+/// A time, and the number of revisions that stands for it if writes have no times.
+pub type Distance = (SignedDuration, u64);
+
+/// The meaning of a write.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Action {
+    /// It creates a key.
+    Create,
+    /// It overwrites a key, or takes an object's deletion mark off.
+    Update,
+    /// It begins a deletion: it marks an object, or removes a key that has no mark.
+    Delete,
+    /// It removes a marked object.
+    Finish,
+}
+
+impl Action {
+    fn of_key(effect: &Effect) -> Self {
+        match (effect.size, effect.previous_size) {
+            (None, _) => Self::Delete,
+            (_, None) => Self::Create,
+            _ => Self::Update,
+        }
+    }
+
+    /// Returns `None` for Kubernetes' own puts, and for updates that leave the content as it is.
+    pub(crate) fn of_object(effect: &Effect) -> Option<Self> {
+        let ([new, old], action) = (&effect.traits, Self::of_key(effect));
+        let (now, then) = (&new.outline, &old.outline);
+        match (action, new.is_marked() == Some(true), old.is_marked() == Some(true)) {
+            (Self::Delete, _, true) => Some(Self::Finish),
+            (Self::Update, true, false) => Some(Self::Delete),
+            (Self::Update, true, true) => None,
+            (Self::Create, ..) if now.by_others.bytes == 0 && now.by_kubernetes.bytes > 0 => None,
+            (Self::Update, false, false) if new.is_readable() && old.is_readable() && now.uid == then.uid => {
+                let is_same = (now.aspects, now.owners) == (then.aspects, then.owners);
+                (!is_same && !is_by_kubernetes(now, then)).then_some(action)
+            }
+            _ => Some(action),
+        }
+    }
+}
+
+fn aspects(new: &Outline, old: &Outline) -> Vec<Aspect> {
+    Aspect::ALL.into_iter().filter(|aspect| new.aspects[*aspect as usize] != old.aspects[*aspect as usize]).collect()
+}
+
+fn is_by_kubernetes(new: &Outline, old: &Outline) -> bool {
+    let is_autoscaled = new.by_kubernetes.scale_bytes > 0 && aspects(new, old) == [Aspect::Replicas];
+    !new.by_others.has_advanced_from(old.by_others)
+        && (is_autoscaled || new.by_kubernetes.has_advanced_from(old.by_kubernetes))
+}
+
+/// The manager that made a put. It is unknown if the put only removed fields, or came in the same second as the last.
+fn tool(new: &Outline, old: &Outline) -> String {
+    if new.by_others.scale_bytes > 0 && aspects(new, old) == [Aspect::Replicas] {
+        "scale".to_owned()
+    } else if new.by_others.has_advanced_from(old.by_others) {
+        new.tool()
+    } else {
+        String::new()
+    }
+}
+
+/// The facts about the write of a Kubernetes object.
+#[derive(Debug, Clone)]
+pub struct ObjectWrite {
+    /// The object.
+    pub name: Name,
+    /// The field manager. Empty if it is unknown, as for every deletion.
+    pub tool: String,
+    /// The parts that an update changed, as far as they are known.
+    pub aspects: Vec<Aspect>,
+    /// Whether an update took the deletion mark off.
+    pub is_rescue: bool,
+    /// For the record of a Helm release, the command that is running.
+    pub helm_command: Option<&'static str>,
+    pub(super) uid: i64,
+    pub(super) owners: [i64; 2],
+    pub(super) is_readable: bool,
+    release: i64,
+    /// Whether it only connects the deletions of other objects.
+    is_quiet: bool,
+}
+
+/// A write that is not routine, or a routine deletion that may be part of a larger one.
+#[derive(Debug, Clone)]
+pub struct Write {
+    /// The revision.
+    pub revision: u64,
+    /// The key.
+    pub key: Vec<u8>,
+    /// Its meaning.
+    pub action: Action,
+    /// The request. The default for a write that was read from a cluster.
+    pub origin: Arc<Origin>,
+    /// `None` for a plain key.
+    pub object: Option<Box<ObjectWrite>>,
+    pub(super) previous_revision: u64,
+    /// Of the new and the previous value.
+    sizes: [Option<u64>; 2],
+}
+
+impl Write {
+    /// Returns `None` for a write that no change includes. `effect` must have its previous state.
+    pub fn of(roots: &Roots, effect: &Effect, origin: &Arc<Origin>) -> Option<Self> {
+        let ([new, old], name) = (&effect.traits, Name::of(roots, &effect.key));
+        let last = if effect.size.is_some() { new } else { old };
+        let is_routine = is_routine(0, name.as_ref()) || last.is_transient();
+        let name = name.filter(|_| new.is_object() || old.is_object());
+        let action = if name.is_some() { Action::of_object(effect)? } else { Action::of_key(effect) };
+        let is_put = matches!(action, Action::Create | Action::Update);
+        let is_generated = |name: &Name| match name.resource.as_str() {
+            "replicasets" | "controllerrevisions" | "jobs" => last.is_owned() || (last.is_expiring() && !is_put),
+            "serviceaccounts" => action == Action::Create && name.name == "default",
+            resource => resource == "certificatesigningrequests",
+        };
+        let is_quiet = is_routine || name.as_ref().is_some_and(is_generated);
+        if effect.lease != 0 || effect.key == b"compact_rev_key" || (is_quiet && is_put) {
+            return None;
+        }
+        let is_compared = action == Action::Update && new.is_readable() && old.is_readable();
+        let object = name.map(|name| ObjectWrite {
+            name,
+            tool: if is_put { tool(&new.outline, &old.outline) } else { String::new() },
+            aspects: if is_compared { aspects(&new.outline, &old.outline) } else { Vec::new() },
+            is_rescue: action == Action::Update && old.is_marked() == Some(true),
+            helm_command: new.helm_command(),
+            uid: last.outline.uid,
+            owners: last.outline.owners,
+            is_readable: last.is_readable(),
+            release: last.outline.release,
+            is_quiet,
+        });
+        Some(Self {
+            revision: effect.revision,
+            key: effect.key.clone(),
+            action,
+            origin: Arc::clone(origin),
+            object: object.map(Box::new),
+            previous_revision: effect.previous_revision,
+            sizes: [effect.size, effect.previous_size],
+        })
+    }
+
+    /// Whether the list shows it.
+    pub fn is_shown(&self) -> bool {
+        self.action != Action::Finish && self.object.as_ref().is_none_or(|object| !object.is_quiet)
+    }
+
+    /// The object's name.
+    pub fn name(&self) -> Option<&Name> {
+        self.object.as_ref().map(|object| &object.name)
+    }
+
+    /// The field manager, or an empty text.
+    pub fn tool(&self) -> &str {
+        self.object.as_ref().map_or("", |object| &object.tool)
+    }
+
+    /// When it was observed, if it is from an archive.
+    pub fn time(&self) -> Option<Timestamp> {
+        Some(self.origin.time).filter(|time| *time != Timestamp::UNIX_EPOCH)
+    }
+
+    /// Whether the two writes are at most this far apart.
+    pub fn is_within(&self, (duration, revisions): Distance, other: &Self) -> bool {
+        match self.time().zip(other.time()) {
+            Some((own, other)) => own.duration_since(other).abs() <= duration,
+            None => self.revision.abs_diff(other.revision) <= revisions,
+        }
+    }
+
+    /// Whether it leaves a marked object in place.
+    pub fn is_mark(&self) -> bool {
+        self.action == Action::Delete && self.sizes[0].is_some()
+    }
+
+    /// Whether Helm may have made it while it worked on this release.
+    pub(super) fn is_of_release(&self, namespace: &str, release: &str) -> bool {
+        let Some(object) = &self.object else { return false };
+        match object.name.helm_release() {
+            Some(own) => (object.name.namespace.as_str(), own) == (namespace, release),
+            None if !object.is_readable => self.action == Action::Delete && object.name.namespace == namespace,
+            None => {
+                matches!(self.tool(), "" | "helm")
+                    && object.release == release_hash(namespace.as_bytes(), release.as_bytes())
+            }
+        }
+    }
+
+    /// About the memory that it takes.
+    pub fn weight(&self) -> usize {
+        if self.object.is_some() { 600 + 3 * self.key.len() } else { 200 + self.key.len() }
+    }
+
+    /// The write in the form whose values can be read.
+    pub fn to_change(&self, timeline: &str) -> Change {
+        let Self { revision, previous_revision, sizes: [size, previous_size], .. } = *self;
+        let effect =
+            Effect { revision, key: self.key.clone(), size, previous_size, previous_revision, ..Effect::default() };
+        Change { timeline: timeline.to_owned(), effect, origin: Origin::clone(&self.origin) }
+    }
+}

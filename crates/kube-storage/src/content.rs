@@ -1,0 +1,73 @@
+//! The content of an object: the part that people write, without the part that Kubernetes maintains.
+
+mod parts;
+#[cfg(test)]
+mod tests;
+
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+use sha2::{Digest, Sha256};
+
+pub(crate) use self::parts::Parts;
+use self::parts::{BOOKKEEPING, MARK};
+use crate::{readable, value::Stored};
+
+/// The Deployment controller numbers its rollouts here.
+const REVISION: &str = "deployment.kubernetes.io/revision";
+/// A DaemonSet keeps every Pod that has this number, whatever its template is.
+const TEMPLATE_GENERATION: &str = "deprecated.daemonset.template.generation";
+/// The API server adds these together with a mark.
+const DELETION_FINALIZERS: [&str; 2] = ["foregroundDeletion", "orphan"];
+
+/// The part of a live object that an undo changes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Edit {
+    /// It gets its earlier content, and loses a mark that it did not have then.
+    Content,
+    /// It only loses its deletion mark.
+    Mark,
+}
+
+/// Returns the object as JSON, unless it is opaque. The data of a Secret is not hidden.
+pub fn fields(value: &[u8]) -> Option<Value> {
+    match Stored::of(value) {
+        Some(Stored::Protobuf(envelope)) => readable::decoded(envelope),
+        _ => serde_json::from_slice(value).ok().filter(|object: &Value| object["kind"].is_string()),
+    }
+}
+
+/// Returns a hash of the content, or `None` if the value is opaque or is no object.
+pub fn digest(value: &[u8]) -> Option<[u8; 32]> {
+    let mut parts = Parts::of(value)?;
+    parts.remove_metadata(&BOOKKEEPING);
+    parts.remove_metadata(&MARK);
+    parts.annotations.retain(|name, _| name != REVISION && name != TEMPLATE_GENERATION);
+    (parts.status, parts.finalizers, parts.generation) = (None, Vec::new(), 0);
+    Some(Sha256::digest(parts.encode()).into())
+}
+
+/// Returns the value that an API server would store for this edit. Old bytes would bring back `observedGeneration` and an
+/// old status, so that a controller would see nothing to do.
+pub fn edited(edit: Edit, earlier: &[u8], current: &[u8]) -> Option<Vec<u8>> {
+    let (then, now) = (Parts::of(earlier)?, Parts::of(current)?);
+    let mut new = if edit == Edit::Mark { now.clone() } else { then.clone() };
+    new.finalizers.clone_from(&now.finalizers);
+    if now.is_marked() && !then.is_marked() {
+        new.remove_metadata(&MARK);
+        // Controllers may already have removed their finalizers.
+        new.finalizers.retain(|one| !DELETION_FINALIZERS.contains(&one.as_str()) && !then.finalizers.contains(one));
+        new.finalizers = [then.finalizers.clone(), new.finalizers].concat();
+    }
+    if new.has_type_of(&now) {
+        new.status.clone_from(&now.status);
+    }
+    if now.generation > 0 {
+        new.generation = now.generation.saturating_add(1);
+    }
+    new.annotations.extend(now.annotations.get(REVISION).map(|number| (REVISION.to_owned(), number.clone())));
+    let template = now.annotations.get(TEMPLATE_GENERATION).and_then(|number| number.parse::<u64>().ok());
+    if let Some(number) = template.filter(|_| edit == Edit::Content) {
+        new.annotations.insert(TEMPLATE_GENERATION.to_owned(), number.saturating_add(1).to_string());
+    }
+    Some(if new == then { earlier.to_vec() } else { new.encode() })
+}

@@ -1,0 +1,69 @@
+#![allow(clippy::unwrap_used)]
+
+use prost::encoding::{bytes, uint64};
+use serde_json::json;
+
+use super::*;
+
+fn field(number: u32, content: impl Into<Vec<u8>>) -> Vec<u8> {
+    let mut encoded = Vec::new();
+    bytes::encode(number, &content.into(), &mut encoded);
+    encoded
+}
+
+fn number(number: u32, value: u64) -> Vec<u8> {
+    let mut encoded = Vec::new();
+    uint64::encode(number, &value, &mut encoded);
+    encoded
+}
+
+/// A Deployment in protobuf, with a field of a later release.
+fn deployment(replicas: u64, generation: u64, observed: u64, manager: &str) -> Vec<u8> {
+    let revision = field(12, [field(1, REVISION), field(2, observed.to_string())].concat());
+    let metadata = [field(5, "uid"), number(7, generation), revision, field(17, field(1, manager))].concat();
+    let object = [field(1, metadata), field(2, number(1, replicas)), field(3, number(1, observed)), field(99, "new")];
+    let kind = [field(1, "apps/v1"), field(2, "Deployment")].concat();
+    [b"k8s\0".to_vec(), field(1, kind), field(2, object.concat()), field(3, "")].concat()
+}
+
+fn widget(metadata: &Value, size: &str, status: &str) -> Vec<u8> {
+    format!(r#"{{"apiVersion":"a.b/v1","kind":"Widget","metadata":{metadata},"spec":{size},"status":"{status}"}}"#)
+        .into()
+}
+
+#[test]
+fn the_writes_of_controllers_are_not_content() {
+    assert_eq!(digest(&deployment(3, 1, 0, "helm")).unwrap(), digest(&deployment(3, 2, 2, "controller")).unwrap());
+    assert_ne!(digest(&deployment(3, 1, 1, "helm")), digest(&deployment(4, 1, 1, "helm")));
+    let plain = digest(&widget(&json!({}), "1", "new")).unwrap();
+    assert_eq!(Some(plain), digest(&widget(&json!({"finalizers": ["a"], "generation": 2}), "1", "ready")));
+    assert_ne!(Some(plain), digest(&widget(&json!({"labels": {"a": "b"}}), "1", "new")));
+    assert_eq!([b"k8s:enc:aescbc:v1:a:x".as_slice(), b"{\"metadata\":{}}", b"on"].map(digest), [None; 3]);
+}
+
+#[test]
+fn earlier_content_gets_the_current_status_and_the_next_generation() {
+    let reverted = edited(Edit::Content, &deployment(3, 1, 1, "helm"), &deployment(0, 2, 2, "kubectl"));
+    assert_eq!(reverted, Some(deployment(3, 3, 2, "helm")));
+
+    let metadata = |number: u64, finalizer: &str| json!({"annotations": {TEMPLATE_GENERATION: number.to_string()}, "finalizers": [finalizer], "generation": number});
+    let exact = "0.12345678901234567890123";
+    let reverted =
+        edited(Edit::Content, &widget(&metadata(1, "old"), exact, "a"), &widget(&metadata(5, "new"), "2", "b"));
+    assert_eq!(reverted, Some(widget(&metadata(6, "new"), exact, "b")));
+}
+
+#[test]
+fn removing_a_mark_keeps_later_edits_and_restores_finalizers() {
+    let marked = json!({"deletionGracePeriodSeconds": 0, "deletionTimestamp": "now", "finalizers": ["orphan", "new"]});
+    let (earlier, current) = (widget(&json!({"finalizers": ["old"]}), "1", "a"), widget(&marked, "2", "b"));
+    for (edit, size) in [(Edit::Mark, "2"), (Edit::Content, "1")] {
+        assert_eq!(edited(edit, &earlier, &current), Some(widget(&json!({"finalizers": ["old", "new"]}), size, "b")));
+    }
+}
+
+#[test]
+fn a_cut_object_is_not_edited() {
+    let whole = deployment(3, 1, 1, "helm");
+    assert!((0..whole.len() - 2).all(|length| edited(Edit::Content, &whole[..length], &whole).is_none()));
+}

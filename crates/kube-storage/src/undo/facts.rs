@@ -1,0 +1,119 @@
+//! The facts about a change that need its two values, which the plan does not keep in memory.
+
+use std::collections::BTreeSet;
+
+use serde_json::{Value, json};
+
+use crate::{
+    content::{self, Parts},
+    name::Name,
+};
+
+/// Argo CD and Flux leave these in the objects that they apply.
+const SYNC_TRACES: [&str; 4] =
+    ["argocd.argoproj.io/tracking-id", "argocd.argoproj.io/instance", "argocd-controller", "toolkit.fluxcd.io/name"];
+const RECLAIM_POLICY: &str = "persistentVolumeReclaimPolicy";
+
+/// The server that a webhook calls.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Backend {
+    /// The namespace and the name of a Service.
+    Service(String, String),
+    /// A URL. Empty if the webhook is opaque.
+    Elsewhere(String),
+}
+
+/// Facts about the earlier and the live value of an object.
+#[derive(Debug, Clone, Default)]
+#[expect(clippy::struct_excessive_bools, reason = "they are independent facts")]
+pub struct Facts {
+    /// Whether both have the same content.
+    pub is_same_content: bool,
+    /// Whether they differ in a field that only the API server may change, if at all.
+    pub is_fixed: bool,
+    /// A JSON patch with which the API server can make that change.
+    pub patch: Option<String>,
+    /// Whether the live object has finalizers.
+    pub has_finalizers: bool,
+    /// Whether Argo CD or Flux applies it.
+    pub is_synced: bool,
+    /// Whether the earlier object is a Job that is deleted some time after it finishes.
+    pub expires: bool,
+    /// The namespace and the name of its Helm release.
+    pub release: Option<(String, String)>,
+    /// The servers without which requests would begin to fail.
+    pub backends: Vec<Backend>,
+}
+
+pub(super) fn items(value: &Value) -> impl Iterator<Item = &Value> {
+    value.as_array().into_iter().flatten()
+}
+
+impl Facts {
+    /// Examines the two values of a key.
+    pub fn of(name: &Name, wanted: Option<&[u8]>, current: Option<&[u8]>) -> Self {
+        let digests = wanted.zip(current).and_then(|(then, now)| content::digest(then).zip(content::digest(now)));
+        let [then, now] = [wanted, current].map(|value| Parts::of(value?));
+        let fields = |value: Option<&[u8]>| value.and_then(content::fields).unwrap_or_default();
+        let annotated = |parts: &Parts| {
+            let of_release = |word: &str| parts.annotations.get(&format!("meta.helm.sh/release-{word}")).cloned();
+            of_release("namespace").zip(of_release("name"))
+        };
+        let recorded = name.helm_release().map(|release| (name.namespace.clone(), release.to_owned()));
+        let newest = now.as_ref().or(then.as_ref());
+        let mut facts = Self {
+            is_same_content: digests.is_some_and(|(then, now)| then == now),
+            has_finalizers: now.as_ref().is_some_and(|now| !now.finalizers.is_empty()),
+            is_synced: newest.is_some_and(|parts| parts.mentions(&SYNC_TRACES)),
+            release: recorded.or_else(|| annotated(newest?)),
+            ..Self::default()
+        };
+        let has_other_body = then.as_ref().zip(now.as_ref()).is_some_and(|(then, now)| !then.has_body_of(now));
+        match name.resource.as_str() {
+            "jobs" => facts.expires = !fields(wanted)["spec"]["ttlSecondsAfterFinished"].is_null(),
+            "secrets" | "configmaps" if has_other_body => facts.is_fixed = fields(current)["immutable"] == true,
+            "persistentvolumeclaims" | "persistentvolumes" | "services" if has_other_body => {
+                facts.compare_specs(name, &fields(wanted)["spec"], &fields(current)["spec"]);
+            }
+            "mutatingwebhookconfigurations" | "validatingwebhookconfigurations" if wanted.is_some() => {
+                facts.backends = backends(&fields(wanted)).difference(&backends(&fields(current))).cloned().collect();
+                facts.backends.extend(then.is_none().then(|| Backend::Elsewhere(String::new())));
+            }
+            _ => {}
+        }
+        facts
+    }
+
+    fn compare_specs(&mut self, name: &Name, then: &Value, now: &Value) {
+        let names = [then, now].into_iter().filter_map(Value::as_object).flat_map(serde_json::Map::keys);
+        let differing: BTreeSet<&str> = names.map(String::as_str).filter(|field| then[field] != now[field]).collect();
+        let node_ports = |spec: &Value| {
+            let ports = items(&spec["ports"]).map(|port| &port["nodePort"]).chain([&spec["healthCheckNodePort"]]);
+            ports.filter_map(Value::as_u64).filter(|port| *port > 0).collect::<BTreeSet<_>>()
+        };
+        let is_service = name.resource == "services";
+        self.is_fixed = if is_service {
+            differing.contains("clusterIP") || differing.contains("clusterIPs") || node_ports(then) != node_ports(now)
+        } else {
+            !differing.is_empty()
+        };
+        if self.is_fixed && (is_service || differing.iter().eq([&RECLAIM_POLICY])) {
+            let operation = |field: &str| match &then[field] {
+                Value::Null => json!({"op": "remove", "path": format!("/spec/{field}")}),
+                value => json!({"op": "add", "path": format!("/spec/{field}"), "value": value}),
+            };
+            self.patch = Some(differing.into_iter().map(operation).collect::<Value>().to_string());
+        }
+    }
+}
+
+/// The backends of the webhooks that fail closed, which is the default.
+fn backends(configuration: &Value) -> BTreeSet<Backend> {
+    let closed = items(&configuration["webhooks"]).filter(|webhook| webhook["failurePolicy"] != "Ignore");
+    let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
+    let backend = |client: &Value| match &client["service"] {
+        Value::Null => Backend::Elsewhere(text(&client["url"])),
+        service => Backend::Service(text(&service["namespace"]), text(&service["name"])),
+    };
+    closed.map(|webhook| backend(&webhook["clientConfig"])).collect()
+}

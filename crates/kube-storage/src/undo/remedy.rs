@@ -1,0 +1,153 @@
+//! The commands that repair the objects which an undo leaves out.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use cetcd_core::shell::quote;
+use serde::{Deserialize, Serialize};
+
+use super::{
+    Change, Hazard, Live, Verdict,
+    order::{BEFORE_NAMESPACE, stage},
+    world::World,
+};
+use crate::{layout::Roots, name::Name, object::Object};
+
+/// The most remedies of one undo.
+pub const MAX_REMEDIES: usize = 100;
+/// The most failed revisions that a rollback skips.
+const MAX_FAILED: usize = 20;
+
+/// A next step for an object that is left out. They sort in the order in which they should run.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum Remedy {
+    /// This command rolls a Helm release back.
+    Rollback(String),
+    /// This command removes a Helm release.
+    Uninstall(String),
+    /// This command changes fields that the API server must check.
+    Patch(String),
+    /// A command deletes the live object.
+    Delete {
+        /// Whether a volume's data may go with it.
+        loses_data: bool,
+        /// Whether it is a namespace or a CRD.
+        is_container: bool,
+        /// The command.
+        command: String,
+        /// The numbers of the objects that go with it, by resource.
+        removes: BTreeMap<String, u64>,
+        /// Whether a second undo then puts back the earlier object.
+        is_conflict: bool,
+    },
+    /// A controller would create the object with this key again at once, so it can only be overwritten.
+    Overwrite(Vec<u8>),
+    /// The webhook with this key can be put back when its Service is ready.
+    AwaitBackend(Vec<u8>),
+    /// The webhook with this key has a backend that only the user can check.
+    CheckBackend(Vec<u8>),
+}
+
+fn in_namespace(name: &Name) -> String {
+    if name.namespace.is_empty() { String::new() } else { format!(" -n {}", quote(&name.namespace)) }
+}
+
+fn kubectl(verb: &str, name: &Name) -> String {
+    format!("kubectl {verb} {}{}", quote(&format!("{}/{}", name.resource, name.name)), in_namespace(name))
+}
+
+pub(super) fn add<L: Live>(
+    changes: &[Change],
+    verdicts: &mut [Verdict],
+    world: &mut World<'_, L>,
+) -> Result<(), L::Error> {
+    // The oldest live record of each release that is left to Helm.
+    let mut oldest = BTreeMap::new();
+    for (change, _) in changes.iter().zip(&*verdicts).filter(|(_, verdict)| verdict.hazard == Some(Hazard::Helm)) {
+        if let Some(version) = change.name.helm_version().filter(|_| change.current.is_some()) {
+            let known = oldest.entry(&change.facts.release).or_insert(version);
+            *known = version.min(*known);
+        }
+    }
+    let mut count = 0;
+    for (change, verdict) in changes.iter().zip(verdicts).filter(|(change, _)| !change.is_as_good()) {
+        let (name, key) = (&change.name, || change.key.clone());
+        let is_managed = stage(name) == BEFORE_NAMESPACE
+            || matches!(name.resource.as_str(), "secrets" | "configmaps")
+                && change.current.as_ref().is_some_and(|live| !live.owners().is_empty());
+        verdict.remedy = match verdict.hazard {
+            _ if count == MAX_REMEDIES => break,
+            Some(Hazard::Helm) if name.helm_version() == oldest.get(&change.facts.release).copied() => {
+                rollback(change, world)?
+            }
+            Some(Hazard::Conflict) if is_managed => Some(Remedy::Overwrite(key())),
+            Some(Hazard::Conflict) if name.helm_release().is_some() => uninstall(name),
+            Some(Hazard::Conflict | Hazard::Created) => Some(deletion(change, world)?),
+            Some(Hazard::Immutable) => {
+                let command = |patch| format!("{} --type=json -p {}", kubectl("patch", name), quote(patch));
+                change.facts.patch.as_deref().map(command).map(Remedy::Patch)
+            }
+            Some(Hazard::BackendMissing) => Some(match world.are_running(name, &change.facts.backends)? {
+                Some(_) => Remedy::AwaitBackend(key()),
+                None => Remedy::CheckBackend(key()),
+            }),
+            _ => None,
+        };
+        count += usize::from(verdict.remedy.is_some());
+    }
+    Ok(())
+}
+
+fn uninstall(record: &Name) -> Option<Remedy> {
+    Some(Remedy::Uninstall(format!("helm uninstall {}{}", quote(record.helm_release()?), in_namespace(record))))
+}
+
+/// `record` is the oldest that the change wrote: the one that an upgrade superseded, or else the one that it created.
+fn rollback<L: Live>(record: &Change, world: &mut World<'_, L>) -> Result<Option<Remedy>, L::Error> {
+    let name = &record.name;
+    let Some((release, version)) = name.helm_release().zip(name.helm_version()) else { return Ok(None) };
+    let newest = version.saturating_sub(u64::from(record.wanted.is_none()));
+    for version in (1..=newest).rev().take(MAX_FAILED) {
+        let key = name.helm_key(version);
+        let has_failed = world.fields(&key)?["metadata"]["labels"]["status"] == "failed";
+        if !has_failed && world.now(&key)?.is_some() {
+            let command = format!("helm rollback {} {version}{}", quote(release), in_namespace(name));
+            return Ok(Some(Remedy::Rollback(command)));
+        }
+    }
+    Ok(uninstall(name).filter(|_| newest == 0))
+}
+
+fn deletion<L: Live>(change: &Change, world: &mut World<'_, L>) -> Result<Remedy, L::Error> {
+    let (name, roots) = (&change.name, Roots::with(&change.name.root));
+    let is_container = name.is_container();
+    let namespace = name.namespace_key().and_then(|key| Name::of(&roots, &key));
+    let mut others: Vec<(Name, Object)> = Vec::new();
+    if let Some(container) = if is_container { Some(name) } else { namespace.as_ref() } {
+        for key in world.contents(container)? {
+            others.extend(Name::of(&roots, &key).zip(world.now(&key)?));
+        }
+    }
+    let mut removes = BTreeMap::<String, u64>::new();
+    let mut owners: BTreeSet<String> = change.current.iter().filter_map(Object::uid).map(str::to_owned).collect();
+    loop {
+        let is_removed = |(_, one): &mut (Name, Object)| {
+            is_container || one.owners().iter().any(|owner| owners.contains(&owner.uid))
+        };
+        let found: Vec<_> = others.extract_if(.., is_removed).collect();
+        if found.is_empty() {
+            break;
+        }
+        for (name, object) in found {
+            *removes.entry(name.resource).or_default() += 1;
+            owners.extend(object.uid().map(str::to_owned));
+        }
+    }
+    let loses_data = removes.keys().chain([&name.resource]).any(|resource| resource.starts_with("persistentvolume"));
+    Ok(Remedy::Delete {
+        loses_data,
+        is_container,
+        command: format!("{} --ignore-not-found", kubectl("delete", name)),
+        removes,
+        is_conflict: change.is_replaced,
+    })
+}

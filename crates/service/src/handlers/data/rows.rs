@@ -1,0 +1,239 @@
+//! DescribeEtcdChanges: the list of changes. See `docs/design/changes.md`.
+
+mod difference;
+pub(super) mod named;
+mod read;
+pub(super) mod summary;
+
+use std::time::Duration;
+
+use cetcd_api::{
+    Error, Language,
+    actions::{DescribeEtcdChanges, DescribeEtcdChangesRequest, DescribeEtcdChangesResponse},
+    structures::EtcdChange,
+};
+use cetcd_cluster::Target;
+use cetcd_core::{Instance, InstanceId};
+use cetcd_history::{
+    Cursor, Period, WriteQuery, Writes,
+    rows::{Action, Row, Write, causes, rows},
+};
+use cetcd_kube_storage::{layout::Roots, name::Name};
+
+use self::named::Stretch;
+use super::{
+    changes::{CURRENT, Cluster, Log, WINDOW},
+    history::{bad_cursor, period, read_from_cluster},
+    index::{Indexed, Indexing, Reach, WAIT},
+    undo::source::Histories,
+};
+use crate::{Context, Handler, Service, handlers::lookup::positions};
+
+/// A page ends after about this many writes, even within a change.
+const MAX_WRITES: usize = 50_000;
+
+impl Handler<DescribeEtcdChanges> for Service {
+    async fn handle(
+        &self,
+        context: &Context,
+        request: DescribeEtcdChangesRequest,
+    ) -> Result<DescribeEtcdChangesResponse, Error> {
+        let instance = self.visible(context, &request.instance_id)?;
+        self.require_key_names(context, &request.instance_id)?;
+        let (id, mut poll) = (&instance.id, self.polls.of(context, &request));
+        let after = request.after.as_deref().filter(|after| !after.is_empty());
+        let after = after.map(|after| Cursor::parse(after).ok_or_else(bad_cursor)).transpose()?;
+        let period = period(request.from.as_deref(), request.to.as_deref())?;
+        let indexed = self.indexed(id, poll.known.since, period, None).await?;
+        // With an archive, the list also works while the cluster is down.
+        let through =
+            self.answering(&instance).await.or_else(|error| indexed.as_ref().map(|_| Vec::new()).ok_or(error))?;
+        let (cluster, histories, roots) = Box::pin(self.surroundings(context, &instance, &through)).await;
+        let mut page = Page {
+            limit: positions(None, request.limit, 50, 1000).end,
+            min_deletions: request.min_deletions,
+            language: context.language,
+            period,
+            roots,
+            first: 0,
+            response: DescribeEtcdChangesResponse::default(),
+        };
+        let Some(mut indexed) = indexed else {
+            let (cluster, _) = self.cluster_for_undo(id, &through).await?;
+            Box::pin(page.add(&Stretch::of_cluster(cluster, 0..=u64::MAX), after.as_ref())).await?;
+            let warnings = self.without_archive(context, id, page.first..=cluster.current, period != Period::default());
+            page.response.coverage.warnings.extend(warnings);
+            return Ok(page.response);
+        };
+        let newest = indexed.history.refresh(id, poll.known.since, Reach::Newest, Duration::ZERO).await;
+        let is_running = indexed.indexing.is_running();
+        let mut all =
+            stretches(id, &indexed, cluster.filter(|_| period == Period::default() && !is_running), &histories);
+        if is_running {
+            all.truncate(usize::from(!newest.is_running()));
+        }
+        Box::pin(page.fill(&all, after)).await?;
+        let mut response = page.response;
+        if response.changes.is_empty() {
+            indexed.require_any()?;
+        } else if let Some(Stretch { timeline, .. }) = all.pop().filter(|_| is_running) {
+            // The newest changes do not wait for older parts.
+            response.next.get_or_insert_with(|| Cursor { timeline, revision: page.first, sub: 0 }.to_string());
+            (indexed.indexing, indexed.is_partial) = (newest, true);
+        }
+        let oldest =
+            response.next.as_ref().and(response.changes.last()).and_then(|last| last.time.as_ref()?.parse().ok());
+        let mut coverage = self.coverage(context, id, indexed, (period, oldest), &mut poll);
+        coverage.warnings.append(&mut response.coverage.warnings);
+        if response.changes.iter().any(|change| change.timeline == CURRENT) {
+            coverage.warnings.push(context.language.of(read_from_cluster()));
+        }
+        Ok(DescribeEtcdChangesResponse { coverage, ..response })
+    }
+}
+
+/// Newest first. The cluster adds the revisions after the archive's end and before its start.
+fn stretches<'a>(
+    id: &'a InstanceId,
+    indexed: &Indexed<'a>,
+    cluster: Option<Cluster<'a>>,
+    histories: &Histories,
+) -> Vec<Stretch<'a>> {
+    let of_index = |(timeline, revisions)| Stretch { log: Log::Index(indexed.history, id), timeline, revisions };
+    let mut all: Vec<Stretch<'a>> = indexed.coverage.stretches.iter().rev().cloned().map(of_index).collect();
+    let Some(cluster) = cluster else { return all };
+    let is_own = |stretch: &&Stretch<'_>| !histories.others.contains(&stretch.timeline);
+    let end = all.first().filter(is_own).map(|newest| *newest.revisions.end());
+    if let Some(start) = all.last().filter(is_own).map(|oldest| *oldest.revisions.start()) {
+        all.push(Stretch::of_cluster(cluster, 0..=start.saturating_sub(1)));
+    }
+    if end.is_none() || indexed.indexing != Indexing::Done {
+        all.insert(0, Stretch::of_cluster(cluster, end.unwrap_or(histories.fork()) + 1..=u64::MAX));
+    }
+    all
+}
+
+/// One page of the list. Its cursor has the revision before which the next rows begin. They may end later, so its last
+/// number is that of the further revisions to read.
+struct Page {
+    limit: usize,
+    min_deletions: Option<u64>,
+    language: Language,
+    period: Period,
+    roots: Roots,
+    /// The oldest revision that it covers.
+    first: u64,
+    response: DescribeEtcdChangesResponse,
+}
+
+impl Page {
+    async fn fill(&mut self, all: &[Stretch<'_>], mut after: Option<Cursor>) -> Result<(), Error> {
+        for stretch in all {
+            // The archive may have caught up with the cluster since the previous page.
+            let is_here = |after: &Cursor| {
+                (after.timeline == stretch.timeline || after.timeline == CURRENT)
+                    && after.revision >= *stretch.revisions.start()
+            };
+            if self.response.next.is_some() || !after.as_ref().is_none_or(is_here) {
+                continue;
+            }
+            match (self.add(stretch, after.take().as_ref()).await, stretch.log) {
+                // The coverage already says that these changes are missing.
+                (Err(_), Log::Live(_)) => {}
+                (added, _) => added?,
+            }
+        }
+        Ok(())
+    }
+
+    fn wanted<'a>(&self, read: &'a Writes, before: u64) -> Vec<Row<'a>> {
+        let mut found = rows(&read.writes);
+        found
+            .retain(|row| row.id.first < before && row.count(Action::Delete) as u64 >= self.min_deletions.unwrap_or(0));
+        found
+    }
+
+    async fn add(&mut self, stretch: &Stretch<'_>, after: Option<&Cursor>) -> Result<(), Error> {
+        let (start, end) = stretch.revisions.clone().into_inner();
+        let (before, further) =
+            after.map_or((end + 1, 0), |after| (after.revision.clamp(1, end + 1), u64::from(after.sub)));
+        let query = WriteQuery::new(&stretch.timeline, start..=end.min(before - 1 + further), &self.roots);
+        let query = WriteQuery { period: self.period, only_deletions: self.min_deletions.is_some(), ..query };
+        let room = self.limit - self.response.changes.len();
+        let is_enough = |read: &Writes| {
+            // Each further watch costs the member more.
+            let is_far = stretch.timeline == CURRENT && read.first + WINDOW <= before;
+            let is_whole = |row: &Row<'_>| read.begin_well_before(row.start()) && !lacks_mark(&read.writes);
+            let found = self.wanted(read, before);
+            (read.first < before && read.writes.len() >= MAX_WRITES)
+                || found.get(room).or(found.last().filter(|_| is_far)).is_some_and(is_whole)
+        };
+        let mut read = stretch.log.writes(query, &is_enough).await?;
+        // A revision that does not fit gets a page of its own.
+        if read.is_cut && read.writes.iter().any(|write| (read.first + 1..before).contains(&write.revision)) {
+            read.writes.retain(|write| write.revision > read.first);
+            (read.first, read.is_cut) = (read.first + 1, false);
+        }
+        let mut listed = self.wanted(&read, before);
+        let rest = listed.split_off(room.min(listed.len()));
+        self.first = rest.first().map_or(read.first, |row| row.id.first + 1).min(before);
+        if read.has_more || !rest.is_empty() {
+            let further = rest.iter().map(|row| (row.id.last + 1).saturating_sub(self.first)).max().unwrap_or(0);
+            let (timeline, sub) = (stretch.timeline.clone(), u32::try_from(further).unwrap_or(u32::MAX));
+            self.response.next = Some(Cursor { timeline, revision: self.first, sub }.to_string());
+        }
+        let covered = self.first..before.min(read.end);
+        let revisions = read.writes.chunk_by(|a, b| a.revision == b.revision);
+        let shown =
+            revisions.filter(|all| covered.contains(&all[0].revision) && all.iter().any(Write::is_shown)).count();
+        self.response.hidden_count += covered.end.saturating_sub(covered.start) - shown as u64;
+        for row in listed {
+            let id = if self.min_deletions.is_some() { row.id_of_deletions() } else { row.id.clone() }.to_string();
+            self.response.changes.push(EtcdChange { id, ..summary::described(&row, &stretch.timeline, self.language) });
+        }
+        self.response.coverage.warnings.extend(read.is_cut.then(|| {
+            self.language.of([
+                format!("Revision {} changed more keys than were counted, possibly also in other folders.", read.first),
+                format!("修订版本 {} 变更的键多于已统计的数量，其中可能包括其他目录下的键。", read.first),
+            ])
+        }));
+        Ok(())
+    }
+}
+
+/// Whether the writes have the end of a namespace's or a CRD's deletion, but not its start.
+fn lacks_mark(writes: &[Write]) -> bool {
+    let is_end = |write: &Write| write.action == Action::Finish && write.name().is_some_and(Name::is_container);
+    causes(writes).into_iter().any(|cause| is_end(&writes[cause]))
+}
+
+impl Service {
+    /// The roots of all Kubernetes clusters in an instance.
+    pub(super) async fn all_roots(&self, instance: &Instance) -> Roots {
+        let mut roots = Roots::default();
+        for root in self.roots_in(instance, b"").await {
+            roots.add(&root);
+        }
+        roots
+    }
+
+    /// The cluster if it responds, its histories and its roots.
+    async fn surroundings<'a>(
+        &'a self,
+        context: &Context,
+        instance: &'a Instance,
+        through: &'a [Target],
+    ) -> (Option<Cluster<'a>>, Histories, Roots) {
+        if !through.is_empty()
+            && let Some(Ok((cluster, id))) = self.within(WAIT, self.cluster_for_undo(&instance.id, through)).await
+        {
+            return (
+                Some(cluster),
+                self.histories(context, instance, id, cluster.current).await,
+                self.all_roots(instance).await,
+            );
+        }
+        let id = self.view.status(&instance.id).and_then(|status| status.cluster_id).unwrap_or(0);
+        (None, self.histories(context, instance, id, u64::MAX).await, Roots::default())
+    }
+}

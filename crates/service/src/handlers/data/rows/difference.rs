@@ -1,0 +1,124 @@
+//! DescribeEtcdHistory with `ChangeId`: the writes of one change.
+
+use cetcd_api::{
+    Error,
+    actions::{DescribeEtcdHistoryRequest, DescribeEtcdHistoryResponse},
+    structures::EtcdKeyChange,
+};
+use cetcd_core::Instance;
+use cetcd_history::{
+    Change, Keys, MAX_VALUE_BYTES, MAX_WRITE_BYTES, Period,
+    rows::{Action, Write, causes},
+    shown,
+};
+
+use super::{
+    super::{
+        changes::{Log, PAGE_BYTES},
+        etcd_users::invalid,
+        history::{bad_cursor, described, period, selection, unread_values},
+        index::{Indexing, WAIT},
+    },
+    named::{Lookup, parse},
+};
+use crate::{Context, Service, handlers::lookup::positions};
+
+fn is_wanted(request: &DescribeEtcdHistoryRequest, keys: &Keys, write: &Write) -> bool {
+    let namespace = request.namespace.as_deref().filter(|namespace| !namespace.is_empty());
+    keys.contains(&write.key)
+        && namespace.is_none_or(|wanted| write.name().is_some_and(|name| name.home() == wanted))
+        && (write.action == Action::Delete || request.only_deletions != Some(true))
+}
+
+/// Also shortens a page of large values.
+async fn add_values(log: Log<'_>, page: &mut Vec<Change>) -> Result<Indexing, Error> {
+    let mut bytes = 0;
+    page.retain(|Change { effect, .. }| {
+        let has_room = bytes < PAGE_BYTES as u64;
+        bytes += effect
+            .size
+            .into_iter()
+            .chain(effect.previous_size)
+            .map(|size| size.min(MAX_VALUE_BYTES as u64))
+            .sum::<u64>();
+        has_room
+    });
+    let cluster = match log {
+        Log::Index(history, id) => return Ok(history.add_values(id, page, WAIT).await),
+        Log::Live(window) => window.cluster,
+    };
+    for Change { effect, .. } in page {
+        for (value, revision) in effect.values.iter_mut().zip([effect.revision, effect.revision - 1]) {
+            *value = cluster.key_at(&effect.key, revision).await?.flatten().map(|found| shown(&found.value).to_vec());
+        }
+    }
+    Ok(Indexing::Done)
+}
+
+impl Service {
+    pub(in super::super) async fn writes_of_change(
+        &self,
+        context: &Context,
+        instance: &Instance,
+        request: &DescribeEtcdHistoryRequest,
+        id: &str,
+    ) -> Result<DescribeEtcdHistoryResponse, Error> {
+        let (id, keys) = (parse("ChangeId", id)?, selection(request.key.as_deref(), request.prefix.as_deref())?);
+        if period(request.from.as_deref(), request.to.as_deref())? != Period::default() {
+            return Err(invalid("ChangeId", "cannot be combined with a period", "不能与时段同时使用"));
+        }
+        let after = request.after.as_deref().filter(|after| !after.is_empty());
+        let skipped: usize = after.map_or(Ok(0), str::parse).map_err(|_| bad_cursor())?;
+        let mut poll = self.polls.of(context, request);
+        let through = self.answering(instance).await.unwrap_or_default();
+        let (cluster, histories, roots) = Box::pin(self.surroundings(context, instance, &through)).await;
+        let timeline = request.timeline.as_deref().filter(|timeline| !timeline.is_empty());
+        let source = histories.source_of(timeline, std::slice::from_ref(&id))?;
+        let (history, since) = (self.history.as_deref(), poll.known.since);
+        let lookup = Lookup {
+            instance: &instance.id,
+            history,
+            cluster,
+            histories: &histories,
+            source: &source,
+            roots: &roots,
+            since,
+        };
+        let mut response = DescribeEtcdHistoryResponse::default();
+        let indexing = match Box::pin(lookup.range(&id, MAX_WRITE_BYTES)).await? {
+            Err(progress) => Indexing::Running(progress),
+            Ok(range) => {
+                let is_own = |(write, cause): &(&Write, usize)| {
+                    (id.contains(write) || (write.is_shown() && id.contains(&range.writes[*cause])))
+                        && is_wanted(request, &keys, write)
+                };
+                let own = range.writes.iter().zip(causes(&range.writes)).filter(is_own);
+                let own: Vec<&Write> = own.map(|(write, _)| write).skip(skipped).collect();
+                let first = own.first().map_or(0, |write| write.revision);
+                let Some(stretch) = range.stretches.iter().find(|one| one.revisions.contains(&first)) else {
+                    return Ok(response);
+                };
+                let count = own.partition_point(|write| stretch.revisions.contains(&write.revision));
+                let count = count.min(positions(None, request.limit, 50, 1000).end);
+                let mut page: Vec<Change> =
+                    own[..count].iter().map(|write| write.to_change(&stretch.timeline)).collect();
+                let with_values = request.with_values == Some(true);
+                let indexing = if with_values { add_values(stretch.log, &mut page).await? } else { Indexing::Done };
+                response.next = (page.len() < own.len()).then(|| (skipped + page.len()).to_string());
+                let describe = |(change, write): (Change, &Write)| EtcdKeyChange {
+                    marks_deletion: write.is_mark(),
+                    ..described(change, write.name())
+                };
+                response.changes = page.into_iter().zip(own).map(describe).collect();
+                indexing
+            }
+        };
+        let coverage = &mut response.coverage;
+        match indexing {
+            Indexing::Running(progress) => (coverage.indexing, coverage.progress) = (true, Some(poll.repeat(progress))),
+            Indexing::Failed(reason) => coverage.warnings.push(context.language.of(unread_values(&reason))),
+            Indexing::Done | Indexing::Behind => {}
+        }
+        Ok(response)
+    }
+}

@@ -1,0 +1,214 @@
+//! Finds the writes that the ID of a change names.
+
+use std::{
+    ops::RangeInclusive,
+    time::{Duration, Instant},
+};
+
+use cetcd_api::{Code, Error};
+use cetcd_core::InstanceId;
+use cetcd_history::{
+    Coverage, Keys, MAX_WRITE_BYTES, WriteQuery,
+    rows::{ChangeId, Only, Write},
+};
+use cetcd_kube_storage::layout::Roots;
+use cetcd_undo::Source;
+
+use super::super::{
+    changes::{CURRENT, Cluster, Log, MAX_DEPTH, Window},
+    etcd_users::invalid,
+    history::unreadable,
+    index::{Indexing, KeyHistory, Reach, ReadProgress, WAIT},
+    undo::source::Histories,
+};
+
+/// The revisions on each side of a change that are read to find its neighbours.
+const AROUND: u64 = 2000;
+
+pub(in super::super) fn parse(parameter: &str, text: &str) -> Result<ChangeId, Error> {
+    ChangeId::parse(text).ok_or_else(|| {
+        invalid(
+            parameter,
+            "must be an ID from `cetcd history`, such as shop@612-630",
+            "应为 `cetcd history` 列出的 ID，例如 shop@612-630",
+        )
+    })
+}
+
+/// The writes in the range of an ID, also those of other changes.
+#[derive(Default)]
+pub(in super::super) struct Range<'a> {
+    /// Oldest first.
+    pub writes: Vec<Write>,
+    /// The places that they were read from, oldest first.
+    pub stretches: Vec<Stretch<'a>>,
+}
+
+/// Revisions without a gap.
+#[derive(Clone)]
+pub(in super::super) struct Stretch<'a> {
+    pub log: Log<'a>,
+    pub timeline: String,
+    pub revisions: RangeInclusive<u64>,
+}
+
+impl<'a> Stretch<'a> {
+    pub(super) fn of_cluster(cluster: Cluster<'a>, revisions: RangeInclusive<u64>) -> Self {
+        let window = Window { has_marks: true, ..Window::new(cluster, MAX_DEPTH, revisions) };
+        Self { log: Log::Live(window), timeline: CURRENT.to_owned(), revisions: window.first..=window.last }
+    }
+}
+
+/// The lookups of one request.
+pub(in super::super) struct Lookup<'a> {
+    pub instance: &'a InstanceId,
+    pub history: Option<&'a dyn KeyHistory>,
+    /// Absent if it does not respond.
+    pub cluster: Option<Cluster<'a>>,
+    pub histories: &'a Histories,
+    pub source: &'a Source,
+    pub roots: &'a Roots,
+    /// When the first request arrived.
+    pub since: Instant,
+}
+
+impl<'a> Lookup<'a> {
+    /// The inner error is the progress of the index, if that is needed.
+    pub async fn range(&self, id: &ChangeId, max_bytes: usize) -> Result<Result<Range<'a>, ReadProgress>, Error> {
+        if *self.source == Source::Cluster && self.cluster.is_some_and(|cluster| cluster.current < id.last) {
+            return Err(self.unknown(id));
+        }
+        let (mut range, mut next) = (Range::default(), id.first);
+        while next <= id.last {
+            let stretch = match Box::pin(self.stretch(id, next)).await? {
+                Ok(stretch) => stretch,
+                Err(progress) => return Ok(Err(progress)),
+            };
+            let last = id.last.min(*stretch.revisions.end());
+            let left = max_bytes.saturating_sub(range.writes.iter().map(Write::weight).sum());
+            let read = self.read(id, &stretch, next..=last, left).await?;
+            if read.has_more {
+                return Err(too_large(id));
+            }
+            if read.first > next {
+                return Err(self.gap(id, next));
+            }
+            range.writes.extend(read.writes);
+            range.stretches.push(stretch);
+            next = last + 1;
+        }
+        if range.writes.iter().any(|write| id.contains(write)) { Ok(Ok(range)) } else { Err(self.unknown(id)) }
+    }
+
+    /// The writes of a range and those around it, unless they are many.
+    pub async fn around(&self, id: &ChangeId, range: &Range<'_>) -> Option<Vec<Write>> {
+        let stretch = range.stretches.first().filter(|_| range.writes.len() as u64 <= AROUND)?;
+        let (first, last) = stretch.revisions.clone().into_inner();
+        let revisions = first.max(id.first.saturating_sub(AROUND))..=last.min(id.last + AROUND);
+        let read = self.read(id, stretch, revisions, MAX_WRITE_BYTES / 8).await.ok()?;
+        (!read.has_more).then_some(read.writes)
+    }
+
+    /// A cluster is asked only for the scope.
+    async fn read(
+        &self,
+        id: &ChangeId,
+        stretch: &Stretch<'_>,
+        revisions: RangeInclusive<u64>,
+        max_bytes: usize,
+    ) -> Result<cetcd_history::Writes, Error> {
+        let mut query =
+            WriteQuery { limit: u64::MAX, max_bytes, ..WriteQuery::new(&stretch.timeline, revisions, self.roots) };
+        query.keys = Keys::Prefix(id.folder().unwrap_or_default());
+        let Log::Live(window) = stretch.log else { return stretch.log.writes(query, &|_| false).await };
+        if let Some(namespace) = id.namespace().filter(|_| !matches!(id.only, Only::Release(_))) {
+            let (roots, namespace) = (self.roots.clone(), Some(namespace.to_owned()));
+            query.keys = Keys::Objects { roots, prefix: b"/".to_vec(), namespace, name: None };
+        }
+        let ranges = window.ranges_of(&query.keys).await?;
+        Log::Live(Window { ranges: &ranges, ..window }).writes(query, &|_| false).await
+    }
+
+    /// Prefers the index. A timeline that the cluster only may continue is used if the cluster lacks the revision.
+    async fn stretch(&self, id: &ChangeId, revision: u64) -> Result<Result<Stretch<'a>, ReadProgress>, Error> {
+        let (is_cluster, Histories { own, others, .. }) = (*self.source == Source::Cluster, self.histories);
+        let is_certain =
+            |one: &String| if is_cluster { own.contains(one) } else { *self.source == Source::Timeline(one.clone()) };
+        let is_possible = |one: &String| is_certain(one) || (is_cluster && !others.contains(one));
+        // An undo must not depend on the index. An error comes again below if the cluster has no answer either.
+        for wait in [Duration::ZERO, WAIT.saturating_sub(self.since.elapsed())] {
+            if let Ok((Some(stretch), _)) = self.indexed(revision, &is_certain, Reach::Newest, wait).await {
+                return Ok(Ok(stretch));
+            }
+        }
+        if let Some(cluster) = self.cluster.filter(|_| is_cluster) {
+            let stretch = Stretch::of_cluster(cluster, 0..=u64::MAX);
+            if stretch.revisions.contains(&revision) && cluster.key_at(&[0], revision - 1).await?.is_some() {
+                return Ok(Ok(stretch));
+            }
+        }
+        match self.indexed(revision, &is_possible, Reach::All, WAIT).await? {
+            (Some(stretch), _) => Ok(Ok(stretch)),
+            (_, Indexing::Running(progress)) => Ok(Err(progress)),
+            (_, Indexing::Failed(reason)) => Err(unreadable(reason)),
+            (_, Indexing::Done | Indexing::Behind) => Err(self.gap(id, revision)),
+        }
+    }
+
+    async fn indexed(
+        &self,
+        revision: u64,
+        is_wanted: &(dyn Fn(&String) -> bool + Sync),
+        reach: Reach,
+        wait: Duration,
+    ) -> Result<(Option<Stretch<'a>>, Indexing), Error> {
+        let Some(history) = self.history else { return Ok((None, Indexing::Done)) };
+        let indexing = history.refresh(self.instance, self.since, reach, wait).await;
+        let Coverage { stretches, .. } = history.coverage(self.instance).await.map_err(unreadable)?;
+        let found = stretches.into_iter().rfind(|(timeline, all)| is_wanted(timeline) && all.contains(&revision));
+        let log = Log::Index(history, self.instance);
+        Ok((found.map(|(timeline, revisions)| Stretch { log, timeline, revisions }), indexing))
+    }
+
+    fn unknown(&self, id: &ChangeId) -> Error {
+        let instance = self.instance;
+        Error::new(
+            Code::ResourceNotFound,
+            format!(
+                "There is no change {id}. `cetcd history {instance}` lists the changes. For one from before a restore, add its --timeline."
+            ),
+            format!(
+                "没有变更 {id}。`cetcd history {instance}` 可列出变更。如果是恢复之前的变更，请用 --timeline 指定其时间线。"
+            ),
+        )
+    }
+
+    fn gap(&self, id: &ChangeId, revision: u64) -> Error {
+        let instance = self.instance;
+        Error::new(
+            Code::OperationDenied,
+            format!(
+                "The writes of {id} are unknown, because history has a gap at revision {revision}: it cannot be read from etcd or \
+                 from an archive. `cetcd undo {instance}` can return keys to an earlier state with --to or --from-snapshot."
+            ),
+            format!(
+                "无法确定 {id} 包含哪些写入：历史在修订版本 {revision} 处有缺口，从 etcd 和归档中都无法读取。\
+                 `cetcd undo {instance}` 可通过 --to 或 --from-snapshot 让键回到更早的状态。"
+            ),
+        )
+    }
+}
+
+fn too_large(id: &ChangeId) -> Error {
+    let (limit, before) = (MAX_WRITE_BYTES >> 20, id.first - 1);
+    Error::new(
+        Code::OperationDenied,
+        format!(
+            "{id} is too large: the list of writes would exceed {limit} MiB. Use --prefix or --namespace in place of --change. \
+             To undo a deletion in that way, add `--deleted --to {before}`."
+        ),
+        format!(
+            "{id} 过大：写入列表将超过 {limit} MiB。请用 --prefix 或 --namespace 代替 --change。如需以此撤销删除，请加上 `--deleted --to {before}`。"
+        ),
+    )
+}

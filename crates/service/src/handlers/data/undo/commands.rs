@@ -1,0 +1,133 @@
+//! The commands for the keys that an undo does not write.
+
+use std::collections::BTreeMap;
+
+use cetcd_api::{Language, actions::UndoEtcdKeysRequest, structures::EtcdUndoCommand};
+use cetcd_core::shell::quote;
+use cetcd_etcd::keyspace::escape;
+use cetcd_kube_storage::undo::{Hazard, MAX_REMEDIES, Remedy};
+use cetcd_undo::Summary;
+
+use super::Sentence;
+
+/// The most edited keys, and the most created ones, that get a command. The notes name more.
+const MAX_LEFT_ALONE: usize = 10;
+
+fn sentence(english: &str, chinese: &str) -> Sentence {
+    [english.to_owned(), chinese.to_owned()]
+}
+
+/// The undo of only one key, whatever its difference is.
+fn of_key(undo: &UndoEtcdKeysRequest, key: String, allowed: Option<Hazard>) -> UndoEtcdKeysRequest {
+    UndoEtcdKeysRequest {
+        instance_id: undo.instance_id.clone(),
+        key: Some(key),
+        change_ids: undo.change_ids.clone(),
+        snapshot_name: undo.snapshot_name.clone(),
+        timeline: undo.timeline.clone(),
+        revision: undo.revision,
+        allow: allowed.map(|hazard| vec![hazard.word().to_owned()]),
+        ..UndoEtcdKeysRequest::default()
+    }
+}
+
+fn deletion(removes: &BTreeMap<String, u64>, is_conflict: bool, loses_data: bool) -> Sentence {
+    let list = removes.iter().map(|(resource, count)| format!("{resource} ({count})")).collect::<Vec<_>>().join(", ");
+    let parts = [
+        (
+            is_conflict,
+            sentence(
+                "To get the earlier object back, delete its replacement",
+                "如需找回先前的对象，请删除取代它的对象",
+            ),
+        ),
+        (!is_conflict, sentence("Delete the created object", "删除新建的对象")),
+        (removes.is_empty(), sentence(" with anything that it owns.", "及其拥有的所有对象。")),
+        (!removes.is_empty(), [format!(". This also removes: {list}."), format!("。这会同时移除：{list}。")]),
+        (loses_data, sentence(" Warning: this can destroy the data of a volume.", "警告：这可能销毁卷中的数据。")),
+    ];
+    [0, 1]
+        .map(|language| parts.iter().filter(|(applies, _)| *applies).map(|(_, part)| part[language].as_str()).collect())
+}
+
+fn of_remedy(remedy: &Remedy, undo: &UndoEtcdKeysRequest) -> (String, Sentence) {
+    let again = |key: &[u8], allowed| of_key(undo, escape(key), allowed).command(quote);
+    let (command, english, chinese) = match remedy {
+        Remedy::Delete { command, removes, is_conflict, loses_data, .. } => {
+            return (command.clone(), deletion(removes, *is_conflict, *loses_data));
+        }
+        Remedy::Rollback(command) => (
+            command.clone(),
+            "Roll the release back. This also reverts any later upgrade.",
+            "回滚该 release。之后的升级也会一并还原。",
+        ),
+        Remedy::Uninstall(command) => (
+            command.clone(),
+            "Uninstall the new release. This deletes all its objects, including its claims.",
+            "卸载新的 release。这会删除它的所有对象，包括 PVC。",
+        ),
+        Remedy::Patch(command) => {
+            (command.clone(), "Revert the spec through the API server.", "通过 API 服务器还原 spec。")
+        }
+        Remedy::Overwrite(key) => (
+            again(key, Some(Hazard::Conflict)),
+            "Overwrite the replacement that a controller created.",
+            "覆盖控制器新建的同名对象。",
+        ),
+        Remedy::AwaitBackend(key) => (
+            again(key, None),
+            "Put the webhook back when its Service has a ready Pod.",
+            "待其 Service 有就绪的 Pod 后，恢复该 webhook。",
+        ),
+        Remedy::CheckBackend(key) => (
+            again(key, Some(Hazard::BackendMissing)),
+            "Check that the webhook's server responds, which cetcd cannot do. Then put the webhook back.",
+            "请先确认 webhook 的服务端能够响应（cetcd 无法检查），再恢复该 webhook。",
+        ),
+    };
+    (command, sentence(english, chinese))
+}
+
+/// `undo` has the target that the preview found.
+pub(super) fn of_plan(summary: &Summary, undo: &UndoEtcdKeysRequest, language: Language) -> Vec<EtcdUndoCommand> {
+    // The target of a reversal is not the request's.
+    if undo.reverse.is_some() {
+        return Vec::new();
+    }
+    let mut required: Vec<_> = summary.remedies.iter().map(|remedy| of_remedy(remedy, undo)).collect();
+    let is_cut = required.len() == MAX_REMEDIES;
+    if is_cut || summary.remedies.iter().any(|remedy| matches!(remedy, Remedy::Delete { is_conflict: true, .. })) {
+        // A second return to a moment would also revert the edits that are made in the meantime.
+        let is_moment = undo.change_ids.as_ref().is_none_or(Vec::is_empty);
+        let only_deleted = undo.only_deleted.max((is_moment && !is_cut).then_some(true));
+        let command = UndoEtcdKeysRequest { only_deleted, ..undo.clone() }.command(quote);
+        required.push((command, sentence("Then undo the rest.", "然后撤销其余部分。")));
+    }
+    let left_alone = [
+        (
+            &summary.edited,
+            sentence("Only if the edit is unwanted too, revert it.", "仅当这次修改也是误操作时，才需还原。"),
+        ),
+        (
+            &summary.added,
+            sentence("Only if the new key is unwanted too, remove it.", "仅当新建的键也是误操作时，才需移除。"),
+        ),
+    ];
+    let optional = left_alone.iter().flat_map(|(sample, purpose)| {
+        // A name that was cut is not the key.
+        sample.names.iter().filter(|key| !key.ends_with('…')).take(MAX_LEFT_ALONE).map(move |key| {
+            (
+                UndoEtcdKeysRequest { change_ids: None, ..of_key(undo, key.clone(), None) }.command(quote),
+                purpose.clone(),
+            )
+        })
+    });
+    let described = |required: bool| {
+        move |(command, [english, chinese]): (String, Sentence)| EtcdUndoCommand {
+            command,
+            purpose: if language == Language::Zh { chinese } else { english },
+            required,
+        }
+    };
+    required.into_iter().map(described(true)).chain(optional.map(described(false))).collect()
+}

@@ -1,0 +1,207 @@
+//! Chooses the history that an undo reads from, among the data that [`Restorable`] offers. No I/O.
+
+use std::sync::Arc;
+
+use cetcd_api::Error;
+use cetcd_archive::is_watched;
+use cetcd_core::{
+    Status,
+    backup::{
+        Snapshot,
+        timeline::{Span, TimelineSummary},
+    },
+    restorable::{Choice, Restorable},
+};
+use cetcd_history::rows::ChangeId;
+use cetcd_undo::{
+    Source,
+    branches::{Branches, Copy},
+};
+
+use super::{super::changes::CURRENT, errors};
+
+/// The facts about the running cluster.
+#[derive(Default)]
+pub(super) struct Running {
+    pub cluster_id: u64,
+    /// The ID of its history.
+    pub branch: String,
+    pub revision: u64,
+    /// The revision after which that history is its own.
+    pub fork: u64,
+    pub was_recovered: bool,
+    /// Whether the watch of the newest timeline has found other data in it.
+    pub has_diverged: bool,
+    /// The timeline that a healthy archiver is extending.
+    pub continued: Option<String>,
+}
+
+pub(super) fn fork(status: &Status) -> u64 {
+    let restored = status.restored.as_ref().map(|restored| (restored.at, status.revision));
+    let recovered = status.recovered.as_ref().map(|recovered| (recovered.at, recovered.from.revision));
+    restored.max(recovered).filter(|_| !status.has_lost_history()).map_or(0, |(_, revision)| revision.unsigned_abs())
+}
+
+/// The histories of an instance.
+pub(in super::super) struct Histories {
+    /// The ID of the running cluster's.
+    pub branch: String,
+    /// The timelines that the running cluster is known to continue.
+    pub own: Vec<String>,
+    /// Those that it is known not to continue.
+    pub others: Vec<String>,
+    branches: Branches,
+}
+
+/// The name of the newest restorable snapshot that is wanted.
+pub(super) fn newest_snapshot(restorable: &Restorable, is_wanted: impl Fn(&Choice) -> bool) -> Option<(&str, &Choice)> {
+    restorable.snapshots.iter().find_map(|choice| match choice {
+        Choice::Snapshot { name, .. } if is_wanted(choice) => Some((name.as_str(), choice)),
+        _ => None,
+    })
+}
+
+impl Histories {
+    /// Data that cannot be restored is never chosen, but still shows that a revision was used twice.
+    pub(super) fn of(
+        running: Running,
+        restorable: &Restorable,
+        timelines: &[TimelineSummary],
+        snapshots: &[Arc<Snapshot>],
+    ) -> Self {
+        let (mut own, mut others, mut copies) = (Vec::new(), Vec::new(), Vec::new());
+        for (age, TimelineSummary { id, cluster_id, branch, .. }) in timelines.iter().rev().enumerate() {
+            // An earlier release recorded no branch, and a new timeline may not have its first base yet.
+            let seems_own =
+                cluster_id.is_none_or(|own| own == running.cluster_id) && (age == 0 || !running.was_recovered);
+            let is_own = branch.as_ref().map_or(seems_own, |own| own.id == running.branch);
+            if is_own && !(is_watched(id) && age == 0 && running.has_diverged) {
+                // Only a running watch shows that an attached cluster was not replaced. Otherwise that is unknown.
+                own.extend((!is_watched(id) || running.continued.as_ref() == Some(id)).then(|| id.clone()));
+                continue;
+            }
+            others.push(id.clone());
+            for (spans, floor) in [(&restorable.ranges, 0), (&restorable.gaps, running.fork + 1)] {
+                copies.extend(spans.iter().filter(|span| span.timeline == *id).map(|Span { from, to, .. }| Copy {
+                    branch: branch.as_ref().map_or(id, |own| &own.id).clone(),
+                    source: Source::Timeline(id.clone()),
+                    revisions: from.revision.unsigned_abs().max(floor)..=to.revision.unsigned_abs(),
+                }));
+            }
+        }
+        let copy_of = |snapshot: &Arc<Snapshot>| {
+            let branch = snapshot.branch().filter(|own| own.id != running.branch && !snapshot.deleting)?.id.clone();
+            let revisions = 0..=snapshot.contents.as_ref()?.revision.unsigned_abs();
+            let is_it = |choice: &Choice| matches!(choice, Choice::Snapshot { name, .. } if *name == snapshot.name);
+            Some((
+                restorable.snapshots.iter().any(is_it),
+                Copy { branch, source: Source::Snapshot(snapshot.name.clone()), revisions },
+            ))
+        };
+        let mut of_snapshots: Vec<(bool, Copy)> = snapshots.iter().filter_map(copy_of).collect();
+        of_snapshots.sort_by_key(|(is_restorable, copy)| (!is_restorable, *copy.revisions.end()));
+        copies.extend(of_snapshots.into_iter().map(|(_, copy)| copy));
+        let branches = Branches { current: running.revision, fork: running.fork, others: copies };
+        Self { branch: running.branch, own, others, branches }
+    }
+
+    /// The revision after which the cluster's history is its own.
+    pub fn fork(&self) -> u64 {
+        self.branches.fork
+    }
+
+    pub fn source(&self, timeline: Option<&str>, revision: u64) -> Result<Source, Error> {
+        match timeline {
+            Some(timeline) if timeline == CURRENT || self.own.iter().any(|own| own == timeline) => Ok(Source::Cluster),
+            Some(timeline) => Ok(Source::Timeline(timeline.to_owned())),
+            None => self.branches.choose(revision).map_err(|sources| errors::ambiguous_revision(revision, &sources)),
+        }
+    }
+
+    /// The one history that has all of these changes.
+    pub fn source_of(&self, timeline: Option<&str>, ids: &[ChangeId]) -> Result<Source, Error> {
+        if timeline.is_some() {
+            return self.source(timeline, 0);
+        }
+        let mut sources = Vec::new();
+        for revision in ids.iter().flat_map(|id| [id.first, id.last]) {
+            for source in self.branches.choose(revision).map_or_else(|all| all, |one| vec![one]) {
+                // A snapshot has no list of changes, but the ID may have been listed before the restore.
+                sources.extend((!sources.contains(&source)).then_some(source));
+            }
+            if sources.len() > 1 {
+                sources.retain(|source| !matches!(source, Source::Snapshot(_)));
+                return Err(errors::ambiguous_revision(revision, &sources));
+            }
+        }
+        Ok(sources.pop().unwrap_or(Source::Cluster))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use cetcd_core::{
+        backup::{
+            Branch,
+            timeline::{ArchiveSummary, Point},
+        },
+        restorable::{Cluster, Sources, State},
+    };
+
+    use super::*;
+
+    /// The cluster is at revision 50 of the branch `b`. The archive has 1 to 20 of the branch `a`, and has lost 21 to 30.
+    fn histories(newest: &str, running: Running) -> Histories {
+        let point = |index: u64| Point { index, revision: index.cast_signed(), ..Point::default() };
+        let span = |timeline: &str, from, to| Span { timeline: timeline.to_owned(), from: point(from), to: point(to) };
+        let timeline = |id: &str, number, branch: &str| TimelineSummary {
+            id: id.to_owned(),
+            cluster_id: None,
+            branch: Some(Branch { number, id: branch.to_owned() }),
+            start: point(1),
+            reached: point(30),
+            needs: Vec::new(),
+            is_rival: false,
+        };
+        let archive = ArchiveSummary {
+            timelines: vec![timeline("1-a", 1, "a"), timeline(newest, 2, "b")],
+            spans: vec![span("1-a", 1, 20), span(newest, running.fork, 50)],
+            gaps: vec![span("1-a", 20, 30)],
+            ..ArchiveSummary::default()
+        };
+        let cluster = Cluster::new(State::Serving);
+        let restorable =
+            Restorable::of(&Sources { snapshots: &[], unlisted: &[], archive: &archive, cluster: &cluster });
+        Histories::of(Running { branch: "b".to_owned(), revision: 50, ..running }, &restorable, &archive.timelines, &[])
+    }
+
+    #[test]
+    fn only_restorable_data_is_chosen_but_all_makes_a_revision_ambiguous() {
+        let histories = histories("2-b", Running { fork: 25, ..Running::default() });
+        let old = Some(Source::Timeline("1-a".to_owned()));
+        let chosen = [5, 22, 28, 40].map(|revision| histories.source(None, revision).ok());
+        assert_eq!(chosen, [old, Some(Source::Cluster), None, Some(Source::Cluster)]);
+        assert_eq!(histories.source(Some("2-b"), 28).ok(), Some(Source::Cluster));
+    }
+
+    #[test]
+    fn changes_must_all_be_in_one_history() {
+        let histories = histories("2-b", Running { fork: 10, ..Running::default() });
+        let source = |timeline, ids: &str| {
+            histories.source_of(timeline, &ids.split(' ').filter_map(ChangeId::parse).collect::<Vec<_>>()).ok()
+        };
+        assert_eq!(source(None, "a@35-40 b@45"), Some(Source::Cluster));
+        assert_eq!([source(None, "a@5-15"), source(None, "a@5 a@40")], [None, None]);
+        assert_eq!(source(Some(CURRENT), "a@15"), Some(Source::Cluster));
+    }
+
+    #[test]
+    fn a_watched_timeline_is_the_clusters_only_while_its_watch_runs() {
+        let id = "2-watch-b".to_owned();
+        let judged =
+            |running| Some(histories(&id, running)).map(|all| (all.own.contains(&id), all.others.contains(&id)));
+        assert_eq!(judged(Running { continued: Some(id.clone()), ..Running::default() }), Some((true, false)));
+        assert_eq!(judged(Running::default()), Some((false, false)));
+        assert_eq!(judged(Running { has_diverged: true, ..Running::default() }), Some((false, true)));
+    }
+}

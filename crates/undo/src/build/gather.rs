@@ -1,0 +1,171 @@
+//! Collects the keys that some changes wrote or took with them, and the state in which they left each.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use cetcd_history::Past;
+use cetcd_kube_storage::{
+    content,
+    layout::Roots,
+    name::Name,
+    object::{Object, is_deleting},
+    resources::DEFINITIONS,
+    undo::{Link, Selector},
+};
+use sha2::{Digest, Sha256};
+
+use super::copied;
+use crate::{Error, Request, Result, Scope, Selection, Span, State, Step, changes::Written};
+
+type Fingerprint = [u8; 32];
+
+/// One key of the changes.
+#[derive(Clone, Copy)]
+pub(super) struct Touch {
+    /// The position of the span whose earlier state is wanted.
+    span: usize,
+    /// The last revision of the changes that wrote it, and the content that they left. `None` if they deleted it.
+    left: (u64, Option<Fingerprint>),
+    /// Whether somebody else changed it between two of them.
+    pub is_interrupted: bool,
+    /// [`Written::Deleted`] if they only deleted it, and [`Written::Put`] if they never did.
+    pub written: Written,
+    /// How it belongs to a deleted object, unless the changes name it themselves.
+    pub link: Option<Link>,
+}
+
+impl Touch {
+    /// Whether the key is as the changes left it.
+    pub fn is_intact(&self, roots: &Roots, key: &[u8], current: Option<&State>) -> bool {
+        self.left.1 == fingerprint(roots, key, current)
+    }
+}
+
+/// `None` for a key that is missing or marked for deletion.
+fn fingerprint(roots: &Roots, key: &[u8], state: Option<&State>) -> Option<Fingerprint> {
+    let value = &state?.value;
+    match roots.object(key).and_then(|_| content::digest(value)) {
+        Some(digest) => (is_deleting(value) != Some(true)).then_some(digest),
+        None => Some(Sha256::digest(value).into()),
+    }
+}
+
+fn get(copy: &Past, key: &[u8]) -> Result<Option<State>> {
+    let mut found = None;
+    copy.visit(key, |pair| {
+        found = (pair.key == key).then(|| State::copied(pair));
+        false
+    })?;
+    Ok(found)
+}
+
+/// The keys of an undo of changes.
+pub(super) struct Gathered<'a> {
+    /// For each span, the keys before and after it.
+    copies: &'a [[Past; 2]],
+    pub keys: BTreeMap<Vec<u8>, Touch>,
+}
+
+impl<'a> Gathered<'a> {
+    pub fn of(request: &Request, copies: &'a [[Past; 2]]) -> Result<Self> {
+        let mut spans: Vec<(usize, &Span)> = request.changes.spans.iter().enumerate().collect();
+        spans.sort_by_key(|(_, span)| (span.before, span.after));
+        let (mut all, mut selected) = (Self { copies, keys: BTreeMap::new() }, BTreeSet::new());
+        for (position, span) in &spans {
+            all.add_writes(*position, span)?;
+        }
+        for (position, span) in spans {
+            all.add_dependents(position, span)?;
+            if let Selection::Objects(subject, _) = &request.selection {
+                let mut selector = Selector::new(subject);
+                objects(&copies[position][0], span, |key, name, object, at| selector.add(key, name, object, at))?;
+                selected.extend(selector.finish().map_err(Error::Ambiguous)?.into_keys());
+                objects(&copies[position][1], span, |key, name, object, _| {
+                    (subject.is(name, &object.kind) || subject.contains(name)) && selected.insert(key.to_vec())
+                })?;
+            }
+        }
+        let (scope, has_subject) = (Scope::of(&request.selection), matches!(request.selection, Selection::Objects(..)));
+        all.keys.retain(|key, _| scope.contains(key) && (!has_subject || selected.contains(key)));
+        Ok(all)
+    }
+
+    /// The keys in order, each with its state before the first of its changes.
+    pub fn steps(&self) -> impl Iterator<Item = Result<Step>> {
+        self.keys
+            .iter()
+            .map(|(key, touch)| Ok(Step { key: key.clone(), wanted: self.wanted(key, touch)?, ..Step::default() }))
+    }
+
+    fn wanted(&self, key: &[u8], touch: &Touch) -> Result<Option<State>> {
+        get(&self.copies[touch.span][0], key)
+    }
+
+    fn add_writes(&mut self, position: usize, span: &Span) -> Result<()> {
+        let ([before, after], roots) = (&self.copies[position], span.roots());
+        for (key, &written) in &span.keys {
+            let state = if written == Written::Deleted { None } else { get(after, key)? };
+            let left = (span.after, fingerprint(&roots, key, state.as_ref()));
+            let Some(touch) = self.keys.get_mut(key) else {
+                self.keys
+                    .insert(key.clone(), Touch { span: position, left, is_interrupted: false, written, link: None });
+                continue;
+            };
+            touch.is_interrupted |=
+                touch.left.0 <= span.before && !touch.is_intact(&roots, key, get(before, key)?.as_ref());
+            touch.written = if touch.written == written { written } else { Written::Replaced };
+            touch.left = touch.left.max(left);
+        }
+        Ok(())
+    }
+
+    /// Kubernetes may remove the contents and dependents of a deleted object long after the change.
+    fn add_dependents(&mut self, position: usize, span: &Span) -> Result<()> {
+        if span.deleted_objects().next().is_none() {
+            return Ok(());
+        }
+        let mut selector = Selector::default();
+        let has_service = span.deleted_objects().any(|name| name.resource == "services");
+        objects(&self.copies[position][0], span, |key, name, object, revisions| {
+            // History hides all endpoints, also those that a person wrote for a Service without a selector.
+            let service = (name.resource == "endpoints").then(|| name.key_of("services", &name.namespace, &name.name));
+            let is_own_slice = has_service && name.resource == "endpointslices" && object.owners().is_empty();
+            let causes = [name.namespace_key(), name.definition_key(), service];
+            let is_deleted = is_own_slice || span.deletes(key) || causes.iter().flatten().any(|key| span.deletes(key));
+            // An object that was already marked belongs to an earlier deletion.
+            !object.is_deleting() && selector.offer(key, name, object, revisions, is_deleted)
+        })?;
+        // Of the controllers, only operators own Secrets.
+        let may_guess = span.deleted_objects().any(|name| name.is_custom() || name.resource == DEFINITIONS);
+        for (key, link) in selector.finish().map_err(Error::Ambiguous)? {
+            let deleted = Touch {
+                span: position,
+                left: (span.after, None),
+                is_interrupted: false,
+                written: Written::Deleted,
+                link: Some(link),
+            };
+            let is_new = match self.keys.get(&key) {
+                // A later change has only the end of its deletion.
+                Some(known) if known.span != position && known.written == Written::Deleted => {
+                    self.wanted(&key, known)?.is_some_and(|state| is_deleting(&state.value) == Some(true))
+                }
+                Some(_) => false,
+                None => may_guess || link != Link::Guess,
+            };
+            self.keys.extend(is_new.then_some((key, deleted)));
+        }
+        Ok(())
+    }
+}
+
+/// Visits the objects of a copy, with the revisions of their creation and their last write.
+fn objects<T>(copy: &Past, span: &Span, mut visit: impl FnMut(&[u8], &Name, &Object, (u64, u64)) -> T) -> Result<()> {
+    let roots = span.roots();
+    for found in copied(copy) {
+        let (key, state) = found?;
+        if let Some((name, object)) = Name::of(&roots, &key).zip(Object::parse(&state.value)) {
+            visit(&key, &name, &object, (state.created, state.written));
+        }
+    }
+    Ok(())
+}

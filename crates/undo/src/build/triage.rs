@@ -1,0 +1,75 @@
+//! Decides whether a key that differs is part of the undo, and which part of an object is written. No I/O.
+
+use cetcd_kube_storage::{
+    content::Edit,
+    object::Object,
+    undo::{Change, Goal, Hazard},
+};
+
+use crate::{Options, Skip, Step};
+
+/// Why a key that is not written is named.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Aside {
+    /// It has other content than at the target.
+    Edited,
+    /// It was created after the target.
+    Added,
+    /// It was marked for deletion before the target.
+    Marked,
+}
+
+#[derive(Default)]
+pub(super) struct Triage {
+    pub is_step: bool,
+    pub edit: Option<Edit>,
+    pub aside: Option<Aside>,
+}
+
+/// `change` is `None` for a plain key, which must differ.
+pub(super) fn triage(step: &Step, change: Option<&Change>, only_deleted: bool, options: &Options) -> Triage {
+    let Some(current) = &step.current else { return Triage { is_step: true, ..Triage::default() } };
+    let named = |aside| (current.lease == 0 && !change.is_some_and(is_routine)).then_some(aside);
+    let either = |is_step: bool, aside| Triage { is_step, edit: None, aside: named(aside).filter(|_| !is_step) };
+    let Some(wanted) = &step.wanted else { return either(!only_deleted && !options.keep_new, Aside::Added) };
+    let Some(change) = change.filter(|change| change.is_update()) else {
+        return either(!only_deleted || change.is_some_and(|change| change.is_replaced), Aside::Edited);
+    };
+    let states = [&change.wanted, &change.current].map(Option::as_ref);
+    // A manifest that no API server stored has no UID.
+    let is_editable = states.iter().all(|one| one.and_then(Object::uid).is_some_and(|uid| !uid.is_empty()));
+    let is_same = is_editable && change.facts.is_same_content && wanted.lease == current.lease;
+    match states.map(|one| one.is_some_and(Object::is_deleting)) {
+        // The status of a namespace or a CRD says that it is terminating, so it gets its earlier bytes.
+        [false, true] if change.name.is_container() || !is_editable => Triage { is_step: true, ..Triage::default() },
+        [false, true] if only_deleted || is_same || change.facts.is_fixed => {
+            Triage { is_step: true, edit: Some(Edit::Mark), aside: named(Aside::Edited).filter(|_| !is_same) }
+        }
+        [true, true] if only_deleted => {
+            let is_excluded = options.exclude.iter().any(|pattern| pattern.matches(&change.name, change.kind()));
+            Triage {
+                aside: (!is_excluded && change.name.resource != "pods").then_some(Aside::Marked),
+                ..Triage::default()
+            }
+        }
+        [was_marked, is_marked] if is_same && (only_deleted || was_marked == is_marked) => Triage::default(),
+        _ => Triage { edit: is_editable.then_some(Edit::Content), ..either(!only_deleted, Aside::Edited) },
+    }
+}
+
+/// Whether controllers make such a difference in a healthy cluster.
+fn is_routine(change: &Change) -> bool {
+    let is_spawned = change.wanted.is_none() && change.current.as_ref().is_some_and(|now| !now.owners().is_empty());
+    cetcd_history::is_routine(0, Some(&change.name)) || change.is_rollout() || is_spawned
+}
+
+/// Whether the undo fails to reach its goal if it leaves this key out.
+pub(super) fn remains(skip: Skip, change: Option<&Change>, goal: Goal) -> bool {
+    match (goal, skip) {
+        (Goal::Reversal, _) | (_, Skip::Kubernetes(Hazard::Excluded)) => false,
+        _ if change.is_some_and(|change| change.stops_deletion() && change.name.resource != "pods") => true,
+        (Goal::Moment, _)
+        | (_, Skip::LeaseGone | Skip::Lock | Skip::Kubernetes(Hazard::StaleState | Hazard::Internal)) => false,
+        (Goal::Change, _) => !change.is_some_and(Change::is_as_good),
+    }
+}

@@ -1,0 +1,107 @@
+//! The writes that an undo of changes reverts. No I/O.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
+
+use cetcd_kube_storage::{
+    layout::{Roots, roots_of_cluster},
+    name::Name,
+    resources::DEFINITIONS,
+    undo::Subject,
+};
+
+use crate::{Scope, Selection};
+
+/// For deletions in more namespaces, the whole cluster is read once.
+const MAX_NAMESPACES: usize = 8;
+
+/// The changes to revert. Without any, an undo returns its selection to one revision.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Changes {
+    /// Their IDs, which name the plan.
+    pub ids: Vec<String>,
+    /// Their writes, in any order. They are not needed once the plan exists.
+    pub spans: Arc<[Span]>,
+}
+
+/// Some of the writes between two revisions.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Span {
+    /// The revision before the first write.
+    pub before: u64,
+    /// The revision of the last write.
+    pub after: u64,
+    pub(crate) root: Option<Vec<u8>>,
+    pub(crate) keys: BTreeMap<Vec<u8>, Written>,
+}
+
+/// The sum of a key's writes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Written {
+    Put,
+    /// It was removed, or marked for deletion.
+    Deleted,
+    /// It was deleted, and then written again.
+    Replaced,
+}
+
+impl Span {
+    /// Starts without writes. `root` is that of a Kubernetes cluster.
+    pub fn new(before: u64, after: u64, root: Option<Vec<u8>>) -> Self {
+        Self { before, after, root, keys: BTreeMap::new() }
+    }
+
+    /// Adds the next write. A write that leaves a mark is a deletion too.
+    pub fn add(&mut self, key: Vec<u8>, is_deletion: bool) {
+        let written = self.keys.entry(key).or_insert(Written::Put);
+        *written = match *written {
+            _ if is_deletion => Written::Deleted,
+            Written::Put => Written::Put,
+            Written::Deleted | Written::Replaced => Written::Replaced,
+        };
+    }
+
+    pub(crate) fn roots(&self) -> Roots {
+        self.root.as_deref().map_or_else(Roots::default, Roots::with)
+    }
+
+    pub(crate) fn deletes(&self, key: &[u8]) -> bool {
+        self.keys.get(key).is_some_and(|written| *written != Written::Put)
+    }
+
+    pub(crate) fn deleted_objects(&self) -> impl Iterator<Item = Name> {
+        let roots = self.roots();
+        let deleted = self.keys.iter().filter(|(_, written)| **written != Written::Put);
+        deleted.filter_map(move |(key, _)| Name::of(&roots, key))
+    }
+
+    /// The keys to read at [`Self::before`]: its own, and those of the objects that may have been deleted with them.
+    pub fn scopes_before(&self) -> Vec<Scope> {
+        let (mut namespaces, mut clusters) = (BTreeSet::new(), BTreeSet::new());
+        for name in self.deleted_objects() {
+            if !name.home().is_empty() {
+                namespaces.insert((name.home().to_owned(), name.root.clone()));
+            }
+            let owns_anywhere = name.resource == DEFINITIONS || name.is_custom() && name.namespace.is_empty();
+            if owns_anywhere || namespaces.len() > MAX_NAMESPACES {
+                clusters.insert(name.root);
+            }
+        }
+        namespaces.retain(|(_, root)| !clusters.contains(root));
+        let of_namespace = |(name, root)| Scope::of(&Selection::Objects(Subject::Namespace(name), root));
+        let of_clusters = clusters.iter().flat_map(|root| roots_of_cluster(root)).map(Scope::prefix);
+        let mut scopes: Vec<Scope> = namespaces.into_iter().map(of_namespace).chain(of_clusters).collect();
+        let others = self.keys.keys().filter(|key| !scopes.iter().any(|scope| scope.contains(key))).cloned().collect();
+        scopes.push(Scope::of_keys(others));
+        scopes
+    }
+
+    /// The keys to read at [`Self::after`].
+    pub fn scopes_after(&self) -> Vec<Scope> {
+        let left = self.keys.iter().filter(|(_, written)| **written != Written::Deleted);
+        let keys: Vec<Vec<u8>> = left.map(|(key, _)| key.clone()).collect();
+        if keys.is_empty() { Vec::new() } else { vec![Scope::of_keys(keys)] }
+    }
+}

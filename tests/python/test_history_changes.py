@@ -1,0 +1,203 @@
+"""The list of changes, and undoing its rows, against a dictionary."""
+
+import contextlib
+import json
+import re
+import shlex
+
+import pytest
+from support import archive
+from support.clients import Sdk
+from support.command import cetcd, output_of
+from support.etcd import Client, _field, _int_field, _revision
+from support.members import made
+from support.moments import call
+from support.production import put_many
+from support.server import needs_own_members
+from support.undo import reversal
+
+pytestmark = [needs_own_members]
+REFUSED = 3
+KEYS = [f"{folder}{name}" for folder in ("/app/", "/app/deep/", "/数据 x/", "/") for name in "abc"]
+
+
+class Store:
+    """An instance, and the dictionary that it should equal at each revision."""
+
+    def __init__(self, server, instance, client, is_archived):
+        self.server, self.id, self.client, self.is_archived = server, instance, client, is_archived
+        self.keys, self.log = {}, {}
+
+    def write(self, changes):
+        """Makes one transaction. A value of None deletes its key."""
+        operations = (
+            _field(3, _field(1, key.encode())) if value is None else _field(2, _field(1, key.encode()) + _field(2, value.encode()))
+            for key, value in changes.items()
+        )
+        request = b"".join(_field(2, operation) for operation in operations)
+        revision = _revision(self.client.channel.unary_unary("/etcdserverpb.KV/Txn")(request, timeout=30))
+        self.log[revision] = {key: (self.keys.get(key), value) for key, value in changes.items()}
+        self.keys = {key: value for key, value in {**self.keys, **changes}.items() if value is not None}
+        return revision
+
+    def delete(self, folder):
+        call(self.client, "KV/DeleteRange", _field(1, folder.encode()) + _field(2, f"{folder[:-1]}0".encode()))
+
+    def compact(self):
+        revision = self.client.put("compact_rev_key", "")
+        if self.is_archived:
+            archive.archived(self.server, self.id, revision)
+        call(self.client, "KV/Compact", _int_field(1, revision))
+
+    def history(self, *words):
+        return cetcd(self.server, "history", self.id, *words, "-o", "json")
+
+    def undo(self, *words, code=0):
+        return output_of(self.server, "undo", self.id, *words, code=code)
+
+
+@pytest.fixture
+def start(patient_server, version, tmp_path):
+    with contextlib.ExitStack() as stack:
+
+        def one(is_archived):
+            instance, etcd, certificates = made(patient_server, version, tmp_path, 1)
+            stack.callback(cetcd, patient_server, "delete", instance)
+            if is_archived:
+                archive.enable(patient_server, instance)
+            return Store(patient_server, instance, stack.enter_context(Client(etcd["Endpoint"], certificates)), is_archived)
+
+        yield one
+
+
+both_sources = pytest.mark.parametrize("is_archived", [False, pytest.param(True, marks=pytest.mark.variant)])
+
+
+def write_randomly(store, chance, count):
+    store.client.grant(7)
+    for number in range(count):
+        folder, kind = chance.choice(["/app/", "/app/deep/", "/数据 x/"]), chance.random()
+        if kind < 0.15:
+            store.client.put_leased(["session/a"], 7)
+        elif kind < 0.25 and (keys := [key for key in store.keys if key.startswith(folder)]):
+            store.write(dict.fromkeys(keys))
+        else:
+            keys = chance.sample(KEYS, chance.choice([1, 1, 1, 1, 3]))
+            store.write({key: None if key in store.keys and chance.random() < 0.4 else f"value {number}" for key in keys})
+
+
+def writes_of(store, row):
+    """The values before and after a row, by key. Its differences must equal the log."""
+    writes = {}
+    for one in store.history("--change", row["Id"], "--values")["Changes"]:
+        key = one["Key"].replace(r"\x20", " ")
+        assert key not in writes, "a row writes a key once"
+        writes[key] = tuple(one[side] and one[side]["Content"] for side in ("Previous", "Value"))
+        assert writes[key] == store.log[one["Revision"]][key]
+    return writes
+
+
+@both_sources
+def test_undoing_random_changes_agrees_with_a_dictionary(start, chance, is_archived):
+    store = start(is_archived)
+    write_randomly(store, chance, 40)
+    listed = store.history()
+    rows = listed["Changes"]
+    assert listed["HiddenCount"] == 40 - len(store.log)
+    assert sum(row[f"{action}Count"] for row in rows for action in ("Created", "Updated", "Deleted")) == sum(map(len, store.log.values()))
+    paged, page = [], {"Next": ""}
+    while page["Next"] is not None:
+        page = Sdk(store.server).extension("DescribeEtcdChanges", {"InstanceId": store.id, "Limit": 3, "After": page["Next"]})
+        paged += page["Changes"]
+    # The earlier updates of a running row have rows on later pages.
+    assert any(row["Running"] for row in rows) or [row["Id"] for row in paged] == [row["Id"] for row in rows]
+    if is_archived:
+        store.compact()
+
+    # The newest rows in their order, which mostly revert, and then any, whose keys were mostly written again.
+    for row in rows[:6] + chance.sample(rows[6:], min(6, len(rows[6:]))):
+        writes = writes_of(store, row)
+        is_blocked = any(store.keys.get(key) not in values for key, values in writes.items())
+        reverted = {key: before for key, (before, after) in writes.items() if store.keys.get(key) == after}
+        store.undo("--change", row["Id"], code=int(is_blocked))
+        store.keys = {key: value for key, value in {**store.keys, **reverted}.items() if value is not None}
+        assert store.client.prefix("/") == store.keys, row
+
+
+@pytest.mark.variant
+@both_sources
+def test_a_deleted_key_returns_with_its_last_value(start, is_archived):
+    store = start(is_archived)
+    for key, value in (("a", "old"), ("tmp", "old"), ("tmp", None), ("a", "new"), ("b", "new")):
+        store.write({f"/flags/{key}": value})
+    store.delete("/flags/")
+    row, expected = store.history()["Changes"][0], {"/flags/a": "new", "/flags/b": "new"}
+    preview = store.undo("--prefix", "/flags/", "--deleted", "--dry-run")
+    output = store.undo("--change", row["Id"])
+    assert store.client.prefix("/") == expected
+    assert (row["Time"] or "time is unknown") in output
+    cetcd(store.server, *reversal(output))
+    assert not store.client.prefix("/")
+    store.undo("--prefix", "/flags/", "--deleted", *shlex.split(re.search(r"To include them, add `(.*?)`", preview)[1]))
+    assert store.client.prefix("/") == {**expected, "/flags/tmp": "old"}
+
+    for number in range(150):
+        store.client.put(f"/services/{number}/address", "a")
+    store.delete("/services/")
+    assert store.history()["Changes"][0]["Summary"] == "deleted 150 keys in /services/"
+
+
+def stored(kind, name, data="", **metadata):
+    return json.dumps({"apiVersion": "v1", "kind": kind, "metadata": {"uid": name, **metadata}, "data": {"a": data}}, separators=(",", ":"))
+
+
+@pytest.mark.variant
+@both_sources
+def test_a_mark_counts_as_a_deletion_and_secrets_stay_hidden(start, is_archived):
+    store, held, secret = start(is_archived), "/registry/configmaps/shop/held", "/registry/secrets/shop/db"
+    store.write({f"/registry/namespaces/{name}": stored("Namespace", name) for name in ("kube-system", "shop")})
+    store.write({secret: stored("Secret", "db", "b2xk"), held: stored("ConfigMap", "held")})
+    store.write({secret: stored("Secret", "db", "bmV3")})
+    mark = store.write({held: stored("ConfigMap", "held", deletionTimestamp="2026-01-01T00:00:00Z", finalizers=["a", "b"])})
+    store.write({held: stored("ConfigMap", "held", deletionTimestamp="2026-01-01T00:00:00Z", finalizers=["a"])})
+    deletion, edit, *_ = store.history()["Changes"]
+    assert [deletion["Summary"], edit["Summary"]] == ["deleted configmap/held", "secret/db: data"]
+    for flags in ([], ["-o", "json"], ["--show-secrets"]):
+        assert ("bmV3" in output_of(store.server, "history", store.id, "--change", edit["Id"], *flags)) == ("--show-secrets" in flags)
+    for scope in ([], ["--namespace", "shop"], [held]):
+        assert [(one["Revision"], one["MarksDeletion"]) for one in store.history("--deleted", *scope)["Changes"]] == [(mark, True)]
+    for scope in (["--namespace", "shop"], ["--prefix", "/registry/configmaps/", "--deleted"], [held, "--deleted"]):
+        assert f"began at revision {mark}" in store.undo(*scope, "--dry-run")
+
+
+@pytest.mark.variant
+def test_an_id_without_its_history_is_refused(start):
+    store = start(False)
+    revision = store.write({"/a/1": "one"})
+    for command in ("history", "undo"):
+        for change, words in (("nonsense", "must be an ID"), (f"/b/@{revision}", "no change"), ("/a/@2-99", "no change")):
+            assert words in cetcd(store.server, command, store.id, "--change", change, code=REFUSED)
+    output = store.undo("--change", f"/a/@{revision}")
+    store.compact()
+    assert not store.history()["Changes"]
+    assert "gap" in store.undo("--change", f"/a/@{revision}", code=REFUSED)
+    cetcd(store.server, *reversal(output))
+    assert store.client.prefix("/") == {"/a/1": "one"}
+
+
+@pytest.mark.variant
+def test_the_list_continues_in_etcd_where_the_archive_ends(start):
+    store = start(False)
+    put_many(store.client, "/before/", 5000)
+    archive.enable(store.server, store.id)
+    store.delete("/before/")
+    archive.archived(store.server, store.id, store.client.status()["revision"])
+    cetcd(store.server, "archive", "disable", store.id)
+    store.write({"/after/a": "1"})
+    rows, after = [], []
+    while after is not None:
+        page = store.history("-n", "1", *after)
+        rows += page["Changes"]
+        after = page["Next"] and ["--after", page["Next"]]
+    assert [row["Summary"] for row in rows] == ["created /after/a", "deleted 5000 keys in /before/", "created 5000 keys in /before/"]
+    assert cetcd(store.server, "undo", store.id, "--change", rows[1]["Id"], "--dry-run", "-o", "json")["TotalCount"] == 5000
