@@ -17,7 +17,7 @@ from support.server import needs_own_members
 from support.undo import reversal
 
 pytestmark = [needs_own_members]
-REFUSED = 3
+REFUSED, NOT_FOUND = 3, 4
 KEYS = [f"{folder}{name}" for folder in ("/app/", "/app/deep/", "/数据 x/", "/") for name in "abc"]
 
 
@@ -175,8 +175,9 @@ def test_an_id_without_its_history_is_refused(start):
     store = start(False)
     revision = store.write({"/a/1": "one"})
     for command in ("history", "undo"):
-        for change, words in (("nonsense", "must be an ID"), (f"/b/@{revision}", "no change"), ("/a/@2-99", "no change")):
-            assert words in cetcd(store.server, command, store.id, "--change", change, code=REFUSED)
+        assert "must be an ID" in cetcd(store.server, command, store.id, "--change", "nonsense", code=REFUSED)
+        for change in (f"/b/@{revision}", "/a/@2-99"):
+            assert "no change" in cetcd(store.server, command, store.id, "--change", change, code=NOT_FOUND)
     output = store.undo("--change", f"/a/@{revision}")
     store.compact()
     assert not store.history()["Changes"]

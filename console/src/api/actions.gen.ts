@@ -21,6 +21,7 @@ import type {
   EtcdCa,
   EtcdCaInput,
   EtcdCertificate,
+  EtcdChange,
   EtcdClient,
   EtcdCondition,
   EtcdCredential,
@@ -621,6 +622,23 @@ export interface DescribeEtcdCertificatesResponse {
   RequestId: string
 }
 
+export interface DescribeEtcdChangesRequest {
+  InstanceId: string
+  From?: string | null
+  To?: string | null
+  MinDeletions?: number | null
+  Limit?: number | null
+  After?: string | null
+}
+
+export interface DescribeEtcdChangesResponse {
+  Changes: EtcdChange[]
+  HiddenCount: number
+  Next?: string | null
+  Coverage: EtcdHistoryCoverage
+  RequestId: string
+}
+
 export interface DescribeEtcdChargeRequest {
   InstanceId: string
 }
@@ -761,6 +779,8 @@ export interface DescribeEtcdHistoryRequest {
   Namespace?: string | null
   WithoutRoutine?: boolean | null
   IncludeUncompacted?: boolean | null
+  ChangeId?: string | null
+  Timeline?: string | null
   Limit?: number | null
   After?: string | null
 }
@@ -1068,6 +1088,7 @@ export interface DescribeEtcdUndoRequest {
   After?: string | null
   Namespace?: string | null
   Object?: string | null
+  ChangeIds?: string[] | null
   Exclude?: string[] | null
   OnlyDeleted?: boolean | null
   SnapshotName?: string | null
@@ -1921,6 +1942,7 @@ export interface UndoEtcdKeysRequest {
   After?: string | null
   Namespace?: string | null
   Object?: string | null
+  ChangeIds?: string[] | null
   Exclude?: string[] | null
   OnlyDeleted?: boolean | null
   SnapshotName?: string | null
@@ -2077,6 +2099,7 @@ export interface Actions {
   DescribeEtcdBackups: { request: DescribeEtcdBackupsRequest; response: DescribeEtcdBackupsResponse }
   DescribeEtcdBusyKeys: { request: DescribeEtcdBusyKeysRequest; response: DescribeEtcdBusyKeysResponse }
   DescribeEtcdCertificates: { request: DescribeEtcdCertificatesRequest; response: DescribeEtcdCertificatesResponse }
+  DescribeEtcdChanges: { request: DescribeEtcdChangesRequest; response: DescribeEtcdChangesResponse }
   DescribeEtcdCharge: { request: DescribeEtcdChargeRequest; response: DescribeEtcdChargeResponse }
   DescribeEtcdClients: { request: DescribeEtcdClientsRequest; response: DescribeEtcdClientsResponse }
   DescribeEtcdConfiguration: { request: DescribeEtcdConfigurationRequest; response: DescribeEtcdConfigurationResponse }

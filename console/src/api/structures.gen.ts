@@ -196,6 +196,22 @@ export interface EtcdCertificate {
   IssuedBy?: string | null
 }
 
+export interface EtcdChange {
+  Id: string
+  Timeline: string
+  Time?: string | null
+  FirstRevision: number
+  LastRevision: number
+  Scope: string
+  Users: string[]
+  Tools: string[]
+  Summary: string
+  CreatedCount: number
+  UpdatedCount: number
+  DeletedCount: number
+  Running: boolean
+}
+
 export interface EtcdClient {
   Address?: string | null
   Connections: number
@@ -296,6 +312,7 @@ export interface EtcdKeyChange {
   Index?: number | null
   Revision: number
   Operation: string
+  MarksDeletion: boolean
   Cause: string
   Key: string
   Encoded: string
@@ -622,6 +639,12 @@ export interface EtcdTaskStep {
   FailedMsg?: string | null
 }
 
+export interface EtcdUndoCommand {
+  Command: string
+  Purpose: string
+  Required: boolean
+}
+
 export interface EtcdUndoGroup {
   Kind?: string | null
   Operation: string
@@ -640,6 +663,10 @@ export interface EtcdUndoSummary {
   LacksRoom: boolean
   StopsDeletion: boolean
   NeedsCheck: boolean
+  RemainingCount: number
+  Remaining: string[]
+  LeftAloneCount: number
+  Commands: EtcdUndoCommand[]
 }
 
 export interface EtcdUsage {

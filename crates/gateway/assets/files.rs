@@ -6,14 +6,14 @@ pub(super) static FILES: &[File] = &[
     File {
         path: "/assets/index.css",
         content_type: "text/css; charset=utf-8",
-        etag: r#"W/"fe2f490b6ab603d72e9feadedc41e0be""#,
+        etag: r#"W/"5b55a57765b200f47ada28653b596710""#,
         brotli: include_bytes!("assets/index.css.br"),
         gzip: include_bytes!("assets/index.css.gz"),
     },
     File {
         path: "/assets/index.js",
         content_type: "text/javascript; charset=utf-8",
-        etag: r#"W/"622dbf44bb960206174b88918810b795""#,
+        etag: r#"W/"9eab3c3ec9faff88e3880e0e4534238d""#,
         brotli: include_bytes!("assets/index.js.br"),
         gzip: include_bytes!("assets/index.js.gz"),
     },
@@ -41,7 +41,7 @@ pub(super) static FILES: &[File] = &[
     File {
         path: "/assets/texts.js",
         content_type: "text/javascript; charset=utf-8",
-        etag: r#"W/"0563eb9279e87fc49c80ec0cd6cd108e""#,
+        etag: r#"W/"685304dc02a4d99e7ea95fdb52e90247""#,
         brotli: include_bytes!("assets/texts.js.br"),
         gzip: include_bytes!("assets/texts.js.gz"),
     },

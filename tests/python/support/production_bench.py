@@ -134,9 +134,32 @@ class Cluster(contextlib.ExitStack):
         return seconds
 
 
-def measure_day(kind, options, days=1.0):
+def measure_commands(cluster, production, kind, name):
     """Returns the median seconds of the history, the preview and the list after a restart."""
-    name, histories, previews, growth = kind if days == 1 else f"{kind}, {days:g} days", [], [], []
+    server, histories, previews, growth = cluster.server, [], [], []
+    with production.writing():
+        unit = statistics.median(timed([*cluster.etcdctl, "snapshot", "save", cluster.folder / "unit.db"])[0] for _ in range(ROUNDS))
+        for number in range(1 + ROUNDS):
+            if number:
+                cluster.archived(production.compact())
+                server.stop()
+                server.start()
+            with sampled(lambda: resident_mib(server.process.pid), 0.02) as memory:
+                histories.append(cluster.history())
+                previews.append(cluster.preview(OBJECTS_PER_NAMESPACE + 1, "--namespace", DELETED))
+            growth.append(max(memory) - memory[0])
+        lists = [cluster.list_after_restart(production) for _ in range(ROUNDS)]
+    row(f"{name}: `etcdctl snapshot save`, the unit", f"{unit:.2f} s for {disk_mib(cluster.folder / 'unit.db'):.0f} MiB")
+    for what, (first, *later), limit in (("history", histories, 1), ("preview", previews, 15 if kind == "hosted" else 5)):
+        for when, seconds in ((f"first {what}", first), (f"{what} after a compaction and a restart", statistics.median(later))):
+            row(f"{name}: {when}", f"{seconds:.2f} s, {seconds / unit:.2f} units", seconds / unit, limit)
+    listed = statistics.median(lists)
+    row(f"{name}: list of changes after a compaction and a restart", f"{listed:.2f} s, {listed / unit:.2f} units", listed / unit, 1)
+    row(f"{name}: growth of `serve`", f"{max(growth):.0f} MiB", max(growth), 128)
+    return statistics.median(histories[1:]), statistics.median(previews[1:]), listed
+
+
+def measure_day(kind, options, days=1.0):
     with Cluster() as cluster:
         cluster.start(kind)
         server, production = cluster.server, cluster.enter_context(Production(cluster.url, cluster.certificates, options.scale))
@@ -145,30 +168,12 @@ def measure_day(kind, options, days=1.0):
         cluster.enable_archive()
         production.live_a_day(cluster.archived, days, options.batched)
         cluster.await_quiet_index()
-        with production.writing():
-            unit = statistics.median(timed([*cluster.etcdctl, "snapshot", "save", cluster.folder / "unit.db"])[0] for _ in range(ROUNDS))
-            for number in range(1 + ROUNDS):
-                if number:
-                    cluster.archived(production.compact())
-                    server.stop()
-                    server.start()
-                with sampled(lambda: resident_mib(server.process.pid), 0.02) as memory:
-                    histories.append(cluster.history())
-                    previews.append(cluster.preview(OBJECTS_PER_NAMESPACE + 1, "--namespace", DELETED))
-                growth.append(max(memory) - memory[0])
-            lists = [cluster.list_after_restart(production) for _ in range(ROUNDS)]
-        row(f"{name}: `etcdctl snapshot save`, the unit", f"{unit:.2f} s for {disk_mib(cluster.folder / 'unit.db'):.0f} MiB")
-        for what, (first, *later), limit in (("history", histories, 1), ("preview", previews, 15 if kind == "hosted" else 5)):
-            for when, seconds in ((f"first {what}", first), (f"{what} after a compaction and a restart", statistics.median(later))):
-                row(f"{name}: {when}", f"{seconds:.2f} s, {seconds / unit:.2f} units", seconds / unit, limit)
-        listed = statistics.median(lists)
-        row(f"{name}: list of changes after a compaction and a restart", f"{listed:.2f} s, {listed / unit:.2f} units", listed / unit, 1)
-        row(f"{name}: growth of `serve`", f"{max(growth):.0f} MiB", max(growth), 128)
         index, stored = (disk_mib(server.data_dir / folder) for folder in ("history", "backups/archive"))
+        seconds = measure_commands(cluster, production, kind, kind if days == 1 else f"{kind}, {days:g} days")
         if days == 1:
-            row(f"{name}: seven times the index", f"{7 * index:.0f} MiB", 7 * index, 1024)
-            row(f"{name}: data directory at its largest", f"{max(disk):.0f} MiB; the archive has {stored:.0f} MiB")
-    return statistics.median(histories[1:]), statistics.median(previews[1:]), listed
+            row(f"{kind}: seven times the index", f"{7 * index:.0f} MiB", 7 * index, 1024)
+            row(f"{kind}: data directory at its largest", f"{max(disk):.0f} MiB; the archive has {stored:.0f} MiB")
+    return seconds
 
 
 def measure_deletion(kind, keys):

@@ -39,7 +39,8 @@ pub enum Remedy {
         /// Whether a second undo then puts back the earlier object.
         is_conflict: bool,
     },
-    /// A controller would create the object with this key again at once, so it can only be overwritten.
+    /// The object with this key is overwritten, because a controller would create it again at once. So is encrypted data,
+    /// which may be the same object with a later edit: unlike a deletion, overwriting can be reversed.
     Overwrite(Vec<u8>),
     /// The webhook with this key can be put back when its Service is ready.
     AwaitBackend(Vec<u8>),
@@ -73,7 +74,7 @@ pub(super) fn add<L: Live>(
         let (name, key) = (&change.name, || change.key.clone());
         let is_managed = stage(name) == BEFORE_NAMESPACE
             || matches!(name.resource.as_str(), "secrets" | "configmaps")
-                && change.current.as_ref().is_some_and(|live| !live.owners().is_empty());
+                && change.current.as_ref().is_some_and(|live| live.meta.is_none() || !live.owners().is_empty());
         verdict.remedy = match verdict.hazard {
             _ if count == MAX_REMEDIES => break,
             Some(Hazard::Helm) if name.helm_version() == oldest.get(&change.facts.release).copied() => {

@@ -71,8 +71,8 @@ fn of_remedy(remedy: &Remedy, undo: &UndoEtcdKeysRequest) -> (String, Sentence) 
         }
         Remedy::Overwrite(key) => (
             again(key, Some(Hazard::Conflict)),
-            "Overwrite the replacement that a controller created.",
-            "覆盖控制器新建的同名对象。",
+            "If the earlier data is the right one, overwrite the live object. This can be reversed.",
+            "如果先前的数据才是正确的，请覆盖现有对象。此操作可以还原。",
         ),
         Remedy::AwaitBackend(key) => (
             again(key, None),

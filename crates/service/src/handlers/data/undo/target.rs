@@ -6,7 +6,7 @@ use cetcd_api::{Error, actions::UndoEtcdKeysRequest, structures::EtcdPointInTime
 use cetcd_cluster::Target;
 use cetcd_core::{
     Instance, InstanceId,
-    backup::{Branch, Snapshot, timeline::ArchiveSummary},
+    backup::{Branch, Snapshot},
 };
 use cetcd_history::{Cursor, Keys, Query};
 use cetcd_undo::{Changes, Request, Selection, Source};
@@ -24,7 +24,7 @@ use super::{
     Chosen, Ready, Sentence, UndoJob, notes, of_changes,
     parameters::{self, given},
     search::Finder,
-    source::{Histories, Running, fork, newest_snapshot},
+    source::{Histories, Running, fork},
 };
 use crate::{
     Context, Service,
@@ -236,10 +236,11 @@ impl Service {
         revision: Option<u64>,
     ) -> Result<Arc<Snapshot>, Error> {
         let snapshots = self.visible_snapshots(context, instance.id.as_str())?;
-        let restorable = self.restorable(&instance.id, &snapshots, &[], &ArchiveSummary::default());
-        let newest = newest_snapshot(&restorable, |_| name == "latest").map_or(name, |(newest, _)| newest);
+        // Unlike a restore, an undo may want the keys of a safety backup, so `latest` includes those.
+        let newest =
+            || snapshots.iter().filter(|snapshot| snapshot.is_good()).max_by(|a, b| a.order().cmp(&b.order())).cloned();
         let snapshot = keyspace::find(&snapshots, &instance.id, name)
-            .or_else(|_| keyspace::find(&snapshots, &instance.id, newest))?;
+            .or_else(|error| newest().filter(|_| name == "latest").ok_or(error))?;
         let last = snapshot
             .contents
             .as_ref()
