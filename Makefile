@@ -1,7 +1,7 @@
 # Each target runs a script in scripts/. `make` lists the targets.
 SHELL := /bin/sh
 .DEFAULT_GOAL := help
-.PHONY: help up down check test test-rest test-all e2e e2e-remote night e2e-kubernetes kubernetes-up kubernetes-debug kubernetes-down image kubernetes lint bench scale recovery sim fuzz test-tools versions console pictures dist install-test docs
+.PHONY: help up down check test test-rest test-all e2e e2e-remote night e2e-kubernetes kubernetes-up kubernetes-debug kubernetes-down image kubernetes lint bench scale recovery sim drill fuzz test-tools versions console pictures dist install-test docs
 # One thing at a time: each target uses all cores by itself.
 .NOTPARALLEL:
 # These come only from the command line, so that a variable in the environment cannot narrow a test run.
@@ -10,6 +10,8 @@ SUITE :=
 ARGS :=
 AREA :=
 FORM :=
+SEEDS :=
+STEPS :=
 
 help:  ## list the targets
 	@echo 'cetcd: a managed etcd service that you run yourself'
@@ -75,6 +77,9 @@ recovery:  ## time recoveries and planned changes against their targets, and upd
 
 sim:  ## run 100,000 simulated scenarios against the real controller and planner
 	@scripts/sim
+
+drill:  ## run 40 random disaster drills on the real binary (SEEDS=7,100..120 or new; STEPS='...' repeats one)
+	@scripts/drill '$(or $(STEPS),$(SEEDS))'
 
 fuzz:  ## fuzz the WAL reader (needs cargo-fuzz; ARGS=600: seconds)
 	@scripts/fuzz $(ARGS)

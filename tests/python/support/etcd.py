@@ -124,6 +124,14 @@ class Client:
         """Answers with the revision of the write."""
         return _revision(self._put(_field(1, key.encode()) + _field(2, value.encode()), timeout=timeout))
 
+    def delete(self, key, timeout=5.0):
+        """Returns the store's revision afterwards."""
+        return _revision(self.channel.unary_unary("/etcdserverpb.KV/DeleteRange")(_field(1, key.encode()), timeout=timeout))
+
+    def flush(self):
+        """Makes the member write its database file. A request for its hash has that effect."""
+        self.channel.unary_unary("/etcdserverpb.Maintenance/Hash")(b"", timeout=30)
+
     def put_leased(self, keys, lease, timeout=30.0):
         """Writes keys with empty values in one transaction, and attaches them to the lease."""
         self._txn(b"".join(_field(2, _field(2, _field(1, key.encode()) + _int_field(3, lease))) for key in keys), timeout=timeout)

@@ -1,0 +1,288 @@
+"""The disasters, with the steps that the guides give for them. Each public method is a step, with `-` in place of `_`."""
+
+import contextlib
+import os
+import shutil
+import time
+from pathlib import Path
+
+from support.archive import last_revision
+from support.members import member_processes
+from support.waiting import until
+
+from .model import ARCHIVE
+from .owner import PREFIX, TIMEOUT
+from .site import PATIENCE
+
+# The docs promise that a change reaches the store's copies "within seconds".
+COPY_SECONDS = 5
+OUTAGE_SECONDS = 4
+RAFT_SNAPSHOT_ENTRIES = 1000
+
+
+class Disasters:
+    def __init__(self, changes, chance):
+        self.changes, self.owner, self.site, self.model = changes, changes.owner, changes.site, changes.model
+        self._chance, self._server = chance, changes.site.server
+
+    # ---- the host ----
+
+    def power_cut(self):
+        self.site.power_off()
+        self.site.power_on()
+        self._await_restart()
+
+    def _await_restart(self):
+        """The advice during an outage is for members that cannot come back, so the owner waits for those that can."""
+        until("the cluster serves again", lambda: self.owner.read()[1], PATIENCE, 1)
+        if self.owner.kind == "migrating":
+            until("the migration is ready again", self.owner.is_idle, PATIENCE, 1)
+
+    def lose_store(self):
+        time.sleep(COPY_SECONDS)
+        self._server.kill()
+        for file in self._server.data_dir.glob("cetcd.db*"):
+            file.unlink()
+        self.site.run("store", "recover")
+        self.site.power_on()
+
+    def lose_host(self, storage=None):
+        time.sleep(COPY_SECONDS)
+        self.site.power_off()
+        with self._credentials(storage):
+            self._replace_host()
+            if self.owner.kind != "hosted":
+                return
+            self._lose_data()
+            if self.changes.is_hibernated:
+                self.changes.wake("--no-wait")
+            command = ("snapshot", "restore", "--all", "--latest")
+            self.owner.dry_run(*command)
+            if not self.site.run(*command, "--yes", TIMEOUT, check=False).returncode:
+                self.owner.check_result(command)
+
+    def _replace_host(self):
+        shutil.rmtree(self.site.folder / "old-host", ignore_errors=True)
+        shutil.move(self._server.data_dir, self.site.folder / "old-host")
+        self._server.data_dir.mkdir(0o700)
+        shutil.copy(self.site.key, self._server.data_dir)
+        self.site.run("store", "recover")
+        self.site.power_on()
+
+    def _lose_data(self):
+        self.model.members_have(None)
+        if self.changes.rehearsed:
+            self.owner.promises["the rehearsal"] = self.changes.rehearsed
+
+    @contextlib.contextmanager
+    def _credentials(self, storage):
+        """With `read-only`, a service that starts in the block cannot write to the bucket until the data is back."""
+        settings = self._server.settings
+        if storage == "read-only":
+            self._server.settings = {**settings, **self.site.bucket.read_only_settings()}
+        yield
+        if storage == "read-only":
+            self.owner.settle()
+            self._server.stop()
+            self._server.settings = settings
+            self.site.power_on()
+
+    def old_host_returns(self):
+        """The owner replaces the host and uses the new one, and then keeps the old one instead."""
+        history = list(self.model.history)
+        self.lose_host()
+        self.owner.settle()
+        self.changes.write()
+        self.changes.back_up()
+        self._server.stop()
+        self.site.power_off()
+        shutil.rmtree(self._server.data_dir)
+        shutil.move(self.site.folder / "old-host", self._server.data_dir)
+        self.model.history = history
+        self.model.members_have(self.model.now)
+        self.site.power_on()
+        self.changes.write(archived=False)
+        self._server.stop()
+        self.site.run("store", "recover", "--keep-current")
+        self.site.power_on()
+
+    def outdate_host(self):
+        self.site.power_off()
+        self.site.outdate(self._server.data_dir)
+        self.model.members_have(self.changes.imaged)
+        try:
+            self.site.power_on()
+        except AssertionError:
+            refusal = self._server.log_tail(3)
+            self.site.note(refusal)
+            commands = self.owner.remedies(refusal)
+            assert commands, "dead end: the service does not start, and suggests no command"
+            self.site.run(*commands[0])
+            self.site.power_on()
+        self._await_restart()
+
+    # ---- hosted members ----
+
+    def _crash(self, *changes):
+        """Kills one member for each change, and applies the change to its data directory before cetcd notices."""
+
+        def victims():
+            return [one for one in member_processes(self._server, self.owner.id).values() if Path(one.flag("data-dir")) in chosen]
+
+        with self.site.frozen():
+            directories = self.site.member_directories(self.owner.id)
+            self._chance.shuffle(directories)
+            chosen = dict(zip(directories, changes, strict=False))
+            for member in victims():
+                member.kill()
+            until("the members have exited", lambda: not victims())
+            for directory, change in chosen.items():
+                change(directory)
+
+    def _crash_all(self, change):
+        self._crash(change, change, change)
+
+    def lose_member(self):
+        self._crash(shutil.rmtree)
+        self._await_restart()
+
+    def lose_quorum(self, survivor=None):
+        self.owner.await_members()
+        if survivor == "outdated":
+            self._crash(shutil.rmtree, shutil.rmtree, self.site.outdate)
+            self.model.members_have(self.changes.imaged)
+        else:
+            self._crash(shutil.rmtree, shutil.rmtree)
+
+    def lose_members(self, storage=None):
+        with self._credentials(storage):
+            if storage == "read-only":
+                self._server.stop()
+                self.site.power_on()
+            self._crash_all(shutil.rmtree)
+            self._lose_data()
+        if storage == "storage-away":
+            with self.site.bucket.away(self.site.frozen):
+                until(
+                    "the loss is confirmed", lambda: self.site.ask("DescribeEtcdHealth", InstanceId=self.owner.id)["DataLost"], PATIENCE, 1
+                )
+                self.site.run("snapshot", "restore", self.owner.id, "--latest", "--replace", "--no-wait", check=False)
+
+    def outdate_members(self):
+        self._crash_all(self.site.outdate)
+        self.model.members_have(self.changes.imaged)
+        self._await_restart()
+
+    def outdate_database(self):
+        """The database is older than the last Raft snapshot, so etcd does not start: https://github.com/etcd-io/etcd/issues/12237."""
+        self.site.run("settings", self.owner.id, f"--snapshot-count={RAFT_SNAPSHOT_ENTRIES}", TIMEOUT)
+        self.changes.image()
+        with self.owner.client() as client:
+            # Each of these adds a log entry, and changes no key.
+            for _ in range(RAFT_SNAPSHOT_ENTRIES + 1):
+                client.delete(PREFIX, 30)
+        self.changes.write()
+        self._crash_all(lambda data: shutil.copy(self.site.in_image(data / "member/snap/db"), data / "member/snap/db"))
+        self.model.members_have(self.changes.imaged)
+
+    def damage_wal(self):
+        def empty_the_wal(data):
+            for file in data.glob("member/wal/*.wal"):
+                os.truncate(file, 0)
+
+        self.owner.await_members()
+        self._crash_all(empty_the_wal)
+
+    def accept_loss(self):
+        """The members return to the image, and the owner prefers that data."""
+        if self.owner.kind == "hosted":
+            self.outdate_members()
+            self._await_report()
+            self.site.run("accept-loss", self.owner.id, TIMEOUT)
+        else:
+            self.outdate_source()
+            self.owner.attach(self.owner.id, "--update", "--accept-new-cluster")
+            until("the loss is accepted", lambda: not self.owner.reports_loss(), PATIENCE, 1)
+        self.model.return_to(self.changes.imaged)
+
+    def _await_report(self):
+        until("the loss is reported", self.owner.reports_loss, PATIENCE, 1)
+
+    def delete_instance(self):
+        """Deletes a hosted instance or detaches an attached one, and then wants its data back."""
+        self.site.run("delete", self.owner.id, TIMEOUT)
+        self._lose_data()
+        commands = self.owner.remedies(self.site.run("list", "--deleted").text)
+        commands = [one for one in commands if self.owner.id in one] or commands
+        assert commands and self.owner.follow(commands[0]), "dead end: `cetcd list --deleted` suggests nothing that works"
+
+    # ---- the source ----
+
+    def wipe_source(self, then=None):
+        """The source comes back empty. An attached one is written to and backed up before the owner reacts."""
+        self.owner.await_members()
+        self.site.restart_source(shutil.rmtree)
+        if self.owner.kind == "attached":
+            self._lose_data()
+            self._await_report()
+            self.site.source.etcdctl("put", f"{PREFIX}stray", "written after the wipe")
+            self.site.run("snapshot", "create", self.owner.id, "after-the-wipe", TIMEOUT)
+        if then == "detached":
+            self.delete_instance()
+
+    def outdate_source(self):
+        self.site.restart_source(self.site.outdate)
+        self.model.members_have(self.changes.imaged)
+        self._await_report()
+
+    def lose_source(self, hosted=None):
+        """With `outdated`, the hosted members of a migration had fallen behind."""
+        self.owner.await_members()
+        self.site.stop_source()
+        if self.owner.kind == "attached":
+            self._lose_data()
+        elif hosted == "outdated":
+            self._crash_all(self.site.outdate)
+            self.model.members_have(self.changes.imaged)
+
+    def lose_site(self):
+        time.sleep(COPY_SECONDS)
+        self.site.power_off()
+        self.site.stop_source()
+        self._replace_host()
+        self._lose_data()
+
+    # ---- backup storage ----
+
+    def storage_outage(self):
+        with self.site.bucket.away(self.site.frozen):
+            self.changes.write(archived=False)
+            time.sleep(OUTAGE_SECONDS)
+        self.owner.await_archive()
+
+    def damage_snapshot(self, how=None):
+        """Takes a snapshot, and damages it."""
+        folder = f"{self.owner.id}/data"
+        before = self.site.bucket.names(folder)
+        self.model.now.copies.remove(self.owner.back_up())
+        self._damage(max(self.site.bucket.names(folder) - before), how)
+
+    def damage_segment(self, how=None):
+        """Writes twice, and damages the first segment with those writes."""
+        folder, intact = f"archive/{self.owner.id}", self.model.now
+        before = self.site.bucket.names(folder)
+        self.changes.write()
+        self.changes.write()
+        self._damage(min(name for name in self.site.bucket.names(folder) - before if last_revision([name]) > intact.revision), how)
+        for moment in self.model.history[self.model.history.index(intact) + 1 :]:
+            moment.copies.discard(ARCHIVE)
+
+    def _damage(self, name, how):
+        edits = {"empty": lambda _: b"", "corrupt": lambda data: data[:-1] + bytes([data[-1] ^ 1])}
+        how = how or self._chance.choice(["missing", *edits])
+        self.site.note(f"{name} is now {how}")
+        self.owner.has_damaged_object = True
+        if how == "missing":
+            self.site.bucket.remove(name)
+        else:
+            self.site.bucket.change(name, edits[how])

@@ -1,0 +1,129 @@
+"""The machines of a drill: cetcd's host, the source cluster and the backup storage. It also keeps the transcript."""
+
+import contextlib
+import json
+import re
+import shlex
+import shutil
+import signal
+import subprocess
+import textwrap
+import time
+
+from support.command import environment_of
+from support.minio import Minio
+from support.server import BINARY, free_port
+from support.sites import host, lose
+from support.source import Source
+from support.waiting import RESTORE_TEST_TIMEOUT, until
+
+from .buckets import S3, Directory
+
+SETTINGS = {
+    "CETCD_BACKUP_ARCHIVE_INTERVAL_MS": "250",
+    "CETCD_MONITOR_INTERVAL_SECONDS": "300",
+    "CETCD_MAINTENANCE_WINDOW": "",
+    "CETCD_ETCD_DOWNLOAD": "false",
+}
+# Seconds. This only guards against hangs.
+PATIENCE = 150
+
+
+def copy(original, target):
+    """Replaces the directory `target`. Most of a WAL file is unused space, which is not copied."""
+    shutil.rmtree(target, ignore_errors=True)
+    target.parent.mkdir(parents=True, exist_ok=True)
+    subprocess.run(["cp", "-a", "--sparse=always", original, target], check=True)
+
+
+class Site:
+    def __init__(self, ends, folder, s3, transcript):
+        """`ends` is an ExitStack, which stops everything."""
+        self.ends, self.folder, self._transcript = ends, folder, transcript
+        self._began, self._outputs = time.monotonic(), {}
+        self.bucket = S3(ends.enter_context(Minio())) if s3 else Directory(folder / "bucket")
+        self.server = ends.enter_context(host({**SETTINGS, **self.bucket.settings}))
+        self.source = None
+        self.power_on()
+        self.key = shutil.copy(self.server.data_dir / "master.key", folder)
+
+    def note(self, text):
+        line = f"{time.strftime('%H:%M:%S', time.gmtime())} {time.monotonic() - self._began:4.0f}s {text}".rstrip()
+        print(line)
+        print(line, file=self._transcript, flush=True)
+
+    def run(self, *words, check=True, polled=False, **variables):
+        """Runs cetcd. The result's `text` has both streams. A polled command is recorded only if its output has changed."""
+        environment = environment_of(self.server, **self.server.settings, **variables)
+        options = {"env": environment, "cwd": self.server.home, "timeout": RESTORE_TEST_TIMEOUT}
+        done = subprocess.run([BINARY, *words], input="", capture_output=True, text=True, check=False, **options)
+        done.text = done.stdout + done.stderr
+        gist = re.sub(r"\d+( (s|min)\b)?|\s", "", done.text)
+        if not polled or self._outputs.get(words) != gist:
+            self.note(f"$ cetcd {shlex.join(words)}  # exit code {done.returncode}\n{textwrap.indent(done.text, '    ')}")
+        self._outputs[words] = gist
+        assert not (check and done.returncode), f"`cetcd {shlex.join(words)}` failed: {done.text}"
+        return done
+
+    def ask(self, action, **parameters):
+        with contextlib.closing(self.server.raw()) as api:
+            response = api.call(action, parameters).response
+        assert "Error" not in response, f"{action}: {json.dumps(response)}"
+        return response
+
+    def power_off(self):
+        lose(self.server)
+
+    def power_on(self):
+        self.server.start(PATIENCE)
+
+    @contextlib.contextmanager
+    def frozen(self):
+        """Stops the host and the source, so that changes to several files happen at one instant for them."""
+        stopped, sources = set(), list(self.source.processes.values()) if self.source else []
+        while running := set(self.server.processes()) - stopped:
+            for process in running:
+                process.kill(signal.SIGSTOP)
+            stopped |= running
+        for process in sources:
+            process.send_signal(signal.SIGSTOP)
+        try:
+            yield
+        finally:
+            for process in stopped:
+                process.kill(signal.SIGCONT)
+            for process in sources:
+                process.send_signal(signal.SIGCONT)
+
+    def member_directories(self, instance):
+        return sorted(self.server.data_dir.glob(f"runtime/members/{instance}/*/data"))
+
+    def source_directories(self):
+        return [self.source.folder / f"node-{number}" for number in range(len(self.source.urls))]
+
+    def take_image(self):
+        with self.frozen():
+            for directory in [self.server.data_dir, *(self.source_directories() if self.source else [])]:
+                copy(directory, self.in_image(directory))
+
+    def in_image(self, path):
+        return self.folder / "image" / path.relative_to("/")
+
+    def outdate(self, directory):
+        copy(self.in_image(directory), directory)
+
+    def create_source(self, version, size):
+        hosts = [f"127.0.0.{number + 1}" for number in range(size)]
+        self.source = self.ends.enter_context(Source(self.folder / "source", version, hosts, ports=(free_port(), free_port())))
+
+    def stop_source(self):
+        for number in list(self.source.processes):
+            self.source.kill(number)
+
+    def restart_source(self, change):
+        """Calls `change` with each member's data directory while all members are down."""
+        self.stop_source()
+        for number, directory in enumerate(self.source_directories()):
+            change(directory)
+            self.source.start(number)
+        until("the source serves", lambda: not self.source.etcdctl("endpoint", "health", check=False).returncode, PATIENCE, 1)
