@@ -20,7 +20,7 @@ pub use self::{
 };
 
 /// Writes that are this close may be from one command.
-const NEAR: Distance = (SignedDuration::from_secs(5), 20);
+pub const NEAR: Distance = (SignedDuration::from_secs(5), 20);
 /// A preview mentions the rows that are this close.
 const NEIGHBOURING: Distance = (SignedDuration::from_secs(10), 40);
 /// A Helm command that has written nothing for this long was interrupted.

@@ -96,7 +96,7 @@ ACCIDENTS = [
     ),
     Accident(
         "terminating",
-        "kubectl delete namespace terminating --wait=false; kubectl wait namespace/terminating --for=condition=NamespaceContentRemaining",
+        "kubectl delete namespace terminating --wait=false; kubectl wait pods --all --for=jsonpath={.metadata.deletionTimestamp}",
         [secret(), workload(claim="terminating")],
         has_disk=True,
     ),

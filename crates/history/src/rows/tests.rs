@@ -66,11 +66,11 @@ impl Log {
     }
 
     /// Creates or patches an object, whose UID is its path.
-    fn apply(&mut self, path: &str, manager: &str, patch: Value) -> &mut Self {
+    fn apply(&mut self, path: &str, manager: &str, fields: Value) -> &mut Self {
         let key = format!("/registry/{path}");
         let new = json!({"apiVersion": "v1", "kind": "Thing", "metadata": {"uid": path, "managedFields": []}});
         let mut object = self.keys.get(&key).map_or(new, |(value, _)| serde_json::from_slice(value).unwrap());
-        for (name, value) in patch.as_object().unwrap() {
+        for (name, value) in fields.as_object().unwrap() {
             let is_top = ["apiVersion", "kind", "spec", "status"].contains(&name.as_str());
             (if is_top { &mut object } else { &mut object["metadata"] })[name] = value.clone();
         }

@@ -68,7 +68,8 @@ fn tool(new: &Outline, old: &Outline) -> String {
     if new.by_others.scale_bytes > 0 && aspects(new, old) == [Aspect::Replicas] {
         "scale".to_owned()
     } else if new.by_others.has_advanced_from(old.by_others) {
-        new.tool()
+        // Helm writes its own records under a second spelling.
+        Some(new.tool()).filter(|tool| tool != "Helm").unwrap_or_else(|| "helm".to_owned())
     } else {
         String::new()
     }

@@ -2,9 +2,9 @@
 
 use cetcd_api::{Code, Error};
 use cetcd_cluster::{Target, users::Part};
-use cetcd_core::{Instance, InstanceId, status::MemberPhase};
+use cetcd_core::{Instance, InstanceId, status::MemberPhase, suggestion::Suggestion};
 
-use crate::Service;
+use crate::{Service, steps::Suggests};
 
 impl Service {
     /// Returns the targets of the members that may respond, the healthy ones first.
@@ -42,7 +42,7 @@ pub(crate) fn unresponsive(id: &InstanceId, reason: &cetcd_cluster::Error) -> Er
             "No member of the instance `{id}` is responding. Run `cetcd status {id}` or call DescribeEtcdHealth to find the cause."
         ),
         format!("实例 `{id}` 没有成员响应。请执行 `cetcd status {id}` 或调用 DescribeEtcdHealth 查看原因。"),
-    )
+    ).suggests(Suggestion::Status)
 }
 
 /// Returns the error for the caller if a member responded with more data than cetcd reads.

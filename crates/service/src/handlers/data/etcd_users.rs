@@ -15,10 +15,10 @@ use cetcd_cluster::{
     browse::KeyRange,
     users::{Access, Change, Part, Permission, Role, WantedUser},
 };
-use cetcd_core::{Instance, divergence::loses_passwords};
+use cetcd_core::{Instance, divergence::loses_passwords, suggestion::Suggestion};
 
 use super::clusters::{part, unconfirmed, unresponsive};
-use crate::{Context, Handler, Service, dry_run};
+use crate::{Context, Handler, Service, dry_run, steps::Suggests};
 
 /// The user, and the role, that may do everything. This service uses them itself.
 const ROOT: &str = "root";
@@ -68,9 +68,9 @@ impl Handler<SetEtcdUser> for Service {
         if request.name == ROOT {
             return Err(Error::new(
                 Code::OperationDenied,
-                "The etcd user `root` cannot be changed with this action. It always has only the role `root`. To change its password, call ModifyEtcdAttribute.",
-                "不能通过此接口修改 etcd 用户 `root`，它始终只拥有角色 `root`。如需修改其密码，请调用 ModifyEtcdAttribute。",
-            ));
+                "The etcd user `root` cannot be changed with this action. It always has only the role `root`. To change its password, use ModifyEtcdAttribute.",
+                "不能通过此接口修改 etcd 用户 `root`，它始终只拥有角色 `root`。如需修改其密码，请使用 ModifyEtcdAttribute。",
+            ).suggests_action(Suggestion::SetPassword, "ModifyEtcdAttribute"));
         }
         let user = WantedUser {
             name: request.name,
@@ -163,7 +163,8 @@ impl Service {
                 Code::ResourceNotFound,
                 format!("The etcd role `{name}` does not exist. Create it with SetEtcdRole."),
                 format!("etcd 角色 `{name}` 不存在，请通过 SetEtcdRole 创建。"),
-            )),
+            )
+            .suggests_action(Suggestion::SetRole, "SetEtcdRole")),
             Err(error) => Err(unconfirmed(&instance.id, &error)),
         }
     }

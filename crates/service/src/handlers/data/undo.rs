@@ -8,6 +8,7 @@ mod parameters;
 mod search;
 pub(super) mod source;
 mod target;
+mod volumes;
 
 use std::{sync::Arc, time::Duration};
 

@@ -53,6 +53,16 @@ pub(super) fn row(row: &Grouped) -> Sentence {
     ]
 }
 
+pub(super) fn volume_marks(first: &Write) -> Sentence {
+    let began = moment(first);
+    [
+        format!(
+            "Volumes of this namespace were marked for deletion just before, from revision {began}. They are included."
+        ),
+        format!("该命名空间的卷紧接在此之前被标记删除（始于修订版本 {began}），已一并包含。"),
+    ]
+}
+
 /// No single revision may have the last value of every key, so this suggests no `--to`.
 pub(super) fn earlier_rows(row: &Grouped) -> Sentence {
     let named = &row.neighbours[..row.neighbours.len().min(20)];

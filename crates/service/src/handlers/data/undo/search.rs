@@ -26,6 +26,7 @@ use super::{
     },
     Ready, Sentence, errors, notes,
     target::Moment,
+    volumes::Deletion,
 };
 use crate::{ReadProgress, Service};
 
@@ -96,7 +97,7 @@ impl<'a> Finder<'a> {
         }
         // kubectl deletes objects one by one. For plain keys, only the last request is meant.
         let whole = row.as_ref().filter(|row| row.start.object.is_some() && row.id.first < deletion.effect.revision);
-        let revision = if let Some(row) = whole {
+        let mut revision = if let Some(row) = whole {
             notes.push(notes::row(row));
             row.id.first
         } else {
@@ -111,6 +112,14 @@ impl<'a> Finder<'a> {
             );
             revision
         };
+        if let Selection::Objects(Subject::Namespace(namespace), root) = selection {
+            let start = Cursor { revision, ..deletion.cursor() };
+            let inside = Deletion { root, namespace, keys: objects(&roots, root, Some(namespace), None), start };
+            if let Some(mark) = Box::pin(inside.first_volume_mark(log, cluster)).await? {
+                notes.push(notes::volume_marks(&mark));
+                revision = mark.revision;
+            }
+        }
         notes.extend(row.as_ref().filter(|row| !row.neighbours.is_empty()).map(notes::earlier_rows));
         Ok(Ok((Some(deletion.timeline), revision - 1)))
     }
