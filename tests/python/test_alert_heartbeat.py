@@ -1,12 +1,15 @@
 """`alerts.heartbeat_url` is called only while the service works and its backups are current."""
 
+import shutil
 import time
 from pathlib import Path
 
-from support.command import cetcd
+import pytest
+from support.command import cetcd, output_of
 from support.members import made
 from support.receiver import Receiver
-from support.server import Server
+from support.server import Server, needs_own_members
+from support.sites import host, lose
 from support.waiting import until
 
 SECRET = "5f1c0e7a-secret-path"
@@ -51,3 +54,29 @@ def test_heartbeat_stops_while_backups_fail_and_never_shows_its_url(version: str
 
             assert not logged(SECRET)
             assert not any(SECRET.encode() in file.read_bytes() for file in server.data_dir.iterdir() if file.is_file())
+
+
+@needs_own_members
+@pytest.mark.variant
+@pytest.mark.parametrize("has_bucket", [True, False])
+def test_service_that_came_back_empty_is_silent_and_fails_its_rehearsal(version: str, tmp_path: Path, has_bucket: bool) -> None:
+    storage = {"CETCD_BACKUP_URL": str(tmp_path / "bucket")} if has_bucket else {}
+    with Receiver() as monitor:
+        heartbeat = {"CETCD_ALERTS_HEARTBEAT_URL": f"http://127.0.0.1:{monitor.port}/", "CETCD_ALERTS_HEARTBEAT_SECONDS": "1"}
+        with host({**storage, **heartbeat}) as old:
+            instance, _, _ = made(old.start(), version, tmp_path, 1)
+            until("the monitor is called", lambda: monitor.paths, 60)
+            assert old.stop() == 0
+            lose(old)
+            key = shutil.copy(old.data_dir / "master.key", tmp_path / "saved.key")
+        count = len(monitor.paths)
+        with host({**storage, **heartbeat}) as empty:
+            empty.start()
+            until("a heartbeat is due", lambda: "has no instances" in empty.log.read_text() or len(monitor.paths) > count, 60)
+            assert empty.stop() == 0
+            assert len(monitor.paths) == count
+            said = output_of(empty, "store", "rehearse", code=1)
+            assert "store recover --key KEYFILE" in said and ("another store" in said) == has_bucket
+            if has_bucket:
+                assert instance in cetcd(empty, "store", "recover", "--key", str(key))
+                assert instance in cetcd(empty.start(), "list")

@@ -11,7 +11,7 @@ from support.command import cetcd, output_of
 from support.etcd import Client
 from support.members import health, made
 from support.processes import holding
-from support.server import Server
+from support.server import ROOT, Server
 from support.waiting import until
 
 
@@ -110,3 +110,24 @@ def test_database_of_a_deleted_directory_is_saved_with_every_write(version: str,
         assert Path(saved).stat().st_mode & 0o077 == 0
         cetcd(server.start(), "import", saved, "--new", "rescued", "--size", "1")
         assert cetcd(server, "kv", "get", "rescued", "after-the-copy").split()[-1] == "value"
+
+
+@pytest.mark.parametrize("guide", ["move-data.md", "move-data.zh-CN.md"])
+def test_guide_leaves_no_old_data_under_the_mount_point(guide: str, tmp_path: Path) -> None:
+    steps = re.findall(r"^ +sudo (.*/var/lib/cetcd.*)", (ROOT / "docs/guides" / guide).read_text(), re.MULTILINE)
+    with Server(remote=False) as server:
+        cetcd(server.start(), "access", "user", "create", "alice")
+        assert server.stop() == 0
+        place, disk = server.data_dir, tmp_path / "disk"
+        commands = [step.replace("/var/lib/cetcd", str(place)).replace("/mnt/new", str(disk)) for step in steps]
+        try:
+            # Only root may run chattr.
+            results = [subprocess.run(command, shell=True, check=not command.startswith("chattr")) for command in commands]
+            assert list(place.iterdir()) == []
+            if results[-1].returncode == 0:
+                assert "not permitted" in refusal(server)
+        finally:
+            subprocess.run(f"chattr -i {place}", shell=True, check=False)
+        copy(disk, place.with_name("mounted"))
+        place.with_name("mounted").rename(place)
+        assert "alice" in cetcd(server.start(), "access", "user", "list")

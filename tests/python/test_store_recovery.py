@@ -145,6 +145,27 @@ def test_a_data_directory_that_was_rolled_back_is_refused(storage, tmp_path):
 
 
 @pytest.mark.variant
+def test_rolled_back_store_that_kept_running_is_not_taken_for_the_newest(storage, tmp_path):
+    server = storage.host().start()
+    server.stop()
+    shutil.copytree(server.data_dir, tmp_path / "older")
+    cetcd(server.start(), "access", "user", "create", "alice")
+    server.stop()
+    shutil.rmtree(server.data_dir)
+    shutil.copytree(tmp_path / "older", server.data_dir)
+    settings = server.settings
+    server.settings = {**settings, "CETCD_BACKUP_SECRET_ACCESS_KEY": "wrong"}
+    server.start()
+    for number in range(15):
+        cetcd(server, "access", "user", "create", f"diverged-{number}")
+    server.stop()
+    server.settings = settings
+    assert "older than its copy" in cetcd(server, "serve", "--listen", server.host, code=1, **storage.settings)
+    said = storage.store(server, "recover")
+    assert "alice" in users(server.start()) and "is not used" in said
+
+
+@pytest.mark.variant
 def test_an_old_host_that_comes_back_changes_nothing_in_the_storage(storage, version, tmp_path):
     old = storage.host().start()
     instance, _, _ = made(old, version, tmp_path, 1)

@@ -44,6 +44,14 @@ def test_newest_data_is_restored_with_read_only_credentials(version, tmp_path):
         assert contents(minio) == before
 
 
+def test_store_without_instances_fails(tmp_path):
+    settings = {"CETCD_BACKUP_URL": str(tmp_path / "bucket")}
+    with host(settings) as server:
+        assert server.start().stop() == 0
+        lines, said = rehearse(server, settings, tmp_path / "work", code=1)
+        assert lines == {} and "nothing was tested" in said
+
+
 @pytest.fixture(scope="module")
 def lost(version, tmp_path_factory):
     """A stopped host whose backups are in a folder."""

@@ -17,6 +17,8 @@ use crate::{Https, Webhook};
 
 /// How soon a skipped or failed heartbeat is tried again, unless the interval is shorter.
 const RETRY: Duration = Duration::from_secs(5);
+const NO_INSTANCES: &str = "the service has no instances. If it is new, heartbeats start with its first instance. \
+    Otherwise check that its data directory is mounted, or follow the disaster recovery guide";
 
 /// The task that sends the heartbeats. Run it only on the leader.
 #[derive(Clone)]
@@ -53,6 +55,10 @@ impl Heartbeat {
         }
         if self.monitor.trouble().is_some() {
             return Some("the metadata store takes no changes".to_owned());
+        }
+        // A lost data directory can take all evidence with it, so such a service looks like a new one.
+        if self.view.instance_count() == 0 && self.view.backed_up_ids().is_empty() {
+            return Some(NO_INSTANCES.to_owned());
         }
         let now = self.clock.now();
         self.view.instances_where(|instance| !instance.spec.requests.deleting).iter().find_map(|instance| {

@@ -1,11 +1,13 @@
 //! `cetcd store`: backs up, recovers, migrates and rekeys the service's own state, on its host.
 
+mod accept_folder;
 mod claim;
 mod prepare;
 mod recover;
 mod rehearse;
 mod report;
 mod rotate;
+mod wording;
 
 use std::path::{Path, PathBuf};
 
@@ -51,6 +53,8 @@ pub enum Stores {
     Rehearse(rehearse::Rehearse),
     /// List the backup locations that are read-only since a recovery, or make them writable
     Claim(claim::Claim),
+    /// Continue the backups in the folder of `backup.url` after its disk was replaced
+    AcceptFolder(accept_folder::AcceptFolder),
     /// Move all records to the etcd that --store names, or back to SQLite (stop every replica first)
     Migrate {
         /// Move the records into the data directory
@@ -76,6 +80,7 @@ pub fn run(global: &Global, command: Stores) -> Result<()> {
             Stores::Restore(restore) => recover::restore(global, restore).await,
             Stores::Recover(recover) => recover::recover(global, recover).await,
             Stores::Rehearse(rehearse) => rehearse::run(global, rehearse).await,
+            Stores::AcceptFolder(accept) => accept_folder::run(global, accept).await,
             Stores::Claim(claim) => claim::run(global, claim).await,
             Stores::Migrate { to_sqlite, to } => {
                 migrate(&dir, (!to_sqlite).then(|| to.or(settings::Store::default()))).await

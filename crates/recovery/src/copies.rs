@@ -49,6 +49,11 @@ pub async fn list_all(storage: &dyn ObjectStore) -> Result<Vec<StoredCopy>> {
     list(storage, PREFIX).await
 }
 
+/// The copy that was written last by any store other than `identity`.
+pub fn newest_of_others<'a>(listed: &'a [StoredCopy], identity: &str) -> Option<&'a StoredCopy> {
+    listed.iter().filter(|copy| copy.identity != identity).max_by_key(|copy| copy.modified_at)
+}
+
 async fn list(storage: &dyn ObjectStore, prefix: &str) -> Result<Vec<StoredCopy>> {
     let mut copies: Vec<_> = storage.list(prefix).await?.into_iter().filter_map(StoredCopy::parse).collect();
     copies.sort_by_cached_key(|copy| (copy.identity.clone(), Reverse((copy.generation, copy.name.clone()))));

@@ -7,11 +7,15 @@
 //!
 //! Both are compressed and encrypted with the master key ([`envelope`]). The names of the copies also decide which service may
 //! change the storage ([`fence`]). A recovered service takes over only if the earlier one is silent ([`succession`]).
+//! [`recover`] chooses the copy that replaces a lost store.
 
 pub mod audit;
 pub mod copies;
 pub mod envelope;
 pub mod fence;
+pub mod fetch;
+pub mod files;
+pub mod recover;
 pub mod succession;
 
 use std::{io, path::PathBuf};
@@ -51,6 +55,9 @@ pub enum Error {
          time; this attempt will be retried"
     )]
     Conflict,
+    /// None of the master keys decrypts this file.
+    #[error("{} is damaged, or is encrypted with another master key", .0.display())]
+    Undecryptable(PathBuf),
     /// The storage failed.
     #[error(transparent)]
     Storage(#[from] cetcd_backup::Error),

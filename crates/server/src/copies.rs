@@ -1,7 +1,6 @@
 //! Keeps copies of the store current while the service runs: one in `runtime/recovery`, with the master key beside it, and
 //! encrypted ones in backup storage, together with the audit log.
 
-pub mod fetch;
 mod tasks;
 
 use std::{
@@ -16,7 +15,7 @@ use std::{
 };
 
 use anyhow::Context;
-use cetcd_backup::ObjectStore;
+use cetcd_backup::{ObjectStore, store::KnownFolder};
 use cetcd_core::Entropy;
 use cetcd_host::files::{private_dir, write_private};
 use cetcd_recovery::{Error, Result, Sealed, StoreCopies, audit::AuditLogs, fence, succession};
@@ -62,6 +61,8 @@ pub struct Copies {
     storage: Arc<dyn ObjectStore>,
     /// The identity of that storage.
     location: String,
+    /// Its folder, and the ID which that had at the last check.
+    folder: Option<(KnownFolder, Mutex<Option<String>>)>,
     stored: Arc<StoreCopies>,
     is_settled: AtomicBool,
     audit: AuditLogs,
@@ -101,6 +102,7 @@ impl Copies {
             audit: AuditLogs::new(fence::around(&stored, Arc::clone(&storage)), &state::identity(&state.store).await?),
             storage,
             location: storage::identity(settings, dir)?,
+            folder: storage::known_folder(settings, dir)?.map(|folder| (folder, Mutex::default())),
             stored,
             is_settled: AtomicBool::default(),
             local: Mutex::default(),
@@ -206,6 +208,11 @@ impl Copies {
     /// spent on this host.
     async fn upload_store(&self, minor_within: Duration) -> Result<Duration> {
         let mut uploaded = self.uploaded.lock().await;
+        if let Some((folder, seen)) = &self.folder
+            && folder.was_replaced(&mut *seen.lock().await)
+        {
+            *uploaded = None;
+        }
         if !self.is_settled().await? {
             return Ok(Duration::ZERO);
         }

@@ -14,11 +14,14 @@ use cetcd_controller::backups::{Backups, Examined, Rehearsed, StorageDependencie
 use cetcd_core::{EtcdVersion, Instance, InstanceId, Status, backup::Snapshot};
 use cetcd_etcd::{Binaries, Installer, flags, versions::Versions};
 use cetcd_host::files::{private_dir, require_room};
-use cetcd_recovery::copies::StoredCopy;
+use cetcd_recovery::{
+    copies::{self, StoredCopy},
+    fetch,
+    files::OnDisk,
+};
 use cetcd_store::{Store, records, seal::Sealer, state::recover};
 
 use crate::{
-    copies::fetch,
     launcher::HostSoftware,
     serve::options::{versions, versions_in},
     settings::Settings,
@@ -31,6 +34,8 @@ pub struct Rehearsal {
     pub copy: StoredCopy,
     /// The newer copies that could not be opened.
     pub skipped: Vec<StoredCopy>,
+    /// The newest copy of any other store in the same storage.
+    pub other_store: Option<StoredCopy>,
     /// The recovered store.
     pub store: Arc<dyn Store>,
     sealer: Sealer,
@@ -51,12 +56,9 @@ impl Rehearsal {
     pub async fn begin(settings: &Settings, dir: &Path, keys: &[PathBuf], folder: &Path) -> Result<Self> {
         let (location, storage) = (storage::location(settings, dir)?, read_only(storage::storage(settings, dir)?));
         require_room(folder, 0)?;
-        let fetched = fetch::copies(storage.as_ref(), keys, folder).await;
+        let fetched = fetch::copies(storage.as_ref(), &OnDisk { keys, work: folder }).await;
         let fetched = fetched.with_context(|| format!("cannot read the copies of the store in {location}"))?;
-        let files: Vec<PathBuf> = fetched.files.iter().map(|(_, file)| file.clone()).collect();
-        let source = recover::search(&files, keys).sources.into_iter().next();
-        let copy = source.as_ref().and_then(|source| fetched.files.iter().find(|(_, file)| *file == source.store));
-        let (Some(source), Some((copy, _))) = (&source, copy) else {
+        let Some((copy, source)) = fetched.best() else {
             match fetched.listed.len() {
                 0 => bail!("{location} has no copy of a store. Check `backup.url`, or finish copying the storage"),
                 count => bail!(
@@ -84,8 +86,9 @@ impl Rehearsal {
         let software = HostSoftware::open(Arc::clone(&installer) as _, flags::command_arguments, folder).await;
         let mut skipped = fetched.skipped.clone();
         skipped.retain(|other| other.identity == copy.identity);
+        let other_store = copies::newest_of_others(&fetched.listed, &copy.identity).cloned();
         let (copy, folder) = (copy.clone(), folder.to_owned());
-        Ok(Self { copy, skipped, store, sealer, storage, backups, installer, software, folder })
+        Ok(Self { copy, skipped, other_store, store, sealer, storage, backups, installer, software, folder })
     }
 
     /// The instances that a recovery would bring back, with their status.

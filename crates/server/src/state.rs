@@ -17,6 +17,10 @@ use std::{
 
 use anyhow::{Context, Result, anyhow, bail, ensure};
 use cetcd_host::files::private_dir;
+use cetcd_recovery::{
+    fetch,
+    files::{self, OnDisk},
+};
 use cetcd_store::{
     Error, Store, Trouble, migrate,
     seal::{MasterKey, Sealer},
@@ -26,7 +30,7 @@ use cetcd_store::{
 use tokio::sync::watch;
 
 use self::shared::Shared;
-use crate::{copies::fetch, settings::Settings, storage};
+use crate::{settings::Settings, storage};
 
 /// How long a first start waits for backup storage.
 const SEARCH_WITHIN: Duration = Duration::from_secs(10);
@@ -231,19 +235,20 @@ async fn require_no_earlier_store(dir: &Path, settings: &Settings) -> Result<()>
         return kubernetes::require_first_installation(dir, settings).await;
     }
     let keys: Vec<_> = settings.store.master_key.iter().cloned().chain(recover::keys_in(dir)).collect();
-    if fetch::sealers(&keys).is_empty() {
+    if files::sealers(&keys).is_empty() {
         return Ok(());
     }
     let (storage, work) = (storage::storage(settings, dir)?, tempfile::tempdir_in(dir)?);
-    let fetched = tokio::time::timeout(SEARCH_WITHIN, fetch::copies(storage.as_ref(), &keys, work.path())).await;
+    let files = OnDisk { keys: &keys, work: work.path() };
+    let fetched = tokio::time::timeout(SEARCH_WITHIN, fetch::copies(storage.as_ref(), &files)).await;
     // A new store has its own identity, so it overwrites no copy even if this check is impossible.
-    let fetched = fetched.map_err(anyhow::Error::from).flatten().unwrap_or_else(|error| {
+    let fetched = fetched.map_err(anyhow::Error::from).and_then(|fetched| Ok(fetched?)).unwrap_or_else(|error| {
         tracing::warn!("cannot check backup storage for copies of an earlier store: {error:#}");
         fetch::Fetched::default()
     });
-    for (copy, file) in fetched.files {
+    for (copy, source) in fetched.opened {
         ensure!(
-            !recover::search(&[file], &keys).sources.iter().any(|source| source.is_used),
+            !source.is_used,
             "the store is empty, but backup storage has its copy {}, which contains instances. Nothing was changed, \
              and clusters keep serving. Run `cetcd store recover` to restore that copy. To start a new service \
              instead, use another master key or `backup.url`",

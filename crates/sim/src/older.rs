@@ -1,4 +1,4 @@
-//! A store that was lost and is put back as an older copy, as `cetcd store recover` and `cetcd store restore` do.
+//! A store that was lost and is recovered from an older copy, by the planner of `cetcd store recover`.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -6,11 +6,10 @@ use cetcd_core::{InstanceId, Status, backup::Snapshot};
 use cetcd_store::{
     Entry, Op, Store, Txn,
     records::{self, SNAPSHOTS},
-    state::recover,
 };
 use futures::FutureExt;
 
-use crate::{Fault, Sim, audit::Audit, sim::State};
+use crate::{Fault, Sim, audit::Audit, services, sim::State};
 
 /// What is in the store now.
 fn entries(sim: &Sim) -> Vec<Entry> {
@@ -31,6 +30,10 @@ impl Sim {
         if copy.is_empty() {
             return;
         }
+        let now = self.state().clock();
+        let Some(copy) = services::recover_from(&copy, now) else {
+            return self.state().host.violations.push("the store cannot be recovered from its copy".to_owned());
+        };
         let old: BTreeMap<&str, &Entry> = copy.iter().map(|entry| (entry.key.as_str(), entry)).collect();
         let was = entries(self);
         let gone = was.iter().filter(|entry| !old.contains_key(entry.key.as_str()));
@@ -41,10 +44,6 @@ impl Sim {
             if !done {
                 self.state().host.violations.push("the copy of the store cannot be put back".to_owned());
             }
-        }
-        let doubted = recover::doubt_creations(self.store()).now_or_never().is_some_and(|outcome| outcome.is_ok());
-        if !doubted {
-            self.state().host.violations.push("what the copy cannot know is not recorded".to_owned());
         }
         let back: Vec<_> = entries(self).into_iter().map(|entry| (entry.key.clone(), Some(entry))).collect();
         let mut state = self.state();

@@ -1,12 +1,15 @@
 //! Services that share backup storage while their stores are wiped, rolled back and recovered on other hosts.
 //!
-//! The guard, the copies and the fence are the real ones. Each request to a store or to the storage is a point where another
-//! task may run, the service may crash, or the store may be replaced. Superseded services are started again.
+//! The guard, the copies, the fence and the recovery's planner are the real ones. Each request of a service to its store or
+//! to the storage is a point where another task may run, the service may crash, or the store may be replaced. Superseded
+//! services are started again.
 //!
 //! Every change appends a number to the record `HISTORY`, so one state is older than another if its history is a prefix.
 
 mod bucket;
 mod disk;
+mod files;
+mod recovery;
 
 use std::{
     sync::{Arc, Mutex, MutexGuard, PoisonError},
@@ -14,24 +17,27 @@ use std::{
 };
 
 use cetcd_backup::ObjectStore;
-use cetcd_recovery::{Error, Sealed, StoreCopies, copies, download, envelope, fence};
+use cetcd_recovery::{Error, StoreCopies, fence};
 use cetcd_store::{
-    Compare, Op, Store, Txn,
+    Compare, Store, Txn,
     guard::{Guarded, Reached},
     memory::MemoryStore,
-    seal::{MasterKey, Sealer},
-    state::{self, recover},
+    ownership, state,
 };
-use futures::{FutureExt, executor::block_on, future::BoxFuture};
+use futures::{FutureExt, future::BoxFuture};
 use jiff::Timestamp;
 
+pub(crate) use self::recovery::recover_from;
 use self::{
-    bucket::{Bucket, View},
+    bucket::Bucket,
     disk::Disk,
+    files::{Dump, sealer},
 };
 use crate::Rng;
 
 const HISTORY: &str = "history";
+/// The name of the storage in the ownership record.
+const LOCATION: &str = "bucket";
 /// The prefix of backups, in the store and in the storage.
 const BACKUPS: &str = "backups/";
 /// How many backups retention keeps.
@@ -61,6 +67,10 @@ pub struct Counts {
     pub rollbacks: u64,
     /// Recoveries on a new host.
     pub recoveries: u64,
+    /// Recoveries in a data directory that was in use.
+    pub recoveries_in_place: u64,
+    /// Older states that a person chose with `store restore` or `--keep-current`.
+    pub choices: u64,
     /// Starts of a service that another one had superseded.
     pub revivals: u64,
     /// Copies of a store that were uploaded.
@@ -71,6 +81,10 @@ pub struct Counts {
 
 struct Host {
     disk: Disk,
+    /// Whether the store is in etcd, and not in the data directory.
+    is_etcd: bool,
+    /// The copy that the service keeps in its data directory.
+    local_copy: Arc<Mutex<Option<Dump>>>,
     /// Earlier states of the disk, the oldest first.
     snapshots: Vec<MemoryStore>,
     /// What the data directory remembers.
@@ -87,6 +101,7 @@ struct Service {
     copies: Arc<StoreCopies>,
     backups: Arc<dyn ObjectStore>,
     seen: Arc<Mutex<String>>,
+    local_copy: Arc<Mutex<Option<Dump>>>,
     bucket: Bucket,
     host: usize,
 }
@@ -95,8 +110,14 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-fn sealer() -> Sealer {
-    Sealer::new(&MasterKey::from_bytes([1; 32]))
+/// Runs work that waits for nothing but [`pause`]. Unlike an executor, this can be nested.
+fn complete<T>(work: impl Future<Output = T>) -> T {
+    let mut work = std::pin::pin!(work);
+    loop {
+        if let Poll::Ready(result) = work.as_mut().poll(&mut Context::from_waker(Waker::noop())) {
+            return result;
+        }
+    }
 }
 
 /// Lets other tasks run.
@@ -109,18 +130,12 @@ async fn pause() {
     .await;
 }
 
-type Records = Vec<(String, Vec<u8>)>;
-
-fn records_of(copy: &[u8]) -> Option<Records> {
-    serde_json::from_slice(&envelope::open(&[sealer()], copy)?).ok()
-}
-
 /// Runs one seed. An error lists what was wrong.
 pub fn run(seed: u64, without: Without, counts: &mut Counts) -> Result<(), String> {
     let (mut rng, bucket) = (Rng::new(seed), Bucket::new(seed, without == Without::Listing));
     let first = MemoryStore::default();
-    block_on(state::seal(&first, &sealer())).map_err(|error| error.to_string())?;
-    let mut hosts = vec![Host::new(first)];
+    complete(state::seal(&first, &sealer())).map_err(|error| error.to_string())?;
+    let mut hosts = vec![Host::new(first, rng.chance(500))];
     for step in 1..=STEPS {
         let now = Timestamp::from_second(step * 60).unwrap_or_default();
         bucket.set_time(now);
@@ -128,10 +143,10 @@ pub fn run(seed: u64, without: Without, counts: &mut Counts) -> Result<(), Strin
         let (is_room, host) = (hosts.len() < MOST_HOSTS, &mut hosts[number]);
         match rng.below(1000) {
             0..3 if is_room => {
-                if let Some(store) = block_on(recovered(&bucket.view(number), now)) {
+                let mut new = Host::new(MemoryStore::default(), rng.chance(500));
+                if complete(new.recover(&bucket, hosts.len(), now)).is_some() {
                     counts.recoveries += 1;
-                    bucket.note_takeover(hosts.len());
-                    hosts.push(Host::new(store));
+                    hosts.push(new);
                 }
             }
             3..5 => {
@@ -141,10 +156,12 @@ pub fn run(seed: u64, without: Without, counts: &mut Counts) -> Result<(), Strin
             5..13 => counts.rollbacks += u64::from(host.roll_back(&mut rng)),
             13..40 => host.snapshots.push(host.disk.current().fork()),
             40..55 => host.stop(rng.chance(400)),
-            55..59 => host.keep_current(&bucket, number, now),
+            55..59 => counts.choices += u64::from(complete(host.keep_current(&bucket, number, now)).is_some()),
             59..70 => bucket.set_failures(if rng.chance(400) { rng.between(100, 1000) } else { 0 }),
+            70..76 => counts.recoveries_in_place += u64::from(complete(host.recover(&bucket, number, now)).is_some()),
+            76 => counts.choices += u64::from(complete(host.restore(&bucket, number, now)).is_some()),
             _ if host.service.is_none() => {
-                host.service = block_on(host.start(&bucket, number, without));
+                host.service = complete(host.start(&bucket, number, without));
                 counts.revivals += u64::from(host.service.as_ref().is_some_and(Service::is_superseded));
             }
             _ => host.work(&mut rng, step),
@@ -163,21 +180,12 @@ pub fn run(seed: u64, without: Without, counts: &mut Counts) -> Result<(), Strin
     ))
 }
 
-/// What `cetcd store recover` makes of the newest copy.
-async fn recovered(storage: &View, now: Timestamp) -> Option<MemoryStore> {
-    let newest = copies::list_all(storage).await.ok()?.into_iter().next()?;
-    let (records, store) = (records_of(&download(storage, &newest.name).await.ok()?)?, MemoryStore::default());
-    for txn in Txn::batches(records.into_iter().map(|(key, value)| Op::put(key, value))) {
-        store.txn(txn).await.ok()?;
-    }
-    recover::keep_current(&store, newest.generation?.incarnation, now).await.ok()?;
-    Some(store)
-}
-
 impl Host {
-    fn new(store: MemoryStore) -> Self {
+    fn new(store: MemoryStore, is_etcd: bool) -> Self {
         Self {
             disk: Disk::new(store),
+            is_etcd,
+            local_copy: Arc::default(),
             snapshots: Vec::new(),
             mark: Arc::default(),
             seen: Arc::default(),
@@ -191,7 +199,7 @@ impl Host {
         self.tasks.clear();
         self.service = None;
         if loses_directory {
-            (self.mark, self.seen) = Default::default();
+            (self.mark, self.seen, self.local_copy) = Default::default();
         }
     }
 
@@ -199,52 +207,44 @@ impl Host {
         self.snapshots.truncate(usize::try_from(rng.between(1, self.snapshots.len().max(1) as u64)).unwrap_or(1));
         let Some(older) = self.snapshots.last().map(MemoryStore::fork) else { return false };
         // As with `etcdutl snapshot restore --bump-revision`.
-        for _ in 0..if rng.chance(500) { 150 } else { 0 } {
-            drop(block_on(older.txn(Txn::new().put("bump", ""))));
+        for _ in 0..if self.is_etcd && rng.chance(500) { 150 } else { 0 } {
+            drop(complete(older.txn(Txn::new().put("bump", ""))));
         }
         self.disk.replace(older);
         true
     }
 
-    /// `cetcd store recover --keep-current`.
-    fn keep_current(&mut self, bucket: &Bucket, number: usize, now: Timestamp) {
-        let storage = &bucket.view(number);
-        self.stop(false);
-        let accept = async {
-            state::is_sealed(&self.disk).await.ok().filter(|is_sealed| *is_sealed)?;
-            let newest = copies::list_all(storage).await.ok()?.first().and_then(|copy| copy.generation);
-            recover::keep_current(&self.disk, newest.unwrap_or_default().incarnation, now).await.ok()
-        };
-        if block_on(accept).is_some() {
-            bucket.note_takeover(number);
-            self.seen = Arc::default();
-            self.snapshots.clear();
-        }
+    /// Opens the store, unless it is older than the data directory remembers.
+    async fn guarded(&self) -> Option<Arc<dyn Store>> {
+        let (mark, reached) = (Arc::clone(&self.mark), *lock(&self.mark));
+        let remember = move |write| *lock(&mark) = Some(write);
+        Some(Arc::new(Guarded::with_memory(Arc::new(self.disk.clone()), reached, remember).await.ok()?))
     }
 
     async fn start(&self, bucket: &Bucket, number: usize, without: Without) -> Option<Service> {
-        let (mut store, mark): (Arc<dyn Store>, _) = (Arc::new(self.disk.clone()), Arc::clone(&self.mark));
-        if without != Without::Guard {
-            let reached = *lock(&mark);
-            store = Arc::new(Guarded::with_memory(store, reached, move |write| *lock(&mark) = Some(write)).await.ok()?);
-        }
+        let store: Arc<dyn Store> =
+            if without == Without::Guard { Arc::new(self.disk.clone()) } else { self.guarded().await? };
         let storage: Arc<dyn ObjectStore> = Arc::new(bucket.view(number));
         let copies = StoreCopies::new(Arc::clone(&store), Arc::clone(&storage));
         if matches!(copies.check().await, Err(Error::Behind(_))) {
             return None;
         }
+        // The earlier service never answers, so that only the fence protects the storage.
+        ownership::update(store.as_ref(), &|record| record.asked(LOCATION, false)).await.ok()?;
+        let (seen, local_copy) = (Arc::clone(&self.seen), Arc::clone(&self.local_copy));
         let backups = if without == Without::Fence { storage } else { fence::around(&copies, storage) };
-        Some(Service { store, copies, backups, seen: Arc::clone(&self.seen), bucket: bucket.clone(), host: number })
+        Some(Service { store, copies, backups, seen, local_copy, bucket: bucket.clone(), host: number })
     }
 
     /// Starts a task, or runs one for a few requests.
     fn work(&mut self, rng: &mut Rng, step: i64) {
         let Some(service) = self.service.clone() else { return };
         if self.tasks.is_empty() || (self.tasks.len() < 3 && rng.chance(200)) {
-            self.tasks.push(match rng.below(4) {
+            self.tasks.push(match rng.below(5) {
                 0 => service.change(step).boxed(),
                 1 => service.copy().boxed(),
                 2 => service.back_up(step).boxed(),
+                3 => async move { service.dump().await.ok().map(drop) }.boxed(),
                 _ => service.retain().boxed(),
             });
         }
@@ -281,13 +281,16 @@ impl Service {
         Some(())
     }
 
+    /// Dumps the store, and updates the local copy.
+    async fn dump(&self) -> Result<Dump, Error> {
+        let dump = Dump::of(self.store.as_ref()).await?;
+        *lock(&self.local_copy) = Some(dump.clone());
+        Ok(dump)
+    }
+
     async fn copy(self) -> Option<()> {
-        let dump = async {
-            let entries = self.store.range("").await?.entries;
-            let records: Records = entries.into_iter().map(|entry| (entry.key, entry.value.to_vec())).collect();
-            Ok(Sealed::new(&sealer(), &cetcd_store::records::encode(&records)))
-        };
-        self.copies.upload(dump).await.ok()
+        self.copies.upload(async { Ok(self.dump().await?.sealed()) }).await.ok()?;
+        ownership::update(self.store.as_ref(), &|record| record.copied_to(LOCATION)).await.ok().map(drop)
     }
 
     async fn back_up(self, step: i64) -> Option<()> {

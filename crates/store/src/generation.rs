@@ -8,7 +8,7 @@ use std::fmt;
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use crate::{Compare, Error, Result, Store, Txn, guard, migrate, records};
+use crate::{Compare, Entry, Error, Result, Store, Txn, guard, migrate, records};
 
 /// The key of the record.
 pub const KEY: &str = "control/copies";
@@ -59,12 +59,16 @@ pub struct Ledger {
 impl Ledger {
     /// Reads the record. List the copies first: otherwise another replica's upload may look like a rollback.
     pub async fn read(store: &dyn Store) -> Result<Self> {
-        let entry = store.get(KEY).await?;
+        Self::of(store.get(KEY).await?, migrate::incarnation(store).await?)
+    }
+
+    /// The ledger of a store or a copy that has `entry` at [`KEY`].
+    pub fn of(entry: Option<Entry>, incarnation: u64) -> Result<Self> {
         let known = entry.as_ref().map(|entry| serde_json::from_slice(&entry.value)).transpose();
         let known = known.map_err(|error| Error::Backend { doing: "read its list of copies", source: error.into() })?;
         Ok(Self {
             known: known.unwrap_or_default(),
-            incarnation: migrate::incarnation(store).await?,
+            incarnation,
             revision: entry.map_or(0, |entry| entry.mod_revision),
         })
     }

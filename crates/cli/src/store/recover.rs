@@ -1,28 +1,31 @@
-//! `cetcd store recover` and `cetcd store restore`. Both read everything that they need before they change anything.
+//! `cetcd store recover` and `cetcd store restore`. They carry out the plans of [`cetcd_recovery::recover`].
 
 use std::{
     path::{Path, PathBuf},
     sync::Arc,
 };
 
-use anyhow::{Context, Result, bail, ensure};
+use anyhow::{Context, Result, anyhow, bail};
 use cetcd_backup::ObjectStore;
 use cetcd_cluster::ClusterClient;
-use cetcd_controller::backups::{RecoveredFrom, STILL_RUNNING};
+use cetcd_controller::backups::RecoveredFrom;
 use cetcd_core::{Clock, clock::SystemClock};
-use cetcd_recovery::{StoreCopies, audit::AuditLogs, copies::StoredCopy};
+use cetcd_recovery::{
+    audit::AuditLogs,
+    files::{Files, OnDisk},
+    recover::{self as planning, Backend, Choice, Plan, Planner, Present},
+};
 use cetcd_service::accounts::ROOT_ACCOUNT;
 use cetcd_store::{
-    Store, migrate,
-    ownership::{self, Succession},
+    Store,
     seal::{MasterKey, Sealer},
-    state::recover::{self, Source},
+    state::recover,
 };
 
-use super::{key_file_of, report::report};
+use super::{key_file_of, report::report, wording};
 use crate::{Global, audit, output::inform};
 use cetcd_server::{
-    copies::{self, fetch},
+    copies,
     serve::AUDIT_FILE,
     settings::Settings,
     state::{self, DataDir, shared},
@@ -76,23 +79,10 @@ pub(super) async fn restore(global: &Global, Restore { file, key, config }: Rest
     let dir = DataDir::claim(&global.data_dir())?;
     let keys = key.map_or_else(|| [vec![key_file_of(&file)], recover::keys_in(&dir.path)].concat(), |key| vec![key]);
     let recovery = Recovery::new("store restore", global, &dir, config.as_deref(), keys)?;
-    let source = recovery.search(&[fetch::decrypted(&file, &recovery.keys, recovery.work.path())?]);
-    let source =
-        source.first().with_context(|| format!("{} cannot be restored; nothing was changed", file.display()))?;
-    let stored = cetcd_recovery::copies::list_all(recovery.storage.as_ref()).await;
-    if let Err(error) = &stored {
-        inform!("warning: cannot read backup storage: {error}");
-    }
-    let own = recover::search(&recover::stores_in(&dir.path), &recovery.keys).sources;
-    let listed = stored.as_deref().unwrap_or_default();
-    let mut replaced = newest_incarnation(source, &own, listed);
-    if !listed.iter().any(|copy| copy.identity == source.identity) {
-        // The service's storage is unknown or unreachable, and may hold copies of an earlier recovery. Incarnations are
-        // numbered by their start time, so this replaces all of them.
-        replaced = replaced.max(SystemClock.now().as_second().try_into().unwrap_or_default());
-    }
-    recovery.put_in_place(Some((source, circumstances(source, &own, listed))), None, replaced).await?;
-    report(&dir.path, stored.is_ok().then_some(recovery.storage.as_ref())).await
+    let files = recovery.files();
+    let choice = recovery.planner(&files)?.restore(recovery.decrypted(&file)?, SystemClock.now()).await;
+    let choice = choice.with_context(|| format!("{} cannot be restored; nothing was changed", file.display()))?;
+    recovery.put_in_place(Some(&choice)).await
 }
 
 /// A recovery that the Helm chart's value `store.recover` asks for.
@@ -131,109 +121,23 @@ async fn recover_once(global: &Global, options: Recover, request: Option<&str>) 
     if options.keep_current {
         return recovery.keep_current().await.map(|()| true);
     }
-    let is_outdated = recovery.is_outdated().await?;
-    if options.files.is_empty() && !is_outdated && recovery.is_intact().await? {
-        inform!(
+    let named: Vec<_> = options.files.iter().map(|file| recovery.decrypted(file)).collect::<Result<_>>()?;
+    match recovery.plan(planning::Request { named: &named, accepts_empty: options.empty, once: request }).await? {
+        Plan::Intact => inform!(
             "there is nothing to recover: the store in {} is intact and its master key is present",
             dir.path.display()
-        );
-        return Ok(true);
-    }
-    let etcd = shared::remembered(&dir.path)?;
-    if let Some(etcd) = etcd.as_ref().filter(|_| options.files.is_empty()) {
-        let unknown = "cannot tell whether the store is lost, so nothing was changed. If it is lost, restore a copy \
-                       with `cetcd store restore FILE`, or recover in a new --data-dir";
-        cetcd_store::Store::revision(&shared::connect(etcd).await?).await.context(unknown)?;
-    }
-    // Beside a store in etcd, the database in the data directory is what a migration left.
-    let mut files = if etcd.is_some() { vec![recover::kept_copy(&dir.path)] } else { recover::stores_in(&dir.path) };
-    if is_outdated {
-        files.clear();
-    }
-    let own = recover::search(&files, &recovery.keys).sources;
-    for file in &options.files {
-        files.push(fetch::decrypted(file, &recovery.keys, recovery.work.path())?);
-    }
-    let fetched = match fetch::copies(recovery.storage.as_ref(), &recovery.keys, recovery.work.path()).await {
-        Ok(fetched) => Some(fetched),
-        // A host with SQLite has its newest copy itself. With etcd, another replica may have uploaded a newer one.
-        Err(error)
-            if (etcd.is_none() || !options.files.is_empty())
-                && !recover::search(&files, &recovery.keys).sources.is_empty() =>
-        {
-            inform!("warning: cannot read backup storage, so only the copies on this host are considered: {error:#}");
-            None
+        ),
+        Plan::AlreadyHandled => {
+            inform!("Nothing was recovered: this value of store.recover has already been used. Set it to a new name.");
+            return Ok(false);
         }
-        Err(error) => {
-            bail!("cannot read the copies of the store in {}, and nothing was changed: {error:#}", recovery.location()?)
+        Plan::Recover(choice) => recovery.recover_from(&choice).await?,
+        Plan::StartEmpty => recovery.start_empty().await?,
+        Plan::Refuse(refusal) => {
+            bail!(wording::refusal(refusal, &dir.path, &recovery.location()?, recovery.first_key()))
         }
-    };
-    let storage = fetched.is_some().then_some(recovery.storage.as_ref());
-    let fetched = fetched.unwrap_or_default();
-    for copy in &fetched.skipped {
-        inform!("warning: {} is damaged or needs another master key", copy.name);
     }
-    files.extend(fetched.files.iter().map(|(_, file)| file.clone()));
-    let sources = recovery.search(&files);
-    let Some(source) = sources.first() else {
-        ensure!(
-            request.is_none(),
-            "{} has {} copies of a store, and none that the master key decrypts. Nothing was changed. Check the \
-             values backup.url and masterKeySecret. If no copy is left, unset store.recover",
-            recovery.location()?,
-            fetched.listed.len()
-        );
-        recovery.start_empty(&fetched.listed, options.empty).await?;
-        return report(&dir.path, storage).await.map(|()| true);
-    };
-    if request.map_or(Ok(false), |key| source.contains(key))? {
-        inform!("Nothing was recovered: this value of store.recover has already been used. Set it to a new name.");
-        return Ok(false);
-    }
-    let name = |source: &Source| match fetched.files.iter().find(|(_, file)| *file == source.store) {
-        Some((copy, _)) => format!("{} of {}", copy.name, copy.modified_at.strftime("%Y-%m-%d %H:%M:%S UTC")),
-        None => source.store.display().to_string(),
-    };
-    inform!("Recovering from {}, the newest copy of the store that can be decrypted.", name(source));
-    for other in sources.iter().filter(|other| other.identity != source.identity && other.is_used) {
-        inform!(
-            "warning: the master key also decrypts {}, a copy of another store. To restore that copy instead, run \
-             `cetcd store restore FILE`",
-            name(other)
-        );
-    }
-    let mut audit_logs = Vec::new();
-    if storage.is_some() && !std::fs::metadata(dir.path.join(AUDIT_FILE)).is_ok_and(|log| log.len() > 0) {
-        let logs = AuditLogs::new(Arc::clone(&recovery.storage), &source.identity);
-        let downloaded = logs.download(&fetch::sealers(&recovery.keys), recovery.work.path()).await;
-        audit_logs = downloaded.context("cannot read the audit log in backup storage, and nothing was changed")?;
-    }
-    copies::put_audit_logs(&dir.path, &audit_logs)?;
-    let is_storage = fetched.files.iter().any(|(_, file)| *file == source.store);
-    let from = RecoveredFrom { is_storage, ..circumstances(source, &own, &fetched.listed) };
-    recovery.put_in_place(Some((source, from)), None, newest_incarnation(source, &sources, &fetched.listed)).await?;
-    report(&dir.path, storage).await.map(|()| true)
-}
-
-/// `own` are the copies in the data directory. If one of them has run here, the earlier service is known to be stopped.
-fn circumstances(source: &Source, own: &[Source], stored: &[StoredCopy]) -> RecoveredFrom {
-    let has_run_here = |copy: &Source| {
-        let is_unsettled = copy.ownership().is_ok_and(|record| record.recovery.is_some_and(|earlier| earlier.must_ask));
-        copy.identity == source.identity && !is_unsettled
-    };
-    let newest = stored.iter().find(|copy| copy.identity == source.identity);
-    RecoveredFrom {
-        is_storage: false,
-        is_other_host: !own.iter().any(has_run_here),
-        newest_copy: newest.map(|copy| copy.generation.unwrap_or_default()),
-    }
-}
-
-/// The highest incarnation that the store of `source` is known to have had.
-fn newest_incarnation(source: &Source, others: &[Source], stored: &[StoredCopy]) -> u64 {
-    let local = others.iter().filter(|other| other.identity == source.identity).map(|other| other.position.incarnation);
-    let stored = stored.iter().filter(|copy| copy.identity == source.identity).filter_map(|copy| copy.generation);
-    local.chain(stored.map(|generation| generation.incarnation)).max().unwrap_or_default()
+    Ok(true)
 }
 
 impl Recovery {
@@ -253,71 +157,66 @@ impl Recovery {
         storage::location(&self.settings, &self.dir)
     }
 
-    /// The usable copies among `files`, the best first. Prints why the others are not usable.
-    fn search(&self, files: &[PathBuf]) -> Vec<Source> {
-        let found = recover::search(files, &self.keys);
-        for (path, reason) in &found.useless {
-            inform!("warning: cannot use {}: {reason}", path.display());
+    fn files(&self) -> OnDisk<'_> {
+        OnDisk { keys: &self.keys, work: self.work.path() }
+    }
+
+    fn first_key(&self) -> Option<&Path> {
+        self.keys.iter().map(PathBuf::as_path).find(|key| MasterKey::load_given(key).is_ok())
+    }
+
+    fn decrypted(&self, file: &Path) -> Result<PathBuf> {
+        self.files().decrypted(file).map_err(|error| anyhow!("{error}; nothing was changed"))
+    }
+
+    fn planner<'a>(&'a self, files: &'a dyn Files) -> Result<Planner<'a>> {
+        Ok(Planner {
+            dir: &self.dir,
+            files,
+            storage: Arc::clone(&self.storage),
+            location: storage::identity(&self.settings, &self.dir)?,
+            is_configured: self.settings.backup.url.is_some(),
+            warn: &wording::warn,
+        })
+    }
+
+    async fn plan(&self, request: planning::Request<'_>) -> Result<Plan> {
+        let files = self.files();
+        let (planner, mut present) = (self.planner(&files)?, Present::Lost);
+        if let Ok(state) = state::open_present(&self.dir).await {
+            present = planner.assess(&state.store).await?;
+            state.close().await?;
         }
-        found.sources
+        let backend = shared::remembered(&self.dir)?.map_or(Backend::Sqlite, |etcd| {
+            let probe = async move { anyhow::Ok(Store::revision(&shared::connect(&etcd).await?).await?) };
+            Backend::Etcd(Box::pin(async { probe.await.map(drop).map_err(|error| format!("{error:#}")) }))
+        });
+        Ok(planner.recover(present, backend, request).await?)
     }
 
-    /// Whether the store was recovered, has not been served since, and backup storage has received a newer copy meanwhile.
-    async fn is_outdated(&self) -> Result<bool> {
-        let Ok(state) = state::open_present(&self.dir).await else { return Ok(false) };
-        let record = ownership::get(state.store.as_ref()).await?;
-        let stored = StoreCopies::new(Arc::clone(&state.store), Arc::clone(&self.storage));
-        let unserved = record.recovery.as_ref().filter(|recovery| recovery.must_ask && recovery.asked.is_none());
-        let is_outdated = match unserved {
-            Some(recovery) => stored.list().await?.first().and_then(|copy| copy.generation) > recovery.newest_copy,
-            None => false,
-        };
-        state.close().await?;
-        ensure!(
-            record.rights(&storage::identity(&self.settings, &self.dir)?).succession != Succession::Yielded,
-            "nothing was changed: {STILL_RUNNING}. To recover the newest state instead, use an empty data directory"
-        );
-        Ok(is_outdated)
-    }
-
-    /// Whether the store opens and backup storage has nothing better.
-    async fn is_intact(&self) -> Result<bool> {
-        let Ok(state) = state::open_present(&self.dir).await else { return Ok(false) };
-        let is_intact = match StoreCopies::new(Arc::clone(&state.store), Arc::clone(&self.storage)).check().await {
-            Err(cetcd_recovery::Error::Behind(_) | cetcd_recovery::Error::Superseded(_)) => false,
-            Err(error) => {
-                inform!("warning: cannot check for a newer copy in backup storage: {error}");
-                true
-            }
-            // An earlier attempt with the wrong settings may have started an empty store under this key.
-            Ok(()) if !recover::is_used(state.store.as_ref()).await? => {
-                let identity = cetcd_store::state::identity(&state.store).await?;
-                let fetched = fetch::copies(self.storage.as_ref(), &self.keys, self.work.path()).await?;
-                let files: Vec<_> = fetched.files.into_iter().map(|(_, file)| file).collect();
-                !recover::search(&files, &self.keys)
-                    .sources
-                    .iter()
-                    .any(|other| other.identity != identity && other.is_used)
-            }
-            Ok(()) => true,
-        };
-        state.close().await?;
-        Ok(is_intact)
+    async fn recover_from(&self, choice: &Choice) -> Result<()> {
+        let name = wording::copy_name(&choice.source.store, choice.origin.as_ref());
+        inform!("Recovering from {name}, the newest copy of the store that can be decrypted.");
+        if choice.has_read_storage && !std::fs::metadata(self.dir.join(AUDIT_FILE)).is_ok_and(|log| log.len() > 0) {
+            let logs = AuditLogs::new(Arc::clone(&self.storage), &choice.source.identity);
+            let logs = logs.download(&self.files().sealers(), self.work.path()).await;
+            let logs = logs.context("cannot read the audit log in backup storage, and nothing was changed")?;
+            copies::put_audit_logs(&self.dir, &logs)?;
+        }
+        self.put_in_place(Some(choice)).await
     }
 
     async fn keep_current(&self) -> Result<()> {
         let state = state::open_unguarded(&self.dir).await?;
-        migrate::require_settled(state.store.as_ref()).await?;
-        let stored = StoreCopies::new(Arc::clone(&state.store), Arc::clone(&self.storage)).list().await;
-        let stored = stored.context("cannot read the copies in backup storage, and nothing was changed")?;
-        let newest = stored.first().and_then(|copy| copy.generation).unwrap_or_default().incarnation;
-        recover::keep_current(
-            state.store.as_ref(),
-            newest.max(shared::last_incarnation(&self.dir)?),
-            SystemClock.now(),
-        )
-        .await?;
-        ownership::update(state.store.as_ref(), &ownership::Ownership::insist).await?;
+        let seen = shared::last_incarnation(&self.dir)?;
+        let newest = match planning::newest_stored(&state.store, &self.storage).await {
+            Err(cetcd_recovery::Error::Storage(error)) => {
+                return Err(error).context("cannot read the copies in backup storage, and nothing was changed");
+            }
+            newest => newest?,
+        };
+        cetcd_controller::backups::ancestry::keep_clusters(state.store.as_ref(), newest).await?;
+        planning::keep_current(state.store.as_ref(), newest, seen, SystemClock.now()).await?;
         audit::record(&self.dir, self.command, ROOT_ACCOUNT, serde_json::json!({ "KeepCurrent": true }));
         state.close().await?;
         inform!(
@@ -327,34 +226,8 @@ impl Recovery {
         report(&self.dir, Some(self.storage.as_ref())).await
     }
 
-    /// Starts an empty store, unless that would hide a wrong key or a wrong location.
-    async fn start_empty(&self, listed: &[StoredCopy], is_wanted: bool) -> Result<()> {
-        let Some(key) = self.keys.iter().find(|key| MasterKey::load_given(key).is_ok()) else {
-            bail!(
-                "there is no master key in {}, so nothing can be recovered. Name it with --key KEYFILE. Nothing was changed, and \
-                 clusters keep serving",
-                self.dir.display()
-            )
-        };
-        let location = self.location()?;
-        let next = "Nothing was changed. To start an empty store anyway, add --empty";
-        if !is_wanted {
-            ensure!(
-                listed.is_empty(),
-                "{location} has {} copies of a store, but the master key {} decrypts none of them. If the master key \
-                 was rotated, pass the newest key with --key KEYFILE. {next}",
-                listed.len(),
-                key.display()
-            );
-            let sealers = fetch::sealers(&self.keys);
-            ensure!(
-                self.settings.backup.url.is_none()
-                    || !fetch::instances_with_backups(self.storage.as_ref(), &sealers).await?.is_empty(),
-                "nothing to recover was found in {location}: it has neither a copy of the store nor a snapshot that the \
-                 master key {} can decrypt. Check the bucket and the prefix in `backup.url`. {next}",
-                key.display()
-            );
-        }
+    async fn start_empty(&self) -> Result<()> {
+        let (location, key) = (self.location()?, self.first_key().context("cannot read the master key")?);
         inform!(
             "There is no copy of the store in {location}. Starting an empty one with the key in {}.",
             key.display()
@@ -362,7 +235,7 @@ impl Recovery {
         if self.settings.backup.url.is_none() {
             inform!("If the service kept its backups elsewhere, run this command again with --config FILE.");
         }
-        self.put_in_place(None, Some(key), 0).await
+        self.put_in_place(None).await
     }
 
     async fn note_recovery(
@@ -376,17 +249,18 @@ impl Recovery {
         Ok(backups.note_recovery(from).await?)
     }
 
-    async fn put_in_place(
-        &self,
-        source: Option<(&Source, RecoveredFrom)>,
-        key: Option<&Path>,
-        replaced: u64,
-    ) -> Result<()> {
-        let (source, from) = source.unzip();
+    /// Replaces the store with `choice`, or with an empty one, and reports the result.
+    async fn put_in_place(&self, choice: Option<&Choice>) -> Result<()> {
+        let (source, key) = (choice.map(|choice| &choice.source), self.first_key());
+        let from = choice.map(|choice| RecoveredFrom {
+            is_storage: choice.origin.is_some(),
+            is_other_host: choice.is_other_host,
+            newest_copy: choice.newest_copy,
+        });
         let now = SystemClock.now();
         let stamp = format!("{}-{:03}", now.strftime("%Y%m%dT%H%M%SZ"), now.subsec_millisecond());
         let quarantined = self.dir.join("lost-stores").join(stamp);
-        let replaced = replaced.max(shared::last_incarnation(&self.dir)?);
+        let replaced = choice.map_or(0, |choice| choice.replaced).max(shared::last_incarnation(&self.dir)?);
         let mut original = None;
         let prepare = async |store, sealer| {
             let noted = self.note_recovery(Arc::new(store), &sealer, from.unwrap_or_default()).await;
@@ -417,6 +291,6 @@ impl Recovery {
         if !moved.is_empty() {
             inform!("The replaced files are kept in {}.", quarantined.display());
         }
-        Ok(())
+        report(&self.dir, choice.is_none_or(|choice| choice.has_read_storage).then_some(self.storage.as_ref())).await
     }
 }

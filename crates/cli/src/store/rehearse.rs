@@ -9,11 +9,13 @@ use anyhow::{Context, Result, bail, ensure};
 use cetcd_backup::jobs::{self, Place};
 use cetcd_controller::backups::Examined;
 use cetcd_core::{Instance, Status, restorable::Choice};
-use cetcd_server::{copies::fetch, rehearsal::Rehearsal, settings::Settings, storage};
+use cetcd_recovery::files;
+use cetcd_server::{rehearsal::Rehearsal, settings::Settings, storage};
 use cetcd_store::{seal::MasterKey, state::recover};
 use jiff::Timestamp;
 use serde::Serialize;
 
+use super::wording::stored_name;
 use crate::{
     Global,
     background::stop_signal,
@@ -22,6 +24,9 @@ use crate::{
 };
 
 const FOLDER_PREFIX: &str = "cetcd-rehearsal-";
+const NO_INSTANCES: &str = "nothing was tested, because the recovered store has no instances. If there should be some, the \
+    service may have started with an empty data directory. Check that its disk is mounted. If the directory is lost, stop \
+    the service and run `cetcd store recover --key KEYFILE` with the earlier master key";
 
 /// Rehearses a recovery.
 #[derive(Debug, clap::Args)]
@@ -81,7 +86,7 @@ pub(super) async fn run(global: &Global, options: Rehearse) -> Result<()> {
         None => recover::keys_in(&dir).into_iter().chain(settings.store.master_key.clone()).collect(),
     };
     ensure!(
-        !fetch::sealers(&keys).is_empty(),
+        !files::sealers(&keys).is_empty(),
         "cannot read a master key in {}. Name it with --key KEYFILE",
         dir.display()
     );
@@ -112,6 +117,9 @@ async fn rehearse(
     let rehearsal = Rehearsal::begin(settings, &dir, keys, folder).await?;
     let stored_at = rehearsal.copy.modified_at.strftime("%Y-%m-%d %H:%M:%S UTC");
     inform!("Recovered the store from {}, as stored at {stored_at}.", storage::location(settings, &dir)?);
+    if let Some(other) = &rehearsal.other_store {
+        inform!("warning: the storage also has {}, a copy of another store, which is not tested", stored_name(other));
+    }
     let mut instances = rehearsal.instances().await?;
     let mut problems: Vec<String> = Vec::new();
     problems.extend(
@@ -155,12 +163,9 @@ async fn rehearse(
     report(global, &lines)?;
     let short = lines.iter().filter(|line| line.result != Outcome::Passed).count();
     problems.extend((short > 0).then(|| format!("{short} of {} instances did not pass", lines.len())));
+    problems.extend(lines.is_empty().then(|| NO_INSTANCES.to_owned()));
     ensure!(problems.is_empty(), problems.join("\n"));
-    if lines.is_empty() {
-        inform!("The store was recovered. It has no instances.");
-    } else {
-        inform!("All instances passed, in {:.1} s. The storage was not changed.", began.elapsed().as_secs_f64());
-    }
+    inform!("All instances passed, in {:.1} s. The storage was not changed.", began.elapsed().as_secs_f64());
     Ok(())
 }
 
@@ -173,9 +178,7 @@ async fn test(
 ) -> Line {
     let mut line =
         Line { instance_id: instance.id.to_string(), name: instance.spec.meta.name.clone(), ..Line::default() };
-    let cannot_restore = |error: anyhow::Error| {
-        format!("Cannot restore it: {}.", format!("{error:#}").replace("; the operation will be retried", ""))
-    };
+    let cannot_restore = |error: anyhow::Error| format!("Cannot restore it: {error:#}.");
     let examined = match examined {
         Ok(examined) => examined,
         Err(error) => return Line { problems: vec![cannot_restore(error)], ..line },

@@ -6,6 +6,7 @@ use anyhow::Result;
 use cetcd_backup::ObjectStore;
 use cetcd_core::{Instance, Status, key_access::KeyAccess};
 use cetcd_host::files::write_private;
+use cetcd_recovery::fetch;
 use cetcd_service::accounts::keys;
 use cetcd_store::{
     Store,
@@ -15,7 +16,6 @@ use cetcd_store::{
 
 use crate::output::{inform, say};
 use cetcd_server::{
-    copies::fetch,
     serve,
     state::{
         self,

@@ -14,7 +14,7 @@ use cetcd_backup::{
 use futures::{StreamExt, stream::BoxStream};
 use jiff::Timestamp;
 
-use super::{BACKUPS, HISTORY, lock, pause, records_of};
+use super::{BACKUPS, files::Dump, lock, pause};
 use crate::Rng;
 
 #[derive(Clone)]
@@ -92,6 +92,16 @@ impl Bucket {
         state.newest.as_ref().is_some_and(|newest| newest.takeover > state.takeovers.get(&host).copied())
     }
 
+    /// Whether `host` was told to take over later than the host of the newest copy.
+    pub fn has_later_takeover(&self, host: usize) -> bool {
+        let state = lock(&self.0);
+        state.newest.as_ref().is_some_and(|newest| newest.takeover < state.takeovers.get(&host).copied())
+    }
+
+    pub fn newest_history(&self) -> Option<Vec<u8>> {
+        lock(&self.0).newest.as_ref().map(|newest| newest.history.clone())
+    }
+
     /// The violations, the number of copies, and the number of deleted backups.
     pub fn outcome(&self) -> (Vec<String>, u64, u64) {
         let state = lock(&self.0);
@@ -121,9 +131,9 @@ fn incarnation(name: &str) -> Option<String> {
 
 impl State {
     fn put(&mut self, host: usize, name: String, content: Bytes) {
-        if let Some(records) = records_of(&content) {
+        if let Some(dump) = Dump::open(&content) {
             self.copies += 1;
-            let history = records.into_iter().find(|(key, _)| key == HISTORY).unwrap_or_default().1;
+            let history = dump.history();
             // Only a person starts a new incarnation, and accepts that it may be older.
             let replaced = self
                 .newest

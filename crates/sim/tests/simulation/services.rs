@@ -9,8 +9,9 @@ fn no_older_state_is_served_or_copied_and_superseded_services_delete_nothing() {
     for seed in 0..150 {
         run(seed, Without::Nothing, &mut counts).unwrap_or_else(|failure| panic!("{failure}"));
     }
-    let Counts { wipes, rollbacks, recoveries, revivals, copies, deletions } = counts;
-    assert!([wipes, rollbacks, recoveries, revivals, copies, deletions].iter().all(|count| *count > 100), "{counts:?}");
+    let Counts { wipes, rollbacks, recoveries, recoveries_in_place, choices, revivals, copies, deletions } = counts;
+    let all = [wipes, rollbacks, recoveries, recoveries_in_place, choices, revivals, copies, deletions];
+    assert!(all.iter().all(|count| *count > 100), "{counts:?}");
 }
 
 #[test]

@@ -10,7 +10,6 @@ use std::time::SystemTime;
 use cetcd_core::{InstanceId, Status};
 
 use super::{KEY_FILE, STORE_FILE, rotate, seals};
-use crate::ownership::{self, Ownership};
 use crate::records::{self, INSTANCES, KEY_PAIRS, SNAPSHOTS};
 use crate::seal::{MasterKey, Sealer};
 use crate::sqlite::SqliteStore;
@@ -43,17 +42,8 @@ pub struct Source {
 }
 
 impl Source {
-    /// Whether the copy has a record at `key`.
-    pub fn contains(&self, key: &str) -> Result<bool> {
-        Ok(self.read(key)?.is_some())
-    }
-
-    /// The copy's record of the backup locations that it may change.
-    pub fn ownership(&self) -> Result<Ownership> {
-        self.read(ownership::KEY)?.map_or_else(|| Ok(Ownership::default()), |entry| Ok(records::decode(&entry)?.value))
-    }
-
-    fn read(&self, key: &str) -> Result<Option<Entry>> {
+    /// Reads one record of the copy.
+    pub fn read(&self, key: &str) -> Result<Option<Entry>> {
         Peek::open(&self.store)?.map_or(Ok(None), |peek| peek.get(key))
     }
 }
@@ -63,8 +53,10 @@ impl Source {
 pub struct Position {
     /// Raised by every recovery and migration.
     pub incarnation: u64,
-    copied_revision: u64,
-    file: Reached,
+    /// For a copy of a store in etcd, the revision of that etcd.
+    pub copied_revision: u64,
+    /// The position of the SQLite file itself.
+    pub file: Reached,
 }
 
 /// What was looked at.
@@ -119,7 +111,7 @@ pub fn search(stores: &[PathBuf], keys: &[PathBuf]) -> Search {
 ///
 /// One key can open several stores, for example after an empty one was started by mistake. Their positions cannot be
 /// compared, so a store with instances goes before one without, and then the one that was written last.
-fn rank(sources: &mut [Source]) {
+pub fn rank(sources: &mut [Source]) {
     sources.sort_by_key(|source| Reverse(source.position));
     let mut stores = BTreeMap::new();
     for newest in sources.iter() {
@@ -267,7 +259,7 @@ pub async fn is_used(store: &dyn Store) -> Result<bool> {
 
 /// Records in a store that is put back as an older copy what it cannot know: whether a cluster has formed since whose
 /// creation went on when the copy was made.
-pub async fn doubt_creations(store: &dyn Store) -> Result<()> {
+async fn doubt_creations(store: &dyn Store) -> Result<()> {
     for entry in store.range(INSTANCES).await?.entries {
         let Some(id) = entry.key.strip_prefix(INSTANCES).and_then(InstanceId::parse) else { continue };
         // What cannot be read must not keep the rest from being brought back.

@@ -1,0 +1,79 @@
+//! Finds the copies and snapshots in backup storage that a set of master keys can read.
+
+use std::collections::BTreeSet;
+
+use cetcd_backup::ObjectStore;
+use cetcd_core::InstanceId;
+use cetcd_store::{
+    records,
+    seal::Sealer,
+    state::recover::{self, Source},
+};
+
+use crate::{
+    Error, Result,
+    copies::{self, StoredCopy},
+    download, envelope,
+    files::Files,
+};
+
+/// The copies of stores in backup storage.
+#[derive(Default)]
+pub struct Fetched {
+    /// All of them, whichever key they need.
+    pub listed: Vec<StoredCopy>,
+    /// For each store, the newest copy that opens, and its decrypted file.
+    pub opened: Vec<(StoredCopy, Source)>,
+    /// Copies that are newer than those and could not be opened.
+    pub skipped: Vec<StoredCopy>,
+}
+
+impl Fetched {
+    /// The copy that a recovery on a new host uses.
+    pub fn best(&self) -> Option<&(StoredCopy, Source)> {
+        let mut sources: Vec<Source> = self.opened.iter().map(|(_, source)| source.clone()).collect();
+        recover::rank(&mut sources);
+        self.opened.iter().find(|(_, source)| Some(source) == sources.first())
+    }
+
+    /// The object that `source` was downloaded from.
+    pub fn origin(&self, source: &Source) -> Option<&StoredCopy> {
+        self.opened.iter().find(|(_, opened)| opened.store == source.store).map(|(copy, _)| copy)
+    }
+}
+
+/// Downloads the newest copy of each store that one of the host's keys opens.
+pub async fn copies(storage: &dyn ObjectStore, files: &dyn Files) -> Result<Fetched> {
+    let (listed, sealers) = (copies::list_all(storage).await?, files.sealers());
+    let (mut opened, mut skipped) = (Vec::new(), Vec::new());
+    for of_store in listed.chunk_by(|one, next| one.identity == next.identity) {
+        for (place, copy) in of_store.iter().enumerate() {
+            let stored = download(storage, &copy.name).await?;
+            let plain = if envelope::is_sealed(&stored) { envelope::open(&sealers, &stored) } else { Some(stored) };
+            let Some(plain) = plain else { continue };
+            if let Some(source) = files.search(&[files.save(copy, &plain)?]).sources.pop() {
+                opened.push((copy.clone(), source));
+                skipped.extend_from_slice(&of_store[..place]);
+                break;
+            }
+        }
+    }
+    Ok(Fetched { listed, opened, skipped })
+}
+
+/// The instances that have snapshots in `storage` under one of these master keys.
+pub async fn instances_with_backups(storage: &dyn ObjectStore, sealers: &[Sealer]) -> Result<Vec<InstanceId>> {
+    let objects = storage.list("").await?;
+    let owners = objects.iter().filter_map(|object| InstanceId::parse(object.name.split_once("/manifests/")?.0));
+    let mut found = Vec::new();
+    for id in owners.collect::<BTreeSet<_>>() {
+        let sealed = match download(storage, &format!("{id}/key")).await {
+            Err(Error::Storage(cetcd_backup::Error::NotFound { .. })) => continue,
+            sealed => sealed?,
+        };
+        if sealers.iter().any(|sealer| sealer.open(&records::backup_key_key(&id), &sealed).is_ok()) {
+            found.push(id);
+        }
+    }
+    Ok(found)
+}

@@ -1,0 +1,81 @@
+//! The files that a recovery reads: master keys, and copies of the store.
+
+use std::{
+    fs,
+    path::{Path, PathBuf},
+};
+
+use cetcd_host::files::write_private;
+use cetcd_store::{
+    Entry,
+    seal::{MasterKey, Sealer},
+    state::recover::{self, Search, Source},
+};
+
+use crate::{Error, Result, copies::StoredCopy, envelope};
+
+/// A host's keys and copies. The simulation keeps them in memory.
+pub trait Files: Sync {
+    /// The sealers of the master keys that can be read.
+    fn sealers(&self) -> Vec<Sealer>;
+
+    /// Writes the decrypted content of `copy` to a temporary file.
+    fn save(&self, copy: &StoredCopy, plain: &[u8]) -> Result<PathBuf>;
+
+    /// Examines those of `files` that exist. The usable ones are [ranked](recover::rank).
+    fn search(&self, files: &[PathBuf]) -> Search;
+
+    /// Reads one record of a copy.
+    fn read(&self, source: &Source, key: &str) -> Result<Option<Entry>>;
+}
+
+/// The files on this machine.
+#[derive(Debug, Clone, Copy)]
+pub struct OnDisk<'a> {
+    /// Files that may contain a master key.
+    pub keys: &'a [PathBuf],
+    /// A private folder for decrypted copies. The caller removes it.
+    pub work: &'a Path,
+}
+
+impl OnDisk<'_> {
+    /// Returns `file`, or a decrypted copy of it if it was downloaded from backup storage by hand.
+    pub fn decrypted(&self, file: &Path) -> Result<PathBuf> {
+        let stored = fs::read(file).map_err(Error::file(file))?;
+        if !envelope::is_sealed(&stored) {
+            return Ok(file.to_owned());
+        }
+        let plain = envelope::open(&self.sealers(), &stored).ok_or_else(|| Error::Undecryptable(file.to_owned()))?;
+        let folder = tempfile::tempdir_in(self.work).map_err(Error::file(self.work))?.keep();
+        let path = folder.join(file.file_name().unwrap_or("copy".as_ref()));
+        write_private(&path, &plain).map_err(Error::file(&path))?;
+        Ok(path)
+    }
+}
+
+/// The sealers of those files that contain a key.
+pub fn sealers(keys: &[PathBuf]) -> Vec<Sealer> {
+    keys.iter().filter_map(|key| MasterKey::load_given(key).ok()).map(|key| Sealer::new(&key)).collect()
+}
+
+impl Files for OnDisk<'_> {
+    fn sealers(&self) -> Vec<Sealer> {
+        sealers(self.keys)
+    }
+
+    fn save(&self, copy: &StoredCopy, plain: &[u8]) -> Result<PathBuf> {
+        let path = self.work.join(copy.name.replace('/', "-"));
+        write_private(&path, plain)
+            .and_then(|()| fs::File::open(&path)?.set_modified(copy.modified_at.into()))
+            .map_err(Error::file(&path))?;
+        Ok(path)
+    }
+
+    fn search(&self, files: &[PathBuf]) -> Search {
+        recover::search(files, self.keys)
+    }
+
+    fn read(&self, source: &Source, key: &str) -> Result<Option<Entry>> {
+        Ok(source.read(key)?)
+    }
+}

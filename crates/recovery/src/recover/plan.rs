@@ -1,0 +1,83 @@
+//! The planner's results. The CLI words them.
+
+use std::path::PathBuf;
+
+use cetcd_store::{generation::Generation, state::recover::Source};
+
+use crate::{Error, copies::StoredCopy};
+
+/// The outcome that `store recover` must bring about.
+#[derive(Debug)]
+pub enum Plan {
+    /// Change nothing, because the store is intact.
+    Intact,
+    /// Change nothing, because the newest copy has already handled this unattended request.
+    AlreadyHandled,
+    /// Replace the store with a copy.
+    Recover(Box<Choice>),
+    /// Create an empty store under the first master key.
+    StartEmpty,
+    /// Change nothing, and fail.
+    Refuse(Refusal),
+}
+
+/// The copy that replaces the store.
+#[derive(Debug)]
+pub struct Choice {
+    /// The copy.
+    pub source: Source,
+    /// Its object, if it comes from backup storage.
+    pub origin: Option<StoredCopy>,
+    /// Whether backup storage could be read.
+    pub has_read_storage: bool,
+    /// Whether the service that wrote the copy may be running on another host.
+    pub is_other_host: bool,
+    /// The newest copy of this store in backup storage, even if it is damaged.
+    pub newest_copy: Option<Generation>,
+    /// The recovered store supersedes the incarnations up to this one.
+    pub replaced: u64,
+}
+
+/// Why nothing is recovered.
+#[derive(Debug)]
+pub enum Refusal {
+    /// The service that this store was recovered from still ran, and keeps the storage.
+    Yielded,
+    /// The store's etcd is unreachable for this reason, so the store may be intact.
+    EtcdUnreachable(String),
+    /// Backup storage cannot be read, and may have the newest copy.
+    StorageUnreadable(Error),
+    /// No master key can be read.
+    NoKey,
+    /// The keys decrypt none of the stored copies.
+    WrongKey {
+        /// The number of stored copies.
+        listed: usize,
+    },
+    /// The storage has neither a copy nor a snapshot that the keys decrypt.
+    WrongLocation,
+    /// No copy is usable, and only a person may start an empty store.
+    Unattended {
+        /// The number of stored copies.
+        listed: usize,
+    },
+}
+
+/// Something that the plan leaves out.
+#[derive(Debug)]
+pub enum Warning {
+    /// Backup storage could not be checked for a newer copy.
+    Unchecked(Error),
+    /// Backup storage cannot be read, so only the host's copies are considered.
+    StorageUnreadable(Error),
+    /// A key or a copy on the host cannot be used, for this reason.
+    Unusable(PathBuf, String),
+    /// A newer stored copy is damaged or needs another key.
+    Skipped(StoredCopy),
+    /// A copy on the host is not used, because it continued from a state before this stored copy.
+    Diverged(PathBuf, StoredCopy),
+    /// The keys also decrypt this copy of another store that has instances: its file, and its object if it has one.
+    OtherStore(PathBuf, Option<StoredCopy>),
+    /// The storage has this copy of another store, which may be the one that the owner has lost.
+    SharedStorage(StoredCopy),
+}

@@ -1,0 +1,115 @@
+//! Copies of a store in memory, in place of SQLite files.
+
+use std::{
+    collections::BTreeMap,
+    path::{Path, PathBuf},
+    sync::Mutex,
+};
+
+use cetcd_recovery::{Error, Result, Sealed, copies::StoredCopy, envelope, files::Files};
+use cetcd_store::{
+    Entry, Op, Store, Txn,
+    guard::Reached,
+    memory::MemoryStore,
+    migrate, records,
+    seal::{MasterKey, Sealer},
+    state::{
+        self,
+        recover::{self, Position, Search, Source},
+    },
+};
+use serde::{Deserialize, Serialize};
+
+use super::{HISTORY, complete, lock};
+
+pub(super) fn sealer() -> Sealer {
+    Sealer::new(&MasterKey::from_bytes([1; 32]))
+}
+
+/// The records of a store at one revision.
+#[derive(Clone, Serialize, Deserialize)]
+pub(super) struct Dump {
+    pub revision: u64,
+    pub records: BTreeMap<String, Vec<u8>>,
+}
+
+impl Dump {
+    pub fn new(revision: u64, entries: &[Entry]) -> Self {
+        Self { revision, records: entries.iter().map(|entry| (entry.key.clone(), entry.value.to_vec())).collect() }
+    }
+
+    pub async fn of(store: &dyn Store) -> Result<Self> {
+        let all = store.range("").await?;
+        Ok(Self::new(all.revision, &all.entries))
+    }
+
+    pub fn sealed(&self) -> Sealed {
+        Sealed::new(&sealer(), &records::encode(self))
+    }
+
+    pub fn open(sealed: &[u8]) -> Option<Self> {
+        serde_json::from_slice(&envelope::open(&[sealer()], sealed)?).ok()
+    }
+
+    pub fn history(&self) -> Vec<u8> {
+        self.records.get(HISTORY).cloned().unwrap_or_default()
+    }
+
+    pub async fn load(&self) -> Result<MemoryStore> {
+        let store = MemoryStore::default();
+        for txn in Txn::batches(self.records.iter().map(|(key, value)| Op::put(key.clone(), value.clone()))) {
+            store.txn(txn).await?;
+        }
+        Ok(store)
+    }
+
+    async fn describe(&self, path: &Path) -> Result<Source> {
+        let store = self.load().await?;
+        let incarnation = migrate::incarnation(&store).await?;
+        Ok(Source {
+            store: path.to_owned(),
+            key: PathBuf::new(),
+            identity: state::identity(&store).await?,
+            is_used: recover::is_used(&store).await?,
+            position: Position { incarnation, copied_revision: self.revision, file: Reached::default() },
+            modified: None,
+        })
+    }
+}
+
+#[derive(Default)]
+pub(super) struct InMemory(Mutex<BTreeMap<PathBuf, Dump>>);
+
+impl InMemory {
+    pub fn put(&self, path: PathBuf, dump: Dump) {
+        lock(&self.0).insert(path, dump);
+    }
+
+    pub fn get(&self, path: &Path) -> Result<Dump> {
+        lock(&self.0).get(path).cloned().ok_or_else(|| Error::file(path)(std::io::ErrorKind::NotFound.into()))
+    }
+}
+
+impl Files for InMemory {
+    fn sealers(&self) -> Vec<Sealer> {
+        vec![sealer()]
+    }
+
+    fn save(&self, copy: &StoredCopy, plain: &[u8]) -> Result<PathBuf> {
+        if let Ok(dump) = serde_json::from_slice(plain) {
+            self.put(copy.name.clone().into(), dump);
+        }
+        Ok(copy.name.clone().into())
+    }
+
+    fn search(&self, files: &[PathBuf]) -> Search {
+        let mut sources: Vec<_> =
+            files.iter().filter_map(|path| complete(self.get(path).ok()?.describe(path)).ok()).collect();
+        recover::rank(&mut sources);
+        Search { sources, useless: Vec::new() }
+    }
+
+    fn read(&self, source: &Source, key: &str) -> Result<Option<Entry>> {
+        complete(async { Ok(self.get(&source.store)?.load().await?.get(key).await?) })
+    }
+}
