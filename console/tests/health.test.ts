@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs'
 import { describe, expect, test } from 'vitest'
 import { type Language, type Translate, translate, translateWord } from '../src/i18n'
-import { capitalized, isUnobserved, problemTitle, reasonLines, withoutActions } from '../src/pages/health'
+import { adviceOf, capitalized, isUnobserved, problemTitle, reasonLines } from '../src/pages/health'
 
 const translator = (language: Language) =>
   Object.assign((...[key, values]: Parameters<Translate>) => translate(language, key, values), {
@@ -12,12 +12,10 @@ const [en, zh] = [translator('en'), translator('zh')]
 const members = (...statuses: string[]) => statuses.map((Status) => ({ Name: '', Zone: '', Version: '', Status }))
 
 test('advice keeps its commands and loses the remarks about actions', () => {
-  expect(withoutActions('Run `cetcd recover a` (RecoverEtcdInstance with DryRun). It (also) shows.')).toBe(
-    'Run `cetcd recover a`. It (also) shows.',
-  )
-  expect(withoutActions('请执行 `cetcd recover a`（即 RecoverEtcdInstance 的 DryRun）。')).toBe(
-    '请执行 `cetcd recover a`。',
-  )
+  const Advice = 'Run `cetcd recover a` (RecoverEtcdInstance). It (also) shows.'
+  const NextStep = { Kind: 'recover', TaskId: null, Restore: null, Phrase: '', Remark: ' (RecoverEtcdInstance)' }
+  expect(adviceOf({ Advice, NextStep })).toBe('Run `cetcd recover a`. It (also) shows.')
+  expect(adviceOf({ Advice, NextStep: null })).toBe(Advice)
 })
 
 test('a problem counts the members that are down', () => {

@@ -23,5 +23,5 @@ test("the key is sent as the client CA's only if it belongs to the CA", () => {
 })
 
 test('a problem during a migration leads to the Configuration tab', () => {
-  expect(fixFor('cetcd migrate status etcd-abcd1234')).toEqual({ kind: 'view', view: 'configuration' })
+  expect(fixFor({ Kind: 'migration_status' })).toEqual({ kind: 'view', view: 'configuration' })
 })

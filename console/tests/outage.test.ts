@@ -4,19 +4,25 @@ import { isPauseReason } from '../src/pages/health'
 import { fixFor } from '../src/pages/outage/fix'
 
 const source = (path: string) => readFileSync(new URL(`../../crates/core/src/${path}`, import.meta.url), 'utf8')
-const withoutButton = (commands: string[]) => [...new Set(commands.filter((command) => !fixFor(command)))].sort()
+
+/** The kinds of the steps without parameters that a source file names. `pattern` captures their Rust names. */
+function kindsIn(path: string, pattern: RegExp): string[] {
+  const named = [...source(path).matchAll(pattern)].map(([, name]) => name)
+  const declared = [...source('suggestion.rs').matchAll(/^ {4}(\w+) "(\w+)"/gm)]
+  return declared.filter(([, name]) => named.includes(name)).map(([, , kind]) => String(kind))
+}
+
+const withoutButton = (kinds: string[]) => kinds.filter((Kind) => !fixFor({ Kind })).sort()
 
 test('every next step of the server has a button', () => {
-  const commands = [...source('next_step.rs').matchAll(/format!\(\s*"(cetcd [^"]+)"/g)].flatMap(([, command]) =>
-    ['', ' --skip-backup'].map((flag) => String(command).replace('{skip}', flag)),
-  )
-  expect(commands.length).toBeGreaterThan(10)
-  expect(withoutButton(commands)).toEqual([])
+  const kinds = ['next_step.rs', 'external/advice.rs'].flatMap((path) => kindsIn(path, /Suggestion::(\w+)/g))
+  expect(kinds.length).toBeGreaterThan(10)
+  expect(withoutButton(kinds)).toEqual([])
+  expect(fixFor({ Kind: 'cancel', TaskId: 'a' })).toEqual({ kind: 'cancel', task: 'a' })
 })
 
 test('every condition has a button, unless its command needs a terminal', () => {
-  const commands = [...source('condition/kind.rs').matchAll(/next: "([^"]+)"/g)].map(([, command]) => String(command))
-  expect(withoutButton(commands)).toEqual(['cetcd ctl ID -- member list', 'cetcd doctor'])
+  expect(withoutButton(kindsIn('condition/kind.rs', /next: (\w+)/g))).toEqual(['doctor', 'list_members'])
 })
 
 test("the server's reason for a pause is recognized in both languages", () => {
@@ -25,9 +31,12 @@ test("the server's reason for a pause is recognized in both languages", () => {
 })
 
 test('a restore keeps the suggested snapshot and skips the backup only if told to', () => {
-  const restore = (words: string) => fixFor(`cetcd snapshot restore etcd-abcd1234 ${words}`)
-  expect(restore('--latest --replace')).toEqual({ kind: 'restore', snapshot: undefined, skipBackup: false })
-  expect(restore('monday --replace --skip-backup')).toEqual({ kind: 'restore', snapshot: 'monday', skipBackup: true })
-  expect(restore('--latest --replace --accept-loss --skip-backup')).toEqual(restore('--latest --replace --skip-backup'))
-  expect(restore('monday --replace --unknown-option')).toBeUndefined()
+  const latest = { SnapshotName: null, Timeline: null, Index: null, NewName: null }
+  const flags = { InPlace: true, SkipBackup: false, AcceptLoss: false }
+  const restore = (fields: object) => fixFor({ Kind: 'restore', Restore: { ...latest, ...flags, ...fields } })
+  expect(restore({})).toEqual({ kind: 'restore', snapshot: undefined, into: 'place', skipBackup: false })
+  expect(restore({ SnapshotName: 'monday', SkipBackup: true })).toMatchObject({ snapshot: 'monday', skipBackup: true })
+  expect(restore({ AcceptLoss: true })).toEqual(restore({}))
+  expect(restore({ InPlace: false })).toMatchObject({ into: 'new' })
+  expect(restore({ Timeline: '1-a', Index: 7 })).toEqual({ kind: 'view', view: 'backups' })
 })

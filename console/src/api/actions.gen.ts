@@ -50,6 +50,7 @@ import type {
   EtcdRecoveryPoint,
   EtcdReleaseFile,
   EtcdResources,
+  EtcdRestoreStep,
   EtcdRestoreTarget,
   EtcdRestoreTransfer,
   EtcdRole,
@@ -959,6 +960,7 @@ export interface DescribeEtcdRecoveryResponse {
   Newest?: EtcdRecoveryPoint | null
   Latest?: EtcdRecoveryPoint | null
   NeedsAcceptLoss: boolean
+  Restore?: EtcdRestoreStep | null
   Omissions: EtcdRecoveryOmission[]
   Alternatives: EtcdRecoveryPoint[]
   Snapshots: EtcdRecoveryPoint[]
@@ -1066,6 +1068,7 @@ export interface DescribeEtcdTaskStepsRequest {
 
 export interface DescribeEtcdTaskStepsResponse {
   Steps?: EtcdTaskStep[] | null
+  Restore?: EtcdRestoreStep | null
   RequestId: string
 }
 

@@ -225,6 +225,7 @@ export interface EtcdCondition {
   Reason: string
   Since: string
   Advice: string
+  NextStep?: EtcdNextStep | null
   CausedBy?: string | null
   Title?: string | null
 }
@@ -239,6 +240,7 @@ export interface EtcdDeletedInstance {
   InstanceId: string
   Name?: string | null
   LastBackupAt?: string | null
+  Restore?: EtcdRestoreStep | null
 }
 
 export interface EtcdEvent {
@@ -259,6 +261,7 @@ export interface EtcdHealthSummary {
   Trouble: string
   Reason: string
   NextCommand: string
+  NextStep?: EtcdNextStep | null
   LastBackupAt?: string | null
   DatabaseSize?: number | null
   StaleSince?: string | null
@@ -414,6 +417,14 @@ export interface EtcdMonitorSettings {
   ExistedPrometheusInstanceId?: string | null
 }
 
+export interface EtcdNextStep {
+  Kind: string
+  TaskId?: string | null
+  Restore?: EtcdRestoreStep | null
+  Phrase: string
+  Remark: string
+}
+
 export interface EtcdOption {
   Name: string
   Value: string
@@ -493,6 +504,16 @@ export interface EtcdResources {
   CpuLimit?: string | null
   MemoryRequest?: string | null
   MemoryLimit?: string | null
+}
+
+export interface EtcdRestoreStep {
+  SnapshotName?: string | null
+  Timeline?: string | null
+  Index?: number | null
+  AcceptLoss: boolean
+  InPlace: boolean
+  SkipBackup: boolean
+  NewName?: string | null
 }
 
 export interface EtcdRestoreTarget {

@@ -1,6 +1,6 @@
 // How problems are worded on the page. The titles match those of the CLI and the server.
 
-import type { EtcdMember } from '../api/types'
+import type { EtcdCondition, EtcdMember } from '../api/types'
 import type { Translate } from '../i18n'
 
 /** States the problem of a failing condition. `members` are those of its instance. */
@@ -27,9 +27,9 @@ export function reasonLines(reason: string, title = ''): string {
   return sentences.filter((sentence) => sentence.replace(/[.。]$/, '') !== title).join('\n')
 }
 
-/** Removes remarks for API users, such as "(RecoverEtcdInstance with DryRun)", which follow a command. */
-export function withoutActions(advice: string): string {
-  return advice.replace(/ \([A-Z]\w*Etcd\w+(?: with \w+)?\)|（(?:即 )?[A-Z]\w*Etcd\w+(?: 的 \w+)?）/g, '')
+/** Returns the advice of a condition without its remark for callers of the API. */
+export function adviceOf({ Advice, NextStep }: Pick<EtcdCondition, 'Advice' | 'NextStep'>): string {
+  return Advice.replace(NextStep?.Remark ?? '', '')
 }
 
 /** Whether a reason contains the server's sentence about a pause. */

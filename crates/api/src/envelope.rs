@@ -37,14 +37,12 @@ fn close(mut body: Vec<u8>, start: usize, is_written: bool, request_id: &str) ->
 
 /// The body of a failure.
 pub fn failure(error: &Error, language: Language, request_id: &str) -> Vec<u8> {
-    json!({
-        "Response": {
-            "Error": { "Code": error.code().as_str(), "Message": error.message(language) },
-            "RequestId": request_id,
-        }
-    })
-    .to_string()
-    .into_bytes()
+    let mut shown = json!({ "Code": error.code().as_str(), "Message": error.message(language) });
+    let steps: Vec<_> = error.steps(language).collect();
+    if !steps.is_empty() {
+        shown["NextSteps"] = json!(steps);
+    }
+    json!({ "Response": { "Error": shown, "RequestId": request_id } }).to_string().into_bytes()
 }
 
 #[cfg(test)]

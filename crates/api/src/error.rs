@@ -2,7 +2,7 @@
 
 use std::fmt::Display;
 
-use crate::{ActionInfo, Code, Language};
+use crate::{ActionInfo, Code, Language, structures::EtcdNextStep};
 
 /// How many characters of a caller's own text an error repeats.
 const ECHO_CHARACTERS: usize = 64;
@@ -17,6 +17,8 @@ pub struct Error {
     code: Code,
     en: String,
     zh: String,
+    /// Each step for the English and for the Chinese text.
+    steps: Vec<[EtcdNextStep; 2]>,
 }
 
 /// A caller's text, fit to be repeated: short, and without control characters.
@@ -36,7 +38,7 @@ fn shortened(text: impl Display, characters: usize) -> String {
 impl Error {
     /// An error with texts of its own.
     pub fn new(code: Code, en: impl Into<String>, zh: impl Into<String>) -> Self {
-        Self { code, en: en.into(), zh: zh.into() }
+        Self { code, en: en.into(), zh: zh.into(), steps: Vec::new() }
     }
 
     /// An error with the code's general text.
@@ -67,6 +69,24 @@ impl Error {
             Language::En => &self.en,
             Language::Zh => &self.zh,
         }
+    }
+
+    /// Adds a step that the text suggests, for English and for Chinese.
+    #[must_use]
+    pub fn with_step(mut self, step: [EtcdNextStep; 2]) -> Self {
+        self.steps.push(step);
+        self
+    }
+
+    /// Appends sentences to the text.
+    #[must_use]
+    pub fn followed_by(self, [en, zh]: [String; 2]) -> Self {
+        Self { en: format!("{} {en}", self.en), zh: format!("{}{zh}", self.zh), ..self }
+    }
+
+    /// The steps that the text suggests.
+    pub fn steps(&self, language: Language) -> impl Iterator<Item = &EtcdNextStep> {
+        self.steps.iter().map(move |step| language.of(step.each_ref()))
     }
 
     /// Whether the same request may succeed later without anyone changing anything.

@@ -1,6 +1,6 @@
 //! What goes wrong, in words that say what to do.
 
-use std::io;
+use std::{io, path::PathBuf};
 
 use cetcd_core::{EtcdVersion, InstanceId};
 
@@ -49,7 +49,7 @@ pub enum Error {
         id: SnapshotId,
     },
     /// The storage does not answer, or not in time, or broke off.
-    #[error("backup storage could not {doing}: {reason}; the operation will be retried")]
+    #[error("backup storage could not {doing}: {reason}")]
     Unavailable {
         /// What was tried, with the object.
         doing: String,
@@ -67,6 +67,18 @@ pub enum Error {
     /// Another service has taken the storage over, so this one must not change it. The text says what to do.
     #[error("{0}")]
     Fenced(String),
+    /// The path of `backup.url` does not lead to the folder that has the backups.
+    #[error(
+        "the backup folder {} {evidence}. Mount its disk again. If the disk was replaced for good, run \
+         `cetcd store accept-folder` on the server",
+        folder.display()
+    )]
+    OtherFolder {
+        /// The path.
+        folder: PathBuf,
+        /// How it differs.
+        evidence: &'static str,
+    },
     /// The storage, or the disk for temporary files, is full.
     #[error("there is no space left to {doing}: {reason}; free some space, or keep fewer snapshots")]
     Full {
@@ -138,7 +150,7 @@ impl Error {
     /// Whether the same call may succeed later without anything being changed by a person.
     pub fn is_retryable(&self) -> bool {
         match self {
-            Self::Unavailable { .. } | Self::BadSnapshot { .. } | Self::Io { .. } => true,
+            Self::Unavailable { .. } | Self::OtherFolder { .. } | Self::BadSnapshot { .. } | Self::Io { .. } => true,
             Self::Source(error) => error.is_retryable(),
             _ => false,
         }

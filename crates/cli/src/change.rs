@@ -212,10 +212,13 @@ pub fn trouble(client: &Client, task: &EtcdTaskInfo) -> Result<String> {
     let answer = client.call(&DescribeEtcdTaskStepsRequest { task_id: task.task_id.clone() })?;
     let failure = answer.steps.iter().flatten().rev().find_map(|step| {
         let message = step.failed_msg.as_deref().filter(|message| !message.is_empty())?;
-        let message = super::wording::with_commands(message, Some(&task.resource_id));
         Some(format!("{}: {message}", titles::of_step(&step.step)))
     });
-    Ok(failure.unwrap_or_default())
+    let next = answer.restore.as_ref().map(|restore| {
+        let [advice, _] = super::steps::read_restore(restore).advice(&task.resource_id);
+        format!(". {advice}")
+    });
+    Ok(failure.into_iter().chain(next).collect())
 }
 
 /// Waits until every task has ended that was begun since, and says meanwhile how the instance is; `bar` is brought up to

@@ -200,7 +200,13 @@ impl Client {
 
 /// The error for a resource that a list lacks. It has the same form and exit code as the service's own.
 pub fn not_found(message: String, request_id: &str) -> anyhow::Error {
-    Error::Refused { code: "ResourceNotFound".to_owned(), message, request_id: request_id.to_owned() }.into()
+    Error::Refused {
+        code: "ResourceNotFound".to_owned(),
+        message,
+        steps: Vec::new(),
+        request_id: request_id.to_owned(),
+    }
+    .into()
 }
 
 /// Turns the service's refusal into `None`, for an optional lookup that a policy may deny or an older service may lack.

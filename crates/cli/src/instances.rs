@@ -20,6 +20,7 @@ use super::{
     follow::repeat,
     output::{Format, cell, cells, inform, pick, print, print_all, print_streamed, say, text},
     status::print_health,
+    steps,
 };
 
 /// Lists instances.
@@ -82,8 +83,20 @@ fn list_deleted(client: &Client, format: Format) -> Result<()> {
         return all.iter().try_for_each(|one| say!("{}", one.instance_id));
     }
     print_all(format, &all, ["id", "name", "last good backup"], |one| cells!(one; instance_id, name, last_backup_at))?;
-    if format == Format::Table && !all.is_empty() {
-        inform!("To restore one, run `{} restore ID --latest --new NAME`.", address::program());
+    if format != Format::Table {
+        return Ok(());
+    }
+    let (program, mut usual) = (address::program(), None);
+    for one in &all {
+        let (id, Some(step)) = (&one.instance_id, one.restore.as_ref().map(steps::read_restore)) else { continue };
+        if step.accepts_loss() {
+            inform!("To restore {id}, run `{program} restore {id} {}`.{}", step.arguments(), step.caution()[0]);
+        } else {
+            usual = Some(step);
+        }
+    }
+    if let Some(step) = usual {
+        inform!("To restore one, run `{program} restore ID {}`.", step.arguments());
     }
     Ok(())
 }

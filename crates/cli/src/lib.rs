@@ -77,6 +77,7 @@ mod silence;
 mod slow;
 mod snapshot;
 mod status;
+mod steps;
 mod store;
 mod stored;
 mod tasks;

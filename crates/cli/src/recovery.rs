@@ -6,17 +6,24 @@ use cetcd_api::{
     structures::EtcdRecoveryPoint,
 };
 use cetcd_client::Reply;
+use cetcd_core::suggestion::RestoreStep;
 
 use super::{
     client::Client,
     duration::ago,
     external::is_external,
     output::{inform, one_line},
+    steps,
 };
 
 /// Asks the service. With `refresh`, it reads the backup storage.
 pub fn ask(client: &Client, id: &str, refresh: bool) -> Result<Reply<DescribeEtcdRecoveryResponse>> {
     client.call(&DescribeEtcdRecoveryRequest { instance_id: id.into(), refresh: refresh.then_some(true) })
+}
+
+/// The restore of the newest data, as far as the records show. `None` if there is none, or if the caller may not ask.
+pub fn step(client: &Client, id: &str) -> Option<RestoreStep> {
+    ask(client, id, false).ok()?.restore.as_ref().map(steps::read_restore)
 }
 
 /// Names restorable data, with its age.

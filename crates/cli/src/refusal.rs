@@ -2,7 +2,7 @@
 
 use clap::{Arg, ArgMatches, Command, CommandFactory, parser::ValueSource};
 
-use super::{Arguments, client::Error, duration, wording};
+use super::{Arguments, client::Error, duration, steps::worded};
 
 /// The IDs of the arguments that can set a parameter, unless the ID is simply the parameter's name in snake case. The first
 /// one that was typed is used, or else the first that the command has.
@@ -65,12 +65,11 @@ const VERBATIM: [&str; 3] = ["api", "apply", "diff"];
 
 /// If `error` is a refusal, replaces the parameters in its message with the arguments of the command in `matches`.
 pub fn name_flags(error: &mut anyhow::Error, matches: &ArgMatches) {
-    if let Some(Error::Refused { code, message, .. }) = error.downcast_mut() {
-        *message = reword(message, matches);
-        // A denied permission has the action's name in policies.
-        if !code.contains("Unauthorized") && !matches!(matches.subcommand_name(), Some("api" | "access")) {
-            *message = wording::with_commands(message, instance(matches));
+    if let Some(Error::Refused { message, steps, .. }) = error.downcast_mut() {
+        if matches.subcommand_name() != Some("api") {
+            *message = worded(message, steps, instance(matches));
         }
+        *message = reword(message, matches);
     } else if let Some(invalid) = error.downcast_ref::<cetcd_api::Error>().filter(|_| error.source().is_none()) {
         let message = reword(invalid.message(cetcd_api::Language::En), matches);
         *error = anyhow::Error::msg(message);

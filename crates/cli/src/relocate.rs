@@ -164,7 +164,7 @@ async fn move_archives(dir: &Path, backups: &StoredBackups, ids: &[InstanceId], 
                 sources.iter().map(|source| line("moved", source, "")).collect()
             }
             Err(error) => {
-                let reason = error.reason.replace("; the operation will be retried", "");
+                let reason = error.reason;
                 inform!("{id}: cannot move the WAL archive: {reason}");
                 vec![line("failed", "", &reason)]
             }

@@ -10,7 +10,10 @@ use cetcd_api::{
     },
     structures::{EtcdBackup, EtcdCaInput, EtcdRestoreTarget},
 };
-use cetcd_core::{InstanceId, next_step::NextStep, shell::quote};
+use cetcd_core::{
+    shell::quote,
+    suggestion::{Data, Destination, RestoreStep, Suggestion},
+};
 
 use super::{
     Global, auth,
@@ -21,7 +24,7 @@ use super::{
     moment, names,
     options::OptionFlags,
     output::{Format, inform, say},
-    password, recovery, stored, version,
+    password, recovery, steps, stored, version,
 };
 
 /// Restores a snapshot.
@@ -158,7 +161,11 @@ pub fn run(global: &Global, wanted: &Restore) -> Result<()> {
         match outcome {
             Ok(()) if global.output == Format::Table => return say!("{restored}"),
             Err(error) if wanted.latest && reply.restored_time.is_some() => {
-                inform!("{}", snapshot_hint(id));
+                let into = match &wanted.new {
+                    Some(name) => Destination::New(Some(name.clone())),
+                    None => Destination::InPlace { skip_backup: wanted.skip_backup },
+                };
+                inform!("{}", after_failed_replay(&here, id, into));
                 return Err(error);
             }
             Err(error) if wanted.latest && !tried.contains(&name) && has_gone_bad(&here, id, &name) => {
@@ -213,9 +220,10 @@ fn root_password(wanted: &Restore) -> Result<Option<String>> {
 /// Fails if the restore waits for root's password. A caller who may not read the instance's health keeps waiting.
 fn require_login(client: &Client, id: &str) -> Result<()> {
     let request = DescribeEtcdHealthSummaryRequest { instance_ids: Some(vec![id.to_owned()]) };
-    let (Ok(summary), Some(id)) = (client.call(&request), InstanceId::parse(id)) else { return Ok(()) };
-    let command = NextStep::SupplyPassword.command(&id);
-    if summary.instances.iter().flatten().any(|instance| instance.next_command == command) {
+    let Ok(summary) = client.call(&request) else { return Ok(()) };
+    let step = summary.instances.iter().flatten().find_map(|instance| steps::read(instance.next_step.as_ref()?));
+    if step == Some(Suggestion::SetPassword) {
+        let command = Suggestion::SetPassword.command(&id);
         bail!(
             "the new instance {id} rejects cetcd's login as root. Run `{command}` with the password that root had when \
              the snapshot was taken. The restore then continues"
@@ -256,12 +264,14 @@ fn request(
     }
 }
 
-/// A snapshot has fewer writes than the archive, so only the user may fall back to one.
-fn snapshot_hint(id: &str) -> String {
+/// The choices after a restore from the archive has failed. Each gives up writes, so only the user may choose.
+fn after_failed_replay(client: &Client, id: &str, into: Destination) -> String {
+    // The failure may have shown where the archive is damaged. The part before that can be newer than every snapshot.
+    let rest = recovery::step(client, id).filter(RestoreStep::accepts_loss).map(|step| step.keeping(Some(&into)));
     let id = quote(id);
-    format!(
-        "If the archive is unusable, choose a name from `cetcd snapshot list {id}` and run `cetcd snapshot restore {id} NAME`"
-    )
+    let rest = rest.map(|step| format!("{} ", step.advice(&id)[0])).unwrap_or_default();
+    let command = RestoreStep { data: Data::Snapshot("SNAPSHOT".to_owned()), into }.command(&id);
+    format!("{rest}If the archive is unusable, choose a name from `cetcd snapshot list {id}` and run `{command}`")
 }
 
 /// Whether the record shows no reason why the backup could not be restored.

@@ -27,7 +27,10 @@ use super::{
     names::instances,
     output::{Format, cells, inform, print, print_data, say, wrapped},
     progress::Progress,
-    recovery, titles, wording,
+    recovery,
+    steps::cause_and_advice,
+    titles,
+    wording::with_names,
 };
 
 /// Shows how instances are.
@@ -165,7 +168,7 @@ fn one(client: &Client, id: &str, format: Format) -> Result<()> {
     say!("{name} ({id}) is {state}, {}", marked(&instance, &version))?;
     let is_outage = print_outage(&health)?;
     if let Some(notice) = health.version_notice.as_ref().filter(|_| !is_outage) {
-        say!("Notice: {}", plain(notice))?;
+        say!("Notice: {}", with_names(notice))?;
     }
     say!("")?;
     print_members(&members, format)?;
@@ -180,7 +183,7 @@ fn one(client: &Client, id: &str, format: Format) -> Result<()> {
         paragraph(auth::status::sentence(auth_enabled))?;
     }
     if let Some(migration) = super::migrate::summary(client, &id) {
-        say!("\n{}", wording::with_names(&migration))?;
+        say!("\n{}", with_names(&migration))?;
     }
     if is_outage {
         return print_other_problems(&health);
@@ -189,7 +192,10 @@ fn one(client: &Client, id: &str, format: Format) -> Result<()> {
     if let Some(task) = &failed {
         let (kind, at) = (titles::of_task(task), &task.updated_at);
         let why = trouble(client, task)?;
-        say!("\nThe last change ({kind}) failed at {at}\n  {}", plain(&format!("{why}\n  Next: cetcd events {id}")))?;
+        say!(
+            "\nThe last change ({kind}) failed at {at}\n  {}",
+            with_names(&format!("{why}\n  Next: cetcd events {id}"))
+        )?;
     }
     let statuses: Vec<&str> = members.members.iter().flatten().map(|member| member.status.as_str()).collect();
     if print_health(&id, &health, &statuses)? && failed.is_none() { say!("\nNo problems found.") } else { Ok(()) }
@@ -206,7 +212,7 @@ pub fn print_health(id: &str, health: &DescribeEtcdHealthResponse, statuses: &[&
         return print_other_problems(health).map(|()| false);
     }
     if let Some(hibernated) = super::hibernate::describe(id, health) {
-        say!("\n{}", plain(&hibernated))?;
+        say!("\n{}", with_names(&hibernated))?;
     }
     for host in health.shared_hosts.iter().flatten() {
         paragraph(&host.summary)?;
@@ -217,11 +223,7 @@ pub fn print_health(id: &str, health: &DescribeEtcdHealthResponse, statuses: &[&
     }
     let broken = problems(health);
     for condition in &broken {
-        let EtcdCondition { since, reason, advice, .. } = condition;
-        paragraph(&format!(
-            "{} (since {since})\n  Cause: {reason}\n  Next: {advice}",
-            titles::of_problem(condition, statuses)
-        ))?;
+        print_problem(condition, statuses)?;
     }
     Ok(broken.is_empty() && health.healthy)
 }
@@ -241,9 +243,13 @@ fn problems(health: &DescribeEtcdHealthResponse) -> Vec<&EtcdCondition> {
 fn print_outage(health: &DescribeEtcdHealthResponse) -> Result<bool> {
     let all = problems(health);
     let Some(main) = all.first().filter(|_| all.iter().any(|one| one.kind == QUORUM)) else { return Ok(false) };
-    let EtcdCondition { since, reason, advice, .. } = main;
-    paragraph(&format!("{} (since {since})\n  Cause: {reason}\n  Next: {advice}", titles::of_problem(main, &[])))?;
+    print_problem(main, &[])?;
     Ok(true)
+}
+
+fn print_problem(condition: &EtcdCondition, statuses: &[&str]) -> Result<()> {
+    let title = titles::of_problem(condition, statuses);
+    paragraph(&format!("{title} (since {})\n{}", condition.since, cause_and_advice(condition)))
 }
 
 /// Lists the problems beside an outage. Their advice would compete with its next step.
@@ -257,12 +263,7 @@ fn print_other_problems(health: &DescribeEtcdHealthResponse) -> Result<()> {
 }
 
 fn paragraph(text: &str) -> Result<()> {
-    say!("\n{}", wrapped(&plain(text), &console::Term::stdout()))
-}
-
-/// A text of the server in the user's terms.
-fn plain(text: &str) -> String {
-    wording::with_names(&wording::with_commands(text, None))
+    say!("\n{}", wrapped(&with_names(text), &console::Term::stdout()))
 }
 
 /// Says what can be restored, and how the newest snapshot fared in its restore test.
@@ -300,10 +301,10 @@ pub fn wait(client: &Client, wait: &Wait) -> Result<()> {
         if summary != last {
             (last, unexplained_since) = (summary.clone(), Some(Instant::now()));
         }
-        if let Some(EtcdCondition { reason, advice, .. }) = &condition
+        if let Some(condition) = &condition
             && unexplained_since.take_if(|since| since.elapsed() > EXPLAIN_AFTER).is_some()
         {
-            inform!("{}", wrapped(&plain(&format!("  Cause: {reason}\n  Next: {advice}")), &console::Term::stderr()));
+            inform!("{}", wrapped(&with_names(&cause_and_advice(condition)), &console::Term::stderr()));
         }
         let missing = condition.map_or(summary, |condition| condition.reason);
         if began.elapsed() > Duration::from_secs(wait.timeout) {

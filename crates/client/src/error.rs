@@ -10,6 +10,8 @@ pub enum Error {
         code: String,
         /// The error message.
         message: String,
+        /// The steps that the message suggests.
+        steps: Vec<cetcd_api::structures::EtcdNextStep>,
         /// The ID of the request in the service's log.
         request_id: String,
     },

@@ -241,6 +241,9 @@ fn unwrap_envelope(mut envelope: Value) -> Result<Value, Error> {
         Some(error) => Err(Error::Refused {
             code: text(&error["Code"]),
             message: text(&error["Message"]),
+            steps: (error["NextSteps"].as_array().into_iter().flatten())
+                .filter_map(|step| Some(Reply::from_json(step.clone())?.value))
+                .collect(),
             request_id: text(&response[REQUEST_ID.name]),
         }),
     }

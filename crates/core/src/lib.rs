@@ -63,6 +63,7 @@ pub mod shell;
 pub mod slots;
 pub mod starts;
 pub mod status;
+pub mod suggestion;
 pub mod task;
 #[cfg(test)]
 mod testing;

@@ -6,12 +6,13 @@ use crate::{
     Instance, InstanceId, Status, Task,
     cancel::spec_without,
     clock::is_over,
-    condition::ConditionKind,
+    condition::{ConditionKind, for_instance},
     migration::Migration,
-    plan::restore::{awaits_backup, would_back_up},
+    plan::restore::awaits_backup,
     reason::Fact,
     recovery::QuorumState,
     status::{Lack, MemberRecord},
+    suggestion::{Data, Destination, RestoreStep, Suggestion},
 };
 
 /// How long members that may have data are given to come back, before the status suggests giving up on them.
@@ -61,25 +62,14 @@ pub enum NextStep {
     Recover,
     /// The same while a restore waits for its safety backup. The recovery withdraws the restore.
     RecoverBeforeRestore,
-    /// Restore the newest good snapshot in place.
-    Restore,
-    /// Restore in place without the safety backup, which no member can provide.
-    RestoreWithoutBackup {
-        /// The snapshot of the waiting restore, or `None` for the newest good one.
-        snapshot: Option<String>,
-    },
-    /// Restore the latest data in place, although newer data may exist.
-    RestoreAcceptingLoss {
-        /// Whether the safety backup must be skipped too.
-        skip_backup: bool,
-    },
+    /// Restore a backup, because no member can serve the data.
+    Restore(RestoreStep),
     /// Restore the writes that a serving cluster has lost.
-    RestoreLostWrites {
-        /// The snapshot that has them, or `None` for the latest data.
-        snapshot: Option<String>,
-        /// Whether newer data may exist than can be restored.
-        accept_loss: bool,
-    },
+    RestoreLostWrites(RestoreStep),
+    /// The same for an attached cluster, whose data cetcd does not replace.
+    CopyLostWrites(RestoreStep),
+    /// Find out why an attached cluster cannot be reached. The restore is for a cluster that is lost for good.
+    CheckAccess(RestoreStep),
     /// Continue without the writes that the cluster has lost, because no backup has them.
     AcceptLoss,
     /// Turn off deletion protection, so that the instance can be deleted.
@@ -90,15 +80,21 @@ pub enum NextStep {
 
 /// The facts from [`Restorable`](crate::restorable::Restorable) that the next step depends on, apart from the snapshots.
 #[derive(Debug, Clone, Copy, Default)]
-pub struct Outlook {
+pub struct Outlook<'a> {
+    /// The restore of the newest data, if there is any.
+    pub newest: Option<&'a RestoreStep>,
     /// Whether the archive has data, or may have some.
     pub has_archive: bool,
-    /// Whether the latest data can be restored only if a person accepts a loss.
-    pub needs_acceptance: bool,
     /// The revision of the newest data, unless that was written after a rollback.
     pub before_fall: Option<i64>,
     /// Whether the newest data is the snapshot of a [salvaged](crate::salvage) database.
     pub is_salvaged: bool,
+}
+
+impl Outlook<'_> {
+    fn needs_acceptance(self) -> bool {
+        self.newest.is_some_and(RestoreStep::accepts_loss)
+    }
 }
 
 /// Everything that the next step depends on.
@@ -113,7 +109,7 @@ pub struct Situation<'a> {
     /// The names of the instance's snapshots that can be restored in place.
     pub snapshots: &'a [&'a str],
     /// The rest of what can be restored.
-    pub outlook: Outlook,
+    pub outlook: Outlook<'a>,
     /// The time.
     pub now: Timestamp,
 }
@@ -174,7 +170,7 @@ impl Situation<'_> {
         let is_restarting = status.is_interrupted(ConditionKind::MembersHealthy);
         let step = cancel.or(refused_member(status).map(|_| NextStep::AdmitPod));
         step.or(is_restoring.then_some(NextStep::Wait))
-            .or_else(|| self.after_fall())
+            .or_else(|| if instance.spec.hosting.is_hosted() { self.after_fall() } else { self.for_attached() })
             .or(is_restarting.then_some(NextStep::AwaitMembers))
     }
 
@@ -184,12 +180,36 @@ impl Situation<'_> {
         let can_choose = status.history.is_hosted() && instance.spec.cluster.hibernate.is_none();
         let fall = status.history.fall.as_ref().filter(|_| can_choose)?;
         if outlook.before_fall.is_some_and(|revision| fall.is_undone_by(revision)) {
-            return Some(NextStep::RestoreLostWrites { snapshot: None, accept_loss: outlook.needs_acceptance });
+            return Some(NextStep::RestoreLostWrites(self.restore_newest()));
         }
         match fall.snapshot().filter(|name| snapshots.contains(name)) {
-            Some(name) => Some(NextStep::RestoreLostWrites { snapshot: Some(name.to_owned()), accept_loss: false }),
-            None => (!outlook.needs_acceptance).then_some(NextStep::AcceptLoss),
+            Some(name) => Some(NextStep::RestoreLostWrites(self.restore(Data::Snapshot(name.to_owned())))),
+            None => (!outlook.needs_acceptance()).then_some(NextStep::AcceptLoss),
         }
+    }
+
+    fn for_attached(&self) -> Option<NextStep> {
+        let Self { status, snapshots, outlook, .. } = *self;
+        let Some(fall) = &status.history.fall else {
+            let is_lost =
+                status.conditions.iter().any(|one| one.kind == ConditionKind::ClusterAccessible && !one.holds);
+            return outlook.newest.filter(|_| is_lost).cloned().map(NextStep::CheckAccess);
+        };
+        // The archive keeps the two histories apart even if their revisions do not.
+        if outlook.before_fall.is_some_and(|revision| outlook.has_archive || fall.is_undone_by(revision)) {
+            return Some(NextStep::CopyLostWrites(self.restore_newest()));
+        }
+        let name = fall.snapshot().filter(|name| snapshots.contains(name))?;
+        Some(NextStep::CopyLostWrites(self.restore(Data::Snapshot(name.to_owned()))))
+    }
+
+    fn restore(&self, data: Data) -> RestoreStep {
+        RestoreStep { data, into: Destination::of(Some((self.instance, self.status))) }
+    }
+
+    /// If the records show no data, the restore may still find some in storage.
+    fn restore_newest(&self) -> RestoreStep {
+        self.outlook.newest.cloned().unwrap_or_else(|| self.restore(Data::LATEST))
     }
 
     fn without_quorum(&self) -> Option<NextStep> {
@@ -197,14 +217,23 @@ impl Situation<'_> {
         let Some(loss) = status.quorum.loss() else {
             let mut facts = status.activity.iter().flat_map(|activity| activity.reason.facts());
             let is_hopeless = facts.any(|fact| matches!(fact, Fact::SurvivorLostItsData { .. }));
-            return Some(if is_hopeless { self.without_data() } else { NextStep::Wait });
+            return Some(match (status.salvage(), status.recovery_failure()) {
+                (Some(found), _) if found.snapshot.is_none() => NextStep::AwaitSalvage,
+                (Some(_), _) if self.outlook.is_salvaged && !self.outlook.needs_acceptance() => NextStep::RecoverSalvage,
+                (None, None) if !is_hopeless => NextStep::Wait,
+                // The check of a large database may still be running.
+                (None, Some(failed)) if !is_hopeless && !is_over(failed.at, MEMBERS_MAY_RETURN, now) => {
+                    NextStep::ReadLogs
+                }
+                _ => self.without_data(),
+            });
         };
         if status.is_interrupted(ConditionKind::Quorum) {
             return Some(NextStep::AwaitMembers);
         }
         match status.salvage().filter(|_| status.restore_under_way(instance).is_none()) {
             Some(found) if found.snapshot.is_none() => return Some(NextStep::AwaitSalvage),
-            Some(_) if self.outlook.is_salvaged && !self.outlook.needs_acceptance => {
+            Some(_) if self.outlook.is_salvaged && !self.outlook.needs_acceptance() => {
                 return Some(NextStep::RecoverSalvage);
             }
             Some(_) if loss.survivors.is_empty() && loss.unresponsive.len() == status.intact_databases.len() => {
@@ -221,7 +250,7 @@ impl Situation<'_> {
             if loss.has_led_majority() {
                 return Some(NextStep::CheckLoad);
             }
-            let is_requested = instance.spec.requests.recovery_asked > status.observed_generation;
+            let is_requested = status.is_recovery_requested(instance);
             return loss.is_recoverable().then_some(if is_requested { NextStep::Wait } else { NextStep::Recover });
         }
         let is_unknown = status.conditions.iter().any(|condition| {
@@ -238,14 +267,12 @@ impl Situation<'_> {
         // The owner has already chosen a snapshot, which need not be the newest.
         let waiting = status.restore_under_way(instance).filter(|_| awaits_backup(instance, status));
         let chosen = waiting.map(|restore| &restore.snapshot).filter(|name| snapshots.contains(&name.as_str()));
-        if snapshots.is_empty() && !self.outlook.has_archive {
-            NextStep::Delete
-        } else if chosen.is_none() && self.outlook.needs_acceptance {
-            NextStep::RestoreAcceptingLoss { skip_backup: would_back_up(instance, status) }
-        } else if chosen.is_some() || would_back_up(instance, status) {
-            NextStep::RestoreWithoutBackup { snapshot: chosen.cloned() }
-        } else {
-            NextStep::Restore
+        match chosen {
+            Some(name) => NextStep::Restore(RestoreStep::in_place(Data::Snapshot(name.clone()), true)),
+            None if snapshots.is_empty() && !self.outlook.has_archive && self.outlook.newest.is_none() => {
+                NextStep::Delete
+            }
+            None => NextStep::Restore(self.restore_newest()),
         }
     }
 }
@@ -283,14 +310,13 @@ impl NextStep {
                             | ConditionKind::VersionSupported
                     )
             }
-            Self::SupplyPassword
-            | Self::AdmitPod
-            | Self::Restore
-            | Self::RestoreWithoutBackup { .. }
-            | Self::RestoreAcceptingLoss { .. }
-            | Self::Unprotect
-            | Self::Delete => is_about_cluster,
-            Self::RestoreLostWrites { .. } | Self::AcceptLoss => kind == ConditionKind::HistoryKept,
+            Self::SupplyPassword | Self::AdmitPod | Self::Restore(_) | Self::Unprotect | Self::Delete => {
+                is_about_cluster
+            }
+            Self::RestoreLostWrites(_) | Self::CopyLostWrites(_) | Self::AcceptLoss => {
+                kind == ConditionKind::HistoryKept
+            }
+            Self::CheckAccess(_) => kind == ConditionKind::ClusterAccessible,
             Self::AwaitMembers => matches!(kind, ConditionKind::Quorum | ConditionKind::MembersHealthy),
             Self::Wait
             | Self::AwaitSalvage
@@ -307,49 +333,52 @@ impl NextStep {
         }
     }
 
+    /// The step as data for clients.
+    pub fn suggestion(&self) -> Suggestion {
+        match self {
+            Self::Wait => Suggestion::Tasks,
+            Self::ReadLogs | Self::CheckLoad | Self::AwaitMembers => Suggestion::Logs,
+            Self::AdmitPod | Self::AwaitSalvage => Suggestion::Events,
+            Self::CheckAccess(_) => Suggestion::Status,
+            Self::ReadMigration => Suggestion::MigrationStatus,
+            Self::Renew => Suggestion::Renew,
+            Self::Resume => Suggestion::Resume,
+            Self::SupplyPassword => Suggestion::SetPassword,
+            Self::Cancel { task } | Self::CancelRestore { task } | Self::CancelHibernation { task } => {
+                Suggestion::Cancel(task.clone())
+            }
+            Self::Recover | Self::RecoverBeforeRestore | Self::RecoverSalvage => Suggestion::Recover,
+            Self::Restore(restore) | Self::RestoreLostWrites(restore) | Self::CopyLostWrites(restore) => {
+                Suggestion::Restore(restore.clone())
+            }
+            Self::AcceptLoss => Suggestion::AcceptLoss,
+            Self::Unprotect => Suggestion::Unprotect,
+            Self::Delete => Suggestion::Delete,
+        }
+    }
+
+    /// The restore that the advice names.
+    pub fn restore(&self) -> Option<&RestoreStep> {
+        match self {
+            Self::Restore(restore)
+            | Self::RestoreLostWrites(restore)
+            | Self::CopyLostWrites(restore)
+            | Self::CheckAccess(restore) => Some(restore),
+            _ => None,
+        }
+    }
+
     /// The command line.
     pub fn command(&self, id: &InstanceId) -> String {
-        match self {
-            Self::Wait => format!("cetcd tasks {id}"),
-            Self::ReadLogs | Self::CheckLoad | Self::AwaitMembers => format!("cetcd logs {id}"),
-            Self::AdmitPod | Self::AwaitSalvage => format!("cetcd events {id}"),
-            Self::ReadMigration => format!("cetcd migrate status {id}"),
-            Self::Renew => format!("cetcd renew {id} --months 1"),
-            Self::Resume => format!("cetcd resume {id}"),
-            Self::SupplyPassword => format!("cetcd auth password {id}"),
-            Self::Cancel { task } | Self::CancelRestore { task } | Self::CancelHibernation { task } => {
-                format!("cetcd cancel {task}")
-            }
-            Self::Recover | Self::RecoverBeforeRestore | Self::RecoverSalvage => format!("cetcd recover {id}"),
-            Self::Restore => format!("cetcd snapshot restore {id} --latest --replace"),
-            Self::RestoreWithoutBackup { snapshot } => {
-                format!(
-                    "cetcd snapshot restore {id} {} --replace --skip-backup",
-                    snapshot.as_deref().unwrap_or("--latest")
-                )
-            }
-            Self::RestoreAcceptingLoss { skip_backup } => {
-                let skip = if *skip_backup { " --skip-backup" } else { "" };
-                format!("cetcd snapshot restore {id} --latest --replace --accept-loss{skip}")
-            }
-            Self::RestoreLostWrites { accept_loss: true, .. } => {
-                Self::RestoreAcceptingLoss { skip_backup: false }.command(id)
-            }
-            Self::RestoreLostWrites { snapshot, .. } => {
-                format!("cetcd snapshot restore {id} {} --replace", snapshot.as_deref().unwrap_or("--latest"))
-            }
-            Self::AcceptLoss => format!("cetcd accept-loss {id}"),
-            Self::Unprotect => format!("cetcd protect {id} --off"),
-            Self::Delete => format!("cetcd delete {id}"),
-        }
+        self.suggestion().command(id)
     }
 
     /// The command with its explanation, in English and in Chinese.
     pub fn advice(&self, id: &InstanceId) -> [String; 2] {
         let texts = match self {
             Self::Recover => [
-                "If the members that are down cannot be brought back, run COMMAND (RecoverEtcdInstance with DryRun). It shows which data a forced recovery would keep, and changes nothing until you add `--yes`.",
-                "若故障成员无法恢复，请执行 COMMAND（即 RecoverEtcdInstance 的 DryRun）。它会显示强制恢复将保留哪些数据，加上 `--yes` 之后才会正式执行。",
+                "If the members that are down cannot be brought back, run COMMAND{remark}. It shows which data a forced recovery would keep, and changes nothing until you add `--yes`.",
+                "若故障成员无法恢复，请执行 COMMAND{remark}。它会显示强制恢复将保留哪些数据，加上 `--yes` 之后才会正式执行。",
             ],
             Self::Wait => [
                 "A restore or a forced recovery is in progress. Follow it with COMMAND. If it keeps failing, fix the cause or restore another snapshot, which replaces it.",
@@ -392,8 +421,8 @@ impl NextStep {
                 "实例已暂停托管，无法修复或恢复。请先执行 COMMAND。",
             ],
             Self::SupplyPassword => [
-                "Authentication is on, and cetcd does not know the password of the etcd user root. Supply it with COMMAND (ModifyEtcdAttribute with Password). This also works while a task is open.",
-                "认证已开启，但 cetcd 不知道 etcd 用户 root 的密码。请用 COMMAND（即 ModifyEtcdAttribute 的 Password）提供密码。任务进行期间也可以提供。",
+                "Authentication is on, and cetcd does not know the password of the etcd user root. Supply it with COMMAND{remark}. This also works while a task is open.",
+                "认证已开启，但 cetcd 不知道 etcd 用户 root 的密码。请用 COMMAND{remark}提供密码。任务进行期间也可以提供。",
             ],
             Self::Cancel { .. } => [
                 "The operation is retried automatically. If it keeps failing, fix the cause shown in the reason, or undo the change with COMMAND.",
@@ -411,21 +440,38 @@ impl NextStep {
                 "The restore cannot back up the current data, because quorum is lost. Run COMMAND to cancel the restore and restart the cluster from a surviving member, then repeat the restore. The recovery may lose the latest writes. If you do not need the current data, repeat the restore with `--skip-backup` instead.",
                 "法定人数已丢失，恢复快照之前无法备份当前数据。请执行 COMMAND 取消此次恢复，并以幸存的成员重建集群，然后重新恢复快照。强制恢复可能丢失最近的写入。若不再需要当前数据，可改为加上 `--skip-backup` 重新恢复。",
             ],
-            Self::RestoreWithoutBackup { .. } => [
+            Self::Restore(restore) if restore.is_into_new() => [
+                "No member can serve the instance's data, and its newest backup cannot be restored in place. Run COMMAND, then move the clients to the new instance. Later writes are lost.{caution}",
+                "没有成员能够提供实例的数据，而最新的备份无法原地恢复。请执行 COMMAND，再将客户端切换到新实例。此后的写入将会丢失。{caution}",
+            ],
+            Self::Restore(restore) if restore.skips_backup() && !restore.accepts_loss() => [
                 "No member can serve the instance's data, so it cannot be backed up before a restore. If the members cannot be brought back, run COMMAND to restore without that backup. Writes made after the snapshot are lost.",
                 "没有成员能够提供实例的数据，因此无法在恢复快照之前备份。若成员无法恢复运行，请执行 COMMAND 跳过备份直接恢复。该快照之后的写入将会丢失。",
             ],
-            Self::Restore => [
+            Self::Restore(restore) if !restore.accepts_loss() => [
                 "No member can serve the instance's data. Run COMMAND to restore the newest good snapshot, or the archive if it is newer. Later writes are lost.",
                 "没有成员能够提供实例的数据。请执行 COMMAND 恢复最新的可用快照；若归档更新，则恢复归档。此后的写入将会丢失。",
             ],
-            Self::RestoreAcceptingLoss { .. } => [
+            Self::Restore(_) => [
                 "No member can serve the instance's data, and the backups may have newer data than can be restored now. To restore without that newer data, run COMMAND. Without `--accept-loss`, that command changes nothing and lists the causes, which you may be able to fix.",
                 "没有成员能够提供实例的数据，而备份中可能存在目前无法恢复的更新数据。若要放弃那些更新的数据并恢复，请执行 COMMAND。去掉 `--accept-loss` 时，该命令不做任何更改，只列出原因，请尽量先排除。",
             ],
-            Self::RestoreLostWrites { .. } => [
-                "To get the lost writes back, run COMMAND. It backs up the present data, and replaces it with the newest data from before the loss. To continue without those writes, run ACCEPT. Retention deletes no backup until you decide.",
-                "若要找回丢失的写入，请执行 COMMAND。它会先备份当前数据，再用丢失之前的最新数据替换。若要放弃这些写入，请执行 ACCEPT。在您做出选择之前，保留规则不会删除任何备份。",
+            Self::CheckAccess(restore) => {
+                let [en, zh] = ConditionKind::ClusterAccessible.advice().map(|text| for_instance(text, id));
+                let [restore_en, restore_zh] = restore.advice(id);
+                return [format!("{en} {restore_en}"), format!("{zh}{restore_zh}")];
+            }
+            Self::CopyLostWrites(_) => [
+                "To get the lost data back in a new instance, run COMMAND.{caution} To accept the cluster as it is now, run `cetcd attach ID --update --accept-new-cluster` with its credentials. Retention deletes no backup until then.",
+                "若要将丢失的数据恢复到新实例，请执行 COMMAND。{caution}若要接受集群的现状，请带上凭证执行 `cetcd attach ID --update --accept-new-cluster`。在此之前，保留规则不会删除任何备份。",
+            ],
+            Self::RestoreLostWrites(restore) if restore.is_into_new() => [
+                "The backup with the lost writes cannot be restored in place. To get them back in a new instance, run COMMAND.{caution} To continue without those writes, run ACCEPT. Retention deletes no backup until then.",
+                "含有丢失写入的备份无法原地恢复。若要将其恢复到新实例，请执行 COMMAND。{caution}若要放弃这些写入，请执行 ACCEPT。在此之前，保留规则不会删除任何备份。",
+            ],
+            Self::RestoreLostWrites(_) => [
+                "To get the lost writes back, run COMMAND. It backs up the present data, and replaces it with the newest data from before the loss.{caution} To continue without those writes, run ACCEPT. Retention deletes no backup until you decide.",
+                "若要找回丢失的写入，请执行 COMMAND。它会先备份当前数据，再用丢失之前的最新数据替换。{caution}若要放弃这些写入，请执行 ACCEPT。在您做出选择之前，保留规则不会删除任何备份。",
             ],
             Self::AcceptLoss => [
                 "No known backup has the lost writes. If you have a newer copy of the members' disks, bring it back first. Then run COMMAND to continue with the present data. Retention deletes no backup until then.",
@@ -442,6 +488,10 @@ impl NextStep {
         };
         let command = format!("`{}`", self.command(id));
         let accept = format!("`{}`", Self::AcceptLoss.command(id));
-        texts.map(|text| text.replace("ACCEPT", &accept).replace("COMMAND", &command))
+        let (remark, caution) = (self.suggestion().remark(), self.restore().map_or(["", ""], RestoreStep::caution));
+        [0, 1].map(|language| {
+            let text = texts[language].replace("{remark}", remark[language]).replace("{caution}", caution[language]);
+            for_instance(&text, id).replace("ACCEPT", &accept).replace("COMMAND", &command)
+        })
     }
 }

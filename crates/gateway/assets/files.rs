@@ -13,7 +13,7 @@ pub(super) static FILES: &[File] = &[
     File {
         path: "/assets/index.js",
         content_type: "text/javascript; charset=utf-8",
-        etag: r#"W/"9eab3c3ec9faff88e3880e0e4534238d""#,
+        etag: r#"W/"ac74f7e082f909dfa08084fbc09c3144""#,
         brotli: include_bytes!("assets/index.js.br"),
         gzip: include_bytes!("assets/index.js.gz"),
     },

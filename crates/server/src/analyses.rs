@@ -98,9 +98,7 @@ impl Analyses {
         if let Some(result) = result {
             job.state.send_replace(match result {
                 Ok(state) => state,
-                Err(error) => {
-                    AnalysisState::Failed(format!("{error:#}").replace("; the operation will be retried", ""))
-                }
+                Err(error) => AnalysisState::Failed(format!("{error:#}")),
             });
             // Does not keep the result alive if a newer analysis displaces it.
             let finished = Arc::downgrade(&job);

@@ -33,8 +33,7 @@ struct Received {
 }
 
 fn storage_failure(error: BackupError) -> ImportFailure {
-    // Unlike a backup, an import is not retried.
-    ImportFailure::Storage(error.reason.trim_end_matches("; the operation will be retried").to_owned())
+    ImportFailure::Storage(error.reason)
 }
 
 #[async_trait]

@@ -24,8 +24,15 @@ pub const WORK_DIR: &str = "backup-work";
 
 /// The storage that backups go to.
 pub fn storage(settings: &Settings, dir: &Path) -> Result<Arc<dyn ObjectStore>> {
-    let (location, credentials) = place(settings, dir)?;
-    store::open_rotating(&location, credentials, settings.backup.uploads()).context("`backup.url`")
+    let (location, credentials) = place(settings, &std::path::absolute(dir)?)?;
+    store::open_rotating(&location, credentials, settings.backup.uploads(), known_folder(settings, dir)?)
+        .context("`backup.url`")
+}
+
+/// The folder of that storage, unless it is a bucket.
+pub fn known_folder(settings: &Settings, dir: &Path) -> Result<Option<store::KnownFolder>> {
+    let dir = std::path::absolute(dir)?;
+    Ok(store::KnownFolder::of(&location(settings, &dir)?, &dir))
 }
 
 /// Where that storage is.
@@ -105,6 +112,14 @@ impl BackupStorage for ForHandlers {
         self.0.stored(instance, bucket).await.map_err(|error| cetcd_service::Unlisted(error.into()))
     }
 
+    async fn ancestry(
+        &self,
+        instance: &InstanceId,
+        bucket: Option<&str>,
+    ) -> Result<cetcd_core::backup::ancestry::Ancestry, cetcd_service::Unlisted> {
+        self.0.ancestry(instance, bucket).await.map_err(|error| cetcd_service::Unlisted(error.into()))
+    }
+
     fn archives(&self) -> Option<&dyn cetcd_service::Archives> {
         Some(&self.3)
     }
@@ -117,7 +132,7 @@ impl BackupStorage for ForHandlers {
         let (backups, owned) = (Arc::clone(&self.0), snapshot.clone());
         let read = async move {
             let verified = backups.read_back(&owned).await;
-            verified.map_err(|error| Unverified(error.reason.replace("; the operation will be retried", "")))
+            verified.map_err(|error| Unverified(error.reason))
         };
         self.2.run(&snapshot.object, read).await
     }

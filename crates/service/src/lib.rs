@@ -25,6 +25,7 @@ mod host_routes;
 mod member_logs;
 mod service;
 mod states;
+mod steps;
 #[cfg(test)]
 mod tests;
 mod tickets;
@@ -55,6 +56,7 @@ pub use handlers::{
     data::keyspace::{AnalysisRequest, AnalysisState, keyspace_of, keyspace_options},
     data::polls::Polls,
     data::undo::{PastKeys, UndoJob},
+    instances::recover::automatic::NotStarted,
     instances::release::{
         MemberSites, SiteError,
         snapshot::{RELEASE_SNAPSHOT_PATH, SnapshotPermit},

@@ -11,7 +11,7 @@ use cetcd_core::{
 };
 use serde_json::Value;
 
-use crate::{Context, Handler, Parameters, Screen, Service};
+use crate::{Context, Handler, Parameters, Screen, Service, steps::Suggests};
 
 /// The parameters that [`Case::LabelsOnly`] permits.
 const LABELS: &[&str] = &["InstanceId", "Name", "Description", "EnableDeleteCos"];
@@ -156,8 +156,12 @@ impl Service {
         };
         let status = self.view.status(&instance.id).unwrap_or_default();
         let subject = Subject { instance, status: &status, task };
-        let obstacle = subject.obstacle(action.states, applies);
-        obstacle.map_or(Ok(()), |state| Err(subject.refusal(state, action.name, beyond_labels)))
+        let Some(state) = subject.obstacle(action.states, applies) else { return Ok(()) };
+        let restore = match (state, action.name) {
+            (State::Halted, _) | (State::External, "RecoverEtcdInstance") => self.needed_restore(instance, context.now),
+            _ => None,
+        };
+        Err(subject.refusal(state, action.name, beyond_labels).or_restore(&instance.id, restore))
     }
 }
 

@@ -15,6 +15,7 @@ use cetcd_core::{
     operation::OperationKind,
     plan::restore::awaits_backup,
     status::Phase,
+    suggestion::Data,
 };
 use futures::executor::block_on;
 
@@ -291,7 +292,9 @@ impl Scenario {
             let step = match (suggested, mistake) {
                 (None, _) if self.sim.state().is_healthy_or_gone(&self.id) => return Ok(()),
                 (None, _) | (Some(NextStep::Resume), Mistake::SilentAboutPause) => continue,
-                (Some(NextStep::Restore), Mistake::RecoverWithoutSurvivor) => NextStep::Recover,
+                (Some(NextStep::Restore(restore)), Mistake::RecoverWithoutSurvivor) if !restore.skips_backup() => {
+                    NextStep::Recover
+                }
                 (Some(step), _) => step,
             };
             let command = step.command(&self.id);
@@ -314,6 +317,7 @@ impl Scenario {
             | NextStep::AwaitSalvage
             | NextStep::ReadLogs
             | NextStep::CheckLoad
+            | NextStep::CheckAccess(_)
             | NextStep::ReadMigration
             | NextStep::AdmitPod => ("wait", Ok(())),
             NextStep::Renew => ("renew", self.ask(&Change::Renew)),
@@ -325,18 +329,17 @@ impl Scenario {
             NextStep::Recover | NextStep::RecoverBeforeRestore | NextStep::RecoverSalvage => {
                 ("recover", self.ask(&Change::Recover))
             }
-            NextStep::Restore | NextStep::RestoreAcceptingLoss { skip_backup: false } => {
-                ("restore", self.ask(&Change::Restore(newest)))
-            }
-            NextStep::RestoreAcceptingLoss { skip_backup: true } => {
-                ("skip-backup", block_on(self.sim.client().restore_without_backup(&self.id, &newest)))
-            }
-            NextStep::RestoreWithoutBackup { snapshot } => {
-                let name = snapshot.as_ref().unwrap_or(&newest);
+            // Every snapshot in these scenarios can be restored in place.
+            NextStep::Restore(restore) if restore.is_into_new() => ("restore", Err(Error::internal())),
+            NextStep::Restore(restore) if !restore.skips_backup() => ("restore", self.ask(&Change::Restore(newest))),
+            NextStep::Restore(restore) => {
+                let name = if let Data::Snapshot(name) = &restore.data { name } else { &newest };
                 ("skip-backup", block_on(self.sim.client().restore_without_backup(&self.id, name)))
             }
             // No disk is rolled back in these scenarios, so a reported loss is a false alarm.
-            NextStep::RestoreLostWrites { .. } | NextStep::AcceptLoss => ("accept-loss", Err(Error::internal())),
+            NextStep::RestoreLostWrites(_) | NextStep::CopyLostWrites(_) | NextStep::AcceptLoss => {
+                ("accept-loss", Err(Error::internal()))
+            }
             NextStep::Unprotect => ("unprotect", self.ask(&Change::Protect(false))),
             NextStep::Delete => ("delete", block_on(self.sim.client().delete(&self.id))),
         };

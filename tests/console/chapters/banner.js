@@ -4,14 +4,16 @@ const assert = require('node:assert/strict');
 const { ORIGIN, isSound, picture, signIn, visit } = require('../browser.js');
 const { LONG, NAME, chapter, confirmByName, dialog, lose, members, tab } = require('../story.js');
 
-/** Opens the instance in a browser whose server suggests `next.command`. Requests for `next.action` are not passed on. */
+/** Opens the instance in a browser whose server suggests `next.step`. Requests for `next.action` are not passed on. */
 async function visitWithSuggestion(id, next) {
   const page = await visit();
   await page.route(`${ORIGIN}/`, (route) => {
     const action = route.request().headers()['x-tc-action'];
     const answer = (fields) => route.fulfill({ json: { Response: { ...fields, RequestId: '0' } } });
     if (action === 'DescribeEtcdHealthSummary') {
-      const trouble = { Severity: 'critical', Trouble: 'a problem', Reason: 'see `the cause`', NextCommand: next.command };
+      // The command is only displayed, so it can show which step has arrived.
+      const step = { NextStep: next.step, NextCommand: JSON.stringify(next.step) };
+      const trouble = { Severity: 'critical', Trouble: 'a problem', Reason: 'see `the cause`', ...step };
       return answer({ Instances: [{ InstanceId: id, Healthy: false, ...trouble }] });
     }
     return action && action === next.action ? answer({}) : route.fallback();
@@ -22,33 +24,34 @@ async function visitWithSuggestion(id, next) {
 
 chapter("the banner's button sends the request that the server suggests", async ({ id }) => {
   const InstanceId = id;
+  const Restore = { SnapshotName: 'monday', InPlace: true, SkipBackup: true };
   const cases = [
-    ['cetcd cancel task-abcd1234', 'Cancel the task', null, 'CancelEtcdTask', { TaskID: 'task-abcd1234' }],
-    [`cetcd resume ${id}`, 'Resume repairs', null, 'ResumeEtcdInstance', { InstanceId }],
-    [`cetcd defrag ${id}`, 'Defragment members', null, 'DefragmentEtcdMembers', { InstanceId }],
-    [`cetcd renew ${id} --months 1`, 'Renew instance', '3', 'RenewEtcdInstance', { InstanceId, Period: 3 }],
-    [`cetcd auth password ${id}`, 'Enter root password', 'secret', 'ModifyEtcdAttribute', { InstanceId, Password: 'secret' }],
-    [`cetcd settings ${id} --disk-size GB`, 'Increase disk size', '40', 'ModifyEtcdSettings', { InstanceId, DiskSize: 40 }],
+    [{ Kind: 'cancel', TaskId: 'task-abcd1234' }, 'Cancel the task', null, 'CancelEtcdTask', { TaskID: 'task-abcd1234' }],
+    [{ Kind: 'resume' }, 'Resume repairs', null, 'ResumeEtcdInstance', { InstanceId }],
+    [{ Kind: 'defragment' }, 'Defragment members', null, 'DefragmentEtcdMembers', { InstanceId }],
+    [{ Kind: 'renew' }, 'Renew instance', '3', 'RenewEtcdInstance', { InstanceId, Period: 3 }],
+    [{ Kind: 'set_password' }, 'Enter root password', 'secret', 'ModifyEtcdAttribute', { InstanceId, Password: 'secret' }],
+    [{ Kind: 'grow_disk' }, 'Increase disk size', '40', 'ModifyEtcdSettings', { InstanceId, DiskSize: 40 }],
     [
-      `cetcd snapshot restore ${id} monday --replace --skip-backup`,
+      { Kind: 'restore', Restore },
       'Restore from backup',
       NAME,
       'RestoreEtcdSnapshot',
       { InstanceId, SnapshotName: 'monday', SkipBackup: true },
     ],
   ];
-  const next = { command: 'cetcd doctor' };
+  const next = { step: { Kind: 'doctor' } };
   const page = await visitWithSuggestion(id, next);
   const banner = page.locator('[data-trouble]');
-  const suggest = async (command, action) => {
-    Object.assign(next, { command, action });
+  const suggest = async (step, action) => {
+    Object.assign(next, { step, action });
     await page.evaluate(() => document.dispatchEvent(new Event('visibilitychange', { bubbles: true })));
-    await banner.getByText(command, { exact: true }).waitFor();
+    await banner.getByText(JSON.stringify(step), { exact: true }).waitFor();
   };
   await banner.locator('code', { hasText: 'the cause' }).waitFor();
   assert.deepEqual(await banner.getByRole('button').allInnerTexts(), ['Copy'], 'a command for a terminal has no button');
-  for (const [command, button, typed, action, request] of cases) {
-    await suggest(command, action);
+  for (const [step, button, typed, action, request] of cases) {
+    await suggest(step, action);
     await banner.getByRole('button', { name: button }).click();
     if (typed) await page.getByRole('dialog').locator('input:not([type=radio])').fill(typed);
     const [sent] = await Promise.all([
@@ -62,9 +65,9 @@ chapter("the banner's button sends the request that the server suggests", async 
   // A dialog closes when its step is no longer suggested.
   await banner.getByRole('button', { name: 'Restore from backup' }).click();
   await page.getByRole('dialog').getByText('will not be backed up first').waitFor();
-  await suggest(`cetcd snapshot restore ${id} monday --replace --accept-loss --skip-backup`);
+  await suggest({ Kind: 'restore', Restore: { ...Restore, AcceptLoss: true } });
   assert.equal(await page.getByRole('dialog').count(), 1, 'the step is the same');
-  await suggest(`cetcd logs ${id}`);
+  await suggest({ Kind: 'logs' });
   assert.equal(await page.getByRole('dialog').count(), 0);
   await banner.getByRole('link', { name: 'View logs' }).click();
   await page.waitForURL(/\/logs$/);

@@ -10,7 +10,7 @@ import { addressesOf } from '../addresses'
 import { AddressList } from '../AddressList'
 import { BackupsCard } from '../backups/NewestData'
 import { isExternal } from '../external/external'
-import { capitalized, problemTitle, reasonLines, withoutActions } from '../health'
+import { adviceOf, capitalized, problemTitle, reasonLines } from '../health'
 import { Reason } from '../Reason'
 import { Steps } from '../Steps'
 import { ChiefCharts } from './ChiefCharts'
@@ -199,7 +199,7 @@ function ConditionRow({ condition, onlyAdvice = false }: { condition: EtcdCondit
       {reason && !onlyAdvice && <div className="cause small"><Reason text={reason} /></div>}
       {condition.Advice && (
         <div className="small advice">
-          <strong>{t('health.advice')}</strong> <Prose text={withoutActions(condition.Advice)} />
+          <strong>{t('health.advice')}</strong> <Prose text={adviceOf(condition)} />
         </div>
       )}
     </li>

@@ -21,11 +21,11 @@ const VIEWS = {
   configuration: '/instances/$id/configuration',
 } as const
 
-const DESTRUCTIVE: Change['kind'][] = ['recover', 'restore', 'delete', 'acceptLoss']
+const DESTRUCTIVE: Change['kind'][] = ['recover', 'delete', 'acceptLoss']
 
 export function Banner({ summary }: { summary: EtcdHealthSummary }) {
   const t = useT()
-  const fix = fixFor(summary.NextCommand)
+  const fix = fixFor(summary.NextStep)
   return (
     <Trouble summary={summary}>
       {fix?.kind === 'view' && (
@@ -54,7 +54,7 @@ export function Hibernated() {
 function ChangeButton({ change }: { change: Change }) {
   const t = useT()
   const [asking, setAsking] = useState(false)
-  const isDestructive = DESTRUCTIVE.includes(change.kind)
+  const isDestructive = change.kind === 'restore' ? change.into === 'place' : DESTRUCTIVE.includes(change.kind)
   return (
     <>
       <Button

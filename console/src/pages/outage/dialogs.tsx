@@ -31,7 +31,7 @@ export function FixDialog({ change, onClose }: Props & { change: Change }) {
       return (
         <Restore
           instance={instance}
-          into="place"
+          into={change.into}
           preset={change.snapshot}
           skipBackup={change.skipBackup}
           onClose={onClose}

@@ -1,6 +1,6 @@
 //! Looking closer: members, the steps of a task, and who changed what. None is of the published document.
 
-use crate::structures::{EtcdAuditDropped, EtcdAuditRecord, EtcdMemberState, EtcdTaskStep};
+use crate::structures::{EtcdAuditDropped, EtcdAuditRecord, EtcdMemberState, EtcdRestoreStep, EtcdTaskStep};
 
 action! {
     /// Returns the live status that each member of an instance reports.
@@ -35,9 +35,11 @@ action! {
         response: DescribeEtcdTaskStepsResponse {
             /// The steps, in execution order.
             "Steps" steps: Option<Vec<EtcdTaskStep>>;
+            /// If this task is a failed restore or recovery, the restore that the instance needs now. Otherwise null.
+            "Restore" restore: Option<EtcdRestoreStep>;
         }
         example_request: r#"{"TaskID":"4fee3bfe-7670-4014-82d4-31507e3a93f4"}"#,
-        example_response: r#"{"Response":{"Steps":[{"Step":"resize_etcd","LifeState":"running","StartAt":"2022-03-29T11:30:17Z","EndAt":null,"FailedMsg":""}],"RequestId":"84d7d7eb-ba89-45fa-b1ee-9d45698ed2b2"}}"#,
+        example_response: r#"{"Response":{"Steps":[{"Step":"resize_etcd","LifeState":"running","StartAt":"2022-03-29T11:30:17Z","EndAt":null,"FailedMsg":""}],"Restore":null,"RequestId":"84d7d7eb-ba89-45fa-b1ee-9d45698ed2b2"}}"#,
     }
 }
 

@@ -251,7 +251,7 @@ action! {
             "FinalBackupComplete" final_backup_complete: Option<bool> => example("true");
         }
         example_request: r#"{"InstanceId":"etcd-abcd1234"}"#,
-        example_response: r#"{"Response":{"Healthy":true,"Conditions":[{"Type":"MembersHealthy","Holds":true,"Reason":"","Since":"2026-11-23T10:00:00Z","Advice":"","CausedBy":null,"Title":null}],"MainCondition":null,"VersionNotice":null,"Activity":null,"StaleSince":null,"DataLost":false,"SharedHosts":[],"Hibernation":null,"FinalBackup":null,"FinalBackupComplete":null,"RequestId":"51abd77d-f503-41e7-ab28-010083e02a78"}}"#,
+        example_response: r#"{"Response":{"Healthy":true,"Conditions":[{"Type":"MembersHealthy","Holds":true,"Reason":"","Since":"2026-11-23T10:00:00Z","Advice":"","NextStep":null,"CausedBy":null,"Title":null}],"MainCondition":null,"VersionNotice":null,"Activity":null,"StaleSince":null,"DataLost":false,"SharedHosts":[],"Hibernation":null,"FinalBackup":null,"FinalBackupComplete":null,"RequestId":"51abd77d-f503-41e7-ab28-010083e02a78"}}"#,
     }
 }
 
@@ -270,7 +270,7 @@ action! {
             "Instances" instances: Option<Vec<EtcdHealthSummary>>;
         }
         example_request: r#"{"InstanceIds":["etcd-abcd1234"]}"#,
-        example_response: r#"{"Response":{"Instances":[{"InstanceId":"etcd-abcd1234","Healthy":false,"Severity":"warning","Trouble":"1 of 3 members is down","Reason":"member 2 has exited","NextCommand":"cetcd logs etcd-abcd1234","LastBackupAt":"2026-11-23T10:00:00Z","DatabaseSize":20480,"StaleSince":null,"PublicEndpoint":null,"Hibernation":null}],"RequestId":"51abd77d-f503-41e7-ab28-010083e02a78"}}"#,
+        example_response: r#"{"Response":{"Instances":[{"InstanceId":"etcd-abcd1234","Healthy":false,"Severity":"warning","Trouble":"1 of 3 members is down","Reason":"member 2 has exited","NextCommand":"cetcd logs etcd-abcd1234","NextStep":{"Kind":"logs","TaskId":null,"Restore":null,"Phrase":"","Remark":""},"LastBackupAt":"2026-11-23T10:00:00Z","DatabaseSize":20480,"StaleSince":null,"PublicEndpoint":null,"Hibernation":null}],"RequestId":"51abd77d-f503-41e7-ab28-010083e02a78"}}"#,
     }
 }
 

@@ -1,6 +1,6 @@
 //! The data that can be restored, from snapshots and from the WAL archive.
 
-use crate::structures::{EtcdArchiveSpan, EtcdRecoveryOmission, EtcdRecoveryPoint};
+use crate::structures::{EtcdArchiveSpan, EtcdRecoveryOmission, EtcdRecoveryPoint, EtcdRestoreStep};
 
 action! {
     /// Returns everything that can be restored of an instance, its newest data, and what a restore of that data leaves out.
@@ -28,6 +28,8 @@ action! {
             "Latest" latest: Option<EtcdRecoveryPoint>;
             /// Whether RestoreEtcdSnapshot refuses Latest without AcceptLoss, because newer data may exist.
             "NeedsAcceptLoss" needs_accept_loss: bool => example("false");
+            /// The restore of the newest data, in a form that the instance accepts. Null if nothing can be restored.
+            "Restore" restore: Option<EtcdRestoreStep>;
             /// The data that Newest lacks or may lack, and the obstacles to restoring it.
             "Omissions" omissions: Vec<EtcdRecoveryOmission>;
             /// The ends of other histories, which have writes that Newest lacks.
@@ -44,6 +46,6 @@ action! {
             "CheckedAt" checked_at: String => example("2026-01-02T09:00:00Z");
         }
         example_request: r#"{"InstanceId":"etcd-abcd1234"}"#,
-        example_response: r#"{"Response":{"State":"serving","Summary":"No usable backup yet.","Newest":null,"Latest":null,"NeedsAcceptLoss":false,"Omissions":[],"Alternatives":[],"Snapshots":[],"Ranges":[],"Gaps":[],"Archiving":false,"CheckedAt":"","RequestId":"51abd77d-f503-41e7-ab28-010083e02a78"}}"#,
+        example_response: r#"{"Response":{"State":"serving","Summary":"No usable backup yet.","Newest":null,"Latest":null,"NeedsAcceptLoss":false,"Restore":null,"Omissions":[],"Alternatives":[],"Snapshots":[],"Ranges":[],"Gaps":[],"Archiving":false,"CheckedAt":"","RequestId":"51abd77d-f503-41e7-ab28-010083e02a78"}}"#,
     }
 }

@@ -1,6 +1,6 @@
 //! What backups are beyond the published document.
 
-use super::{EtcdCaInput, EtcdOption};
+use super::{EtcdCaInput, EtcdOption, EtcdRestoreStep};
 use crate::format::Format;
 
 structure! {
@@ -90,6 +90,8 @@ structure! {
         "Name" name: Option<String> => example("orders");
         /// Time of its newest restorable data, in a snapshot or in the archive, RFC 3339 in UTC. Null if it has none.
         "LastBackupAt" last_backup_at: Option<String> => example("2026-11-23T10:00:00Z");
+        /// The restore of that data. Null if nothing can be restored.
+        "Restore" restore: Option<EtcdRestoreStep>;
     }
 }
 

@@ -1,5 +1,7 @@
 //! Structures of our own, beside the document's 19.
 
+use super::EtcdNextStep;
+
 structure! {
     /// The time series of one metric for one member. This structure is a cetcd extension.
     out EtcdMetricSeries {
@@ -29,6 +31,8 @@ structure! {
         "Since" since: String => example("2026-11-23T10:00:00Z");
         /// How to fix the problem, in the language of the request. Empty if the condition is met.
         "Advice" advice: String => example("");
+        /// The step to take first. Null if the condition is met.
+        "NextStep" next_step: Option<EtcdNextStep>;
         /// Type of another failing condition, if this one merely follows from it. Otherwise null.
         "CausedBy" caused_by: Option<String> => example("Quorum");
         /// The problem in a few words, if the usual title of the type would mislead, such as during an election. Otherwise null.
@@ -82,6 +86,8 @@ structure! {
         "Reason" reason: String => example("member 2 has exited");
         /// The command to run first. Empty if there is no problem. DescribeEtcdHealth returns the full advice.
         "NextCommand" next_command: String => example("cetcd logs etcd-abcd1234");
+        /// NextCommand as data. Null if there is no problem.
+        "NextStep" next_step: Option<EtcdNextStep>;
         /// Time of the newest restorable data, in a snapshot or in the archive, RFC 3339 in UTC. Null if there is none.
         "LastBackupAt" last_backup_at: Option<String> => example("2026-11-23T10:00:00Z");
         /// Last measured size of the largest member database, in bytes. Null if it is unknown.

@@ -16,6 +16,7 @@ mod inspect;
 mod instance;
 mod keyspace;
 mod migration;
+mod next_step;
 mod prometheus;
 mod query;
 mod recovery;
@@ -50,6 +51,7 @@ pub use inspect::{EtcdAuditDropped, EtcdAuditRecord, EtcdKey, EtcdLease, EtcdMem
 pub use instance::{Etcd, EtcdCertificate, EtcdCredential, EtcdMember, RPCMethod};
 pub use keyspace::{EtcdKeyDifference, EtcdKeyspace, EtcdSpace, EtcdSpaceGrowth, EtcdSpaceRow, EtcdSpaceTable};
 pub use migration::{EtcdMigrationMember, EtcdPeerCredentials};
+pub use next_step::{EtcdNextStep, EtcdRestoreStep};
 pub use prometheus::{EtcdPrometheus, EtcdPrometheusWatched};
 pub use query::{EtcdSubnet, Filter, RegionInstance, VersionInstance};
 pub use recovery::{EtcdRecoveryOmission, EtcdRecoveryPoint};

@@ -18,7 +18,7 @@ use cetcd_api::{
     structures::{Etcd, EtcdTaskInfo, RegionInstance},
 };
 use cetcd_client::Reply;
-use cetcd_core::{Instance, task::TaskKind};
+use cetcd_core::{Instance, suggestion::Destination, task::TaskKind};
 use cetcd_service::{
     Accounts, Credentials,
     accounts::{ROOT_ACCOUNT, keys},
@@ -27,7 +27,7 @@ use cetcd_store::records;
 use serde::Serialize;
 use tokio_util::sync::CancellationToken;
 
-use super::{has_gone_bad, snapshot_hint};
+use super::{after_failed_replay, has_gone_bad};
 use crate::{
     Global,
     change::{Wait, tasks, trouble},
@@ -236,7 +236,8 @@ impl Target {
                 return Ok((Outcome::Restored, source.chain(reply.warnings.clone()).collect::<Vec<_>>().join("; ")));
             };
             if let Some(reply) = requested {
-                ensure!(reply.restored_time.is_none(), "{failure} {}", snapshot_hint(id));
+                let into = Destination::InPlace { skip_backup: false };
+                ensure!(reply.restored_time.is_none(), "{failure} {}", after_failed_replay(client, id, into));
                 let is_repeated = tried.iter().filter(|name| **name == reply.snapshot_name).count() > 1;
                 ensure!(!is_repeated && has_gone_bad(client, id, &reply.snapshot_name), failure);
             }
@@ -273,10 +274,14 @@ impl Target {
                     }
                 }
                 (None, Some(quorum)) if quorum.holds => return Ok(Need::Nothing("it has a quorum")),
-                (None, Some(_)) => format!(
-                    "it has no quorum, but a member may have newer data than any snapshot; see `cetcd status {id}`, \
-                     or discard that data with `cetcd snapshot restore {id} --latest --replace`"
-                ),
+                (None, Some(_)) => {
+                    let step = recovery::step(&self.client, id);
+                    let discard = step.map(|step| format!(", or discard that data with `{}`", step.command(id)));
+                    format!(
+                        "it has no quorum, but a member may have newer data than any snapshot; see `cetcd status {id}`{}",
+                        discard.unwrap_or_default()
+                    )
+                }
                 (None, None) => format!("it is {status} and has no cluster yet; see `cetcd status {id}`"),
             };
             if began.elapsed() > SETTLE.min(Duration::from_secs(wait.timeout)) {

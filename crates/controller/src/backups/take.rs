@@ -3,7 +3,7 @@
 use cetcd_cluster::{Login, Target};
 use cetcd_core::{
     EtcdVersion, Instance, Status, Task,
-    backup::{Donor, Moment, Origin, Outline, Snapshot, SnapshotState},
+    backup::{Branch, Donor, Moment, Origin, Outline, Snapshot, SnapshotState},
     divergence::Differences,
     event::{Event, EventKind, Level},
     external::fingerprint::Fingerprint,
@@ -59,13 +59,7 @@ pub(crate) async fn take_now(
     let taken = match source {
         Some(source) => match log_in(world, &snapshot, &source.target).await? {
             Ok(login) => {
-                let branch = super::source::branch(
-                    world,
-                    &cluster.instance.value,
-                    cluster.status,
-                    source.cluster_id,
-                    Vec::new(),
-                );
+                let branch = branch(world, cluster, source.cluster_id);
                 world.backups.take(&snapshot, &Source { login, branch: Some(branch.await?), ..source }).await
             }
             Err(refused) => Err(refused),
@@ -109,6 +103,17 @@ pub(super) async fn rebuild_now(
         Err(error) => tracing::warn!(%instance, snapshot = name, %error, "cannot build a snapshot from the archive"),
     }
     settle(world, &snapshot, taken.as_ref()).await.map(drop)
+}
+
+/// A snapshot is not marked as following a loss that was just accepted. Neither is one during a migration, because it then
+/// comes from a hosted member, which has the data that the source lost.
+async fn branch(world: &World, cluster: &Cluster<'_>, cluster_id: u64) -> Result<Branch> {
+    let instance = &cluster.instance.value;
+    let mut id = Branch::id_of(instance, cluster.status, cluster_id);
+    if instance.spec.requests.migration.is_some() || cluster.status.history.is_accepted(instance) {
+        id = Branch::without_loss(&id);
+    }
+    Ok(Branch::next(id, &super::ancestry::branches(world.store.as_ref(), &instance.id).await?))
 }
 
 /// Records the start of an attempt.
@@ -178,7 +183,10 @@ async fn log_in(world: &World, snapshot: &Snapshot, member: &Target) -> Result<R
     // Where that is not reported, the snapshot itself shows whether it is let in.
     if let Ok(Some(false)) = world.reader.is_password(std::slice::from_ref(member), &login).await {
         let way_out = match snapshot.policy() {
-            Some(policy) => format!("set the correct ones in the policy `{policy}` with ModifyEtcdSnapshotPolicy"),
+            Some(policy) => format!(
+                "set the correct ones in the policy `{policy}` with `cetcd backup-policy modify {id} {}`",
+                cetcd_core::shell::quote(policy)
+            ),
             None => "take another snapshot with the correct ones".to_owned(),
         };
         let reason = format!("etcd rejected the login of `{user}`: the user name or password is wrong; {way_out}");

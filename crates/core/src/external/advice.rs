@@ -1,9 +1,6 @@
 //! What to do about a failing condition of an external cluster, where cetcd repairs nothing.
 
-use crate::{
-    InstanceId,
-    condition::{ConditionKind, for_instance},
-};
+use crate::{condition::ConditionKind, suggestion::Suggestion};
 
 impl ConditionKind {
     /// The advice in English and in Chinese, for a hosted or an external cluster.
@@ -11,14 +8,13 @@ impl ConditionKind {
         self.for_external().filter(|_| is_external).map_or_else(|| self.advice(), |(_, advice)| advice)
     }
 
-    /// The command to begin with, for a hosted or an external cluster.
-    pub fn next_command_for(self, id: &InstanceId, is_external: bool) -> String {
-        let own = self.for_external().filter(|_| is_external);
-        own.map_or_else(|| self.next_command(id), |(command, _)| for_instance(command, id))
+    /// The first step, for a hosted or an external cluster.
+    pub fn first_step_for(self, is_external: bool) -> Suggestion {
+        self.for_external().filter(|_| is_external).map_or_else(|| self.first_step(), |(step, _)| step)
     }
 
-    /// The command and the advice, if those for a hosted cluster do not apply.
-    fn for_external(self) -> Option<(&'static str, [&'static str; 2])> {
+    /// The step and the advice, if those for a hosted cluster do not apply.
+    fn for_external(self) -> Option<(Suggestion, [&'static str; 2])> {
         let advice = match self {
             Self::HistoryKept => [
                 "Retention deletes no snapshot until you accept the loss. The latest snapshots may lack the data, so restore an earlier one with `cetcd snapshot restore ID SNAPSHOT --new NAME`. To accept the cluster as it is now, run `cetcd attach ID --update --accept-new-cluster` with its credentials.",
@@ -74,11 +70,11 @@ impl ConditionKind {
             ],
             _ => return None,
         };
-        let command = match self {
-            Self::Fragmentation => "cetcd defrag ID",
-            Self::HistoryKept => "cetcd snapshot list ID",
-            _ => "cetcd status ID",
+        let step = match self {
+            Self::Fragmentation => Suggestion::Defragment,
+            Self::HistoryKept => Suggestion::ListSnapshots,
+            _ => Suggestion::Status,
         };
-        Some((command, advice))
+        Some((step, advice))
     }
 }

@@ -375,11 +375,11 @@ facts! {
         "the peer URL was changed manually for {ordinals}, so members that restarted since then cannot reach each other"
         / "成员 {ordinals} 的 peer URL 被手动修改，此后启动的成员无法互相连接",
     DatabaseIsIntact { ordinal: u32, revision: i64 }
-        "the WAL of member {ordinal} is damaged, but its database is intact at revision {revision} and is being saved as a snapshot"
-        / "成员 {ordinal} 的 WAL 已损坏，但其数据库完好（版本号 {revision}），正在将它保存为快照",
+        "member {ordinal} cannot start, but its database is intact at revision {revision} and is being saved as a snapshot"
+        / "成员 {ordinal} 无法启动，但其数据库完好（版本号 {revision}），正在将它保存为快照",
     DatabaseSalvaged { ordinal: u32, revision: i64, snapshot: String }
-        "the WAL of member {ordinal} is damaged, but its database is intact at revision {revision} and was saved as the snapshot {snapshot}"
-        / "成员 {ordinal} 的 WAL 已损坏，但其数据库完好（版本号 {revision}），已保存为快照 {snapshot}",
+        "member {ordinal} cannot start, but its database is intact at revision {revision} and was saved as the snapshot {snapshot}, which lacks any writes that are only in the WAL"
+        / "成员 {ordinal} 无法启动，但其数据库完好（版本号 {revision}），已保存为快照 {snapshot}，其中不含仅存在于 WAL 中的写入",
     SalvageNotNeeded
         "members have returned with the salvaged writes, so the snapshot was not restored. No data was replaced"
         / "已有成员返回且包含抢救出的写入，因此未恢复该快照。未替换任何数据",
@@ -409,6 +409,22 @@ facts! {
     SurvivorLostItsData { ordinal: u32 }
         "member {ordinal} was chosen for the recovery but has lost its data. Restore a snapshot"
         / "为强制恢复选定的成员 {ordinal} 已丢失数据。请从快照恢复",
+    RecoveryFailed
+        "the forced recovery failed, because no surviving member can start" / "没有幸存成员能够启动，强制恢复失败",
+    ReadsArchive
+        "the recovery is checking whether the archive has later writes than the surviving members. It continues after two minutes without progress"
+        / "正在检查归档中是否有比幸存成员更新的写入。若两分钟内没有进展，将继续恢复",
+    ArchiveSilent "the backup storage has not returned the end of the archive" / "备份存储尚未返回归档的末尾",
+    ArchiveIsNewer { index: u64 }
+        "the archive reaches log index {index}, which no surviving member has" / "归档已到达日志索引 {index}，幸存成员均没有该条目",
+    ArchiveNotRestored
+        "the restore of the archive was refused, failed or was cancelled" / "归档的恢复被拒绝、失败或已取消",
+    ArchiveMayHaveMore
+        "the archive may have later writes that the recovery could not use. They stay on its previous timeline"
+        / "归档中可能还有本次恢复未能使用的更新写入，它们仍保留在上一条时间线中",
+    ArchiveLeftByRecovery { timeline: String }
+        "an automatic recovery continued without the archive, so the timeline {timeline} may have writes that the cluster lacks. Restore its end into a new instance to compare them"
+        / "自动恢复未能使用归档，时间线 {timeline} 中可能有集群缺少的写入。可将其末尾恢复为新实例进行比较",
     RecoversSince { at: Timestamp } "a forced recovery has been in progress since {at}" / "强制恢复自 {at} 起正在进行",
     RecoveredAt { at: Timestamp } "a forced recovery finished at {at}" / "强制恢复已于 {at} 完成",
 
@@ -616,8 +632,8 @@ facts! {
         "{error}. The new instance has no data. Delete it with `cetcd delete {id}`, then restore another snapshot"
         / "{error}。新实例没有任何数据。请用 `cetcd delete {id}` 删除它，再恢复其他快照",
     RestoreLeftNoData { error: String, id: String }
-        "{error}. An earlier restore had already begun to replace the data, so the instance stays down. Run `cetcd snapshot restore {id} --latest --replace` to restore another snapshot"
-        / "{error}。此前的一次恢复已开始替换数据，因此实例保持停止。请执行 `cetcd snapshot restore {id} --latest --replace` 恢复其他快照",
+        "{error}. An earlier restore had already begun to replace the data, so the instance stays down. `cetcd status {id}` shows the data that can still be restored"
+        / "{error}。此前的一次恢复已开始替换数据，因此实例保持停止。可用 `cetcd status {id}` 查看仍可恢复的数据",
     CreationAwaitsBinaries { version: EtcdVersion, id: String }
         "the creation continues automatically once etcd {version} can be installed. To give up, run `cetcd delete {id}`"
         / "etcd {version} 可以安装后，创建会自动继续。如需放弃，请执行 `cetcd delete {id}`",

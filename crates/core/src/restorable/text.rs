@@ -1,7 +1,7 @@
 //! The answer in English and in Chinese.
 
 use super::{Cause, Choice, Omission, Restorable, State};
-use crate::{InstanceId, backup::timeline::Absence, shell::quote};
+use crate::backup::timeline::Absence;
 
 impl Choice {
     /// Names the data and where it is.
@@ -18,16 +18,6 @@ impl Choice {
             ],
         }
     }
-
-    /// The command that restores exactly this data, without the flag that chooses the destination.
-    pub fn command(&self, id: &InstanceId) -> String {
-        match self {
-            Self::Snapshot { name, .. } => format!("cetcd snapshot restore {id} {}", quote(name)),
-            Self::Archive { timeline, point } => {
-                format!("cetcd snapshot restore {id} --timeline {} --index {}", quote(timeline), point.index)
-            }
-        }
-    }
 }
 
 impl Omission {
@@ -36,7 +26,7 @@ impl Omission {
         match self.cause {
             Cause::Gap { .. } => "gap",
             Cause::Unreadable(_) => "unreadable",
-            Cause::Conflict(_) => "conflict",
+            Cause::Conflict(_) | Cause::Rejected => "conflict",
             Cause::SnapshotMissing(_) => "snapshot_missing",
             Cause::SnapshotDamaged(_) => "snapshot_damaged",
             Cause::Version(_, Absence::Unavailable) => "version_missing",
@@ -73,6 +63,10 @@ impl Omission {
                     format!("另一段历史有自己的写入，直至{zh}。"),
                 ]
             }
+            Cause::Rejected => [
+                "The remaining backups have only data that was given up by a restore, by accepting a loss or by keeping another host. The data that replaced it has no usable backup.".to_owned(),
+                "剩余的备份中只有已被放弃的数据（因恢复、接受数据丢失或保留另一台主机）。取代它的数据没有可用的备份。".to_owned(),
+            ],
             Cause::SnapshotMissing(name) => [
                 format!("The snapshot {name} is newer, but is missing from backup storage."),
                 format!("快照 {name} 更新，但在备份存储中找不到。"),

@@ -1,7 +1,13 @@
 //! The edit or deletion that gets a resource out of a blocked state. Its user may have no access to cetcd's API. No I/O.
 
 use cetcd_api::actions::DescribeEtcdRecoveryResponse as Recovery;
-use cetcd_core::{Instance, Status, Task, condition::ConditionKind, next_step::NextStep, owner::Field};
+use cetcd_core::{
+    Instance, Status, Task,
+    condition::ConditionKind,
+    next_step::NextStep,
+    owner::Field,
+    suggestion::{Data, RestoreStep, Suggestion},
+};
 use jiff::{SignedDuration, Timestamp};
 
 use super::{Error, Progress, recovery, requests};
@@ -39,7 +45,7 @@ pub fn for_field(error: Error, field: &str) -> Error {
         error.advise(
             "Correct the Secret in `spec.tls.caSecret`. If no client is affected, set `spec.tls.overlapSeconds: 0`.",
         )
-    } else if field == Field::Version.path() && error.to_string().contains("DowngradeEtcdInstance") {
+    } else if field == Field::Version.path() && suggests_downgrade(&error) {
         error.advise(
             "For this resource, also set `spec.downgradeTo` to that version, or undo the change of `spec.version`.",
         )
@@ -48,13 +54,19 @@ pub fn for_field(error: Error, field: &str) -> Error {
     }
 }
 
+fn suggests_downgrade(error: &Error) -> bool {
+    let Error::Api(refusal) = error else { return false };
+    refusal.steps(cetcd_api::Language::En).any(|step| step.kind == Suggestion::Downgrade.kind())
+}
+
 /// Returns `None` if cetcd needs no help, or if only an administrator can give it.
 pub fn for_instance(instance: &Instance, progress: &Progress, restorable: &Recovery, now: Timestamp) -> Option<String> {
-    if let (Some(code), Some(loss)) = (recovery_code(progress), progress.status.quorum.loss()) {
+    if let Some(code) = recovery_code(progress) {
         let recover = format!(
             "If the other members cannot come back, add the annotation `{RECOVER}: {code}` to restart the cluster from a \
              surviving member. The latest writes may be lost."
         );
+        let Some(loss) = progress.status.quorum.loss() else { return Some(recover) };
         if loss.is_final() || progress.next_step == Some(NextStep::RecoverSalvage) {
             return Some(recover);
         }
@@ -71,13 +83,7 @@ pub fn for_instance(instance: &Instance, progress: &Progress, restorable: &Recov
             "If the members cannot start, correct `spec.pods`, or delete this resource and apply a corrected one. That \
              replaces an instance that never started."
         }
-        Some(
-            NextStep::Restore
-            | NextStep::RestoreWithoutBackup { .. }
-            | NextStep::RestoreAcceptingLoss { .. }
-            | NextStep::Delete
-            | NextStep::Unprotect,
-        ) => {
+        Some(NextStep::Restore(_) | NextStep::Delete | NextStep::Unprotect) => {
             return Some(format!("If no member can come back, {}", for_lost_data(instance, progress, restorable)));
         }
         Some(step @ (NextStep::Resume | NextStep::Renew)) => {
@@ -121,15 +127,22 @@ fn for_lost_data(instance: &Instance, progress: &Progress, restorable: &Recovery
     }
     let latest = format!("pointInTime: {}", recovery::latest_field(restorable));
     let data = match &progress.next_step {
-        Some(NextStep::RestoreWithoutBackup { snapshot: Some(name) }) => format!("snapshot: {name}, skipBackup: true"),
-        Some(
-            NextStep::RestoreWithoutBackup { snapshot: None } | NextStep::RestoreAcceptingLoss { skip_backup: true },
-        ) => format!("{latest}, skipBackup: true"),
+        Some(NextStep::Restore(RestoreStep { data: Data::Snapshot(name), .. })) => {
+            format!("snapshot: {name}, skipBackup: true")
+        }
+        Some(NextStep::Restore(restore)) if restore.skips_backup() => format!("{latest}, skipBackup: true"),
         _ => latest.clone(),
     };
     let (id, token) = (&instance.id, recovery::restore_token(instance, &progress.status));
     let loss =
         obstacles.map(|obstacles| format!(" `acceptLoss` gives up newer data that may still exist: {obstacles}."));
+    if progress.next_step.as_ref().and_then(NextStep::restore).is_some_and(RestoreStep::is_into_new) {
+        return format!(
+            "apply another resource with `spec.bootstrap: {{instanceId: {id}, {latest}}}` and the etcd version of that \
+             backup, which cannot be restored in place.{}",
+            loss.unwrap_or_default()
+        );
+    }
     format!(
         "restore in place with `spec.restore: {{token: {token}, {data}}}`. For a new instance instead, {start_over} with \
          `spec.bootstrap: {{instanceId: {id}, {latest}}}`.{}",

@@ -66,18 +66,20 @@ pub trait Archives: Send + Sync + 'static {
     fn is_default(&self) -> bool;
 }
 
-/// The text of an error for a request, which is not retried.
-pub(crate) fn without_retry(error: &dyn std::error::Error) -> String {
-    error.to_string().replace("; the operation will be retried", "")
-}
-
 pub(crate) fn archive_error(error: cetcd_archive::Error) -> Error {
-    let reason = without_retry(&error);
+    let reason = error.to_string();
     let is_passing = matches!(error, cetcd_archive::Error::Storage(_) | cetcd_archive::Error::Unavailable(_));
+    let [advice, advice_zh] = match error {
+        cetcd_archive::Error::Damaged { .. } | cetcd_archive::Error::Conflict { .. } => [
+            " Run `cetcd archive verify ID`, so that only intact moments are offered, and try again.",
+            "请执行 `cetcd archive verify ID`，使服务只提供完好的时间点，然后重试。",
+        ],
+        _ => ["", ""],
+    };
     Error::new(
         if is_passing { Code::ResourceUnavailable } else { Code::OperationDenied },
-        format!("The WAL archive cannot be read: {reason}."),
-        format!("无法读取 WAL 归档：{reason}。"),
+        format!("The WAL archive cannot be read: {reason}.{advice}"),
+        format!("无法读取 WAL 归档：{reason}。{advice_zh}"),
     )
 }
 

@@ -1,10 +1,11 @@
 //! The error for each state that forbids a request. Nothing here decides whether a request is allowed.
 
 use cetcd_api::{Code, Error, State};
-use cetcd_core::{Instance, InstanceId, Task, external::LABEL, reason::Reason};
+use cetcd_core::{Instance, InstanceId, Task, external::LABEL, reason::Reason, suggestion::Suggestion};
 use jiff::Timestamp;
 
 use super::Subject;
+use crate::steps::Suggests;
 
 impl Subject<'_> {
     /// The instance must be in `state`. `parameter` is the first one in the request that is not a label.
@@ -71,7 +72,7 @@ fn not_released(id: &InstanceId) -> Error {
         format!(
             "实例 `{id}` 是外部集群，本来就不依赖 cetcd 运行，因此 ReleaseEtcdInstance 不适用。如需解除接入，请执行 `cetcd delete {id}`。"
         ),
-    )
+    ).suggests(Suggestion::Delete)
 }
 
 fn in_place(id: &InstanceId) -> Error {
@@ -93,7 +94,7 @@ fn being_migrated(id: &InstanceId, name: &str) -> Error {
             "The instance `{id}` is being migrated, and {name} is refused until the migration ends. See `cetcd migrate status {id}`."
         ),
         format!("实例 `{id}` 正在迁移，迁移结束之前无法执行 {name}。请查看 `cetcd migrate status {id}`。"),
-    )
+    ).suggests(Suggestion::MigrationStatus)
 }
 
 pub(crate) fn too_late(id: &InstanceId) -> Error {
@@ -134,6 +135,7 @@ fn hibernated(id: &InstanceId) -> Error {
         format!("The instance `{id}` is hibernated. Wake it first: `cetcd wake {id}` (WakeEtcdInstance)."),
         format!("实例 `{id}` 正在休眠，请先执行 `cetcd wake {id}`（WakeEtcdInstance）将其唤醒。"),
     )
+    .suggests(Suggestion::Wake)
 }
 
 fn paused(id: &InstanceId, since: Timestamp) -> Error {
@@ -142,6 +144,7 @@ fn paused(id: &InstanceId, since: Timestamp) -> Error {
         format!("The instance `{id}` has been paused since {since}. Resume it first: `cetcd resume {id}`."),
         format!("实例 `{id}` 已于 {since} 暂停托管，请先执行 `cetcd resume {id}`。"),
     )
+    .suggests(Suggestion::Resume)
 }
 
 /// The members may hold data from both the snapshot and the old cluster, so none of them is a survivor.
@@ -174,7 +177,7 @@ fn expired(id: &InstanceId) -> Error {
             "The prepaid period of the instance `{id}` has expired, and clients are blocked. Renew it with RenewEtcdInstance to restore access."
         ),
         format!("实例 `{id}` 的预付费已到期，客户端已无法连接。请通过 RenewEtcdInstance 续费以恢复访问。"),
-    )
+    ).suggests_action(Suggestion::Renew, "RenewEtcdInstance")
 }
 
 fn busy(task: &Task) -> Error {
@@ -185,7 +188,7 @@ fn busy(task: &Task) -> Error {
             "The instance `{id}` is being changed by the task `{task}` ({kind}). Wait for the task to finish. DescribeEtcdTasks shows its progress."
         ),
         format!("实例 `{id}` 正在执行任务 `{task}`（{kind}），请等待其结束，可通过 DescribeEtcdTasks 查看。"),
-    )
+    ).suggests_action(Suggestion::Tasks, "DescribeEtcdTasks")
 }
 
 fn would_stay_closed(id: &InstanceId) -> Error {
@@ -197,7 +200,7 @@ fn would_stay_closed(id: &InstanceId) -> Error {
         format!(
             "实例 `{id}` 的数据正被快照替换，此时暂停托管会使入口一直关闭。请在恢复结束后再暂停，可用 `cetcd tasks {id}` 查看进度。"
         ),
-    )
+    ).suggests(Suggestion::Tasks)
 }
 
 fn being_recovered(id: &InstanceId, action: &str) -> Error {
@@ -207,7 +210,7 @@ fn being_recovered(id: &InstanceId, action: &str) -> Error {
             "The instance `{id}` is in a forced recovery, and {action} is refused until it serves clients again. See `cetcd status {id}`."
         ),
         format!("实例 `{id}` 正在强制恢复，恢复服务之前无法执行 {action}。请查看 `cetcd status {id}`。"),
-    )
+    ).suggests(Suggestion::Status)
 }
 
 fn halted(id: &InstanceId, reason: &Reason) -> Error {

@@ -2,9 +2,10 @@
 
 use cetcd_api::actions::{
     DescribeEtcdHealth, DescribeEtcdHealthRequest, DescribeEtcdHealthSummary, DescribeEtcdHealthSummaryRequest,
-    ModifyEtcdAttribute, ModifyEtcdAttributeRequest, ModifyEtcdSettings, ModifyEtcdSettingsRequest,
-    RecoverEtcdInstance, RecoverEtcdInstanceRequest, ResizeEtcdInstance, ResizeEtcdInstanceRequest,
-    RestoreEtcdSnapshot, RestoreEtcdSnapshotRequest, RotateEtcdCredentials, RotateEtcdCredentialsRequest,
+    DescribeEtcdTaskSteps, DescribeEtcdTaskStepsRequest, ModifyEtcdAttribute, ModifyEtcdAttributeRequest,
+    ModifyEtcdSettings, ModifyEtcdSettingsRequest, RecoverEtcdInstance, RecoverEtcdInstanceRequest, ResizeEtcdInstance,
+    ResizeEtcdInstanceRequest, RestoreEtcdSnapshot, RestoreEtcdSnapshotRequest, RotateEtcdCredentials,
+    RotateEtcdCredentialsRequest,
 };
 use cetcd_core::{
     condition::{self, ConditionKind},
@@ -171,6 +172,22 @@ async fn without_survivor_status_suggests_restore_or_delete() {
     let health = bench.ask::<DescribeEtcdHealth>(DescribeEtcdHealthRequest { instance_id: id.to_string() }).await;
     let quorum = health.unwrap().conditions.unwrap().into_iter().find(|one| one.kind == "Quorum").unwrap();
     assert!(quorum.advice.contains(&command) && !quorum.advice.contains("cetcd recover"), "{}", quorum.advice);
+}
+
+#[tokio::test]
+async fn failed_restore_names_the_restore_that_is_needed_now() {
+    let (bench, id, _) = backed_up().await;
+    restore(&bench, &id).await.unwrap();
+    let mut task = cetcd_core::Task::clone(&bench.service.changing_task(&id).unwrap());
+    task.state = cetcd_core::task::TaskState::Failed;
+    let txn = cetcd_store::Txn::new().then(cetcd_store::records::put_task(&task));
+    assert!(bench.service.commit(txn).await.unwrap());
+    let reason = Fact::RestoreLeftNoData { error: "it is damaged".to_owned(), id: id.to_string() }.into();
+    let halt = Some(Halt { generation: task.generation, lacks: Lack::Data, reason });
+    bench.set_status(&id, &Status { halt, ..running(3) }).await;
+    let steps = bench.ask::<DescribeEtcdTaskSteps>(DescribeEtcdTaskStepsRequest { task_id: task.id }).await;
+    let latest = cetcd_api::structures::EtcdRestoreStep { in_place: true, ..Default::default() };
+    assert_eq!(steps.unwrap().restore, Some(latest));
 }
 
 #[tokio::test]

@@ -503,7 +503,10 @@ fn crashing_version_is_rolled_back_after_the_commit() {
 
 #[test]
 fn restore_without_its_backup_suggests_skipping_it() {
-    use crate::next_step::{NextStep, Situation};
+    use crate::{
+        next_step::{NextStep, Situation},
+        suggestion::{Data, RestoreStep},
+    };
     let state = State { begun: true, fetched: true, ..State::in_place(3) };
     let (instance, mut status) = (state.instance(), state.status());
     status.quorum = QuorumState::Lost(QuorumLoss {
@@ -528,8 +531,11 @@ fn restore_without_its_backup_suggests_skipping_it() {
         }
         .next_step()
     };
-    assert_eq!(step(&["s", "newer"]), Some(NextStep::RestoreWithoutBackup { snapshot: Some("s".to_owned()) }));
-    assert_eq!(step(&["newer"]), Some(NextStep::Restore));
+    assert_eq!(
+        step(&["s", "newer"]),
+        Some(NextStep::Restore(RestoreStep::in_place(Data::Snapshot("s".to_owned()), true)))
+    );
+    assert_eq!(step(&["newer"]), Some(NextStep::Restore(RestoreStep::in_place(Data::LATEST, false))));
     assert_eq!(step(&[]), Some(NextStep::Delete));
 }
 

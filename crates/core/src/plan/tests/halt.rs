@@ -12,6 +12,7 @@ use crate::{
     progress::phase,
     reason::Fact,
     status::{Halt, Lack, Phase},
+    suggestion::{Data, RestoreStep},
     testing::at,
 };
 
@@ -57,7 +58,7 @@ fn next_step_first_removes_the_cause_of_a_refusal() {
             .unwrap()
         })
     };
-    assert_eq!(steps(&instance), [NextStep::Restore, NextStep::Delete]);
+    assert_eq!(steps(&instance), [NextStep::Restore(RestoreStep::in_place(Data::LATEST, false)), NextStep::Delete]);
     instance.spec.meta.pause = Some(Pause { since: at(0), note: String::new() });
     assert_eq!(steps(&instance), [NextStep::Resume, NextStep::Delete]);
     instance.spec.meta.deletion_protection = true;

@@ -13,13 +13,22 @@ use crate::{
     reason::{Fact, Reason},
     recovery::{LogEnd, QuorumState, Recovery, Survivor, assess},
     status::{Preparation, RestoreState, Restoring},
+    suggestion::{Data, RestoreStep},
     testing::at,
 };
 
 type World = (Instance, Status, Observed);
 
-const SURVIVOR: Survivor =
-    Survivor { ordinal: 0, index: 9, revision: 9, complete_until: None, led: false, log_end: None, last_entry: None };
+const SURVIVOR: Survivor = Survivor {
+    ordinal: 0,
+    index: 9,
+    revision: 9,
+    complete_until: None,
+    led: false,
+    log_end: None,
+    last_entry: None,
+    may_trail_archive: false,
+};
 
 /// The quorum was lost `seconds` ago, during a restore. Each letter is a member: damaged, emptied or running.
 fn outage(members: &str, seconds: i64) -> World {
@@ -127,5 +136,5 @@ fn recovery_from_damaged_files_is_not_suggested() {
         outlook: crate::next_step::Outlook::default(),
         now: at(NOW),
     };
-    assert_eq!(situation.next_step(), Some(NextStep::RestoreWithoutBackup { snapshot: None }));
+    assert_eq!(situation.next_step(), Some(NextStep::Restore(RestoreStep::in_place(Data::LATEST, true))));
 }

@@ -12,7 +12,7 @@ use cetcd_api::{
 };
 use cetcd_core::{
     Instance, InstanceId,
-    backup::{Snapshot, SnapshotState},
+    backup::{Snapshot, SnapshotState, ancestry::Ancestry},
     restorable::Choice,
 };
 use cetcd_store::{
@@ -20,10 +20,7 @@ use cetcd_store::{
     records::{self, Record},
 };
 
-use crate::{
-    Context, Handler, Service,
-    handlers::{archive::without_retry, lookup},
-};
+use crate::{Context, Handler, Service, handlers::lookup, steps::shown_restore};
 
 /// The default and the largest page size.
 const PAGE: (usize, usize) = (20, 100);
@@ -36,9 +33,11 @@ impl Handler<DescribeEtcdDeletedInstances> for Service {
     ) -> Result<DescribeEtcdDeletedInstancesResponse, Error> {
         let shown = |id: InstanceId| {
             self.visible_snapshots(context, id.as_str()).ok()?;
-            context.may(&context.instance(id.as_str())).then(|| EtcdDeletedInstance {
+            let found = context.may(&context.instance(id.as_str())).then(|| self.recovery(&id))?;
+            Some(EtcdDeletedInstance {
                 name: self.view.last_outline(&id).map(|outline| outline.name),
-                last_backup_at: self.recovery(&id).newest.map(|newest| lookup::time(newest.time())),
+                restore: self.restore_step(&id, &found).map(shown_restore),
+                last_backup_at: found.newest.map(|newest| lookup::time(newest.time())),
                 instance_id: id.into(),
             })
         };
@@ -65,7 +64,10 @@ impl Handler<ScanEtcdBackups> for Service {
         if listed.has_failed {
             return Err(cannot_list(&id, &listed.unreadable.join("; ")));
         }
-        let best = survey.snapshots.iter().filter(|one| one.is_good()).max_by_key(|one| one.order());
+        let best = match survey.restorable.snapshots.first() {
+            Some(Choice::Snapshot { name, .. }) => survey.snapshots.iter().find(|one| one.name == *name),
+            _ => None,
+        };
         let is_new =
             |best: &Snapshot| !recorded.iter().any(|known| known.object == best.object && known.contents.is_some());
         let newest = best.filter(|best| is_new(best)).map(|best| best.name.clone());
@@ -81,6 +83,7 @@ impl Handler<ScanEtcdBackups> for Service {
 #[derive(Default)]
 pub(crate) struct Listed {
     pub snapshots: Vec<Snapshot>,
+    pub ancestry: Ancestry,
     /// The error of each bucket that could not be listed.
     pub unreadable: Vec<String>,
     /// Whether no bucket could be listed.
@@ -98,10 +101,17 @@ impl Service {
         for bucket in &buckets {
             match self.storage.list(&instance.id, *bucket).await {
                 Ok(found) => listed.snapshots.extend(found),
-                Err(error) => listed.unreadable.push(without_retry(&error)),
+                Err(error) => listed.unreadable.push(error.to_string()),
             }
         }
-        Listed { has_failed: listed.unreadable.len() == buckets.len(), ..listed }
+        listed.has_failed = listed.unreadable.len() == buckets.len();
+        for bucket in listed.snapshots.iter().map(|snapshot| snapshot.bucket.as_deref()).collect::<BTreeSet<_>>() {
+            match self.storage.ancestry(&instance.id, bucket).await {
+                Ok(stored) => listed.ancestry.merge(&stored),
+                Err(error) => listed.unreadable.push(error.to_string()),
+            }
+        }
+        listed
     }
 
     /// Records the listed snapshots that the store does not know, and returns their names.

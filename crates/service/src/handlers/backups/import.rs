@@ -19,6 +19,7 @@ use cetcd_core::{
     backup::{Origin, Outline, Snapshot},
     instance::{Restore, Spec},
     network::Vpc,
+    suggestion::Suggestion,
     task::TaskKind,
 };
 use cetcd_etcd::snapshot_file::{self, Limits, Summary};
@@ -36,6 +37,7 @@ use crate::{
         instances::create::{Prepared, Wanted},
         monitoring::selection::Watch,
     },
+    steps::Suggests,
 };
 
 /// The path of uploads.
@@ -190,7 +192,7 @@ impl Service {
                 Code::InvalidParameterValue,
                 "An import does not accept NewInstance.ClientCa. Import first, then supply the CA with RotateEtcdCredentials.",
                 "导入不接受 NewInstance.ClientCa。请先完成导入，再通过 RotateEtcdCredentials 提供 CA。",
-            ));
+            ).suggests_action(Suggestion::RotateCredentials, "RotateEtcdCredentials"));
         }
         if let Some(failure) = self.view.backup_storage().failure(None).filter(|failure| !failure.writable) {
             return Err(messages::failure(ImportFailure::Storage(failure.reason.clone())));

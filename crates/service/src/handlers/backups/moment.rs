@@ -12,10 +12,11 @@ use cetcd_core::{
     instance::Restore,
     recovery::LogEnd,
     restorable::Omission,
+    suggestion::Destination,
 };
 use jiff::{SignedDuration, Timestamp};
 
-use super::recovery::{ListedArchive, TIMEOUT, choose_latest};
+use super::recovery::{ListedArchive, TIMEOUT};
 use crate::{Service, handlers::archive::archive_error};
 
 /// A time is refused if writes before it may be missing for longer than this.
@@ -39,6 +40,7 @@ impl Service {
         id: &InstanceId,
         wanted: &EtcdPointInTime,
         accepts_loss: bool,
+        into: Option<&Destination>,
     ) -> Result<(Found, Vec<Omission>), Error> {
         if let Some(time) = &wanted.time {
             self.await_archived(id, time).await?;
@@ -53,11 +55,13 @@ impl Service {
         let resolved = self.within(TIMEOUT, Box::pin(resolve(&archive, &catalog, wanted))).await;
         let (mut moment, mut omissions) = (resolved.unwrap_or_else(|| Err(refusal::slow(TIMEOUT)))?, Vec::new());
         if wanted.latest == Some(true) {
-            if let Some(chosen) = &wanted.timeline {
+            let restorable = if let Some(chosen) = &wanted.timeline {
                 summary.keep_only(|timeline| timeline.id == *chosen);
-            }
-            let restorable = self.restorable_in(id, &summary);
-            moment = choose_latest(id, &restorable, accepts_loss)?.moment().ok_or_else(refusal::empty)?;
+                self.restorable_in_named(id, &summary)
+            } else {
+                self.restorable_in(id, &summary)
+            };
+            moment = self.choose_latest(id, &restorable, accepts_loss, into)?.moment().ok_or_else(refusal::empty)?;
             omissions = restorable.omissions;
         } else if let Some((need, _)) = summary
             .unmet(&moment.timeline)
@@ -82,12 +86,18 @@ impl Service {
 
     /// The term and index of a moment's last entry. The term is 0 if only a base has that entry.
     pub(crate) async fn last_entry(&self, id: &InstanceId, found: &Found) -> Result<LogEnd, Error> {
+        self.within(TIMEOUT, Box::pin(self.read_last_entry(id, found)))
+            .await
+            .unwrap_or_else(|| Err(refusal::slow(TIMEOUT)))
+    }
+
+    /// The same without a time limit.
+    pub(crate) async fn read_last_entry(&self, id: &InstanceId, found: &Found) -> Result<LogEnd, Error> {
         let index = found.moment.index;
         let mut reader = self.archive(id).await?.read(&found.timeline, index, index);
-        let term = match self.within(TIMEOUT, Box::pin(reader.next())).await {
-            None => return Err(refusal::slow(TIMEOUT)),
-            Some(Err(cetcd_archive::Error::Missing { .. })) => None,
-            Some(read) => read.map_err(archive_error)?.and_then(|segment| Some(segment.entries.first()?.term)),
+        let term = match Box::pin(reader.next()).await {
+            Err(cetcd_archive::Error::Missing { .. }) => None,
+            read => read.map_err(archive_error)?.and_then(|segment| Some(segment.entries.first()?.term)),
         };
         Ok(LogEnd { term: term.unwrap_or(0), index })
     }

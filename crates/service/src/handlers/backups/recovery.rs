@@ -10,17 +10,16 @@ use cetcd_api::{
 use cetcd_archive::{Catalog, health::State as ArchiveState, record::ArchiveRecord};
 use cetcd_core::{
     InstanceId,
-    backup::{Snapshot, timeline::ArchiveSummary},
+    backup::{Snapshot, ancestry::Ancestry, timeline::ArchiveSummary},
     restorable::{Choice, Cluster, Omission, Restorable, Sources, State},
+    suggestion::{Destination, RestoreStep, Suggestion},
 };
 
 use super::catalogue::{Listed, supersedes};
 use crate::{
     Context, Handler, Service, dry_run,
-    handlers::{
-        archive::{shown, without_retry},
-        lookup::time,
-    },
+    handlers::{archive::shown, lookup::time},
+    steps::{Suggests, shown_restore},
 };
 
 /// The longest that a request reads the archive.
@@ -60,7 +59,7 @@ impl Service {
 
     fn cluster(&self, id: &InstanceId) -> Cluster {
         let instance = self.view.instance(id).map(|found| found.value);
-        Cluster::of(instance.as_deref(), &self.view.status(id).unwrap_or_default())
+        Cluster::of(instance.as_deref(), &self.view.status(id).unwrap_or_default()).with(self.view.ancestry(id))
     }
 
     pub(crate) fn restorable(
@@ -76,7 +75,15 @@ impl Service {
 
     /// The restorable data of an archive alone. Its end counts as the latest data even while the cluster serves.
     pub(crate) fn restorable_in(&self, id: &InstanceId, archive: &ArchiveSummary) -> Restorable {
-        let mut cluster = self.cluster(id);
+        Self::end_of_archive(self.cluster(id), archive)
+    }
+
+    /// The same for a timeline that the caller has named. An earlier decision against its data does not count.
+    pub(crate) fn restorable_in_named(&self, id: &InstanceId, archive: &ArchiveSummary) -> Restorable {
+        Self::end_of_archive(self.cluster(id).with(Ancestry::default()), archive)
+    }
+
+    fn end_of_archive(mut cluster: Cluster, archive: &ArchiveSummary) -> Restorable {
         // A cluster that serves always has writes on their way.
         let archive =
             &ArchiveSummary { is_uploading: archive.is_uploading && cluster.state.is_down(), ..archive.clone() };
@@ -103,7 +110,7 @@ impl Service {
     async fn list_archive_once(&self, id: &InstanceId) -> Result<ListedArchive, Error> {
         let Some(archives) = self.storage.archives() else { return Ok(ListedArchive::default()) };
         let listed = match self.within(TIMEOUT, archives.list(id, !dry_run::is_under_way())).await {
-            Some(listed) => listed.map_err(|error| without_retry(&error)),
+            Some(listed) => listed.map_err(|error| error.to_string()),
             None => Err(format!("the archive was not listed within {} s", TIMEOUT.as_secs())),
         };
         let (mut record, catalog) = match listed {
@@ -143,7 +150,15 @@ impl Service {
         // A record is not the data. A missing snapshot may be back, and the best one may be gone.
         let mut checked: Vec<String> = Vec::new();
         loop {
-            let restorable = self.restorable(id, &snapshots, &listed.unreadable, &summary);
+            let (all, mut cluster): (Vec<&Snapshot>, _) =
+                (snapshots.iter().map(AsRef::as_ref).collect(), self.cluster(id));
+            cluster.ancestry.merge(&listed.ancestry);
+            let restorable = Restorable::of(&Sources {
+                snapshots: &all,
+                unlisted: &listed.unreadable,
+                archive: &summary,
+                cluster: &cluster,
+            });
             let is_chosen = |one: &Snapshot| {
                 let mut chosen = restorable.latest().into_iter().chain(&restorable.newest);
                 chosen.any(|choice| matches!(choice, Choice::Snapshot { name, .. } if *name == one.name))
@@ -194,6 +209,7 @@ impl Handler<DescribeEtcdRecovery> for Service {
             newest: found.newest.as_ref().map(point),
             latest: found.latest().map(point),
             needs_accept_loss: found.needs_acceptance(),
+            restore: self.restore_step(&id, &found).map(shown_restore),
             omissions: found.omissions.iter().map(omission).collect(),
             alternatives: found.alternatives().map(point).collect(),
             snapshots: found.snapshots.iter().map(point).collect(),
@@ -216,15 +232,26 @@ fn point(choice: &Choice) -> EtcdRecoveryPoint {
     EtcdRecoveryPoint { source: source.to_owned(), snapshot_name, timeline, index, revision, time }
 }
 
-/// Returns the latest data, unless a person must first accept that newer data may exist.
-pub(super) fn choose_latest<'a>(
-    id: &InstanceId,
-    found: &'a Restorable,
-    accepts_loss: bool,
-) -> Result<&'a Choice, Error> {
-    if let Some(latest) = found.latest().filter(|_| accepts_loss || !found.needs_acceptance()) {
-        return Ok(latest);
+impl Service {
+    /// Returns the latest data, unless a person must first accept that newer data may exist. `into` is the destination
+    /// of the request, if that is a restore.
+    pub(super) fn choose_latest<'a>(
+        &self,
+        id: &InstanceId,
+        found: &'a Restorable,
+        accepts_loss: bool,
+        into: Option<&Destination>,
+    ) -> Result<&'a Choice, Error> {
+        if let Some(latest) = found.latest().filter(|_| accepts_loss || !found.needs_acceptance()) {
+            return Ok(latest);
+        }
+        let candidates = found.latest().or(found.newest.as_ref()).into_iter().chain(found.alternatives());
+        let step = |choice| self.with_records(id, |records| RestoreStep::of(choice, records)).keeping(into);
+        Err(not_latest(id, found, candidates.map(step).collect()))
     }
+}
+
+fn not_latest(id: &InstanceId, found: &Restorable, candidates: Vec<RestoreStep>) -> Error {
     let message = |language: Language| {
         let mut lines = vec![
             language.of(match (found.latest(), found.ranges.is_empty()) {
@@ -249,13 +276,13 @@ pub(super) fn choose_latest<'a>(
                 format!("To give up that data and restore {en}, set `AcceptLoss`. Or choose the data yourself:"),
                 format!("若要放弃那些数据并恢复{zh}，请设置 `AcceptLoss`。也可以自行选择数据："),
             ]));
-            for choice in found.latest().into_iter().chain(found.alternatives()) {
-                let flag = if found.state == State::Deleted { "--new NAME" } else { "--replace" };
-                lines.push(format!("  {} {flag}", choice.command(id)));
-            }
+        }
+        if !candidates.is_empty() {
+            lines.extend(candidates.iter().map(|step| format!("  {}", step.command(id))));
             lines.push(language.of(["Nothing was changed.", "未做任何更改。"].map(str::to_owned)));
         }
         lines.join("\n")
     };
-    Err(Error::new(Code::OperationDenied, message(Language::En), message(Language::Zh)))
+    let error = Error::new(Code::OperationDenied, message(Language::En), message(Language::Zh));
+    candidates.into_iter().map(Suggestion::Restore).fold(error, Suggests::suggests)
 }

@@ -13,6 +13,7 @@ use cetcd_api::{
 use cetcd_core::{
     InstanceId, Task,
     backup::{Moment, Origin, Snapshot, SnapshotState, bucket_for_requests},
+    suggestion::Suggestion,
     task::TaskKind,
 };
 use cetcd_store::{
@@ -20,7 +21,7 @@ use cetcd_store::{
     records::{self, Record},
 };
 
-use crate::{Context, Handler, Service, changes::commit::store_error, handlers::lookup::well_formed};
+use crate::{Context, Handler, Service, changes::commit::store_error, handlers::lookup::well_formed, steps::Suggests};
 
 /// The most snapshots of an instance that are recorded, those that policies take included.
 const MOST_SNAPSHOTS: usize = 4096;
@@ -104,7 +105,7 @@ impl Service {
         }
         let id = self.visible(context, &request.instance_id)?.id.clone();
         let wanted = self.resolve_deletion(context, &id, wanted).await?;
-        let (found, _) = self.find_moment(&id, &wanted, request.accept_loss == Some(true)).await?;
+        let (found, _) = self.find_moment(&id, &wanted, request.accept_loss == Some(true), None).await?;
         Ok(Some(found.moment))
     }
 }
@@ -309,7 +310,7 @@ fn too_many(id: &InstanceId) -> Error {
             "The instance `{id}` has reached the limit of {MOST_SNAPSHOTS} snapshots. Delete some with DeleteEtcdSnapshot."
         ),
         format!("实例 `{id}` 的快照数已达 {MOST_SNAPSHOTS}，请先通过 DeleteEtcdSnapshot 删除部分快照。"),
-    )
+    ).suggests_action(Suggestion::DeleteSnapshot, "DeleteEtcdSnapshot")
 }
 
 fn in_use(snapshot: &Snapshot) -> Error {

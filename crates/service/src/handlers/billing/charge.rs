@@ -7,9 +7,9 @@ use cetcd_api::{
         RenewEtcdInstanceRequest, RenewEtcdInstanceResponse,
     },
 };
-use cetcd_core::{Instance, lease::Lease, task::TaskKind};
+use cetcd_core::{Instance, lease::Lease, suggestion::Suggestion, task::TaskKind};
 
-use crate::{Context, Handler, Service};
+use crate::{Context, Handler, Service, steps::Suggests};
 
 fn lease(context: &Context, instance: &Instance) -> Option<Lease> {
     instance.spec.meta.charge.lease(instance.created_at, context.now)
@@ -26,9 +26,9 @@ impl Handler<RenewEtcdInstance> for Service {
                 let id = &instance.id;
                 return Err(Error::new(
                     Code::OperationDenied,
-                    format!("The instance `{id}` is billed by the hour, so it cannot be renewed. To switch to prepaid billing, call ModifyEtcdConfiguration with `ChargeType` PREPAID."),
-                    format!("实例 `{id}` 按小时计费，无法续费。如需改为预付费，请调用 ModifyEtcdConfiguration 并将 `ChargeType` 设为 PREPAID。"),
-                ));
+                    format!("The instance `{id}` is billed by the hour, so it cannot be renewed. To switch to prepaid billing, set `ChargeType` to PREPAID with ModifyEtcdConfiguration."),
+                    format!("实例 `{id}` 按小时计费，无法续费。如需改为预付费，请通过 ModifyEtcdConfiguration 将 `ChargeType` 设为 PREPAID。"),
+                ).suggests_action(Suggestion::Apply, "ModifyEtcdConfiguration"));
             }
             instance.spec.meta.charge = instance.spec.meta.charge.renewed(request.period, instance.created_at, context.now);
             Ok(())

@@ -10,7 +10,7 @@ use cetcd_api::{
     },
     structures::{EtcdCertificate, EtcdCredential},
 };
-use cetcd_core::{Instance, InstanceId, expiry, grantor::Grantor, member::KeyPair};
+use cetcd_core::{Instance, InstanceId, expiry, grantor::Grantor, member::KeyPair, suggestion::Suggestion};
 use cetcd_pki::Authority;
 use cetcd_store::{
     Compare, Txn,
@@ -23,7 +23,7 @@ use super::{
     revoke,
     user_ca::{self, USER_CA_PREFIX},
 };
-use crate::{Context, Handler, Service, changes::commit::store_error, handlers::lookup::time};
+use crate::{Context, Handler, Service, changes::commit::store_error, handlers::lookup::time, steps::Suggests};
 
 /// The most of an instance that have not ended.
 const MOST: usize = 500;
@@ -209,7 +209,7 @@ fn refusal(id: &InstanceId, error: &cetcd_pki::Error) -> Option<Error> {
             format!(
                 "实例 `{id}` 的 CA 仅在 {not_before} 至 {not_after} 期间有效。若该 CA 由你提供，请通过 RotateEtcdCredentials 提供续期后的 CA。"
             ),
-        ));
+        ).suggests_action(Suggestion::RotateCredentials, "RotateEtcdCredentials"));
     }
     let cetcd_pki::Error::InvalidCommonName { reason, .. } = error else { return None };
     Some(Error::new(
@@ -249,7 +249,7 @@ pub(crate) fn not_made(id: &InstanceId) -> Error {
             "The instance `{id}` is still being created. Try again when it is running. DescribeEtcdCreatingProgress shows the progress."
         ),
         format!("实例 `{id}` 仍在创建中，请在其运行后重试，可通过 DescribeEtcdCreatingProgress 查看进度。"),
-    )
+    ).suggests_action(Suggestion::Status, "DescribeEtcdCreatingProgress")
 }
 
 fn being_replaced(id: &InstanceId) -> Error {
@@ -261,7 +261,7 @@ fn being_replaced(id: &InstanceId) -> Error {
         format!(
             "实例 `{id}` 的 CA 正在轮换，现在签发的证书会随旧 CA 一起失效。请在 `rotate_credentials` 任务结束后重试，可通过 DescribeEtcdTasks 查看。"
         ),
-    )
+    ).suggests_action(Suggestion::Tasks, "DescribeEtcdTasks")
 }
 
 fn too_many(id: &InstanceId) -> Error {
@@ -273,5 +273,5 @@ fn too_many(id: &InstanceId) -> Error {
         format!(
             "实例 `{id}` 未到期的客户端证书已达 {MOST} 个的上限。请等待部分证书到期，或通过 RotateEtcdCredentials 使其全部失效。"
         ),
-    )
+    ).suggests_action(Suggestion::RotateCredentials, "RotateEtcdCredentials")
 }

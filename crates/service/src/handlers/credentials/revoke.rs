@@ -6,7 +6,7 @@ use cetcd_api::{
     Code, Error,
     actions::{RevokeEtcdCertificate, RevokeEtcdCertificateRequest, RevokeEtcdCertificateResponse},
 };
-use cetcd_core::{Instance, InstanceId, condition::ConditionKind};
+use cetcd_core::{Instance, InstanceId, condition::ConditionKind, suggestion::Suggestion};
 use cetcd_pki::Authority;
 use cetcd_store::{
     Compare, Txn,
@@ -16,7 +16,7 @@ use cetcd_store::{
 use jiff::SignedDuration;
 
 use super::certificates::{not_made, unusable};
-use crate::{Context, Handler, Service, handlers::lookup::time};
+use crate::{Context, Handler, Service, handlers::lookup::time, steps::Suggests};
 
 /// How long an answer waits for members to refuse the certificate.
 const IN_FORCE_WITHIN: Duration = Duration::from_secs(5);
@@ -121,7 +121,7 @@ fn unknown(id: &InstanceId, serial: &str) -> Error {
         format!(
             "实例 `{id}` 没有序列号为 `{serial}` 的客户端证书：该证书从未签发，或早已到期。可通过 DescribeEtcdCertificates 查看证书列表。"
         ),
-    )
+    ).suggests_action(Suggestion::ListCertificates, "DescribeEtcdCertificates")
 }
 
 fn not_ours(id: &InstanceId, serial: &str) -> Error {
@@ -145,5 +145,5 @@ fn not_refreshed(id: &InstanceId) -> Error {
         format!(
             "暂时无法吊销单个证书：实例 `{id}` 的成员由旧版本 cetcd 启动，不检查吊销状态。请等待成员在维护时段内重启，或通过 RotateEtcdCredentials 立即更换全部证书。"
         ),
-    )
+    ).suggests_action(Suggestion::RotateCredentials, "RotateEtcdCredentials")
 }

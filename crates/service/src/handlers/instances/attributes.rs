@@ -7,7 +7,7 @@ use cetcd_api::{
         ModifyEtcdAttributeRequest, ModifyEtcdAttributeResponse,
     },
 };
-use cetcd_core::{Instance, InstanceId, internet::is_guarded, task::TaskKind};
+use cetcd_core::{Instance, InstanceId, internet::is_guarded, suggestion::Suggestion, task::TaskKind};
 use cetcd_store::{Compare, records};
 
 use super::{internet::needs_auth, parameters};
@@ -18,6 +18,7 @@ use crate::{
         commit::store_error,
         converge::{ChangeOptions, Secret},
     },
+    steps::Suggests,
 };
 
 /// The longest password in bytes: etcd hashes it with bcrypt, which reads no more.
@@ -174,15 +175,15 @@ fn stays_on(id: &InstanceId) -> Error {
         format!(
             "实例 `{id}` 已启用认证，`EnableAuth: false` 不会将其关闭，以免自动填充全部字段的客户端误开放数据。如需关闭，请使用 DisableEtcdAuth 或 `cetcd auth disable {id}`。"
         ),
-    )
+    ).suggests(Suggestion::DisableAuth)
 }
 
 fn no_password(id: &InstanceId) -> Error {
     Error::new(
         Code::OperationDenied,
         format!(
-            "`EnableAuth` requires a password for the etcd user root, and the instance `{id}` has none stored. Set `Password` in the same request."
+            "Authentication (`EnableAuth`) requires a password for the etcd user root, and the instance `{id}` has none stored. Set `Password` in the same request."
         ),
-        format!("启用 `EnableAuth` 需要 root 账号密码，而实例 `{id}` 尚未设置，请同时传入 `Password`。"),
-    )
+        format!("启用认证（`EnableAuth`）需要 root 账号密码，而实例 `{id}` 尚未设置，请同时传入 `Password`。"),
+    ).suggests_as(Suggestion::SendPassword, ["Set `Password` in the same request", ""])
 }

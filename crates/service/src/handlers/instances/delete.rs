@@ -8,6 +8,7 @@ use cetcd_core::{
     Instance, Task,
     migration::Migration,
     reason::Fact,
+    suggestion::Suggestion,
     task::{TaskKind, TaskState},
 };
 use cetcd_store::{
@@ -22,6 +23,7 @@ use crate::{
         admission::{Intent, Rescue},
         commit::store_error,
     },
+    steps::Suggests,
 };
 
 impl Handler<DeleteEtcdInstance> for Service {
@@ -137,5 +139,5 @@ fn protected(instance: &Instance) -> Error {
             "The instance `{id}` is protected from deletion. Turn off deletion protection with DisableEtcdInstanceDeletionProtection first."
         ),
         format!("实例 `{id}` 已开启删除保护，请先通过 DisableEtcdInstanceDeletionProtection 关闭。"),
-    )
+    ).suggests_action(Suggestion::Unprotect, "DisableEtcdInstanceDeletionProtection")
 }

@@ -16,6 +16,7 @@ use cetcd_core::{
     instance::{Internet, Security},
     internet::{has_certificates, is_guarded, network},
     reason::Fact,
+    suggestion::Suggestion,
     task::TaskKind,
 };
 use ipnet::IpNet;
@@ -24,6 +25,7 @@ use tokio::sync::OwnedMutexGuard;
 use crate::{
     Context, Handler, Service,
     changes::{admission::Intent, converge::ChangeOptions},
+    steps::Suggests,
 };
 
 impl Handler<EnableEtcdInternet> for Service {
@@ -202,9 +204,9 @@ pub(super) fn of_creation(allowed: &[String], security: Security) -> Result<Opti
     if !has_certificates(security) {
         return Err(Error::new(
             Code::OperationDenied,
-            "`AllowedNetworks` needs `Https` and `ClientCertAuth`, because the new instance would otherwise accept anonymous clients. To rely on passwords, create the instance, turn on authentication, and then call EnableEtcdInternet.",
-            "指定 `AllowedNetworks` 时必须开启 `Https` 和 `ClientCertAuth`，否则新实例会接受匿名客户端。如需只用密码保护，请先创建实例并开启认证，再调用 EnableEtcdInternet。",
-        ));
+            "`AllowedNetworks` needs `Https` and `ClientCertAuth`, because the new instance would otherwise accept anonymous clients. To rely on passwords, create the instance, turn on authentication, and then use EnableEtcdInternet.",
+            "指定 `AllowedNetworks` 时必须开启 `Https` 和 `ClientCertAuth`，否则新实例会接受匿名客户端。如需只用密码保护，请先创建实例并开启认证，再使用 EnableEtcdInternet。",
+        ).suggests_action(Suggestion::EnableInternet, "EnableEtcdInternet"));
     }
     Ok(Some(Internet { allowed }))
 }
@@ -234,12 +236,12 @@ fn unguarded(id: &InstanceId) -> Error {
     Error::new(
         Code::OperationDenied,
         format!(
-            "Public access cannot be enabled, because the instance `{id}` accepts anonymous clients: `Https` or `ClientCertAuth` is off, and so is etcd authentication. Turn on authentication first: call ModifyEtcdAttribute with `EnableAuth` and `Password`."
+            "Public access cannot be enabled, because the instance `{id}` accepts anonymous clients: `Https` or `ClientCertAuth` is off, and so is etcd authentication. Turn on authentication first: use ModifyEtcdAttribute with `EnableAuth` and `Password`."
         ),
         format!(
-            "实例 `{id}` 未开启 `Https` 或 `ClientCertAuth`，也未启用 etcd 认证，不能开放公网访问。请先通过 ModifyEtcdAttribute 设置 `EnableAuth` 与 `Password`。"
+            "实例 `{id}` 未开启 `Https` 或 `ClientCertAuth`，也未启用 etcd 认证，不能开放公网访问。请先使用 ModifyEtcdAttribute 设置 `EnableAuth` 与 `Password`。"
         ),
-    )
+    ).suggests_as(Suggestion::EnableAuth, ["ModifyEtcdAttribute with `EnableAuth` and `Password`", "ModifyEtcdAttribute 设置 `EnableAuth` 与 `Password`"])
 }
 
 /// The refusal to take away all that stands between a cluster and the public.
@@ -252,7 +254,7 @@ pub(crate) fn needs_auth(id: &InstanceId) -> Error {
         format!(
             "不能关闭认证：实例 `{id}` 已开放公网访问且不要求客户端证书，关闭后任何人都能写入。请先通过 DisableEtcdInternet 关闭公网访问。"
         ),
-    )
+    ).suggests_action(Suggestion::DisableInternet, "DisableEtcdInternet")
 }
 
 fn no_port_left(ports: usize) -> Error {

@@ -1,7 +1,9 @@
 //! RecoverEtcdInstance: asks for a cluster without a quorum to go on with the best of its survivors.
 
 mod archive;
+pub(crate) mod automatic;
 mod salvage;
+mod watched;
 
 use cetcd_api::{
     Code, Error,
@@ -16,6 +18,7 @@ use cetcd_core::{
     recovery::{QuorumState, Survivor},
     restorable::Choice,
     salvage::instead_of_recovery,
+    suggestion::{RestoreStep, Suggestion},
     task::TaskKind,
 };
 use cetcd_store::{Compare, records};
@@ -25,6 +28,7 @@ use crate::{
     changes::admission::{Intent, Rescue},
     handlers::lookup::time,
     states::refusal::being_restored,
+    steps::Suggests,
 };
 
 impl Handler<RecoverEtcdInstance> for Service {
@@ -42,11 +46,19 @@ impl Handler<RecoverEtcdInstance> for Service {
         {
             return Ok(response);
         }
+        if request.skip_archive != Some(true) {
+            Box::pin(self.require_watched_writes(context, &request.instance_id)).await?;
+        }
         if request.dry_run == Some(true) {
             let instance = self.visible(context, &request.instance_id)?;
             let status = self.view.status(&instance.id);
             let mut response = shown(context, &instance, status.as_deref());
-            response.reason.extend(self.newer_snapshot(context, &instance, status.as_deref()));
+            if let Some(restore) = self.needed_restore(&instance, context.now).filter(|_| !response.recoverable) {
+                let [en, zh] = restore.advice(&instance.id);
+                response.reason += &context.language.of([format!(". {en}"), format!("。{zh}")]);
+            } else {
+                response.reason.extend(self.newer_snapshot(context, &instance, status.as_deref()));
+            }
             return Ok(response);
         }
         self.retry(&request.instance_id, || async {
@@ -60,14 +72,14 @@ impl Handler<RecoverEtcdInstance> for Service {
                 return Err(being_restored(&instance));
             }
             let answer = shown(context, &instance, status.as_deref());
-            let observed = status.as_ref().map_or(0, |status| status.observed_generation);
-            if instance.spec.requests.recovery_asked > observed
-                || status.as_ref().is_some_and(|status| status.quorum.recovery().is_some())
-            {
+            let known = status.clone().unwrap_or_default();
+            let is_running = known.quorum.recovery().is_some() && known.recovery_failure().is_none();
+            if is_running || known.is_recovery_requested(&instance) {
                 return Ok(Some(answer));
             }
             if !answer.recoverable {
-                return Err(nothing_to_recover(&instance, status.as_deref()));
+                let restore = self.needed_restore(&instance, context.now);
+                return Err(nothing_to_recover(&instance, status.as_deref()).or_restore(&instance.id, restore));
             }
             if status.as_deref().is_some_and(awaits_password) {
                 return Err(login_rejected(&instance));
@@ -93,11 +105,12 @@ impl Service {
         let Choice::Snapshot { name, revision, .. } = &newest else { return None };
         let snapshot = self.view.snapshots_of(&instance.id).into_iter().find(|one| one.name == *name)?;
         let is_same_history = snapshot.branch()?.id == Branch::id_of(instance, status?, status?.cluster_id?);
-        let ([en, zh], command) = (newest.text(), newest.command(&instance.id));
+        let ([en, zh], command) =
+            (newest.text(), RestoreStep::of(&newest, Some((instance, status?))).command(&instance.id));
         (is_same_history && *revision > survivor.revision).then(|| {
             context.language.of([
-                format!(". A backup may have newer data: {en}. To restore that instead, run `{command} --replace --skip-backup`"),
-                format!("。备份中可能有更新的数据：{zh}。如需改为恢复它，请执行 `{command} --replace --skip-backup`"),
+                format!(". A backup may have newer data: {en}. To restore that instead, run `{command}`"),
+                format!("。备份中可能有更新的数据：{zh}。如需改为恢复它，请执行 `{command}`"),
             ])
         })
     }
@@ -107,6 +120,7 @@ impl Service {
 fn shown(context: &Context, instance: &Instance, status: Option<&Status>) -> RecoverEtcdInstanceResponse {
     let reason = context.text(&story(instance, status));
     let (recoverable, survivors, chosen): (_, &[Survivor], _) = match status.map(|status| &status.quorum) {
+        _ if status.and_then(Status::recovery_failure).is_some() => (false, &[], None),
         None | Some(QuorumState::Held) => (false, &[], None),
         Some(QuorumState::Lost(loss)) => (loss.is_recoverable(), &loss.survivors, loss.choice()),
         Some(QuorumState::Recovering(recovery)) => (false, std::slice::from_ref(&recovery.from), Some(&recovery.from)),
@@ -147,7 +161,7 @@ fn login_rejected(instance: &Instance) -> Error {
         format!(
             "实例 `{id}` 无法强制恢复：成员拒绝了 cetcd 的 root 登录，它们可能仍满足法定人数。请先用 `cetcd auth password {id}` 提供密码。"
         ),
-    )
+    ).suggests(Suggestion::SetPassword)
 }
 
 fn nothing_to_recover(instance: &Instance, status: Option<&Status>) -> Error {

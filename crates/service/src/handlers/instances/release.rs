@@ -21,6 +21,7 @@ use cetcd_core::{
     reason::Fact,
     release::Site,
     status::Phase,
+    suggestion::Suggestion,
     task::TaskKind,
 };
 use cetcd_store::{
@@ -32,6 +33,7 @@ use self::files::{Files, Member};
 use crate::{
     Context, Handler, Service,
     changes::{admission::Intent, commit::store_error},
+    steps::Suggests,
 };
 
 /// The longest wait for a runtime to describe one member.
@@ -180,7 +182,7 @@ fn require_unclaimed(instance: &Instance) -> Result<(), Error> {
                 "The instance `{id}` is protected from deletion, so it cannot be released. Turn off deletion protection with DisableEtcdInstanceDeletionProtection first."
             ),
             format!("实例 `{id}` 已开启删除保护，无法移交。请先通过 DisableEtcdInstanceDeletionProtection 关闭。"),
-        ));
+        ).suggests_action(Suggestion::Unprotect, "DisableEtcdInstanceDeletionProtection"));
     }
     let Some(name) = meta.owner.as_ref().filter(|owner| !owner.released).map(|owner| &owner.name) else {
         return Ok(());
@@ -208,7 +210,7 @@ fn require_one_ca(id: &InstanceId, issued: &InstanceCertificates) -> Result<(), 
             "The instance `{id}` is rotating its CA. Wait until the rotation has finished, or end its overlap period with `EndOverlap` of RotateEtcdCredentials."
         ),
         format!("实例 `{id}` 正在轮换 CA。请等待轮换结束，或通过 RotateEtcdCredentials 的 `EndOverlap` 结束重叠期。"),
-    ))
+    ).suggests_as(Suggestion::EndOverlap, ["`EndOverlap` of RotateEtcdCredentials", "RotateEtcdCredentials 的 `EndOverlap`"]))
 }
 
 fn revoking(id: &InstanceId) -> Error {

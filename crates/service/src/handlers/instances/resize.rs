@@ -11,12 +11,13 @@ use cetcd_core::{
     EtcdVersion, Instance,
     progress::phase,
     status::Phase,
+    suggestion::Suggestion,
     task::TaskKind,
     upgrade::{self, Refusal},
 };
 
 use super::parameters;
-use crate::{Context, Handler, Service};
+use crate::{Context, Handler, Service, steps::Suggests};
 
 impl Handler<ResizeEtcdInstance> for Service {
     /// To any of the sizes, up or down. The same size is no change.
@@ -95,14 +96,17 @@ impl Service {
 
 fn refused(refusal: Refusal, Instance { id, .. }: &Instance, from: &EtcdVersion, to: &EtcdVersion) -> Error {
     let (en, zh) = match refusal {
-        Refusal::Older if cetcd_core::downgrade::check(from, to).is_ok() => (
+        Refusal::Older if cetcd_core::downgrade::check(from, to).is_ok() => {
+            return Error::new(
+            Code::OperationDenied,
             format!(
                 "The instance runs etcd {from}, and an upgrade cannot go back to {to}. To downgrade, run `cetcd downgrade {id} {to}` or call DowngradeEtcdInstance."
             ),
             format!(
                 "实例当前版本为 {from}，升级操作不能回退到 {to}。如需降级，请执行 `cetcd downgrade {id} {to}` 或调用 DowngradeEtcdInstance。"
             ),
-        ),
+        ).suggests(Suggestion::Downgrade);
+        }
         Refusal::Older => (
             format!(
                 "The instance runs etcd {from} and cannot be downgraded to {to} in one step. `cetcd downgrade --help` lists the possible steps."

@@ -1,10 +1,10 @@
 //! What is offered depends on what runs an instance.
 
 use cetcd_api::{Code, Error};
-use cetcd_core::{EtcdVersion, PrometheusId, instance::Spec, network::RuntimeKind};
+use cetcd_core::{EtcdVersion, PrometheusId, instance::Spec, network::RuntimeKind, suggestion::Suggestion};
 
 use super::{options, parameters};
-use crate::Service;
+use crate::{Service, steps::Suggests};
 
 impl Service {
     /// The versions on offer in any network, newest first.
@@ -37,7 +37,7 @@ impl Service {
                     "The Prometheus instance `{id}` scrapes only members on Kubernetes. Choose another one from DescribeEtcdPrometheus."
                 ),
                 format!("Prometheus 实例 `{id}` 只采集 Kubernetes 上的成员。请从 DescribeEtcdPrometheus 中另选一个。"),
-            ));
+            ).suggests_action(Suggestion::ListPrometheus, "DescribeEtcdPrometheus"));
         }
         Ok(())
     }

@@ -10,6 +10,7 @@ use cetcd_core::{
     condition::ConditionKind,
     migration::{Goal, MigrationStatus, SourceMember, Stage},
     status::{MemberPhase, MemberRecord},
+    suggestion::RestoreStep,
 };
 
 use crate::{Context, Handler, Service, handlers::lookup::endpoint};
@@ -72,8 +73,15 @@ impl Handler<DescribeEtcdMigration> for Service {
         }
         let activity = status.activity.as_ref().filter(|_| open.is_some());
         let public = self.open_public_endpoint(&instance);
-        let steps =
-            progress.map(|progress| next_steps(state, &instance, &status, progress, public)).unwrap_or_default();
+        let restore = open.and_then(|_| self.restore_step(&instance.id, &self.recovery(&instance.id)));
+        let steps = progress
+            .map(|progress| next_steps(state, &instance, &status, progress, public, restore.as_ref()))
+            .unwrap_or_default();
+        let mut ahead = None;
+        if open.is_some() && status.quorum.loss().is_some() && (status.is_source_down() || status.has_lost_history()) {
+            ahead = self.watched_beyond_survivor(&instance, &status, self.archive_state(&instance.id).await?.summary());
+        }
+        let steps = ahead.map(|ahead| ahead.text).into_iter().chain(steps);
         let clients =
             if request.count_clients == Some(true) { self.source_clients(&instance).await } else { Vec::new() };
         Ok(DescribeEtcdMigrationResponse {
@@ -81,7 +89,7 @@ impl Handler<DescribeEtcdMigration> for Service {
             state: state.as_str().to_owned(),
             reason: activity.map(|activity| context.text(&activity.reason)).unwrap_or_default(),
             members,
-            next_steps: steps.into_iter().map(|texts| context.language.of(texts)).collect(),
+            next_steps: steps.map(|texts| context.language.of(texts)).collect(),
         })
     }
 }
@@ -119,13 +127,14 @@ fn next_steps(
     status: &Status,
     progress: &MigrationStatus,
     public: Option<String>,
+    restore: Option<&RestoreStep>,
 ) -> Vec<[String; 2]> {
     let id = &instance.id;
     if status.has_lost_history() && instance.spec.requests.migration.is_some() {
-        return after_loss(state, instance, status, progress);
+        return after_loss(state, instance, status, progress, restore);
     }
     if status.is_source_down() && !(state == State::Finishing && status.can_continue_hosted()) {
-        return without_source(state, instance, status, progress);
+        return without_source(state, instance, status, progress, restore);
     }
     let mut steps = if matches!(state, State::Joining | State::Ready) { upkeep(instance, status) } else { Vec::new() };
     if state == State::Finishing && !progress.findings.differing.is_empty() {
@@ -229,13 +238,19 @@ fn upkeep(instance: &Instance, status: &Status) -> Vec<[String; 2]> {
 }
 
 /// The owner's choices while no voter of either side serves.
-fn without_source(state: State, instance: &Instance, status: &Status, progress: &MigrationStatus) -> Vec<[String; 2]> {
+fn without_source(
+    state: State,
+    instance: &Instance,
+    status: &Status,
+    progress: &MigrationStatus,
+    restore: Option<&RestoreStep>,
+) -> Vec<[String; 2]> {
     let id = &instance.id;
     let mut steps = vec![[
         "The migration continues when the source is back with its data. The other steps are for a source that is lost for good.",
         "源集群带着原有数据恢复后，迁移会继续。其余步骤适用于源集群已彻底丢失的情况。",
     ].map(str::to_owned)];
-    steps.extend(rescue(state, instance, status, progress));
+    steps.extend(rescue(state, instance, status, progress, restore));
     steps.push([
         format!("To delete the hosted members and their data, run `cetcd migrate abort {id} --force`."),
         format!("如需删除托管成员及其数据，请执行 `cetcd migrate abort {id} --force`。"),
@@ -244,7 +259,13 @@ fn without_source(state: State, instance: &Instance, status: &Status, progress: 
 }
 
 /// The ways to keep the hosted members' data.
-fn rescue(state: State, instance: &Instance, status: &Status, progress: &MigrationStatus) -> Vec<[String; 2]> {
+fn rescue(
+    state: State,
+    instance: &Instance,
+    status: &Status,
+    progress: &MigrationStatus,
+    restore: Option<&RestoreStep>,
+) -> Vec<[String; 2]> {
     let id = &instance.id;
     let mut steps = Vec::new();
     if status.can_continue_hosted() {
@@ -272,23 +293,41 @@ fn rescue(state: State, instance: &Instance, status: &Status, progress: &Migrati
             let path = format!("runtime/members/{id}/{ordinal}/data");
             [format!("{path} in the server's data directory"), format!("服务器数据目录下的 {path}")]
         };
+        // The host may have been lost together with the source.
+        let has_started = status.members.iter().any(|record| record.phase != MemberPhase::Pending);
+        if let Some([en, zh]) = restore.filter(|_| !has_started).map(|restore| restore.advice(id)) {
+            return vec![[
+                format!(
+                    "No hosted member has started. {en} If their disks still exist, they may have newer data: use `cetcd import` with {place}."
+                ),
+                format!(
+                    "托管成员均未启动。{zh}若它们的磁盘仍在，其中可能有更新的数据，请用 `cetcd import` 导入：{place_zh}。"
+                ),
+            ]];
+        }
+        // The earlier backups may be ahead of the hosted members, or behind them.
         steps.push([
-            format!("To copy the hosted data to a new instance, run `cetcd snapshot create {id} rescued`, then `cetcd snapshot restore {id} rescued --new rescued`. If no member can provide a snapshot, use `cetcd import` with {place}."),
-            format!("如需将托管成员的数据复制到新实例，请执行 `cetcd snapshot create {id} rescued`，再执行 `cetcd snapshot restore {id} rescued --new rescued`。若没有成员能提供快照，请用 `cetcd import` 导入：{place_zh}。"),
+            format!("To copy the newest data to a new instance, run `cetcd snapshot create {id} rescued`, then `cetcd snapshot restore {id} --latest --new rescued`. If no member can provide a snapshot, that restore has only the earlier backups. Then also use `cetcd import` with {place}, and keep the copy with the newer data."),
+            format!("如需将最新的数据复制到新实例，请执行 `cetcd snapshot create {id} rescued`，再执行 `cetcd snapshot restore {id} --latest --new rescued`。若没有成员能提供快照，该恢复只能使用此前的备份。此时请再用 `cetcd import` 导入：{place_zh}，并保留数据较新的那一份。"),
         ]);
     } else {
-        steps.push([
-            format!("No hosted member has data. Choose a backup from `cetcd snapshot list {id}`, and restore it with `--new`."),
-            format!("托管成员都没有数据。请从 `cetcd snapshot list {id}` 中选择备份，并用 `--new` 恢复。"),
-        ]);
+        let nothing = || ["No backup is usable.", "没有可用的备份。"].map(str::to_owned);
+        let [en, zh] = restore.map_or_else(nothing, |restore| restore.advice(id));
+        steps.push([format!("No hosted member has data. {en}"), format!("托管成员都没有数据。{zh}")]);
     }
     steps
 }
 
 /// The owner's choices after the source has lost data.
-fn after_loss(state: State, instance: &Instance, status: &Status, progress: &MigrationStatus) -> Vec<[String; 2]> {
+fn after_loss(
+    state: State,
+    instance: &Instance,
+    status: &Status,
+    progress: &MigrationStatus,
+    restore: Option<&RestoreStep>,
+) -> Vec<[String; 2]> {
     let id = &instance.id;
-    let mut steps = rescue(state, instance, status, progress);
+    let mut steps = rescue(state, instance, status, progress, restore);
     steps.push([
         format!("If the source has its original data directories back, run `cetcd attach {id} --update --accept-new-cluster` with its credentials."),
         format!("若源集群已找回原来的数据目录，请带上凭证执行 `cetcd attach {id} --update --accept-new-cluster`。"),

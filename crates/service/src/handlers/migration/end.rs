@@ -11,6 +11,7 @@ use cetcd_core::{
     Instance, InstanceId, Status,
     migration::{Goal, MigrationStatus, Stage},
     reason::{Fact, Reason},
+    suggestion::Suggestion,
     task::TaskKind,
 };
 
@@ -19,6 +20,7 @@ use crate::{
     Context, Handler, Service,
     changes::{admission::Intent, converge::ChangeOptions},
     states::refusal::too_late,
+    steps::Suggests,
 };
 
 impl Handler<FinishEtcdMigration> for Service {
@@ -176,7 +178,7 @@ fn protected(id: &InstanceId) -> Error {
         format!(
             "实例 `{id}` 已开启删除保护，而强制中止会删除它的托管成员。请先通过 DisableEtcdInstanceDeletionProtection 关闭。"
         ),
-    )
+    ).suggests_action(Suggestion::Unprotect, "DisableEtcdInstanceDeletionProtection")
 }
 
 fn not_reached(id: &InstanceId) -> Error {

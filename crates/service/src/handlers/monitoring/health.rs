@@ -17,12 +17,13 @@ use cetcd_core::{
     next_step::{NextStep, Outlook, Situation},
     plan::Rule,
     recovery::QuorumLoss,
-    restorable::Choice,
+    restorable::{Choice, State},
+    suggestion::{RestoreStep, Suggestion},
 };
 use jiff::{SignedDuration, Timestamp};
 
 use super::shared_hosts::shared_hosts;
-use crate::{Context, Handler, Service, handlers::lookup::time};
+use crate::{Context, Handler, Service, handlers::lookup::time, steps};
 
 impl Handler<DescribeEtcdHealth> for Service {
     /// Before the controller's first observation nothing is known, and nothing is healthy.
@@ -74,6 +75,8 @@ impl Handler<DescribeEtcdHealthSummary> for Service {
             let conditions = self.monitor.all_conditions(instance, context.now);
             let worst = condition::worst(&conditions);
             let (title, cause) = worst.map(Condition::title_and_cause).unwrap_or_default();
+            let step =
+                worst.map(|worst| first_step(instance, worst.kind, self.next_step(instance, context.now).as_ref()));
             EtcdHealthSummary {
                 instance_id: instance.id.to_string(),
                 healthy: is_healthy(&conditions) && self.is_awake(instance),
@@ -81,7 +84,8 @@ impl Handler<DescribeEtcdHealthSummary> for Service {
                 severity: worst.map_or("", |worst| worst.severity().as_str()).to_owned(),
                 trouble: context.language.of(title),
                 reason: context.text(&cause),
-                next_command: worst.map(|worst| self.next_command(instance, worst, context.now)).unwrap_or_default(),
+                next_command: step.as_ref().map(|step| step.command(&instance.id)).unwrap_or_default(),
+                next_step: step.map(|step| steps::shown(&step, "", context.language)),
                 last_backup_at: self.recovery(&instance.id).newest.map(|newest| time(newest.time())),
                 database_size: self.monitor.database_bytes(&instance.id),
                 stale_since: self.stale_since(instance).map(time),
@@ -133,21 +137,23 @@ impl Service {
         });
         // The records may not know an archive yet, so an archived instance is never given up on their word.
         let is_archived = instance.spec.meta.archive_days.is_some() && status.cluster_id.is_some();
+        let newest = RestoreStep::newest(&found, Some((instance, &status)));
+        let is_before_fall = found.state != State::Serving && !found.is_after_fall;
         let outlook = Outlook {
             has_archive: is_archived || !found.ranges.is_empty(),
-            needs_acceptance: found.newest.is_some() && found.needs_acceptance(),
-            before_fall: found.newest.as_ref().filter(|_| !found.is_after_fall).map(Choice::revision),
+            newest: newest.as_ref(),
+            before_fall: found.newest.as_ref().filter(|_| is_before_fall).map(Choice::revision),
             is_salvaged: status.salvage().is_some_and(|salvage| salvage.is_latest(&found)),
         };
         let snapshots = &in_place.collect::<Vec<_>>();
         Situation { instance, status: &status, task: task.as_deref(), snapshots, outlook, now }.next_step()
     }
+}
 
-    fn next_command(&self, instance: &Instance, worst: &Condition, now: Timestamp) -> String {
-        let step = self.next_step(instance, now).filter(|step| step.answers(worst.kind));
-        let is_external = !instance.spec.hosting.is_hosted();
-        step.map_or_else(|| worst.kind.next_command_for(&instance.id, is_external), |step| step.command(&instance.id))
-    }
+/// The step to take first if the condition `kind` fails. `step` is the next step of the whole instance.
+fn first_step(instance: &Instance, kind: ConditionKind, step: Option<&NextStep>) -> Suggestion {
+    let step = step.filter(|step| step.answers(kind));
+    step.map_or_else(|| kind.first_step_for(!instance.spec.hosting.is_hosted()), NextStep::suggestion)
 }
 
 /// Whether nothing is wrong that is more than to be known. Before the first observation nothing is known, and nothing
@@ -192,6 +198,8 @@ fn shown(
         caused_by: cause.map(|cause| cause.kind.as_str().to_owned()),
         reason: context.text(&condition.reason),
         since: time(condition.since),
+        next_step: (!condition.holds)
+            .then(|| steps::shown(&first_step(instance, kind, step), &advice, context.language)),
         advice: if condition.holds { String::new() } else { advice },
     }
 }

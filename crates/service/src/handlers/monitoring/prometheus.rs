@@ -15,6 +15,7 @@ use cetcd_core::{
     Instance, PrometheusId,
     prometheus::{Prometheus, PrometheusPhase, PrometheusStatus},
     reason::Fact,
+    suggestion::Suggestion,
 };
 use cetcd_store::{
     Compare, Txn,
@@ -25,6 +26,7 @@ use cetcd_store::{
 use crate::{
     Context, Handler, Service,
     changes::commit::{ATTEMPTS, store_error},
+    steps::Suggests,
 };
 
 /// The one user of every Prometheus of ours.
@@ -219,6 +221,7 @@ fn not_found(id: &str) -> Error {
         format!("The Prometheus instance{named} does not exist. List the available ones with DescribeEtcdPrometheus."),
         format!("Prometheus 实例{named} 不存在，可通过 DescribeEtcdPrometheus 查看。"),
     )
+    .suggests_action(Suggestion::ListPrometheus, "DescribeEtcdPrometheus")
 }
 
 fn runs_elsewhere(id: &PrometheusId) -> Error {
@@ -237,10 +240,10 @@ fn in_use(id: &PrometheusId, first: &cetcd_core::InstanceId, watched: usize) -> 
     Error::new(
         Code::OperationDenied,
         format!(
-            "The Prometheus instance `{id}` still monitors `{first}`{more}. Detach each instance first: call ModifyEtcdConfiguration with an empty or different `ExistedPrometheusInstanceId`."
+            "The Prometheus instance `{id}` still monitors `{first}`{more}. Detach each instance first: use ModifyEtcdConfiguration with an empty or different `ExistedPrometheusInstanceId`."
         ),
         format!(
-            "Prometheus 实例 `{id}` 正在监控 `{first}`{zh}，请先通过 ModifyEtcdConfiguration 解除关联（`ExistedPrometheusInstanceId` 传空或其他实例）。"
+            "Prometheus 实例 `{id}` 正在监控 `{first}`{zh}，请先通过 ModifyEtcdConfiguration（`ExistedPrometheusInstanceId` 传空或其他实例）解除关联。"
         ),
-    )
+    ).suggests_as(Suggestion::DetachPrometheus, ["ModifyEtcdConfiguration with an empty or different `ExistedPrometheusInstanceId`", "ModifyEtcdConfiguration（`ExistedPrometheusInstanceId` 传空或其他实例）"])
 }

@@ -6,6 +6,7 @@ use cetcd_core::{
     instance::MonitorSettings,
     network::{RuntimeKind, Vpc},
     prometheus::Prometheus,
+    suggestion::Suggestion,
 };
 use cetcd_store::{
     Compare, Op, Txn,
@@ -14,7 +15,9 @@ use cetcd_store::{
 use zeroize::Zeroizing;
 
 use super::prometheus::is_callers;
-use crate::{Context, Service, changes::commit::store_error, handlers::instances::parameters::check_subnet};
+use crate::{
+    Context, Service, changes::commit::store_error, handlers::instances::parameters::check_subnet, steps::Suggests,
+};
 
 /// How long passwords and tokens are that are drawn: 165 bits.
 const DRAWN: usize = 32;
@@ -172,7 +175,7 @@ impl Service {
                 format!(
                     "账号{zh}已有 {count} 个 Prometheus 实例，上限为 {most}。请在 `ExistedPrometheusInstanceId` 中指定已有实例，或通过 DeleteEtcdPrometheus 删除。"
                 ),
-            ));
+            ).suggests_action(Suggestion::DeletePrometheus, "DeleteEtcdPrometheus"));
         }
         let draw = || self.entropy.lowercase_alphanumeric(DRAWN);
         let record = Prometheus {
@@ -207,4 +210,5 @@ fn status_error(id: &str, en: &str, zh: &str) -> Error {
         ),
         format!("Prometheus 实例{named} 不可用：{zh}。可通过 DescribeEtcdPrometheus 查看可用实例。"),
     )
+    .suggests_action(Suggestion::ListPrometheus, "DescribeEtcdPrometheus")
 }

@@ -8,6 +8,7 @@ use cetcd_core::{
     Instance, Status, Task,
     cancel::{Refused, spec_without},
     reason::Fact,
+    suggestion::Suggestion,
     task::TaskKind,
 };
 use cetcd_store::{
@@ -18,7 +19,7 @@ use cetcd_store::{
 use super::describe::no_task;
 use crate::{
     Context, Handler, Service, changes::commit::store_error, handlers::monitoring::selection::ExtraWrites,
-    states::refusal::is_committed,
+    states::refusal::is_committed, steps::Suggests,
 };
 
 impl Handler<CancelEtcdTask> for Service {
@@ -118,31 +119,35 @@ fn is_in_force(task: &Task) -> Error {
     Error::new(
         Code::OperationDenied,
         format!(
-            "The task `{id}` cannot be cancelled: it has already changed etcd authentication, and the previous setting is unknown. Wait for the task to finish, then call ModifyEtcdAttribute or DisableEtcdAuth."
+            "The task `{id}` cannot be cancelled: it has already changed etcd authentication, and the previous setting is unknown. Wait for the task to finish, then use ModifyEtcdAttribute or DisableEtcdAuth."
         ),
         format!(
-            "任务 `{id}` 无法取消：它已变更 etcd 认证，且变更前的设置未知。请等待任务完成，再调用 ModifyEtcdAttribute 或 DisableEtcdAuth。"
+            "任务 `{id}` 无法取消：它已变更 etcd 认证，且变更前的设置未知。请等待任务完成，再使用 ModifyEtcdAttribute 或 DisableEtcdAuth。"
         ),
-    )
+    ).suggests_action(Suggestion::EnableAuth, "ModifyEtcdAttribute").suggests_action(Suggestion::DisableAuth, "DisableEtcdAuth")
 }
 
 /// With the way out, where there is one.
 fn cannot(task: &Task) -> Error {
     let (id, kind) = (&task.id, task.type_name());
-    let (en, zh) = match task.kind {
-        TaskKind::CreateInstance | TaskKind::RestoreRemoteSnapshot => (
+    let error = |en: &str, zh: &str| {
+        Error::new(
+            Code::OperationDenied,
+            format!("The task `{id}` ({kind}) cannot be cancelled. {en}"),
+            format!("任务 `{id}`（{kind}）无法取消。{zh}"),
+        )
+    };
+    match task.kind {
+        TaskKind::CreateInstance | TaskKind::RestoreRemoteSnapshot => error(
             "If the task is creating a new instance, stop it by deleting the instance with DeleteEtcdInstance.",
             "如果该任务正在新建实例，可通过 DeleteEtcdInstance 删除实例来终止。",
-        ),
-        TaskKind::CreateSnapshot => (
+        )
+        .suggests_action(Suggestion::Delete, "DeleteEtcdInstance"),
+        TaskKind::CreateSnapshot => error(
             "To stop it, delete the snapshot with DeleteEtcdSnapshot.",
             "如需终止，请通过 DeleteEtcdSnapshot 删除该快照。",
-        ),
-        _ => ("Wait for it to finish.", "请等待其结束。"),
-    };
-    Error::new(
-        Code::OperationDenied,
-        format!("The task `{id}` ({kind}) cannot be cancelled. {en}"),
-        format!("任务 `{id}`（{kind}）无法取消。{zh}"),
-    )
+        )
+        .suggests_action(Suggestion::DeleteSnapshot, "DeleteEtcdSnapshot"),
+        _ => error("Wait for it to finish.", "请等待其结束。"),
+    }
 }

@@ -10,10 +10,13 @@ use cetcd_api::{
     },
     structures::{EtcdTaskInfo, EtcdTaskStep, Filter},
 };
-use cetcd_core::Task;
+use cetcd_core::{
+    Task,
+    task::{TaskKind, TaskState},
+};
 
 use super::progress;
-use crate::{Context, Handler, Service, handlers::lookup::time};
+use crate::{Context, Handler, Service, handlers::lookup::time, steps::shown_restore};
 
 /// The most tasks in an answer: the action has no pages. A filter reaches the older ones.
 const MOST_TASKS: usize = 1000;
@@ -60,7 +63,11 @@ impl Handler<DescribeEtcdTaskSteps> for Service {
             end_at: step.end_at,
             failed_msg: step.failed_msg,
         });
-        Ok(DescribeEtcdTaskStepsResponse { steps: Some(steps.collect()) })
+        let is_rescue = matches!(task.kind, TaskKind::RestoreRemoteSnapshot | TaskKind::RecoverInstance);
+        let instance =
+            self.find(context, task.instance.as_str()).filter(|_| is_rescue && task.state == TaskState::Failed);
+        let restore = instance.and_then(|instance| self.needed_restore(&instance, context.now)).map(shown_restore);
+        Ok(DescribeEtcdTaskStepsResponse { steps: Some(steps.collect()), restore })
     }
 }
 

@@ -10,10 +10,11 @@ use cetcd_api::{
 };
 use cetcd_core::{
     Task,
+    suggestion::Suggestion,
     task::{Step, StepState, TaskKind},
 };
 
-use crate::{Context, Handler, Service, handlers::lookup::time};
+use crate::{Context, Handler, Service, handlers::lookup::time, steps::Suggests};
 
 impl Handler<DescribeEtcdCreatingProgress> for Service {
     async fn handle(
@@ -27,9 +28,9 @@ impl Handler<DescribeEtcdCreatingProgress> for Service {
             let id = &instance.id;
             Error::new(
                 Code::ResourceNotFound,
-                format!("The creation task of the instance `{id}` is no longer stored. Call DescribeEtcdInstances for the instance's current state."),
+                format!("The creation task of the instance `{id}` is no longer stored. Use DescribeEtcdInstances for the instance's current state."),
                 format!("实例 `{id}` 的创建任务记录已不存在。可通过 DescribeEtcdInstances 查看实例的当前状态。"),
-            )
+            ).suggests_action(Suggestion::List, "DescribeEtcdInstances")
         })?;
         Ok(DescribeEtcdCreatingProgressResponse {
             steps: Some(creation.steps.iter().map(|step| shown(context, step)).collect()),

@@ -5,6 +5,7 @@ use crate::{
     external::{fingerprint::Write, history::holds_retention},
     next_step::{NextStep, Outlook, Situation},
     recovery::{QuorumState, Recovered, Recovery, Survivor},
+    suggestion::{Data, RestoreStep},
     testing::{self, at},
 };
 
@@ -197,8 +198,12 @@ fn next_step_restores_lost_writes_if_a_backup_has_them() {
             (&cluster.instance, &cluster.status, Outlook { before_fall, ..Outlook::default() });
         Situation { instance, status, task: None, snapshots, outlook, now: at(300) }.next_step()
     };
-    let restore =
-        |name: Option<&str>| NextStep::RestoreLostWrites { snapshot: name.map(str::to_owned), accept_loss: false };
+    let restore = |name: Option<&str>| {
+        NextStep::RestoreLostWrites(RestoreStep::in_place(
+            name.map_or(Data::LATEST, |name| Data::Snapshot(name.to_owned())),
+            false,
+        ))
+    };
     let mut cluster = Cluster::running();
     assert_eq!(step(&cluster, &["p-100"], Some(101)), None);
     cluster.observe(50, 200);

@@ -4,10 +4,12 @@ use cetcd_api::{Code, Error, Language, structures::EtcdImportWarning};
 use cetcd_core::{
     EtcdVersion,
     instance::{LARGEST_QUOTA, Spec},
+    suggestion::Suggestion,
 };
 use cetcd_etcd::snapshot_file::{Error as FileError, Summary};
 
 use super::uploads::{ImportFailure, MAX_UPLOADS, MAX_UPLOADS_OF_ACCOUNT};
+use crate::steps::Suggests;
 
 /// From this share of the quota on, the database is reported as nearly full.
 const NEAR_QUOTA_PERCENT: u64 = 80;
@@ -125,6 +127,7 @@ pub(super) fn invalid_ticket() -> Error {
         "The upload ticket is invalid, expired or already used. Request a new one with ImportEtcdSnapshot.",
         "上传凭证无效、已过期或已被使用。请通过 ImportEtcdSnapshot 重新获取。",
     )
+    .suggests_action(Suggestion::Import, "ImportEtcdSnapshot")
 }
 
 pub(super) fn access_ended() -> Error {

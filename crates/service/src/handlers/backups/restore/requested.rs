@@ -8,6 +8,7 @@ use cetcd_core::{
     backup::{Contents, Snapshot, SnapshotState},
     instance::Restore,
     restorable::{Cause, Choice, Omission},
+    suggestion::{Destination, Suggestion},
 };
 
 use crate::{
@@ -15,10 +16,10 @@ use crate::{
     handlers::archive::archive_error,
     handlers::backups::{
         moment::{Found, describe},
-        recovery::choose_latest,
         snapshots::{not_found, not_taken},
         storage::unusable,
     },
+    steps::Suggests,
 };
 
 /// Data that can be restored.
@@ -38,6 +39,10 @@ impl Service {
         request: &RestoreEtcdSnapshotRequest,
     ) -> Result<Requested, Error> {
         let (skip_backup, accepts_loss) = (request.skip_backup == Some(true), request.accept_loss == Some(true));
+        let into = match &request.new_instance {
+            Some(target) => Destination::New(Some(target.name.clone())),
+            None => Destination::InPlace { skip_backup },
+        };
         match (&request.snapshot_name, &request.point_in_time, request.latest == Some(true)) {
             (Some(name), None, false) => {
                 let mut snapshot = Snapshot::clone(self.permitted(context, source, name)?.as_ref());
@@ -52,10 +57,10 @@ impl Service {
             (None, Some(wanted), false) => {
                 self.visible_snapshots(context, source.as_str())?;
                 let wanted = self.resolve_deletion(context, source, wanted).await?;
-                let (found, omissions) = self.find_moment(source, &wanted, accepts_loss).await?;
+                let (found, omissions) = self.find_moment(source, &wanted, accepts_loss, Some(&into)).await?;
                 Ok(self.of_moment(source, found, skip_backup, omissions))
             }
-            (None, None, true) => self.latest(context, source, skip_backup, accepts_loss).await,
+            (None, None, true) => self.latest(context, source, skip_backup, accepts_loss, &into).await,
             (Some(_), Some(_), _) => Err(Error::mutually_exclusive("SnapshotName", "PointInTime")),
             (Some(_), None, true) => Err(Error::mutually_exclusive("SnapshotName", "Latest")),
             (None, Some(_), true) => Err(Error::mutually_exclusive("PointInTime", "Latest")),
@@ -69,6 +74,7 @@ impl Service {
         source: &InstanceId,
         skip_backup: bool,
         accepts_loss: bool,
+        into: &Destination,
     ) -> Result<Requested, Error> {
         let (survey, listed) = self.survey(context, source, true).await?;
         if !dry_run::is_under_way() {
@@ -77,7 +83,7 @@ impl Service {
         let mut omissions = survey.restorable.omissions.clone();
         // A version that only earlier moments need does not concern this restore.
         omissions.retain(|omission| omission.is_blocking || !matches!(omission.cause, Cause::Version(..)));
-        let choice = choose_latest(source, &survey.restorable, accepts_loss)?;
+        let choice = self.choose_latest(source, &survey.restorable, accepts_loss, Some(into))?;
         if let Some(moment) = choice.moment() {
             if let Some(failure) = survey.archive.record.scan.failure {
                 return Err(archive_error(cetcd_archive::Error::Unavailable(failure)));
@@ -151,5 +157,5 @@ fn restorable(snapshot: &Snapshot) -> Result<&Contents, Error> {
             "The snapshot `{name}` failed its restore test: {reason}. Choose another snapshot. DescribeEtcdBackups shows which ones passed."
         ),
         format!("快照 `{name}` 恢复测试失败：{reason}。请选择其他快照，可通过 DescribeEtcdBackups 查看测试结果。"),
-    ))
+    ).suggests_action(Suggestion::ListSnapshots, "DescribeEtcdBackups"))
 }

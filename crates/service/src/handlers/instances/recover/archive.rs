@@ -4,8 +4,14 @@ use cetcd_api::{
     Code, Error, Language,
     actions::{RecoverEtcdInstanceRequest, RecoverEtcdInstanceResponse},
 };
+use cetcd_archive::record::ArchiveRecord;
 use cetcd_core::{
-    Instance, InstanceId, backup::Branch, instance::Restore, next_step::awaits_password, recovery::LogEnd,
+    Instance, InstanceId, Status,
+    backup::{Branch, timeline::ArchiveSummary},
+    instance::Restore,
+    next_step::awaits_password,
+    recovery::LogEnd,
+    suggestion::{Data, Destination, RestoreStep, Suggestion},
 };
 
 use super::shown;
@@ -18,6 +24,7 @@ use crate::{
         },
         lookup::time,
     },
+    steps::Suggests,
 };
 
 impl Service {
@@ -28,8 +35,10 @@ impl Service {
         request: &RecoverEtcdInstanceRequest,
     ) -> Result<Option<RecoverEtcdInstanceResponse>, Error> {
         let Some(instance) = self.find(context, &request.instance_id) else { return Ok(None) };
-        let Some((end, last)) =
-            self.archive_beyond_survivors(&instance).await.map_err(|error| unusable(&instance.id, &error))?
+        let Some((end, last)) = self
+            .archive_beyond_survivors(&instance)
+            .await
+            .map_err(|error| unusable(&instance.id, &error, self.with_records(&instance.id, Destination::of)))?
         else {
             return Ok(None);
         };
@@ -57,13 +66,12 @@ impl Service {
     }
 
     /// The end of the archive, if a forced recovery could start now and would lose entries that the archive has.
-    pub(crate) async fn archive_beyond_survivors(&self, instance: &Instance) -> Result<Option<(Found, LogEnd)>, Error> {
+    async fn archive_beyond_survivors(&self, instance: &Instance) -> Result<Option<(Found, LogEnd)>, Error> {
         let recoverable = || {
             let status = self.view.status(&instance.id)?;
             let loss = status.quorum.loss().filter(|loss| loss.is_recoverable() && !loss.keeps_every_write())?;
             let survivor = loss.choice()?.clone();
-            let is_busy = status.restore_under_way(instance).is_some()
-                || instance.spec.requests.recovery_asked > status.observed_generation;
+            let is_busy = status.restore_under_way(instance).is_some() || status.is_recovery_requested(instance);
             (!is_busy && !awaits_password(&status)).then_some((status, survivor))
         };
         let Some((status, survivor)) = recoverable() else { return Ok(None) };
@@ -71,16 +79,7 @@ impl Service {
             return Ok(None);
         }
         let ListedArchive { record, catalog } = self.list_archive(&instance.id).await?;
-        let mut summary = record.summary();
-        // A restore changes the cluster ID. A forced recovery keeps it, but forks the log.
-        let branch = status.cluster_id.map(|cluster_id| Branch::id_of(instance, &status, cluster_id));
-        let began = status.recovered.as_ref().map(|recovered| recovered.at);
-        summary.keep_only(|timeline| match &timeline.branch {
-            Some(own) => Some(&own.id) == branch.as_ref(),
-            None => timeline.cluster_id == status.cluster_id && began <= Some(timeline.start.time),
-        });
-        // A watch shows no Raft indexes, so its timelines cannot be compared with a survivor's log. They stay restorable.
-        summary.keep_only(|timeline| !cetcd_archive::is_watched(&timeline.id));
+        let summary = own_history(instance, &status, &record);
         let is_ahead = summary.timelines.iter().any(|timeline| timeline.reached.index > survivor.index);
         let found = self.restorable_in(&instance.id, &summary);
         if let Some(obstacle) = found.obstacles().find(|_| is_ahead || summary.unreadable.is_some()) {
@@ -100,15 +99,32 @@ impl Service {
     }
 }
 
-fn unusable(id: &InstanceId, error: &Error) -> Error {
+fn unusable(id: &InstanceId, error: &Error, into: Destination) -> Error {
+    let restore = RestoreStep { data: Data::Latest { accept_loss: true }, into };
+    let command = restore.command(id);
     let (en, zh) = (error.message(Language::En), error.message(Language::Zh));
     Error::new(
         Code::OperationDenied,
         format!(
-            "The archive may be newer than the surviving members, but it cannot be used. {en} To recover without it, set `SkipArchive`. To restore as much of it as possible, run `cetcd snapshot restore {id} --latest --replace --skip-backup --accept-loss`."
+            "The archive may be newer than the surviving members, but it cannot be used. {en} To recover without it, set `SkipArchive`. To restore as much of it as possible, run `{command}`."
         ),
         format!(
-            "归档可能比幸存成员更新，但无法使用。{zh}如需不使用归档进行恢复，请设置 `SkipArchive`；如需尽量恢复归档，请执行 `cetcd snapshot restore {id} --latest --replace --skip-backup --accept-loss`。"
+            "归档可能比幸存成员更新，但无法使用。{zh}如需不使用归档进行恢复，请设置 `SkipArchive`；如需尽量恢复归档，请执行 `{command}`。"
         ),
-    )
+    ).suggests(Suggestion::Restore(restore))
+}
+
+/// The timelines that have the same log as the surviving members.
+pub(super) fn own_history(instance: &Instance, status: &Status, record: &ArchiveRecord) -> ArchiveSummary {
+    let mut summary = record.summary();
+    // A restore changes the cluster ID. A forced recovery keeps it, but forks the log.
+    let branch = status.cluster_id.map(|cluster_id| Branch::id_of(instance, status, cluster_id));
+    let began = status.recovered.as_ref().map(|recovered| recovered.at);
+    summary.keep_only(|timeline| match &timeline.branch {
+        Some(own) => Some(&own.id) == branch.as_ref(),
+        None => timeline.cluster_id == status.cluster_id && began <= Some(timeline.start.time),
+    });
+    // A watch shows no Raft indexes, so its timelines cannot be compared with a survivor's log. They stay restorable.
+    summary.keep_only(|timeline| !cetcd_archive::is_watched(&timeline.id));
+    summary
 }

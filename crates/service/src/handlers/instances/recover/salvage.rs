@@ -5,10 +5,10 @@ use cetcd_api::{
     actions::{RecoverEtcdInstanceRequest, RecoverEtcdInstanceResponse},
     structures::EtcdSurvivor,
 };
-use cetcd_core::{instance::Restore, next_step::awaits_password, restorable::Omission};
+use cetcd_core::{instance::Restore, next_step::awaits_password, restorable::Omission, suggestion::Suggestion};
 
 use super::{shown, story};
-use crate::{Context, Service};
+use crate::{Context, Service, steps::Suggests};
 
 impl Service {
     /// Returns `None` if the recovery is to continue with the archive or a survivor.
@@ -37,11 +37,8 @@ impl Service {
         let Some(snapshot) = snapshot.filter(|_| is_latest && (skips || !found.needs_acceptance())) else {
             let reason = story(&instance, Some(&status));
             let mut texts = [reason.english() + ".", reason.chinese() + "。"];
-            let restore = [
-                format!("To restore it, run `cetcd snapshot restore {id} --latest --replace --skip-backup`."),
-                format!("如需恢复它，请执行 `cetcd snapshot restore {id} --latest --replace --skip-backup`。"),
-            ];
-            let instead = (salvage.snapshot.is_some() && found.latest().is_some()).then(|| [found.summary(), restore]);
+            let restore = self.restore_step(id, found).filter(|_| salvage.snapshot.is_some());
+            let instead = restore.as_ref().map(|restore| [found.summary(), restore.advice(id)]);
             for [en, zh] in instead.into_iter().flatten().chain(found.obstacles().map(Omission::text)) {
                 texts = [format!("{} {en}", texts[0]), format!("{}{zh}", texts[1])];
             }
@@ -49,7 +46,8 @@ impl Service {
                 let [en, zh] = texts;
                 let (en, zh) =
                     (format!("The instance `{id}` was not recovered: {en}"), format!("未恢复实例 `{id}`：{zh}"));
-                return Err(Error::new(Code::OperationDenied, en, zh));
+                let error = Error::new(Code::OperationDenied, en, zh);
+                return Err(restore.into_iter().map(Suggestion::Restore).fold(error, Suggests::suggests));
             }
             return Ok(Some(RecoverEtcdInstanceResponse {
                 recoverable: false,

@@ -5,7 +5,7 @@ use std::io;
 use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
 use bytes::Bytes;
 use cetcd_api::{Action, Code, Effect, Error, actions::ReleaseEtcdInstance};
-use cetcd_core::InstanceId;
+use cetcd_core::{InstanceId, suggestion::Suggestion};
 use cetcd_store::records;
 use futures::{
     StreamExt,
@@ -14,7 +14,9 @@ use futures::{
 use jiff::{SignedDuration, Timestamp};
 use serde::{Deserialize, Serialize};
 
-use crate::{Access, Context, Credentials, Service, TicketHolder, handlers::data::clusters::unresponsive};
+use crate::{
+    Access, Context, Credentials, Service, TicketHolder, handlers::data::clusters::unresponsive, steps::Suggests,
+};
 
 /// The path of the download.
 pub const RELEASE_SNAPSHOT_PATH: &str = "/release-snapshot";
@@ -114,5 +116,5 @@ fn invalid_ticket() -> Error {
         Code::AuthFailureTokenFailure,
         "The snapshot ticket is invalid or has expired, or its key pair is no longer valid. Request a new ticket with ReleaseEtcdInstance.",
         "快照下载凭证无效或已过期，或其密钥对已失效。请通过 ReleaseEtcdInstance 重新获取。",
-    )
+    ).suggests_action(Suggestion::Release, "ReleaseEtcdInstance")
 }

@@ -1,0 +1,86 @@
+//! Words the steps that the server sends as data. See `docs/design/next-steps.md`.
+
+use cetcd_api::structures::{EtcdCondition, EtcdNextStep, EtcdRestoreStep};
+use cetcd_core::{
+    shell::quote,
+    suggestion::{Data, Destination, RestoreStep, Suggestion},
+};
+
+/// Returns `None` for a step that only a later release knows.
+pub fn read(step: &EtcdNextStep) -> Option<Suggestion> {
+    let restore = step.restore.as_ref().map(|restore| Suggestion::Restore(read_restore(restore)));
+    let cancel = step.task_id.clone().map(Suggestion::Cancel);
+    Suggestion::PLAIN.iter().cloned().chain(restore).chain(cancel).find(|known| known.kind() == step.kind)
+}
+
+/// Reads a suggested restore.
+pub fn read_restore(step: &EtcdRestoreStep) -> RestoreStep {
+    let data = match (step.snapshot_name.clone(), step.timeline.clone().zip(step.index)) {
+        (Some(name), _) => Data::Snapshot(name),
+        (None, Some((timeline, index))) => Data::Moment { timeline, index },
+        (None, None) => Data::Latest { accept_loss: step.accept_loss },
+    };
+    if step.in_place {
+        RestoreStep::in_place(data, step.skip_backup)
+    } else {
+        RestoreStep { data, into: Destination::New(step.new_name.clone()) }
+    }
+}
+
+/// Returns a text of the server with its steps as commands for `instance`.
+pub fn worded(text: &str, steps: &[EtcdNextStep], instance: Option<&str>) -> String {
+    let (mut text, instance) = (text.to_owned(), quote(instance.unwrap_or("ID")));
+    for step in steps {
+        let own = match read(step) {
+            Some(Suggestion::SendPassword) => "Set CETCD_ROOT_PASSWORD, or use --password-stdin".to_owned(),
+            Some(known) => format!("`{}`", known.command(&instance)),
+            None => continue,
+        };
+        for (theirs, ours) in [(&step.remark, ""), (&step.phrase, own.as_str())] {
+            // The step follows the evidence, which may repeat any value that the user gave.
+            if let Some(at) = text.rfind(theirs.as_str()).filter(|_| !theirs.is_empty()) {
+                text.replace_range(at..at + theirs.len(), ours);
+            }
+        }
+    }
+    text
+}
+
+/// The cause of a failing condition and its advice, on two indented lines.
+pub fn cause_and_advice(condition: &EtcdCondition) -> String {
+    let advice = worded(&condition.advice, condition.next_step.as_slice(), None);
+    format!("  Cause: {}\n  Next: {advice}", condition.reason)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_step_is_a_valid_command() {
+        let mut steps = [Suggestion::PLAIN, &[Suggestion::Cancel("task".to_owned())]].concat();
+        let moment = Data::Moment { timeline: "1-a".to_owned(), index: 7 };
+        for data in [Data::LATEST, Data::Latest { accept_loss: true }, Data::Snapshot("nightly".to_owned()), moment] {
+            steps.extend([false, true].map(|skip| Suggestion::Restore(RestoreStep::in_place(data.clone(), skip))));
+            steps.push(Suggestion::Restore(RestoreStep { data, into: Destination::New(None) }));
+        }
+        for step in steps {
+            let line = step.command(&"orders").replace("GB", "40").replace("CIDR", "10.0.0.0/8");
+            let parsed = crate::help::command().try_get_matches_from(line.split(' '));
+            parsed.unwrap_or_else(|error| panic!("{line}: {error}"));
+        }
+    }
+
+    #[test]
+    fn only_the_phrase_of_a_known_step_becomes_a_command() {
+        let text = "The role `SetEtcdRole` does not exist. Create it with SetEtcdRole.";
+        let step =
+            |kind: &str| [EtcdNextStep { kind: kind.into(), phrase: "SetEtcdRole".into(), ..Default::default() }];
+        assert_eq!(
+            worded(text, &step("set_role"), Some("my db")),
+            "The role `SetEtcdRole` does not exist. Create it with `cetcd auth role set 'my db' NAME`."
+        );
+        assert_eq!(worded(text, &step("of_a_later_release"), None), text);
+        assert_eq!(worded(text, &[], None), text);
+    }
+}

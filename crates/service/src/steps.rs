@@ -1,0 +1,96 @@
+//! Sends suggested steps as data beside their text. See `docs/design/next-steps.md`.
+
+use cetcd_api::{
+    Error, Language,
+    structures::{EtcdNextStep, EtcdRestoreStep},
+};
+use cetcd_core::{
+    Instance, InstanceId,
+    restorable::Restorable,
+    suggestion::{Data, Destination, Records, RestoreStep, Suggestion},
+};
+use jiff::Timestamp;
+
+use crate::Service;
+
+impl Service {
+    /// Calls `read` with the records that decide where the backups of an instance can be restored.
+    pub(crate) fn with_records<T>(&self, id: &InstanceId, read: impl FnOnce(Records<'_>) -> T) -> T {
+        let (instance, status) = (self.view.instance(id), self.view.status(id).unwrap_or_default());
+        read(instance.as_ref().map(|instance| (&*instance.value, &*status)))
+    }
+
+    /// The restore of the newest data in `found`.
+    pub(crate) fn restore_step(&self, id: &InstanceId, found: &Restorable) -> Option<RestoreStep> {
+        self.with_records(id, |records| RestoreStep::newest(found, records))
+    }
+
+    /// The restore that the status suggests, if it suggests one.
+    pub(crate) fn needed_restore(&self, instance: &Instance, now: Timestamp) -> Option<RestoreStep> {
+        self.next_step(instance, now)?.restore().cloned()
+    }
+}
+
+/// A step for the API. `text` is the message or advice that it accompanies.
+pub(crate) fn shown(step: &Suggestion, text: &str, language: Language) -> EtcdNextStep {
+    let remark = language.of(step.remark());
+    EtcdNextStep {
+        kind: step.kind().to_owned(),
+        task_id: if let Suggestion::Cancel(task) = step { Some(task.clone()) } else { None },
+        restore: if let Suggestion::Restore(restore) = step { Some(shown_restore(restore.clone())) } else { None },
+        phrase: String::new(),
+        remark: if text.contains(remark) { remark.to_owned() } else { String::new() },
+    }
+}
+
+/// A restore for the API.
+pub(crate) fn shown_restore(step: RestoreStep) -> EtcdRestoreStep {
+    let mut shown = EtcdRestoreStep::default();
+    match step.data {
+        Data::Latest { accept_loss } => shown.accept_loss = accept_loss,
+        Data::Snapshot(name) => shown.snapshot_name = Some(name),
+        Data::Moment { timeline, index } => (shown.timeline, shown.index) = (Some(timeline), Some(index)),
+    }
+    match step.into {
+        Destination::InPlace { skip_backup } => (shown.in_place, shown.skip_backup) = (true, skip_backup),
+        Destination::New(name) => shown.new_name = name,
+    }
+    shown
+}
+
+/// Adds steps to an error.
+pub(crate) trait Suggests: Sized {
+    /// Adds a step that the English and the Chinese text name with these `phrases`.
+    fn suggests_as(self, step: Suggestion, phrases: [&str; 2]) -> Self;
+
+    /// Appends the advice to restore the newest data, if there is any.
+    fn or_restore(self, id: &InstanceId, restore: Option<RestoreStep>) -> Self;
+
+    /// Adds a step whose command is in the text.
+    fn suggests(self, step: Suggestion) -> Self {
+        self.suggests_as(step, ["", ""])
+    }
+
+    /// Adds a step that the text names by its `action`.
+    fn suggests_action(self, step: Suggestion, action: &str) -> Self {
+        self.suggests_as(step, [action, action])
+    }
+}
+
+impl Suggests for Error {
+    fn suggests_as(self, step: Suggestion, phrases: [&str; 2]) -> Self {
+        let step = [Language::En, Language::Zh].map(|language| {
+            let (text, phrase) = (self.message(language), language.of(phrases));
+            debug_assert!(text.contains(phrase), "{text:?} lacks {phrase:?}");
+            EtcdNextStep { phrase: phrase.to_owned(), ..shown(&step, text, language) }
+        });
+        self.with_step(step)
+    }
+
+    fn or_restore(self, id: &InstanceId, restore: Option<RestoreStep>) -> Self {
+        match restore {
+            Some(restore) => self.followed_by(restore.advice(id)).suggests(Suggestion::Restore(restore)),
+            None => self,
+        }
+    }
+}
