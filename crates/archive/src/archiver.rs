@@ -22,7 +22,7 @@ use std::{
     time::Duration,
 };
 
-use cetcd_backup::store::{UploadGrant, UploadOptions};
+use cetcd_backup::store::{KnownFolder, UploadGrant, UploadOptions};
 use cetcd_core::{InstanceId, member::KeyPair};
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
@@ -70,6 +70,9 @@ pub struct Config {
     pub interval: Duration,
     /// The size at which the spool takes no more segments.
     pub spool_bytes: u64,
+    /// The folder of `backup.url`. Segments stay in the spool while it is away.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub folder: Option<KnownFolder>,
 }
 
 /// Where segments go. It has no `Debug`, because it contains secrets.

@@ -65,6 +65,8 @@ impl SegmentInfo {
     /// The name of a segment in `folder`. `suffix` starts with its kind, and keeps writers from overwriting each other.
     pub fn name(folder: &str, first: u64, from: Timestamp, end: Point, version: &EtcdVersion, suffix: &str) -> String {
         let (count, from, to) = (end.index + 1 - first, from.as_microsecond(), end.time.as_microsecond());
+        // A vendor's version may have a plus sign, which no object's name can.
+        let version = version.to_string().replace('+', ".");
         format!("{folder}log/{first:020}_{count}_{from}_{to}_{}_{version}_{suffix}", end.revision)
     }
 

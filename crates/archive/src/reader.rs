@@ -36,7 +36,7 @@ pub struct Reader {
     marks: Vec<Mark>,
 }
 
-fn within(segments: &[SegmentInfo], first: u64, last: u64) -> VecDeque<SegmentInfo> {
+pub(crate) fn within(segments: &[SegmentInfo], first: u64, last: u64) -> VecDeque<SegmentInfo> {
     segments.iter().filter(|info| info.last >= first && info.first <= last).cloned().collect()
 }
 

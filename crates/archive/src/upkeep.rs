@@ -13,7 +13,8 @@ use crate::{
     catalog::{MERGED, Object, folder},
     downloads::Downloads,
     plan::Chore,
-    reader::Chain,
+    precedence::MAX_PAUSE,
+    reader::{Chain, within},
     segment::weight,
     shared::REQUESTS_AT_ONCE,
     times,
@@ -141,8 +142,9 @@ impl Archive {
     pub(crate) async fn merge(&self, timeline: &Timeline, findings: &mut Findings) -> Result<()> {
         let small = timeline.segments.iter().filter(|info| !info.is_merged).cloned().collect();
         let (mut downloads, mut chain) = (Downloads::new(self.clone(), small), Chain::default());
-        let (mut open, mut leftovers) = (None::<Group>, Leftovers::new(timeline));
+        let (mut open, mut leftovers, mut patience) = (None::<Group>, Leftovers::new(timeline), MAX_PAUSE);
         while let Some((info, read)) = downloads.next().await {
+            self.shared.precedence.give_way(&mut patience).await;
             let Some(segment) = findings.note(read)? else { continue };
             findings.note_conflict(timeline, chain.check(&segment, downloads.upcoming()));
             if leftovers.has(self, &info, &segment, findings).await? {
@@ -263,18 +265,24 @@ impl Archive {
         Ok(())
     }
 
+    /// Reads the segments with the entries `first..=last`.
+    pub async fn verify_log(&self, timeline: &Timeline, first: u64, last: u64, findings: &mut Findings) -> Result<()> {
+        let mut downloads = Downloads::new(self.clone(), within(&timeline.segments, first, last));
+        let mut chain = Chain::default();
+        while let Some((_, read)) = downloads.next().await {
+            let conflict = findings.note(read)?.and_then(|segment| chain.check(&segment, downloads.upcoming()));
+            findings.note_conflict(timeline, conflict);
+        }
+        Ok(())
+    }
+
     /// Reads every base and segment, including those that were damaged at the last read.
     pub async fn verify(&self) -> Result<Findings> {
         let mut findings = Findings::default();
         self.shared.forget(&self.instance);
         let catalog = self.clone().without(BTreeSet::new()).catalog().await?;
         for timeline in &catalog.timelines {
-            let mut downloads = Downloads::new(self.clone(), timeline.segments.clone().into());
-            let mut chain = Chain::default();
-            while let Some((_, read)) = downloads.next().await {
-                let conflict = findings.note(read)?.and_then(|segment| chain.check(&segment, downloads.upcoming()));
-                findings.note_conflict(timeline, conflict);
-            }
+            self.verify_log(timeline, 0, u64::MAX, &mut findings).await?;
             self.verify_bases(timeline, &mut findings).await?;
             // Both objects of these bases exist, but the manifest is unreadable or states another size.
             findings.damaged.extend(timeline.unread_bases().into_iter().map(|[_, data]| data.name));

@@ -194,7 +194,9 @@ pub fn attempt(dir: &Path, matches: &ArgMatches) -> Option<HostAttempt> {
     let is_on_host = commands[0].0 != "access";
     let changes = match group {
         "account" | "key" => command != "list",
-        "store" => ["backup", "restore", "recover", "claim", "migrate", "rotate-key"].contains(&command),
+        "store" => {
+            ["backup", "restore", "recover", "claim", "accept-folder", "migrate", "rotate-key"].contains(&command)
+        }
         "snapshot" => ["adopt", "move"].contains(&command),
         _ => false,
     };

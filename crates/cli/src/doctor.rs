@@ -219,6 +219,9 @@ async fn access_policies(settings: &Settings, dir: &Path) -> Result<Found> {
 async fn backups(settings: &Settings, dir: &Path) -> Result<Found> {
     let location = settings.backup.url.as_deref().map(Location::parse).transpose().context("`backup.url`")?;
     let is_default = location.is_none();
+    if let Some(folder) = storage::known_folder(settings, dir)? {
+        folder.check().await?;
+    }
     // A folder that this user created might not be writable for the service.
     let may_probe = match location.unwrap_or_else(|| Location::in_data_dir(dir)) {
         Location::Folder(folder) => folder.exists(),

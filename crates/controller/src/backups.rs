@@ -7,6 +7,7 @@
 //! A backup controller runs beside the reconciler of its instance, since a snapshot may take minutes and must not keep a member
 //! from being healed. What it is about to do is recorded first; what is recorded and cut off is done again.
 
+pub mod ancestry;
 mod controller;
 mod metrics;
 mod moving;
@@ -24,7 +25,7 @@ use async_trait::async_trait;
 use cetcd_cluster::{Login, Target};
 use cetcd_core::{
     EtcdVersion, Instance, InstanceId,
-    backup::{Branch, Contents, Finding, Moment, Outline, RestoreTestReport, Snapshot},
+    backup::{Branch, Contents, Finding, Moment, Outline, RestoreTestReport, Snapshot, ancestry::Ancestry},
     instance::Restore,
 };
 use cetcd_runtime::{Members, Software};
@@ -51,6 +52,17 @@ pub trait Backups: Send + Sync + 'static {
     /// The snapshots of the instance that have a manifest in `bucket` of the configured storage (its own bucket if absent),
     /// as records. One whose data is not there is marked as missing. One that cannot be read is left out and logged.
     async fn stored(&self, instance: &InstanceId, bucket: Option<&str>) -> Result<Vec<Snapshot>, BackupError>;
+
+    /// Adds the decisions that are stored in `bucket` to `known`, and stores the result beside the snapshots there. `known`
+    /// keeps the additions if the write fails.
+    async fn share_ancestry(
+        &self,
+        _instance: &InstanceId,
+        _bucket: Option<&str>,
+        _known: &mut Ancestry,
+    ) -> Result<(), BackupError> {
+        Ok(())
+    }
 
     /// Looks for stored snapshots of one instance in all known locations, and returns a finding for each. A storage's
     /// error is a finding too.
@@ -80,6 +92,8 @@ pub trait Backups: Send + Sync + 'static {
 
     /// Builds and stores the snapshot of `moment` for a restore into `instance`, and leaves it where `fetch` would.
     /// Also returns whether `stager` has made the members' data of it. The snapshot is then not left there.
+    ///
+    /// If the storage does not take the snapshot, it is returned as failed, with its contents. The restore continues.
     async fn rebuild(
         &self,
         _instance: &Instance,
@@ -88,6 +102,17 @@ pub trait Backups: Send + Sync + 'static {
         _software: &dyn Software,
         _stager: Option<&dyn Stager>,
     ) -> Result<(Snapshot, bool), BackupError> {
+        Err(BackupError { reason: "this backup storage has no archives".to_owned(), cause: Cause::Refused })
+    }
+
+    /// Like [`fetched`](Self::fetched), for a moment that `rebuild` could not store. If the file is gone, it is built again.
+    async fn rebuilt(
+        &self,
+        _instance: &Instance,
+        _restore: &Restore,
+        _moment: &Moment,
+        _software: &dyn Software,
+    ) -> Result<PathBuf, BackupError> {
         Err(BackupError { reason: "this backup storage has no archives".to_owned(), cause: Cause::Refused })
     }
 

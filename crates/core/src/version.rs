@@ -26,6 +26,16 @@ impl EtcdVersion {
         self.major == writer.major && (self.minor == writer.minor || self.minor == writer.minor + 1)
     }
 
+    /// Whether both differ at most in their suffix. A vendor's build usually reports its version without one.
+    pub fn is_same_release(&self, other: &Self) -> bool {
+        (self.major, self.minor, self.patch) == (other.major, other.minor, other.patch)
+    }
+
+    /// Finds this version among `offered`, or else the newest other build of its release.
+    pub fn build_among<'a>(&self, offered: impl IntoIterator<Item = &'a Self>) -> Option<&'a Self> {
+        offered.into_iter().filter(|one| one.is_same_release(self)).max_by_key(|one| (*one == self, *one))
+    }
+
     /// A version without a suffix.
     pub const fn new(major: u16, minor: u16, patch: u16) -> Self {
         Self { major, minor, patch, suffix: String::new() }
@@ -132,6 +142,14 @@ mod tests {
         let parsed: Vec<EtcdVersion> = order.iter().map(|t| t.parse().expect(t)).collect();
         assert!(parsed.windows(2).all(|pair| pair[0] < pair[1]), "{parsed:?}");
         assert_eq!(parsed.iter().map(ToString::to_string).collect::<Vec<_>>(), order);
+    }
+
+    #[test]
+    fn only_a_build_of_the_same_release_stands_in() {
+        let offered: [EtcdVersion; 3] = ["3.5.16", "3.5.16.tke.1", "3.5.30.tke.2"].map(|text| text.parse().unwrap());
+        let build = |text: &str| text.parse::<EtcdVersion>().unwrap().build_among(&offered);
+        assert_eq!(["3.5.16", "3.5.16.tke.1", "3.5.30"].map(build), offered.each_ref().map(Some));
+        assert_eq!(build("3.5.29"), None);
     }
 
     #[test]

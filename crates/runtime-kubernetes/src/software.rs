@@ -61,6 +61,11 @@ impl Runtime {
         self.create(&pod).await
     }
 
+    /// The build of this release that has an image.
+    fn build_of(&self, version: &EtcdVersion) -> EtcdVersion {
+        version.build_among(self.shared.options.images.keys()).unwrap_or(version).clone()
+    }
+
     fn any_member(&self) -> Result<Arc<Remote>, Error> {
         self.present()?
             .pods(MEMBER)
@@ -111,6 +116,7 @@ impl Software for Runtime {
     }
 
     async fn replay(&self, file: &Path, job: &Replay) -> Result<Replayed, Error> {
+        let job = &Replay { version: self.build_of(&job.version), ..job.clone() };
         let replaying = Arc::clone(&self.memory().replaying);
         let _alone = replaying.lock().await;
         let _job = Job(Arc::clone(&self.shared), self.job("replay", &job.version, false).await?);
@@ -118,6 +124,7 @@ impl Software for Runtime {
     }
 
     async fn test_restore(&self, file: &Path, test: &RestoreTest) -> Result<RestoreFindings, Error> {
+        let test = &RestoreTest { version: self.build_of(&test.version), ..test.clone() };
         let _job = Job(Arc::clone(&self.shared), self.job("test", &test.version, false).await?);
         self.agent_with(&name(&self.id, "test"), &test.version, TEST_WITHIN).await?.test_restore(file, test).await
     }

@@ -31,7 +31,8 @@ pub trait Software: Send + Sync + 'static {
 
     /// Makes a throw-away member of the plain snapshot in `file`, on the caller's machine, and compares what it serves. No
     /// member of the instance is touched. The file may be used up. A snapshot that does not restore is a finding; an error
-    /// means that no test was made. Dropping the call ends the test.
+    /// means that no test was made. Dropping the call ends the test. Another build of the same release may stand in for
+    /// the version, also in a replay.
     async fn test_restore(&self, file: &Path, test: &RestoreTest) -> Result<RestoreFindings, Error>;
 
     /// Replaces `file`, a database followed by Raft entries, with the database after those entries. Like a restore test,

@@ -53,6 +53,18 @@ impl HostSoftware {
         installed.map_err(|error| Error::Software { reason: error.to_string(), retryable: error.is_retryable() })
     }
 
+    /// Runs temporary members with a build of this release. An installed one is preferred to a download.
+    async fn tester(&self, version: &EtcdVersion) -> Result<RestoreTester, Error> {
+        let binaries = if let Some(exact) = self.installer.binaries(version) {
+            exact
+        } else {
+            let choices = [self.installer.installed(), self.installer.available()];
+            let build = choices.iter().find_map(|offered| version.build_among(offered)).unwrap_or(version);
+            self.binaries(build).await?
+        };
+        Ok(RestoreTester { work_dir: self.restore_tests.clone(), binaries })
+    }
+
     async fn restore_tool(&self, version: &EtcdVersion) -> Result<RestoreTool, Error> {
         let binaries = self.binaries(version).await?;
         RestoreTool::find(version, &binaries).await.map_err(of_tool)
@@ -78,15 +90,11 @@ impl Software for HostSoftware {
     }
 
     async fn test_restore(&self, file: &Path, test: &RestoreTest) -> Result<RestoreFindings, Error> {
-        let tester =
-            RestoreTester { work_dir: self.restore_tests.clone(), binaries: self.binaries(&test.version).await? };
-        tester.test(file, test, jiff::Timestamp::now()).await.map_err(of_tool)
+        self.tester(&test.version).await?.test(file, test, jiff::Timestamp::now()).await.map_err(of_tool)
     }
 
     async fn replay(&self, file: &Path, job: &Replay) -> Result<Replayed, Error> {
-        let tester =
-            RestoreTester { work_dir: self.restore_tests.clone(), binaries: self.binaries(&job.version).await? };
-        tester.replay(file, job).await.map_err(of_tool)
+        self.tester(&job.version).await?.replay(file, job).await.map_err(of_tool)
     }
 
     async fn raises_revisions(&self, version: &EtcdVersion) -> Result<bool, Error> {

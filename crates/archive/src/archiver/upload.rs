@@ -40,7 +40,12 @@ impl Sink {
                     Some(directory) => CredentialSource::in_directory(credentials, &directory),
                     None => CredentialSource::fixed(credentials),
                 };
-                Self::Storage(store::open_rotating(&Location::parse(&url)?, source, options)?)
+                Self::Storage(store::open_rotating(
+                    &Location::parse(&url)?,
+                    source,
+                    options,
+                    job.config.folder.clone(),
+                )?)
             }
         })
     }

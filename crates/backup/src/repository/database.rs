@@ -23,7 +23,7 @@ const PART: usize = 512 << 10;
 
 impl Repository {
     /// Verifies and stores a database whose data is from `taken_at`. Appends the SHA-256 to the file, which makes it the
-    /// plain snapshot.
+    /// plain snapshot. After an error, the file may have the hash or not, and is no longer written.
     pub async fn store_database(
         &self,
         key: &BackupKey,
@@ -49,19 +49,17 @@ impl Repository {
             }
             let compressed_bytes =
                 sealing.await.map_err(gone)?.map_err(Error::io("compress and encrypt a snapshot"))?;
-            let contents = checking.await.map_err(gone)?.map_err(reading())?.into();
-            let (started_at, finished_at) = (taken_at, self.clock.now());
-            Ok::<_, Error>(Manifest {
-                format: FORMAT,
-                about,
-                contents,
-                compressed_bytes,
-                stored_bytes,
-                started_at,
-                finished_at,
-            })
+            Ok::<_, Error>((compressed_bytes, stored_bytes))
         }
         .await;
+        // Stops both threads if the upload has failed.
+        drop(pieces);
+        let checked = checking.await;
+        let written = written.and_then(|(compressed_bytes, stored_bytes)| {
+            let contents = checked.map_err(gone)?.map_err(reading())?.into();
+            let (started_at, finished_at) = (taken_at, self.clock.now());
+            Ok(Manifest { format: FORMAT, about, contents, compressed_bytes, stored_bytes, started_at, finished_at })
+        });
         let manifest = match written {
             Ok(manifest) => manifest,
             Err(error) => {

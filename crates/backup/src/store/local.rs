@@ -15,7 +15,7 @@ use futures::{StreamExt, stream::BoxStream};
 use jiff::Timestamp;
 use tempfile::NamedTempFile;
 
-use super::{ARCHIVES, ObjectInfo, ObjectStore, ObjectWriter, checked, is_listed, most_listed};
+use super::{ARCHIVES, KnownFolder, ObjectInfo, ObjectStore, ObjectWriter, checked, is_listed, most_listed};
 use crate::{Error, Result};
 
 /// What the name of an unfinished file begins with. No object's does.
@@ -31,12 +31,29 @@ const SMALL: u64 = 1 << 20;
 #[derive(Debug, Clone)]
 pub struct LocalStore {
     root: PathBuf,
+    known: Option<KnownFolder>,
 }
 
 impl LocalStore {
     /// Makes nothing yet.
     pub fn new(root: impl Into<PathBuf>) -> Self {
-        Self { root: root.into() }
+        Self { root: root.into(), known: None }
+    }
+
+    /// Changes nothing and reports nothing as absent while `known` is away, if this folder is in that one.
+    pub(super) fn guarded_by(self, known: Option<&KnownFolder>) -> Self {
+        Self { known: known.filter(|known| known.contains(&self.root)).cloned(), ..self }
+    }
+
+    async fn check(&self) -> Result<()> {
+        if let Some(known) = &self.known { known.check().await } else { Ok(()) }
+    }
+
+    async fn found<T>(&self, name: &str, found: Option<T>) -> Result<T> {
+        if found.is_none() {
+            self.check().await?;
+        }
+        found.ok_or_else(|| Error::NotFound { path: name.to_owned() })
     }
 
     fn path(&self, name: &str) -> Result<PathBuf> {
@@ -49,7 +66,8 @@ impl ObjectStore for LocalStore {
     async fn create(&self, name: &str) -> Result<Box<dyn ObjectWriter>> {
         let path = self.path(name)?;
         let doing = format!("write {}", path.display());
-        let root = self.root.clone();
+        self.check().await?;
+        let Self { root, known } = self.clone();
         // A base whose data is stored must not be lost for want of its manifest.
         let is_archive = name.starts_with(ARCHIVES) && !name.contains("/manifests/");
         let begin = move || {
@@ -62,7 +80,7 @@ impl ObjectStore for LocalStore {
             // The last object of the folder may be removed in between, and the folder with it.
             let file =
                 begin().or_else(|error| if error.kind() == io::ErrorKind::NotFound { begin() } else { Err(error) })?;
-            Ok(Writer { file: Some(file), path, written: 0, is_archive })
+            Ok(Writer { file: Some(file), path, written: 0, is_archive, known })
         };
         Ok(Box::new(blocking(doing, begin).await?))
     }
@@ -70,7 +88,6 @@ impl ObjectStore for LocalStore {
     async fn read(&self, name: &str, offset: u64) -> Result<BoxStream<'static, Result<Bytes>>> {
         let path = self.path(name)?;
         let doing = format!("read {}", path.display());
-        let missing = name.to_owned();
         let open = move || {
             let mut file = absent_is_none(File::open(&path))?;
             if let Some(file) = &mut file {
@@ -78,7 +95,7 @@ impl ObjectStore for LocalStore {
             }
             Ok(file)
         };
-        let file = blocking(doing.clone(), open).await?.ok_or(Error::NotFound { path: missing })?;
+        let file = self.found(name, blocking(doing.clone(), open).await?).await?;
         let parts = futures::stream::try_unfold(file, move |mut file| {
             let doing = doing.clone();
             async move {
@@ -105,9 +122,9 @@ impl ObjectStore for LocalStore {
 
     async fn stat(&self, name: &str) -> Result<ObjectInfo> {
         let path = self.path(name)?;
-        let (doing, of, missing) = (format!("check {}", path.display()), name.to_owned(), name.to_owned());
+        let (doing, of) = (format!("check {}", path.display()), name.to_owned());
         let check = move || absent_is_none(fs::metadata(&path))?.map(|metadata| info(of, &metadata)).transpose();
-        blocking(doing, check).await?.ok_or(Error::NotFound { path: missing })
+        self.found(name, blocking(doing, check).await?).await
     }
 
     async fn list(&self, prefix: &str) -> Result<Vec<ObjectInfo>> {
@@ -115,6 +132,7 @@ impl ObjectStore for LocalStore {
         let folder = if prefix.is_empty() { root.clone() } else { self.path(prefix.trim_end_matches('/'))? };
         let doing = format!("list {}", folder.display());
         let (most, prefix) = (most_listed(prefix), prefix.to_owned());
+        self.check().await?;
         let listed = blocking(doing.clone(), move || {
             let mut found = Vec::new();
             walk(&folder, &mut |path, metadata| {
@@ -128,6 +146,8 @@ impl ObjectStore for LocalStore {
             Ok(found)
         })
         .await?;
+        // The disk may have gone during the listing.
+        self.check().await?;
         if listed.len() > most {
             return Err(Error::Refused { doing, reason: format!("it contains more than {most} objects") });
         }
@@ -136,6 +156,7 @@ impl ObjectStore for LocalStore {
 
     async fn delete(&self, name: &str) -> Result<()> {
         let (path, root) = (self.path(name)?, self.root.clone());
+        self.check().await?;
         blocking(format!("remove {}", path.display()), move || {
             if absent_is_none(fs::remove_file(&path))?.is_some() {
                 // A parallel deletion may have removed the folder.
@@ -153,6 +174,7 @@ impl ObjectStore for LocalStore {
         // A temporary file does not carry the name of its object.
         let Some(folder) = prefix.strip_suffix('/') else { return Ok(0) };
         let folder = self.path(folder)?;
+        self.check().await?;
         blocking(format!("clean {}", folder.display()), move || {
             let mut removed = 0;
             walk(&folder, &mut |path, metadata| {
@@ -176,6 +198,7 @@ struct Writer {
     /// Bytes so far.
     written: u64,
     is_archive: bool,
+    known: Option<KnownFolder>,
 }
 
 #[async_trait]
@@ -203,14 +226,24 @@ impl ObjectWriter for Writer {
 
     async fn finish(self: Box<Self>) -> Result<()> {
         let doing = format!("write {}", self.path.display());
-        let Self { file, path, .. } = *self;
+        let Self { file, path, known, .. } = *self;
         let file = file.ok_or_else(|| {
             Error::io(doing.clone())(io::Error::other("an earlier part of the upload could not be written"))
         })?;
-        blocking(doing, move || {
+        let path = blocking(doing.clone(), move || {
             file.as_file().sync_all()?;
             file.persist(&path).map_err(|error| error.error)?;
-            sync_folder(&path)
+            sync_folder(&path).map(|()| path)
+        })
+        .await?;
+        let Some(known) = known else { return Ok(()) };
+        // The disk may have gone, or gone and returned, since the first check.
+        known.check().await?;
+        blocking(doing, move || {
+            fs::metadata(path)?;
+            // The object is stored either way, and the next write is counted.
+            let _ = known.count_write();
+            Ok(())
         })
         .await
     }
@@ -279,7 +312,7 @@ fn absent_is_none<T>(result: io::Result<T>) -> io::Result<Option<T>> {
 }
 
 /// Does what may block off the threads that must not.
-async fn blocking<T: Send + 'static>(
+pub(super) async fn blocking<T: Send + 'static>(
     doing: String,
     work: impl FnOnce() -> io::Result<T> + Send + 'static,
 ) -> Result<T> {

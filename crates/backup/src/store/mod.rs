@@ -3,6 +3,7 @@
 mod classify;
 mod copy;
 mod credentials;
+mod folder;
 mod grant;
 mod http;
 mod listing;
@@ -10,6 +11,7 @@ mod local;
 mod options;
 mod prefixed;
 mod probe;
+mod pulse;
 mod read_only;
 mod remote;
 mod rotating;
@@ -25,11 +27,13 @@ use jiff::Timestamp;
 
 pub use copy::copy;
 pub use credentials::CredentialSource;
+pub use folder::KnownFolder;
 pub use grant::{GrantScope, GrantedUploads, UploadGrant};
 pub use local::LocalStore;
 pub use options::UploadOptions;
 pub(crate) use prefixed::Prefixed;
 pub use probe::{ProbeFailure, probe};
+pub use pulse::Pulse;
 pub use read_only::ReadOnly;
 pub use remote::RemoteStore;
 pub use rotating::open_rotating;
@@ -122,17 +126,18 @@ pub fn open(location: &Location) -> Result<Arc<dyn ObjectStore>> {
 /// Opens the storage at `location`. Nothing is asked yet, and a folder is made when it is first written to.
 /// A folder needs no credentials, COS does; for S3 those of the environment do where none are given.
 pub fn open_with(location: &Location, credentials: Option<&Credentials>) -> Result<Arc<dyn ObjectStore>> {
-    open_as(location, credentials, &UploadOptions::default())
+    open_as(location, credentials, &UploadOptions::default(), None)
 }
 
-/// Like [`open_with`], with options for uploads.
+/// Like [`open_with`], with options for uploads. A location in the `known` folder is used only while that is in place.
 pub fn open_as(
     location: &Location,
     credentials: Option<&Credentials>,
     options: &UploadOptions,
+    known: Option<&KnownFolder>,
 ) -> Result<Arc<dyn ObjectStore>> {
     Ok(match location {
-        Location::Folder(folder) => Arc::new(LocalStore::new(folder)),
+        Location::Folder(folder) => Arc::new(LocalStore::new(folder).guarded_by(known)),
         Location::S3(bucket) => Arc::new(RemoteStore::s3(bucket, credentials, options)?),
         Location::Cos(bucket) => Arc::new(RemoteStore::cos(bucket, credentials)?),
     })

@@ -9,7 +9,7 @@ use jiff::{SignedDuration, Timestamp};
 use super::ObjectStore;
 use crate::{Error, Result};
 
-const FOLDER: &str = "probe/";
+pub(super) const FOLDER: &str = "probe/";
 const CONTENT: &[u8] = b"cetcd storage probe; safe to delete\n";
 /// Covers the retries of one request that fails fast.
 const LIMIT: Duration = Duration::from_secs(15);

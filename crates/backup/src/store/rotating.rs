@@ -7,13 +7,16 @@ use bytes::Bytes;
 use futures::stream::BoxStream;
 use jiff::Timestamp;
 
-use super::{CredentialSource, Credentials, ObjectInfo, ObjectStore, ObjectWriter, UploadOptions, open_as};
+use super::{
+    CredentialSource, Credentials, KnownFolder, ObjectInfo, ObjectStore, ObjectWriter, UploadOptions, open_as,
+};
 use crate::{Location, Result};
 
 struct Rotating {
     location: Location,
     source: CredentialSource,
     options: UploadOptions,
+    known: Option<KnownFolder>,
     opened: Mutex<(Option<Credentials>, Arc<dyn ObjectStore>)>,
 }
 
@@ -22,10 +25,17 @@ pub fn open_rotating(
     location: &Location,
     source: CredentialSource,
     options: UploadOptions,
+    known: Option<KnownFolder>,
 ) -> Result<Arc<dyn ObjectStore>> {
     let credentials = source.current();
-    let objects = open_as(location, credentials.as_ref(), &options)?;
-    Ok(Arc::new(Rotating { location: location.clone(), source, options, opened: Mutex::new((credentials, objects)) }))
+    let objects = open_as(location, credentials.as_ref(), &options, known.as_ref())?;
+    Ok(Arc::new(Rotating {
+        location: location.clone(),
+        source,
+        options,
+        known,
+        opened: Mutex::new((credentials, objects)),
+    }))
 }
 
 impl Rotating {
@@ -33,7 +43,7 @@ impl Rotating {
         let mut opened = self.opened.lock().unwrap_or_else(PoisonError::into_inner);
         let credentials = self.source.current();
         if opened.0 != credentials {
-            let objects = open_as(&self.location, credentials.as_ref(), &self.options)?;
+            let objects = open_as(&self.location, credentials.as_ref(), &self.options, self.known.as_ref())?;
             *opened = (credentials, objects);
         }
         Ok(Arc::clone(&opened.1))

@@ -13,6 +13,7 @@ mod skip;
 mod support;
 
 mod damage;
+mod folder;
 mod jobs;
 mod real;
 mod repository;

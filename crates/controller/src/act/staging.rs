@@ -109,7 +109,11 @@ pub(super) async fn back_up(world: &World, subject: &Subject<'_>) -> Result<Done
 /// Builds new data for the members, beside the data that they have.
 pub(super) async fn stage(world: &World, subject: &Subject<'_>, ordinals: &[u32]) -> Result<Done> {
     let snapshot = snapshot(world, subject).await?;
-    let file = world.backups.fetched(&snapshot, &wanted(subject)?.id).await?;
+    let (instance, restore) = (&subject.instance.value, wanted(subject)?);
+    let file = match restore.moment.as_ref().filter(|_| !snapshot.is_stored()) {
+        Some(moment) => world.backups.rebuilt(instance, restore, moment, world.software.as_ref()).await?,
+        None => world.backups.fetched(&snapshot, &restore.id).await?,
+    };
     make_data(world, subject, ordinals, file, snapshot.contents.as_ref().map_or(0, |contents| contents.revision))
         .await?;
     Ok(Done::Staged { founders: Founder::all(&subject.status.value, subject.observed), ordinals: ordinals.to_vec() })
@@ -163,7 +167,7 @@ pub(super) async fn note_success(world: &World, subject: &Subject<'_>, done: &Do
         (begun.preparation.failures, begun.preparation.failing_since) = (0, None);
     })?;
     match done {
-        Done::Rebuilt(built, _) => note_rebuilt(world, subject, &status, built).await,
+        Done::Rebuilt(built, _) if built.is_stored() => note_rebuilt(world, subject, &status, built).await,
         _ => write_status(world, subject, &status).await,
     }
 }

@@ -46,6 +46,8 @@ pub(super) struct Keeper {
     /// Why the last base failed. It is reported for as long as a base is needed.
     base_error: Option<String>,
     was_discarded: bool,
+    /// The ID of the backup folder at the last step.
+    folder_id: Option<String>,
     stepped_at: Instant,
     /// The time that the clock of retention has yet to be advanced by.
     aged: Duration,
@@ -89,6 +91,7 @@ impl Keeper {
             base_due: now,
             base_error: None,
             was_discarded: false,
+            folder_id: None,
             stepped_at: now,
             aged: Duration::ZERO,
         }
@@ -109,6 +112,11 @@ impl Keeper {
 
     async fn keep(&mut self) -> Result<Next> {
         self.memory.has_taken_base = false;
+        if self.archives.parts.backups.known_folder().is_some_and(|folder| folder.was_replaced(&mut self.folder_id)) {
+            // The listing shows whether the new folder needs a base.
+            self.memory.outdate();
+            self.base_due = Instant::now();
+        }
         for _ in 0..MOST_STEPS {
             let seen = self.see().await?;
             let step = self.decide(&seen);
@@ -216,7 +224,7 @@ impl Keeper {
             txn = txn.delete(kept);
             if records::snapshots(store, id).await?.is_empty() {
                 backups.forget(id).await?;
-                txn = txn.delete(records::backup_key_key(id));
+                txn = txn.delete(records::backup_key_key(id)).delete(cetcd_store::ancestry::key(id));
             }
         }
         store.txn(txn).await?;
@@ -253,6 +261,9 @@ impl Keeper {
         let start = Start { current, place: place.clone(), incarnation: seen.incarnation, forked, catalog: &catalog };
         let change = |record: &mut ArchiveRecord| {
             self.archives.add_reports(id, record);
+            if let Some(recovered) = &seen.status.recovered {
+                record.spare_after(recovered);
+            }
             record.start_timeline(start.clone());
         };
         self.archives.update(id, &change).await

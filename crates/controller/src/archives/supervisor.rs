@@ -341,6 +341,7 @@ impl Supervisor {
             key,
             interval: archives.parts.interval,
             spool_bytes: archives.parts.spool_bytes,
+            folder: archives.parts.backups.known_folder(),
         };
         Ok(WorkloadSpec {
             workload: Workload::Archiver(self.id.clone()),

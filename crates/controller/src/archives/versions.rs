@@ -30,7 +30,8 @@ impl NeededVersions {
         let ExternalSupport { installer, images, .. } = self.sources.as_ref();
         let absence = |version: &EtcdVersion| {
             let is_among = |offered: &[EtcdVersion]| {
-                offered.contains(version) || (record.may_substitute(version) && reader_of(version, offered).is_some())
+                version.build_among(offered).is_some()
+                    || (record.may_substitute(version) && reader_of(version, offered).is_some())
             };
             if in_pods != Some(false) && is_among(images) {
                 None

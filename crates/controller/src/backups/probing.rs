@@ -46,6 +46,7 @@ struct Probing {
 
 impl Task for Probing {
     async fn step(&mut self) -> Next {
+        self.probe.backups.watch_folder().await;
         if self.probe.backups.take_suspicion() || self.tick == 0 {
             self.working.clear();
         }

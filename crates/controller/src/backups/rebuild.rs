@@ -11,7 +11,7 @@ use std::{
     sync::{Mutex, MutexGuard, PoisonError},
 };
 
-use cetcd_archive::{Archive, Base, Entry, Point, Reader, Timeline, is_watched};
+use cetcd_archive::{Archive, Base, Entry, Findings, Point, Reader, Timeline, is_watched};
 use cetcd_backup::{Progress, restore::require_room};
 use cetcd_core::{
     EtcdVersion, InstanceId,
@@ -34,6 +34,9 @@ const HASH_BYTES: u64 = 32;
 const CHECKED_BYTES: u64 = 2 << 30;
 const FEWEST_CHECKS: usize = 4;
 const MOST_CHECKS: usize = 16;
+
+/// The label of a base that names the vendor's build, if the member reported only its release.
+pub(super) const BUILD: &str = "build";
 
 /// The inputs for rebuilding a moment.
 pub struct Rebuild<'a> {
@@ -115,6 +118,24 @@ impl<'a> Rebuild<'a> {
         Ok(self.pass(Pass::default(), into, progress).await?.failure.map(|(mismatch, _)| mismatch))
     }
 
+    /// Reads the objects again that a rebuild found damaged, so that a faulty transfer is not taken for damage. The log is
+    /// read only `with_log`.
+    pub(super) async fn confirm_damage(&self, with_log: bool) -> Result<Findings, BackupError> {
+        let (mut findings, mut start) = (Findings::default(), None);
+        for base in self.bases() {
+            let is_unusable = self.unusable.lock().contains_key(&base.objects[1].name);
+            if is_unusable {
+                self.archive.verify_base(self.timeline, base, &mut findings).await?;
+            } else {
+                start = Some(base.index + 1);
+            }
+        }
+        if let Some(first) = start.filter(|_| with_log) {
+            self.archive.verify_log(self.timeline, first, self.moment.index, &mut findings).await?;
+        }
+        Ok(findings)
+    }
+
     async fn pass(&self, pass: Pass<'a>, into: &Path, progress: &Progress) -> Result<Rebuilt<'a>, BackupError> {
         let (base, mut segments) = match pass.base {
             Some(base) => (base, self.extract(base, into, progress).await?),
@@ -164,12 +185,11 @@ impl<'a> Rebuild<'a> {
         Ok(log)
     }
 
-    /// Downloads the newest base before the moment, or an older one if that is damaged or missing.
-    async fn extract_best(&self, into: &Path, progress: &Progress) -> Result<(&'a Base, Reader), BackupError> {
+    /// The bases from which the log leads to the moment, the best one last.
+    fn bases(&self) -> Vec<&'a Base> {
         let Moment { time, index, revision, .. } = *self.moment;
-        let mut failure = refused(format!("the archive no longer has the moment {time}; see `cetcd archive status`"));
         let span = self.timeline.spans().into_iter().find(|span| (span.from.index..=span.to.index).contains(&index));
-        let Some(span) = span else { return Err(failure) };
+        let Some(span) = span else { return Vec::new() };
         let indexes = span.from.index..=self.history_from.unwrap_or(index).clamp(span.from.index, index);
         let mut bases: Vec<&Base> = self.timeline.bases.iter().collect();
         bases.retain(|base| indexes.contains(&base.index) && revision.is_none_or(|wanted| base.revision <= wanted));
@@ -177,6 +197,13 @@ impl<'a> Rebuild<'a> {
         let is_exact = |base: &Base| base.time <= time || base.manifest.about.etcd_version.at_least(3, 5);
         // Likewise, a base at the wanted revision can have users and leases from after that revision was created.
         bases.sort_by_key(|base| (revision != Some(base.revision), is_exact(base)));
+        bases
+    }
+
+    /// Downloads the newest base before the moment, or an older one if that is damaged or missing.
+    async fn extract_best(&self, into: &Path, progress: &Progress) -> Result<(&'a Base, Reader), BackupError> {
+        let (time, mut bases) = (self.moment.time, self.bases());
+        let mut failure = refused(format!("the archive no longer has the moment {time}; see `cetcd archive status`"));
         while let Some(base) = bases.pop() {
             let object = &base.objects[1].name;
             let known = self.unusable.lock().get(object).cloned();
@@ -221,9 +248,10 @@ impl<'a> Rebuild<'a> {
             expected: if checks == Checks::None { 0..=i64::MAX } else { check.expected.clone() },
         };
         let end = in_batch(&rebuilt.trace.certain);
+        let build = rebuilt.base.manifest.about.labels.get(BUILD).and_then(|text| text.parse::<EtcdVersion>().ok());
         let job = Replay {
             instance: self.instance.clone(),
-            version: batch.version.clone(),
+            version: batch.version.build_among(&build).unwrap_or(&batch.version).clone(),
             database_bytes: batch.database_bytes,
             entries: end.entries,
             expected: end.expected.clone(),

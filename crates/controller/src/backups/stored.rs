@@ -1,5 +1,6 @@
 //! Backups in object storage, as [`cetcd_backup`] keeps them, each instance's under a key of its own.
 
+mod ancestry;
 mod archive;
 mod archive_move;
 mod import;
@@ -28,8 +29,8 @@ use cetcd_cluster::ClusterReader;
 use cetcd_core::{
     Clock, Entropy, Instance, InstanceId,
     backup::{
-        Contents, Finding, Moment, Origin, Position, RestoreTestReport, Snapshot, SnapshotState, is_bucket_name,
-        location,
+        Contents, Finding, Moment, Origin, Position, RestoreTestReport, Snapshot, SnapshotState, ancestry::Ancestry,
+        is_bucket_name, location,
     },
     instance::Restore,
 };
@@ -366,6 +367,15 @@ impl Backups for StoredBackups {
         Ok(own)
     }
 
+    async fn share_ancestry(
+        &self,
+        instance: &InstanceId,
+        bucket: Option<&str>,
+        known: &mut Ancestry,
+    ) -> Result<(), BackupError> {
+        self.merge_ancestry(instance, bucket, known).await
+    }
+
     async fn locate(&self, snapshots: &[Snapshot]) -> Result<Vec<Finding>, BackupError> {
         let mut search = Search::begin(self).await?;
         let mut findings = Vec::with_capacity(snapshots.len());
@@ -474,6 +484,16 @@ impl Backups for StoredBackups {
         stager: Option<&dyn Stager>,
     ) -> Result<(Snapshot, bool), BackupError> {
         self.snapshot_of(instance, restore, moment, software, stager).await
+    }
+
+    async fn rebuilt(
+        &self,
+        instance: &Instance,
+        restore: &Restore,
+        moment: &Moment,
+        software: &dyn Software,
+    ) -> Result<PathBuf, BackupError> {
+        self.file_of(instance, restore, moment, software).await
     }
 
     async fn take_moment(

@@ -14,7 +14,7 @@ use cetcd_backup::{
 use cetcd_core::{Instance, InstanceId, backup::Origin};
 
 use super::{OUTLINE, StoredBackups, of_etcd, places::Place};
-use crate::backups::{BackupError, Cause, Source, pace};
+use crate::backups::{BackupError, Cause, Source, pace, rebuild::BUILD};
 
 impl From<cetcd_archive::Error> for BackupError {
     fn from(error: cetcd_archive::Error) -> Self {
@@ -40,6 +40,11 @@ fn storage(Place { name, mut objects, mut unfenced, repository, is_foreign }: Pl
 }
 
 impl StoredBackups {
+    /// Pauses the archives' merges for a few seconds, because a person is waiting for history or an undo.
+    pub fn pause_merges(&self) {
+        self.archives.precedence.claim();
+    }
+
     /// Opens an instance's archive, which may be empty. Returns `None` if the instance has no backup key, or if the
     /// archive is being deleted.
     pub async fn archive(&self, id: &InstanceId) -> Result<Option<Archive>, BackupError> {
@@ -155,6 +160,10 @@ impl StoredBackups {
             labels: BTreeMap::from([(OUTLINE.to_owned(), serde_json::to_string(&from.outline).unwrap_or_default())]),
         }
         .in_branch(from.branch.as_ref());
+        let build = &instance.spec.cluster.version;
+        if *build != from.version && build.is_same_release(&from.version) {
+            about.labels.insert(BUILD.to_owned(), build.to_string());
+        }
         lineage.inspect(|lineage| lineage.label(&mut about));
         let (reader, origin) = (self.dependencies.reader.as_ref(), Origin::Manual);
         let throttle = pace::to_begin_with(&origin);

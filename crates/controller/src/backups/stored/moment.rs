@@ -1,13 +1,13 @@
 //! Turns a moment of an archive into an ordinary snapshot, or into a restore test.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use cetcd_archive::{Archive, Findings, Timeline, is_watched, record};
 use cetcd_backup::{About, Progress, SnapshotId, jobs::Place};
 use cetcd_cluster::KvHash;
 use cetcd_core::{
     Instance, InstanceId,
-    backup::{Moment, Origin, RestoreTest, Snapshot},
+    backup::{Contents, Moment, Origin, Position, RestoreTest, Snapshot},
     instance::Restore,
 };
 use cetcd_runtime::Software;
@@ -19,6 +19,7 @@ use crate::backups::{
 };
 
 impl StoredBackups {
+    /// See [`Backups::rebuild`](crate::backups::Backups::rebuild).
     pub(super) async fn snapshot_of(
         &self,
         instance: &Instance,
@@ -30,38 +31,72 @@ impl StoredBackups {
         let (source, id) = (&restore.source, parse_object(restore.object.as_deref().unwrap_or_default())?);
         let bucket = self.archive_record(source).await?.locations.into_iter().next().and_then(|place| place.bucket);
         let place = self.place(bucket.as_deref())?;
-        let key = self.key_to_write(source, &place).await?;
-        self.remember_configured().await?;
-        let (manifest, has_data) = match place.repository.manifest(&key, source, &id).await {
-            Err(cetcd_backup::Error::NoSnapshot { .. }) => {
-                let folder = Place::make(&self.restores(), &instance.id)?;
-                let (file, progress) = (folder.path().join("db"), self.moving.begin(&restore.id));
-                let log = self.log_of(source, &moment.timeline).await?;
-                let (base, _) = self.database_of(&log, instance, moment, software, &file, &progress).await?;
-                let about = describe_rebuilt(base, &id, &restore.snapshot, source, &instance.account);
-                let storing = place.repository.store_database(&key, about, &file, moment.time);
-                let staging = async { Ok(stage(stager, &file).await) };
-                let (manifest, used) = Box::pin(futures::future::try_join(storing, staging)).await?;
-                let (has_data, plain) = (used == Some(manifest.contents.revision), self.plain(&restore.id));
-                if !has_data {
-                    tokio::fs::rename(&file, &plain).await.map_err(|error| unwritable(&plain, &error))?;
-                }
-                (manifest, has_data)
+        let key = self.known_key(source, &place).await?;
+        let record = |about: &About, contents: Contents| {
+            let mut snapshot = Snapshot {
+                instance: source.clone(),
+                region: about.region.clone(),
+                bucket: bucket.clone(),
+                location: Some(place.name.clone()),
+                rebuilt: true,
+                ..Snapshot::wanted(instance, restore.snapshot.clone(), Origin::Manual, moment.time, id.to_string())
+            };
+            snapshot.begin(moment.time);
+            snapshot.succeed(contents, self.dependencies.clock.now());
+            snapshot
+        };
+        // An attempt that was interrupted may have stored it.
+        if let Ok(manifest) = place.repository.manifest(&key, source, &id).await {
+            return Ok((record(&manifest.about, contents(&manifest)), false));
+        }
+        let folder = Place::make(&self.restores(), &instance.id)?;
+        let file = folder.path().join("db");
+        let progress = self.moving.begin(&restore.id);
+        let log = self.log_of(source, &moment.timeline).await?;
+        let (base, _) = self.database_of(&log, instance, moment, software, &file, &progress).await?;
+        let about = describe_rebuilt(base, &id, &restore.snapshot, source, &instance.account);
+        let bytes = tokio::fs::metadata(&file).await.map_err(|error| unwritable(&file, &error))?.len();
+        let storing = async {
+            self.keep_key_beside(source, &key, &place).await?;
+            self.remember_configured().await?;
+            Ok::<_, BackupError>(place.repository.store_database(&key, about.clone(), &file, moment.time).await?)
+        };
+        let (stored, used) = Box::pin(futures::future::join(storing, stage(stager, &file))).await;
+        let snapshot = match stored {
+            Ok(manifest) => record(&about, contents(&manifest)),
+            Err(error) => {
+                let mut snapshot = Snapshot { location: None, ..record(&about, unstored(&about, &file, bytes).await?) };
+                tracing::warn!(instance = %instance.id, %error, "cannot keep the restored moment as a snapshot; the restore continues");
+                self.suspect();
+                snapshot.fail_for_good(&error.reason, self.dependencies.clock.now());
+                snapshot
             }
-            // An attempt that was interrupted may have stored it.
-            found => (found?, false),
         };
-        let mut snapshot = Snapshot {
-            instance: source.clone(),
-            region: manifest.about.region.clone(),
-            bucket,
-            location: Some(place.name.clone()),
-            rebuilt: true,
-            ..Snapshot::wanted(instance, restore.snapshot.clone(), Origin::Manual, moment.time, id.to_string())
-        };
-        snapshot.begin(moment.time);
-        snapshot.succeed(contents(&manifest), manifest.finished_at);
+        let has_data = snapshot.contents.as_ref().is_some_and(|contents| used == Some(contents.revision));
+        if !has_data {
+            let plain = self.plain(&restore.id);
+            tokio::fs::rename(&file, &plain).await.map_err(|error| unwritable(&plain, &error))?;
+        }
         Ok((snapshot, has_data))
+    }
+
+    /// See [`Backups::rebuilt`](crate::backups::Backups::rebuilt).
+    pub(super) async fn file_of(
+        &self,
+        instance: &Instance,
+        restore: &Restore,
+        moment: &Moment,
+        software: &dyn Software,
+    ) -> Result<PathBuf, BackupError> {
+        let plain = self.plain(&restore.id);
+        if !tokio::fs::try_exists(&plain).await.unwrap_or(false) {
+            let folder = Place::make(&self.restores(), &instance.id)?;
+            let (file, progress) = (folder.path().join("db"), self.moving.begin(&restore.id));
+            let log = self.log_of(&restore.source, &moment.timeline).await?;
+            self.database_of(&log, instance, moment, software, &file, &progress).await?;
+            tokio::fs::rename(&file, &plain).await.map_err(|error| unwritable(&plain, &error))?;
+        }
+        Ok(plain)
     }
 
     /// Stores a moment of the instance's own archive as `snapshot`, unless an earlier attempt did.
@@ -196,7 +231,17 @@ impl StoredBackups {
     ) -> Result<(About, Rebuilt<'a>), BackupError> {
         // Defragmentations are not in the log, so the result can be larger than the live database ever was.
         let job = log.rebuild(instance, moment, software, instance.spec.quota_bytes() / 2);
-        let rebuilt = match Box::pin(job.verify(None, into, progress)).await? {
+        let mut verified = Box::pin(job.verify(None, into, progress)).await;
+        let failure = verified.as_mut().err().filter(|error| error.cause == Cause::Damaged);
+        match (Box::pin(self.note_damage(log, &job, failure.is_some())).await, failure) {
+            (Ok(true), Some(failure)) => {
+                failure.reason =
+                    format!("{failure}. The moments that need this part of the archive are no longer offered");
+            }
+            (Ok(_), _) => {}
+            (Err(error), _) => tracing::warn!(instance = %log.source, %error, "cannot record the archive's damage"),
+        }
+        let rebuilt = match verified? {
             Ok(rebuilt) => rebuilt,
             Err(mismatch) => return Err(self.note_mismatch(log, mismatch).await),
         };
@@ -207,6 +252,27 @@ impl StoredBackups {
             log.timeline.version_at(moment.index).unwrap_or(&about.etcd_version).clone()
         };
         Ok((About { etcd_version, ..about.clone() }, rebuilt))
+    }
+
+    /// Withdraws the moments that need an object which `job` found damaged. Returns whether the damage is confirmed.
+    async fn note_damage(&self, log: &Log, job: &Rebuild<'_>, with_log: bool) -> Result<bool, BackupError> {
+        let findings = job.confirm_damage(with_log).await?;
+        if findings.damaged.is_empty() && findings.forks.is_empty() {
+            return Ok(false);
+        }
+        let (store, id) = (self.dependencies.store.as_ref(), &log.source);
+        let noted = record::update(store, id, |record| record.note(&findings)).await?;
+        // The status of a failed restore must not wait for the next listing.
+        let archive = log.archive.clone().without(noted.damaged.clone()).broken_after(noted.breaks.clone());
+        let (catalog, now) = (archive.catalog().await?, self.dependencies.clock.now());
+        let change = |record: &mut record::ArchiveRecord| {
+            if record.current == noted.current && record.scan == noted.scan {
+                record.note_listing(&catalog, noted.shipped.stored, now);
+                record.note_sizes(&catalog, &noted.shipped);
+            }
+        };
+        record::update(store, id, change).await?;
+        Ok(true)
     }
 
     /// Withdraws the later moments and asks for a new base. Returns the error to report.
@@ -227,6 +293,19 @@ fn describe_rebuilt(base: About, id: &SnapshotId, name: &str, source: &InstanceI
     about.labels.retain(|label, _| label == OUTLINE || label == About::BRANCH);
     about.labels.insert(About::REBUILT.to_owned(), String::new());
     about
+}
+
+/// Checks a database of `bytes` that could not be stored. The attempt may have appended a hash.
+async fn unstored(about: &About, database: &Path, bytes: u64) -> Result<Contents, BackupError> {
+    let path = database.to_owned();
+    let found = read(move || {
+        std::fs::File::options().write(true).open(&path)?.set_len(bytes)?;
+        cetcd_etcd::database_contents(&path)
+    });
+    let cetcd_backup::Contents { revision, keys, sha256, .. } = found.await?.into();
+    let position = about.branch().map(|branch| Position { branch, index: 0 });
+    let (version, cluster_id) = (about.etcd_version.clone(), about.cluster_id);
+    Ok(Contents { position, version, cluster_id, revision, keys, bytes, stored_bytes: 0, sha256 })
 }
 
 /// Returns the revision that the members' data was made for, if it was made. The restore tool takes the database with or

@@ -7,7 +7,7 @@ use std::{
 
 use cetcd_backup::{
     DATA_DIR, Location, ObjectStore, Repository,
-    store::{self, Credentials, ReadOnly, UploadOptions},
+    store::{self, Credentials, KnownFolder, ReadOnly, UploadOptions},
 };
 use cetcd_core::backup::{Snapshot, StorageFailure};
 use cetcd_store::{
@@ -18,7 +18,7 @@ use cetcd_store::{
 use serde::{Deserialize, Serialize};
 use zeroize::Zeroizing;
 
-use super::{STILL_RUNNING, StorageDependencies, StoredBackups};
+use super::{STILL_RUNNING, StorageDependencies, StoredBackups, search::limited};
 use crate::backups::{BackupError, Cause};
 
 /// How often a write of the known locations is retried after a conflict.
@@ -72,7 +72,7 @@ impl StoredBackups {
             // Each rotation would otherwise leave a client behind.
             opened.retain(|(known, _)| known.location != *location);
         }
-        let mut unfenced = store::open_as(location, credentials, uploads)?;
+        let mut unfenced = store::open_as(location, credentials, uploads, self.known_folder().as_ref())?;
         let objects = if let Some(reason) = self.why_read_only(location) {
             unfenced = ReadOnly::around(unfenced, reason);
             Arc::clone(&unfenced)
@@ -295,7 +295,8 @@ impl StoredBackups {
             // The question to the earlier service fails for the same causes as a probe.
             Succession::Unasked => {
                 let Known { credentials, uploads, .. } = self.current();
-                let open = |location| Ok(store::open_as(&location, credentials.as_ref(), &uploads)?);
+                let known = self.known_folder();
+                let open = |location| Ok(store::open_as(&location, credentials.as_ref(), &uploads, known.as_ref())?);
                 let opened = self.location_for(bucket).and_then(open);
                 place.objects = opened.map_err(|error| failure(error.reason, false))?;
             }
@@ -313,6 +314,26 @@ impl StoredBackups {
             tracing::warn!(%error, "cannot record the backup location");
         }
         checked
+    }
+
+    /// The folder of `backup.url`, unless that names a bucket.
+    pub fn known_folder(&self) -> Option<KnownFolder> {
+        KnownFolder::of(&self.dependencies.location, &self.dependencies.data_dir)
+    }
+
+    /// Adopts the folder of `backup.url` if none is recorded, and asks for a probe if the recorded one is away.
+    pub(in crate::backups) async fn watch_folder(&self) {
+        let Some(folder) = self.known_folder() else { return };
+        let checked = limited(async {
+            self.refresh_rights().await?;
+            if self.rights().succession == Succession::Settled {
+                folder.adopt(self.dependencies.entropy.as_ref()).await?;
+            }
+            Ok::<_, BackupError>(folder.check().await?)
+        });
+        if checked.await.is_err() {
+            self.suspect();
+        }
     }
 
     /// Whether a request to the storage has failed since the last call.

@@ -75,7 +75,7 @@ impl StoredBackups {
             let grant = self.grant(location, options, FOLDER, OBJECT).await?;
             return GrantedUploads::new(grant)?.put(OBJECT, CONTENT).await;
         }
-        let objects = store::open_as(location, self.dependencies.credentials.current().as_ref(), options)?;
+        let objects = store::open_as(location, self.dependencies.credentials.current().as_ref(), options, None)?;
         let mut object = (self.dependencies.fence)(objects).create(OBJECT).await?;
         object.write(CONTENT.into()).await?;
         object.finish().await

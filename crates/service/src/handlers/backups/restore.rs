@@ -66,6 +66,7 @@ impl Handler<RestoreEtcdSnapshot> for Service {
         let Requested { restore, contents, omissions } =
             Box::pin(self.requested_restore(context, &source, &request)).await?;
         let mut warnings: Vec<String> = omissions.iter().map(|omission| context.language.of(omission.text())).collect();
+        warnings.extend(self.about_unkept_moment(&restore).map(|text| context.language.of(text)));
         let approximate = watched::about_copy(restore.moment.as_deref());
         warnings.extend(approximate.clone().map(|text| context.language.of(text)));
         let in_dry_run = |error| watched::in_dry_run(error, approximate.as_ref());
@@ -324,7 +325,7 @@ fn too_small(disk_size: u32, bytes: u64) -> Error {
     )
 }
 
-fn check_version(contents: &Contents, to: &EtcdVersion) -> Result<(), Error> {
+pub(crate) fn check_version(contents: &Contents, to: &EtcdVersion) -> Result<(), Error> {
     let from = &contents.version;
     if to.reads_data_of(from) {
         return Ok(());

@@ -6,7 +6,8 @@ use async_trait::async_trait;
 use cetcd_api::{Code, Error};
 use cetcd_core::{
     Instance, InstanceId,
-    backup::{Finding, Snapshot, Trouble, TroubleKind, bucket_for_requests},
+    backup::{Finding, Snapshot, Trouble, TroubleKind, ancestry::Ancestry, bucket_for_requests},
+    instance::Restore,
 };
 
 use crate::{AnalysisRequest, AnalysisState, Service};
@@ -16,6 +17,11 @@ use crate::{AnalysisRequest, AnalysisState, Service};
 pub trait BackupStorage: Send + Sync + 'static {
     /// Lists the complete snapshots of an instance in `bucket`, or in the default location.
     async fn list(&self, instance: &InstanceId, bucket: Option<&str>) -> Result<Vec<Snapshot>, Unlisted>;
+
+    /// Reads the owner's decisions that are stored beside those snapshots.
+    async fn ancestry(&self, _instance: &InstanceId, _bucket: Option<&str>) -> Result<Ancestry, Unlisted> {
+        Ok(Ancestry::default())
+    }
 
     /// The WAL archives, if this storage has any.
     fn archives(&self) -> Option<&dyn crate::Archives> {
@@ -70,6 +76,17 @@ impl Service {
     /// Verifies a snapshot in storage. Returns `None` if it is still being read.
     pub(crate) async fn verify_objects(&self, snapshot: &Snapshot) -> Option<Result<(), Unverified>> {
         self.within(LIMIT, self.storage.verify(snapshot)).await
+    }
+
+    /// The warning for a restore of a moment while the storage of its archive takes no snapshot.
+    pub(crate) fn about_unkept_moment(&self, restore: &Restore) -> Option<[String; 2]> {
+        restore.moment.as_ref()?;
+        let bucket = self.storage.archives()?.known(&restore.source)?.locations.into_iter().next()?.bucket;
+        self.view.backup_storage().failure(bucket.as_deref()).filter(|failure| !failure.writable)?;
+        Some([
+            "The backup storage refuses writes, so this moment may not be kept as a snapshot. The restore does not need one.".to_owned(),
+            "备份存储拒绝写入，因此该时间点可能不会保存为快照。恢复不依赖该快照。".to_owned(),
+        ])
     }
 
     /// Refuses an in-place restore whose first step, a backup of the present data, would fail.
