@@ -5,6 +5,7 @@ import re
 import shutil
 
 import pytest
+from support import archive
 from support.clients import Sdk
 from support.command import cetcd
 from support.life import described
@@ -19,7 +20,7 @@ pytestmark = pytest.mark.timeout(600)
 
 
 @contextlib.contextmanager
-def migrating(folder, version, members, size=1):
+def migrating(folder, version, members, size=1, archived=False):
     """A ready migration. The key `newest` was written after the snapshot old.db was saved in `folder`."""
     with local_source(folder, version, members) as source, served() as server:
         api, instance = Sdk(server), attach(server, source)
@@ -27,6 +28,8 @@ def migrating(folder, version, members, size=1):
         source.etcdctl("snapshot", "save", str(folder / "old.db"))
         put(source, "newest")
         until("the source was observed", lambda: described(api, instance)["Status"] == "running")
+        if archived:
+            archive.enable(server, instance)
         cetcd(server, "migrate", "start", "prod", *peer_flags(source, None), f"--size={size}")
         try:
             yield source, server, api, instance

@@ -23,6 +23,11 @@ impl SnapshotId {
         Self(format!("snap-{}", entropy.lowercase_alphanumeric(12)))
     }
 
+    /// The ID under which an instance's ancestry is signed.
+    pub(crate) fn ancestry() -> Self {
+        Self("ancestry".to_owned())
+    }
+
     /// The ID as text.
     pub fn as_str(&self) -> &str {
         &self.0

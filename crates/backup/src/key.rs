@@ -22,6 +22,7 @@ pub(crate) enum Purpose {
     Data,
     Manifest,
     RestoreTest,
+    Ancestry,
 }
 
 impl Purpose {
@@ -30,6 +31,7 @@ impl Purpose {
             Self::Data => b"cetcd backup data",
             Self::Manifest => b"cetcd backup manifest",
             Self::RestoreTest => b"cetcd backup drill",
+            Self::Ancestry => b"cetcd backup ancestry",
         }
     }
 }

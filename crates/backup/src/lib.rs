@@ -30,6 +30,7 @@
 //! | `{instance}/data/{id}` | the snapshot: compressed, then sealed in chunks | first |
 //! | `{instance}/manifests/{id}` | [`Manifest`]: one line of JSON, one with its HMAC | last: only now it is listed |
 //! | `{instance}/drills/{id}` | [`RestoreTestResult`], in the same form | at each restore test |
+//! | `{instance}/ancestry` | the owner's decisions about the history, in the same form | after each decision |
 //!
 //! The data are zstd under ChaCha20-Poly1305 in chunks of 64 KiB (the STREAM construction: a counter and a mark
 //! on the last chunk), under a key derived for this one object from the instance's key, a random salt, the

@@ -1,5 +1,6 @@
 //! The snapshots that are stored.
 
+mod ancestry;
 mod database;
 mod import;
 mod inventory;

@@ -112,6 +112,10 @@ pub fn adopt(global: &Global, adopt: &Adopt) -> Result<()> {
             if new + known + incomplete == 0 {
                 bail!("no readable snapshot of {id} is in backup storage. Any unreadable ones are logged above");
             }
+            match backups.ancestry(&id, adopt.bucket.as_deref()).await {
+                Ok(found) => cetcd_store::ancestry::merge(store.as_ref(), &id, &found).await?,
+                Err(error) => inform!("warning: {id}: {error}. Choose a snapshot by its name, not with --latest"),
+            }
             inform!("{id}: registered {new} snapshots; {known} were already registered");
         }
         if incomplete > 0 {

@@ -192,6 +192,7 @@ pub(crate) async fn act(world: &World, subject: &Subject<'_>, action: &Action) -
         }
         Action::DisarmCorrupt => maintenance::disarm(world, subject, AlarmKind::Corrupt).await,
         Action::EndUnresponsive { ordinal } => members::end_unresponsive(world, subject, *ordinal).await,
+        Action::RestoreArchive { end } => recovery::restore_archive(world, subject, end).await,
         Action::BeginRecovery { from } => recovery::begin(world, subject, from).await,
         Action::Quarantine { ordinals } => recovery::quarantine(world, subject, ordinals).await,
         Action::DropQuarantined { name } => Ok(world.members.drop_quarantined(&instance.id, name).await?),
@@ -391,10 +392,14 @@ pub(crate) async fn forget(world: &World, subject: &Subject<'_>) -> Result<()> {
         .delete(events::key_drops_key(id))
         .delete_prefix(events::prefix(id))
         .delete_prefix(records::secrets_prefix(id));
+    if kept || archive.is_some() {
+        let (instance, status) = (&subject.instance.value, &subject.status.value);
+        txn = crate::backups::ancestry::with_last_loss(world.store.as_ref(), instance, status, txn).await?;
+    }
     if let Some(archive) = archive {
         txn = txn.put(cetcd_store::kept_archive::key(id), records::encode(&archive));
     } else if !kept {
-        txn = txn.delete(records::backup_key_key(id));
+        txn = txn.delete(records::backup_key_key(id)).delete(cetcd_store::ancestry::key(id));
     }
     if let Some(restore) = subject.status.value.restore_under_way(&subject.instance.value) {
         staging::remove_files(world, subject, &restore.id).await;

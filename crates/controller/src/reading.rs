@@ -3,7 +3,11 @@
 
 use std::sync::Arc;
 
-use cetcd_core::{Instance, InstanceId, Status, Task, backup::Snapshot, task::TaskState};
+use cetcd_core::{
+    Instance, InstanceId, Status, Task,
+    backup::{Snapshot, ancestry::Ancestry},
+    task::TaskState,
+};
 use cetcd_store::{
     Store,
     records::{self, Record},
@@ -68,6 +72,14 @@ impl Reading {
         }
         let records = records::snapshots(self.store.as_ref(), &self.id).await?;
         Ok(records.into_iter().map(|record| Arc::new(record.value)).collect())
+    }
+
+    /// The owner's decisions about the instance's history.
+    pub async fn ancestry(&self) -> Result<Ancestry> {
+        if let Some(view) = self.view().await {
+            return Ok(view.ancestry(&self.id));
+        }
+        Ok(cetcd_store::ancestry::get(self.store.as_ref(), &self.id).await?)
     }
 
     /// Whether the certificates are still those of `revision`; false where that is unknown without reading them.

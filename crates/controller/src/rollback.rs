@@ -6,7 +6,7 @@ use cetcd_archive::record;
 use cetcd_cluster::{ClusterReader, Target};
 use cetcd_core::{
     Backoff, Instance,
-    backup::Snapshot,
+    backup::{Snapshot, ancestry::Ancestry},
     clock::is_over,
     external::{
         fingerprint::{Fingerprint, Reading},
@@ -71,7 +71,9 @@ impl RollbackCheck {
             return None;
         };
         // Repairs continue while the store is unavailable, and the store logs its own failures.
-        let (recorded, archive) = (records.snapshots().await.ok()?, archived(world, instance).await.ok()?);
+        let (mut recorded, ancestry) = (records.snapshots().await.ok()?, records.ancestry().await.ok()?);
+        recorded.retain(|snapshot| !ancestry.abandons(snapshot.branch()));
+        let archive = archived(world, instance, &ancestry).await.ok()?;
         let snapshots = borrowed(&recorded);
         let mut history = self.history.take().unwrap_or_else(|| Box::new(status.history.clone()));
         let evidence = Evidence { snapshots: &snapshots, archive: &archive };
@@ -146,12 +148,14 @@ fn borrowed(snapshots: &[Arc<Snapshot>]) -> Vec<&Snapshot> {
     snapshots.iter().map(Arc::as_ref).collect()
 }
 
-async fn archived(world: &World, instance: &Instance) -> Result<Vec<Archived>> {
+async fn archived(world: &World, instance: &Instance, ancestry: &Ancestry) -> Result<Vec<Archived>> {
     if instance.spec.meta.archive_days.is_none() {
         return Ok(Vec::new());
     }
     let found = record::get(world.store.as_ref(), &instance.id).await?;
-    let spans = found.into_iter().flat_map(|found| found.value.spans_now());
+    let mut summary = found.map(|found| found.value.summary()).unwrap_or_default();
+    summary.keep_only(|timeline| !ancestry.abandons(timeline.branch.as_ref()));
+    let spans = summary.spans.iter();
     Ok(spans.map(|span| Archived { from: span.from.time, to: span.to.time, revision: span.to.revision }).collect())
 }
 

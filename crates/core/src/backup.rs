@@ -7,6 +7,7 @@
 //!   now ──────┘        └ retention::surplus, policy::Policy::last_slot
 //! ```
 
+pub mod ancestry;
 pub mod health;
 pub mod location;
 mod outline;

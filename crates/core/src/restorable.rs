@@ -1,5 +1,6 @@
 //! The one answer to "what can I get back?". Every status, prompt and restore uses it. See `docs/design/recovery.md`.
 
+mod candidates;
 mod order;
 #[cfg(test)]
 mod tests;
@@ -7,14 +8,19 @@ mod text;
 
 use jiff::Timestamp;
 
-use self::order::Place;
+use self::{
+    candidates::{Candidate, Candidates},
+    order::{Place, Standing},
+};
 use crate::{
     EtcdVersion, Instance, Status,
     backup::{
-        Branch, Moment, Origin, Snapshot,
-        timeline::{Absence, ArchiveSummary, Point, Span, TimelineSummary},
+        Branch, Moment, Snapshot,
+        ancestry::{Ancestry, Loss},
+        timeline::{Absence, ArchiveSummary, Point, Span},
     },
     condition::ConditionKind,
+    external::history::Fall,
     recovery::QuorumState,
 };
 
@@ -47,6 +53,12 @@ pub struct Cluster {
     pub seen: Option<(u64, i64)>,
     /// The ID of the branch that began with a rollback, until the owner has accepted that.
     pub fallen: Option<String>,
+    /// The evidence of that rollback.
+    pub fall: Option<Fall>,
+    /// The number of losses that the owner has accepted.
+    pub accepted: u64,
+    /// The owner's decisions. [`Cluster::with`] adds them.
+    pub ancestry: Ancestry,
     /// The revision at which it was hibernated, until it serves again.
     pub final_revision: Option<i64>,
     /// The intact database of a damaged member, until it is stored as a snapshot: the member and its revision.
@@ -56,37 +68,56 @@ pub struct Cluster {
 impl Cluster {
     /// A cluster of which only the state is known.
     pub fn new(state: State) -> Self {
-        Self { state, seen: None, fallen: None, final_revision: None, unsaved: None }
+        Self {
+            state,
+            seen: None,
+            fallen: None,
+            fall: None,
+            accepted: 0,
+            ancestry: Ancestry::default(),
+            final_revision: None,
+            unsaved: None,
+        }
+    }
+
+    /// Adds the owner's decisions, and the last loss of a deleted instance.
+    #[must_use]
+    pub fn with(mut self, ancestry: Ancestry) -> Self {
+        if let Some(Loss { branch, fall }) = ancestry.last_loss.clone().filter(|_| self.state == State::Deleted) {
+            (self.fallen, self.fall) = (Some(branch), fall);
+        }
+        Self { ancestry, ..self }
     }
 
     /// Reads the facts from the records. `instance` is absent if it was deleted.
     pub fn of(instance: Option<&Instance>, status: &Status) -> Self {
         let Some(instance) = instance else { return Self::new(State::Deleted) };
-        // Without an archive, an attached cluster has no newer data than its snapshots, and its owner chooses among those.
+        let fallen = status.cluster_id.filter(|_| status.has_lost_history());
+        let serving = Self {
+            fallen: fallen.map(|id| Branch::id_of(instance, status, id)),
+            fall: fallen.and(status.history.fall.clone()),
+            accepted: instance.spec.requests.rebuilds_accepted,
+            ..Self::new(if fallen.is_some() { State::RolledBack } else { State::Serving })
+        };
+        // Without an archive, an attached cluster has no newer data than its snapshots, so an outage changes nothing.
         let is_attached = !instance.spec.hosting.is_hosted();
         if is_attached && instance.spec.meta.archive_days.is_none() {
-            return Self::new(State::Serving);
+            return serving;
         }
         let fails = |kind| status.conditions.iter().any(|one| one.kind == kind && !one.holds);
         let lacks_quorum = fails(ConditionKind::Quorum) || (is_attached && fails(ConditionKind::ClusterAccessible));
         let is_down = status.quorum != QuorumState::Held
             || status.halt.is_some()
             || (lacks_quorum && status.cluster_id.is_some() && !status.expects_no_service());
-        let fallen = status.cluster_id.filter(|_| status.has_lost_history());
-        let state = match (is_down, fallen) {
-            (true, _) => State::Lost,
-            (false, Some(_)) => State::RolledBack,
-            (false, None) => State::Serving,
-        };
         Self {
-            state,
+            state: if is_down { State::Lost } else { serving.state },
             seen: status.cluster_id.map(|id| (id, status.history.highest.max(status.revision))),
-            fallen: fallen.map(|id| Branch::id_of(instance, status, id)),
             final_revision: status.final_revision,
             unsaved: status
                 .salvage()
                 .filter(|found| found.snapshot.is_none())
                 .map(|found| (found.ordinal, found.end.revision)),
+            ..serving
         }
     }
 }
@@ -165,6 +196,8 @@ pub enum Cause {
     Unreadable(String),
     /// Another history has writes of its own.
     Conflict(Choice),
+    /// Every usable backup has writes that the owner decided against.
+    Rejected,
     /// A newer snapshot is not in storage.
     SnapshotMissing(String),
     /// A newer snapshot failed its restore test.
@@ -200,7 +233,7 @@ pub struct Omission {
 pub struct Restorable {
     /// The state of the cluster.
     pub state: State,
-    /// The good snapshots, newest data first. Those of data that a restore replaced come last.
+    /// The good snapshots, newest data first. Those of data that the owner replaced or rejected come last.
     pub snapshots: Vec<Choice>,
     /// The parts of the archive in which every moment can be restored, oldest first.
     pub ranges: Vec<Span>,
@@ -214,24 +247,30 @@ pub struct Restorable {
     pub omissions: Vec<Omission>,
 }
 
-/// A choice, with its place in the instance's history.
-type Candidate<'a> = (Choice, Place<'a>);
-
 impl Restorable {
     /// Works out the answer.
     pub fn of(sources: &Sources<'_>) -> Self {
         let Sources { archive, cluster, .. } = *sources;
         let (ranges, gaps) = ranges(archive);
-        let snapshots = good_snapshots(sources.snapshots);
+        let candidates = Candidates::new(*sources);
+        let snapshots = candidates.good_snapshots();
         // An unreadable archive cannot be restored now, so accepting its loss must lead to a snapshot if there is one.
         let usable = archive.timelines.iter().rev().filter(|_| archive.unreadable.is_none() || snapshots.is_empty());
-        let ends: Vec<_> = usable.filter_map(|timeline| end_of(timeline, &ranges)).collect();
-        let is_fallen = |place: &Place<'_>| place.branch.is_some_and(|own| Some(&own.id) == cluster.fallen.as_ref());
-        let before_fall = best(&snapshots, &ends, |place| !is_fallen(place));
-        let after_fall = best(&snapshots, &ends, is_fallen);
-        let (newest, is_after_fall) = (before_fall.or(after_fall), before_fall.is_none() && after_fall.is_some());
+        let mut ends = Vec::new();
+        for timeline in usable {
+            let restored = candidates.restored_point(timeline).filter(|point| covers(&ranges, &timeline.id, *point));
+            ends.extend(candidates.end(timeline, &ranges));
+            ends.extend(restored.map(|point| candidates.moment(timeline, point)));
+        }
+        let [before_fall, after_fall, rejected] = [Standing::Wanted, Standing::Fallen, Standing::Rejected]
+            .map(|standing| best(&snapshots, &ends, |place| place.standing == standing));
+        let newest = before_fall.or(after_fall).or(rejected);
+        let is_after_fall = candidates.fallen.is_some() && before_fall.is_none() && newest.is_some();
 
-        let mut found = Omissions { newest, all: Vec::new() };
+        let mut found = Omissions { newest, candidates: &candidates, all: Vec::new() };
+        if found.standing() == Standing::Rejected {
+            found.add(Cause::Rejected, true);
+        }
         found.unreadable(sources);
         if archive.is_uploading && archive.unreadable.is_none() && cluster.state.is_down() {
             found.add(Cause::Uploading, true);
@@ -243,11 +282,11 @@ impl Restorable {
                 found.add(Cause::Unsaved { ordinal, revision }, true);
             }
         }
-        found.archive(archive, &ranges, &is_fallen);
-        found.snapshots(sources.snapshots, &is_fallen);
+        found.archive(archive, &ranges);
+        found.snapshots(sources.snapshots);
         if let Some((choice, _)) = after_fall.filter(|_| before_fall.is_some()) {
-            // A cluster that still serves gets a safety backup before its data is replaced.
-            found.add(Cause::Conflict(choice.clone()), cluster.state != State::RolledBack);
+            // A cluster that still serves gets a safety backup before its data is replaced, and a deleted one has none.
+            found.add(Cause::Conflict(choice.clone()), cluster.state == State::Lost);
         }
         if let Some(((id, revision), (_, place))) = cluster.seen.filter(|_| cluster.state != State::Serving).zip(newest)
             && place.cluster_id == Some(id)
@@ -311,26 +350,8 @@ fn ranges(archive: &ArchiveSummary) -> (Vec<Span>, Vec<Span>) {
     (ranges, gaps)
 }
 
-fn is_replaced_data(snapshot: &Snapshot) -> bool {
-    matches!(snapshot.origin, Origin::BeforeRestore { .. })
-}
-
-fn candidate(snapshot: &Snapshot) -> Option<Candidate<'_>> {
-    let contents = snapshot.contents.as_ref()?;
-    let (name, time, version) = (snapshot.name.clone(), snapshot.taken_at(), contents.version.clone());
-    Some((Choice::Snapshot { name, time, revision: contents.revision, version }, Place::of_snapshot(snapshot)?))
-}
-
-/// The safety backup of a restore comes last. Otherwise, repeating the command would undo the restore.
-fn good_snapshots<'a>(snapshots: &[&'a Snapshot]) -> Vec<Candidate<'a>> {
-    let mut good: Vec<&Snapshot> = snapshots.iter().copied().filter(|snapshot| snapshot.is_good()).collect();
-    good.sort_by(|a, b| is_replaced_data(a).cmp(&is_replaced_data(b)).then_with(|| b.order().cmp(&a.order())));
-    good.into_iter().filter_map(candidate).collect()
-}
-
-fn end_of<'a>(timeline: &'a TimelineSummary, ranges: &[Span]) -> Option<Candidate<'a>> {
-    let point = ranges.iter().rfind(|range| range.timeline == timeline.id)?.to;
-    Some((Choice::Archive { timeline: timeline.id.clone(), point }, Place::in_timeline(timeline, point)))
+fn covers(ranges: &[Span], timeline: &str, point: Point) -> bool {
+    ranges.iter().any(|range| range.timeline == timeline && range.contains(point.index))
 }
 
 /// Both lists have their best candidate first.
@@ -353,10 +374,11 @@ fn best<'c, 'a>(
 /// Collects the omissions of the newest choice.
 struct Omissions<'c, 'a> {
     newest: Option<&'c Candidate<'a>>,
+    candidates: &'c Candidates<'a>,
     all: Vec<Omission>,
 }
 
-impl Omissions<'_, '_> {
+impl<'a> Omissions<'_, 'a> {
     fn add(&mut self, cause: Cause, is_blocking: bool) {
         match self.all.iter_mut().find(|known| known.cause == cause) {
             Some(known) => known.is_blocking |= is_blocking,
@@ -364,8 +386,14 @@ impl Omissions<'_, '_> {
         }
     }
 
+    fn standing(&self) -> Standing {
+        self.newest.map_or(Standing::Wanted, |(_, newest)| newest.standing)
+    }
+
+    /// Data from after a rollback lacks the lost writes, although its branch is the later one.
     fn lacks(&self, place: &Place<'_>) -> bool {
-        self.newest.is_none_or(|(_, newest)| newest.is_replaced || place.is_after(newest))
+        self.standing() != Standing::Wanted
+            || self.newest.is_none_or(|(_, newest)| newest.is_replaced || place.is_after(newest))
     }
 
     fn unreadable(&mut self, Sources { archive, unlisted, .. }: &Sources<'_>) {
@@ -379,39 +407,49 @@ impl Omissions<'_, '_> {
         }
     }
 
-    fn archive(&mut self, archive: &ArchiveSummary, ranges: &[Span], is_fallen: &dyn Fn(&Place<'_>) -> bool) {
-        let chosen = self.newest.and_then(|(choice, _)| choice.moment());
+    fn archive(&mut self, archive: &'a ArchiveSummary, ranges: &[Span]) {
+        let chosen =
+            self.newest.filter(|(_, place)| place.standing == Standing::Wanted).and_then(|(choice, _)| choice.moment());
         let chosen_at =
             archive.timelines.iter().position(|one| Some(&one.id) == chosen.as_ref().map(|at| &at.timeline));
-        let last = archive.timelines.iter().rev().find_map(|timeline| end_of(timeline, ranges));
+        let last = archive.timelines.iter().rev().find_map(|timeline| self.candidates.end(timeline, ranges));
         // A later branch began with a restore, in which a person chose between the rivals.
         let is_decided = self.newest.zip(last).is_some_and(|((_, newest), (_, last))| newest.is_in_later_branch(&last));
         for (position, timeline) in archive.timelines.iter().enumerate() {
-            let reached = Place::in_timeline(timeline, timeline.reached);
+            let (_, reached) = self.candidates.moment(timeline, timeline.reached);
             let is_newer = match (chosen_at, self.newest) {
                 (Some(chosen_at), Some((_, newest))) if !reached.is_same_branch(newest) => position >= chosen_at,
                 _ => self.lacks(&reached),
             };
             let is_rival = timeline.is_rival && !is_decided;
-            let matters = is_rival || (is_newer && !is_fallen(&reached));
+            let matters = is_rival || (is_newer && reached.standing == Standing::Wanted);
             let stored = archive.spans.iter().rfind(|span| span.timeline == timeline.id).map(|span| span.to.index);
             if matters && stored.unwrap_or(0) < timeline.reached.index {
                 self.add(Cause::Gap { timeline: timeline.id.clone(), reached: timeline.reached }, true);
+            }
+            if let Some(point) = self.candidates.restored_point(timeline)
+                && !covers(ranges, &timeline.id, point)
+                && self.lacks(&Place::in_timeline(timeline, point))
+            {
+                self.add(Cause::Gap { timeline: timeline.id.clone(), reached: point }, true);
             }
             for (need, absence) in archive.unmet(&timeline.id) {
                 let cuts_end = absence == Absence::Unavailable && stored.is_some_and(|end| need.covers(end));
                 self.add(Cause::Version(need.version.clone(), absence), matters && cuts_end);
             }
-            if let Some((end, _)) = end_of(timeline, ranges).filter(|_| is_rival && chosen_at != Some(position)) {
+            if let Some((end, _)) = self.candidates.end(timeline, ranges).filter(|_| is_rival)
+                && self.newest.is_none_or(|(newest, _)| *newest != end)
+            {
                 self.add(Cause::Conflict(end), true);
             }
         }
     }
 
-    fn snapshots(&mut self, snapshots: &[&Snapshot], is_fallen: &dyn Fn(&Place<'_>) -> bool) {
+    fn snapshots(&mut self, snapshots: &[&'a Snapshot]) {
+        let candidates = self.candidates;
         let stored = snapshots.iter().filter(|snapshot| snapshot.is_stored());
         let (mut missing, mut damaged, mut doubtful) = (None, None, None);
-        for (snapshot, candidate) in stored.filter_map(|snapshot| Some((*snapshot, candidate(snapshot)?))) {
+        for (snapshot, candidate) in stored.filter_map(|snapshot| Some((*snapshot, candidates.snapshot(snapshot)?))) {
             let (choice, place) = &candidate;
             if self.newest.is_some_and(|(newest, _)| newest == choice) {
                 if let Some(trouble) = &snapshot.trouble {
@@ -419,7 +457,7 @@ impl Omissions<'_, '_> {
                 }
                 continue;
             }
-            let slot = if place.is_replaced || is_fallen(place) || !self.lacks(place) {
+            let slot = if place.is_replaced || place.standing != Standing::Wanted || !self.lacks(place) {
                 continue;
             } else if snapshot.is_missing() {
                 &mut missing

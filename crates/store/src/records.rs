@@ -8,6 +8,7 @@
 //! | `/policies/{id}/{name}` | [`SnapshotPolicy`] | both |
 //! | `/snapshots/{id}/{name}` | [`Snapshot`]; outlives its instance | both |
 //! | `/backup-keys/{id}` | what backups of the instance are encrypted with, sealed; outlives it too | the controller |
+//! | `/ancestry/{id}` | see [`crate::ancestry`]; outlives its instance | both |
 //! | `/kept-archives/{id}` | [`KeptArchive`](crate::kept_archive::KeptArchive) | the controller |
 //! | `/backup-locations` | the backup locations that were used and their credentials, sealed | the controller |
 //! | `/backup-storage` | [`StorageHealth`](cetcd_core::backup::StorageHealth) | the controller |

@@ -13,7 +13,7 @@ use std::{
 
 use cetcd_core::{
     Instance, InstanceId, PrometheusId, Status, Task,
-    backup::{Outline, Snapshot, StorageHealth},
+    backup::{Outline, Snapshot, StorageHealth, ancestry::Ancestry},
     prometheus::{Prometheus, PrometheusStatus, wanted_by},
 };
 use futures::FutureExt;
@@ -23,7 +23,7 @@ use tokio::sync::{broadcast, watch};
 pub use self::freshness::{Backlog, Stale};
 use self::{freshness::Freshness, tasks::Tasks};
 use crate::{
-    Entry, Error, Event, EventKind, Result, Selection, Store,
+    Entry, Error, Event, EventKind, Result, Selection, Store, ancestry,
     election::LEADER,
     kept_archive::{self, KeptArchive},
     records::{
@@ -36,7 +36,8 @@ use crate::{
 const CHANGES: usize = 1024;
 
 /// What the view is made of. Events, usage and secrets are most of the store, and it needs none of them.
-static SHOWN: [Selection; 11] = [
+static SHOWN: [Selection; 12] = [
+    Selection::Entries(ancestry::PREFIX),
     Selection::Entries(LEADER),
     Selection::Entries(records::BACKUP_STORAGE),
     Selection::Entries(INSTANCES),
@@ -105,6 +106,7 @@ struct Tables {
     tasks: Tasks,
     policies: BTreeMap<(InstanceId, String), Arc<SnapshotPolicy>>,
     snapshots: BTreeMap<(InstanceId, String), Arc<Snapshot>>,
+    ancestries: BTreeMap<InstanceId, Ancestry>,
     kept_archives: BTreeMap<InstanceId, Arc<KeptArchive>>,
     backup_storage: Arc<StorageHealth>,
     prometheus: BTreeMap<PrometheusId, Arc<Prometheus>>,
@@ -421,6 +423,11 @@ impl View {
         self.read().kept_archives.keys().cloned().collect()
     }
 
+    /// The owner's decisions about an instance's history.
+    pub fn ancestry(&self, id: &InstanceId) -> Ancestry {
+        self.read().ancestries.get(id).cloned().unwrap_or_default()
+    }
+
     /// The last name and settings of a deleted instance, from its WAL archive or its snapshots.
     pub fn last_outline(&self, id: &InstanceId) -> Option<Outline> {
         let kept = self.kept_archive(id).map(|kept| kept.outline.clone());
@@ -480,6 +487,8 @@ impl Tables {
             self.prometheus_status.insert(id, Arc::new(records::decode(entry)?.value));
         } else if let Some(id) = entry.key.strip_prefix(kept_archive::PREFIX).and_then(InstanceId::parse) {
             self.kept_archives.insert(id, Arc::new(records::decode(entry)?.value));
+        } else if let Some(id) = entry.key.strip_prefix(ancestry::PREFIX).and_then(InstanceId::parse) {
+            self.ancestries.insert(id, records::decode(entry)?.value);
         } else if entry.key == records::BACKUP_STORAGE {
             self.backup_storage = Arc::new(records::decode(entry)?.value);
         }
@@ -521,6 +530,8 @@ impl Tables {
             self.snapshots.remove(&id_and_name);
         } else if let Some(id) = key.strip_prefix(kept_archive::PREFIX).and_then(InstanceId::parse) {
             self.kept_archives.remove(&id);
+        } else if let Some(id) = key.strip_prefix(ancestry::PREFIX).and_then(InstanceId::parse) {
+            self.ancestries.remove(&id);
         } else if let Some(id) = key.strip_prefix(PROMETHEUS).and_then(PrometheusId::parse) {
             self.prometheus.remove(&id);
         } else if let Some(id) = key.strip_prefix(PROMETHEUS_STATUS).and_then(PrometheusId::parse) {
@@ -533,7 +544,8 @@ impl Tables {
 fn desired(key: &str) -> Option<Desired> {
     let instance = key.strip_prefix(INSTANCES).and_then(InstanceId::parse).map(Desired::Instance);
     let backups = || named(POLICIES, key).or_else(|| named(SNAPSHOTS, key)).map(|(id, _)| Desired::Backups(id));
-    instance.or_else(backups)
+    let decided = || key.strip_prefix(ancestry::PREFIX).and_then(InstanceId::parse).map(Desired::Backups);
+    instance.or_else(backups).or_else(decided)
 }
 
 /// The instance that a record which is shown is about.

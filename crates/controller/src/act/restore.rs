@@ -355,7 +355,7 @@ async fn hash_late_members(
 pub(super) async fn check(world: &World, subject: &Subject<'_>) -> Result<()> {
     let restore = wanted(subject)?;
     let (above, snapshot) = (begun(subject)?.above, snapshot(world, subject).await?);
-    let contents = required(snapshot.contents, "the summary of the snapshot's contents")?;
+    let contents = required(snapshot.contents.as_ref(), "the summary of the snapshot's contents")?;
     let unfit = |reason: String| Error::RestoredOtherwise { snapshot: restore.snapshot.clone(), reason };
     let serving = serving_restored(&subject.status.value, subject.observed, begun(subject)?);
     let targets: Vec<_> = serving.iter().map(|ordinal| subject.target(*ordinal)).collect::<Result<_>>()?;
@@ -405,6 +405,7 @@ pub(super) async fn check(world: &World, subject: &Subject<'_>) -> Result<()> {
             snapshot.raised_to = snapshot.raised_to.max(lowest);
         }
     });
-    let txn = txn.await?;
+    let (store, instance) = (world.store.as_ref(), &subject.instance.value);
+    let txn = crate::backups::ancestry::with_restore(store, instance, &status, &snapshot, txn.await?).await?;
     settled(world.store.txn(txn).await?.succeeded, "the status")
 }

@@ -1,5 +1,6 @@
 //! The controller of one instance's backups: it observes, asks the planner, does the one thing.
 
+mod ancestry;
 mod storage;
 
 use std::sync::Arc;
@@ -8,6 +9,7 @@ use cetcd_core::{
     Instance, InstanceId, Status,
     backup::{
         Policy, Snapshot,
+        ancestry::Ancestry,
         location::next_check,
         plan::{self, Next, Observation},
         retention,
@@ -57,6 +59,7 @@ pub struct BackupController {
     id: InstanceId,
     reading: Reading,
     memory: Memory,
+    shared: ancestry::Shared,
     /// When the storage is next searched for unrecorded snapshots and leftovers.
     search_at: Timestamp,
     /// When the recorded snapshots were last looked for; `None` if a check is due.
@@ -73,6 +76,7 @@ pub struct BackupController {
 struct Records {
     instance: Option<Record<Instance>>,
     status: Status,
+    ancestry: Ancestry,
     policies: Vec<Record<Policy>>,
     snapshots: Vec<Record<Snapshot>>,
 }
@@ -94,6 +98,7 @@ impl BackupController {
             id,
             reading,
             memory: Memory::default(),
+            shared: ancestry::Shared::default(),
             search_at: Timestamp::MIN,
             checked_at: None,
             untried: None,
@@ -123,6 +128,9 @@ impl BackupController {
         let seen = self.read().await?;
         if seen.instance.is_none() && seen.snapshots.is_empty() {
             return Ok(BackupOutcome::Gone);
+        }
+        if self.share_ancestry(&seen).await? {
+            return Ok(BackupOutcome::Acted);
         }
         let now = self.world.clock.now();
         let next = self.next(&seen, now);
@@ -158,7 +166,9 @@ impl BackupController {
         };
         Ok(match outcome {
             BackupOutcome::Waiting(until) if seen.snapshots.iter().any(|record| record.value.is_stored()) => {
-                BackupOutcome::Waiting(until.into_iter().chain([self.next_check(&seen, self.now())]).min())
+                BackupOutcome::Waiting(
+                    until.into_iter().chain(self.shared.retry_at()).chain([self.next_check(&seen, self.now())]).min(),
+                )
             }
             outcome => outcome,
         })
@@ -179,13 +189,17 @@ impl BackupController {
         let born = seen.born(now);
         let before_change = instance.map(|instance| Snapshot::name_before_change(&instance.value, &seen.status));
         let before_change = before_change.as_deref().unwrap_or_default();
+        let own: Vec<Snapshot> =
+            snapshots.iter().filter(|one| !seen.ancestry.abandons(one.branch())).cloned().collect();
+        let mut spared = seen.status.history.unconfirmed.clone();
+        spared.extend(ancestry::latest_object(&seen.ancestry, &snapshots));
         let observation = Observation {
             instance: &self.id,
             born,
             ready,
             hibernating: seen.status.hibernation.is_some(),
-            holds_retention: instance.is_some_and(|known| holds_retention(&known.value, &seen.status, &snapshots)),
-            unconfirmed: &seen.status.history.unconfirmed,
+            holds_retention: instance.is_some_and(|known| holds_retention(&known.value, &seen.status, &own)),
+            unconfirmed: &spared,
             policies: &policies,
             snapshots: &snapshots,
             before_change,
@@ -202,6 +216,7 @@ impl BackupController {
         Ok(Records {
             instance,
             status: status.map(|record| record.value).unwrap_or_default(),
+            ancestry: cetcd_store::ancestry::get(store, id).await?,
             policies: records::policies(store, id).await?,
             snapshots,
         })
@@ -242,7 +257,7 @@ impl BackupController {
             .delete(records::snapshot_key(&self.id, name))
             .delete(records::snapshot_password_key(&self.id, name));
         if last {
-            txn = txn.delete(records::backup_key_key(&self.id));
+            txn = txn.delete(records::backup_key_key(&self.id)).delete(cetcd_store::ancestry::key(&self.id));
         }
         let task = task_of(&self.world, &snapshot.value).await?;
         if let Some((task, revision)) = &task {
@@ -407,7 +422,8 @@ impl BackupController {
             woken.borrow_and_update();
             // An observation that fails tells nothing: the next change is observed again.
             if let Ok(seen) = self.read().await
-                && goes_before_a_restore_test(&self.next(&seen, self.world.clock.now()), &seen)
+                && (seen.ancestry != self.shared.ancestry
+                    || goes_before_a_restore_test(&self.next(&seen, self.world.clock.now()), &seen))
             {
                 return;
             }

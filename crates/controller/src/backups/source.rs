@@ -5,7 +5,6 @@ use cetcd_core::{
     Instance, Status,
     backup::{Branch, Donor, Outline},
 };
-use cetcd_store::records;
 
 use super::{BackupError, Cause, Source};
 use crate::World;
@@ -63,12 +62,6 @@ pub(crate) async fn branch(
     cluster_id: u64,
     mut known: Vec<Branch>,
 ) -> cetcd_store::Result<Branch> {
-    let store = world.store.as_ref();
-    known.extend(
-        records::snapshots(store, &instance.id).await?.iter().filter_map(|record| record.value.branch().cloned()),
-    );
-    if let Some(archive) = cetcd_archive::record::get(store, &instance.id).await? {
-        known.extend(archive.value.branches().cloned());
-    }
+    known.extend(super::ancestry::branches(world.store.as_ref(), &instance.id).await?);
     Ok(Branch::next(Branch::id_of(instance, status, cluster_id), &known))
 }

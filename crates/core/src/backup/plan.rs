@@ -27,7 +27,7 @@ pub struct Observation<'a> {
     pub hibernating: bool,
     /// Whether retention is suspended, because older snapshots have data that the cluster has lost.
     pub holds_retention: bool,
-    /// The objects of the snapshots that retention keeps, because the cluster may have lost their data.
+    /// The objects of the snapshots that retention keeps, because later ones may lack their data.
     pub unconfirmed: &'a [String],
     /// Its policies.
     pub policies: &'a [Policy],

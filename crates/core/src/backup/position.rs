@@ -22,11 +22,35 @@ impl Branch {
         format!("{cluster_id:x}-{recovered:x}-{accepted}-{has_fallen}")
     }
 
+    /// The ID that the history `id` has if no loss is reported.
+    pub fn without_loss(id: &str) -> String {
+        id.strip_suffix("-1").map_or_else(|| id.to_owned(), |rest| format!("{rest}-0"))
+    }
+
+    /// If it began with a loss, the number of losses that had been accepted before.
+    pub fn loss(&self) -> Option<u64> {
+        loss_of(&self.id)
+    }
+
+    /// Whether it has the same cluster ID as the history `id`.
+    pub fn shares_cluster(&self, id: &str) -> bool {
+        self.id.split('-').next() == id.split('-').next()
+    }
+
+    /// Whether it follows the loss that the history `id` follows. A forced recovery may lie between the two.
+    pub fn shares_loss(&self, id: &str) -> bool {
+        self.id == id || (self.shares_cluster(id) && self.loss().is_some() && self.loss() == loss_of(id))
+    }
+
     /// The branch for a new copy of the history `id`. It is never before the branch of a `known` copy.
     pub fn next<'a>(id: String, known: impl IntoIterator<Item = &'a Self>) -> Self {
         let last = known.into_iter().max_by_key(|branch| (branch.number, branch.id != id));
         Self { number: last.map_or(1, |last| last.number.saturating_add(u64::from(last.id != id))), id }
     }
+}
+
+fn loss_of(id: &str) -> Option<u64> {
+    id.strip_suffix("-1")?.rsplit('-').next()?.parse().ok()
 }
 
 /// The place of a snapshot in its instance's history, apart from its revision.

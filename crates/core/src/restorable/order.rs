@@ -2,11 +2,20 @@
 
 use jiff::Timestamp;
 
-use super::is_replaced_data;
 use crate::backup::{
-    Branch, Snapshot,
+    Branch, Origin, Snapshot,
     timeline::{Point, TimelineSummary, is_watched},
 };
+
+/// How a copy relates to the history that the owner wants. "Latest" prefers the earlier variants.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Standing {
+    Wanted,
+    /// It was written after a loss that the owner has not accepted.
+    Fallen,
+    /// It has writes that the owner decided against.
+    Rejected,
+}
 
 /// The known facts about where a copy is in its instance's history.
 #[derive(Debug, Clone, Copy)]
@@ -17,7 +26,8 @@ pub(super) struct Place<'a> {
     /// Whether a restore replaced this data on purpose.
     pub is_replaced: bool,
     /// The Raft index, or 0 if it is unknown.
-    index: u64,
+    pub index: u64,
+    pub standing: Standing,
     time: Timestamp,
 }
 
@@ -28,7 +38,8 @@ impl<'a> Place<'a> {
             branch: snapshot.branch(),
             cluster_id: Some(contents.cluster_id),
             revision: contents.revision,
-            is_replaced: is_replaced_data(snapshot),
+            is_replaced: matches!(snapshot.origin, Origin::BeforeRestore { .. }),
+            standing: Standing::Wanted,
             index: contents.position.as_ref().map_or(0, |position| position.index),
             time: snapshot.taken_at(),
         })
@@ -37,7 +48,7 @@ impl<'a> Place<'a> {
     pub fn in_timeline(timeline: &'a TimelineSummary, Point { time, index, revision }: Point) -> Self {
         let (branch, cluster_id) = (timeline.branch.as_ref(), timeline.cluster_id);
         let index = if is_watched(&timeline.id) { 0 } else { index };
-        Self { branch, cluster_id, revision, is_replaced: false, index, time }
+        Self { branch, cluster_id, revision, is_replaced: false, standing: Standing::Wanted, index, time }
     }
 
     pub fn is_same_branch(&self, other: &Self) -> bool {

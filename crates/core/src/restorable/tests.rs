@@ -1,11 +1,13 @@
 #![allow(clippy::unwrap_used)]
 
+mod decisions;
+
 use super::*;
 use crate::{
     backup::{
-        Finding, RestoreTestReport, TroubleKind,
+        Finding, Origin, RestoreTestReport, TroubleKind,
         testing::{branch, placed, taken},
-        timeline::Need,
+        timeline::{Need, TimelineSummary},
     },
     testing::at,
 };
@@ -174,6 +176,15 @@ fn rollback_offers_the_data_from_before_it() {
             of(&all, &ArchiveSummary::default(), &Cluster { fallen: Some(branch(2).id), ..Cluster::new(state) });
         assert_eq!([verdict(&found), short(found.alternatives().next())], [expected, "p-9"]);
     }
+}
+
+#[test]
+fn data_from_after_a_rollback_does_not_hide_unusable_data_from_before_it() {
+    let cluster = Cluster { fallen: Some(branch(2).id), ..Cluster::new(State::RolledBack) };
+    assert_eq!(verdict(&of(&[], &archive(&[(1, &[], 9), (2, &[(1, 2)], 2)]), &cluster)), "2@2 gap");
+    let mut all = [snapshot(5, 1, 101), snapshot(9, 2, 2)];
+    all[0].note(Finding::Unusable(TroubleKind::Missing, String::new()), at(9));
+    assert_eq!(verdict(&of(&all, &ArchiveSummary::default(), &cluster)), "p-9 snapshot_missing");
 }
 
 #[test]

@@ -61,7 +61,14 @@ impl StoredBackups {
         let mut found = Examined::default();
         self.examine_snapshots(instance, &mut found).await?;
         let (archive, catalog) = self.examine_archive(&instance.id, &mut found).await?;
-        let mut cluster = Cluster::of(Some(instance), status);
+        let mut ancestry = cetcd_store::ancestry::get(self.dependencies.store.as_ref(), &instance.id).await?;
+        for bucket in found.snapshots.iter().map(|snapshot| snapshot.bucket.as_deref()).collect::<BTreeSet<_>>() {
+            match self.ancestry(&instance.id, bucket).await {
+                Ok(stored) => ancestry.merge(&stored),
+                Err(error) => found.shortfalls.push(format!("Cannot read {}: {error}.", self.configured(bucket)?)),
+            }
+        }
+        let mut cluster = Cluster::of(Some(instance), status).with(ancestry);
         cluster.state = State::Lost;
         let snapshots: Vec<&Snapshot> = found.snapshots.iter().collect();
         let restorable =

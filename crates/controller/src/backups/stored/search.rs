@@ -275,6 +275,7 @@ impl StoredBackups {
     /// Removes the key object from a place unless snapshots are left there, which could not be read without it.
     pub(super) async fn remove_unused_key(instance: &InstanceId, place: &Place) -> Result<(), BackupError> {
         if !limited(place.repository.inventory(instance)).await?.has_snapshots() {
+            limited(place.repository.delete_ancestry(instance)).await?;
             limited(place.objects.delete(&super::keys::key_object(instance))).await?;
         }
         Ok(())

@@ -76,6 +76,16 @@ impl History {
         self.accepted.saturating_add(1)
     }
 
+    /// Whether the owner has accepted a loss that this history still has.
+    pub fn is_accepted(&self, instance: &Instance) -> bool {
+        instance.spec.requests.rebuilds_accepted > self.accepted
+    }
+
+    /// Forgets the revisions that were seen, and the fall. The backups are then compared with the cluster again.
+    pub fn forget_revisions(&mut self) {
+        (self.highest, self.fall) = (0, None);
+    }
+
     /// Begins a new history if the owner or cetcd has replaced the old one, and adds the revisions of the backups. Returns
     /// whether the members' revisions can be judged now.
     pub fn follow(
@@ -170,6 +180,17 @@ impl Fall {
     /// Whether a backup with this revision has lost writes. If the cluster had caught up, it may belong to the new history.
     pub fn is_undone_by(&self, revision: i64) -> bool {
         self.to < self.from && self.to < revision
+    }
+
+    /// The highest revision that the cluster may share with its earlier history.
+    pub fn last_kept(&self) -> i64 {
+        self.to.min(self.from.saturating_sub(1))
+    }
+
+    /// Whether a snapshot of the earlier branch was taken after the loss, but before cetcd noticed it.
+    pub fn precedes(&self, snapshot: &Snapshot) -> bool {
+        let is_past = snapshot.contents.as_ref().is_some_and(|all| all.revision > self.from && all.revision <= self.to);
+        is_past && !snapshot.rebuilt && self.snapshot() != Some(&snapshot.name)
     }
 
     /// Adds snapshots from before the fall. After a rollback of the store, they are found in storage one by one.

@@ -126,7 +126,12 @@ impl Handler<ModifyEtcdAttachment> for Service {
                 self.require_allowed(context, &instance, &[])?;
             }
             instance.spec.requests.rebuilds_accepted += u64::from(request.accept_new_cluster == Some(true));
+            let mut txn = Txn::new();
             if request.accept_new_cluster == Some(true) {
+                let has_fallen = self.view.status(&instance.id).is_some_and(|status| status.has_lost_history());
+                if has_fallen || current.cluster_id != attachment.cluster_id {
+                    txn = self.accepting_loss(context, &stored.value).await?;
+                }
                 // Access was allowed for another cluster's keys.
                 instance.spec.meta.allowed_keys = instance.spec.meta.allowed_keys.and(Some(KeyAccess::Off));
             }
@@ -139,7 +144,7 @@ impl Handler<ModifyEtcdAttachment> for Service {
                 instance.spec.hosting = Hosting::External(Box::new(attachment));
                 instance.spec.cluster.version = version.clone();
             }
-            let txn = Txn::new()
+            let txn = txn
                 .when(Compare::mod_revision(records::instance_key(&instance.id), stored.revision))
                 .then(records::put_instance(&instance))
                 .then(external::put(&self.sealer, &instance.id, &secrets));

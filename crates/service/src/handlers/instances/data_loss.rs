@@ -4,9 +4,13 @@ use cetcd_api::{
     Error,
     actions::{AcceptEtcdDataLoss, AcceptEtcdDataLossRequest, AcceptEtcdDataLossResponse},
 };
-use cetcd_store::{Compare, Txn, records};
+use cetcd_core::{
+    Instance,
+    backup::{Branch, Snapshot, ancestry::Decision},
+};
+use cetcd_store::{Compare, Txn, ancestry, migrate, records};
 
-use crate::{Context, Handler, Service};
+use crate::{Context, Handler, Service, changes::commit::store_error};
 
 impl Handler<AcceptEtcdDataLoss> for Service {
     /// Changes no member, so it needs no task. A repeated request accepts the same loss, and never a later one.
@@ -23,14 +27,43 @@ impl Handler<AcceptEtcdDataLoss> for Service {
             let Some(status) = self.view.status(&stored.value.id).filter(|status| status.has_lost_history()) else {
                 return Ok(Some(AcceptEtcdDataLossResponse { accepted: None }));
             };
+            let txn = self.accepting_loss(context, &stored.value).await?;
             let count = &mut stored.value.spec.requests.rebuilds_accepted;
             *count = status.history.next_acceptance().max(*count);
-            let txn = Txn::new()
+            let txn = txn
                 .when(Compare::mod_revision(records::instance_key(&stored.value.id), stored.revision))
                 .then(records::put_instance(&stored.value));
             let accepted = Some(context.text(&status.history.loss()));
             Ok(self.commit(txn).await?.then_some(AcceptEtcdDataLossResponse { accepted }))
         })
         .await
+    }
+}
+
+impl Service {
+    /// A transaction that rejects the backups of the lost writes, and runs the most frequent backup policy, because no backup
+    /// may have the accepted data. `instance` is the record from before the acceptance.
+    pub(crate) async fn accepting_loss(&self, context: &Context, instance: &Instance) -> Result<Txn, Error> {
+        let (id, store, mut txn) = (&instance.id, self.store.as_ref(), Txn::new());
+        let status = self.view.status(id).unwrap_or_default();
+        if status.history.is_accepted(instance) {
+            return Ok(txn);
+        }
+        if let Some(policy) = self.view.policies_of(id).iter().min_by_key(|policy| policy.settings.interval_seconds) {
+            let name = format!("after-loss-{}", self.entropy.lowercase_alphanumeric(8));
+            let object = Snapshot::draw_object(self.entropy.as_ref());
+            txn = txn.then(records::put_snapshot(&Snapshot::of_policy(instance, policy, context.now, name, object)));
+        }
+        // During a migration, the owner confirms that the source has its data again.
+        if instance.spec.requests.migration.is_some() {
+            return Ok(txn);
+        }
+        let mut known: Vec<Branch> = self.archive_state(id).await?.branches().cloned().collect();
+        known.extend(self.view.snapshots_of(id).iter().filter_map(|snapshot| snapshot.branch().cloned()));
+        known.extend(self.view.ancestry(id).branches().cloned());
+        let failed = |error| store_error("record the accepted loss", &error);
+        let incarnation = migrate::incarnation(store).await.map_err(failed)?;
+        let Some(decision) = Decision::accepting(instance, &status, &known, incarnation) else { return Ok(txn) };
+        ancestry::changing(store, id, txn, |all| all.add(decision)).await.map_err(failed)
     }
 }

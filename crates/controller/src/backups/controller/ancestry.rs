@@ -1,0 +1,79 @@
+//! Keeps an instance's ancestry the same in the store and beside its snapshots.
+
+use std::collections::BTreeSet;
+
+use cetcd_core::{
+    Backoff,
+    backup::{Snapshot, ancestry::Ancestry, timeline::ArchiveSummary},
+    restorable::{Choice, Cluster, Restorable, Sources, State},
+};
+use jiff::{SignedDuration, Timestamp};
+
+use super::{BackupController, Records};
+use crate::Result;
+
+const RETRY: Backoff = Backoff::seconds(1, 10);
+/// The object may have been deleted or damaged.
+const REPEAT_EVERY: SignedDuration = SignedDuration::from_hours(24);
+
+/// The last attempt to share the ancestry.
+#[derive(Default)]
+pub(super) struct Shared {
+    pub ancestry: Ancestry,
+    /// The buckets and locations that had snapshots.
+    places: BTreeSet<(Option<String>, Option<String>)>,
+    at: Timestamp,
+    failures: u32,
+}
+
+impl Shared {
+    fn next_at(&self) -> Timestamp {
+        let pause = self.failures.checked_sub(1).map_or(REPEAT_EVERY, |times| RETRY.signed_pause(times));
+        self.at.saturating_add(pause).unwrap_or(Timestamp::MAX)
+    }
+
+    /// When decisions that could not be stored are tried again.
+    pub fn retry_at(&self) -> Option<Timestamp> {
+        (self.failures > 0 && !self.ancestry.is_empty()).then(|| self.next_at())
+    }
+}
+
+impl BackupController {
+    /// Returns whether the storage had decisions that the store lacked.
+    pub(super) async fn share_ancestry(&mut self, seen: &Records) -> Result<bool> {
+        let is_leaving = seen.instance.as_ref().is_some_and(|instance| instance.value.spec.requests.is_leaving());
+        let stored = seen.snapshots.iter().map(|record| &record.value).filter(|one| one.is_stored() && !is_leaving);
+        let places: BTreeSet<_> = stored.map(|one| (one.bucket.clone(), one.location.clone())).collect();
+        let last = &self.shared;
+        if last.ancestry == seen.ancestry && last.places == places && (last.at..last.next_at()).contains(&self.now()) {
+            return Ok(false);
+        }
+        let (mut known, mut failures) = (seen.ancestry.clone(), 0);
+        for bucket in places.iter().map(|(bucket, _)| bucket.as_deref()).collect::<BTreeSet<_>>() {
+            if let Err(error) = self.world.backups.share_ancestry(&self.id, bucket, &mut known).await {
+                failures = self.shared.failures.saturating_add(1);
+                if failures == 1 {
+                    tracing::warn!(instance = %self.id, %error, "cannot update the list of rolled-back data in backup storage; retrying");
+                }
+            }
+        }
+        let has_news = known != seen.ancestry;
+        if has_news {
+            cetcd_store::ancestry::merge(self.world.store.as_ref(), &self.id, &known).await?;
+        }
+        self.shared = Shared { ancestry: seen.ancestry.clone(), places, at: self.now(), failures };
+        Ok(has_news)
+    }
+}
+
+/// The object of the snapshot that "latest" restores after a decision. Rejected snapshots must not push it out of retention.
+pub(super) fn latest_object(ancestry: &Ancestry, snapshots: &[Snapshot]) -> Option<String> {
+    if ancestry.is_empty() {
+        return None;
+    }
+    let (all, cluster) = (Vec::from_iter(snapshots), Cluster::new(State::Serving).with(ancestry.clone()));
+    let archive = ArchiveSummary::default();
+    let found = Restorable::of(&Sources { snapshots: &all, unlisted: &[], archive: &archive, cluster: &cluster });
+    let Choice::Snapshot { name, .. } = found.latest()? else { return None };
+    snapshots.iter().find(|one| one.name == *name).map(|one| one.object.clone())
+}

@@ -1,0 +1,48 @@
+//! Reads and writes an instance's ancestry in backup storage.
+
+use cetcd_core::{InstanceId, backup::ancestry::Ancestry};
+
+use super::{StoredBackups, places::Place, search::limited};
+use crate::backups::{BackupError, Cause};
+
+impl StoredBackups {
+    /// The decisions in every location that `stored` lists for `bucket`.
+    pub async fn ancestry(&self, id: &InstanceId, bucket: Option<&str>) -> Result<Ancestry, BackupError> {
+        let mut found = self.ancestry_in(&self.place(bucket)?, id).await?;
+        // This service's own decisions are later than those of the service that it was recovered from.
+        if let Some(place) = self.inherited_place(bucket)?.filter(|_| found.is_empty()) {
+            found = self.ancestry_in(&place, id).await?;
+        }
+        Ok(found)
+    }
+
+    /// See [`Backups::share_ancestry`](crate::backups::Backups::share_ancestry).
+    pub(super) async fn merge_ancestry(
+        &self,
+        id: &InstanceId,
+        bucket: Option<&str>,
+        known: &mut Ancestry,
+    ) -> Result<(), BackupError> {
+        let stored = match self.ancestry(id, bucket).await {
+            Err(error) if error.cause == Cause::Damaged && !known.is_empty() => Ancestry::default(),
+            stored => stored?,
+        };
+        known.merge(&stored);
+        let place = self.place(bucket)?;
+        if *known != stored && limited(place.repository.inventory(id)).await?.has_snapshots() {
+            limited(place.repository.put_ancestry(&self.known_key(id, &place).await?, id, known)).await?;
+        }
+        Ok(())
+    }
+
+    async fn ancestry_in(&self, place: &Place, id: &InstanceId) -> Result<Ancestry, BackupError> {
+        let Some(key) = limited(self.key(id, place)).await? else { return Ok(Ancestry::default()) };
+        limited(place.repository.ancestry(&key, id)).await.map_err(|mut error| {
+            if error.cause == Cause::Damaged {
+                error.reason =
+                    format!("the object {id}/ancestry, which lists the data that was rolled back, is damaged");
+            }
+            error
+        })
+    }
+}

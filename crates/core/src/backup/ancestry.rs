@@ -1,0 +1,215 @@
+//! The owner's decisions about which data an instance continues from. See `docs/design/recovery.md#rejected-data`.
+
+use serde::{Deserialize, Serialize};
+
+use super::{Branch, Moment, Snapshot, timeline::is_watched};
+use crate::{Instance, Status, external::history::Fall};
+
+/// Older decisions are dropped. They matter only if every later backup is gone.
+const MAX_DECISIONS: usize = 64;
+
+/// The decisions for one instance. They are kept in the store and beside the snapshots, and outlive the instance.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Ancestry {
+    /// Oldest first.
+    decisions: Vec<Decision>,
+    /// The loss that the owner had not accepted when the instance was deleted or detached.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub last_loss: Option<Loss>,
+}
+
+/// A loss of writes.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Loss {
+    /// The ID of the branch that began with it.
+    pub branch: String,
+    /// The evidence.
+    pub fall: Option<Fall>,
+}
+
+/// One decision.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Decision {
+    /// The incarnation of the store. It orders the decisions of different hosts.
+    pub incarnation: u64,
+    /// The first branch of the history that was chosen.
+    pub branch: Branch,
+    /// The earlier data that belongs to that history.
+    pub kept: Kept,
+}
+
+/// The data that a decision keeps.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Kept {
+    /// A restore in place keeps the data up to its source.
+    Source(Box<Source>),
+    /// An accepted loss keeps the data up to this revision.
+    Revision(i64),
+    /// A superseded host keeps its own cluster, and abandons those that other hosts have restored since.
+    Cluster {
+        /// The incarnation of the superseded store.
+        since: u64,
+    },
+}
+
+/// The data that a restore installed.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Source {
+    /// Its branch, unless it was imported or an earlier release stored it.
+    pub branch: Option<Branch>,
+    /// Its revision.
+    pub revision: i64,
+    /// Its Raft index, or 0 if that is unknown.
+    pub index: u64,
+    /// The object of its snapshot.
+    pub object: String,
+    /// The moment of the archive that the snapshot was built from.
+    pub moment: Option<Moment>,
+}
+
+impl Source {
+    /// Returns `None` if the snapshot has no contents.
+    pub fn of(snapshot: &Snapshot, moment: Option<&Moment>) -> Option<Self> {
+        let contents = snapshot.contents.as_ref()?;
+        // A moment that is given as a revision may end before its index.
+        let exact = moment.filter(|moment| !is_watched(&moment.timeline) && moment.revision.is_none());
+        Some(Self {
+            branch: snapshot.branch().cloned(),
+            revision: contents.revision,
+            index: exact.map(|moment| moment.index).or(contents.position.as_ref().map(|at| at.index)).unwrap_or(0),
+            object: snapshot.object.clone(),
+            moment: moment.cloned(),
+        })
+    }
+
+    fn lacks(&self, branch: Option<&Branch>, revision: i64, index: u64) -> bool {
+        let own = self.branch.as_ref();
+        let [number, own_number] = [branch, own].map(|one| one.map_or(0, |one| one.number));
+        if branch.map(|one| &one.id) != own.map(|one| &one.id) {
+            return number >= own_number;
+        }
+        // A change of users or leases raises only the index.
+        number > own_number || revision > self.revision || (self.index > 0 && index > self.index)
+    }
+}
+
+impl Decision {
+    /// The acceptance of the present loss, if the status has one. `known` has the branches of all copies.
+    pub fn accepting(instance: &Instance, status: &Status, known: &[Branch], incarnation: u64) -> Option<Self> {
+        let kept = Kept::Revision(status.history.fall.as_ref()?.last_kept());
+        let id = Branch::id_of(instance, status, status.cluster_id?);
+        let first = known.iter().filter(|one| one.shares_loss(&id)).min_by_key(|one| one.number).cloned();
+        Some(Self { incarnation, branch: first.unwrap_or_else(|| Branch::next(id, known)), kept })
+    }
+
+    /// The choice of a superseded host's cluster. Its store has the incarnation `since`, and the other host's `incarnation`.
+    pub fn keeping(
+        instance: &Instance,
+        status: &Status,
+        snapshots: &[Snapshot],
+        known: &[Branch],
+        [since, incarnation]: [u64; 2],
+    ) -> Option<Self> {
+        let cluster_id = status.cluster_id.filter(|_| instance.spec.hosting.is_hosted())?;
+        let id = Branch::id_of(instance, status, cluster_id);
+        let first = known.iter().filter(|one| one.shares_cluster(&id)).min_by_key(|one| one.number).cloned();
+        // Earlier releases recorded no branch for a restore, so only its time separates the snapshots from before it.
+        let restored_at = status.restored.as_ref().map(|restored| restored.at);
+        let earlier = snapshots.iter().filter(|one| Some(one.taken_at()) <= restored_at).filter_map(Snapshot::branch);
+        let branch = first.unwrap_or_else(|| Branch::next(id, earlier));
+        Some(Self { incarnation, branch, kept: Kept::Cluster { since } })
+    }
+
+    /// Whether `branch` is the chosen history or a later one.
+    fn leads_to(&self, branch: Option<&Branch>) -> bool {
+        branch.is_some_and(|branch| branch.number > self.branch.number || branch.id == self.branch.id)
+    }
+
+    fn abandons(&self, branch: Option<&Branch>) -> bool {
+        self.keeps_cluster()
+            && branch.is_some_and(|other| other.number >= self.branch.number && !other.shares_cluster(&self.branch.id))
+    }
+
+    fn keeps_cluster(&self) -> bool {
+        matches!(self.kept, Kept::Cluster { .. })
+    }
+
+    fn source(&self) -> Option<&Source> {
+        if let Kept::Source(source) = &self.kept { Some(source) } else { None }
+    }
+}
+
+impl Ancestry {
+    /// Whether there is nothing to store.
+    pub fn is_empty(&self) -> bool {
+        *self == Self::default()
+    }
+
+    /// Adds a decision, unless it is known.
+    pub fn add(&mut self, decision: Decision) {
+        if !self.decisions.contains(&decision) {
+            self.decisions.push(decision);
+            self.decisions
+                .sort_by_key(|one| (one.incarnation, one.keeps_cluster(), one.branch.number, one.branch.id.clone()));
+            self.decisions.drain(..self.decisions.len().saturating_sub(MAX_DECISIONS));
+        }
+    }
+
+    /// Adds the decisions of another copy. Either may be the older one.
+    pub fn merge(&mut self, other: &Self) {
+        for decision in &other.decisions {
+            self.add(decision.clone());
+        }
+        self.last_loss = self.last_loss.take().or_else(|| other.last_loss.clone());
+    }
+
+    /// The branches that the decisions chose. They may have no copy yet.
+    pub fn branches(&self) -> impl Iterator<Item = &Branch> {
+        self.decisions.iter().map(|decision| &decision.branch)
+    }
+
+    /// The restored data that the instance descends from, newest first.
+    pub fn sources(&self) -> impl Iterator<Item = &Source> {
+        self.in_force().filter_map(Decision::source)
+    }
+
+    /// Whether a copy has writes that the owner decided against. `index` is 0 if it is unknown.
+    pub fn rejects(&self, branch: Option<&Branch>, revision: i64, index: u64) -> bool {
+        self.after(branch).any(|decision| match &decision.kept {
+            Kept::Source(source) => source.lacks(branch, revision, index),
+            Kept::Revision(last) => revision > *last,
+            Kept::Cluster { .. } => decision.abandons(branch),
+        })
+    }
+
+    /// Whether a branch belongs to an abandoned host. Its revisions say nothing about this host's cluster.
+    pub fn abandons(&self, branch: Option<&Branch>) -> bool {
+        self.after(branch).any(|decision| decision.abandons(branch))
+    }
+
+    /// The decisions that apply to the copies of `branch`.
+    fn after(&self, branch: Option<&Branch>) -> impl Iterator<Item = &Decision> {
+        self.in_force().take_while(move |decision| decision.keeps_cluster() || !decision.leads_to(branch))
+    }
+
+    /// The decisions that no later one has reversed, newest first.
+    fn in_force(&self) -> impl Iterator<Item = &Decision> {
+        let (mut source, mut last_incarnation) = (None::<&Source>, u64::MAX);
+        self.decisions.iter().rev().filter(move |&decision| {
+            let is_reversed = source.map(|source| source.branch.as_ref()).is_some_and(|restored| {
+                if decision.keeps_cluster() { decision.abandons(restored) } else { !decision.leads_to(restored) }
+            });
+            let is_abandoned = (decision.incarnation, decision.keeps_cluster()) > (last_incarnation, false);
+            if is_reversed || is_abandoned {
+                return false;
+            }
+            source = decision.source().or(source);
+            if let Kept::Cluster { since } = decision.kept {
+                last_incarnation = since;
+            }
+            true
+        })
+    }
+}

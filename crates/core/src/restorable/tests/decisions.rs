@@ -1,0 +1,111 @@
+//! "Latest" after restores, accepted losses and abandoned hosts.
+
+use super::*;
+use crate::backup::ancestry::{Decision, Kept, Source};
+
+fn restore(snapshot: &Snapshot, number: u64) -> Decision {
+    Decision { incarnation: 0, branch: branch(number), kept: Kept::Source(Source::of(snapshot, None).unwrap().into()) }
+}
+
+fn lost(decisions: &[&Decision]) -> Cluster {
+    let mut ancestry = Ancestry::default();
+    for decision in decisions.iter().rev() {
+        ancestry.add(Decision::clone(decision));
+    }
+    Cluster::new(State::Lost).with(ancestry)
+}
+
+fn latest(snapshots: &[Snapshot], decisions: &[&Decision]) -> String {
+    verdict(&of(snapshots, &ArchiveSummary::default(), &lost(decisions)))
+}
+
+fn renamed(mut snapshot: Snapshot, id: &str) -> Snapshot {
+    id.clone_into(&mut snapshot.contents.as_mut().unwrap().position.as_mut().unwrap().branch.id);
+    snapshot
+}
+
+#[test]
+fn restore_rejects_the_data_after_its_source() {
+    let mut all = [snapshot(1, 1, 3), snapshot(2, 1, 5), snapshot(3, 1, 9), snapshot(4, 2, 1), snapshot(5, 3, 6)];
+    let back = restore(&all[1], 3);
+    assert_eq!([latest(&all[..4], &[&back]), latest(&all, &[&back])], ["p-2", "p-5"]);
+    assert_eq!(latest(&all[2..3], &[&back]), "p-3 conflict");
+    assert_eq!(verdict(&of(&all[..3], &archive(&[(1, &[(1, 9)], 12)]), &lost(&[&back]))), "p-2");
+    all[1].note(Finding::Unusable(TroubleKind::Missing, String::new()), at(9));
+    assert_eq!(latest(&all[..4], &[&back]), "p-1 snapshot_missing");
+}
+
+#[test]
+fn restore_rejects_a_change_that_kept_the_revision() {
+    let mut all = [snapshot(1, 1, 5), snapshot(2, 1, 5)];
+    all[1].contents.as_mut().unwrap().position.as_mut().unwrap().index += 1;
+    assert_eq!(latest(&all, &[&restore(&all[0], 2)]), "p-1");
+}
+
+#[test]
+fn restore_rejects_later_snapshots_of_earlier_releases() {
+    let mut all = [snapshot(1, 1, 5), snapshot(2, 1, 9)];
+    for one in &mut all {
+        one.contents.as_mut().unwrap().position = None;
+    }
+    assert_eq!(latest(&all, &[&restore(&all[0], 1)]), "p-1");
+}
+
+#[test]
+fn restored_safety_backup_reverses_the_earlier_restore() {
+    let safety = Snapshot { origin: Origin::BeforeRestore { restore: String::new() }, ..snapshot(3, 1, 9) };
+    let all = [snapshot(1, 1, 5), snapshot(2, 1, 7), safety, snapshot(4, 2, 6)];
+    let decisions = [&restore(&all[0], 2), &restore(&all[2], 3)];
+    assert_eq!([latest(&all, &decisions), latest(&all[..2], &decisions)], ["p-3", "p-2"]);
+    assert_eq!(latest(&all[..3], &[decisions[0], &restore(&all[3], 3)]), "p-1");
+}
+
+#[test]
+fn restored_moment_is_offered_without_its_snapshot() {
+    let moment = Choice::Archive { timeline: "1".to_owned(), point: point(5) }.moment();
+    let kept = Kept::Source(Source::of(&snapshot(5, 1, 5), moment.as_ref()).unwrap().into());
+    let cluster = lost(&[&Decision { incarnation: 0, branch: branch(2), kept }]);
+    assert_eq!(verdict(&of(&[], &archive(&[(1, &[(1, 9)], 9)]), &cluster)), "1@5");
+    assert_eq!(verdict(&of(&[], &archive(&[(1, &[(1, 3)], 9)]), &cluster)), "1@3 gap");
+}
+
+#[test]
+fn accepted_loss_rejects_the_lost_writes() {
+    let all = [snapshot(1, 1, 3), snapshot(2, 1, 101), snapshot(3, 2, 200)];
+    let accepted = Decision { incarnation: 0, branch: branch(2), kept: Kept::Revision(5) };
+    assert_eq!(
+        [&all[..], &all[..2], &all[1..2]].map(|left| latest(left, &[&accepted])),
+        ["p-3", "p-1", "p-2 conflict"]
+    );
+}
+
+#[test]
+fn kept_host_abandons_the_other_until_the_owner_chooses_that() {
+    let all = [snapshot(1, 1, 3), snapshot(2, 1, 9), snapshot(3, 2, 1000)];
+    let other = Decision { incarnation: 1, ..restore(&all[0], 2) };
+    let keep = Decision { incarnation: 1, branch: branch(1), kept: Kept::Cluster { since: 0 } };
+    assert_eq!([latest(&all, &[&other]), latest(&all, &[&other, &keep])], ["p-3", "p-2"]);
+    let keep_other = Decision { incarnation: 2, branch: branch(2), kept: Kept::Cluster { since: 1 } };
+    for last in [keep_other, Decision { incarnation: 2, ..restore(&all[2], 3) }] {
+        assert_eq!(latest(&all, &[&other, &keep, &last]), "p-3");
+    }
+}
+
+#[test]
+fn backups_show_a_loss_that_no_status_has() {
+    let (all, none) = ([snapshot(1, 1, 46), renamed(snapshot(2, 2, 2), "1-0-0-1")], ArchiveSummary::default());
+    let found = of(&all, &none, &Cluster::new(State::Deleted));
+    assert_eq!([verdict(&found), short(found.alternatives().next())], ["p-1", "p-2"]);
+    assert_eq!(latest(&all, &[]), "p-1 conflict");
+    assert_eq!(verdict(&of(&all, &none, &Cluster { accepted: 1, ..lost(&[]) })), "p-2");
+    let accepted = Decision { incarnation: 0, branch: all[1].branch().unwrap().clone(), kept: Kept::Revision(1) };
+    assert_eq!(latest(&all, &[&accepted]), "p-2");
+}
+
+#[test]
+fn snapshot_from_before_the_loss_was_noticed_is_not_latest() {
+    let all = [snapshot(1, 1, 46), snapshot(2, 1, 60)].map(|one| renamed(one, "1-0-0-0"));
+    let loss = r#"{"last_loss": {"branch": "1-0-0-1", "fall": {"from": 46, "to": 60, "snapshot": "p-1"}}}"#;
+    let cluster = Cluster::new(State::Deleted).with(serde_json::from_str(loss).unwrap());
+    assert_eq!(verdict(&of(&all, &ArchiveSummary::default(), &cluster)), "p-1");
+}

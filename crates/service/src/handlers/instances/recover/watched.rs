@@ -1,0 +1,92 @@
+//! Refuses a forced recovery that would lose writes which the watch of a migration has archived.
+
+use cetcd_api::{Code, Error};
+use cetcd_core::{
+    Instance, Status,
+    backup::{
+        Branch,
+        timeline::{ArchiveSummary, is_watched},
+    },
+    restorable::Omission,
+    suggestion::{RestoreStep, Suggestion},
+};
+
+use crate::{Context, Service, steps::Suggests};
+
+/// Archived writes that the survivor may lack.
+pub(crate) struct Ahead {
+    /// Whole sentences in English and in Chinese, with the command of `restore`.
+    pub text: [String; 2],
+    restore: Option<RestoreStep>,
+}
+
+impl Service {
+    /// The hosted members cannot be restored in place while they share a cluster with the source, so a person chooses.
+    pub(super) async fn require_watched_writes(&self, context: &Context, id: &str) -> Result<(), Error> {
+        let Some(instance) = self.find(context, id) else { return Ok(()) };
+        let (id, status) = (&instance.id, self.view.status(&instance.id).unwrap_or_default());
+        if surviving_revision(&instance, &status).is_none()
+            || watched(&instance, &status, self.archive_state(id).await?.summary()).timelines.is_empty()
+        {
+            return Ok(());
+        }
+        let summary = self.list_archive(id).await?.record.summary();
+        let Some(Ahead { text: [en, zh], restore }) = self.watched_beyond_survivor(&instance, &status, summary) else {
+            return Ok(());
+        };
+        let error = Error::new(
+            Code::OperationDenied,
+            format!(
+                "{en} To recover without the later writes, set `SkipArchive`. The archive keeps them until they expire, and you can restore it in place afterwards. Nothing was changed."
+            ),
+            format!(
+                "{zh}如需在不含较新写入的情况下强制恢复，请设置 `SkipArchive`。这些写入在过期前仍保留在归档中，之后仍可原地恢复。未做任何更改。"
+            ),
+        );
+        Err(restore.map(Suggestion::Restore).into_iter().fold(error, Error::suggests))
+    }
+
+    /// Compares revisions, because a watch shows no Raft indexes.
+    pub(crate) fn watched_beyond_survivor(
+        &self,
+        instance: &Instance,
+        status: &Status,
+        summary: ArchiveSummary,
+    ) -> Option<Ahead> {
+        let (kept, summary) = (surviving_revision(instance, status)?, watched(instance, status, summary));
+        let reached = summary.timelines.iter().map(|timeline| timeline.reached.revision).max()?;
+        // The watcher's spool may have the newer writes.
+        let is_spooling = summary.is_uploading && instance.spec.requests.migration.is_some();
+        if reached <= kept && !is_spooling {
+            return None;
+        }
+        let found = self.restorable_in(&instance.id, &summary);
+        let end = found.newest.iter().chain(found.alternatives()).max_by_key(|end| end.revision());
+        let restore = end.filter(|end| end.revision() > kept).map(|end| RestoreStep::of(end, Some((instance, status))));
+        let mut text = [
+            format!("The archive has revision {reached}, and the newest surviving member has revision {kept}."),
+            format!("归档已达到版本号 {reached}，最新的幸存成员的版本号为 {kept}。"),
+        ];
+        let obstacles = found.obstacles().map(Omission::text);
+        for [en, zh] in obstacles.chain(restore.iter().map(|restore| restore.advice(&instance.id))) {
+            text = [format!("{} {en}", text[0]), format!("{}{zh}", text[1])];
+        }
+        Some(Ahead { text, restore })
+    }
+}
+
+/// The revision that a forced recovery would keep, if it may lose writes and was not requested yet.
+fn surviving_revision(instance: &Instance, status: &Status) -> Option<i64> {
+    let is_busy = status.restore_under_way(instance).is_some()
+        || instance.spec.requests.recovery_asked > status.observed_generation;
+    Some(status.quorum.loss().filter(|loss| !is_busy && !loss.keeps_every_write())?.choice()?.revision)
+}
+
+/// Keeps the watched timelines of the members' history. If the source has lost data, that includes those from before.
+fn watched(instance: &Instance, status: &Status, mut summary: ArchiveSummary) -> ArchiveSummary {
+    let own = status.cluster_id.map(|cluster_id| Branch::without_loss(&Branch::id_of(instance, status, cluster_id)));
+    summary.keep_only(|one| {
+        is_watched(&one.id) && one.branch.as_ref().map(|branch| Branch::without_loss(&branch.id)) == own
+    });
+    summary
+}

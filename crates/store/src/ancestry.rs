@@ -1,0 +1,45 @@
+//! The owner's decisions about an instance's history. The record stays for as long as the backup key does.
+
+use cetcd_core::{InstanceId, backup::ancestry::Ancestry};
+
+use crate::{
+    Compare, Error, Result, Store, Txn,
+    records::{self, Decode},
+};
+
+/// The prefix of these records.
+pub const PREFIX: &str = "/ancestry/";
+const ATTEMPTS: usize = 8;
+
+impl Decode for Ancestry {}
+
+/// The key of an instance's record.
+pub fn key(id: &InstanceId) -> String {
+    format!("{PREFIX}{id}")
+}
+
+/// Reads the record. It is empty before the first decision.
+pub async fn get(store: &dyn Store, id: &InstanceId) -> Result<Ancestry> {
+    Ok(records::get::<Ancestry>(store, &key(id)).await?.map(|record| record.value).unwrap_or_default())
+}
+
+/// Adds a change of the record to `txn`, which then fails if the record has changed meanwhile.
+pub async fn changing(store: &dyn Store, id: &InstanceId, txn: Txn, change: impl FnOnce(&mut Ancestry)) -> Result<Txn> {
+    let record = records::get::<Ancestry>(store, &key(id)).await?;
+    let (mut ancestry, revision) = record.map(|record| (record.value, record.revision)).unwrap_or_default();
+    change(&mut ancestry);
+    Ok(txn.when(Compare::mod_revision(key(id), revision)).put(key(id), records::encode(&ancestry)))
+}
+
+/// Adds the decisions that were found in backup storage.
+pub async fn merge(store: &dyn Store, id: &InstanceId, found: &Ancestry) -> Result<()> {
+    if found.is_empty() {
+        return Ok(());
+    }
+    for _ in 0..ATTEMPTS {
+        if store.txn(changing(store, id, Txn::new(), |known| known.merge(found)).await?).await?.succeeded {
+            return Ok(());
+        }
+    }
+    Err(Error::Backend { doing: "update an instance's ancestry", source: "it keeps changing".into() })
+}
