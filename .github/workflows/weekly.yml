@@ -36,6 +36,33 @@ jobs:
       - uses: ./.github/actions/setup
       - run: ${{ matrix.command }}
 
+  # The log names each seed that fails.
+  new-seeds:
+    strategy:
+      fail-fast: false
+      matrix:
+        include:
+          - command: scripts/sim new 600
+            minutes: 180
+          - command: make drill SEEDS=new
+            minutes: 120
+    runs-on: ubuntu-24.04
+    timeout-minutes: ${{ matrix.minutes }}
+    container:
+      image: rust:1.95-bookworm
+      options: --privileged --init
+    steps:
+      - uses: actions/checkout@v5
+      - run: .ci/prepare
+      - uses: ./.github/actions/setup
+      - run: ${{ matrix.command }}
+      - uses: actions/upload-artifact@v6
+        if: failure()
+        with:
+          name: drill-transcripts
+          path: target/test-logs/drills
+          if-no-files-found: ignore
+
   # These start containers of their own, so they run on the virtual machine.
   containers:
     strategy:

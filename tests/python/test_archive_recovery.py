@@ -4,6 +4,7 @@ import contextlib
 import os
 import shutil
 import signal
+import time
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
@@ -15,7 +16,7 @@ from support.clients import Sdk
 from support.command import cetcd, output_of
 from support.etcd import Client, _field, _int_field, _revision
 from support.life import described
-from support.members import client_url, member_processes, wipe
+from support.members import client_url, health, member_processes, wipe
 from support.moments import Archived, state
 from support.server import NO_RATE_LIMIT, Server, needs_own_members, newest_of_each_line
 from support.waiting import until
@@ -101,7 +102,7 @@ def test_new_host_restores_the_archive(version, tmp_path):
             assert state(client) == wanted
 
 
-def lose_quorum(subject, is_survivor_behind):
+def lose_quorum(subject, is_survivor_behind, meanwhile=lambda: None):
     """Archives a last write, crashes all members and moves the data of two away. Returns the last state and their directories."""
 
     def leads(member):
@@ -122,6 +123,7 @@ def lose_quorum(subject, is_survivor_behind):
     lost = [Path(member.flag("data-dir")) for member in (follower, leader)]
     for data in lost:
         data.rename(server.data_dir / f"lost-{data.parent.name}")
+    meanwhile()
     server.start()
     return wanted, lost
 
@@ -145,6 +147,52 @@ def test_lost_quorum_is_recovered_from_a_newer_archive(policy, version, tmp_path
         assert subject.state() == wanted
         (kept,) = server.data_dir.rglob(f"aside/{subject.id}/*/member")
         assert f"rm -r {kept.parent}" in str(subject.api.extension("DescribeEtcdHealth", {"InstanceId": subject.id}))
+
+
+@contextlib.contextmanager
+def quorum_lost_and_archive_unreadable(subject):
+    """Yields the last state, which only the archive has."""
+    folder, aside = subject.server.data_dir / "backups/archive" / subject.id, subject.server.data_dir / "unreadable"
+
+    def hide():
+        processes.end_all(subject.server.data_dir)
+        folder.rename(aside)
+        folder.symlink_to(folder)
+
+    wanted, _ = lose_quorum(subject, is_survivor_behind=True, meanwhile=hide)
+    until("the loss is confirmed", lambda: "cannot come back" in health(subject.api, subject.id)["Quorum"]["Reason"], 60)
+    yield wanted
+    folder.unlink()
+    aside.rename(folder)
+
+
+def test_automatic_recovery_waits_for_an_archive_that_is_away(version, tmp_path):
+    with Server({**NO_RATE_LIMIT, "CETCD_RECOVERY_POLICY": "automatic"}) as server:
+        subject = Archived(server.start(), version, tmp_path, 3)
+        with quorum_lost_and_archive_unreadable(subject) as wanted:
+            time.sleep(40)  # the length of the outage is what is tested
+        until("the cluster serves", lambda: health(subject.api, subject.id)["Quorum"]["Holds"], 90)
+        until_idle(subject.api, subject.id, settling=90)
+        assert subject.state() == wanted
+
+
+def test_automatic_recovery_gives_up_on_the_archive_and_reports_its_timeline(version, tmp_path):
+    with Server({**NO_RATE_LIMIT, "CETCD_RECOVERY_POLICY": "automatic"}) as server:
+        subject = Archived(server.start(), version, tmp_path, 3)
+        (timeline,) = (log.parent.name for log in server.data_dir.glob(f"backups/archive/{subject.id}/*/bases"))
+        with quorum_lost_and_archive_unreadable(subject) as wanted:
+            until("the cluster serves", lambda: health(subject.api, subject.id)["Quorum"]["Holds"], 200)
+            assert "The archive may have later writes" in health(subject.api, subject.id)["Quorum"]["Reason"]
+        until(
+            "the timeline is reported",
+            lambda: f"{timeline} may have writes" in health(subject.api, subject.id)["ArchiveIntact"]["Reason"],
+            120,
+        )
+        until_idle(subject.api, subject.id, settling=90)
+        assert not subject.state()["keys"]
+        subject.api.extension("RestoreEtcdSnapshot", {"InstanceId": subject.id, "PointInTime": {"Timeline": timeline, "Latest": True}})
+        until_idle(subject.api, subject.id)
+        assert subject.state() == wanted
 
 
 def test_survivor_whose_uncommitted_tail_reaches_the_archive_is_kept(own_server, version, tmp_path):

@@ -1,11 +1,12 @@
-"""A damaged WAL beside an intact database, and the quarantine of data that no backup has."""
+"""The intact database of a member that cannot start, and the quarantine of data that no backup has."""
 
 import os
+import socket
 from pathlib import Path
 from typing import Any
 
 import pytest
-from support.changes import until_idle
+from support.changes import tasks_of, until_idle
 from support.clients import Sdk
 from support.command import cetcd, output_of
 from support.etcd import Client, etcdctl
@@ -13,7 +14,7 @@ from support.members import health, made, member_processes
 from support.server import Server
 from support.waiting import until
 from test_backups import taken
-from test_evidence import KEYS, break_a_wal_checksum, empty_the_wal, quarantined, zero_a_page
+from test_evidence import KEYS, break_a_wal_checksum, empty_the_wal, quarantined, stopped, zero_a_page
 
 
 def damaged(server: Server, version: str, folder: Path, size: int, damage: Any) -> tuple[str, Client]:
@@ -105,3 +106,70 @@ def test_damaged_database_is_not_offered_and_stays_in_quarantine(own_server: Ser
     until("the cluster serves", client.answers, 60)
     assert not client.prefix("kept/")
     assert_survives_the_next_backup(server, instance, 1)
+
+
+@pytest.mark.variant
+def test_database_older_than_the_raft_snapshot_is_recovered(own_server: Server, version: str, tmp_path: Path) -> None:
+    server, api = own_server, Sdk(own_server)
+    instance, etcd, certificates = made(server, version, tmp_path, 1)
+    api.extension("ModifyEtcdSettings", {"InstanceId": instance, "SnapshotCount": 1000})
+    until_idle(api, instance)
+    taken(api, instance, "older")
+    [member] = member_processes(server, instance).values()
+    database = Path(member.flag("data-dir")) / "member/snap/db"
+    with Client(etcd["Endpoint"], certificates) as client:
+        for key, value in KEYS.items():
+            client.put(key, value)
+        etcdctl(version, etcd["Endpoint"], certificates, "defrag")
+        before_the_power_cut = database.read_bytes()
+        for number in range(1000):
+            client.put("later", str(number))
+        with stopped(server, instance, member):
+            database.write_bytes(before_the_power_cut)
+        until("the database is saved", lambda: "was saved as the snapshot" in health(api, instance)["Quorum"]["Reason"], 60)
+        until("the cause is named", lambda: "older than the last Raft snapshot" in health(api, instance)["Quorum"]["Reason"])
+        assert next_command(server, instance) == f"cetcd recover {instance}"
+        cetcd(server, "recover", instance, "--yes")
+        until("the cluster serves", client.answers, 60)
+        assert client.prefix("kept/") == KEYS
+
+
+@pytest.mark.variant
+def test_database_is_saved_although_no_check_explains_the_crashes(own_server: Server, version: str, tmp_path: Path) -> None:
+    def lose_the_start_of_the_wal(member: Path) -> None:
+        [file] = (member / "wal").glob("*.wal")
+        file.rename(file.with_name(f"{1:016x}-{100:016x}.wal"))
+
+    instance, client = damaged(own_server, version, tmp_path, 1, lose_the_start_of_the_wal)
+    await_salvage(own_server, instance)
+    cetcd(own_server, "recover", instance, "--yes")
+    until("the cluster serves", client.answers, 60)
+    assert client.prefix("kept/") == KEYS
+
+
+@pytest.mark.variant
+@pytest.mark.parametrize("recovers_again", [False, True])
+def test_recovery_fails_if_its_survivor_keeps_crashing(own_server: Server, version: str, tmp_path: Path, recovers_again: bool) -> None:
+    server, api = own_server, Sdk(own_server)
+    instance, etcd, certificates = made(server, version, tmp_path, 1)
+    client = server.on_exit.enter_context(Client(etcd["Endpoint"], certificates))
+    client.put("kept/key", "value")
+    etcdctl(version, etcd["Endpoint"], certificates, "defrag")
+    [member] = member_processes(server, instance).values()
+    host, port = member.flag("listen-peer-urls").removeprefix("https://").split(":")
+    with stopped(server, instance, member):
+        squatter = socket.create_server((host, int(port)))
+    with squatter:
+        until("a recovery is suggested", lambda: next_command(server, instance) == f"cetcd recover {instance}", 60)
+        api.extension("RecoverEtcdInstance", {"InstanceId": instance})
+        until("the recovery ends", lambda: not tasks_of(api, instance, "process"), 60)
+        steps = str(api.extension("DescribeEtcdTaskSteps", {"TaskID": tasks_of(api, instance)[0]["TaskID"]}))
+        assert "the forced recovery failed" in steps and "address already in use" in steps
+        await_salvage(server, instance)
+        assert next_command(server, instance) == f"cetcd recover {instance}"
+        if recovers_again:
+            api.extension("RecoverEtcdInstance", {"InstanceId": instance})
+            until("the data is replaced", lambda: quarantined(server, instance), 60)
+    until("the cluster serves", client.answers, 90)
+    until_idle(api, instance, settling=60)
+    assert client.prefix("kept/") == {"kept/key": "value"}

@@ -7,7 +7,7 @@ use std::{
     sync::Arc,
 };
 
-use cetcd_backup::{About, BackupKey, Manifest, ObjectStore, Progress, Repository, SnapshotId};
+use cetcd_backup::{About, BackupKey, Manifest, ObjectStore, Progress, Repository, SnapshotId, store::Pulse};
 use cetcd_cluster::SnapshotStream;
 use cetcd_core::InstanceId;
 use futures::{FutureExt, StreamExt, TryStreamExt, future::BoxFuture, stream};
@@ -128,6 +128,7 @@ impl Archive {
         for (storage, place) in self.storages.iter().enumerate() {
             match place.objects.list(under).await {
                 Ok(listed) => {
+                    Pulse::beat(1);
                     locations.extend((!listed.is_empty()).then(|| place.name.clone()));
                     for info in listed {
                         objects.push(Object {
@@ -171,6 +172,7 @@ impl Archive {
                         None => self.read_manifest(&timeline.id, &objects[0]).await?,
                         known => known,
                     };
+                    Pulse::beat(1);
                     let whole = manifest.filter(|manifest| manifest.stored_bytes == objects[1].bytes);
                     Ok(whole.map(|manifest| (position, (manifest, objects))))
                 };
@@ -264,11 +266,14 @@ impl Archive {
         let mut parts = self.storages[object.storage].objects.read(&object.name, 0).await?;
         let mut bytes = Vec::with_capacity(usize::try_from(object.bytes).unwrap_or(0).min(MAX_BYTES));
         while let Some(part) = parts.try_next().await? {
+            // One step for each 16 KiB, however the parts are cut.
+            Pulse::beat(((bytes.len() + part.len()) >> 14) - (bytes.len() >> 14));
             bytes.extend_from_slice(&part);
             if bytes.len() > MAX_BYTES {
                 return Err(Error::damaged(&object.name, "it is larger than 128 MiB"));
             }
         }
+        Pulse::beat(1);
         Ok(bytes)
     }
 }

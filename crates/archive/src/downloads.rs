@@ -2,6 +2,7 @@
 
 use std::{collections::VecDeque, sync::Arc};
 
+use cetcd_backup::store::Pulse;
 use tokio::{sync::Semaphore, task::JoinHandle};
 
 use crate::{Archive, Error, Result, Segment, SegmentInfo, shared::REQUESTS_AT_ONCE};
@@ -53,10 +54,10 @@ impl Downloads {
             && let Some(info) = self.waiting.pop_front()
         {
             let (archive, object, requests) = (self.archive.clone(), info.object.clone(), Arc::clone(&self.requests));
-            let download = tokio::spawn(async move {
+            let download = tokio::spawn(Pulse::current().counting(async move {
                 let _turn = requests.acquire().await;
                 Box::pin(archive.get(&object)).await
-            });
+            }));
             self.started_bytes += weight(&info);
             self.started.push_back((info, Download(download)));
         }

@@ -197,7 +197,11 @@ impl ArchiveRecord {
         facts.extend(upkeep.map(|error| Fact::ArchiveUpkeepFailed { error: error.clone() }));
         let gap = self.gaps().pop();
         let is_past = |gap: &Span| now.duration_since(gap.to.time) > GAP_WARNING || self.is_replaced(&gap.timeline);
-        let is_old = facts.is_empty() && gap.as_ref().is_some_and(is_past);
+        let is_old = facts.is_empty()
+            && (gap.is_some() || !self.spared.is_empty())
+            && gap.as_ref().is_none_or(is_past)
+            && (self.spared.is_empty() || now.duration_since(since) > GAP_WARNING);
+        facts.extend(self.spared.iter().cloned().map(|timeline| Fact::ArchiveLeftByRecovery { timeline }));
         facts.extend(gap.as_ref().map(|gap| Fact::ArchiveGap { from: gap.from.time, to: gap.to.time }));
         let (holds, since) = (facts.is_empty(), gap.map_or(since, |gap| gap.from.time));
         let reason: Reason = facts.into_iter().collect();

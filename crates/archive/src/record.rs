@@ -63,6 +63,9 @@ pub struct ArchiveRecord {
     pub damaged: BTreeSet<String>,
     /// The timelines in which two writers or two members disagree.
     pub forked: BTreeSet<String>,
+    /// The timelines that may have writes which an automatic recovery left out. The size limit keeps them.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub spared: BTreeSet<String>,
     /// For each timeline, the points after which its entries do not give the cluster's data, by index.
     pub breaks: BTreeMap<String, Vec<Point>>,
     /// The instance's `data_repairs` when the newest base was taken.

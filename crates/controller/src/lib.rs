@@ -11,6 +11,7 @@
 
 mod absences;
 mod act;
+mod archive_end;
 pub mod archives;
 pub mod backups;
 mod certificate_cache;
@@ -41,6 +42,7 @@ mod targets;
 mod unrecorded;
 mod world;
 
+pub use archive_end::RecoveryArchive;
 pub use certificate_cache::CertificateCache;
 pub use certificates::{Facts, Issue, Names, PkiIssuer, Request};
 pub use driver::{Controller, Options};

@@ -185,7 +185,8 @@ pub(crate) async fn observe(
         } else {
             missing_versions(world, instance, status).await?
         },
-        // The reconciler knows these two.
+        // The reconciler knows these three.
+        archive: None,
         jobs: Vec::new(),
         snapshot_running: false,
         unobserved,

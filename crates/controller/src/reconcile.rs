@@ -24,6 +24,7 @@ use crate::{
     Error, Metrics, Result, World,
     absences::Absences,
     act::{Subject, act},
+    archive_end::ArchiveReader,
     failure::Failure,
     fence,
     halt::{self, FailedInstalls},
@@ -83,6 +84,7 @@ pub struct Reconciler {
     about: String,
     refresh: Refresh,
     jobs: Jobs,
+    archive: ArchiveReader,
     rollback: RollbackCheck,
 }
 
@@ -113,6 +115,7 @@ impl Reconciler {
             about: String::new(),
             refresh,
             jobs: Jobs::default(),
+            archive: ArchiveReader::default(),
             rollback: RollbackCheck::default(),
         }
     }
@@ -197,6 +200,7 @@ impl Reconciler {
             }
             Err(error) => return Err(error),
         };
+        self.archive.follow(&self.world, &instance.value, &status.value, &decision);
         let took = self.world.clock.now().duration_since(began).as_secs_f64();
         self.metrics.saw(&self.id, status.value.shown_phase(), &observed.issued, took);
         let Decision { rule, because, step, .. } = decision;
@@ -234,6 +238,7 @@ impl Reconciler {
         self.jobs.poll(began);
         let mut observed = observe(&self.world, &self.reading, instance, status, &mut self.memory).await?;
         self.jobs.show(&self.world, instance, status, &mut observed);
+        observed.archive = self.archive.observe(instance, status, self.world.clock.now());
         let confirms = self.world.confirms_loss;
         let is_unconfirmed = confirms && absences.confirm(&mut observed, status, began, self.world.clock.now());
         self.absences = absences;
@@ -327,6 +332,9 @@ impl Reconciler {
             && let Some(error) = self.failed_installs.note(&outcome, self.world.clock.now())
         {
             halt::fail_creation(&self.world, &subject, error).await?;
+        }
+        if matches!(action, Action::RestoreArchive { .. }) {
+            self.archive.note_request(&outcome);
         }
         if matches!(action, Action::EnableAuth | Action::DisableAuth) {
             self.memory.forget_auth();

@@ -12,7 +12,10 @@ use cetcd_core::{
     member_ports::MemberPorts,
     membership, migration,
     objects::{self, ObjectsStatus},
-    plan::{Decision, Inputs, Step, auth_is_as_wanted, has_leftovers, is_unresponsive, member_revocations, restore},
+    plan::{
+        Decision, Inputs, Step, auth_is_as_wanted, failed_recovery, has_leftovers, is_unresponsive, member_revocations,
+        restore,
+    },
     planned_stop, progress, quarantine,
     reason::Reason,
     recovery, salvage,
@@ -95,6 +98,11 @@ pub(crate) async fn record(
         let operation =
             status.value.operation.as_ref().filter(|progress| is_tidy && progress.generation == task.generation);
         let given_up = operation.and_then(|progress| progress.failure.as_ref());
+        let unrecovered = next
+            .failed_recovery
+            .as_ref()
+            .filter(|failed| task.kind == TaskKind::RecoverInstance && task.generation <= failed.generation);
+        let given_up = given_up.or(unrecovered.map(|failed| &failed.reason));
         let spec = &instance.value.spec;
         let grows = task.before.as_ref().is_some_and(|before| before.cluster.disk_size_gb < spec.cluster.disk_size_gb);
         let too_small = Some(objects::why_not_expanded(spec, &next.objects)).filter(|why| grows && !why.is_empty());
@@ -188,6 +196,7 @@ fn next_status(findings: &Findings<'_>, changing: Option<TaskKind>) -> Status {
     if observed.membership.is_some() && observed.out_of_space.is_empty() {
         next.relief = None;
     }
+    next.failed_recovery = failed_recovery(&Inputs { status: &next, ..findings.inputs });
     next.intact_databases = salvage::noted(&next, observed, now);
     next.trimmed = trim::noted(&findings.inputs);
     if next.quorum.recovery().is_none() {

@@ -8,7 +8,7 @@ use cetcd_runtime::{Endpoints, Members, Objects, Orchestrated, Orchestrator, Sof
 use cetcd_store::{Store, seal::Sealer};
 
 use crate::{
-    CertificateCache, ExternalSupport, Issue, Refreshes, Spawn, TaskMetrics,
+    CertificateCache, ExternalSupport, Issue, RecoveryArchive, Refreshes, Spawn, TaskMetrics,
     backups::{BackupMetrics, Backups, Slots},
 };
 
@@ -49,6 +49,8 @@ pub struct World {
     pub spawner: Arc<dyn Spawn>,
     /// Keeps backups.
     pub backups: Arc<dyn Backups>,
+    /// The archives, for automatic recoveries. Only the leader's controller has them.
+    pub archive: Option<Arc<dyn RecoveryArchive>>,
     /// How much is done for backups at once.
     pub slots: Arc<Slots>,
     /// What is counted of backups.

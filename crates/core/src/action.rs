@@ -277,6 +277,11 @@ pub enum Action {
         /// Which.
         ordinal: u32,
     },
+    /// Request a restore of the archive, which has entries that a forced recovery would lose.
+    RestoreArchive {
+        /// The end of the archive.
+        end: Box<crate::recovery::archive::ArchiveEnd>,
+    },
     /// Record that the cluster goes on with this member alone, since its quorum is lost. Nothing is touched yet.
     BeginRecovery {
         /// It, as it was seen.
@@ -407,6 +412,7 @@ impl Action {
             Self::RemoveMembers { .. } => "remove_members",
             Self::DisarmCorrupt => "disarm_corrupt",
             Self::EndUnresponsive { .. } => "end_unresponsive",
+            Self::RestoreArchive { .. } => "restore_archive",
             Self::BeginRecovery { .. } => "begin_recovery",
             Self::Quarantine { .. } => "quarantine",
             Self::DropQuarantined { .. } => "drop_quarantined",

@@ -438,7 +438,7 @@ fn edits(inputs: &Inputs<'_>) -> Reason {
 /// What became of a quorum that was lost.
 fn story_of_quorum(status: &Status) -> Reason {
     if let Some(story) = status.quorum.describe() {
-        story
+        salvage::instead_of_recovery(status, story)
     } else if let Some(recovered) = &status.recovered {
         Reason::from(Fact::RecoveredAt { at: recovered.at }).and(recovered.from.bound())
     } else {

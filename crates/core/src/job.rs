@@ -55,7 +55,7 @@ impl Purpose {
         }
         let maintenance = |request| {
             let is_replaced = status.restore.under_way().is_some_and(|begun| !begun.is_reversible())
-                || status.quorum.recovery().is_some();
+                || (status.quorum.recovery().is_some() && status.recovery_failure().is_none());
             status.cluster_id.filter(|_| !is_replaced).map(|cluster_id| Self::Maintenance { cluster_id, request })
         };
         let restore = |founders| {

@@ -79,8 +79,10 @@ pub struct Observed {
     pub identities: Vec<(u32, Identity)>,
     /// What members say of themselves while none serves, by ordinal; asked for only then.
     pub survivor_states: Vec<SurvivorState>,
-    /// The crash-looping members whose WAL is damaged and whose database passed the last check, by ordinal.
+    /// The crash-looping members whose database passed the last check, by ordinal.
     pub intact_databases: Vec<(u32, crate::salvage::DatabaseEnd)>,
+    /// The read of the archive, once an automatic recovery has waited for it.
+    pub archive: Option<Box<crate::recovery::archive::ArchiveRead>>,
     /// Whether the runtime has marked the members as released.
     pub released: bool,
     /// Data of its members that nothing starts from any more.

@@ -52,6 +52,7 @@ pub use self::internet::not_public;
 pub use self::maintenance::is_worthwhile;
 pub use self::membership::never_started;
 pub use self::peer_urls::edited;
+pub use self::recovery::failed_recovery;
 pub use self::restart::{LONGEST_BACK_OFF, back_off};
 pub use self::rollback::MOST_QUICK_ENDS;
 pub use self::rules::{RULES, Rule, Scope};

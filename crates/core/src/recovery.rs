@@ -3,12 +3,15 @@
 //! Only what is known to be committed outlives `--force-new-cluster`; all members agree on it as far as they know of
 //! it, so the survivor that knows of most holds all that any survivor does.
 
+pub mod archive;
 mod assess;
+mod failure;
 
 use jiff::{SignedDuration, Timestamp};
 use serde::{Deserialize, Serialize};
 
 pub use assess::assess;
+pub use failure::FailedRecovery;
 
 use crate::{
     quorum::quorum,
@@ -154,6 +157,9 @@ pub struct Survivor {
     /// The last entry in its WAL if that was read, whatever is known of the other survivors.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_entry: Option<LogEnd>,
+    /// Whether an automatic recovery chose it although the archive may have later entries.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub may_trail_archive: bool,
 }
 
 /// The position of a log's last entry, ordered as Raft orders candidates in an election.
@@ -222,6 +228,11 @@ impl QuorumLoss {
         self.listed
             && self.survivors.len() >= quorum(self.voters)
             && self.survivors.iter().all(|survivor| survivor.log_end.is_some())
+    }
+
+    /// Whether no backup can have a write that the survivors lack.
+    pub fn is_lossless(&self) -> bool {
+        self.keeps_every_write() || (self.listed && self.survivors.len() + self.strangers == self.voters)
     }
 
     /// The member that a recovery goes on with: the one that knows of most.
@@ -300,6 +311,8 @@ impl Survivor {
             Some(at) => Fact::CompleteUntil { at },
             None => Fact::LastWritesMayBeMissing,
         };
-        Reason::from(Fact::Keeps { ordinal, revision, index }).and(complete)
+        Reason::from(Fact::Keeps { ordinal, revision, index })
+            .and(complete)
+            .and(self.may_trail_archive.then_some(Fact::ArchiveMayHaveMore))
     }
 }

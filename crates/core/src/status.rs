@@ -133,9 +133,12 @@ pub struct Status {
     /// Whether the cluster has a quorum, and what is being done where it has none.
     #[serde(flatten)]
     pub quorum: QuorumState,
-    /// While no member serves: the databases of members whose WAL is damaged.
+    /// While no member serves: the databases of members that cannot start.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub intact_databases: Vec<crate::salvage::IntactDatabase>,
+    /// The last forced recovery that failed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub failed_recovery: Option<Box<crate::recovery::FailedRecovery>>,
     /// The last recovery by force that has ended.
     #[serde(default)]
     pub recovered: Option<Recovered>,

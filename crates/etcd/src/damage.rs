@@ -23,8 +23,9 @@ pub fn find(data: &Path, cancelled: &dyn Fn() -> bool) -> io::Result<Option<Stri
     let proceed = || if cancelled() { Err(io::Error::other("the check was cancelled")) } else { Ok(()) };
     let member = data.join("member");
     let logs = cetcd_wal::files(&member.join("wal"))?;
+    let mut snapshots = Snapshots::default();
     for (position, path) in logs.iter().enumerate().rev() {
-        if let Some(damage) = check_wal(path, position + 1 == logs.len(), &proceed)? {
+        if let Some(damage) = check_wal(path, position + 1 == logs.len(), &mut snapshots, &proceed)? {
             return Ok(Some(format!("the WAL file {} {damage}", path.file_name().unwrap_or_default().display())));
         }
     }
@@ -45,6 +46,9 @@ pub fn find(data: &Path, cancelled: &dyn Fn() -> bool) -> io::Result<Option<Stri
         Err(error) => Err(error),
     };
     match contents {
+        Ok(contents) if snapshots.are_ahead_of(contents.consistent_index, &member)? => {
+            Ok(Some("the database is older than the last Raft snapshot".to_owned()))
+        }
         // A new member creates its database before its WAL, but applies no entry without one.
         Ok(contents) => Ok((logs.is_empty() && contents.consistent_index > 0).then(|| "the WAL is missing".to_owned())),
         Err(error) if error.kind() == ErrorKind::InvalidData => {
@@ -84,13 +88,37 @@ fn read_database(file: &mut File, proceed: &dyn Fn() -> io::Result<()>) -> io::R
     }
 }
 
+/// The Raft snapshots that a WAL names, and its commit index.
+#[derive(Default)]
+struct Snapshots {
+    indexes: Vec<u64>,
+    commit: u64,
+}
+
+impl Snapshots {
+    /// Whether etcd would start from a snapshot that it has no database for. A power cut can leave that state:
+    /// <https://github.com/etcd-io/etcd/issues/12237>.
+    fn are_ahead_of(&self, applied: u64, member: &Path) -> io::Result<bool> {
+        let newest = self.indexes.iter().copied().filter(|index| *index <= self.commit).max().unwrap_or(0);
+        // A database that the leader sent has this name until it replaces the member's own.
+        Ok(applied < newest && !member.join(format!("snap/{newest:016x}.snap.db")).try_exists()?)
+    }
+}
+
 /// Verifies the checksum of each record. Only the newest file may end in a torn write.
-fn check_wal(path: &Path, is_newest: bool, proceed: &dyn Fn() -> io::Result<()>) -> io::Result<Option<String>> {
+fn check_wal(
+    path: &Path,
+    is_newest: bool,
+    snapshots: &mut Snapshots,
+    proceed: &dyn Fn() -> io::Result<()>,
+) -> io::Result<Option<String>> {
     let mut log = Reader::new(BufReader::new(File::open(path)?));
     let mut has_header = false;
     loop {
         proceed()?;
         match log.read() {
+            Ok(Some(Record::Snapshot { index, .. })) => snapshots.indexes.push(index),
+            Ok(Some(Record::State(state))) => snapshots.commit = snapshots.commit.max(state.commit),
             Ok(Some(record)) => has_header |= matches!(record, Record::Metadata(_)),
             Ok(None) if is_newest || !log.is_torn() => break,
             Err(cetcd_wal::Error::Io(error)) => return Err(error),
@@ -191,6 +219,17 @@ mod tests {
             assert_eq!(damage(&database(), &[torn]), "");
             assert_eq!(damage(&database(), &[torn, &wal()]), "the WAL file 0.wal has a corrupt record at offset 256");
         }
+    }
+
+    #[test]
+    fn database_may_trail_only_an_uncommitted_or_received_snapshot() {
+        let data = directory(&database(), &[]);
+        let member = data.path().join("member");
+        let trails =
+            |applied, commit| Snapshots { indexes: vec![0, 16], commit }.are_ahead_of(applied, &member).unwrap();
+        assert_eq!([trails(15, 16), trails(16, 16), trails(15, 15)], [true, false, false]);
+        fs::write(member.join("snap/0000000000000010.snap.db"), []).unwrap();
+        assert!(!trails(15, 16));
     }
 
     #[test]

@@ -66,16 +66,14 @@ fn start(data: PathBuf, launcher: Arc<dyn Launcher>) -> watch::Receiver<Findings
     tokio::task::spawn_blocking(move || {
         let started = Instant::now();
         let cancelled = || result.is_closed() || started.elapsed() > TIMEOUT;
-        let check = || {
-            let Some(damage) = launcher.find_damage(&data, &cancelled)? else { return Ok(()) };
-            result.send_modify(|findings| findings.damage = Some(damage));
-            let intact = launcher.intact_database(&data, &cancelled)?;
-            result.send_modify(|findings| findings.intact_database = intact);
-            Ok::<_, std::io::Error>(())
-        };
-        if let Err(error) = check() {
+        let unknown = |error: &std::io::Error| {
             tracing::debug!(data = %data.display(), %error, "cannot check the member's files");
-        }
+        };
+        let damage = launcher.find_damage(&data, &cancelled).inspect_err(unknown).unwrap_or_default();
+        result.send_modify(|findings| findings.damage = damage);
+        // The first check does not know every reason for which etcd rejects its files.
+        let intact = launcher.intact_database(&data, &cancelled).inspect_err(unknown).unwrap_or_default();
+        result.send_modify(|findings| findings.intact_database = intact);
     });
     findings
 }

@@ -250,7 +250,7 @@ pub struct MemberView {
     /// The damage that an offline check found in its files after its latest crash. An older agent never reports any.
     #[serde(default)]
     pub damage: Option<String>,
-    /// How far its database is, if that check found the damage only in the WAL.
+    /// How far its database is, if that check found all its pages intact.
     #[serde(default)]
     pub intact_database: Option<cetcd_core::salvage::DatabaseEnd>,
     /// Evidence of what its process is doing; `None` if that cannot be measured, and from an older agent.

@@ -7,6 +7,7 @@ mod first_step;
 mod kubernetes;
 mod leader;
 pub mod options;
+mod recovery_archive;
 mod root;
 
 use std::{
@@ -415,6 +416,7 @@ async fn world(
         leadership,
         orchestrator: None,
         objects: None,
+        archive: None,
         sealer: base.sealer.clone(),
         members,
         endpoints,

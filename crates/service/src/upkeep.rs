@@ -2,13 +2,11 @@
 //!
 //! They are generic over the owner of the [`Service`](crate::Service): the gateway, or a client in the simulation.
 
-mod archive_recovery;
 mod expiry;
 mod patching;
 
 use std::time::Duration;
 
-pub use archive_recovery::ArchiveRecovery;
 pub use expiry::Expiry;
 pub use patching::Patching;
 

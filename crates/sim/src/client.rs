@@ -438,7 +438,7 @@ impl Client {
     }
 
     /// Runs `work`, and lets the view catch up before each of its steps. No other task would poll the view.
-    async fn following<T>(&self, work: impl Future<Output = T>) -> T {
+    pub(crate) async fn following<T>(&self, work: impl Future<Output = T>) -> T {
         let mut work = pin!(work);
         poll_fn(|context| {
             let _ = self.0.follow.lock().unwrap_or_else(PoisonError::into_inner).as_mut().poll(context);

@@ -63,10 +63,12 @@ pub enum Fault {
     Edited(Edit),
     /// An instance is deleted in the middle of it all.
     Deleted,
+    /// The quorum is lost while the archive is slow, away or broken. The seed chooses this, so it is never drawn.
+    ArchiveSlow,
 }
 
 /// Every one with its part in the draw. There is not always something that it can befall.
-pub(crate) const FAULTS: [(Fault, u64); 37] = [
+pub(crate) const FAULTS: [(Fault, u64); 38] = [
     (Fault::MemberKilled, 180),
     (Fault::InstanceKilled, 60),
     (Fault::EndpointKilled, 50),
@@ -104,6 +106,7 @@ pub(crate) const FAULTS: [(Fault, u64); 37] = [
     (Fault::Edited(Edit::Promoted), 260),
     (Fault::Edited(Edit::FlagCleared), 30),
     (Fault::Deleted, 10),
+    (Fault::ArchiveSlow, 0),
 ];
 
 /// How often each happened.

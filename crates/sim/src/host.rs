@@ -66,6 +66,8 @@ pub(crate) struct Host {
     pub storage: crate::storage::Storage,
     /// The copies that restores have on the machine, by restore.
     pub fetched: BTreeMap<String, Contents>,
+    /// The archive, in scenarios that model one.
+    pub archive: Option<crate::slow_archive::Model>,
     /// Slow calls, and those of them that hang.
     pub slow: crate::jobs::SlowCalls,
     /// The Kubernetes objects of the only instance, in scenarios that model them.

@@ -52,6 +52,7 @@ mod schedule;
 pub mod services;
 mod settled;
 mod sim;
+mod slow_archive;
 mod snapshot;
 pub mod storage;
 mod tasks;

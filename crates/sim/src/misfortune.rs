@@ -127,7 +127,7 @@ impl State {
             Fault::AuthTurned => self.turn_auth_by_hand(),
             Fault::Edited(edit) => self.edit_some_members(edit),
             // These are the schedule's.
-            Fault::Crashed | Fault::Deleted | Fault::Released | Fault::StoreOlder => {}
+            Fault::Crashed | Fault::Deleted | Fault::ArchiveSlow | Fault::Released | Fault::StoreOlder => {}
         }
     }
 

@@ -77,6 +77,9 @@ const MOST_STEPS: u64 = 200_000;
 /// for operations.
 const RESTORES_IN: u64 = 10;
 
+/// Of so many seeds, one begins with a quorum loss and a [slow archive](crate::slow_archive).
+const SLOW_ARCHIVE_IN: u64 = 20;
+
 /// Users wait while this many requests are open. The handlers serve one instance's changes in turn, so more would only
 /// queue up and take the controller's share of the steps.
 const MOST_CALLS: usize = 3;
@@ -99,7 +102,8 @@ pub(crate) const OF_FORMER_RELEASE: &str = "has members as an earlier release st
 /// Runs the scenario of `seed`: a storm, then calm until all is as wanted, then a deletion of everything.
 pub fn run(seed: u64, options: Options) -> Result<Outcome, Box<Failure>> {
     let sim = Sim::new(seed, options.flaw, options.trace);
-    if sim.state().rng.chance(500) {
+    let has_slow_archive = seed % SLOW_ARCHIVE_IN == 7;
+    if sim.state().rng.chance(500) || has_slow_archive {
         sim.recover_automatically();
     }
     let has_backups = seed.is_multiple_of(RESTORES_IN);
@@ -112,7 +116,8 @@ pub fn run(seed: u64, options: Options) -> Result<Outcome, Box<Failure>> {
         operates: seed % RESTORES_IN == 1,
         abandoned: BTreeSet::new(),
     };
-    let outcome = scenario.run();
+    let recovered = if has_slow_archive { crate::slow_archive::run(&scenario.sim) } else { Ok(()) };
+    let outcome = recovered.and_then(|()| scenario.run());
     let mut violations = scenario.sim.violations();
     violations.extend(outcome.err());
     let trace = scenario.sim.trace_lines();

@@ -76,6 +76,8 @@ pub enum Flaw {
     HidesDivergence,
     /// The store drops the record that a cluster served during a restore, so a quorum loss waives the safety backup.
     ForgetsThatClusterServed,
+    /// A slow read of the archive reports no progress.
+    HidesArchiveProgress,
 }
 
 /// Everything that changes.
@@ -170,6 +172,7 @@ impl Sim {
             software: Arc::new(fakes::SimMembers(self.clone())),
             orchestrator: None,
             objects: None,
+            archive: Some(Arc::new(crate::slow_archive::SimArchive(self.clone()))),
             leadership: Arc::new(cetcd_core::epoch::SoleLeader::default()),
             reader: Arc::new(fakes::SimEtcd(self.clone())),
             admin: Arc::new(fakes::SimEtcd(self.clone())),

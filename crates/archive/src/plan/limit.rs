@@ -24,7 +24,10 @@ pub fn cut<'a>(record: &ArchiveRecord, catalog: &'a Catalog) -> Option<Cut<'a>> 
     let limit = record.max_bytes()?;
     let counts = |timeline: &&Timeline| {
         let is_rival = record.timelines.iter().any(|summary| summary.id == timeline.id && summary.is_rival);
-        record.owned.contains(&timeline.id) && !is_rival && !record.is_dropped(&timeline.id)
+        record.owned.contains(&timeline.id)
+            && !is_rival
+            && !record.spared.contains(&timeline.id)
+            && !record.is_dropped(&timeline.id)
     };
     let timelines: Vec<&Timeline> = catalog.timelines.iter().filter(counts).collect();
     let bytes = |timeline: &Timeline| timeline.objects().map(|object| object.bytes).sum::<u64>();

@@ -62,6 +62,12 @@ impl ArchiveRecord {
         self.current = Some(current);
     }
 
+    /// Keeps the current timeline from the size limit if `recovered` ended it without its last writes.
+    pub fn spare_after(&mut self, recovered: &cetcd_core::recovery::Recovered) {
+        let ended = self.current.as_ref().filter(|current| current.recovered_at != Some(recovered.at));
+        self.spared.extend(ended.filter(|_| recovered.from.may_trail_archive).map(|current| current.timeline.clone()));
+    }
+
     fn inherit(&mut self) {
         let foreign = self.timelines.iter().filter(|timeline| !self.owned.contains(&timeline.id));
         self.inherited = Some(foreign.map(|timeline| (timeline.id.clone(), timeline.reached.revision)).collect());
@@ -87,6 +93,7 @@ impl ArchiveRecord {
         }
         (self.spans, self.scan) = (catalog.spans(), scan);
         self.damaged.retain(|name| catalog.has(name));
+        self.spared.retain(|id| self.timelines.iter().any(|timeline| timeline.id == *id));
         self.forked.retain(|timeline| catalog.timeline(timeline).is_some());
     }
 

@@ -8,7 +8,7 @@ use std::collections::VecDeque;
 use futures::{StreamExt, TryStreamExt, stream::FuturesUnordered};
 use opendal::{Entry, Operator};
 
-use super::{ARCHIVES, ObjectInfo, classify::classify, is_listed, most_listed, remote::info};
+use super::{ARCHIVES, ObjectInfo, Pulse, classify::classify, is_listed, most_listed, remote::info};
 use crate::{Error, Result};
 
 const PAGE: usize = 1000;
@@ -61,6 +61,7 @@ impl Listing<'_> {
         // Objects with other names are not ours.
         if entry.metadata().is_file() && is_listed(self.prefix, entry.path()) {
             found.push(info(entry.path().to_owned(), entry.metadata(), &self.doing())?);
+            Pulse::beat(usize::from(found.len().is_multiple_of(SAMPLE)));
         }
         let most = most_listed(self.prefix);
         if found.len() > most {

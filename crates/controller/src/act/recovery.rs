@@ -5,7 +5,7 @@ use cetcd_core::{
     member::Start,
     plan::AGAIN_AFTER,
     quarantine::label,
-    recovery::{QuorumState, Recovered, Recovery, Survivor},
+    recovery::{QuorumState, Recovered, Recovery, Survivor, archive::ArchiveEnd},
     status::Replaced,
 };
 use cetcd_runtime::Stop;
@@ -19,6 +19,12 @@ pub(super) async fn begin(world: &World, subject: &Subject<'_>, from: &Survivor)
     let recovery = Recovery { from: from.clone(), began_at: world.clock.now(), forced_at: None };
     status.quorum = QuorumState::Recovering(recovery);
     write_status(world, subject, &status).await
+}
+
+/// The restore is desired state, so the service writes it.
+pub(super) async fn restore_archive(world: &World, subject: &Subject<'_>, end: &ArchiveEnd) -> Result<()> {
+    let archive = required(world.archive.as_ref(), "the archive")?;
+    Ok(archive.restore(&subject.instance.value, end).await?)
 }
 
 /// Moves the data of members to where it is kept and nothing starts from it. One that still runs is ended at once: its

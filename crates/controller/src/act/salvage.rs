@@ -1,4 +1,4 @@
-//! Stores the intact database of a member whose WAL is damaged.
+//! Stores the intact database of a member that cannot start.
 
 use cetcd_core::{
     Event,

@@ -102,6 +102,7 @@ pub fn of_action(
         Action::BackUpReplaced => restore(RestoreStep::ReplacedKept),
         Action::RestoreMembers { .. } => restore(RestoreStep::Data),
         Action::CheckRestored => restore(RestoreStep::Checked),
+        Action::RestoreArchive { .. } => recovery(RecoveryStep::FromArchive),
         Action::BeginRecovery { from } => recovery(RecoveryStep::Begun).member(from.ordinal),
         Action::ForceNewCluster { ordinal } => recovery(RecoveryStep::Forced).member(*ordinal),
         Action::EndRecovery { forced } => recovery(if *forced { RecoveryStep::Done } else { RecoveryStep::NotNeeded }),

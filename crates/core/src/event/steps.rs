@@ -66,6 +66,8 @@ steps! {
         Done = "done",
         /// A quorum came back before anything was forced.
         NotNeeded = "not_needed",
+        /// The archive is restored instead.
+        FromArchive = "from_archive",
     }
     /// A step of a restore.
     RestoreStep {

@@ -33,7 +33,7 @@ fn goal(inputs: &Inputs<'_>) -> Option<Goal> {
 pub(super) fn run(inputs: &Inputs<'_>) -> Option<Plan> {
     let finishes = goal(inputs)? == Goal::Finish;
     // The source may be serving where cetcd cannot see it, so no policy starts a recovery.
-    let may_recover = finishes && inputs.instance.spec.requests.recovery_asked > inputs.status.observed_generation;
+    let may_recover = finishes && inputs.status.is_recovery_requested(inputs.instance);
     let plan = certificates::renew(inputs)
         .or_else(|| recovery::go_on(inputs))
         .or_else(|| restart::dead_members(inputs))

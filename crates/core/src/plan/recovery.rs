@@ -6,13 +6,18 @@
 //! ```
 
 use super::{
-    Action, Fact, Inputs, ObservedMember, Plan, Process, Reason, SignedDuration, certificates, internet, objects,
-    restart,
+    Action, Fact, Inputs, ObservedMember, Plan, Process, Reason, SignedDuration, certificates, corrupt, internet,
+    objects, restart,
 };
-use crate::{membership::STRANGER_GRACE, recovery};
-
-/// An automatic recovery gives the service this long to request a restore instead, if the archive is newer.
-const ARCHIVE_GRACE: SignedDuration = SignedDuration::from_secs(10);
+use crate::{
+    membership::STRANGER_GRACE,
+    migration::Migration,
+    recovery::{
+        self, FailedRecovery, QuorumLoss, Survivor,
+        archive::{self, Source},
+    },
+    salvage::is_repaired,
+};
 
 /// How long a member that was started with force, or came back after it, may take to serve before that is done again.
 pub const FORCED_ONCE_IN: SignedDuration = SignedDuration::from_secs(120);
@@ -59,6 +64,10 @@ pub(super) fn go_on(inputs: &Inputs<'_>) -> Option<Plan> {
     if !inputs.can_start(record) {
         return Some(restart::missing(inputs));
     }
+    let saving = salvage(inputs).filter(|_| Migration::with_source(inputs.instance, inputs.status).is_none());
+    if saving.is_some() && inputs.observed.job_like(&Action::SalvageDatabase { ordinal }).is_some() {
+        return saving;
+    }
     let due_again = recovery.forced_at.map(|at| at.saturating_add(FORCED_ONCE_IN).unwrap_or(inputs.now));
     if due_again.is_none_or(|at| at <= inputs.now) {
         return act(Action::ForceNewCluster { ordinal });
@@ -69,7 +78,7 @@ pub(super) fn go_on(inputs: &Inputs<'_>) -> Option<Plan> {
         return act(Action::RestartMembers { ordinals: due });
     }
     // With certificates that do not hold it cannot be observed to serve.
-    certificates::deliver(inputs).or_else(|| {
+    saving.or_else(|| certificates::deliver(inputs)).or_else(|| {
         let because = Reason::from(Fact::ContinuesWith { ordinal }).and(Fact::SurvivorStarts { ordinal });
         Some(Plan::wait(until.or(due_again), because))
     })
@@ -79,7 +88,43 @@ fn gone(ordinal: u32) -> Plan {
     Plan::wait(None, Fact::SurvivorLostItsData { ordinal })
 }
 
-/// Stores the intact database of a member whose WAL is damaged. The member is not restarted meanwhile.
+/// Returns the next value of [`Status::failed_recovery`](crate::Status::failed_recovery).
+pub fn failed_recovery(inputs: &Inputs<'_>) -> Option<Box<FailedRecovery>> {
+    let Inputs { instance, status, observed, now, .. } = *inputs;
+    let recovery = status.quorum.recovery();
+    if let Some((failed, recovery)) = status.recovery_failure().zip(recovery) {
+        let runs = status.member(recovery.from.ordinal).is_some_and(|record| is_repaired(record, observed, now));
+        return Some(Box::new(FailedRecovery { began_at: failed.began_at.filter(|_| !runs), ..failed.clone() }));
+    }
+    let Some(reason) = why_it_cannot_finish(inputs) else {
+        return status.failed_recovery.clone().filter(|_| status.observed_generation < instance.generation);
+    };
+    let began_at = recovery.map(|recovery| recovery.began_at);
+    Some(Box::new(FailedRecovery { generation: instance.generation, began_at, at: now, reason }))
+}
+
+fn why_it_cannot_finish(inputs: &Inputs<'_>) -> Option<Reason> {
+    let Inputs { instance, status, observed, .. } = *inputs;
+    let is_forced = status.quorum.recovery().is_some_and(|recovery| recovery.forced_at.is_some());
+    let has_no_survivor =
+        status.is_recovery_requested(instance) && status.quorum.loss().is_some_and(|loss| loss.survivors.is_empty());
+    let is_wanted = status.quorum.recovery().is_some() || has_no_survivor;
+    if !is_wanted || observed.unobserved.is_some() || status.restore_under_way(instance).is_some() {
+        return None;
+    }
+    let mut crashing = Vec::new();
+    for (record, member) in inputs.observed_members() {
+        if (is_forced || has_no_survivor) && corrupt::is_hopeless(inputs, record, member) {
+            crashing.push(record.ordinal);
+        } else if !member.data.is_absent() || member.process.may_run() {
+            return None;
+        }
+    }
+    let cause = if crashing.is_empty() { Fact::AllDataMissing.into() } else { inputs.why_down(&crashing) };
+    Some(Reason::from(Fact::RecoveryFailed).and(cause))
+}
+
+/// Stores the intact database of a member that cannot start. The member is not restarted meanwhile.
 pub(super) fn salvage(inputs: &Inputs<'_>) -> Option<Plan> {
     let found = inputs.status.salvage().filter(|found| found.snapshot.is_none() && inputs.serving().is_empty())?;
     let (ordinal, member) = (found.ordinal, inputs.observed.member(found.ordinal)?);
@@ -91,7 +136,7 @@ pub(super) fn salvage(inputs: &Inputs<'_>) -> Option<Plan> {
 /// Begins a recovery, where no member has served for a while and it is desired: by policy only where no restart can help,
 /// on request wherever a member is left. Dead members have been restarted when this is asked.
 pub(super) fn begin(inputs: &Inputs<'_>) -> Option<Plan> {
-    let asked = inputs.instance.spec.requests.recovery_asked > inputs.status.observed_generation;
+    let asked = inputs.status.is_recovery_requested(inputs.instance);
     // From an earlier observation: one alone may be of a moment between two leaders.
     inputs.status.quorum.loss()?;
     let loss = recovery::assess(inputs.status, inputs.observed, inputs.now)?;
@@ -113,19 +158,39 @@ pub(super) fn begin(inputs: &Inputs<'_>) -> Option<Plan> {
     if stopped.any(|(record, _)| !inputs.can_start(record)) {
         return Some(restart::missing(inputs));
     }
+    if inputs.status.restore_under_way(inputs.instance).is_some_and(|restore| restore.recovery.is_some()) {
+        return None;
+    }
     let choice = loss.choice()?;
-    let waited = if !asked && loss.costs_nothing() {
-        STRANGER_GRACE
-    } else if !asked && inputs.instance.spec.meta.archive_days.is_some() && !loss.keeps_every_write() {
-        loss.patience() + ARCHIVE_GRACE
-    } else {
-        loss.patience()
-    };
+    let waited = if !asked && loss.costs_nothing() { STRANGER_GRACE } else { loss.patience() };
     let until = loss.unchanged_since().saturating_add(waited).unwrap_or(inputs.now);
     if inputs.now < until {
         return Some(Plan::wait(Some(until), loss.describe().and(Fact::MembersMayReturn)));
     }
     // Members that present expired certificates refuse the control plane, and may serve among themselves.
     let undelivered = certificates::deliver(inputs).filter(|_| !asked);
-    Some(undelivered.unwrap_or_else(|| Action::BeginRecovery { from: choice.clone() }.because(loss.describe())))
+    // The handler of a request has compared the archive already. A restore replaces the data anyway.
+    let needs_archive = !asked
+        && inputs.instance.spec.meta.archive_days.is_some()
+        && !loss.is_lossless()
+        && inputs.status.restore_under_way(inputs.instance).is_none();
+    undelivered
+        .or_else(|| needs_archive.then(|| compare_archive(inputs, &loss, choice)))
+        .or_else(|| Some(Action::BeginRecovery { from: choice.clone() }.because(loss.describe())))
+}
+
+/// Chooses between the archive and the best survivor.
+fn compare_archive(inputs: &Inputs<'_>, loss: &QuorumLoss, choice: &Survivor) -> Plan {
+    let warning = |doubt: Reason| Reason::from((!doubt.is_empty()).then_some(Fact::ArchiveMayHaveMore)).and(doubt);
+    match archive::choose(inputs.observed.archive.as_deref(), choice) {
+        Source::Undecided(doubt) => Plan::wait(None, Reason::from(Fact::ReadsArchive).and(doubt)),
+        Source::Archive(end, doubt) => {
+            let because = Reason::from(Fact::ArchiveIsNewer { index: end.entry.index }).and(warning(doubt));
+            Action::RestoreArchive { end: Box::new(end.clone()) }.because(because)
+        }
+        Source::Survivor(doubt) => {
+            let from = Survivor { may_trail_archive: !doubt.is_empty(), ..choice.clone() };
+            Action::BeginRecovery { from }.because(loss.describe().and(warning(doubt)))
+        }
+    }
 }

@@ -395,8 +395,8 @@ pub const RULES: &[Rule] = &[
     rule(
         "salvage",
         Hosted,
-        "Saving the intact database of a member whose WAL is damaged, because no other member has that data.",
-        "成员的 WAL 已损坏且其他成员没有这些数据时，保存其完好的数据库。",
+        "Saving the intact database of a member that cannot start, because no other member has that data.",
+        "成员无法启动且其他成员没有这些数据时，保存其完好的数据库。",
         recovery::salvage,
     ),
     rule(

@@ -49,6 +49,7 @@ fn well() -> (Instance, Status, Observed) {
     let observed = Observed {
         comparisons: Vec::new(),
         intact_databases: Vec::new(),
+        archive: None,
         may_replay_log: false,
         is_comparing_keys: false,
         users: None,

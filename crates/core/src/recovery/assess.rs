@@ -44,10 +44,10 @@ pub fn assess(status: &Status, observed: &Observed, now: Timestamp) -> Option<Qu
         let data = member.is_some_and(|member| member.data.is_present());
         let doubt = member.is_some_and(|member| member.data.doubt().is_some());
         let runs = member.is_some_and(|member| member.process == Process::Running);
-        // A forced start would fail on that WAL too.
-        let has_damaged_wal = status.intact_databases.iter().any(|one| one.ordinal == record.ordinal);
+        // A forced start would fail on those files too.
+        let cannot_start = status.intact_databases.iter().any(|one| one.ordinal == record.ordinal);
         match survivor_state(record) {
-            Some(survivor_state) if data && !has_damaged_wal && !survivor_state.learner && !is_learner(record) => {
+            Some(survivor_state) if data && !cannot_start && !survivor_state.learner && !is_learner(record) => {
                 loss.survivors.push(Survivor {
                     ordinal: record.ordinal,
                     index: survivor_state.index,
@@ -56,6 +56,7 @@ pub fn assess(status: &Status, observed: &Observed, now: Timestamp) -> Option<Qu
                     led: survivor_state.led,
                     log_end: survivor_state.log_end,
                     last_entry: survivor_state.log_end,
+                    may_trail_archive: false,
                 });
             }
             // A process that goes on without its directory has its vote until it ends.
@@ -68,6 +69,12 @@ pub fn assess(status: &Status, observed: &Observed, now: Timestamp) -> Option<Qu
         if entry(record).is_some_and(|peer| !peer.urls.iter().any(|url| record.is_at(url))) {
             loss.misplaced.push(record.ordinal);
         }
+    }
+    // A forced start on damaged files would fail after the sound members were quarantined.
+    let is_damaged = |one: &Survivor| observed.member(one.ordinal).is_some_and(|member| member.bad_data.is_some());
+    if !loss.survivors.iter().all(is_damaged) {
+        loss.unresponsive.extend(loss.survivors.extract_if(.., |one| is_damaged(one)).map(|one| one.ordinal));
+        loss.unresponsive.sort_unstable();
     }
     let ours: Vec<u64> = status.members.iter().filter_map(|record| Some(entry(record)?.id)).collect();
     for peer in listed.unwrap_or_default().iter().filter(|peer| !peer.learner && !ours.contains(&peer.id)) {

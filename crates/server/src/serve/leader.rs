@@ -13,7 +13,7 @@ use cetcd_driver::{Driver, Group, Next, Task};
 use cetcd_gateway::Gateway;
 use cetcd_service::{
     Service,
-    upkeep::{self, ArchiveRecovery, Expiry, Patching},
+    upkeep::{self, Expiry, Patching},
 };
 use cetcd_store::{
     Store,
@@ -22,6 +22,7 @@ use cetcd_store::{
 use tokio::{sync::oneshot, time::timeout};
 use tokio_util::sync::CancellationToken;
 
+use super::recovery_archive::ThroughService;
 use crate::{metering::Meter, settings::Settings};
 
 /// How long the first observation of every instance is waited for: one that cannot be observed must not keep the others from
@@ -54,8 +55,9 @@ impl Leader {
     pub async fn lead(&self, end: &CancellationToken) {
         let (work, (observed, first_observation)) = (Group::default(), oneshot::channel());
         let view = Arc::clone(&self.gateway.service().view);
-        let controller =
-            Controller::new(self.world.clone(), view, self.metrics.clone(), cetcd_controller::Options::default());
+        let archive = ThroughService { gateway: self.gateway.clone(), clock: Arc::clone(&self.world.clock) };
+        let world = World { archive: Some(Arc::new(archive)), ..self.world.clone() };
+        let controller = Controller::new(world, view, self.metrics.clone(), cetcd_controller::Options::default());
         work.spawn(controller.run(end.clone(), observed));
         if self.world.leadership.is_elected() {
             let (view, store) = (Arc::clone(&self.gateway.service().view), Arc::clone(&self.world.store));
@@ -95,10 +97,6 @@ impl Leader {
         let interval = Duration::from_secs(self.settings.backup.archive_test_seconds);
         let tests = ArchiveTests::new(self.world.clone(), view, backups, interval);
         work.spawn(Driver::new("archive tests", move || tests.clone()).run(end.clone()));
-        if self.world.policies.automatic_recovery {
-            let recovery = ArchiveRecovery::new(self.gateway.clone(), Arc::clone(&self.world.clock));
-            work.spawn(Driver::new("archive recovery", move || recovery.clone()).run(end.clone()));
-        }
         self.upkeep(end).await;
         work.join().await;
     }

@@ -6,13 +6,14 @@ use std::{
 };
 
 use async_trait::async_trait;
-use cetcd_controller::backups::{BackupError, Backups, Cause, Source, Taken};
+use cetcd_controller::backups::{BackupError, Backups, Cause, Source, Stager, Taken};
 use cetcd_core::{
-    EtcdVersion, InstanceId,
+    EtcdVersion, Instance, InstanceId,
     backup::{
-        Contents, Finding, RestoreTestReport, Snapshot, TroubleKind,
+        Contents, Finding, Moment, RestoreTestReport, Snapshot, TroubleKind,
         location::{Sighting, find},
     },
+    instance::Restore,
 };
 
 use super::{SimEtcd, refused, time_of};
@@ -163,6 +164,18 @@ impl Backups for SimBackups {
     async fn fetch(&self, snapshot: &Snapshot, restore: &str) -> Result<(), BackupError> {
         let apply = |state: &mut State| state.copy_to_machine(snapshot, restore).map(drop);
         self.effect("fetch a snapshot of", &snapshot.instance, apply, |_| {}).await
+    }
+
+    async fn rebuild(
+        &self,
+        instance: &Instance,
+        restore: &Restore,
+        moment: &Moment,
+        _: &dyn cetcd_runtime::Software,
+        _: Option<&dyn Stager>,
+    ) -> Result<(Snapshot, bool), BackupError> {
+        let apply = |state: &mut State| Ok((state.rebuild(instance, restore, moment)?, false));
+        self.effect("replay the archive of", &instance.id, apply, |_| {}).await
     }
 
     async fn fetched(&self, snapshot: &Snapshot, restore: &str) -> Result<PathBuf, BackupError> {

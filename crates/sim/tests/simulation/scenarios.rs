@@ -122,3 +122,11 @@ fn data_that_cannot_be_read_is_not_lost_and_taking_it_for_lost_is_caught() {
     let failure = caught(Flaw::DoubtIsLoss);
     assert!(failure.violations[0].contains("though its data is sound"), "{failure}");
 }
+
+#[test]
+#[ignore = "second tier"]
+fn a_recovery_that_gives_up_on_a_slow_archive_is_caught() {
+    let options = Options { flaw: Flaw::HidesArchiveProgress, trace: false };
+    let failure = (7..2000).step_by(20).find_map(|seed| scenario::run(seed, options).err()).unwrap();
+    assert!(failure.violations[0].contains("archived writes"), "{failure}");
+}

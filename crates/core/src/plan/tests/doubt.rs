@@ -43,7 +43,10 @@ fn touches(action: &Action, ordinal: u32) -> bool {
         | Action::AddToCluster { ordinal: other }
         | Action::EndUnresponsive { ordinal: other } => *other == ordinal,
         // They decide about everybody's data.
-        Action::BeginRecovery { .. } | Action::ForceNewCluster { .. } | Action::BeginRestore => true,
+        Action::BeginRecovery { .. }
+        | Action::RestoreArchive { .. }
+        | Action::ForceNewCluster { .. }
+        | Action::BeginRestore => true,
         _ => false,
     }
 }

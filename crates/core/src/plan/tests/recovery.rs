@@ -6,11 +6,15 @@ use std::collections::HashSet;
 use super::super::{Action, Step};
 use crate::{
     Instance, Status,
+    backup::Moment,
     observed::{Health, Observed, ObservedEndpoint, ObservedMember, Peer, Process, Serving, SurvivorState},
     policies::Policies,
     presence::Presence,
     quorum::quorum,
-    recovery::{QuorumLoss, QuorumState, Recovery, Survivor},
+    recovery::{
+        LogEnd, QuorumLoss, QuorumState, Recovery, Survivor,
+        archive::{ArchiveEnd, ArchiveRead, Finding},
+    },
     testing::{self, Given, at, client},
 };
 
@@ -403,4 +407,52 @@ fn a_member_that_never_started_does_not_make_the_loss_of_a_quorum_final() {
     let (instance, status, mut observed) = state.build();
     observed.survivor_states[0].peers[1].started = false;
     assert!(matches!(loss(&[]).given().plan(&instance, &status, &observed, at(NOW)), Step::Wait { .. }));
+}
+
+/// The source that an automatic recovery chooses for a survivor at index 7.
+fn source(read: Option<ArchiveRead>) -> &'static str {
+    let state = loss(&[Kind::Lost, Kind::Left(7), Kind::Lost]);
+    let (mut instance, status, mut observed) = state.build();
+    (instance.spec.meta.archive_days, observed.archive) = (Some(7), read.map(Box::new));
+    match state.given().plan(&instance, &status, &observed, at(NOW + 3600)) {
+        Step::Wait { .. } => "undecided",
+        Step::Act(Action::RestoreArchive { .. }) => "archive",
+        Step::Act(Action::BeginRecovery { from }) if from.may_trail_archive => "survivor, with a warning",
+        Step::Act(Action::BeginRecovery { .. }) => "survivor",
+        other => panic!("{other:?}"),
+    }
+}
+
+#[test]
+fn automatic_recovery_waits_for_the_archive_until_the_read_stalls() {
+    let read = |index, obstacle: Option<&str>, idle| {
+        let moment = Moment { timeline: "1-a".to_owned(), time: at(NOW), index, revision: None };
+        let end = Some(ArchiveEnd { moment, entry: LogEnd { term: 2, index } });
+        let finding = Some(Finding { end, obstacle: obstacle.map(str::to_owned), reached: index });
+        ArchiveRead { finding, idle: jiff::SignedDuration::from_secs(idle), ..ArchiveRead::default() }
+    };
+    assert_eq!(source(None), "undecided");
+    for (read, expected) in [
+        (read(7, None, 0), "survivor"),
+        (read(8, None, 0), "archive"),
+        (ArchiveRead { after: 9, ..read(7, None, 0) }, "undecided"),
+        (ArchiveRead { finding: None, ..read(0, None, 119) }, "undecided"),
+        (ArchiveRead { finding: None, ..read(0, None, 120) }, "survivor, with a warning"),
+        (read(8, Some("a gap"), 119), "undecided"),
+        (read(8, Some("a gap"), 120), "archive"),
+        (read(7, Some("a gap"), 120), "survivor, with a warning"),
+        (ArchiveRead { was_tried: true, ..read(8, None, 0) }, "survivor, with a warning"),
+    ] {
+        assert_eq!(source(Some(read.clone())), expected, "{read:?}");
+    }
+}
+
+#[test]
+fn lossless_recovery_does_not_wait_for_the_archive() {
+    let state = loss(&[Kind::Left(7)]);
+    let (mut instance, status, mut observed) = state.build();
+    instance.spec.meta.archive_days = Some(7);
+    observed.survivor_states[0].peers.push(Peer { id: 99, urls: Vec::new(), learner: false, started: false });
+    let step = state.given().plan(&instance, &status, &observed, at(NOW + 3600));
+    assert!(matches!(&step, Step::Act(Action::BeginRecovery { from }) if !from.may_trail_archive), "{step:?}");
 }

@@ -36,7 +36,7 @@ const ASK_WITHIN: Duration = Duration::from_secs(2);
 
 impl Service {
     /// Whether the instance is known to have authentication on, or had it until a restore turned it off.
-    pub(super) async fn had_auth(&self, context: &Context, id: &InstanceId) -> bool {
+    pub(crate) async fn had_auth(&self, context: &Context, id: &InstanceId) -> bool {
         let Some(instance) = self.find(context, id.as_str()) else {
             return matches!(self.original_settings(context, id), Original::Known(extras) if extras.auth);
         };

@@ -231,9 +231,10 @@ fn rule(state: &State, plan: &Step) -> Result<(), &'static str> {
         | Action::CheckRestored
         | Action::Bootstrap { .. }
         | Action::LatchCluster { .. } => Err("a cluster is founded once"),
-        Action::BeginRecovery { .. } | Action::ForceNewCluster { .. } | Action::EndRecovery { .. } => {
-            Err("nobody asked for going on without a quorum")
-        }
+        Action::BeginRecovery { .. }
+        | Action::RestoreArchive { .. }
+        | Action::ForceNewCluster { .. }
+        | Action::EndRecovery { .. } => Err("nobody asked for going on without a quorum"),
         Action::DisarmCorrupt | Action::EndUnresponsive { .. } => {
             Err("nothing differs, and nobody was silent for long")
         }

@@ -135,6 +135,9 @@ fn sentences(event: &Event) -> (&'static str, &'static str) {
                 "Forced recovery started. The cluster will restart from the data of {member}.",
                 "强制恢复已开始，集群将以 {member} 的数据重新启动。",
             ),
+            Some(RecoveryStep::FromArchive) => {
+                ("The automatic recovery is restoring the archive.", "自动恢复正在从归档恢复数据。")
+            }
             Some(RecoveryStep::Quarantined) => {
                 ("The data of the other members was quarantined.", "已隔离其他成员的数据。")
             }

@@ -1,0 +1,36 @@
+//! Lets a caller tell a slow read of the storage from one that hangs.
+
+use std::sync::{
+    Arc,
+    atomic::{AtomicU64, Ordering},
+};
+
+tokio::task_local! {
+    static CURRENT: Pulse;
+}
+
+/// Counts the steps of a read, such as parts of a listing or of an object. Clones share the count.
+#[derive(Debug, Clone, Default)]
+pub struct Pulse(Arc<AtomicU64>);
+
+impl Pulse {
+    /// The pulse that counts the running task's reads. Pass it on to a spawned task with [`Self::counting`].
+    pub fn current() -> Self {
+        CURRENT.try_with(Self::clone).unwrap_or_default()
+    }
+
+    /// Counts the steps of `work`.
+    pub fn counting<F: Future>(self, work: F) -> impl Future<Output = F::Output> {
+        CURRENT.scope(self, work)
+    }
+
+    /// The number of steps so far.
+    pub fn count(&self) -> u64 {
+        self.0.load(Ordering::Relaxed)
+    }
+
+    /// Reports finished steps of the running task, if anybody counts them.
+    pub fn beat(steps: usize) {
+        let _ = CURRENT.try_with(|pulse| pulse.0.fetch_add(steps as u64, Ordering::Relaxed));
+    }
+}

@@ -1,0 +1,35 @@
+//! Connects the controller's automatic recovery to the handlers' knowledge of archives.
+
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use cetcd_controller::{
+    RecoveryArchive,
+    backups::{BackupError, Cause},
+};
+use cetcd_core::{
+    Clock, Instance,
+    recovery::archive::{ArchiveEnd, Finding},
+};
+use cetcd_gateway::Gateway;
+use cetcd_service::{NotStarted, Service};
+
+pub(super) struct ThroughService {
+    pub gateway: Gateway<Service>,
+    pub clock: Arc<dyn Clock>,
+}
+
+#[async_trait]
+impl RecoveryArchive for ThroughService {
+    async fn read(&self, instance: &Instance, after: u64) -> Finding {
+        self.gateway.service().read_archive_end(instance, after).await
+    }
+
+    async fn restore(&self, instance: &Instance, end: &ArchiveEnd) -> Result<(), BackupError> {
+        let requested = self.gateway.service().restore_archive_end(instance, end, self.clock.now()).await;
+        requested.map_err(|NotStarted { reason, is_refused }| BackupError {
+            reason,
+            cause: if is_refused { Cause::Refused } else { Cause::Passing },
+        })
+    }
+}

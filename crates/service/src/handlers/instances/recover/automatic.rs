@@ -1,0 +1,101 @@
+//! Reads and restores the archive for an automatic recovery. The planner decides when, and how long it waits.
+
+use cetcd_api::{
+    Action, Code, Error, Language,
+    actions::{RecoverEtcdInstance, RecoverEtcdInstanceRequest},
+};
+use cetcd_core::{
+    Instance,
+    instance::Restore,
+    recovery::archive::{ArchiveEnd, Finding},
+    task::TaskKind,
+};
+use jiff::Timestamp;
+
+use super::archive::own_history;
+use crate::{
+    Context, Screen, Service,
+    changes::{
+        admission::{Intent, Rescue},
+        converge::ChangeOptions,
+    },
+    handlers::{
+        archive::archive_error,
+        backups::{moment::describe, restore::check_version},
+    },
+};
+
+/// Why the restore of an archive was not started.
+#[derive(Debug, thiserror::Error)]
+#[error("{reason}")]
+pub struct NotStarted {
+    /// The error.
+    pub reason: String,
+    /// Whether the request was refused, so that a retry would not help.
+    pub is_refused: bool,
+}
+
+impl Service {
+    /// Looks for archived entries after the index `after`, without a time limit.
+    pub async fn read_archive_end(&self, instance: &Instance, after: u64) -> Finding {
+        Box::pin(self.try_read_archive_end(instance, after)).await.unwrap_or_else(|error| Finding {
+            obstacle: Some(error.message(Language::En).trim_end_matches('.').to_owned()),
+            ..Finding::default()
+        })
+    }
+
+    async fn try_read_archive_end(&self, instance: &Instance, after: u64) -> Result<Finding, Error> {
+        let (id, Some(archives)) = (&instance.id, self.storage.archives()) else { return Ok(Finding::default()) };
+        let (mut record, catalog) = archives.list(id, true).await.map_err(archive_error)?;
+        archives.check_versions(id, &mut record).await;
+        let summary = own_history(instance, &self.view.status(id).unwrap_or_default(), &record);
+        let reached = summary.timelines.iter().map(|timeline| timeline.reached.index).max().unwrap_or(0);
+        let found = self.restorable_in(id, &summary);
+        let may_be_ahead = reached > after || summary.is_uploading || summary.unreadable.is_some();
+        let obstacle =
+            found.obstacles().find(|_| may_be_ahead).map(|one| one.text()[0].trim_end_matches('.').to_owned());
+        let mut finding = Finding { end: None, obstacle, reached };
+        if let Some(moment) = found.newest.and_then(|end| end.moment()).filter(|end| end.index > after) {
+            let end = describe(&catalog, moment)?;
+            check_version(&end.estimate, &self.desired_version(instance))?;
+            finding.end = Some(ArchiveEnd { entry: self.read_last_entry(id, &end).await?, moment: end.moment });
+        }
+        Ok(finding)
+    }
+
+    /// Requests a restore in place as the account's root user. Fails if the instance has changed since `decided_for`.
+    pub async fn restore_archive_end(
+        &self,
+        decided_for: &Instance,
+        end: &ArchiveEnd,
+        now: Timestamp,
+    ) -> Result<(), NotStarted> {
+        let root = self.as_root(&decided_for.account, &decided_for.region, now);
+        let (id, context) = (&decided_for.id, Context { action: Some(RecoverEtcdInstance::INFO), ..root });
+        // A safety backup needs a quorum.
+        let restore = Restore { recovery: Some(end.entry), ..self.restore_of(id, end.moment.clone(), true) };
+        let had_auth = Box::pin(self.had_auth(&context, id)).await;
+        let outdated = || Error::of(Code::ServiceUnavailable);
+        let change = |instance: &mut Instance| {
+            // The owner's own request wins.
+            if instance.generation != decided_for.generation {
+                return Err(outdated());
+            }
+            instance.spec.requests.restore = Some(restore.clone());
+            instance.spec.requests.expects_auth = had_auth;
+            instance.spec.requests.recovery_asked = 0;
+            Ok(())
+        };
+        let request = async {
+            self.screen(&context, &RecoverEtcdInstanceRequest { instance_id: id.to_string(), ..Default::default() })?;
+            let options = ChangeOptions { intent: Intent::Rescue(Rescue::Restore), ..ChangeOptions::default() };
+            let is_stored =
+                self.try_converge(&context, id.as_str(), TaskKind::RestoreRemoteSnapshot, &change, options).await?;
+            if is_stored { Ok(()) } else { Err(outdated()) }
+        };
+        Box::pin(request).await.map_err(|error: Error| {
+            let of_store = [Code::ServiceUnavailable, Code::InternalErrorUnexpectedInternal, Error::internal().code()];
+            NotStarted { reason: error.to_string(), is_refused: !of_store.contains(&error.code()) }
+        })
+    }
+}
