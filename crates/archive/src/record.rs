@@ -66,6 +66,9 @@ pub struct ArchiveRecord {
     /// The timelines that may have writes which an automatic recovery left out. The size limit keeps them.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub spared: BTreeSet<String>,
+    /// The time of the last such recovery.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub spared_for: Option<Timestamp>,
     /// For each timeline, the points after which its entries do not give the cluster's data, by index.
     pub breaks: BTreeMap<String, Vec<Point>>,
     /// The instance's `data_repairs` when the newest base was taken.

@@ -62,10 +62,13 @@ impl ArchiveRecord {
         self.current = Some(current);
     }
 
-    /// Keeps the current timeline from the size limit if `recovered` ended it without its last writes.
+    /// Keeps the last timeline from the size limit if `recovered` may lack its writes. Call this before the next one
+    /// starts. The last one may have ended already, because it was ahead of the cluster.
     pub fn spare_after(&mut self, recovered: &cetcd_core::recovery::Recovered) {
-        let ended = self.current.as_ref().filter(|current| current.recovered_at != Some(recovered.at));
-        self.spared.extend(ended.filter(|_| recovered.from.may_trail_archive).map(|current| current.timeline.clone()));
+        if recovered.from.may_trail_archive && self.spared_for.replace(recovered.at) != Some(recovered.at) {
+            let last = self.timelines_now().into_iter().rfind(|timeline| self.owned.contains(&timeline.id));
+            self.spared.extend(last.map(|timeline| timeline.id));
+        }
     }
 
     fn inherit(&mut self) {
