@@ -19,6 +19,7 @@ FAULTS = {
     "detached_after_a_wipe": "attached 1: write back-up wipe-source:detached",
     "abandoned_host": "hosted 1: write back-up old-host-returns",
     "archive_ahead_of_a_migration": "migrating 3 archive: write image write lose-source:outdated",
+    "site_lost_during_a_migration": "migrating 1: write back-up lose-site",
     "database_behind_its_log": "hosted 1: write outdate-database",
     "read_only_bucket": "hosted 1 archive s3: write lose-host:read-only",
     "empty_segment": "hosted 1 archive: write damage-segment:empty lose-members",
@@ -30,7 +31,7 @@ def chosen_plans():
     if steps := os.environ.get("CETCD_TEST_DRILL_STEPS"):
         return {"steps": Plan.parse(steps)}
     seeds = []
-    for part in os.environ.get("CETCD_TEST_DRILL_SEEDS", "0..3").split(","):
+    for part in os.environ.get("CETCD_TEST_DRILL_SEEDS", "0,1,6").split(","):
         first, _, end = part.partition("..")
         seeds += range(int(first), int(end or int(first) + 1))
     return {f"seed-{seed}": Plan.of_seed(seed) for seed in seeds}
@@ -74,4 +75,4 @@ def test_model_refuses_older_rejected_and_invented_data():
 
 def test_only_complete_remedies_are_followed():
     text = "See `cetcd logs a`. Run `cetcd restore ID OLD --new NAME` or `cetcd restore ID --latest --new NAME`.\n  Next: cetcd recover a"
-    assert remedies(text, "a", "b") == [("restore", "a", "--latest", "--new", "b"), ("recover", "a")]
+    assert remedies(text, "a", "b", "/data") == [("restore", "a", "--latest", "--new", "b"), ("recover", "a")]

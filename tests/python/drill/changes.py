@@ -4,7 +4,7 @@ import json
 
 from support.waiting import until
 
-from .owner import PREFIX, TIMEOUT
+from .owner import LAST_WRITE, PREFIX, TIMEOUT
 from .site import PATIENCE
 
 
@@ -19,7 +19,7 @@ class Changes:
         """Adds a few keys, and overwrites one."""
         with self.owner.client() as client:
             added = [f"{PREFIX}{next(self.owner.numbers)}" for _ in range(self._chance.randint(2, 6))]
-            for key in (*added, f"{PREFIX}last"):
+            for key in (*added, LAST_WRITE):
                 value = f"value-{next(self.owner.numbers)}"
                 self.model.advance({**self.model.now.keys, key: value}, client.put(key, value, 30))
         if archived:
@@ -38,8 +38,7 @@ class Changes:
     def undo(self):
         """Undoes the last `delete-keys`."""
         # After a rollback, several timelines have the revision.
-        timeline = ["--timeline=current"] * self.owner.archive
-        self.site.run("undo", self.owner.id, f"--prefix={PREFIX}", f"--to={self._before_deletion.revision}", *timeline, "--yes")
+        self.site.run("undo", self.owner.id, f"--prefix={PREFIX}", f"--to={self._before_deletion.revision}", "--timeline=current", "--yes")
         with self.owner.client() as client:
             self.model.advance(self._before_deletion.keys, client.read(PREFIX)[0])
         self.owner.await_archive()

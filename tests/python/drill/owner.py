@@ -13,11 +13,13 @@ from support.members import client_url, member_processes
 from support.migration import peer_flags
 from support.waiting import until
 
-from .advice import remedies, replaces_data
+from .advice import new_name, remedies, replaces_data
 from .model import ARCHIVE, Model
 from .site import PATIENCE
 
 PREFIX = "key/"
+# Its value has a rising number.
+LAST_WRITE = f"{PREFIX}last"
 TIMEOUT = f"--timeout={PATIENCE}s"
 POLL_SECONDS = 2
 # A refusal can be temporary, for example while the archiver uploads its last writes.
@@ -134,7 +136,7 @@ class Owner:
                     client.flush()
 
     def remedies(self, text):
-        return remedies(text, self.id, f"after-{self.id}")
+        return remedies(text, self.id, f"after-{self.id}", self.site.server.data_dir)
 
     def _advice(self):
         text = self.site.run("status", self.id, polled=True).text
@@ -154,12 +156,14 @@ class Owner:
             self.dry_run(*command)
         done = self.site.run(*command, *flags, check=False)
         if done.returncode or (command[0] == "recover" and "--yes" not in command):
+            if "--new" in command and f"`cetcd delete {new_name(command)}`" in done.text:
+                self.site.run("delete", new_name(command), TIMEOUT)
             tried = (*tried, command)
             following = [one for one in self.remedies(done.text) if one not in tried]
             return bool(following) and self.follow(following[0], tried)
         if "--new" in command:
             self._replaced = self.id
-            self.use_hosted(self._id_of(command[command.index("--new") + 1]))
+            self.use_hosted(self._id_of(new_name(command)))
         elif replaces_data(command):
             self.use_hosted(self.id)
         if replaces_data(command):
@@ -203,6 +207,8 @@ class Owner:
                 # These only prepare the next command of the same advice. A snapshot needs a survivor, and there may be none.
                 if command[1] == "create" or (has_worked and command[1] == "finish"):
                     finished.add(command)
+                if command[1] == "create" and not has_worked and self.kind == "migrating":
+                    self._keep_newer_copy()
                 deadline, command = time.monotonic() + PATIENCE, None
             previous = command
             time.sleep(POLL_SECONDS)
@@ -214,6 +220,19 @@ class Owner:
         if self.kind == "hosted" and self.site.source:
             self.site.stop_source()
             self.site.source = None
+
+    def _keep_newer_copy(self):
+        """If a migration's learner gives no snapshot, the advice is to restore the backups, import its files, and compare."""
+        commands, copies, self._replaced = [one for one in self._advice() if "--new" in one], {}, self.id
+        for command in commands:
+            if not self.site.run(*command, f"--size={self.size}", TIMEOUT, check=False).returncode:
+                self.use_hosted(self._id_of(new_name(command)))
+                with self.client() as client:
+                    copies[self.id] = int((client.get(LAST_WRITE) or "0").removeprefix("value-"))
+        assert copies, "dead end: neither the restore nor the import works"
+        self.use_hosted(max(copies, key=copies.get))
+        for other in copies.keys() - {self.id}:
+            self.site.run("delete", other, TIMEOUT)
 
     def _retire(self, old):
         """Deletes the instance that a restore with `--new` has replaced, and protects the new one."""
