@@ -4,8 +4,8 @@
 //! model of the storage, and are checked against every write that ever happened:
 //!
 //! - Invariant 28: an offered moment restores, to the data of that moment.
-//! - Invariant 29: after a loss, "latest" has the newest stored data or is refused. Nothing expires early,
-//!   except that a size limit gives up the oldest data.
+//! - Invariant 29: after a loss, "latest" has the newest stored data that the owner did not roll back, or is refused.
+//!   Nothing expires early, except that a size limit gives up the oldest data.
 //! - Invariant 30: no service changes a timeline that another one is writing.
 //! - Once the faults end, the archive is complete again, and old objects expire.
 //!
@@ -22,7 +22,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use cetcd_archive::{Catalog, Findings, Mark, plan};
 use cetcd_core::{
     InstanceId,
-    backup::{Origin, Policy, Snapshot, retention},
+    backup::{
+        Origin, Policy, Snapshot,
+        ancestry::{Decision, Kept, Source},
+        retention,
+    },
     instance::BackupSettings,
     restorable::{Choice, Restorable},
 };
@@ -64,6 +68,8 @@ pub enum Bug {
     OverlooksGaps,
     /// An archive that cannot be listed counts as empty.
     TakesUnlistedForEmpty,
+    /// A restore is not recorded with the backups.
+    ForgetsRestores,
     /// A watch continues without comparing the last archived revision.
     ResumesUncompared,
     /// A base of an attached cluster is taken while no watch runs.
@@ -346,6 +352,11 @@ impl Scenario<'_> {
         let catalog = catalog.unwrap_or_default();
         let latest = found.latest().filter(|_| !found.needs_acceptance());
         let chosen = latest.map(|latest| checks::data_of(&self.world, &catalog, latest)).transpose()?.flatten();
+        let is_rejected = |data: Data| data < self.restored && !self.world.includes(self.restored, data);
+        if found.state.is_down() && chosen.is_some_and(is_rejected) && self.world.writes[self.restored].parent.is_some()
+        {
+            return Err(format!("\"latest\" is {latest:?}, which the owner had rolled back"));
+        }
         checks::latest(&self.world, &self.host, &found, chosen, &self.given_up)?;
         Ok((catalog, found))
     }
@@ -379,7 +390,29 @@ impl Scenario<'_> {
         }
         self.restored = self.world.writes.len();
         self.host.start_cluster(&mut self.world, data.flatten());
+        if let Some(source) =
+            choice.and_then(|choice| self.source(&choice)).filter(|_| self.bug != Bug::ForgetsRestores)
+        {
+            let branch = self.host.branch(&self.world, self.host.status.cluster_id.unwrap_or_default(), &[]);
+            let (incarnation, kept) = (self.host.incarnation, Kept::Source(source.into()));
+            self.world.decisions.add(Decision { incarnation, branch, kept });
+        }
         Ok(())
+    }
+
+    fn source(&self, choice: &Choice) -> Option<Source> {
+        match choice {
+            Choice::Snapshot { name, .. } => {
+                Source::of(&self.world.snapshots.iter().find(|(one, _)| one.name == *name)?.0, None)
+            }
+            Choice::Archive { timeline, point } => Some(Source {
+                branch: self.host.record.timelines.iter().find(|one| one.id == *timeline)?.branch.clone(),
+                revision: point.revision,
+                index: point.index,
+                object: String::new(),
+                moment: choice.moment(),
+            }),
+        }
     }
 
     /// Ends the faults, and checks that the archive recovers and expires.

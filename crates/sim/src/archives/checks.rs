@@ -25,7 +25,7 @@ pub fn answer(world: &World, host: &Host, bug: Bug) -> Restorable {
         }
     }
     let snapshots: Vec<&Snapshot> = world.snapshots.iter().map(|(snapshot, _)| snapshot).collect();
-    let cluster = Cluster::of(Some(&host.instance), &host.status);
+    let cluster = Cluster::of(Some(&host.instance), &host.status).with(world.decisions.clone());
     let mut found =
         Restorable::of(&Sources { snapshots: &snapshots, unlisted: &[], archive: &archive, cluster: &cluster });
     if bug == Bug::ChoosesByTime {

@@ -217,7 +217,7 @@ impl Host {
     pub fn branch(&self, world: &World, cluster_id: u64, listed: &[Branch]) -> Branch {
         let snapshots = world.snapshots.iter().filter_map(|(snapshot, _)| snapshot.branch());
         let id = Branch::id_of(&self.instance, &self.status, cluster_id);
-        Branch::next(id, snapshots.chain(self.record.branches()).chain(listed))
+        Branch::next(id, snapshots.chain(self.record.branches()).chain(listed).chain(world.decisions.branches()))
     }
 
     pub fn take_snapshot(&self, world: &mut World, origin: Origin) {

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use cetcd_archive::{Catalog, Mark, Object, Timeline, record::ArchiveRecord};
 use cetcd_backup::Manifest;
-use cetcd_core::backup::Snapshot;
+use cetcd_core::backup::{Snapshot, ancestry::Ancestry};
 use jiff::{SignedDuration, Timestamp};
 
 use crate::Rng;
@@ -50,6 +50,8 @@ pub struct World {
     /// Objects that are missing from storage, and may come back.
     pub lost: BTreeMap<String, Stored>,
     pub snapshots: Vec<(Snapshot, Data)>,
+    /// The owner's decisions, as they are stored beside the snapshots.
+    pub decisions: Ancestry,
     pub is_storage_down: bool,
     /// The error of the storage's clock.
     pub skew: SignedDuration,
@@ -67,6 +69,7 @@ impl World {
             objects: BTreeMap::new(),
             lost: BTreeMap::new(),
             snapshots: Vec::new(),
+            decisions: Ancestry::default(),
             is_storage_down: false,
             skew: SignedDuration::ZERO,
             ever_stored: BTreeMap::new(),

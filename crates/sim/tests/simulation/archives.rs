@@ -26,6 +26,11 @@ fn size_limit_keeps_the_newest_data_after_a_rollback() {
 }
 
 #[test]
+fn unrestorable_writes_from_before_a_rollback_block_latest() {
+    archives::run(312_260_174, Bug::None, &mut Counts::default()).unwrap();
+}
+
+#[test]
 #[ignore = "second tier"]
 fn rare_events_keep_the_invariants_too() {
     let counts = run(200);
@@ -42,6 +47,7 @@ fn planted_bugs_are_caught() {
         (Bug::TrimsWithoutVerifying, "expires at the age of"),
         (Bug::OwnsEveryTimeline, "which another one is writing"),
         (Bug::ChoosesByTime, "lacks the stored write"),
+        (Bug::ForgetsRestores, "had rolled back"),
         (Bug::OverlooksGaps, "lacks the stored write"),
         (Bug::TakesUnlistedForEmpty, "lacks the stored write"),
     ] {
