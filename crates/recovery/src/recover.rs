@@ -140,11 +140,11 @@ impl Planner<'_> {
         {
             return Ok(Plan::Refuse(Refusal::EtcdUnreachable(reason)));
         }
-        let mut sources = self.search(&[own.as_slice(), request.named].concat());
+        let on_host = self.search(&[own.as_slice(), request.named].concat());
         let (fetched, has_read_storage) = match fetch::copies(self.storage.as_ref(), self.files).await {
             Ok(fetched) => (fetched, true),
             // A host with SQLite has its newest copy itself. With etcd, another replica may have uploaded a newer one.
-            Err(error) if (is_sqlite || has_named) && !sources.is_empty() => {
+            Err(error) if (is_sqlite || has_named) && !on_host.is_empty() => {
                 (self.warn)(Warning::StorageUnreadable(error));
                 (Fetched::default(), false)
             }
@@ -153,9 +153,9 @@ impl Planner<'_> {
         for copy in &fetched.skipped {
             (self.warn)(Warning::Skipped(copy.clone()));
         }
-        let on_host = sources.clone();
-        sources.retain(|source| !self.has_diverged(source, &fetched));
-        sources.extend(fetched.opened.iter().map(|(_, source)| source.clone()));
+        // Stored copies win a tie, because a rolled-back store can reach the same revision with other changes.
+        let mut sources: Vec<Source> = fetched.opened.iter().map(|(_, source)| source.clone()).collect();
+        sources.extend(on_host.iter().filter(|source| !self.has_diverged(source, &fetched)).cloned());
         recover::rank(&mut sources);
         let Some(source) = sources.first() else { return self.without_copy(fetched.listed.len(), request).await };
         if let Some(key) = request.once

@@ -153,16 +153,17 @@ async fn each_host_gets_the_newest_copy_that_it_can_read() {
 }
 
 #[tokio::test]
-async fn rolled_back_store_loses_despite_its_higher_revision() {
+async fn rolled_back_store_loses_at_an_equal_or_higher_revision() {
     let (bucket, host) = service().await;
     let older = Host::new(&bucket, 1);
     fs::copy(host.dir.path().join(STORE_FILE), older.dir.path().join(STORE_FILE)).unwrap();
     host.write("newest").await;
     host.upload().await;
-    for _ in 0..5 {
+    for _ in 0..3 {
         older.write("diverged").await;
+        older.warnings.take();
+        assert_eq!(label(&chosen(older.plan().await)), "newest");
     }
-    assert_eq!(label(&chosen(older.plan().await)), "newest");
     assert!(matches!(older.warnings.take()[..], [Warning::Diverged(..), Warning::Diverged(..)]));
 }
 

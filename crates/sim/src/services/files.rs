@@ -9,6 +9,7 @@ use std::{
 use cetcd_recovery::{Error, Result, Sealed, copies::StoredCopy, envelope, files::Files};
 use cetcd_store::{
     Entry, Op, Store, Txn,
+    generation::{self, Generation},
     guard::Reached,
     memory::MemoryStore,
     migrate, records,
@@ -53,6 +54,11 @@ impl Dump {
 
     pub fn history(&self) -> Vec<u8> {
         self.records.get(HISTORY).cloned().unwrap_or_default()
+    }
+
+    /// The newest stored copy that this state knows.
+    pub fn generation(&self) -> Option<Generation> {
+        serde_json::from_slice(self.records.get(generation::KEY)?).ok()
     }
 
     pub async fn load(&self) -> Result<MemoryStore> {

@@ -1,6 +1,6 @@
 //! Runs `store recover` and `store restore` with the real planner, and checks the recovered state.
 
-use std::{cell::RefCell, path::Path, sync::Arc};
+use std::{path::Path, sync::Arc};
 
 use cetcd_backup::ObjectStore;
 use cetcd_recovery::{
@@ -56,9 +56,8 @@ impl Host {
     /// `cetcd store recover`. Returns `None` if it changed nothing.
     pub(super) async fn recover(&mut self, bucket: &Bucket, number: usize, now: Timestamp) -> Option<()> {
         self.stop(false);
-        let (files, warnings) = (self.files().await?, RefCell::new(Vec::new()));
-        let warn = |warning| warnings.borrow_mut().push(warning);
-        let planner = planner(&files, Arc::new(bucket.view(number)), &warn);
+        let files = self.files().await?;
+        let planner = planner(&files, Arc::new(bucket.view(number)), &drop);
         let present = match self.guarded().await {
             Some(store) => planner.assess(&store).await.ok()?,
             None => Present::Lost,
@@ -80,10 +79,10 @@ impl Host {
         if must_have_stored && lacks(bucket.newest_history()) {
             bucket.report(format!("host {number} recovers a state that lacks changes of the newest stored copy"));
         }
-        let is_reported = warnings.borrow().iter().any(|warning| matches!(warning, Warning::Diverged(..)));
-        let local = lock(&self.local_copy).as_ref().map(Dump::history).filter(|local| local.starts_with(&history));
-        if lacks(local) && !is_reported && !bucket.is_superseded(number) {
-            bucket.report(format!("host {number} silently recovers a state that is older than its local copy"));
+        // A local copy that does not know the stored one is older, or continued from a rollback.
+        let local = lock(&self.local_copy).clone().filter(|local| local.generation() >= choice.newest_copy);
+        if lacks(local.map(|local| local.history())) {
+            bucket.report(format!("host {number} recovers a state that lacks changes of its local copy"));
         }
         if choice.origin.is_some() && bucket.is_superseded(number) && !choice.is_other_host {
             bucket.report(format!("the superseded host {number} takes over without asking its successor"));
