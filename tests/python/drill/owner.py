@@ -20,7 +20,9 @@ from .site import PATIENCE
 PREFIX = "key/"
 # Its value has a rising number.
 LAST_WRITE = f"{PREFIX}last"
-TIMEOUT = f"--timeout={PATIENCE}s"
+# A recovery at the end of a migration also replaces and restarts members.
+COMMAND_SECONDS = 2 * PATIENCE
+TIMEOUT = f"--timeout={COMMAND_SECONDS}s"
 POLL_SECONDS = 2
 # A refusal can be temporary, for example while the archiver uploads its last writes.
 ATTEMPTS = 3
@@ -203,7 +205,7 @@ class Owner:
                 assert attempts[command] <= ATTEMPTS, f"dead end: `cetcd {' '.join(command)}` does not help: {problem}"
                 began = time.monotonic()
                 has_worked = self.follow(command)
-                assert has_worked or time.monotonic() - began < PATIENCE, f"dead end: `cetcd {' '.join(command)}` does not end: {problem}"
+                assert has_worked or time.monotonic() - began < COMMAND_SECONDS, f"dead end: `cetcd {' '.join(command)}` does not finish"
                 # These only prepare the next command of the same advice. A snapshot needs a survivor, and there may be none.
                 if command[1] == "create" or (has_worked and command[1] == "finish"):
                     finished.add(command)
