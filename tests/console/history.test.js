@@ -62,7 +62,7 @@ chapter('a change is compared, previewed, undone and reversed', async ({ page })
   kv('del', '/orders/', '--prefix');
   kv('put', '/orders/3', 'later');
   await page.getByRole('link', { name: 'Changes', exact: true }).click();
-  await button('deleted 2 keys in /orders/').click();
+  await page.getByRole('button', { name: 'deleted 2 keys in /orders/' }).click();
   await page.locator('[data-sign="-"]').getByText('two').waitFor();
   const undo = region('Changes').getByRole('row').filter({ hasText: 'deleted 2 keys in /orders/' }).getByRole('button', { name: 'Undo' });
   assert.ok(await undo.evaluate((one) => one.getBoundingClientRect().bottom + window.scrollY < window.innerHeight), 'no scrolling');
@@ -100,7 +100,7 @@ chapter('the backups timeline marks a large deletion', async ({ page }) => {
   await page.locator('.mark-deletion').waitFor();
   await inspect(page, 'large-deletion');
   await page.getByRole('link', { name: 'View or undo large deletions' }).click();
-  await button('deleted 10 keys in /services/').click();
+  await page.getByRole('button', { name: 'deleted 10 keys in /services/' }).click();
   assert.equal(await button('Undo').count(), 1);
   await page.getByText('/services/9/address').waitFor();
   const size = page.viewportSize();

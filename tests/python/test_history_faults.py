@@ -48,7 +48,7 @@ def test_an_undo_without_its_base_changes_nothing(archived, kind, fault):
     deleted, changes = shop(client), history(server, subject.id, "--namespace", "shop")["Changes"]
     server.stop()
     storage, away = server.data_dir / "backups", server.home / "away"
-    bases = {path: path.read_bytes() for path in storage.glob("archive/**/base*/**/*") if path.is_file() and "manifest" not in path.name}
+    bases = {path: path.read_bytes() for path in storage.glob("archive/*/*/bases/**/data/*")}
     assert bases
     if fault == "damaged base":
         for path, content in bases.items():

@@ -140,6 +140,9 @@ def test_an_accident_is_repaired(cluster, accident, tmp_path):
             cetcd(cluster.server, *shlex.split(command)[1:])
         else:
             scene.run(command)
+    if "update  /registry/namespaces/" in report:
+        assert "If a namespace was terminating, restart kube-controller-manager" in report
+        cluster.kubectl.restart_controllers()
     cluster.slow.clear()
     scene.settles_to(expected)
 

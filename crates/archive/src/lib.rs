@@ -11,6 +11,7 @@ mod downloads;
 pub mod health;
 mod lineage;
 pub mod plan;
+pub mod precedence;
 mod reader;
 pub mod record;
 mod refusal;

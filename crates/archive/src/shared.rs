@@ -9,7 +9,7 @@ use cetcd_backup::Manifest;
 use cetcd_core::InstanceId;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-use crate::Object;
+use crate::{Object, precedence::Precedence};
 
 /// The most requests that one read, listing or deletion makes at once.
 pub(crate) const REQUESTS_AT_ONCE: usize = 128;
@@ -24,6 +24,8 @@ type Manifests = BTreeMap<String, (Object, Manifest)>;
 pub struct Shared {
     requests: Mutex<BTreeMap<String, Arc<Semaphore>>>,
     manifests: Mutex<BTreeMap<InstanceId, Manifests>>,
+    /// Pauses the merges of all archives.
+    pub precedence: Precedence,
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {

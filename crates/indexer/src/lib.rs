@@ -250,6 +250,7 @@ impl KeyHistory for Histories {
         if self.sources.view.instance(id).is_none() {
             jobs.state.send_modify(|state| state.asked_after_deletion = Some(Instant::now()));
         }
+        self.sources.backups.pause_merges();
         self.start(&jobs, Some(since));
         let _ = timeout(wait, jobs.state.subscribe().wait_for(|state| state.outcome(since, reach).is_some())).await;
         let state = jobs.state.borrow();

@@ -240,6 +240,7 @@ impl PastKeys for Pasts {
             return Ok(None);
         };
         job.asked.notify_one();
+        self.histories.sources.backups.pause_merges();
         let _ = timeout(WAIT, job.result.subscribe().wait_for(Option::is_some)).await;
         let built = job.result.borrow().clone();
         built.inspect(|_| self.forget(&job)).transpose()

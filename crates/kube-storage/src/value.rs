@@ -49,11 +49,14 @@ fn key_name<'a>(provider: &str, rest: &'a [u8]) -> &'a str {
     // k3s and RKE2 name a key after the time of its creation.
     let ends_with_time =
         |name: &str| name.match_indices("20").any(|(at, _)| name[at..].parse::<jiff::Timestamp>().is_ok());
+    let has_whole_offset = |name: &str| matches!(name.as_bytes(), [.., b'+' | b'-', _, _, b':', _, _]);
     let mut end = first;
     for (colon, _) in text.match_indices(':').skip(1) {
         // The ciphertext of KMS begins with a control character, and that of AES-CBC has whole blocks.
         let fits = provider == "kms" || provider == "aescbc" && (rest.len() - colon - 1).is_multiple_of(BLOCK);
-        if fits || colon - end > UNLIKELY_LENGTH || ends_with_time(&text[..colon]) {
+        // An offset can have seconds, but those of k3s have none.
+        let is_time = ends_with_time(&text[..colon]) && !has_whole_offset(&text[..end]);
+        if fits || colon - end > UNLIKELY_LENGTH || is_time {
             end = colon;
         }
     }

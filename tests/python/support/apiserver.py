@@ -34,7 +34,15 @@ def apiserver(home, version, namespace, etcd_flags=None, controllers=CONTROLLERS
         etcd_flags = etcd_flags or [f"--etcd-servers={ends.enter_context(ByHand(home / 'store', version, 1)).urls()[0]}"]
 
         def start(*command):
-            ends.callback(ends.enter_context(subprocess.Popen(command, stdout=log, stderr=log, env=environment)).kill)
+            process = ends.enter_context(subprocess.Popen(command, stdout=log, stderr=log, env=environment))
+            ends.callback(process.kill)
+            return process
+
+        def restart_controllers():
+            nonlocal manager
+            manager.kill()
+            manager.wait()
+            manager = start(*manager.args)
 
         start("kube-apiserver", *etcd_flags, "--bind-address=127.0.0.1", f"--secure-port={port}", f"--cert-dir={home}",
               "--advertise-address=198.18.0.1", "--endpoint-reconciler-type=none", "--service-cluster-ip-range=198.19.0.0/16",
@@ -42,6 +50,8 @@ def apiserver(home, version, namespace, etcd_flags=None, controllers=CONTROLLERS
               f"--service-account-key-file={home}/key", f"--service-account-signing-key-file={home}/key")
         ready = ["kubectl", "get", "--raw", "/readyz"]
         until("the API server is ready", lambda: not subprocess.run(ready, capture_output=True, check=False, env=environment).returncode, 300, 1)
-        start("kube-controller-manager", f"--kubeconfig={admin}", "--leader-elect=false", "--secure-port=0", f"--controllers={controllers}",
-              f"--flex-volume-plugin-dir={home}/plugins")
-        yield Kubectl(namespace, environment), cluster
+        manager = start("kube-controller-manager", f"--kubeconfig={admin}", "--leader-elect=false", "--secure-port=0", f"--controllers={controllers}",
+                        f"--flex-volume-plugin-dir={home}/plugins")
+        kubectl = Kubectl(namespace, environment)
+        kubectl.restart_controllers = restart_controllers
+        yield kubectl, cluster

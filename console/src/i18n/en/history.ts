@@ -62,7 +62,8 @@ export const history = {
   'undo.include': 'Include',
   'undo.override': 'Override safety checks, which can cause an outage or lose data',
   'undo.stayed': 'The objects were checked, and are still there.',
-  'undo.contested': 'Another program changed the objects again ({count}). If it is Argo CD, Flux or an operator, revert the change in its source.',
+  'undo.contested':
+    'Another program changed the objects again ({count}). If it is Argo CD, Flux or an operator, revert the change in its source.',
   'undo.removed':
     'Kubernetes removed {count} of the objects again. Restart kube-controller-manager, and preview the undo again.',
   'reading.wait': 'Waiting for the earlier keys',

@@ -37,7 +37,14 @@ export function Restorable({ id, onRestore }: { id: string; onRestore: (point?: 
       {isDenied && <WithoutTimeline id={id} />}
       {error && <Failure error={error} retry={() => void retry()} />}
       {hasMarks && (
-        <Timeline key={id} recovery={recovery} restores={restores} deletions={deletions} now={serverTime(readAt)} onRestore={onRestore} />
+        <Timeline
+          key={id}
+          recovery={recovery}
+          restores={restores}
+          deletions={deletions}
+          now={serverTime(readAt)}
+          onRestore={onRestore}
+        />
       )}
       {deletions.length > 0 && (
         <Link to="/instances/$id/changes" params={{ id }} search={{ large: true }}>

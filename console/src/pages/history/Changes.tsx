@@ -64,7 +64,11 @@ export function Changes() {
             id={idOf}
             below={(change) => isOpen(idOf(change)) && <Writes id={id} change={change} />}
             columns={[
-              { title: t('history.change'), className: 'wrap', cell: (change) => disclose(idOf(change), change.Summary) },
+              {
+                title: t('history.change'),
+                className: 'wrap',
+                cell: (change) => disclose(idOf(change), change.Summary),
+              },
               { title: t('metrics.time'), cell: ({ Time }) => (Time ? <ExactTime at={Time} /> : '–') },
               { title: t('changes.by'), cell: ({ Tools, Users }) => Tools.join(', ') || Users.join(', ') || '–' },
               { title: t('changes.id'), className: 'mono wrap', cell: (change) => change.Id },
@@ -101,7 +105,10 @@ function Writes({ id, change }: { id: string; change: EtcdChange }) {
       {coverage && <Coverage coverage={coverage} />}
       {changes.map((write) => (
         // A whole object is long, so only updates and small changes start open.
-        <details key={`${write.Revision}/${write.Encoded}`} open={changes.length <= 3 || !!(write.Previous && write.Value)}>
+        <details
+          key={`${write.Revision}/${write.Encoded}`}
+          open={changes.length <= 3 || !!(write.Previous && write.Value)}
+        >
           <summary>
             <span className="mono wrap">{write.Key}</span> <span className="quiet">{t(operationOf(write))}</span>
           </summary>

@@ -3,7 +3,13 @@
 import { useQueryClient } from '@tanstack/react-query'
 import { type ReactNode, useEffect, useState } from 'react'
 import { useMounted } from '../../api/repeat'
-import type { DescribeEtcdUndoRequest, EtcdChange, EtcdKeyUndo, EtcdReadProgress, EtcdUndoSummary } from '../../api/types'
+import type {
+  DescribeEtcdUndoRequest,
+  EtcdChange,
+  EtcdKeyUndo,
+  EtcdReadProgress,
+  EtcdUndoSummary,
+} from '../../api/types'
 import { useT } from '../../i18n'
 import { Code } from '../../ui/Copy'
 import { Dialog } from '../../ui/Dialog'
@@ -152,7 +158,13 @@ export function UndoChange({ id, change, writable, onClose }: ChangeProps) {
   // biome-ignore lint/correctness/useExhaustiveDependencies: the first preview is requested once
   useEffect(() => undo.show(request), [])
   return (
-    <Frame title={t('changes.undo', { id: change.Id })} undo={undo} request={request} writable={writable} onClose={onClose}>
+    <Frame
+      title={t('changes.undo', { id: change.Id })}
+      undo={undo}
+      request={request}
+      writable={writable}
+      onClose={onClose}
+    >
       <p className="strong wrap">{change.Summary}</p>
       <p className="quiet">{t('changes.hint')}</p>
     </Frame>
@@ -222,9 +234,14 @@ function Frame({ title, undo, request, writable, onClose, children }: FrameProps
           />
         )}
         {applied?.removed === 0 && <p>{t('undo.stayed')}</p>}
-        {!!applied?.removed && <Alert theme="error" message={t(applied.isContested ? 'undo.contested' : 'undo.removed', { count: applied.removed })} />}
+        {!!applied?.removed && (
+          <Alert
+            theme="error"
+            message={t(applied.isContested ? 'undo.contested' : 'undo.removed', { count: applied.removed })}
+          />
+        )}
         {summary && <Remaining summary={summary} />}
-{previewed && !applied && <Kinds preview={previewed} show={undo.show} />}
+        {previewed && !applied && <Kinds preview={previewed} show={undo.show} />}
         {previewed && <Warnings texts={previewed.summary.Notes} />}
         {totals && <Changes rows={totals.rows} total={totals.skipped + (applied ? 0 : totals.count)} />}
       </div>

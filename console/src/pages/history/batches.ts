@@ -143,7 +143,12 @@ export async function* apply({ request, summary }: Preview): AsyncGenerator<Appl
       await settle()
       removed = await check()
     }
-    totals = { ...totals, removed: removed.length, isContested: isContested(), rows: [...removed, ...totals.rows].slice(0, MOST_ROWS) }
+    totals = {
+      ...totals,
+      removed: removed.length,
+      isContested: isContested(),
+      rows: [...removed, ...totals.rows].slice(0, MOST_ROWS),
+    }
   }
   yield { ...totals, isComplete: true }
 }

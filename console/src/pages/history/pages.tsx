@@ -2,7 +2,12 @@
 
 import { type UseInfiniteQueryResult, useInfiniteQuery } from '@tanstack/react-query'
 import { call } from '../../api/client'
-import type { DescribeEtcdChangesRequest, DescribeEtcdHistoryRequest, EtcdHistoryCoverage, EtcdKeyChange } from '../../api/types'
+import type {
+  DescribeEtcdChangesRequest,
+  DescribeEtcdHistoryRequest,
+  EtcdHistoryCoverage,
+  EtcdKeyChange,
+} from '../../api/types'
 import { type Key, useT } from '../../i18n'
 import { useSession } from '../../session'
 import { Button } from '../../ui/td'
@@ -16,7 +21,11 @@ interface Page {
   Coverage: EtcdHistoryCoverage
 }
 
-function usePages<P extends Page>(key: unknown[], readPage: (after: string, signal: AbortSignal) => Promise<P>, enabled = true) {
+function usePages<P extends Page>(
+  key: unknown[],
+  readPage: (after: string, signal: AbortSignal) => Promise<P>,
+  enabled = true,
+) {
   const read = useInfiniteQuery({
     queryKey: [useSession()?.region, ...key],
     queryFn: ({ pageParam, signal }) => readPage(pageParam, signal),

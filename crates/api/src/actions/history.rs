@@ -83,7 +83,7 @@ action! {
             /// Maximum number of changes to return, 1 to 1000. Default: 50.
             "Limit" limit: Option<u64> => range(1, 1000), example("50");
             /// To get the next page, pass the Next value of the previous response.
-            "After" after: Option<String> => length(0, 128), example("1-k2x9ab/1001/0");
+            "After" after: Option<String> => length(0, 128), key_name(), example("1-k2x9ab/1001/0");
         }
         response: DescribeEtcdChangesResponse {
             /// The changes. A page can be short or empty although more follow.

@@ -87,7 +87,9 @@ fn a_briefly_wrong_clock_affects_only_its_own_changes() {
             assert_eq!(revisions(&index, Some(BASE + HOUR), None), [0; 0], "{case}");
             let period = Period { from: Some(timestamp(BASE)), to: Some(timestamp(true_time(10))) };
             let newest = Some(("1-a".to_owned(), 1..=10));
-            assert_eq!(index.coverage().unwrap(), Coverage { period, newest, ..Coverage::default() }, "{case}");
+            let expected =
+                Coverage { period, stretches: newest.iter().cloned().collect(), newest, ..Coverage::default() };
+            assert_eq!(index.coverage().unwrap(), expected, "{case}");
         }
     }
 }

@@ -381,8 +381,9 @@ pub(super) fn of_plan(summary: &Summary, request: &Request, room: Room) -> Vec<S
         ),
         sentence(
             summary.stops_deletion,
-            "The deletion is still under way, and the undo stops it first. Do not remove finalizers to finish it: that may delete volumes.",
-            "删除仍在进行，撤销会先将其中止。请勿通过移除 finalizer 来完成删除，那样可能会删除卷。",
+            "The deletion is still under way, and the undo stops it first. Do not remove finalizers to finish it: that may delete volumes. \
+             If a namespace was terminating, restart kube-controller-manager afterwards, or its Pods may not be replaced.",
+            "删除仍在进行，撤销会先将其中止。请勿通过移除 finalizer 来完成删除，那样可能会删除卷。如果命名空间曾处于 Terminating 状态，请在撤销后重启 kube-controller-manager，否则其中的 Pod 可能不会重建。",
         ),
         sentence(
             room.is_assumed && room.needed > 0,

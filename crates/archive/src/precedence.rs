@@ -1,0 +1,51 @@
+//! Lets a request that a person waits for go before merges, which compete with it for the processor and for memory.
+
+use std::time::Duration;
+
+use tokio::{
+    sync::watch,
+    time::{Instant, sleep_until},
+};
+
+/// Covers a request's own wait, and the time until its client repeats it.
+const LASTS: Duration = Duration::from_secs(6);
+/// One merge pauses at most this long in all, because the next base waits for it.
+pub(crate) const MAX_PAUSE: Duration = Duration::from_secs(30);
+
+/// The time until which merges pause.
+#[derive(Default)]
+pub struct Precedence(watch::Sender<Option<Instant>>);
+
+impl Precedence {
+    /// Pauses the merges for a few seconds.
+    pub fn claim(&self) {
+        self.0.send_replace(Some(Instant::now() + LASTS));
+    }
+
+    /// Waits until no claim is left or `patience` is used up.
+    pub(crate) async fn give_way(&self, patience: &mut Duration) {
+        let began = Instant::now();
+        let end = || self.0.borrow().map(|end| end.min(began + *patience)).filter(|end| *end > Instant::now());
+        while let Some(end) = end() {
+            sleep_until(end).await;
+        }
+        *patience = patience.saturating_sub(began.elapsed());
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn requests_delay_a_merge_but_cannot_starve_it() {
+        let (precedence, began, mut patience) = (Precedence::default(), Instant::now(), MAX_PAUSE);
+        precedence.give_way(&mut patience).await;
+        assert_eq!(began.elapsed(), Duration::ZERO);
+        for round in 1..20 {
+            precedence.claim();
+            precedence.give_way(&mut patience).await;
+            assert_eq!(began.elapsed().as_secs(), (LASTS * round).min(MAX_PAUSE).as_secs());
+        }
+    }
+}
