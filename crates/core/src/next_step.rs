@@ -219,7 +219,9 @@ impl Situation<'_> {
             let is_hopeless = facts.any(|fact| matches!(fact, Fact::SurvivorLostItsData { .. }));
             return Some(match (status.salvage(), status.recovery_failure()) {
                 (Some(found), _) if found.snapshot.is_none() => NextStep::AwaitSalvage,
-                (Some(_), _) if self.outlook.is_salvaged && !self.outlook.needs_acceptance() => NextStep::RecoverSalvage,
+                (Some(_), _) if self.outlook.is_salvaged && !self.outlook.needs_acceptance() => {
+                    NextStep::RecoverSalvage
+                }
                 (None, None) if !is_hopeless => NextStep::Wait,
                 // The check of a large database may still be running.
                 (None, Some(failed)) if !is_hopeless && !is_over(failed.at, MEMBERS_MAY_RETURN, now) => {
