@@ -232,7 +232,7 @@ def test_undo_ends_although_every_replay_finishes_behind(archived):
         try:
             until("the background has replayed", lambda: replays(server), 60)
             delete_shop(client)
-            assert len(history(server, subject.id, "--namespace", "shop", "--deleted")["Changes"]) == 3
+            assert len(history(server, subject.id, "--namespace", "shop", "--deleted")["Changes"]) == 4, "three keys and a mark"
             request = {"InstanceId": subject.id, "Namespace": "shop"}
             with contextlib.closing(sqlite3.connect(server.data_dir / "history" / subject.id / "index-2.db", timeout=60)) as slow:
                 slow.execute("BEGIN IMMEDIATE")

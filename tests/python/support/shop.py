@@ -142,7 +142,12 @@ def operator(kubectl: Kubectl) -> Iterator[list[str]]:
                 if event["type"] == "ADDED":
                     reconcile(event["object"])
 
-    watch = request(f"/apis/example.com/v1/namespaces/{kubectl.namespace}/widgets?watch=true")
+    def start_watch() -> Any:
+        # The API server refuses a watch until its cache of a new kind is ready.
+        with contextlib.suppress(urllib.error.HTTPError):
+            return request(f"/apis/example.com/v1/namespaces/{kubectl.namespace}/widgets?watch=true")
+
+    watch = until("the widgets can be watched", start_watch, 60)
     thread = threading.Thread(target=run, args=(watch,), daemon=True)
     thread.start()
     yield created
