@@ -1,6 +1,7 @@
 """What "latest" restores, and what status and prompts say, when part of an archive cannot be used."""
 
 import os
+import secrets
 import shutil
 
 import pytest
@@ -107,7 +108,9 @@ def test_latest_includes_the_writes_that_waited_for_storage(own_server, version,
     folder.rename(away)
     folder.touch()
     subject.ctl("put", "key", "spooled")
-    archive.wait(own_server, subject.id, "the write is in the spool", lambda found: found["SpoolBytes"] > 0)
+    # The spool may have a small, earlier segment. Only this later write makes it large.
+    subject.ctl("put", "padding", secrets.token_hex(40_000))
+    archive.wait(own_server, subject.id, "the write is in the spool", lambda found: found["SpoolBytes"] > 40_000)
     for member in member_processes(own_server, subject.id).values():
         wipe(member)
         member.kill()

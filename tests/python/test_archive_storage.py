@@ -167,7 +167,7 @@ def test_import_counts_its_backup_copy(version, tmp_path):
         subject, file = Archived(server, version, tmp_path), tmp_path / "large.db"
         cetcd(server, "archive", "disable", subject.id)
         write(subject, 400)
-        subject.ctl("snapshot", "save", str(file))
+        subject.ctl("snapshot", "save", str(file), "--command-timeout=25s")
         # Enough for the plain copy, one member with its WAL, and the reserve.
         leave_free(disk, 2 * file.stat().st_size + 245 * MB)
         command = ("snapshot", "import", str(file), "--new", "imported", "--size", "1", "--version", version)
