@@ -3,7 +3,9 @@
 import contextlib
 import json
 import shlex
+import ssl
 import subprocess
+import urllib.request
 from pathlib import Path
 
 import pytest
@@ -52,12 +54,22 @@ def addresses(server, instance):
     return {member.flag("listen-client-urls") for member in member_processes(server, instance).values()}
 
 
+def knows_version(url, certificates):
+    """A new cluster has the version 3.0 until its leader has heard from all members."""
+    context = ssl.create_default_context(cafile=certificates / "ca.pem")
+    context.load_cert_chain(certificates / "client.pem", certificates / "client.key")
+    with urllib.request.urlopen(f"{url}/version", timeout=10, context=context) as response:
+        return json.load(response)["etcdcluster"] not in ("not_decided", "3.0.0")
+
+
 @pytest.mark.timeout(240)
 def test_released_members_keep_serving_and_restart_from_the_files(own_server, version, tmp_path):
     server, api = own_server, Sdk(own_server)
     instance, etcd, certificates = made(server, version, tmp_path, name="orders")
     endpoint, written = etcd["Endpoint"], server.home / "orders-release"
     members, reserved = member_processes(server, instance), {etcd["Endpoint"], *addresses(server, instance)}
+    # Only then does a snapshot record its etcd version, which the import at the end relies on.
+    until("the cluster has decided its version", lambda: all(knows_version(url, certificates) for url in reserved))
     dry_run, release = (shlex.split(line)[1:] for line in commands("docs/guides/release.md"))
 
     # Each of these leaves the instance managed.

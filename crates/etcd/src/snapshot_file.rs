@@ -430,6 +430,8 @@ fn summarize(info: SnapshotInfo, small: &SmallBuckets, had_checksum: bool) -> Re
         let mut numbers = std::str::from_utf8(value(bucket, key)?).ok()?.split('.').map(|part| part.parse().ok());
         Some((numbers.next()??, numbers.next()??))
     };
+    // Every new cluster records 3.0 until its leader has heard from all members.
+    let cluster_version = version("cluster", b"clusterVersion").filter(|version| *version != (3, 0));
     let kind = |(key, _): &(Vec<u8>, Vec<u8>)| match AlarmMember::decode(key.as_slice()).map(|member| member.alarm) {
         Ok(AlarmMember::NOSPACE) => "NOSPACE",
         Ok(AlarmMember::CORRUPT) => "CORRUPT",
@@ -441,7 +443,7 @@ fn summarize(info: SnapshotInfo, small: &SmallBuckets, had_checksum: bool) -> Re
     }
     Ok(Summary {
         // During a downgrade the two differ, and only the higher version can read the data.
-        version: version("cluster", b"clusterVersion").max(version("meta", b"storageVersion")),
+        version: cluster_version.max(version("meta", b"storageVersion")),
         auth_enabled: value("auth", b"authEnabled") == Some(&[1]),
         alarms,
         had_checksum,

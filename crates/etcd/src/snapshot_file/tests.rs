@@ -104,6 +104,12 @@ fn every_form_unpacks_to_the_same_snapshot() {
 }
 
 #[test]
+fn new_cluster_has_not_recorded_its_version() {
+    let others = vec![("cluster", vec![(b"clusterVersion".to_vec(), b"3.0.0".to_vec())])];
+    assert_eq!(unpacked(&Database { others, ..database() }.snapshot()).unwrap().0.version, None);
+}
+
+#[test]
 fn truncation_is_reported_in_every_form() {
     for (form, file, _) in forms() {
         for length in [file.len() / 4, file.len() / 2, file.len() * 9 / 10] {
