@@ -1,6 +1,7 @@
 """The history index is ready before an accident, stays within its limit, and spares the cluster."""
 
 import contextlib
+import json
 import os
 import random
 import re
@@ -63,6 +64,13 @@ def indexed(subject):
     with contextlib.suppress(sqlite3.OperationalError), contextlib.closing(sqlite3.connect(f"file:{path}?mode=ro", uri=True)) as index:
         return index.execute("SELECT ifnull(max(revision), 0) FROM parts").fetchone()[0]
     return 0
+
+
+def fingerprinted(server, instance):
+    """The revision of the cluster's stored fingerprint."""
+    with contextlib.closing(sqlite3.connect(f"file:{server.data_dir}/cetcd.db?mode=ro", uri=True)) as store:
+        (status,) = store.execute("SELECT value FROM entries WHERE key = ?", (f"/status/{instance}",)).fetchone()
+    return json.loads(status).get("history", {}).get("fingerprint", {}).get("revision")
 
 
 def replays(server):
@@ -292,6 +300,11 @@ def test_a_preview_asks_the_cluster_only_for_its_scope(plain, has_archive):
             delete(client, f"/registry/{folder}/other/a")
     if has_archive:
         archive.archived(server, instance, client.status()["revision"])
+
+    # A fingerprint reads the large writes too. A start takes one, and none follows while the revision stays.
+    server.stop()
+    server.start()
+    until("the fingerprint is current", lambda: fingerprinted(server, instance) == client.status()["revision"], 120)
 
     def sent():
         with urllib.request.urlopen(f"{source.urls[0]}/metrics", timeout=10) as response:
