@@ -4,14 +4,16 @@ import base64
 import http.client
 import json
 import os
+import re
 import ssl
 import subprocess
 
 import pytest
 from support.bed import CONTROL, needs_bed
 from support.etcd import Client, write_credentials
-from support.kubectl import Kubectl
+from support.kubectl import CHART, Kubectl
 from support.raw import Raw
+from support.server import BINARY, VERSIONS
 from support.storage import Storage
 from support.waiting import until
 from test_readme import ON_KUBERNETES, commands
@@ -50,6 +52,27 @@ def test_the_quick_start_makes_clusters_that_outlive_the_chart(service, tmp_path
     service.run("helm", "uninstall", "cetcd", "-n", "cetcd", "--wait")
     with Client(status["endpoint"], certificates) as client:
         client.put("still", "there")
+
+
+def test_commands_work_in_the_pod_with_downloads_off(service, version, tmp_path):
+    values = {"etcd": {"versions": [version]}, "settings": "[etcd]\ndownload = false"}
+    service.run("helm", "install", "cetcd", CHART, "-n", "cetcd", "--create-namespace", "--wait", "-f", "-", stdin=json.dumps(values))
+    in_pod = ["kubectl", "-n", "cetcd", "exec", "deploy/cetcd", "--", "cetcd"]
+    cetcd = lambda *words, code=0: service.run(*in_pod, *words, code=code)
+    created = subprocess.run([*in_pod, "create", "orders", "--size", "1"], capture_output=True, text=True, timeout=300, check=True)
+    assert "failed" not in created.stderr and "refused" not in created.stderr, created.stderr
+    cetcd("kv", "put", "orders", "key", "value")
+    cetcd("snapshot", "create", "orders", "first")
+    checks = {check["Name"]: check for check in json.loads(cetcd("doctor", "-o", "json"))}
+    assert version in checks["versions"]["Finding"]
+
+    advice = re.search(r"`(kubectl .*?)`", cetcd("ctl", "orders", "--", "get", "key", code=1))[1]
+    until("the rehearsal gives the same advice", lambda: advice in cetcd("store", "rehearse", code=1), 90, 2)
+    bundle = tmp_path / "bundle.tar.gz"
+    service.run("env", f"CETCD_ETCD_VERSIONS_DIR={VERSIONS}", BINARY, "--data-dir", tmp_path, "versions", "export", bundle, version)
+    service.run("bash", "-c", advice.replace("BUNDLE", str(bundle)))
+    assert "value" in cetcd("ctl", "orders", "--", "get", "key")
+    assert [line["Result"] for line in json.loads(cetcd("store", "rehearse", "-o", "json"))] == ["passed"]
 
 
 def test_three_replicas_are_restarted_without_a_failed_request(service, request):

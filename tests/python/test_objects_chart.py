@@ -10,6 +10,7 @@ import pytest
 from support.kubectl import CHART
 from support.light_bed import needs_light_bed
 from support.prometheus import programs
+from support.schema_rows import fields_without_a_row
 from support.server import ROOT
 
 pytestmark = [*needs_light_bed, pytest.mark.variant]
@@ -131,6 +132,20 @@ def test_bucket_secrets_are_mounted_so_that_a_rotation_arrives(kube):
             mounted = {mount["mountPath"]: secrets[mount["name"]] for mount in container["volumeMounts"] if "subPath" not in mount}
             assert [mounted[variables[name]] for name in ("CREDENTIALS_DIR", "POD_CREDENTIALS_DIR")] == ["own", "pods"]
             assert [variables[name] for name in ("SERVER_SIDE_ENCRYPTION", "KMS_KEY_ID", "CHECKSUM")] == ["aws:kms", "key", "false"]
+
+
+def test_the_pod_tests_edit_every_field_of_the_resource(kube):
+    (crd,) = objects(kube, (CHART / "crds/etcdinstance.yaml").read_text(), "CustomResourceDefinition")
+    schema = crd["spec"]["versions"][0]["schema"]["openAPIV3Schema"]["properties"]["spec"]
+    assert fields_without_a_row(schema) == [], "add a row to support/schema_rows.py"
+    schema["properties"]["tuning"]["properties"]["new"] = {"type": "integer"}
+    assert fields_without_a_row(schema) == [("tuning", "new")]
+
+
+def test_the_service_account_takes_annotations(kube):
+    annotations = {"eks.amazonaws.com/role-arn": "arn:aws:iam::111122223333:role/cetcd", "example.com/regional": True}
+    (account,) = objects(kube, render(kube, OWN_SECRETS | {"serviceAccount": {"annotations": annotations}}), "ServiceAccount")
+    assert account["metadata"]["annotations"] == annotations | {"example.com/regional": "true"}
 
 
 def test_quickstart_values_name_an_official_image_for_every_version(kube):

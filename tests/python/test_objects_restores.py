@@ -186,6 +186,25 @@ def test_bootstrap_takes_a_moment_of_its_own_namespace(kube, orders):
     assert not orders.restores()
 
 
+@pytest.mark.waits(60)
+def test_a_backup_that_gets_the_name_later_is_not_restored(orders):
+    etcd = orders.etcd
+    restore = {"token": etcd.recovery("orders")["restoreToken"], "snapshot": "later"}
+    etcd.edit("orders", restore=restore)
+    etcd.condition("orders", "RestoreRefused", type_="RestoreApplied", patience=120)
+    cetcd(orders.server, "snapshot", "create", orders.id, "later")
+    orders.put("/app/a", "acknowledged")
+    etcd.edit("orders", maintenanceWindow="02:00-05:00")
+    assert "did not exist" in etcd.condition("orders", "Refused")
+    assert orders.restores() == [] and orders.keys()["/app/a"] == "acknowledged"
+
+    etcd.edit("orders", restore=None)
+    etcd.condition("orders", "Running")
+    etcd.edit("orders", restore=restore)
+    orders.outcome("Restored")
+    assert orders.keys() == KEYS
+
+
 def test_recreated_resources_name_the_earlier_backups(orders):
     etcd, spec = orders.etcd, {**orders.spec, "deletionPolicy": "Delete"}
 

@@ -198,11 +198,21 @@ fn cause(output: &str) -> &str {
     }
 }
 
-/// The error of a program that a signal ended: a person, or the kernel for want of memory. That says nothing about the
-/// snapshot. etcd and its tools end with an exit code where they crash.
+/// The error of a program that a person or the kernel killed. That says nothing about the snapshot, because etcd and its
+/// tools exit with a code when they crash.
 pub(crate) fn killed(program: &Path, status: ExitStatus) -> Option<Error> {
-    status.signal()?;
-    let reason = io::Error::new(io::ErrorKind::Interrupted, format!("it was killed ({status})"));
+    const SIGKILL: i32 = 9;
+    let (kind, reason) = match (status.signal()?, cetcd_host::exceeded_memory_limit()) {
+        (SIGKILL, Some(limit)) => (
+            io::ErrorKind::OutOfMemory,
+            format!("it ran out of memory at the container's limit of {} MiB", limit >> 20),
+        ),
+        (SIGKILL, None) => {
+            (io::ErrorKind::Interrupted, format!("it was killed ({status}), perhaps for lack of memory"))
+        }
+        _ => (io::ErrorKind::Interrupted, format!("it was killed ({status})")),
+    };
+    let reason = io::Error::new(kind, reason);
     Some(Error::io(format!("run {}", program.display()))(reason))
 }
 

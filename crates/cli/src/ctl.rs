@@ -49,8 +49,10 @@ pub fn run(global: &Global, ctl: &Ctl) -> Result<ExitCode> {
     let etcdctl = binaries.and_then(|binaries| binaries.etcdctl);
     let etcdctl = etcdctl.with_context(|| {
         format!(
-            "etcdctl {version} is not installed on this machine. Install it with `cetcd versions import BUNDLE`, or \
-             set CETCD_ETCD_VERSIONS_DIR to a directory that has it"
+            "etcdctl {version} is not installed on this machine. Create a bundle on a connected machine with `cetcd \
+             versions export BUNDLE {version}` and install it with `{}`, or set CETCD_ETCD_VERSIONS_DIR to a directory \
+             that has it. `cetcd kv` reads and writes keys without etcdctl",
+            cetcd_etcd::import_command()
         )
     })?;
     let endpoint = Addresses::of(client, &instance)?.for_connecting(ctl.address)?;

@@ -321,11 +321,23 @@ async fn archive_warnings(settings: &Settings, store: &dyn Store) -> Result<Vec<
     Ok(warnings)
 }
 
+/// Whether every network is on Kubernetes, so that no member runs on this machine.
+fn runs_only_pods(settings: &Settings) -> bool {
+    !settings.networks.0.is_empty() && settings.networks.0.iter().all(|vpc| vpc.on_kubernetes().is_some())
+}
+
 fn versions(settings: &Settings) -> Result<Found> {
-    let Some(newest) = serve::versions(settings)?.installed().into_iter().max() else {
+    let (newest, kind) = if runs_only_pods(settings) {
+        let newest = settings.kubernetes.images.keys().max().cloned();
+        (Some(newest.context("no etcd image is configured. Add one to `kubernetes.images`")?), "version with an image")
+    } else {
+        (serve::versions(settings)?.installed().into_iter().max(), "installed version")
+    };
+    let Some(newest) = newest else {
         ensure!(
             settings.etcd.download,
-            "no etcd version is installed, and `etcd.download` is off. Install one with `cetcd versions import BUNDLE`"
+            "no etcd version is installed, and `etcd.download` is off. Install one with `{}`",
+            cetcd_etcd::import_command()
         );
         return Ok(Found::Warning(
             "no etcd version is installed; one is downloaded when you create the first instance".to_owned(),
@@ -334,7 +346,7 @@ fn versions(settings: &Settings) -> Result<Found> {
     let mut known = advisories::load(&settings.etcd.dir()?);
     known.retain(|advisory| !advisory.rare);
     let (against, _) = advisory::against(&known, &newest, true);
-    Ok(Found::of(against.is_empty(), format!("the newest installed version is {newest}"), &against.english()))
+    Ok(Found::of(against.is_empty(), format!("the newest {kind} is {newest}"), &against.english()))
 }
 
 fn certificate(settings: &Settings) -> Result<Found> {

@@ -99,11 +99,11 @@ pub enum Error {
 }
 
 impl Error {
-    /// Whether it is only too early: for etcd, with a learner that lags or a member that has just come back, or for a
-    /// Prometheus.
+    /// Whether the action only came too early: for a learner that lags, a member that has just come back, a pod that is
+    /// starting, or a Prometheus.
     pub fn is_too_early(&self) -> bool {
         use cetcd_cluster::Error as Etcd;
-        if matches!(self, Self::NotYetWatched { .. }) {
+        if matches!(self, Self::NotYetWatched { .. } | Self::Runtime(cetcd_runtime::Error::Starting { .. })) {
             return true;
         }
         let Self::Etcd(error) = self else { return false };

@@ -179,6 +179,9 @@ pub fn why_down(status: &Status, member: &ObservedMember, cluster_id: u64) -> Re
     if serves(member, cluster_id) && member.data.is_held() {
         return Reason::default();
     }
+    if member.is_terminating() {
+        return Fact::PodTerminating { ordinal }.into();
+    }
     if let Some(doubt) = member.data.doubt().filter(|_| member.process != Process::Unknown) {
         return Fact::DataUnknown { ordinal, doubt: doubt.clone() }.into();
     }

@@ -438,6 +438,11 @@ impl ObservedMember {
         self.liveness.is_some_and(Liveness::is_frozen)
     }
 
+    /// Whether its pod is being deleted. It may still serve, but no decision can count on that.
+    pub fn is_terminating(&self) -> bool {
+        matches!(self.data, Presence::Unknown(Doubt::Terminating { .. }))
+    }
+
     /// Whether it serves as the leader.
     pub fn leads(&self) -> bool {
         self.serving().is_some_and(|serving| serving.leader)

@@ -23,7 +23,7 @@ pub struct Owner {
     /// The restores in place. They outlive a resource, so that one with the same manifest does not repeat them.
     #[serde(default, skip_serializing_if = "Restores::is_empty")]
     pub restores: Restores,
-    /// The resource's `spec.restore` as JSON, if its moment was in the future when it was first seen.
+    /// The resource's `spec.restore` as JSON, if it named a future moment or a backup that did not exist.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub premature_restore: Option<String>,
 }

@@ -33,6 +33,11 @@ pub enum Doubt {
         /// Why, in words.
         error: String,
     },
+    /// The member's pod is being deleted. Its process can exit at any moment, and its volume may go with it.
+    Terminating {
+        /// When that was first seen, in whole seconds.
+        since: Timestamp,
+    },
     /// It was not found where it had been. That may be for a moment, so further observations have to confirm it.
     Unconfirmed,
     /// The member runs on other files than those that its directory has now.
@@ -84,6 +89,7 @@ impl fmt::Display for Doubt {
         match self {
             Self::Unreadable { path, error } => write!(f, "{} cannot be read: {error}", path.display()),
             Self::Unobserved { since, error } => write!(f, "status checks have failed since {since:.0}: {error}"),
+            Self::Terminating { since } => write!(f, "its pod has been terminating since {since:.0}"),
             Self::Unconfirmed => f.write_str("it was not found and is being checked again"),
             Self::Displaced { path } => write!(
                 f,

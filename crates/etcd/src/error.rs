@@ -4,6 +4,19 @@ use std::path::PathBuf;
 
 use cetcd_core::EtcdVersion;
 
+/// Kubernetes mounts this file into every pod that may use its API.
+const POD_NAMESPACE: &str = "/var/run/secrets/kubernetes.io/serviceaccount/namespace";
+
+/// The command that installs a bundle of etcd versions here. cetcd's pod has no shell and no `tar` to copy a file with.
+pub fn import_command() -> String {
+    match std::fs::read_to_string(POD_NAMESPACE).ok().zip(std::env::var("HOSTNAME").ok()) {
+        Some((namespace, pod)) => {
+            format!("kubectl -n {} exec -i {pod} -- cetcd versions import /dev/stdin < BUNDLE", namespace.trim())
+        }
+        None => "cetcd versions import BUNDLE".to_owned(),
+    }
+}
+
 /// Why a version of etcd could not be installed.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
@@ -18,8 +31,8 @@ pub enum Error {
     },
     /// The version is not there, and downloads are off.
     #[error(
-        "etcd {version} is not installed, and downloads are off. Run `cetcd versions import BUNDLE`, or put its \
-         binaries into {}",
+        "etcd {version} is not installed, and downloads are off. Run `{}`, or put its binaries into {}",
+        import_command(),
         folder.display()
     )]
     NotInstalled {
@@ -45,7 +58,8 @@ pub enum Error {
     /// A version was to be added while downloads are off.
     #[error(
         "`etcd.download` is off. To download this once, set CETCD_ETCD_DOWNLOAD=true for the command. On an offline \
-         host, run `cetcd versions import BUNDLE`"
+         host, run `{}`",
+        import_command()
     )]
     DownloadsOff,
     /// The release's checksum file is unavailable or lacks this machine's archive.
@@ -60,8 +74,8 @@ pub enum Error {
     },
     /// The archive could not be fetched.
     #[error(
-        "cannot download {url}: {reason}. If this host is offline, run `cetcd versions import BUNDLE`, or put the \
-         binaries of etcd {version} into {}",
+        "cannot download {url}: {reason}. If this host is offline, run `{}`, or put the binaries of etcd {version} into {}",
+        import_command(),
         folder.display()
     )]
     Download {

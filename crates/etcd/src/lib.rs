@@ -24,7 +24,7 @@ pub mod testing;
 pub mod versions;
 pub mod words;
 
-pub use error::Error;
+pub use error::{Error, import_command};
 pub use flags::command_arguments;
 pub use snapshot::{
     SnapshotBucket, SnapshotCheck, SnapshotInfo, clear_alarms, database_contents, database_contents_until,

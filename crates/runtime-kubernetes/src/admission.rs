@@ -82,8 +82,8 @@ pub fn with_advice(message: String) -> String {
 fn alternatives(pod: &Object, (cpu, memory): (&str, &str)) -> Vec<Object> {
     // The owner's requests must not be dropped, and the owner's pod gets no limit that the owner did not choose.
     let is_chosen = resources_of(pod).is_some();
-    let Object::Pod(pod) = pod else { return Vec::new() };
-    let own = pod.spec.as_ref().and_then(|spec| spec.containers.first()?.resources.clone()).unwrap_or_default();
+    let Some(spec) = pod.pod_spec() else { return Vec::new() };
+    let own = spec.containers.first().and_then(|container| container.resources.clone()).unwrap_or_default();
     let limits = Some(amounts(cpu, memory));
     let choices = if is_chosen {
         vec![own]
@@ -95,22 +95,40 @@ fn alternatives(pod: &Object, (cpu, memory): (&str, &str)) -> Vec<Object> {
             ResourceRequirements { requests: limits.clone(), limits, claims: None },
         ]
     };
-    let with = |resources: ResourceRequirements| {
-        let mut pod = pod.clone();
-        let spec = pod.spec.get_or_insert_default();
+    choices.iter().map(|resources| with_resources(pod, resources)).collect()
+}
+
+/// The same pod with these resources in every container.
+pub fn with_resources(pod: &Object, resources: &ResourceRequirements) -> Object {
+    let mut pod = pod.clone();
+    if let Object::Pod(typed) = &mut pod {
+        let spec = typed.spec.get_or_insert_default();
         for container in spec.init_containers.iter_mut().flatten().chain(&mut spec.containers) {
             container.resources = Some(resources.clone());
         }
-        Object::Pod(pod)
-    };
-    choices.into_iter().map(with).collect()
+    }
+    pod
 }
 
 impl Runtime {
     /// Creates an object. A pod that a quota or a limit range refuses is tried again with other resources.
     pub async fn create(&self, object: &Object) -> Result<Object, Error> {
+        self.first_admitted(object, false).await
+    }
+
+    /// Returns the object that [`create`](Self::create) would create.
+    pub async fn admit(&self, object: &Object) -> Result<Object, Error> {
+        self.first_admitted(object, true).await
+    }
+
+    async fn submit(&self, object: &Object, is_dry_run: bool) -> Result<Object, Error> {
+        let cluster = &self.shared.cluster;
+        if is_dry_run { cluster.try_create(object).await } else { cluster.create(object).await }
+    }
+
+    async fn first_admitted(&self, object: &Object, is_dry_run: bool) -> Result<Object, Error> {
         let refusal = |outcome: &Result<Object, Error>| outcome.as_ref().err().and_then(Refusal::of);
-        let mut outcome = self.shared.cluster.create(object).await;
+        let mut outcome = self.submit(object, is_dry_run).await;
         // A pod that does not fit the quota must not get in by dropping its requests.
         if refusal(&outcome) == Some(Refusal::QuotaExceeded) {
             return outcome;
@@ -124,7 +142,7 @@ impl Runtime {
             if !refusal(&outcome).is_some_and(Refusal::is_about_resources) {
                 break;
             }
-            let next = self.shared.cluster.create(&alternative).await;
+            let next = self.submit(&alternative, is_dry_run).await;
             // An exceeded quota is the most useful report: that pod is admitted once the quota is raised.
             if refusal(&outcome) != Some(Refusal::QuotaExceeded) || next.is_ok() {
                 outcome = next;

@@ -249,9 +249,34 @@ impl Manifests<'_> {
             // A member ends by the planner's decision alone.
             Some(found) if found.is_terminating() => None,
             Some(found) if may_run => retry_resize(found, &pod),
-            Some(found) => updated(found, &pod, heard.answering.contains(pod.name())),
+            Some(found) => self.updated(found, &pod, heard.answering.contains(pod.name())),
         });
         all
+    }
+
+    /// Changes the pod of a stopped member, in place if possible, so that it keeps its node.
+    fn updated(&self, found: &Object, wanted: &Object, answers: bool) -> Option<Change> {
+        let differs = |annotation| found.annotation(annotation) != wanted.annotation(annotation);
+        // The kubelet replaces a container some time after its image was patched. Until then, only the lack of the new
+        // version keeps etcd from being started in the old container.
+        let may_have_version = differs(IMAGE)
+            && !wanted.annotation(IMAGE).is_empty()
+            && !self.options.images.values().any(|image| image == found.annotation(IMAGE));
+        let needs_new_pod = differs(AGENT_IMAGE) || !has_member_port(found) || may_have_version;
+        if needs_new_pod && (answers || found.phase() == "Pending") {
+            return Some(Verb::Delete.of(found));
+        }
+        if let Some(change) = with_image(found, wanted) {
+            return Some(change);
+        }
+        let resources = wanted.pod_spec().and_then(|spec| spec.containers.first()?.resources.as_ref());
+        let verb = match resources {
+            Some(resources) if answers && is_resizable(found, wanted) => {
+                Verb::Resize(resources.clone(), wanted.annotation(SIZE).to_owned())
+            }
+            _ => Verb::Delete,
+        };
+        differs(SIZE).then(|| verb.of(found))
     }
 
     /// What a member left goes, unless its claim may hold its data: a store from an older copy does not know every member.
@@ -334,23 +359,4 @@ fn with_image(found: &Object, wanted: &Object) -> Option<Change> {
         fields.annotate(IMAGE, image);
         Verb::Patch(fields).of(found)
     })
-}
-
-/// Changes the pod of a member that does not run: in place where that can be done, so that it keeps its node.
-fn updated(found: &Object, wanted: &Object, answers: bool) -> Option<Change> {
-    let differs = |annotation| found.annotation(annotation) != wanted.annotation(annotation);
-    if (differs(AGENT_IMAGE) || !has_member_port(found)) && (answers || found.phase() == "Pending") {
-        return Some(Verb::Delete.of(found));
-    }
-    if let Some(change) = with_image(found, wanted) {
-        return Some(change);
-    }
-    let resources = wanted.pod_spec().and_then(|spec| spec.containers.first()?.resources.as_ref());
-    let verb = match resources {
-        Some(resources) if answers && is_resizable(found, wanted) => {
-            Verb::Resize(resources.clone(), wanted.annotation(SIZE).to_owned())
-        }
-        _ => Verb::Delete,
-    };
-    differs(SIZE).then(|| verb.of(found))
 }

@@ -87,6 +87,14 @@ impl Cluster {
             .await
     }
 
+    /// Creates an object in a dry run. The result has the defaults that admission would add.
+    pub async fn try_create(&self, object: &Object) -> Result<Object, Error> {
+        let sent = serde_json::from_value(json!(object)).map_err(|error| failed(doing("create", object), error))?;
+        let (api, how) =
+            (self.api(object.kind(), object.namespace()), PostParams { dry_run: true, field_manager: None });
+        Object::read(object.kind(), ask(doing("create", object), api.create(&how, &sent)).await?)
+    }
+
     /// Server-side apply: its fields become as given, also where they were changed by hand.
     pub async fn apply(&self, object: &Object) -> Result<Object, Error> {
         let (api, ours) = (self.api(object.kind(), object.namespace()), PatchParams::apply("cetcd").force());

@@ -21,6 +21,7 @@ mod changes;
 mod claimed;
 mod cluster;
 mod endpoints;
+mod job_memory;
 mod manifests;
 mod members;
 #[cfg(feature = "testing")]

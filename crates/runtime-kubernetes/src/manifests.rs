@@ -222,10 +222,11 @@ impl Manifests<'_> {
             pod_selector: Some(matching(texts([(&format!("client.cetcd/{}", self.id), "true")]))),
             ip_block: None,
         };
+        // The archiver runs in a member's pod, and is a client of that member.
         let clients = control
             .clone()
             .filter(|_| self.options.labelled_clients && !is_public)
-            .map(|control| vec![control, pods(PROXY), labelled]);
+            .map(|control| vec![control, pods(PROXY), pods(MEMBER), labelled]);
         // The source of a migration may connect from any address. Peers still need a certificate.
         let peers: Vec<_> = control.iter().cloned().chain([pods(MEMBER)]).collect();
         let mut ingress = vec![

@@ -46,6 +46,13 @@ impl Runtime {
         self.present()?.pods(MEMBER).map(|pod| self.agent(pod.name())).collect()
     }
 
+    /// Records that a member is unreachable or terminating, and returns when that began.
+    fn away_since(&self, ordinal: u32) -> Timestamp {
+        let now = Timestamp::from_second(self.shared.clock.now().as_second()).unwrap_or_default();
+        // A clock that was set back must not delay its replacement.
+        *self.memory().unreachable.entry(ordinal).and_modify(|since| *since = now.min(*since)).or_insert(now)
+    }
+
     async fn observe_one(&self, present: &Present, ordinal: u32) -> MembersView {
         let name = name(&self.id, ordinal);
         let claim = present.get(Kind::PersistentVolumeClaim, &name);
@@ -58,15 +65,21 @@ impl Runtime {
         }
         let error = match async { self.agent(&name)?.observe(&self.id).await }.await {
             Ok(mut view) => {
-                self.memory().unreachable.remove(&ordinal);
-                for (member, pod) in view.members.iter_mut().zip(present.get(Kind::Pod, &name)) {
+                let pod = present.get(Kind::Pod, &name);
+                for (member, pod) in view.members.iter_mut().zip(pod) {
                     member.outdated |= pod.annotation(AGENT_IMAGE) != self.shared.options.agent_image;
                     member.unlimited = pod.resize_trouble();
                     member.node = pod.node().map(str::to_owned);
                 }
+                if pod.is_some_and(Object::is_terminating) {
+                    let since = self.away_since(ordinal);
+                    view.members = view.members.into_iter().map(|member| member.terminating(since)).collect();
+                } else {
+                    self.memory().unreachable.remove(&ordinal);
+                }
                 return view;
             }
-            Err(error) => error.to_string(),
+            Err(error) => self.unless_starting(&name, error).to_string(),
         };
         // That there is no data is not taken from a cache.
         if !claim.is_some_and(Object::may_hold_member)
@@ -81,10 +94,7 @@ impl Runtime {
                 nothing()
             };
         }
-        let now = Timestamp::from_second(self.shared.clock.now().as_second()).unwrap_or_default();
-        // A clock that was set back must not put its replacement off.
-        let since =
-            *self.memory().unreachable.entry(ordinal).and_modify(|since| *since = now.min(*since)).or_insert(now);
+        let since = self.away_since(ordinal);
         MembersView {
             members: vec![MemberView::unknown(ordinal, Doubt::Unobserved { since, error })],
             ..MembersView::default()

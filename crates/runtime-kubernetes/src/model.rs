@@ -27,6 +27,8 @@ pub enum Bug {
     OverlooksDeletedClaims,
     /// The anchor owns the pods.
     AnchorOwnsPods,
+    /// cetcd does not see that a pod is terminating.
+    OverlooksTerminatingPods,
     /// A recovery after a change of addresses keeps only the entries that are known to be committed.
     DropsLogTail,
 }
@@ -42,7 +44,7 @@ pub enum Content {
     Quarantined,
 }
 
-/// The objects of one instance. Pods start and stop at once.
+/// The objects of one instance. Pods start at once, and a deleted one runs until [`Model::finish_termination`].
 #[derive(Debug, Clone)]
 pub struct Model {
     options: Options,
@@ -121,6 +123,7 @@ impl Model {
                 // Resizing a running member's pod always succeeds. The model has no backoff to end failing retries.
                 Verb::RetryResize(_, size) => self.edit(object.kind(), object.name(), |pod| pod.annotate(SIZE, &size)),
                 // Resizing a stopped member's pod takes the fallback for old Kubernetes versions: the pod is deleted.
+                Verb::Resize(..) | Verb::Delete if object.kind() == Kind::Pod => self.terminate(object.name(), now),
                 Verb::Resize(..) | Verb::Delete | Verb::ForceDelete => self.remove(object.kind(), object.name(), false),
             }
         }
@@ -157,14 +160,33 @@ impl Model {
         self.present.get(Kind::Service, &service)?.cluster_ip()
     }
 
+    /// When a member's pod was deleted, if it is terminating.
+    pub fn terminating_since(&self, ordinal: u32) -> Option<Timestamp> {
+        Some(self.of_member(Kind::Pod, ordinal)?.metadata().deletion_timestamp.as_ref()?.0)
+    }
+
+    /// The members whose pods are terminating, and since when.
+    pub fn terminating(&self) -> Vec<(u32, Timestamp)> {
+        let ordinals = self.present.all(Kind::Pod).filter_map(Object::ordinal);
+        ordinals.filter_map(|ordinal| Some((ordinal, self.terminating_since(ordinal)?))).collect()
+    }
+
+    /// Removes a member's pod if it is terminating.
+    pub fn finish_termination(&mut self, ordinal: u32) {
+        if self.terminating_since(ordinal).is_some() {
+            self.remove(Kind::Pod, &name(&self.id, ordinal), false);
+        }
+    }
+
     /// Deletes a member's claim.
     pub fn delete_claim(&mut self, ordinal: u32, foreground: bool) {
+        self.finish_termination(ordinal);
         self.remove(Kind::PersistentVolumeClaim, &name(&self.id, ordinal), foreground);
     }
 
     /// Deletes a member's pod.
-    pub fn delete_pod(&mut self, ordinal: u32) {
-        self.remove(Kind::Pod, &name(&self.id, ordinal), false);
+    pub fn delete_pod(&mut self, ordinal: u32, now: Timestamp) {
+        self.terminate(&name(&self.id, ordinal), now);
     }
 
     /// Deletes one object that is neither a pod nor a claim, chosen by `choice`. Returns its kind.
@@ -251,6 +273,16 @@ impl Model {
             edit(&mut object);
             self.present.insert(object);
         }
+    }
+
+    /// Deletes a pod gracefully. With a deleted claim it goes at once, so that the loss of the volume has a known cause.
+    fn terminate(&mut self, name: &str, now: Timestamp) {
+        if self.present.get(Kind::PersistentVolumeClaim, name).is_none_or(Object::is_terminating) {
+            return self.remove(Kind::Pod, name, false);
+        }
+        self.edit(Kind::Pod, name, |pod| {
+            pod.metadata_mut().deletion_timestamp.get_or_insert(Time(now));
+        });
     }
 
     /// Deletes an object and its dependents. A claim stays until its pod is gone, and so do its dependents, unless the deletion

@@ -11,6 +11,7 @@ use cetcd_core::{
     member_ports::MemberRoute,
 };
 use cetcd_runtime::Error;
+use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::api::{
     core::v1::{
         ConfigMap, Namespace, Node, PersistentVolumeClaim, Pod, PodCondition, PodSpec, PodStatus, Secret, Service,
@@ -18,6 +19,7 @@ use k8s_openapi::api::{
     networking::v1::NetworkPolicy,
     policy::v1::PodDisruptionBudget,
 };
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::api::{ApiResource, DynamicObject, ObjectMeta};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -56,6 +58,11 @@ pub const FORMER_ADDRESS: &str = "cetcd/former-address";
 
 /// Key of the anchor: its [`Route`].
 pub const ROUTE: &str = "route";
+
+/// A pod that takes longer to start is reported, even if Kubernetes gives no cause.
+const STARTS_WITHIN: SignedDuration = SignedDuration::from_secs(60);
+/// The same for the agent, once its container runs.
+const LISTENS_WITHIN: SignedDuration = SignedDuration::from_secs(10);
 
 /// The kinds that are used. Those of an instance are made in this order.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -286,6 +293,18 @@ impl Object {
             .chain(unscheduled)
             .chain([(&status.reason, &status.message)])
             .find_map(|(reason, message)| Some((reason.as_deref().unwrap_or_default(), message.as_deref()?)))
+    }
+
+    /// Whether a pod is new and shows no trouble. It is no failure if its agent does not respond yet.
+    pub fn is_starting(&self, now: Timestamp) -> bool {
+        let is_within = |time: Option<&Time>, limit| time.is_some_and(|time| now.duration_since(time.0).abs() < limit);
+        let container = self.pod_status().and_then(|status| status.container_statuses.as_ref()?.first());
+        let started = container.and_then(|container| container.state.as_ref()?.running.as_ref()?.started_at.as_ref());
+        is_within(self.metadata().creation_timestamp.as_ref(), STARTS_WITHIN)
+            && (["", "Pending"].contains(&self.phase()) || is_within(started, LISTENS_WITHIN))
+            && container.is_none_or(|container| container.restart_count == 0)
+            && !self.is_terminating()
+            && self.pod_trouble().is_none()
     }
 
     /// The state of a pod for people, with the command that shows more.

@@ -139,6 +139,12 @@ pub enum Error {
          retried. A time that ends in `Z` is in UTC. Correct or remove `spec.restore`."
     )]
     PrematureRestore,
+    /// A backup that gets this name later must not replace the data.
+    #[error(
+        "The backup or snapshot in `spec.restore` did not exist for a minute, so this restore is not retried. Correct \
+         `spec.restore`, or remove it and add it again."
+    )]
+    NoSuchBackup,
     /// `spec.restore.backup` names a snapshot of another instance.
     #[error("The EtcdBackup is of the instance {0}. Only a new resource can start from it, with `spec.bootstrap`.")]
     OtherInstance(String),

@@ -69,7 +69,7 @@ pub struct Memory {
     refusal: Option<RefusedExpansion>,
     /// The Services whose recorded address was unavailable at the last attempt.
     displaced: BTreeSet<String>,
-    /// Since when members cannot be reached.
+    /// Since when members have been unreachable or terminating.
     pub unreachable: BTreeMap<u32, Timestamp>,
     /// The versions that were seen to run.
     pub versions: BTreeSet<EtcdVersion>,
@@ -120,21 +120,38 @@ impl Runtime {
             let refusal = memory.tried.values().find_map(|(_, error)| error.clone());
             return Err(refusal.unwrap_or_else(|| failed(doing, "it has no pod")));
         };
-        let address = address_of(pod).ok_or_else(|| failed(&doing, found.story()))?;
+        let unreachable = |reason: String| self.starting(found).unwrap_or_else(|| failed(&doing, reason));
+        let address = address_of(pod).ok_or_else(|| unreachable(found.story()))?;
         let agent = match memory.agents.get(pod) {
             Some((_, agent)) => Arc::clone(agent),
             None => self.shared.agents.connect(found, address)?,
         };
         memory.agents.insert(pod.to_owned(), (address, Arc::clone(&agent)));
-        agent.require_heartbeat().map_err(|error| failed(doing, format!("{error}; {}", found.story())))?;
+        agent.require_heartbeat().map_err(|error| unreachable(format!("{error}; {}", found.story())))?;
         Ok(agent)
     }
 
-    /// The same once the pod runs the image of `version`.
+    /// The error for a pod that is starting normally, if it is.
+    fn starting(&self, pod: &Object) -> Option<Error> {
+        pod.is_starting(self.shared.clock.now()).then(|| Error::Starting { pod: pod.name().to_owned() })
+    }
+
+    /// Replaces the error of a call that came before the agent of a new pod was listening.
+    pub fn unless_starting(&self, pod: &str, error: Error) -> Error {
+        let present = self.present().unwrap_or_default();
+        let found = present.get(Kind::Pod, pod).filter(|_| matches!(error, Error::Unreachable { .. }));
+        found.and_then(|found| self.starting(found)).unwrap_or(error)
+    }
+
+    /// The agent in a pod, once that runs the image of `version`. A terminating pod is refused: its agent still responds, but would
+    /// take any new process down with it.
     pub async fn agent_with(&self, pod: &str, version: &EtcdVersion, longest: Duration) -> Result<Arc<Remote>, Error> {
         let began = Instant::now();
         loop {
             let found = async {
+                if let Some(found) = self.present()?.get(Kind::Pod, pod).filter(|found| found.is_terminating()) {
+                    return Err(failed(format!("use {pod}"), found.story()));
+                }
                 let agent = self.agent(pod)?;
                 let lacks = || {
                     failed(format!("use {pod}"), format!("its image has no etcd {version}; see `kubernetes.images`"))
@@ -145,7 +162,7 @@ impl Runtime {
             // Only a later action makes a pod.
             let may_come = self.present()?.get(Kind::Pod, pod).is_some_and(|pod| !pod.is_terminating());
             if found.is_ok() || !may_come || began.elapsed() >= longest {
-                return found;
+                return found.map_err(|error| self.unless_starting(pod, error));
             }
             sleep(POLL_EVERY).await;
         }
@@ -314,7 +331,8 @@ impl Objects for Runtime {
         let (planned, present) = (self.changes_for(layout).ok()?, self.present().ok()?);
         let changes: Vec<String> = planned.iter().map(Change::to_string).collect();
         let (manifests, heard) = (self.manifests(&present), self.heard(&present));
-        let (replacement, mut pods) = manifests.replacement(layout, &heard).unwrap_or_default();
+        let proxy = || Some((manifests.outdated_proxy(layout)?, PodDrift::default()));
+        let (replacement, mut pods) = manifests.replacement(layout, &heard).or_else(proxy).unwrap_or_default();
         pods.crowded = manifests.crowded_member(layout, &heard);
         let mut memory = self.memory();
         if layout.status.is_asleep() {

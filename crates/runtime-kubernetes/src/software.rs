@@ -13,7 +13,7 @@ use cetcd_runtime::{Error, Software};
 
 use crate::{
     Shared,
-    manifests::{MEMBER, PROFILE, name},
+    manifests::{MEMBER, PROFILE},
     object::{AGENT_IMAGE, IMAGE, Kind, Object},
     runtime::Runtime,
 };
@@ -43,8 +43,9 @@ impl Runtime {
         self.shared.options.images.get(version).ok_or(Error::Software { reason, retryable: false })
     }
 
-    /// A new pod with the image of `version`; where `may_reuse`, the one from an earlier try.
-    async fn job(&self, purpose: &str, version: &EtcdVersion, may_reuse: bool) -> Result<Object, Error> {
+    /// Creates a pod with the image of `version`. A job that needs no `memory` only pulls that image, so it may use the pod of
+    /// an earlier attempt.
+    async fn job(&self, purpose: &str, version: &EtcdVersion, memory: Option<u64>) -> Result<Object, Error> {
         let (present, image) = (self.present()?, self.image(version)?);
         let manifests = self.manifests(&present);
         let pod = manifests.job(&self.instance(), purpose, image);
@@ -53,12 +54,31 @@ impl Runtime {
         }
         if let Some(found) = present.get(Kind::Pod, pod.name()) {
             let is_same = [IMAGE, AGENT_IMAGE, PROFILE].iter().all(|key| found.annotation(key) == pod.annotation(key));
-            if may_reuse && is_same && !found.is_terminating() && found.phase() != "Failed" {
+            if memory.is_none() && is_same && !found.is_terminating() && found.phase() != "Failed" {
                 return Ok(found.clone());
             }
             self.shared.cluster.delete(found, true).await?;
         }
-        self.create(&pod).await
+        match memory {
+            Some(needed) => self.create_with_memory(&pod, needed).await,
+            None => self.create(&pod).await,
+        }
+    }
+
+    /// Runs `work` in a temporary pod that has the memory for a database of this size.
+    async fn in_job<T, F: Future<Output = Result<T, Error>>>(
+        &self,
+        purpose: &str,
+        version: &EtcdVersion,
+        database_bytes: u64,
+        work: impl FnOnce(Arc<Remote>) -> F,
+    ) -> Result<T, Error> {
+        let needed = self.job_memory(database_bytes);
+        let job = Job(Arc::clone(&self.shared), self.job(purpose, version, Some(needed)).await?);
+        match async { work(self.agent_with(job.1.name(), version, TEST_WITHIN).await?).await }.await {
+            Err(error) => Err(self.explain_failure(&job.1, needed, error).await),
+            done => done,
+        }
     }
 
     /// The build of this release that has an image.
@@ -98,7 +118,7 @@ impl Software for Runtime {
         if let Some(pod) = pulls {
             self.agent_with(pod.name(), version, PULL_WITHIN).await?;
         } else {
-            let pod = self.job("pull", version, true).await?;
+            let pod = self.job("pull", version, None).await?;
             self.agent_with(pod.name(), version, PULL_WITHIN).await?;
             self.shared.cluster.delete(&pod, true).await?;
         }
@@ -119,13 +139,13 @@ impl Software for Runtime {
         let job = &Replay { version: self.build_of(&job.version), ..job.clone() };
         let replaying = Arc::clone(&self.memory().replaying);
         let _alone = replaying.lock().await;
-        let _job = Job(Arc::clone(&self.shared), self.job("replay", &job.version, false).await?);
-        self.agent_with(&name(&self.id, "replay"), &job.version, TEST_WITHIN).await?.replay(file, job).await
+        let replay = |agent: Arc<Remote>| async move { agent.replay(file, job).await };
+        self.in_job("replay", &job.version, job.database_bytes, replay).await
     }
 
     async fn test_restore(&self, file: &Path, test: &RestoreTest) -> Result<RestoreFindings, Error> {
         let test = &RestoreTest { version: self.build_of(&test.version), ..test.clone() };
-        let _job = Job(Arc::clone(&self.shared), self.job("test", &test.version, false).await?);
-        self.agent_with(&name(&self.id, "test"), &test.version, TEST_WITHIN).await?.test_restore(file, test).await
+        let restore = |agent: Arc<Remote>| async move { agent.test_restore(file, test).await };
+        self.in_job("test", &test.version, test.bytes, restore).await
     }
 }

@@ -133,6 +133,18 @@ pub enum Error {
         /// What it said.
         reason: String,
     },
+    /// A pod is starting normally, so its agent does not respond yet.
+    #[error("the pod {pod} is still starting")]
+    Starting {
+        /// The pod's name.
+        pod: String,
+    },
+    /// A replay or a restore test exceeded a memory limit.
+    #[error("{reason}")]
+    OutOfMemory {
+        /// The limit, and the next step if one is known.
+        reason: String,
+    },
     /// Something did not happen in its time.
     #[error("{what} within {seconds} s")]
     Timeout {

@@ -15,6 +15,7 @@ use cetcd_core::{
     release::Site,
     v2::V2Data,
 };
+use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 use tokio::sync::broadcast;
 
@@ -37,8 +38,9 @@ pub trait Members: Send + Sync + 'static {
         taken: &BTreeSet<SocketAddr>,
     ) -> Result<Placement, Error>;
 
-    /// Sees to it that the member's process runs: writes its files, then starts it unless it runs already. Answers once the
-    /// process exists; it may not serve yet. Refused where the member is to go on with its own data and there is none.
+    /// Writes the member's files, and starts its process unless it is running. Returns once the process exists, which may
+    /// not serve yet. Refused if the member is to continue with its own data and has none, or is
+    /// [terminating](MemberView::terminating).
     async fn ensure(&self, spec: &MemberSpec) -> Result<(), Error>;
 
     /// Gives a member the certificates and keys that it presents, where it has files: etcd reads them anew at every
@@ -282,6 +284,12 @@ impl MemberView {
             intact_database: None,
             liveness: None,
         }
+    }
+
+    /// The same member in a pod that is being deleted. The planner does not start it, and does not count it as healthy.
+    #[must_use]
+    pub fn terminating(self, since: Timestamp) -> Self {
+        Self { data: Presence::Unknown(Doubt::Terminating { since }), ..self }
     }
 
     /// A member whose machine cannot be reached.

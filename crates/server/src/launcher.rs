@@ -72,7 +72,13 @@ impl HostSoftware {
 }
 
 fn of_tool(error: cetcd_backup::Error) -> Error {
-    Error::Software { reason: error.to_string(), retryable: error.is_retryable() }
+    let reason = error.to_string();
+    match &error {
+        cetcd_backup::Error::Io { source, .. } if source.kind() == io::ErrorKind::OutOfMemory => {
+            Error::OutOfMemory { reason }
+        }
+        _ => Error::Software { reason, retryable: error.is_retryable() },
+    }
 }
 
 #[async_trait]

@@ -82,7 +82,8 @@ impl Rehearsal {
         let downloads = versions_in(settings, folder.join("versions"))?;
         // Without a home directory, there is no folder of installed versions.
         let on_host = versions(settings).or_else(|_| versions_in(settings, folder.join("versions")))?;
-        let installer = Arc::new(ScratchVersions { installed: on_host, downloads });
+        let installer =
+            Arc::new(ScratchVersions { installed: on_host, downloads, may_download: settings.etcd.download });
         let software = HostSoftware::open(Arc::clone(&installer) as _, flags::command_arguments, folder).await;
         let mut skipped = fetched.skipped.clone();
         skipped.retain(|other| other.identity == copy.identity);
@@ -147,6 +148,7 @@ impl Rehearsal {
 struct ScratchVersions {
     installed: Versions,
     downloads: Versions,
+    may_download: bool,
 }
 
 #[async_trait]
@@ -156,7 +158,11 @@ impl Installer for ScratchVersions {
     }
 
     async fn install(&self, version: &EtcdVersion) -> cetcd_etcd::Result<Binaries> {
-        self.downloads.install(version).await
+        match self.downloads.install(version).await {
+            // With downloads off, the error must name a folder that outlasts the rehearsal.
+            Err(cetcd_etcd::Error::NotInstalled { .. }) if !self.may_download => self.installed.install(version).await,
+            outcome => outcome,
+        }
     }
 
     fn installed(&self) -> Vec<EtcdVersion> {

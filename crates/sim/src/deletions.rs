@@ -4,6 +4,8 @@
 //! one, and the instance becomes healthy again without help. The user spares the last copies: pods are deleted only if that
 //! leaves a majority of the voters with their volumes. If all Services get new addresses after a voter has lost its data, the
 //! instance may wait for a person instead, because cetcd cannot compare all voters.
+//!
+//! A deleted pod keeps running for a while. cetcd must not start its member, nor stop another one meanwhile.
 
 use std::{
     collections::BTreeMap,
@@ -26,6 +28,7 @@ use cetcd_runtime::{Error, Layout, Objects};
 pub use cetcd_runtime_kubernetes::model::Bug;
 use cetcd_runtime_kubernetes::model::{Content, Model};
 use futures::executor::block_on;
+use jiff::SignedDuration;
 
 use crate::{
     Change, Flaw, Schedule, Sim, Wanted,
@@ -64,6 +67,8 @@ enum Actor {
     Cetcd,
     /// A user who deletes a pod or a claim.
     User,
+    /// The kubelet, when it has stopped a deleted pod.
+    Kubelet,
     /// The garbage collector, after a user deleted anything else.
     Collector,
 }
@@ -80,6 +85,21 @@ impl State {
         let member = self.host.members.get_mut(&(spec.instance.clone(), spec.ordinal));
         if let Some(data) = member.and_then(|member| member.data.as_mut()) {
             data.index = data.index.min(acknowledged.saturating_sub(1));
+        }
+    }
+
+    /// Whether a member's pod was deleted and is still running.
+    pub(crate) fn is_terminating(&self, ordinal: u32) -> bool {
+        self.host.kubernetes.as_ref().is_some_and(|model| model.terminating_since(ordinal).is_some())
+    }
+
+    /// Removes the pods that have been terminating for `grace`.
+    fn finish_terminations(&mut self, id: &InstanceId, grace: SignedDuration) {
+        let now = self.clock();
+        let due = self.host.kubernetes.iter().flat_map(Model::terminating);
+        let due: Vec<_> = due.filter(|(_, since)| now.duration_since(*since) >= grace).collect();
+        for (ordinal, _) in due {
+            self.change_objects(id, Actor::Kubelet, |model| model.finish_termination(ordinal));
         }
     }
 
@@ -200,6 +220,8 @@ struct Scenario {
     id: InstanceId,
     /// The last write that was acknowledged.
     acknowledged: u64,
+    /// How long a deleted pod keeps running.
+    grace: SignedDuration,
 }
 
 impl Scenario {
@@ -211,7 +233,8 @@ impl Scenario {
         sim.state().host.kubernetes = Some(Model::new(id.clone(), &VERSIONS, bug));
         let world = World { objects: Some(Arc::new(ModelObjects(sim.clone(), id.clone()))), ..sim.world() };
         let schedule = Schedule::through(&sim, world).keeping_backups();
-        let mut scenario = Self { sim, schedule, id, acknowledged: 0 };
+        let grace = SignedDuration::from_secs([0, 4, 20][usize::try_from(seed % 3).unwrap_or_default()]);
+        let mut scenario = Self { sim, schedule, id, acknowledged: 0, grace };
         scenario.finish()?;
         Ok(scenario)
     }
@@ -222,7 +245,9 @@ impl Scenario {
         let members: Vec<u32> = state.host.of(id).map(|(ordinal, _)| ordinal).collect();
         let (ordinal, foreground) = (state.rng.pick(&members).unwrap_or_default(), state.rng.chance(500));
         let keeps = |state: &State, ordinal| state.host.kubernetes.as_ref().is_some_and(|k| k.keeps_claim(ordinal));
-        let has_pod = |state: &State, ordinal| state.host.kubernetes.as_ref().is_some_and(|k| k.pod(ordinal).is_some());
+        let has_pod = |state: &State, ordinal| {
+            state.host.kubernetes.as_ref().is_some_and(|k| k.pod(ordinal).is_some()) && !state.is_terminating(ordinal)
+        };
         let name = match state.rng.below(13) {
             0..=3 => {
                 let choice = usize::try_from(state.rng.below(1000)).unwrap_or_default();
@@ -239,7 +264,8 @@ impl Scenario {
                 "all claims"
             }
             6 if keeps(&state, ordinal) || state.can_lose(id, ordinal) => {
-                state.change_objects(id, Actor::User, |model| model.delete_pod(ordinal));
+                let now = state.clock();
+                state.change_objects(id, Actor::User, |model| model.delete_pod(ordinal, now));
                 "pod"
             }
             7 => {
@@ -307,7 +333,9 @@ impl Scenario {
         let (status, model) = state.audit.status.get(&self.id).zip(state.host.kubernetes.as_ref())?;
         let is_in_place = model.address(None) == status.endpoint.map(|endpoint| endpoint.ip())
             && status.members.iter().all(|record| {
-                model.keeps_claim(record.ordinal) && model.address(Some(record.ordinal)) == Some(record.client.ip())
+                model.keeps_claim(record.ordinal)
+                    && !state.is_terminating(record.ordinal)
+                    && model.address(Some(record.ordinal)) == Some(record.client.ip())
             });
         let is_excused =
             status.objects.readdressed && state.lacks_a_voter(&self.id) && state.waits_for_a_person(&self.id);
@@ -319,6 +347,7 @@ impl Scenario {
     fn step(&mut self) -> Result<(), String> {
         self.schedule.step();
         let mut state = self.sim.state();
+        state.finish_terminations(&self.id, self.grace);
         state.route_services(&self.id);
         let acknowledged = state.host.clusters.get(&self.id).map_or(0, |cluster| cluster.acknowledged);
         if acknowledged < std::mem::replace(&mut self.acknowledged, acknowledged) {

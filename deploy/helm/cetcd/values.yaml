@@ -129,6 +129,11 @@ backup:
   # Set this to false if the storage rejects uploads with a checksum. Object Lock needs one.
   checksum: true
 
+serviceAccount:
+  # Annotations for cetcd's ServiceAccount, such as a cloud identity for the backup bucket.
+  # Example: {eks.amazonaws.com/role-arn: "arn:aws:iam::111122223333:role/cetcd"}
+  annotations: {}
+
 # The chart generates the next two Secrets unless you name your own. You must name your own if the chart is rendered
 # without access to the cluster, as Argo CD does.
 # A Secret with master.key, which is 32 random bytes. Keep a copy elsewhere. Backups cannot be read without it.

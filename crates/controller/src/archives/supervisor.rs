@@ -1,6 +1,10 @@
 //! Keeps an instance's archivers or its watcher running, and collects their reports.
 
-use std::{sync::Arc, time::Duration};
+use std::{
+    net::{Ipv4Addr, SocketAddr},
+    sync::Arc,
+    time::Duration,
+};
 
 use cetcd_archive::{
     Point,
@@ -329,13 +333,18 @@ impl Supervisor {
             None => None,
         };
         let key = archives.archive(&self.id).await?.key();
+        // A pod that connects to its own Service arrives with its node's address, which a network policy may not admit.
+        let local = |client: SocketAddr| match self.pods {
+            Some(_) => SocketAddr::from((Ipv4Addr::LOCALHOST, client.port())),
+            None => client,
+        };
         let config = Config {
             release: env!("CARGO_PKG_VERSION").to_owned(),
             instance: self.id.clone(),
             timeline,
             cluster_id,
             start: start.unwrap_or_default(),
-            members: members.iter().map(|member| (member.ordinal, member.client)).collect(),
+            members: members.iter().map(|member| (member.ordinal, local(member.client))).collect(),
             has_peers: self.pods.is_some(),
             tls: target.and_then(|target| target.credentials).map(|tls| (tls.ca.clone(), tls.client.clone())),
             key,

@@ -104,6 +104,11 @@ impl<'a> Inputs<'a> {
         self.observed_members().filter(|(record, member)| serves(member, cluster_id) && votes(record)).collect()
     }
 
+    /// The [serving](Self::serving) members whose pods are not terminating. Only they count when another member is to stop.
+    pub(super) fn staying(&self) -> Vec<(&'a MemberRecord, &'a ObservedMember)> {
+        self.serving().into_iter().filter(|(_, member)| !member.is_terminating()).collect()
+    }
+
     /// Whether the member's certificates and binaries are there.
     pub(super) fn can_start(&self, record: &MemberRecord) -> bool {
         let is_wanted = record.run.version == *self.status.version(&self.instance.spec);
@@ -125,13 +130,13 @@ impl<'a> Inputs<'a> {
     /// Whether the cluster goes on when one more of its serving voters is taken away for a while. A cluster of
     /// one has to pause for whatever is done to its member.
     pub(super) fn can_spare_one(&self) -> bool {
-        let serving = self.serving().len();
+        let serving = self.staying().len();
         (self.voters() == 1 && serving == 1) || serving > quorum(self.voters())
     }
 
     /// Another serving member that could lead in place of `ordinal`; the lowest of those that `fit` best.
     pub(super) fn successor(&self, ordinal: u32, fit: impl Fn(&MemberRecord) -> bool) -> Option<Action> {
-        let serving = self.serving();
+        let serving = self.staying();
         let others = || serving.iter().filter(|(record, _)| record.ordinal != ordinal);
         let (record, member) = others().find(|(record, _)| fit(record)).or_else(|| others().next())?;
         Some(Action::MoveLeader { from: ordinal, to: record.ordinal, id: member.serving()?.member_id })

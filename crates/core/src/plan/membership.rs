@@ -208,7 +208,7 @@ fn places<'a>(inputs: &Inputs<'a>) -> Slots<'a> {
 
 /// Whether a member did not come back by being started again, cannot be started, or has run without serving for a while.
 fn is_failing(inputs: &Inputs<'_>, record: &MemberRecord, member: &ObservedMember) -> bool {
-    if member.process == Process::Running {
+    if member.process == Process::Running && !member.is_terminating() {
         let unresponsive = record.unresponsive_since.filter(|_| member.serving().is_none());
         return unresponsive.is_some_and(|since| inputs.now.duration_since(since) >= SPARE_TIMEOUT);
     }
@@ -330,7 +330,9 @@ fn awaits_stranger(inputs: &Inputs<'_>) -> bool {
 fn awaits_others(inputs: &Inputs<'_>, ordinal: u32) -> bool {
     let mut others = inputs.members().filter(|(record, _)| record.ordinal != ordinal);
     others.any(|(record, member)| {
-        let Some(member) = member.filter(|member| member.serving().is_none()) else { return false };
+        let Some(member) = member.filter(|member| member.serving().is_none() || member.is_terminating()) else {
+            return false;
+        };
         if member.data.is_absent() {
             return inputs.peer(record).is_some() && others_hold_quorum(inputs, record.ordinal);
         }
@@ -360,6 +362,6 @@ fn is_sound<'a>(inputs: &'a Inputs<'_>) -> impl Fn(&MemberRecord) -> bool + 'a {
 
 /// Whether the cluster can decide on the removal of a member without it.
 pub(super) fn others_hold_quorum(inputs: &Inputs<'_>, ordinal: u32) -> bool {
-    let others = inputs.serving().iter().filter(|(record, _)| record.ordinal != ordinal).count();
+    let others = inputs.staying().iter().filter(|(record, _)| record.ordinal != ordinal).count();
     others >= quorum(inputs.voters())
 }

@@ -1,6 +1,6 @@
 //! Members on the nodes of an orchestrator: their objects, nodes that are lost, and nodes that are drained.
 
-use super::{Action, Fact, Inputs, Plan, membership};
+use super::{Action, Fact, Inputs, ObservedMember, Plan, membership};
 use crate::presence::Doubt;
 
 /// Brings the objects to what the recorded members need.
@@ -15,18 +15,20 @@ pub(super) fn await_objects(inputs: &Inputs<'_>) -> Option<Plan> {
     Some(Plan::wait(None, Fact::ObjectsDiffer { objects }))
 }
 
-/// Retires a member that has been unreachable for long, where a quorum serves without it. From there it is one too many and
-/// a place is missing, as in a move. It may still run: once it is removed, its peers refuse it.
+/// Retires a member that has been unreachable or terminating for too long, if the others have a quorum. It is then replaced
+/// as in a move. It may still be running, but its peers reject it once it is removed.
 pub(super) fn replace_unreachable(inputs: &Inputs<'_>) -> Option<Plan> {
     let after = inputs.policies.replace_after?;
     inputs.observed.membership.as_ref()?;
     let (record, _) = inputs.observed_members().find(|(record, member)| {
-        let Some(Doubt::Unobserved { since, .. }) = member.data.doubt() else { return false };
+        let Some(Doubt::Unobserved { since, .. } | Doubt::Terminating { since }) = member.data.doubt() else {
+            return false;
+        };
         // A hibernated member has no pod, which says nothing about its node.
         let since = inputs.status.woken_at.map_or(*since, |woken_at| woken_at.max(*since));
         !record.retired
             && inputs.status.hibernation.is_none()
-            && member.serving().is_none()
+            && (member.serving().is_none() || member.is_terminating())
             && inputs.now.duration_since(since) >= after
             && membership::others_hold_quorum(inputs, record.ordinal)
     })?;
@@ -60,9 +62,18 @@ pub(super) fn stalled_resize(inputs: &Inputs<'_>) -> Option<Fact> {
     inputs.status.members.iter().any(|record| record.run.resources != wanted).then_some(Fact::PodNotResized { ordinal })
 }
 
+/// Holds back every change while a member is in a terminating pod, even if it still serves. It only loses its leadership.
+pub(super) fn await_termination(inputs: &Inputs<'_>) -> Option<Plan> {
+    let (record, _) = inputs.serving().into_iter().find(|(_, member)| member.is_terminating())?;
+    Some(vacate(inputs).unwrap_or_else(|| Plan::wait(None, Fact::PodTerminating { ordinal: record.ordinal })))
+}
+
 /// Transfers leadership away from a member that is about to be evicted.
 pub(super) fn vacate(inputs: &Inputs<'_>) -> Option<Plan> {
-    let stays = |ordinal: u32| !inputs.observed.draining.contains(&ordinal);
+    let observed = inputs.observed;
+    let stays = |ordinal: u32| {
+        !observed.draining.contains(&ordinal) && !observed.member(ordinal).is_some_and(ObservedMember::is_terminating)
+    };
     let ordinal = inputs.observed.members.iter().find(|member| member.leads() && !stays(member.ordinal))?.ordinal;
     inputs.serving().iter().find(|(record, _)| stays(record.ordinal))?;
     Some(inputs.successor(ordinal, |record| stays(record.ordinal))?.because(Fact::NodeIsDrained { ordinal }))

@@ -414,6 +414,13 @@ pub const RULES: &[Rule] = &[
         diverged::learner,
     ),
     rule(
+        "await-termination",
+        Hosted,
+        "Waiting for a terminating pod to stop, after transferring leadership away from its member.",
+        "等待正在终止的 Pod 停止，并先将 Leader 从其成员上转移出去。",
+        nodes::await_termination,
+    ),
+    rule(
         "await-members",
         Hosted,
         "Waiting for all members to become healthy.",

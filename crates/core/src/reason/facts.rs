@@ -177,6 +177,7 @@ facts! {
         "the pod of member {ordinal} cannot start with its former CPU and memory" / "成员 {ordinal} 的 Pod 无法以原有的 CPU 和内存启动",
     PodNotResized { ordinal: u32 }
         "the pod of member {ordinal} has not got its new CPU and memory" / "成员 {ordinal} 的 Pod 尚未获得新的 CPU 和内存",
+    PodTerminating { ordinal: u32 } "the pod of member {ordinal} is terminating" / "成员 {ordinal} 的 Pod 正在终止",
     SharesNode { ordinal: u32 }
         "member {ordinal} shares its node with another member, and another node is free" / "成员 {ordinal} 与其他成员位于同一节点，且已有空闲节点",
     NodeIsDrained { ordinal: u32 }

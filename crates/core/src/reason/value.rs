@@ -127,6 +127,7 @@ impl Value for Doubt {
         match self {
             Self::Unreadable { path, error } => format!("无法读取 {}：{error}", path.display()),
             Self::Unobserved { since, error } => format!("自 {since:.0} 起无法获取状态：{error}"),
+            Self::Terminating { since } => format!("其 Pod 自 {since:.0} 起处于终止过程中"),
             Self::Unconfirmed => "未找到数据，正在再次检查".to_owned(),
             Self::Displaced { path } => format!(
                 "{} 已被替换或被挂载覆盖，而该成员仍在写入原来的文件。请在其主机上执行 `cetcd shutdown`，然后重新复制这些文件",

@@ -116,6 +116,13 @@ impl Manifests<'_> {
         pods.into_iter().filter_map(change).collect()
     }
 
+    /// Describes a proxy that still has the former pod settings, while it waits for its turn or terminates.
+    pub fn outdated_proxy(&self, layout: Layout<'_>) -> Option<String> {
+        let desired = self.auxiliary_profile(layout.instance);
+        let pod = self.present.pods(PROXY).find(|pod| Profile::of(pod).needs_new_pod(&desired))?;
+        Some(format!("the pod settings of {}", pod.name()))
+    }
+
     /// The next member to replace because of its pod settings. There is none while another replacement is in progress.
     fn outdated_member<'a>(&self, layout: Layout<'a>) -> Option<&'a MemberRecord> {
         let status = layout.status;

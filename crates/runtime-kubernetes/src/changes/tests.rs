@@ -257,3 +257,30 @@ fn hibernation_removes_pods_unless_their_claim_is_terminating() {
     assert_eq!(world.said(), [""; 0], "nothing is created again");
 }
 mod safeguards;
+
+#[test]
+fn another_image_of_the_same_version_needs_a_new_pod() {
+    let mut world = World::new();
+    world.members[0].process = Process::Absent;
+    world.edit(Kind::Pod, FIRST, |pod| pod["status"] = json!({ "phase": "Pending" }));
+    for (former_image, change) in [("new", "patch Pod 0"), ("old, from another registry", "delete Pod 0")] {
+        world.edit(Kind::Pod, FIRST, |pod| pod["metadata"]["annotations"][IMAGE] = json!(former_image));
+        assert_eq!(world.said(), [change]);
+    }
+}
+
+#[test]
+fn pod_is_starting_only_while_it_is_new_and_shows_no_trouble() {
+    let mut world = World::new();
+    let mut is_starting = |status: Value, age: i64| {
+        world.edit(Kind::Pod, FIRST, |pod| {
+            (pod["metadata"]["creationTimestamp"], pod["status"]) = (json!("1970-01-01T00:00:00Z"), status);
+        });
+        world.present.get(Kind::Pod, FIRST).unwrap().is_starting(Timestamp::from_second(age).unwrap())
+    };
+    let waiting = json!({ "waiting": { "reason": "ErrImagePull", "message": "not found" } });
+    assert!(is_starting(json!({ "phase": "Pending" }), 59));
+    assert!(!is_starting(json!({ "phase": "Pending" }), 60));
+    assert!(!is_starting(json!({ "phase": "Pending", "containerStatuses": [{ "state": waiting }] }), 1));
+    assert!(!is_starting(json!({ "phase": "Running", "containerStatuses": [{ "restartCount": 1 }] }), 1));
+}

@@ -39,6 +39,7 @@ pub struct Memory {
     status_written_at: Option<Instant>,
     ca: ca::Memory,
     restore: restore::Memory,
+    missing_backup: restore::MissingBackup,
     archive: restore::Memory,
     pub connection: connection::Memory,
     pub events: events::Memory,
@@ -221,7 +222,7 @@ impl<'a> Reconciler<'a> {
 
     async fn converge(self, instance: &Instance, memory: &mut Memory) -> Result<Report, Error> {
         let Self { round, resource } = self;
-        let premature_restore = self.premature_restore(instance).await?;
+        let premature_restore = self.premature_restore(instance, &mut memory.missing_backup).await?;
         let (is_premature, fields) = (premature_restore.is_some(), requests::owned_fields(&resource.spec));
         let owner = Owner { name: resource.key(), fields, premature_restore, ..Owner::default() };
         round.api.set_owner(instance, owner).await?;

@@ -22,9 +22,24 @@ use super::{
 /// Requests for a point in time or for an archive use the backup storage, so they are not repeated in every round.
 const RETRY_AFTER: Duration = Duration::from_secs(30);
 
+/// How long a restore waits for a backup that does not exist. Manifests that are applied together arrive in any order.
+const BACKUP_WITHIN: Duration = Duration::from_mins(1);
+
 /// The last refusal of such a request, with the resource's generation.
 #[derive(Default)]
 pub struct Memory(Option<(Option<i64>, Instant, String)>);
+
+/// The restore request whose backup does not exist, and since when.
+#[derive(Default)]
+pub struct MissingBackup(Option<(String, Instant)>);
+
+impl MissingBackup {
+    fn is_overdue(&mut self, request: &str, is_missing: bool) -> bool {
+        let since = self.0.take().filter(|(known, _)| known == request).map_or_else(Instant::now, |(_, since)| since);
+        self.0 = is_missing.then(|| (request.to_owned(), since));
+        is_missing && since.elapsed() >= BACKUP_WITHIN
+    }
+}
 
 /// What became of `spec.restore` in one round.
 pub enum Outcome {
@@ -102,13 +117,31 @@ impl<'a> Reconciler<'a> {
 
     /// The new value of [`cetcd_core::owner::Owner::premature_restore`]. The store keeps it, so it outlasts a restart and
     /// a resource that is created again from the same manifest.
-    pub async fn premature_restore(self, instance: &Instance) -> Result<Option<String>, Error> {
+    pub async fn premature_restore(
+        self,
+        instance: &Instance,
+        missing: &mut MissingBackup,
+    ) -> Result<Option<String>, Error> {
         let wanted = self.resource.spec.restore.as_ref();
-        let open = wanted.filter(|wanted| recovery::started_by(instance, &wanted.token).is_none());
-        let Some(point) = open.and_then(|wanted| wanted.point_in_time.as_ref()) else { return Ok(None) };
-        let request = json!(wanted).to_string();
+        let Some(open) = wanted.filter(|wanted| recovery::started_by(instance, &wanted.token).is_none()) else {
+            *missing = MissingBackup::default();
+            return Ok(None);
+        };
+        let request = json!(open).to_string();
         let known = instance.spec.meta.owner.as_ref().and_then(|owner| owner.premature_restore.as_ref());
-        Ok((known == Some(&request) || self.is_in_future(instance.id.as_str(), point).await?).then_some(request))
+        let is_premature = match &open.point_in_time {
+            _ if known == Some(&request) => true,
+            Some(point) => self.is_in_future(instance.id.as_str(), point).await?,
+            None => missing.is_overdue(&request, !self.has_backup(instance, open)),
+        };
+        Ok(is_premature.then_some(request))
+    }
+
+    /// Whether the backup or snapshot that a restore names exists, in any state.
+    fn has_backup(self, instance: &Instance, wanted: &Restore) -> bool {
+        let snapshot = |name: &String| self.round.api.snapshot(self.resource.namespace(), &instance.id, name);
+        wanted.backup.as_ref().is_some_and(|name| self.backup(name).is_some())
+            || wanted.snapshot.as_ref().and_then(snapshot).is_some()
     }
 
     async fn is_in_future(self, id: &str, point: &PointInTime) -> Result<bool, Error> {
@@ -146,8 +179,11 @@ impl<'a> Reconciler<'a> {
             return Outcome::NotRequested(recovery::outcome(instance, status, token, was_restored));
         }
         if is_premature {
-            let note = recovery::restore_note(token, "RestoreRefused", "named a future moment, and will not start.");
-            return Outcome::Refused(note, Error::PrematureRestore);
+            let (outcome, error) = match wanted.point_in_time {
+                Some(_) => ("named a future moment, and will not start.", Error::PrematureRestore),
+                None => ("named a backup that did not exist, and will not start.", Error::NoSuchBackup),
+            };
+            return Outcome::Refused(recovery::restore_note(token, "RestoreRefused", outcome), error);
         }
         let attempt = Box::pin(self.request_restore(instance, wanted));
         match if wanted.point_in_time.is_some() { self.paced(memory, attempt).await } else { attempt.await } {

@@ -17,7 +17,7 @@ use cetcd_core::{
 use cetcd_runtime::{
     Error, Fingerprint, MemberView, Members, MembersView, NewData, Placement, PlainSnapshot, Software, Stop,
 };
-use cetcd_runtime_kubernetes::model::Content;
+use cetcd_runtime_kubernetes::model::{Bug, Content};
 use tokio::sync::broadcast;
 
 use super::{backups::fetched_for, places::free_place, refused};
@@ -55,6 +55,11 @@ impl Members for SimMembers {
             refused(format!("write the files of {}", spec.name()))
         };
         let apply = |state: &mut State| {
+            if state.is_terminating(spec.ordinal) {
+                let is_seen = state.host.members.contains_key(&(spec.instance.clone(), spec.ordinal));
+                state.host.own_disruption(&spec.instance, is_seen, &format!("{name} is started in a terminating pod"));
+                return Err(refused(format!("use the terminating pod of {name}")));
+            }
             if let Some(kubernetes) = &mut state.host.kubernetes {
                 kubernetes.pod(spec.ordinal).ok_or_else(|| refused(format!("reach the pod of {name}")))?;
                 kubernetes.mark(spec.ordinal, Content::Member);
@@ -371,7 +376,8 @@ impl State {
         let seen = self.host.serving_when_observed.get(instance).is_some_and(|seen| seen.contains(&ordinal));
         let runs = seen && self.host.members.get(&(instance.clone(), ordinal)).is_some_and(Member::runs);
         let voters = self.host.clusters.get(instance).map_or(0, crate::cluster::Cluster::voters);
-        let others = self.host.up_voters(instance, self.now).iter().filter(|(other, _)| *other != ordinal).count();
+        let stays = |other: u32| other != ordinal && !self.is_terminating(other);
+        let others = self.host.up_voters(instance, self.now).iter().filter(|(other, _)| stays(*other)).count();
         // Before the endpoint has a route, no client is disturbed.
         let serves = self.host.routes.contains_key(instance);
         // A learner decides nothing: another may come before it.
@@ -537,13 +543,17 @@ impl State {
                 .then(|| "the database file has a corrupt page".to_owned()),
             liveness: member.tracker.as_ref().map(Tracker::liveness),
         });
+        let reported = self.host.kubernetes.as_ref().filter(|model| !model.has_bug(Bug::OverlooksTerminatingPods));
         let members = members.filter(|view| view.ordinal < FIRST_SOURCE_ORDINAL).map(|view| {
             match self.unreachable.get(&(instance.clone(), view.ordinal)) {
                 Some(since) => MemberView::unknown(
                     view.ordinal,
                     Doubt::Unobserved { since: *since, error: "no heartbeat".to_owned() },
                 ),
-                None => view,
+                None => match reported.and_then(|model| model.terminating_since(view.ordinal)) {
+                    Some(since) => view.terminating(since),
+                    None => view,
+                },
             }
         });
         let names = self.host.quarantined.get(instance).map(|kept| kept.keys().cloned().collect());

@@ -37,3 +37,9 @@ fn pods_owned_by_the_anchor_are_caught() {
 fn a_write_lost_to_new_addresses_is_caught() {
     assert!(is_caught(Bug::DropsLogTail, "an acknowledged write is lost"));
 }
+
+#[test]
+#[ignore = "second tier"]
+fn overlooking_a_terminating_pod_is_caught() {
+    assert!(is_caught(Bug::OverlooksTerminatingPods, "is started in a terminating pod"));
+}

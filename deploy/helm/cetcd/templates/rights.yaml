@@ -2,7 +2,15 @@
 {{- $subject := dict "kind" "ServiceAccount" "name" .Release.Name "namespace" .Release.Namespace | toJson }}
 apiVersion: v1
 kind: ServiceAccount
-metadata: {name: {{ .Release.Name }}, namespace: {{ .Release.Namespace }}}
+metadata:
+  name: {{ .Release.Name }}
+  namespace: {{ .Release.Namespace }}
+  {{- with (.Values.serviceAccount | default dict).annotations }}
+  annotations:
+    {{- range $key, $value := . }}
+    {{ quote $key }}: {{ quote $value }}
+    {{- end }}
+  {{- end }}
 {{- range include "cetcd.namespaces" . | fromJsonArray }}
 {{- if and $.Values.createNamespaces (ne . $.Release.Namespace) }}
 ---

@@ -133,3 +133,53 @@ fn pod_that_cannot_start_gets_resources_even_without_a_quorum() {
         assert_eq!(action(&world), Some(Action::AssignResources { ordinal: 0 }));
     }
 }
+
+/// Three serving members, of which one has been in a terminating pod for so long.
+fn terminating(ordinal: usize, seconds: i64) -> World {
+    let mut world = well(3);
+    world.2.members[ordinal].data = Presence::Unknown(Doubt::Terminating { since: at(NOW - seconds) });
+    world
+}
+
+fn follower() -> usize {
+    well(3).2.members.iter().position(|member| !member.leads()).unwrap()
+}
+
+#[test]
+fn terminating_member_is_unhealthy_and_holds_back_a_roll() {
+    let mut world = terminating(follower(), 1);
+    assert_eq!(Given::default().plan(&world.0, &world.1, &world.2, at(NOW)), Step::Wait { until: None });
+    world.0.spec.cluster.tuning.max_txn_ops = Some(500);
+    assert_eq!(action(&world), None);
+    let member = &world.2.members[follower()];
+    let why = crate::health::why_down(&world.1, member, world.1.cluster_id.unwrap());
+    assert_eq!(why, crate::reason::Fact::PodTerminating { ordinal: member.ordinal }.into());
+}
+
+#[test]
+fn stopped_member_is_not_started_in_its_terminating_pod() {
+    let mut world = terminating(follower(), 1);
+    let member = &mut world.2.members[follower()];
+    (member.process, member.health) = (Process::Exited { at: at(NOW - 1), quick_exits: 0 }, Health::NotAsked);
+    world.2.endpoint.backends.remove(follower());
+    assert_eq!(action(&world), None);
+}
+
+#[test]
+fn terminating_leader_transfers_leadership() {
+    let leader = well(3).2.members.iter().position(ObservedMember::leads).unwrap();
+    let moved = action(&terminating(leader, 1));
+    assert!(matches!(moved, Some(Action::MoveLeader { from, .. }) if from as usize == leader), "{moved:?}");
+}
+
+#[test]
+fn member_that_stays_terminating_is_replaced() {
+    let ordinal = u32::try_from(follower()).unwrap();
+    assert_eq!(action(&terminating(follower(), 299)), None);
+    let mut world = terminating(follower(), 300);
+    assert_eq!(action(&world), Some(Action::RetireMember { ordinal }));
+    world.1.members[follower()].retired = true;
+    world.2.endpoint.backends.remove(follower());
+    let removal = action(&world);
+    assert!(matches!(removal, Some(Action::RemoveFromCluster { ordinal: one, .. }) if one == ordinal), "{removal:?}");
+}

@@ -1,0 +1,156 @@
+//! The memory of the pods that replay an archive or test a restore. See `docs/design/kubernetes.md#the-memory-of-jobs`.
+
+use std::{iter, time::Duration};
+
+use cetcd_core::instance::Quantities;
+use cetcd_runtime::Error;
+use k8s_openapi::{api::core::v1::ResourceRequirements, apimachinery::pkg::api::resource::Quantity};
+
+use crate::{
+    admission::{Refusal, with_resources},
+    object::{Kind, Object},
+    runtime::Runtime,
+};
+
+/// Enough for etcd with one round of a replay's log, which it reads into memory, and for the agent.
+const BASE: u64 = 768 << 20;
+const STEP: u64 = 256 << 20;
+/// How long a kubelet is given to report why a container has exited.
+const VERDICT_WITHIN: Duration = Duration::from_secs(5);
+
+/// The memory that a job may need for a database of this size. With tiny values, etcd's index is twice as large as the file.
+fn needed(database_bytes: u64, of_members: Option<u64>) -> u64 {
+    (BASE + 2 * database_bytes.max(1)).next_multiple_of(STEP).max(of_members.unwrap_or(0))
+}
+
+fn quantity(bytes: u64) -> String {
+    Quantities { millicores: None, memory_bytes: Some(bytes) }.memory().unwrap_or_default()
+}
+
+fn resources(pod: &Object) -> Option<&ResourceRequirements> {
+    pod.pod_spec()?.containers.first()?.resources.as_ref()
+}
+
+/// The memory limit of a pod that the API server has admitted.
+fn limit(pod: &Object) -> Option<u64> {
+    let text = &resources(pod)?.limits.as_ref()?.get("memory")?.0;
+    // Only a limit below the smallest one that members may have is invalid.
+    Some(Quantities::parse(None, Some(text)).ok().and_then(|parsed| parsed.memory_bytes).unwrap_or(0))
+}
+
+/// Resources with a higher memory limit than `admitted` has, the highest first. Each comes once with the admitted request,
+/// and once with an equal request for namespaces that restrict the ratio.
+fn larger(admitted: &Object, needed: u64) -> Vec<ResourceRequirements> {
+    let (Some(usual), Some(floor)) = (resources(admitted), limit(admitted)) else { return Vec::new() };
+    let limits = iter::successors(Some(needed), |bytes| Some(bytes / 2 / STEP * STEP));
+    let with_limit = |bytes| {
+        let (mut limited, amount) = (usual.clone(), Quantity(quantity(bytes)));
+        limited.limits.get_or_insert_default().insert("memory".to_owned(), amount.clone());
+        let mut reserved = limited.clone();
+        reserved.requests.get_or_insert_default().insert("memory".to_owned(), amount);
+        [limited, reserved]
+    };
+    limits.take_while(|bytes| *bytes > floor).flat_map(with_limit).collect()
+}
+
+fn was_oom_killed(pod: &Object) -> bool {
+    let containers = pod.pod_status().into_iter().flat_map(|status| status.container_statuses.iter().flatten());
+    let mut states = containers.flat_map(|container| [&container.state, &container.last_state]).flatten();
+    states.any(|state| state.terminated.as_ref().is_some_and(|exit| exit.reason.as_deref() == Some("OOMKilled")))
+}
+
+fn out_of_memory(pod: &Object, needed: u64) -> Error {
+    let (name, namespace) = (pod.name(), pod.namespace());
+    let reason = match limit(pod) {
+        Some(limit) if limit < needed => format!(
+            "the pod {name} ran out of memory at its limit of {}. Let the LimitRange and the ResourceQuota of the namespace {namespace} allow a pod with {}",
+            quantity(limit),
+            quantity(needed)
+        ),
+        Some(limit) => format!(
+            "the pod {name} ran out of memory at its limit of {}. Give the instance more memory than that, and the pod gets it too",
+            quantity(limit)
+        ),
+        None => format!("the pod {name} ran out of memory. Free some memory on its node, or add a larger node"),
+    };
+    Error::OutOfMemory { reason }
+}
+
+impl Runtime {
+    /// The memory that a job may need for a database of this size.
+    pub fn job_memory(&self, database_bytes: u64) -> u64 {
+        let of_members = self.instance().spec.cluster.resources.and_then(|resources| resources.ceiling().memory_bytes);
+        needed(database_bytes, of_members)
+    }
+
+    /// Creates a job's pod. If the namespace would limit it to less than `needed`, it gets as much as the namespace allows.
+    pub async fn create_with_memory(&self, pod: &Object, needed: u64) -> Result<Object, Error> {
+        let admitted = self.admit(pod).await?;
+        for resources in larger(&admitted, needed) {
+            match self.shared.cluster.create(&with_resources(pod, &resources)).await {
+                Err(error) if Refusal::of(&error).is_some() => {}
+                outcome => return outcome,
+            }
+        }
+        self.create(pod).await
+    }
+
+    /// Returns an error that names memory if the job in `pod` failed for lack of it, and otherwise `error`.
+    pub async fn explain_failure(&self, pod: &Object, needed: u64, error: Error) -> Error {
+        let was_killed = || {
+            let present = self.present().unwrap_or_default();
+            present.get(Kind::Pod, pod.name()).is_some_and(|now| now.uid() == pod.uid() && was_oom_killed(now))
+        };
+        // With cgroup v2, the kernel kills the agent too, so only the kubelet can report the cause.
+        if matches!(error, Error::Unreachable { .. } | Error::Io { .. }) {
+            self.shared.cluster.cache.until(VERDICT_WITHIN, was_killed).await;
+        }
+        if matches!(error, Error::OutOfMemory { .. }) || was_killed() { out_of_memory(pod, needed) } else { error }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+    use k8s_openapi::api::core::v1::Pod;
+    use serde_json::{Value, json};
+
+    use super::*;
+
+    fn pod(limits: &Value, status: &Value) -> Object {
+        let container = json!({ "name": "job", "resources": { "requests": { "memory": "128Mi" }, "limits": limits } });
+        let metadata = json!({ "name": "replay", "namespace": "etcd" });
+        let pod = json!({ "metadata": metadata, "spec": { "containers": [container] }, "status": status });
+        serde_json::from_value::<Pod>(pod).unwrap().into()
+    }
+
+    #[test]
+    fn need_grows_with_the_database_and_the_members() {
+        assert_eq!([0, 100 << 20, 2 << 30].map(|bytes| needed(bytes, None) >> 20), [1024, 1024, 4864]);
+        assert_eq!(needed(0, Some(8 << 30)), 8 << 30);
+    }
+
+    #[test]
+    fn only_a_limit_below_the_need_is_raised() {
+        let tried = |limits: Value| {
+            let all = larger(&pod(&limits, &json!({})), 1 << 30);
+            let memory = |one: &ResourceRequirements| {
+                [&one.requests, &one.limits].map(|amounts| amounts.as_ref().unwrap()["memory"].0.clone()).join("/")
+            };
+            all.iter().map(memory).collect::<Vec<_>>()
+        };
+        assert_eq!(tried(json!({ "memory": "256Mi" })), ["128Mi/1Gi", "1Gi/1Gi", "128Mi/512Mi", "512Mi/512Mi"]);
+        assert!(tried(json!({ "memory": "2Gi" })).is_empty());
+        assert!(tried(json!({ "cpu": "1" })).is_empty());
+    }
+
+    #[test]
+    fn killed_container_is_reported_with_the_needed_memory() {
+        let exit = json!({ "terminated": { "exitCode": 137, "reason": "OOMKilled" } });
+        let status = json!({ "containerStatuses": [{ "name": "job", "lastState": exit }] });
+        let killed = pod(&json!({ "memory": "256Mi" }), &status);
+        assert!(was_oom_killed(&killed) && !was_oom_killed(&pod(&json!({}), &json!({}))));
+        let message = out_of_memory(&killed, 1 << 30).to_string();
+        assert!(message.contains("limit of 256Mi") && message.contains("a pod with 1Gi"), "{message}");
+    }
+}
