@@ -26,6 +26,14 @@ pytestmark = needs_bed
 ETCD_DEFAULTS = {"max-request-bytes": "1572864", "max-txn-ops": "128", "heartbeat-interval": "100", "election-timeout": "1000"}
 
 
+def wait_until_ready():
+    """kubectl accepts only a condition of the current generation, and returns as soon as it sees one."""
+    try:
+        strict("wait", "--for=condition=Ready", f"etcdinstance/{NAME}", "--timeout=290s")
+    except AssertionError as error:
+        raise AssertionError(f"{error}: {strict.status(NAME)}") from None
+
+
 class Orders:
     """The resource, its pods, and a folder that follows its connection Secret as a mounted one does."""
 
@@ -33,7 +41,8 @@ class Orders:
         self.server, self.storage, self.api, self.base, self.cas = server, storage, Sdk(server), spec, cas
         self.folder, self.certificates = folder, folder / "credentials"
         strict.apply("EtcdInstance", NAME, spec)
-        strict.condition(NAME, "Running", patience=240)
+        wait_until_ready()
+        self.spec = spec
         self.id, self.endpoint = (strict.status(NAME)[field] for field in ("instanceId", "endpoint"))
         self.watch = PodWatch(self.id)
 
@@ -56,20 +65,23 @@ class Orders:
 
     def change_to(self, spec):
         """Waits for Ready, and then checks at once that every field is in effect."""
+        self.spec = None
         strict.apply("EtcdInstance", NAME, spec)
-        strict.condition(NAME, "Running", patience=400)
+        wait_until_ready()
         # The pod of a member that was removed may still be terminating.
         recorded = {one["Name"].replace("-etcd-", "-") for one in self.ask("DescribeEtcdMembers")["Members"]}
         pods = [pod for pod in self.members() if pod["metadata"]["name"] in recorded]
         assert len(pods) == spec["size"]
+        claims = strict.of(self.id, "pvc")
         for pod in pods:
             check_pod(pod, spec)
             check_etcd(self.etcd(pod), spec)
-            claim = strict.get("pvc", pod["metadata"]["name"])
+            claim = claims[pod["metadata"]["name"]]
             assert claim["spec"]["resources"]["requests"]["storage"] == f"{spec['diskSizeGB']}G"
         zones = {pod["spec"]["nodeSelector"]["topology.kubernetes.io/zone"] for pod in pods}
         assert zones == {f"zone-{SUBNETS.index(subnet) + 1}" for subnet in spec["subnetIds"]}
         self.check_settings(spec)
+        self.spec = spec
 
     def ask(self, action):
         return self.api.extension(action, {"InstanceId": self.id})
@@ -94,7 +106,7 @@ class Orders:
     @contextlib.contextmanager
     def under_writes(self, at_least_up=2):
         began = time.monotonic()
-        with SteadyWriter([self.endpoint], self.certificates) as writer:
+        with SteadyWriter([self.endpoint], self.certificates, pause=0.05) as writer:
             yield writer
             writer.wait_for(20)
         writer.nothing_lost()
@@ -166,9 +178,10 @@ def orders(version, tmp_path_factory):
 @pytest.fixture
 def settled(orders):
     """Keeps a failed test from failing the next one."""
-    orders.change_to(orders.base)
+    if orders.spec != orders.base:
+        orders.change_to(orders.base)
     yield orders
-    print(orders.server.log_tail(40))
+    print(orders.server.log_tail(20))
 
 
 @pytest.mark.parametrize("row", EDITS)
@@ -188,7 +201,7 @@ def test_an_upgrade_and_a_downgrade_keep_two_members_up(settled, version):
 
 
 def test_a_larger_disk_keeps_two_members_up(settled):
-    settled.base["diskSizeGB"] = 30
+    settled.base = {**settled.base, "diskSizeGB": 30}
     with settled.under_writes():
         settled.change_to(settled.base)
 

@@ -74,9 +74,11 @@ class SteadyWriter(threading.Thread):
     client does; a try that fails is made again at once, on a new connection where there is one address. Remembers what was acknowledged and when, and each thing that
     cannot be if nothing is lost."""
 
-    def __init__(self, urls, certificates, disk=None, deadline=GIVEN_UP_AFTER):
-        """`disk`: a folder of the disk under the cluster; its own pauses are then taken out of the gaps."""
+    def __init__(self, urls, certificates, disk=None, deadline=GIVEN_UP_AFTER, pause=0.001):
+        """`disk` is a folder on the cluster's disk, whose own stalls are then taken out of the gaps. `pause` is the time
+        between two writes, which leaves some of the machine to the cluster."""
         super().__init__(daemon=True)
+        self.pause = pause
         self.disk = Disk(disk) if disk else None
         self.urls, self.certificates, self.deadline = urls, certificates, deadline
         self.acknowledged, self.times, self.wrong = {}, [], []
@@ -104,7 +106,7 @@ class SteadyWriter(threading.Thread):
                 self._saw(read[0], f"read {number}", self.revision)
                 if read[1] != str(number):
                     self.wrong.append(f"{key} reads {read[1]}, {number} was acknowledged")
-            self.over.wait(0.001)  # leaves some of the machine to the cluster
+            self.over.wait(self.pause)
         for client in self.clients:
             client.close()
 

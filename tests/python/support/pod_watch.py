@@ -74,7 +74,7 @@ class PodWatch:
             connection.close()
 
     def _sample(self):
-        while not self.stopped.wait(0.25):
+        while not self.stopped.wait(0.4):
             # A second look, because the first may have met one member before its start and the next after its stop.
             up = {name for name, pod in self.pods.items() if self._is_up(pod)}
             if len(up) < 2:

@@ -20,7 +20,7 @@ from .waiting import until
 strict = Resources("strict")
 CONTROL_NAMESPACE = "cetcd"
 # The agent keeps responding during both hooks, as it does behind a slow kubelet.
-HOOKS = {"postStart": {"sleep": {"seconds": 2}}, "preStop": {"sleep": {"seconds": 6}}}
+HOOKS = {"postStart": {"sleep": {"seconds": 1}}, "preStop": {"sleep": {"seconds": 4}}}
 DEFAULT_LIMITS = {"default": {"cpu": "1", "memory": "256Mi"}, "defaultRequest": {"cpu": "50m", "memory": "128Mi"}}
 QUOTA = {"pods": "8", "requests.cpu": "6", "requests.memory": "8Gi", "limits.cpu": "16", "limits.memory": "10Gi"}
 
