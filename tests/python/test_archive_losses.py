@@ -1,5 +1,7 @@
 """What "latest" restores, and what status and prompts say, when part of an archive cannot be used."""
 
+import contextlib
+import json
 import os
 import secrets
 import shutil
@@ -101,9 +103,12 @@ def test_unreadable_archive_blocks_latest_only_after_a_loss(own_server, version,
 
 
 @pytest.mark.variant
-def test_latest_includes_the_writes_that_waited_for_storage(own_server, version, tmp_path):
+@pytest.mark.parametrize("is_reported", [True, False])
+def test_latest_includes_the_writes_that_waited_for_storage(is_reported, own_server, version, tmp_path):
     subject = Archived(own_server, version, tmp_path)
     subject.put("key", "uploaded")
+    (report,) = own_server.data_dir.glob(f"runtime/**/{subject.id}/archiver/report.json")
+    earlier = until("the spool is empty", lambda: json.loads(text := report.read_text())["shipped"]["spool_bytes"] == 0 and text)
     folder, away = folder_of(subject), tmp_path / "away"
     folder.rename(away)
     folder.touch()
@@ -111,13 +116,19 @@ def test_latest_includes_the_writes_that_waited_for_storage(own_server, version,
     # The spool may have a small, earlier segment. Only this later write makes it large.
     subject.ctl("put", "padding", secrets.token_hex(40_000))
     archive.wait(own_server, subject.id, "the write is in the spool", lambda found: found["SpoolBytes"] > 40_000)
-    for member in member_processes(own_server, subject.id).values():
-        wipe(member)
-        member.kill()
-        wipe(member)
-    wait_for_loss(own_server, subject.id)
-    folder.unlink()
-    away.rename(folder)
+    with contextlib.nullcontext() if is_reported else archive.frozen(own_server):
+        if not is_reported:
+            report.write_text(earlier)
+            archive.wait(own_server, subject.id, "the earlier report is read", lambda found: found["SpoolBytes"] == 0)
+        for member in member_processes(own_server, subject.id).values():
+            wipe(member)
+            member.kill()
+            wipe(member)
+        wait_for_loss(own_server, subject.id)
+        folder.unlink()
+        away.rename(folder)
+        if not is_reported:
+            assert "may have later writes" in subject.restore("--latest", "--replace", code=3)
     subject.restore("--latest", "--replace")
     assert value_of(subject) == "spooled"
 

@@ -2,6 +2,7 @@
 
 import contextlib
 import os
+import re
 import shutil
 import signal
 import time
@@ -199,6 +200,22 @@ def test_survivor_whose_uncommitted_tail_reaches_the_archive_is_kept(own_server,
     subject = Archived(own_server, version, tmp_path, 3)
     wanted, _ = lose_quorum(subject, is_survivor_behind=False)
     assert [survivor["Chosen"] for survivor in preview(subject)["Survivors"]] == [True]
+    cetcd(own_server, "recover", subject.id, "--yes")
+    assert subject.state() == wanted
+
+
+@pytest.mark.variant
+def test_recovery_is_refused_until_the_archiver_has_reported(own_server, version, tmp_path):
+    subject = Archived(own_server, version, tmp_path, 3)
+    with contextlib.ExitStack() as stack:
+        wanted, _ = lose_quorum(subject, is_survivor_behind=False, meanwhile=lambda: stack.enter_context(archive.frozen(own_server)))
+        # The archiver may have been suspended during an upload, which alone would refuse the recovery.
+        (report,) = own_server.data_dir.glob(f"runtime/**/{subject.id}/archiver/report.json")
+        report.write_text(re.sub(r'"spool_bytes":\d+', '"spool_bytes":0', report.read_text()))
+        archive.wait(own_server, subject.id, "the spool looks empty", lambda found: found["SpoolBytes"] == 0)
+        plan = {"InstanceId": subject.id, "DryRun": True, "SkipArchive": True}
+        until("the loss is seen", lambda: subject.api.extension("RecoverEtcdInstance", plan)["Recoverable"], 60)
+        assert "may have later writes" in cetcd(own_server, "recover", subject.id, "--yes", code=3)
     cetcd(own_server, "recover", subject.id, "--yes")
     assert subject.state() == wanted
 

@@ -86,6 +86,9 @@ pub struct ArchiveRecord {
     /// The needed versions that are not installed. Each reader finds these out for itself.
     #[serde(skip)]
     pub absent: Vec<(EtcdVersion, Absence)>,
+    /// Whether the cluster is down, and the archivers may have writes that their reports do not show. Set by a listing.
+    #[serde(skip)]
+    pub awaits_report: bool,
 }
 
 impl Decode for ArchiveRecord {}
@@ -153,6 +156,9 @@ pub struct Shipped {
     pub resumed_at: u64,
     /// The bytes that wait for upload.
     pub spool_bytes: u64,
+    /// Every entry that the reachable archivers could read at this time is stored.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub flushed_at: Option<Timestamp>,
     /// The bytes that each archiver has uploaded, by its position among them.
     pub uploaded: BTreeMap<usize, u64>,
     /// The same for the entries that each has read, before compression.

@@ -23,7 +23,7 @@ use cetcd_archive::{
     plan::is_archived,
     record::{self, ArchiveRecord, Shipped},
 };
-use cetcd_core::{Instance, InstanceId, condition::Condition};
+use cetcd_core::{Instance, InstanceId, condition::Condition, restorable::predates_loss};
 use cetcd_driver::{Driver, Next, OnStop, Queue, Task};
 use cetcd_runtime::{WorkloadPrograms, Workloads};
 use cetcd_store::{Store, view::View};
@@ -235,7 +235,15 @@ impl Archives {
         }
         let mut record = before.clone();
         change(&mut record);
+        record.awaits_report = self.predates_loss(id, before.shipped.flushed_at);
         Ok((record, listed?))
+    }
+
+    /// See [`predates_loss`].
+    fn predates_loss(&self, id: &InstanceId, flushed_at: Option<Timestamp>) -> bool {
+        let (view, now) = (&self.parts.view, self.parts.world.clock.now());
+        let records = view.instance(id).zip(view.status(id));
+        records.is_some_and(|(instance, status)| predates_loss(flushed_at, &instance.value, &status, now))
     }
 
     async fn catalog(&self, id: &InstanceId, record: &ArchiveRecord) -> Result<Catalog> {

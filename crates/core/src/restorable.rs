@@ -122,6 +122,16 @@ impl Cluster {
     }
 }
 
+/// Whether the cluster went down after `flushed_at`. An archiver's report from before then may lack the last writes.
+pub fn predates_loss(flushed_at: Option<Timestamp>, instance: &Instance, status: &Status, now: Timestamp) -> bool {
+    let kinds = [ConditionKind::Quorum, ConditionKind::ClusterAccessible];
+    let failing = status.conditions.iter().filter(|one| !one.holds && kinds.contains(&one.kind));
+    let lost_at = status.quorum.loss().map(|loss| loss.since).or_else(|| failing.map(|one| one.since).max());
+    // After the clock was set back, no report could reach that time.
+    lost_at.is_some_and(|at| at <= now && flushed_at < Some(at))
+        && Cluster::of(Some(instance), status).state == State::Lost
+}
+
 /// Everything that the answer depends on.
 #[derive(Debug, Clone, Copy)]
 pub struct Sources<'a> {
@@ -208,7 +218,7 @@ pub enum Cause {
     LaterWrites(i64),
     /// The cluster was hibernated at this revision, and no backup has it. The members' disks at another site may.
     FinalWrites(i64),
-    /// The archiver has later entries, and is still trying to upload them.
+    /// The archiver is still trying to upload later entries, or has not reported since the loss.
     Uploading,
     /// A damaged member's database may have newer data, and is not stored as a snapshot yet.
     Unsaved {

@@ -1,5 +1,8 @@
 """The WAL archive of an instance."""
 
+import contextlib
+import signal
+
 from .clients import Sdk
 from .waiting import until
 
@@ -26,6 +29,17 @@ def archived(server, instance, revision):
     return wait(
         server, instance, f"{revision} is archived", lambda found: found["State"] == "archiving" and found["LatestRevision"] >= revision
     )
+
+
+@contextlib.contextmanager
+def frozen(server):
+    """Suspends the server's only archiver, so that its report gets old."""
+    (archiver,) = server.processes("archiver")
+    archiver.kill(signal.SIGSTOP)
+    try:
+        yield
+    finally:
+        archiver.kill(signal.SIGCONT)
 
 
 def verify(server, instance):

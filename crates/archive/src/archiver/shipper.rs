@@ -89,7 +89,9 @@ impl Shipper {
         if followed != Ok(true) && is_quiet {
             self.job.spool.caught_up(began);
         }
-        let is_due = is_last || self.active.is_none() || self.closed_at.elapsed() + tick / 2 >= interval;
+        // Without a leader no more writes follow, and a recovery waits for these.
+        let is_complete = self.active.as_ref().is_none_or(|look| !look.has_leader && !is_quiet);
+        let is_due = is_last || is_complete || self.closed_at.elapsed() + tick / 2 >= interval;
         let result = if is_due { self.close() } else { Ok(()) }.and(followed);
         let read = self.cursor.point.index;
         if let Some((mark, _)) = self.newest.filter(|(mark, _)| result.is_ok() && is_quiet && mark.index == read) {

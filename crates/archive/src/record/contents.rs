@@ -121,7 +121,7 @@ impl ArchiveRecord {
             absent: self.absent.clone(),
             unreadable: self.scan.failure.clone(),
             unlisted: self.scan.unlisted.clone(),
-            is_uploading: self.current.is_some() && self.shipped.spool_bytes > 0,
+            is_uploading: self.current.is_some() && (self.shipped.spool_bytes > 0 || self.awaits_report),
         }
     }
 

@@ -43,6 +43,8 @@ pub(super) struct Supervisor {
     saved_at: Instant,
     /// The last stored index in the report that was saved then.
     saved_end: Option<u64>,
+    /// Its [`Shipped::flushed_at`].
+    saved_flush: Option<Timestamp>,
     /// Since when no archiver is wanted. They run until they have stored the writes from before then.
     unwanted_since: Option<Timestamp>,
     /// The timeline that a stopped archiver is to resume, and its end in storage.
@@ -69,6 +71,7 @@ impl Supervisor {
             given: Vec::new(),
             saved_at: Instant::now(),
             saved_end: None,
+            saved_flush: None,
             unwanted_since: None,
             stored_end: None,
             watch: Watch::default(),
@@ -95,7 +98,8 @@ impl Supervisor {
         let Shipped { stored, resumed_at, spool_bytes, .. } = record.shipped;
         let (timeline, uploaded) = (current.timeline.clone(), record.shipped.uploaded.clone());
         let logged = record.shipped.logged.clone();
-        let mut shipped = Shipped { timeline, stored, resumed_at, uploaded, logged, ..Shipped::default() };
+        let mut shipped =
+            Shipped { timeline, stored, resumed_at, uploaded, logged, flushed_at: Some(now), ..Shipped::default() };
         let mut is_finished = is_unwanted;
         if status.is_asleep() && self.pods.is_some() {
             // The spools wait on the volumes until the pods return.
@@ -111,7 +115,7 @@ impl Supervisor {
         }
         // A hibernation waits for the saved report, and a copy of the store shows by it how far the archive must reach.
         let is_awaited = status.is_dormant() && self.saved_end != Some(shipped.stored.index);
-        let end = shipped.stored.index;
+        let (end, flushed_at) = (shipped.stored.index, shipped.flushed_at);
         lock(&archives.reports).insert(self.id.clone(), shipped);
         if is_finished && !is_enabled {
             let sites = self.sites(instance.as_deref(), &status);
@@ -120,12 +124,19 @@ impl Supervisor {
         if let Some(local) = archives.parts.local.as_ref().filter(|_| is_finished) {
             local.stop(&WorkloadId::Archiver(self.id.clone())).await?;
         }
-        if is_awaited || (archives.parts.world.leadership.is_elected() && self.saved_at.elapsed() >= SAVE_EVERY) {
+        if is_awaited || self.is_due_for_replicas(flushed_at) {
             self.saved_at = Instant::now();
             archives.update(&self.id, &|record| archives.add_reports(&self.id, record)).await?;
-            self.saved_end = Some(end);
+            (self.saved_end, self.saved_flush) = (Some(end), flushed_at);
         }
         Ok(Next::After(EVERY))
+    }
+
+    /// Whether other replicas need this report. Their restores wait for the first one after a loss.
+    fn is_due_for_replicas(&self, flushed_at: Option<Timestamp>) -> bool {
+        let is_outdated = |at| self.archives.predates_loss(&self.id, at);
+        self.archives.parts.world.leadership.is_elected()
+            && (self.saved_at.elapsed() >= SAVE_EVERY || (is_outdated(self.saved_flush) && !is_outdated(flushed_at)))
     }
 
     async fn supervise_watch(&mut self, instance: Option<&Instance>, record: &ArchiveRecord) -> Result<Next> {
@@ -136,20 +147,25 @@ impl Supervisor {
         }
         let timeline = record.current.as_ref().map(|current| current.timeline.clone()).unwrap_or_default();
         let mut shipped = Shipped { timeline, is_watching: false, watched_member: None, ..record.shipped.clone() };
+        let now = archives.parts.world.clock.now();
         let is_finished =
             self.watch.run(&archives, &id, instance, record, &mut shipped).await.unwrap_or_else(|error| {
                 shipped.error = error.to_string();
                 false
             });
+        // A watch spools its last writes before it reports that it has ended.
+        let flushed_at = Some(if shipped.is_watching { shipped.stored.time } else { now });
+        shipped.flushed_at = flushed_at;
         // The reconciler learns of a replaced history from the store, and so do other replicas of the watched member.
         let is_awaited = shipped.diverged || shipped.watched_member != record.shipped.watched_member;
         lock(&archives.reports).insert(id.clone(), shipped);
         if is_finished {
             return self.remove(Vec::new()).await;
         }
-        if is_awaited || (archives.parts.world.leadership.is_elected() && self.saved_at.elapsed() >= SAVE_EVERY) {
+        if is_awaited || self.is_due_for_replicas(flushed_at) {
             self.saved_at = Instant::now();
             archives.update(&id, &|record| archives.add_reports(&id, record)).await?;
+            self.saved_flush = flushed_at;
         }
         Ok(Next::After(EVERY))
     }
@@ -238,6 +254,11 @@ impl Supervisor {
         if has_finished {
             return Ok(true);
         }
+        // Waiting for the report of an archiver that cannot be started would not help.
+        let with_own = all.flushed_at.min(Some(flushed_at));
+        if view.process == Process::Running {
+            all.flushed_at = with_own;
+        }
         let mut members = members;
         // Archivers in pods compare their log with the object `head` themselves.
         if let Some(instance) = instance.filter(|_| self.pods.is_none() && !members.is_empty())
@@ -260,6 +281,7 @@ impl Supervisor {
         if is_crash_looping {
             return Err(unavailable(format!("the archiver is crash-looping: {}", view.last_output.trim())));
         }
+        all.flushed_at = with_own;
         Ok(false)
     }
 

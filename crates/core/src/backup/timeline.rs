@@ -120,7 +120,7 @@ pub struct ArchiveSummary {
     pub unreadable: Option<String>,
     /// Why an earlier location could not be listed.
     pub unlisted: Option<String>,
-    /// Whether an archiver has entries that it has not uploaded yet.
+    /// Whether an archiver may have entries that it has not uploaded yet.
     pub is_uploading: bool,
 }
 

@@ -9,7 +9,8 @@ use crate::{
         testing::{branch, placed, taken},
         timeline::{Need, TimelineSummary},
     },
-    testing::at,
+    condition::Condition,
+    testing::{self, at},
 };
 
 /// Revision N is written at second N, and has the index 10 N.
@@ -222,4 +223,15 @@ fn intact_database_blocks_older_data_until_it_is_a_snapshot() {
     assert_eq!(found.omissions, [Omission { cause: Cause::Unsaved { ordinal: 0, revision: 8 }, is_blocking: true }]);
     let found = of(&[snapshot(5, 1, 5), snapshot(9, 1, 8)], &ArchiveSummary::default(), &cluster);
     assert_eq!((short(found.latest()), found.omissions), ("p-9".to_owned(), Vec::new()));
+}
+
+#[test]
+fn report_from_before_a_loss_is_outdated() {
+    let (instance, mut status) = (testing::instance(3), Status { cluster_id: Some(7), ..testing::status(3) });
+    let is_outdated =
+        |status: &Status, flushed: Option<i64>, now| predates_loss(flushed.map(at), &instance, status, at(now));
+    assert!(!is_outdated(&status, None, 20));
+    status.conditions = vec![Condition::new(ConditionKind::Quorum, false, String::new(), at(10))];
+    assert_eq!([None, Some(9), Some(10)].map(|flushed| is_outdated(&status, flushed, 20)), [true, true, false]);
+    assert!(!is_outdated(&status, Some(4), 5), "the clock was set back");
 }

@@ -91,8 +91,8 @@ impl Omission {
                 ),
             ],
             Cause::Uploading => [
-                "The archiver has later writes that it has not uploaded yet. Try again shortly. `cetcd archive status` shows its progress.".to_owned(),
-                "归档进程还有较新的写入尚未上传。请稍后重试，可用 `cetcd archive status` 查看进度。".to_owned(),
+                "The archiver may have later writes that it has not uploaded yet. Try again shortly. `cetcd archive status` shows its progress.".to_owned(),
+                "归档进程可能还有较新的写入尚未上传。请稍后重试，可用 `cetcd archive status` 查看进度。".to_owned(),
             ],
             Cause::FinalWrites(revision) => [
                 format!(

@@ -81,8 +81,12 @@ impl Service {
         let ListedArchive { record, catalog } = self.list_archive(&instance.id).await?;
         let summary = own_history(instance, &status, &record);
         let is_ahead = summary.timelines.iter().any(|timeline| timeline.reached.index > survivor.index);
+        // The spool may have writes that the survivors lack. During a migration, `require_watched_writes` checks that.
+        let is_spooling = summary.is_uploading
+            && instance.spec.requests.migration.is_none()
+            && status.quorum.loss().is_some_and(|loss| !loss.is_lossless());
         let found = self.restorable_in(&instance.id, &summary);
-        if let Some(obstacle) = found.obstacles().find(|_| is_ahead || summary.unreadable.is_some()) {
+        if let Some(obstacle) = found.obstacles().find(|_| is_ahead || is_spooling || summary.unreadable.is_some()) {
             let [en, zh] = obstacle.text();
             return Err(Error::new(Code::OperationDenied, en, zh));
         }
