@@ -156,7 +156,7 @@ impl RecoveryArchive for SimArchive {
         }
         let moment = Moment { timeline: "1-simulated".to_owned(), time: time_of(model.lost_at), index, revision: None };
         let end = (index > after).then_some(ArchiveEnd { moment, entry: LogEnd { term: 0, index } });
-        Finding { end, obstacle: obstacle.map(str::to_owned), reached: index }
+        Finding { end, obstacle: obstacle.map(str::to_owned), reached: index, watched: None }
     }
 
     async fn restore(&self, instance: &Instance, end: &ArchiveEnd) -> Result<(), BackupError> {

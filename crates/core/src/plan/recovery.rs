@@ -184,6 +184,7 @@ fn compare_archive(inputs: &Inputs<'_>, loss: &QuorumLoss, choice: &Survivor) ->
     let warning = |doubt: Reason| Reason::from((!doubt.is_empty()).then_some(Fact::ArchiveMayHaveMore)).and(doubt);
     match archive::choose(inputs.observed.archive.as_deref(), choice) {
         Source::Undecided(doubt) => Plan::wait(None, Reason::from(Fact::ReadsArchive).and(doubt)),
+        Source::Watched(revision) => Plan::wait(None, Fact::WatchedArchiveIsNewer { revision }),
         Source::Archive(end, doubt) => {
             let because = Reason::from(Fact::ArchiveIsNewer { index: end.entry.index }).and(warning(doubt));
             Action::RestoreArchive { end: Box::new(end.clone()) }.because(because)

@@ -417,6 +417,9 @@ facts! {
     ArchiveSilent "the backup storage has not returned the end of the archive" / "备份存储尚未返回归档的末尾",
     ArchiveIsNewer { index: u64 }
         "the archive reaches log index {index}, which no surviving member has" / "归档已到达日志索引 {index}，幸存成员均没有该条目",
+    WatchedArchiveIsNewer { revision: i64 }
+        "the archive of the migration has revision {revision}, which no surviving member has, so no automatic recovery starts. `cetcd recover` shows the choices"
+        / "迁移期间的归档已达到版本号 {revision}，幸存成员均没有该版本，因此不会自动恢复。可用 `cetcd recover` 查看可选的操作",
     ArchiveNotRestored
         "the restore of the archive was refused, failed or was cancelled" / "归档的恢复被拒绝、失败或已取消",
     ArchiveMayHaveMore

@@ -29,6 +29,8 @@ pub struct Finding {
     pub obstacle: Option<String>,
     /// The highest stored index. It rises while an archiver uploads its backlog.
     pub reached: u64,
+    /// The newest restorable revision, if only the watch of a migration has archived it.
+    pub watched: Option<i64>,
 }
 
 /// The state of the read during one quorum loss.
@@ -47,6 +49,9 @@ pub struct ArchiveRead {
 /// The data that an automatic recovery continues with. A reason says why the archive may have more, or is empty.
 pub(crate) enum Source<'a> {
     Undecided(Reason),
+    /// A watched timeline has this later revision. It has no Raft indexes to compare with members that return, so a
+    /// person chooses.
+    Watched(i64),
     Archive(&'a ArchiveEnd, Reason),
     Survivor(Reason),
 }
@@ -55,6 +60,9 @@ pub(crate) fn choose<'a>(read: Option<&'a ArchiveRead>, survivor: &Survivor) -> 
     let Some(read) = read.filter(|read| read.after <= survivor.index) else {
         return Source::Undecided(Reason::default());
     };
+    if let Some(revision) = read.finding.as_ref().and_then(|found| found.watched).filter(|at| *at > survivor.revision) {
+        return Source::Watched(revision);
+    }
     let doubt = match &read.finding {
         Some(finding) => finding.obstacle.as_deref().map(Reason::words).unwrap_or_default(),
         None => Fact::ArchiveSilent.into(),

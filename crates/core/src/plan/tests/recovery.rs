@@ -428,8 +428,12 @@ fn automatic_recovery_waits_for_the_archive_until_the_read_stalls() {
     let read = |index, obstacle: Option<&str>, idle| {
         let moment = Moment { timeline: "1-a".to_owned(), time: at(NOW), index, revision: None };
         let end = Some(ArchiveEnd { moment, entry: LogEnd { term: 2, index } });
-        let finding = Some(Finding { end, obstacle: obstacle.map(str::to_owned), reached: index });
+        let finding = Some(Finding { end, obstacle: obstacle.map(str::to_owned), reached: index, watched: None });
         ArchiveRead { finding, idle: jiff::SignedDuration::from_secs(idle), ..ArchiveRead::default() }
+    };
+    let watched = |revision| {
+        let finding = Some(Finding { watched: Some(revision), ..Finding::default() });
+        ArchiveRead { finding, ..read(0, None, 120) }
     };
     assert_eq!(source(None), "undecided");
     for (read, expected) in [
@@ -438,6 +442,8 @@ fn automatic_recovery_waits_for_the_archive_until_the_read_stalls() {
         (ArchiveRead { after: 9, ..read(7, None, 0) }, "undecided"),
         (ArchiveRead { finding: None, ..read(0, None, 119) }, "undecided"),
         (ArchiveRead { finding: None, ..read(0, None, 120) }, "survivor, with a warning"),
+        (watched(1_000_000), "undecided"),
+        (watched(0), "survivor"),
         (read(8, Some("a gap"), 119), "undecided"),
         (read(8, Some("a gap"), 120), "archive"),
         (read(7, Some("a gap"), 120), "survivor, with a warning"),

@@ -48,13 +48,21 @@ impl Service {
         let (id, Some(archives)) = (&instance.id, self.storage.archives()) else { return Ok(Finding::default()) };
         let (mut record, catalog) = archives.list(id, true).await.map_err(archive_error)?;
         archives.check_versions(id, &mut record).await;
-        let summary = own_history(instance, &self.view.status(id).unwrap_or_default(), &record);
+        let status = self.view.status(id).unwrap_or_default();
+        let summary = own_history(instance, &status, &record);
         let reached = summary.timelines.iter().map(|timeline| timeline.reached.index).max().unwrap_or(0);
         let found = self.restorable_in(id, &summary);
         let may_be_ahead = reached > after || summary.is_uploading || summary.unreadable.is_some();
         let obstacle =
             found.obstacles().find(|_| may_be_ahead).map(|one| one.text()[0].trim_end_matches('.').to_owned());
-        let mut finding = Finding { end: None, obstacle, reached };
+        let mut finding = Finding { end: None, obstacle, reached, watched: None };
+        // The first base after a migration has every watched write.
+        if found.newest.is_none()
+            && let Some(ahead) = self.watched_beyond_survivor(instance, &status, record.summary())
+        {
+            finding.watched = ahead.revision;
+            finding.obstacle.get_or_insert_with(|| ahead.text[0].trim_end_matches('.').to_owned());
+        }
         if let Some(moment) = found.newest.and_then(|end| end.moment()).filter(|end| end.index > after) {
             let end = describe(&catalog, moment)?;
             check_version(&end.estimate, &self.desired_version(instance))?;

@@ -7,7 +7,7 @@ use cetcd_core::{
         Branch,
         timeline::{ArchiveSummary, is_watched},
     },
-    restorable::Omission,
+    restorable::{Choice, Omission},
     suggestion::{RestoreStep, Suggestion},
 };
 
@@ -18,6 +18,8 @@ pub(crate) struct Ahead {
     /// Whole sentences in English and in Chinese, with the command of `restore`.
     pub text: [String; 2],
     restore: Option<RestoreStep>,
+    /// The revision that `restore` gives.
+    pub revision: Option<i64>,
 }
 
 impl Service {
@@ -31,7 +33,8 @@ impl Service {
             return Ok(());
         }
         let summary = self.list_archive(id).await?.record.summary();
-        let Some(Ahead { text: [en, zh], restore }) = self.watched_beyond_survivor(&instance, &status, summary) else {
+        let Some(Ahead { text: [en, zh], restore, .. }) = self.watched_beyond_survivor(&instance, &status, summary)
+        else {
             return Ok(());
         };
         let error = Error::new(
@@ -62,7 +65,8 @@ impl Service {
         }
         let found = self.restorable_in(&instance.id, &summary);
         let end = found.newest.iter().chain(found.alternatives()).max_by_key(|end| end.revision());
-        let restore = end.filter(|end| end.revision() > kept).map(|end| RestoreStep::of(end, Some((instance, status))));
+        let end = end.filter(|end| end.revision() > kept);
+        let restore = end.map(|end| RestoreStep::of(end, Some((instance, status))));
         let mut text = [
             format!("The archive has revision {reached}, and the newest surviving member has revision {kept}."),
             format!("归档已达到版本号 {reached}，最新的幸存成员的版本号为 {kept}。"),
@@ -71,7 +75,7 @@ impl Service {
         for [en, zh] in obstacles.chain(restore.iter().map(|restore| restore.advice(&instance.id))) {
             text = [format!("{} {en}", text[0]), format!("{}{zh}", text[1])];
         }
-        Some(Ahead { text, restore })
+        Some(Ahead { text, restore, revision: end.map(Choice::revision) })
     }
 }
 
