@@ -69,6 +69,9 @@ pub struct ArchiveRecord {
     /// The time of the last such recovery.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub spared_for: Option<Timestamp>,
+    /// The timeline of which an automatic recovery restores only a part. It is spared once its cluster is replaced.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub partly_restored: Option<String>,
     /// For each timeline, the points after which its entries do not give the cluster's data, by index.
     pub breaks: BTreeMap<String, Vec<Point>>,
     /// The instance's `data_repairs` when the newest base was taken.

@@ -155,7 +155,11 @@ impl RecoveryArchive for SimArchive {
             Storage::Away(_) | Storage::Uploading(_) | Storage::Damaged => {}
         }
         let moment = Moment { timeline: "1-simulated".to_owned(), time: time_of(model.lost_at), index, revision: None };
-        let end = (index > after).then_some(ArchiveEnd { moment, entry: LogEnd { term: 0, index } });
+        let end = (index > after).then_some(ArchiveEnd {
+            moment,
+            entry: LogEnd { term: 0, index },
+            is_partial: obstacle.is_some(),
+        });
         Finding { end, obstacle: obstacle.map(str::to_owned), reached: index, watched: None }
     }
 

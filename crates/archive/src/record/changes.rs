@@ -44,6 +44,7 @@ impl ArchiveRecord {
         let last_cluster =
             self.current.as_ref().map(|last| last.cluster_id).or(last_own.and_then(|last| last.cluster_id));
         self.end_timeline();
+        self.spare_partly_restored(current.cluster_id);
         let is_new_service = std::mem::replace(&mut self.incarnation, incarnation) != incarnation;
         if is_new_service {
             self.owned.clear();
@@ -68,6 +69,18 @@ impl ArchiveRecord {
         if recovered.from.may_trail_archive && self.spared_for.replace(recovered.at) != Some(recovered.at) {
             let last = self.timelines_now().into_iter().rfind(|timeline| self.owned.contains(&timeline.id));
             self.spared.extend(last.map(|timeline| timeline.id));
+        }
+    }
+
+    /// Spares that timeline and the later ones of its cluster, unless `cluster_id` shows that nothing was restored yet.
+    fn spare_partly_restored(&mut self, cluster_id: u64) {
+        let mut rest =
+            self.timelines.iter().skip_while(|one| Some(&one.id) != self.partly_restored.as_ref()).peekable();
+        let replaced = rest.peek().and_then(|first| first.cluster_id);
+        if replaced != Some(cluster_id) {
+            let own = rest.filter(|one| one.cluster_id.is_none() || one.cluster_id == replaced);
+            self.spared.extend(own.map(|one| one.id.clone()));
+            self.partly_restored = None;
         }
     }
 

@@ -16,7 +16,10 @@ use futures::stream::BoxStream;
 use jiff::Timestamp;
 
 use super::{Fixture, Zeros, aged, deleted};
-use crate::{Catalog, Findings, Storage, Timeline, plan, record::ArchiveRecord};
+use crate::{
+    Catalog, Findings, Storage, Timeline, plan,
+    record::{ArchiveRecord, Current, Place, Start},
+};
 
 type Result<T> = cetcd_backup::Result<T>;
 
@@ -171,6 +174,25 @@ async fn limit_spares_foreign_and_rival_timelines() {
     foreign.owned.remove("0-a");
     rival.timelines[0].is_rival = true;
     assert!(plan::cut(&foreign, &catalog).is_none() && plan::cut(&rival, &catalog).is_none());
+}
+
+#[tokio::test]
+async fn limit_spares_a_timeline_that_was_restored_in_part() {
+    let (whole, mut catalog) = two_timelines().await;
+    let mut record = ArchiveRecord { max_mib: Some(6), partly_restored: Some("1-a".to_owned()), ..whole };
+    let start = |record: &mut ArchiveRecord, timeline: &str, cluster_id, catalog: &Catalog| {
+        let current = Current { timeline: timeline.to_owned(), cluster_id, ..record.current.clone().unwrap() };
+        let place = Place { name: String::new(), bucket: None };
+        record.start_timeline(Start { current, place, incarnation: 0, forked: None, catalog });
+    };
+    let mut unrestored = record.clone();
+    start(&mut unrestored, "2-a", 1, &catalog);
+    assert!(unrestored.spared.is_empty() && unrestored.partly_restored.is_some());
+
+    start(&mut record, "2-a", 2, &catalog);
+    catalog.timelines.push(Timeline { id: "2-a".to_owned(), ..catalog.timelines[1].clone() });
+    let dropped = plan::cut(&record, &catalog).unwrap().dropped;
+    assert_eq!(dropped.iter().map(|one| one.id.as_str()).collect::<Vec<_>>(), ["0-a"]);
 }
 
 #[tokio::test]

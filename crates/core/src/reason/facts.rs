@@ -426,8 +426,8 @@ facts! {
         "the archive may have later writes that the recovery could not use. They stay on its previous timeline"
         / "归档中可能还有本次恢复未能使用的更新写入，它们仍保留在上一条时间线中",
     ArchiveLeftByRecovery { timeline: String }
-        "an automatic recovery continued without the archive, so the timeline {timeline} may have writes that the cluster lacks. Restore its end into a new instance to compare them"
-        / "自动恢复未能使用归档，时间线 {timeline} 中可能有集群缺少的写入。可将其末尾恢复为新实例进行比较",
+        "an automatic recovery could not use the whole archive, so the timeline {timeline} may have writes that the cluster lacks. Restore its end into a new instance to compare them"
+        / "自动恢复未能使用完整的归档，时间线 {timeline} 中可能有集群缺少的写入。可将其末尾恢复为新实例进行比较",
     RecoversSince { at: Timestamp } "a forced recovery has been in progress since {at}" / "强制恢复自 {at} 起正在进行",
     RecoveredAt { at: Timestamp } "a forced recovery finished at {at}" / "强制恢复已于 {at} 完成",
 

@@ -18,6 +18,8 @@ pub struct ArchiveEnd {
     pub moment: Moment,
     /// Its last entry.
     pub entry: LogEnd,
+    /// Whether later entries may exist that cannot be restored now.
+    pub is_partial: bool,
 }
 
 /// The result of one attempt to read the archive.

@@ -427,7 +427,7 @@ fn source(read: Option<ArchiveRead>) -> &'static str {
 fn automatic_recovery_waits_for_the_archive_until_the_read_stalls() {
     let read = |index, obstacle: Option<&str>, idle| {
         let moment = Moment { timeline: "1-a".to_owned(), time: at(NOW), index, revision: None };
-        let end = Some(ArchiveEnd { moment, entry: LogEnd { term: 2, index } });
+        let end = Some(ArchiveEnd { moment, entry: LogEnd { term: 2, index }, is_partial: obstacle.is_some() });
         let finding = Some(Finding { end, obstacle: obstacle.map(str::to_owned), reached: index, watched: None });
         ArchiveRead { finding, idle: jiff::SignedDuration::from_secs(idle), ..ArchiveRead::default() }
     };

@@ -4,6 +4,7 @@ use cetcd_api::{
     Action, Code, Error, Language,
     actions::{RecoverEtcdInstance, RecoverEtcdInstanceRequest},
 };
+use cetcd_archive::record::{self, ArchiveRecord};
 use cetcd_core::{
     Instance,
     instance::Restore,
@@ -66,7 +67,8 @@ impl Service {
         if let Some(moment) = found.newest.and_then(|end| end.moment()).filter(|end| end.index > after) {
             let end = describe(&catalog, moment)?;
             check_version(&end.estimate, &self.desired_version(instance))?;
-            finding.end = Some(ArchiveEnd { entry: self.read_last_entry(id, &end).await?, moment: end.moment });
+            let entry = self.read_last_entry(id, &end).await?;
+            finding.end = Some(ArchiveEnd { entry, moment: end.moment, is_partial: finding.obstacle.is_some() });
         }
         Ok(finding)
     }
@@ -96,6 +98,11 @@ impl Service {
         };
         let request = async {
             self.screen(&context, &RecoverEtcdInstanceRequest { instance_id: id.to_string(), ..Default::default() })?;
+            if end.is_partial {
+                // Stored first, so that the size limit never sees the restored cluster without it.
+                let note = |record: &mut ArchiveRecord| record.partly_restored = Some(end.moment.timeline.clone());
+                record::update(self.store.as_ref(), id, note).await.map_err(|_| outdated())?;
+            }
             let options = ChangeOptions { intent: Intent::Rescue(Rescue::Restore), ..ChangeOptions::default() };
             let is_stored =
                 self.try_converge(&context, id.as_str(), TaskKind::RestoreRemoteSnapshot, &change, options).await?;
