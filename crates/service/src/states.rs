@@ -159,6 +159,7 @@ impl Service {
         let Some(state) = subject.obstacle(action.states, applies) else { return Ok(()) };
         let restore = match (state, action.name) {
             (State::Halted, _) | (State::External, "RecoverEtcdInstance") => self.needed_restore(instance, context.now),
+            (State::Restoring, "RecoverEtcdInstance") => self.newest_restore(&instance.id),
             _ => None,
         };
         Err(subject.refusal(state, action.name, beyond_labels).or_restore(&instance.id, restore))

@@ -25,6 +25,11 @@ impl Service {
         self.with_records(id, |records| RestoreStep::newest(found, records))
     }
 
+    /// The restore of the newest data that the records show.
+    pub(crate) fn newest_restore(&self, id: &InstanceId) -> Option<RestoreStep> {
+        self.restore_step(id, &self.recovery(id))
+    }
+
     /// The restore that the status suggests, if it suggests one.
     pub(crate) fn needed_restore(&self, instance: &Instance, now: Timestamp) -> Option<RestoreStep> {
         self.next_step(instance, now)?.restore().cloned()

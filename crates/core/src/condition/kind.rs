@@ -67,8 +67,8 @@ conditions! {
     HistoryKept {
         Critical, alert: "EtcdHistoryLost", next: ListSnapshots,
         trouble: "the cluster has lost data" / "集群丢失了数据",
-        advice: "Retention deletes no backup until you decide. To get the lost data back, run `cetcd snapshot restore ID --latest --replace`, which first backs up the present data. To continue without it, run `cetcd accept-loss ID`. For an attached cluster or during a migration, `cetcd status ID` shows the commands."
-            / "在您做出选择之前，保留规则不会删除任何备份。若要找回丢失的数据，请执行 `cetcd snapshot restore ID --latest --replace`，它会先备份当前数据。若要放弃这些数据，请执行 `cetcd accept-loss ID`。对于已接入的集群或迁移期间，请用 `cetcd status ID` 查看相应的命令。",
+        advice: "Retention deletes no backup until you decide. Run `cetcd status ID`. It shows the restore that gets the lost data back, if a backup has that data. To continue without it, run `cetcd accept-loss ID`. For an attached cluster or during a migration, use the commands in the status instead."
+            / "在您做出选择之前，保留规则不会删除任何备份。请执行 `cetcd status ID`：若备份中有丢失的数据，它会给出找回这些数据的恢复命令。若要放弃这些数据，请执行 `cetcd accept-loss ID`。对于已接入的集群或迁移期间，请改用状态中给出的命令。",
     }
     /// The number of keys has not fallen sharply. This is only an alert, and no part of an instance's health.
     KeysKept {
@@ -88,8 +88,8 @@ conditions! {
     Quorum {
         Critical, alert: "EtcdNoLeader", next: Recover,
         trouble: "the cluster has lost quorum" / "集群失去法定人数",
-        advice: "Writes need a majority of the members. First try to bring back the machines or disks of the members that are down. If they are lost for good, run `cetcd recover ID` (RecoverEtcdInstance with DryRun) to see which data a forced recovery would keep, then add `--yes` to start it. If no member has its data, run `cetcd snapshot restore ID --latest --replace` to restore the newest good snapshot."
-            / "写入需要过半成员正常。请先尝试恢复故障成员所在的机器或磁盘。若它们已彻底丢失，可用 `cetcd recover ID`（即 RecoverEtcdInstance 的 DryRun）查看强制恢复会保留哪些数据，再加 `--yes` 正式执行。若所有成员的数据都已丢失，可用 `cetcd snapshot restore ID --latest --replace` 恢复最新的可用快照。",
+        advice: "Writes need a majority of the members. First try to bring back the machines or disks of the members that are down. If they are lost for good, run `cetcd recover ID` (RecoverEtcdInstance with DryRun) to see which data a forced recovery would keep, then add `--yes` to start it. If no member has its data, `cetcd status ID` shows the command that restores the newest backup."
+            / "写入需要过半成员正常。请先尝试恢复故障成员所在的机器或磁盘。若它们已彻底丢失，可用 `cetcd recover ID`（即 RecoverEtcdInstance 的 DryRun）查看强制恢复会保留哪些数据，再加 `--yes` 正式执行。若所有成员的数据都已丢失，可用 `cetcd status ID` 查看恢复最新备份的命令。",
     }
     /// The endpoint accepts connections.
     EndpointServing {

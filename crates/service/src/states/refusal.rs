@@ -153,11 +153,9 @@ pub(crate) fn being_restored(instance: &Instance) -> Error {
     Error::new(
         Code::OperationDenied,
         format!(
-            "The instance `{id}` cannot be recovered by force, because a restore is replacing its data. If that restore cannot finish, restore another snapshot with `cetcd snapshot restore {id} NAME --replace`."
+            "The instance `{id}` cannot be recovered by force, because a restore is replacing its data. If that restore cannot finish, another restore can replace it."
         ),
-        format!(
-            "实例 `{id}` 的数据正被快照替换，无法强制恢复。若该恢复无法完成，请用 `cetcd snapshot restore {id} NAME --replace` 恢复其他快照。"
-        ),
+        format!("实例 `{id}` 的数据正被快照替换，无法强制恢复。若该恢复无法完成，可以用另一次恢复取代它。"),
     )
 }
 

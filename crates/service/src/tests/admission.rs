@@ -108,7 +108,7 @@ async fn recovery_does_not_interrupt_a_restore_that_replaces_data() {
     bench.set_status(&id, &Status { cluster_id: Some(7), restore: committed, ..running(3) }).await;
     let request = RecoverEtcdInstanceRequest { instance_id: id.to_string(), dry_run: Some(false), skip_archive: None };
     let text = refusal(bench.ask::<RecoverEtcdInstance>(request).await, Code::OperationDenied);
-    assert!(text.contains("cetcd snapshot restore"), "{text}");
+    assert!(text.contains(&format!("cetcd snapshot restore {id} --latest --replace")), "{text}");
 }
 
 #[tokio::test]

@@ -4,6 +4,7 @@ use cetcd_api::{Code, Error};
 use cetcd_core::{
     EtcdVersion, Instance,
     migration::Goal,
+    suggestion::{Data, Destination, RestoreStep},
     v2::{FIRST_TO_DISCARD, V2Data},
 };
 use futures::future::join_all;
@@ -66,12 +67,15 @@ impl Service {
                 format!("只有 etcd {FIRST_TO_DISCARD} 及更高版本才能丢弃它们，请升级到这些版本。"),
             )
         } else if status.v2_data == Some(V2Data::Expiring) {
+            // "Latest" would be an older snapshot if the new one failed.
+            let data = Data::Snapshot("without-v2".to_owned());
+            let restore = RestoreStep { data, into: Destination::of(Some((&*instance, &*status))) }.command(id);
             (
                 format!(
-                    "Some keys have a TTL, which would crash etcd 3.6. Try again a minute after they have expired. Or stop the clients, take a snapshot and run `cetcd snapshot restore {id} --latest --replace`, which drops the v2 data."
+                    "Some keys have a TTL, which would crash etcd 3.6. Try again a minute after they have expired. Or stop the clients, run `cetcd snapshot create {id} without-v2` and then `{restore}`, which drops the v2 data."
                 ),
                 format!(
-                    "部分键带有 TTL，会导致 etcd 3.6 崩溃。请在它们过期一分钟后重试；或停止客户端、创建快照并执行 `cetcd snapshot restore {id} --latest --replace`，以清除 v2 数据。"
+                    "部分键带有 TTL，会导致 etcd 3.6 崩溃。请在它们过期一分钟后重试；或停止客户端，依次执行 `cetcd snapshot create {id} without-v2` 和 `{restore}`，以清除 v2 数据。"
                 ),
             )
         } else {

@@ -69,7 +69,7 @@ impl Handler<RecoverEtcdInstance> for Service {
             let mut instance = gate.instance.clone();
             let status = self.view.status(&instance.id);
             if status.as_ref().is_some_and(|status| status.restore_under_way(&instance).is_some()) {
-                return Err(being_restored(&instance));
+                return Err(being_restored(&instance).or_restore(&instance.id, self.newest_restore(&instance.id)));
             }
             let answer = shown(context, &instance, status.as_deref());
             let known = status.clone().unwrap_or_default();
