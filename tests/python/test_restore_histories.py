@@ -145,6 +145,8 @@ def test_kept_host_ignores_the_abandoned_one(hosts, version, tmp_path, archived,
     else:
         taken(host.api, host.id, "kept")
     assert "HistoryKept" not in problems(host.api, host.id) and host.is_well()
+    # The abandoned host had this revision too.
+    assert "kept/1" in output_of(host.server, "undo", host.id, "--prefix=kept/", "--to=2", "--dry-run")
     host.power_off()
     assert len(keys(replace(hosts, host), host.id)) == 20
 

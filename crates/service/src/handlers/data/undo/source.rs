@@ -8,6 +8,7 @@ use cetcd_core::{
     Status,
     backup::{
         Snapshot,
+        ancestry::Ancestry,
         timeline::{Span, TimelineSummary},
     },
     restorable::{Choice, Restorable},
@@ -34,6 +35,8 @@ pub(super) struct Running {
     pub has_diverged: bool,
     /// The timeline that a healthy archiver is extending.
     pub continued: Option<String>,
+    /// The owner's decisions. The cluster never had the revisions of a host that was abandoned.
+    pub ancestry: Ancestry,
 }
 
 pub(super) fn fork(status: &Status) -> u64 {
@@ -81,6 +84,9 @@ impl Histories {
                 continue;
             }
             others.push(id.clone());
+            if running.ancestry.abandons(branch.as_ref()) {
+                continue;
+            }
             for (spans, floor) in [(&restorable.ranges, 0), (&restorable.gaps, running.fork + 1)] {
                 copies.extend(spans.iter().filter(|span| span.timeline == *id).map(|Span { from, to, .. }| Copy {
                     branch: branch.as_ref().map_or(id, |own| &own.id).clone(),
@@ -90,7 +96,8 @@ impl Histories {
             }
         }
         let copy_of = |snapshot: &Arc<Snapshot>| {
-            let branch = snapshot.branch().filter(|own| own.id != running.branch && !snapshot.deleting)?.id.clone();
+            let branch = snapshot.branch().filter(|own| !running.ancestry.abandons(Some(own)));
+            let branch = branch.filter(|own| own.id != running.branch && !snapshot.deleting)?.id.clone();
             let revisions = 0..=snapshot.contents.as_ref()?.revision.unsigned_abs();
             let is_it = |choice: &Choice| matches!(choice, Choice::Snapshot { name, .. } if *name == snapshot.name);
             Some((
@@ -143,6 +150,7 @@ mod tests {
     use cetcd_core::{
         backup::{
             Branch,
+            ancestry::{Decision, Kept},
             timeline::{ArchiveSummary, Point},
         },
         restorable::{Cluster, Sources, State},
@@ -182,6 +190,15 @@ mod tests {
         let chosen = [5, 22, 28, 40].map(|revision| histories.source(None, revision).ok());
         assert_eq!(chosen, [old, Some(Source::Cluster), None, Some(Source::Cluster)]);
         assert_eq!(histories.source(Some("2-b"), 28).ok(), Some(Source::Cluster));
+    }
+
+    #[test]
+    fn an_abandoned_host_makes_no_revision_ambiguous() {
+        let (mut ancestry, branch) = (Ancestry::default(), Branch { number: 1, id: "b".to_owned() });
+        ancestry.add(Decision { incarnation: 2, branch, kept: Kept::Cluster { since: 1 } });
+        let histories = histories("2-b", Running { ancestry, ..Running::default() });
+        assert_eq!(histories.source(None, 15).ok(), Some(Source::Cluster));
+        assert_eq!(histories.source(Some("1-a"), 15).ok(), Some(Source::Timeline("1-a".to_owned())));
     }
 
     #[test]

@@ -219,6 +219,7 @@ impl Service {
             was_recovered: status.recovered.is_some(),
             has_diverged: record.shipped.diverged,
             continued: timelines.rfind(|id| record.is_continued(id, instance, &status, context.now)).cloned(),
+            ancestry: self.view.ancestry(&instance.id),
         };
         Histories::of(
             running,
