@@ -81,6 +81,28 @@ def test_every_surface_offers_the_intact_database_and_recover_keeps_all_keys(own
 
 
 @pytest.mark.variant
+def test_refusal_names_the_storage_that_a_salvage_needs(own_server: Server, version: str, tmp_path: Path) -> None:
+    server = own_server
+    folder, away = server.data_dir / "backups", tmp_path / "away"
+
+    def damage(member: Path) -> None:
+        break_a_wal_checksum(member)
+        folder.rename(away)
+        folder.touch()
+
+    instance, client = damaged(server, version, tmp_path, 1, damage)
+    until("the database is found", lambda: next_command(server, instance) == f"cetcd events {instance}", 60)
+    assert "needs writable backup storage" in cetcd(server, "recover", instance, "--yes", code=3)
+    until("the events name the storage", lambda: str(folder) in cetcd(server, "events", instance))
+    folder.unlink()
+    away.rename(folder)
+    await_salvage(server, instance)
+    cetcd(server, "recover", instance, "--yes")
+    until("the cluster serves", client.answers, 60)
+    assert client.prefix("kept/") == KEYS
+
+
+@pytest.mark.variant
 def test_latest_restores_the_newest_database_if_all_wals_are_lost(own_server: Server, version: str, tmp_path: Path) -> None:
     server = own_server
     instance, client = damaged(server, version, tmp_path, 3, empty_the_wal)

@@ -391,8 +391,8 @@ impl NextStep {
                 "通常几秒内即可结束，无需处理。若持续较久，可用 COMMAND 查看原因。",
             ],
             Self::AwaitSalvage => [
-                "Wait until the intact database is saved, and do not delete the member's files. If saving it fails, COMMAND shows why. It needs working backup storage and disk space for one copy.",
-                "请等待完好的数据库保存完成，不要删除该成员的文件。若保存失败，可用 COMMAND 查看原因。保存需要可用的备份存储，以及足够容纳一份副本的磁盘空间。",
+                "Wait until the intact database is saved, and do not delete the member's files. If saving it fails, COMMAND shows why. It needs writable backup storage and disk space for one copy.",
+                "请等待完好的数据库保存完成，不要删除该成员的文件。若保存失败，可用 COMMAND 查看原因。保存需要可写的备份存储，以及足够容纳一份副本的磁盘空间。",
             ],
             Self::RecoverSalvage => [
                 "That database is the newest data. Run COMMAND to restart the cluster from it. The command changes nothing until you add `--yes`, and keeps the damaged files in quarantine.",

@@ -37,7 +37,9 @@ impl Service {
         let Some(snapshot) = snapshot.filter(|_| is_latest && (skips || !found.needs_acceptance())) else {
             let reason = story(&instance, Some(&status));
             let mut texts = [reason.english() + ".", reason.chinese() + "。"];
-            let restore = self.restore_step(id, found).filter(|_| salvage.snapshot.is_some());
+            // Without an obstacle, a backup has the database's revision already, and needs no writable storage.
+            let restore =
+                self.restore_step(id, found).filter(|_| salvage.snapshot.is_some() || !found.needs_acceptance());
             let instead = restore.as_ref().map(|restore| [found.summary(), restore.advice(id)]);
             for [en, zh] in instead.into_iter().flatten().chain(found.obstacles().map(Omission::text)) {
                 texts = [format!("{} {en}", texts[0]), format!("{}{zh}", texts[1])];
