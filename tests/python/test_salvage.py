@@ -91,9 +91,9 @@ def test_refusal_names_the_storage_that_a_salvage_needs(own_server: Server, vers
         folder.touch()
 
     instance, client = damaged(server, version, tmp_path, 1, damage)
-    until("the database is found", lambda: next_command(server, instance) == f"cetcd events {instance}", 60)
-    assert "needs writable backup storage" in cetcd(server, "recover", instance, "--yes", code=3)
-    until("the events name the storage", lambda: str(folder) in cetcd(server, "events", instance))
+    until("the database is found", lambda: next_command(server, instance) == f"cetcd status {instance}", 60)
+    assert "needs writable backup storage" in cetcd(server, "recover", instance, "--yes", code=1)
+    until("the status shows the error", lambda: f"{folder}/{instance}/key" in cetcd(server, "status", instance))
     folder.unlink()
     away.rename(folder)
     await_salvage(server, instance)

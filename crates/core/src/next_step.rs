@@ -340,8 +340,8 @@ impl NextStep {
         match self {
             Self::Wait => Suggestion::Tasks,
             Self::ReadLogs | Self::CheckLoad | Self::AwaitMembers => Suggestion::Logs,
-            Self::AdmitPod | Self::AwaitSalvage => Suggestion::Events,
-            Self::CheckAccess(_) => Suggestion::Status,
+            Self::AdmitPod => Suggestion::Events,
+            Self::CheckAccess(_) | Self::AwaitSalvage => Suggestion::Status,
             Self::ReadMigration => Suggestion::MigrationStatus,
             Self::Renew => Suggestion::Renew,
             Self::Resume => Suggestion::Resume,

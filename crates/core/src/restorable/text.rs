@@ -101,8 +101,8 @@ impl Omission {
                 format!("集群休眠时的版本号为 {revision}，此处的备份都不含最后这些写入。若备份正从另一个站点复制，请先完成复制。"),
             ],
             Cause::Unsaved { ordinal, revision } => [
-                format!("Member {ordinal} has an intact database at revision {revision}, which is being saved as a snapshot. Try again shortly. Saving it needs writable backup storage and disk space for one copy. If it fails, `cetcd events` shows why. Fix that cause, and cetcd retries."),
-                format!("成员 {ordinal} 有完好的数据库（版本号 {revision}），正在保存为快照。请稍后重试。保存需要可写的备份存储，以及足够容纳一份副本的磁盘空间。若保存失败，可用 `cetcd events` 查看原因；排除后 cetcd 会自动重试。"),
+                format!("Member {ordinal} has an intact database at revision {revision}, which is being saved as a snapshot. Try again shortly. Saving it needs writable backup storage and disk space for one copy. If it fails, `cetcd status` shows why. Fix that cause, and cetcd retries."),
+                format!("成员 {ordinal} 有完好的数据库（版本号 {revision}），正在保存为快照。请稍后重试。保存需要可写的备份存储，以及足够容纳一份副本的磁盘空间。若保存失败，可用 `cetcd status` 查看原因；排除后 cetcd 会自动重试。"),
             ],
             Cause::LaterWrites(revision) => [
                 format!("The cluster reached revision {revision}, and no backup has those last writes."),
