@@ -69,6 +69,9 @@ pub struct ArchiveRecord {
     /// The time of the last such recovery.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub spared_for: Option<Timestamp>,
+    /// The timeline of which an automatic recovery restores only a part. It is spared once its cluster is replaced.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub partly_restored: Option<String>,
     /// For each timeline, the points after which its entries do not give the cluster's data, by index.
     pub breaks: BTreeMap<String, Vec<Point>>,
     /// The instance's `data_repairs` when the newest base was taken.
@@ -86,6 +89,9 @@ pub struct ArchiveRecord {
     /// The needed versions that are not installed. Each reader finds these out for itself.
     #[serde(skip)]
     pub absent: Vec<(EtcdVersion, Absence)>,
+    /// Whether the cluster is down, and the archivers may have writes that their reports do not show. Set by a listing.
+    #[serde(skip)]
+    pub awaits_report: bool,
 }
 
 impl Decode for ArchiveRecord {}
@@ -153,6 +159,9 @@ pub struct Shipped {
     pub resumed_at: u64,
     /// The bytes that wait for upload.
     pub spool_bytes: u64,
+    /// Every entry that the reachable archivers could read at this time is stored.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub flushed_at: Option<Timestamp>,
     /// The bytes that each archiver has uploaded, by its position among them.
     pub uploaded: BTreeMap<usize, u64>,
     /// The same for the entries that each has read, before compression.

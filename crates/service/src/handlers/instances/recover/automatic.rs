@@ -4,6 +4,7 @@ use cetcd_api::{
     Action, Code, Error, Language,
     actions::{RecoverEtcdInstance, RecoverEtcdInstanceRequest},
 };
+use cetcd_archive::record::{self, ArchiveRecord};
 use cetcd_core::{
     Instance,
     instance::Restore,
@@ -48,17 +49,26 @@ impl Service {
         let (id, Some(archives)) = (&instance.id, self.storage.archives()) else { return Ok(Finding::default()) };
         let (mut record, catalog) = archives.list(id, true).await.map_err(archive_error)?;
         archives.check_versions(id, &mut record).await;
-        let summary = own_history(instance, &self.view.status(id).unwrap_or_default(), &record);
+        let status = self.view.status(id).unwrap_or_default();
+        let summary = own_history(instance, &status, &record);
         let reached = summary.timelines.iter().map(|timeline| timeline.reached.index).max().unwrap_or(0);
         let found = self.restorable_in(id, &summary);
         let may_be_ahead = reached > after || summary.is_uploading || summary.unreadable.is_some();
         let obstacle =
             found.obstacles().find(|_| may_be_ahead).map(|one| one.text()[0].trim_end_matches('.').to_owned());
-        let mut finding = Finding { end: None, obstacle, reached };
+        let mut finding = Finding { end: None, obstacle, reached, watched: None };
+        // The first base after a migration has every watched write.
+        if found.newest.is_none()
+            && let Some(ahead) = self.watched_beyond_survivor(instance, &status, record.summary())
+        {
+            finding.watched = ahead.revision;
+            finding.obstacle.get_or_insert_with(|| ahead.text[0].trim_end_matches('.').to_owned());
+        }
         if let Some(moment) = found.newest.and_then(|end| end.moment()).filter(|end| end.index > after) {
             let end = describe(&catalog, moment)?;
             check_version(&end.estimate, &self.desired_version(instance))?;
-            finding.end = Some(ArchiveEnd { entry: self.read_last_entry(id, &end).await?, moment: end.moment });
+            let entry = self.read_last_entry(id, &end).await?;
+            finding.end = Some(ArchiveEnd { entry, moment: end.moment, is_partial: finding.obstacle.is_some() });
         }
         Ok(finding)
     }
@@ -88,6 +98,11 @@ impl Service {
         };
         let request = async {
             self.screen(&context, &RecoverEtcdInstanceRequest { instance_id: id.to_string(), ..Default::default() })?;
+            if end.is_partial {
+                // Stored first, so that the size limit never sees the restored cluster without it.
+                let note = |record: &mut ArchiveRecord| record.partly_restored = Some(end.moment.timeline.clone());
+                record::update(self.store.as_ref(), id, note).await.map_err(|_| outdated())?;
+            }
             let options = ChangeOptions { intent: Intent::Rescue(Rescue::Restore), ..ChangeOptions::default() };
             let is_stored =
                 self.try_converge(&context, id.as_str(), TaskKind::RestoreRemoteSnapshot, &change, options).await?;
