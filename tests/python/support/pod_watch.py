@@ -3,6 +3,7 @@
 import http.client
 import json
 import re
+import socket
 import subprocess
 import threading
 import time
@@ -61,11 +62,14 @@ class PodWatch:
     def _is_up(self, pod):
         if pod["metadata"]["labels"]["cetcd/role"] != "member" or "deletionTimestamp" in pod["metadata"] or "podIP" not in pod["status"]:
             return False
-        connection = http.client.HTTPConnection(pod["status"]["podIP"], METRICS_PORT, timeout=3)
-        # The record of connections leaves these out, by their port.
-        connection.source_address = (CONTROL, 20000 + len(self.samples) % 2000)
-        self.own_ports.add(connection.source_address[1])
+        connection = http.client.HTTPConnection(pod["status"]["podIP"], METRICS_PORT)
         try:
+            # The record of connections leaves these out, by their port.
+            connection.sock = socket.socket()
+            connection.sock.settimeout(3)
+            connection.sock.bind((CONTROL, 0))
+            self.own_ports.add(connection.sock.getsockname()[1])
+            connection.sock.connect((connection.host, METRICS_PORT))
             connection.request("GET", "/health?serializable=true", headers={"Connection": "close"})
             return connection.getresponse().status == 200
         except OSError:
@@ -75,11 +79,9 @@ class PodWatch:
 
     def _sample(self):
         while not self.stopped.wait(0.4):
-            # A second look, because the first may have met one member before its start and the next after its stop.
             up = {name for name, pod in self.pods.items() if self._is_up(pod)}
-            if len(up) < 2:
-                self.samples.append((time.monotonic(), None))
-                up |= {name for name, pod in self.pods.items() if name not in up and self._is_up(pod)}
+            # The first pass may have met one member just before its start, and the next just after its stop.
+            up |= {name for name, pod in self.pods.items() if name not in up and self._is_up(pod)}
             self.samples.append((time.monotonic(), sorted(up)))
 
     def _record(self):
@@ -97,7 +99,7 @@ class PodWatch:
     def fewest_up(self, since):
         """The members that were up at the worst moment since then."""
         assert all(thread.is_alive() for thread in self.threads)
-        return min((up for at, up in list(self.samples) if at >= since and up is not None), key=len)
+        return min((up for at, up in list(self.samples) if at >= since), key=len)
 
     def _on(self, node, address):
         pod = self.by_address.get(address)
