@@ -125,7 +125,8 @@ def check_pod(pod, spec):
     assert "deletionTimestamp" not in metadata
     resources = spec["resources"]
     if "cpu" in resources:
-        resources = dict.fromkeys(("requests", "limits"), {"cpu": str(resources["cpu"]), "memory": f"{resources['memoryGiB']}Gi"})
+        both = {"cpu": str(resources["cpu"]), "memory": f"{resources['memoryGiB']}Gi"}
+        resources = {"requests": both, "limits": both}
     assert pod["status"]["containerStatuses"][0]["resources"] == resources
     assert has["containers"][0]["image"].endswith(spec["version"])
     assert metadata["labels"].get("team") == wanted.get("labels", {}).get("team")
@@ -151,7 +152,7 @@ def check_etcd(process, spec):
     assert has == {name: str(value) for name, value in flags.items()}
     assert (process.flag("tls-min-version") == "TLS1.3") == bool(spec["options"])
     assert any("checkpoint" in word.lower() for word in process.argv) == tuning["leaseCheckpoints"]
-    assert spec["version"][1:] in subprocess.run([f"/proc/{process.pid}/exe", "--version"], capture_output=True, text=True).stdout
+    assert spec["version"][1:] in subprocess.check_output([f"/proc/{process.pid}/exe", "--version"], text=True)
 
 
 @pytest.fixture(scope="module")

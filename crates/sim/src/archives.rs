@@ -279,6 +279,10 @@ impl Scenario<'_> {
             self.host.restart_service();
             return Ok(());
         }
+        // A new service's first timeline inherits what the old host has stored until then, also in this round.
+        if self.host.record.incarnation != self.host.incarnation {
+            self.excuse_undetectable_conflicts();
+        }
         self.host.supervise();
         self.keeper(if has_faults { 15 } else { 0 }).run()?;
         if self.world.rng.chance(200) {

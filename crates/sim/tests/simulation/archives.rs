@@ -26,6 +26,11 @@ fn size_limit_keeps_the_newest_data_after_a_rollback() {
 }
 
 #[test]
+fn writes_from_before_the_first_timeline_are_no_conflict() {
+    archives::run(870_000_182, Bug::None, &mut Counts::default()).unwrap();
+}
+
+#[test]
 fn unrestorable_writes_from_before_a_rollback_block_latest() {
     archives::run(312_260_174, Bug::None, &mut Counts::default()).unwrap();
 }
