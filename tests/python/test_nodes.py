@@ -1,6 +1,7 @@
 """Faults of machines, and of the control planes above them."""
 
 import os
+import re
 import time
 from datetime import UTC, datetime, timedelta
 
@@ -93,7 +94,8 @@ def test_a_drain_moves_leadership_first_and_cannot_take_the_quorum(pod_server, v
         writer.wait_for(20)
     writer.nothing_lost()
     recovered("a node is drained", "it is empty", ended - begun, writer.longest_gap(begun, ended))
-    assert 'rule="vacate-node"' in pod_server.log.read_text()
+    # cetcd may see the cordon and the eviction in one observation.
+    assert re.search(r'rule="(vacate-node|await-termination)" .* action="move_leader"', pod_server.log.read_text())
     other = next(node for node in nodes.values() if node != nodes[pod])
     assert "disruption budget" in kubectl("drain", other, "--delete-emptydir-data", "--pod-selector=cetcd/role=member", "--timeout=3s", code=1)
     kubectl("uncordon", nodes[pod], other)
