@@ -24,6 +24,7 @@ from test_other_sdks import prepared
 NOT_HERE = ("make up", "make test")
 ON_KUBERNETES = ("helm ", "kubectl ")  # test_chart.py types these
 ENVIRONMENT = ". .cetcd/env.sh"
+EXAMPLES = ("orders", "sessions")  # the names of instances in the guides
 SDKS = "docs/guides/sdks.md"
 MIRROR = "etcdctl --endpoints OLD"  # it never ends, and has a test of its own
 TESTED_ELSEWHERE = ("disaster-recovery", "connect", "existing-clusters", "attach", "migrate", "migrate-deployments", "release", "second-site",
@@ -60,37 +61,50 @@ class Shell:
         self.state.write_text("")
         write_env = 'lib=$1; shift; . "$lib"; write_env "$@"'
         self.run(["bash", "-c", write_env, "env", str(ROOT / "scripts/lib.sh"), str(server.data_dir), server.host, str(BINARY)])
-        self.examples = {}
 
     def run(self, command, **more):
         done = subprocess.run(command, capture_output=True, text=True, timeout=240, check=False, cwd=self.home, env={**self.environment, **more})
         assert done.returncode == 0, f"{command}: {done.returncode}\n{done.stdout}{done.stderr}\n{self.server.log_tail(20)}"
         return done.stdout
 
-    def instance(self, example):
-        """The instance that the page calls `example`, or another where that one was deleted."""
-        there = [one["InstanceId"] for one in cetcd(self.server, "list", "--output", "json")]
-        if self.examples.get(example) not in there:
-            free = [one for one in there if one not in self.examples.values()]
-            self.examples[example] = free[0] if free else cetcd(self.server, "create", "example", "--size", "1").strip()
-        return self.examples[example]
+    def instances(self) -> dict[str, str]:
+        return {one["Name"]: one["InstanceId"] for one in cetcd(self.server, "list", "--output", "json")}
+
+    def instance(self, name):
+        """Returns the ID of the instance with this name. If there is none, a spare one is renamed or a new one created."""
+        there = self.instances()
+        if name in there:
+            return there[name]
+        spare = next((instance for other, instance in there.items() if other not in EXAMPLES), None)
+        if not spare:
+            return cetcd(self.server, "create", name, "--size", "1").strip()
+        cetcd(self.server, "settings", spare, "--name", name)
+        return spare
+
+    def prepare(self, line: str) -> None:
+        """Provides the instances that a line uses, and frees the name of one that it creates."""
+        for name in (word for word in line.split() if word in EXAMPLES):
+            if not line.startswith(f"cetcd create {name}"):
+                self.instance(name)
+            elif earlier := self.instances().get(name):
+                cetcd(self.server, "settings", earlier, "--name", f"earlier-{name}")
 
     def task(self):
         """One that can be cancelled: adding two members takes longer than asking for it."""
-        instance = self.instance("etcd-abcd1234")
+        instance = self.instance("orders")
         cetcd(self.server, "resize", instance, "5", "--no-wait")
         return next(task["TaskID"] for task in cetcd(self.server, "tasks", instance, "--output", "json") if task["LifeState"] == "process")
 
     def serial(self):
         """The serial number of a certificate issued for the user `app`."""
-        issued = cetcd(self.server, "credentials", "list", self.instance("etcd-abcd1234"), "--output", "json")
+        issued = cetcd(self.server, "credentials", "list", self.instance("orders"), "--output", "json")
         return next(certificate["SerialNumber"] for certificate in issued if certificate["CommonName"] == "app")
 
     def prometheus(self):
         return cetcd(self.server, "prometheus", "list", "--output", "json")[0]["PrometheusId"]
 
     def type(self, line):
-        line = re.sub(r"\betcd-(abcd1234|bbbb2222)\b", lambda example: self.instance(example[0]), line)
+        line = re.sub(r"\betcd-abcd1234\b", lambda _: self.instance("orders"), line)
         line = re.sub(r"\bTASK\b", lambda _: self.task(), line)
         line = re.sub(r"\bSERIAL\b", lambda _: self.serial(), line)
         line = re.sub(r"\bprom-abcd1234\b", lambda _: self.prometheus(), line)
@@ -99,7 +113,7 @@ class Shell:
         if line.startswith("cetcd downgrade"):  # the line before it upgrades to the next minor version
             line = f"{line.rpartition(' ')[0]} {self.first_version}"
         if line.startswith("cetcd upgrade"):
-            self.first_version = described(Sdk(self.server), line.split()[2])["Version"]
+            self.first_version = described(Sdk(self.server), self.instance(line.split()[2]))["Version"]
         if line.startswith("cetcd versions import"):  # on another host
             line = f"CETCD_ETCD_VERSIONS_DIR=elsewhere/versions {line}"
         if line.startswith("cetcd import"):  # the line before it saves the file from the old cluster
@@ -148,6 +162,7 @@ def test_every_command_works_as_it_stands(shell, page):
     for line in commands(page):
         if line in NOT_HERE or line.startswith((*ON_KUBERNETES, MIRROR, *shell.impossible)):
             continue
+        shell.prepare(line)
         shell.type(line)
 
 
@@ -222,6 +237,12 @@ def test_keys_move_in_from_another_etcd(own_server, version, tmp_path):
 
 def test_the_readme_and_the_guides_stay_short():
     assert sum(len((ROOT / page).read_text().split()) for page in PAGES) < 26_000, "move details to docs/reference"
+
+
+def test_example_commands_name_their_instance() -> None:
+    with_id = [line for page in [*PAGES, *REFERENCE] for line in commands(page) if re.search(r"\betcd-[a-z]{4}\d{4}\b", line)]
+    # A policy can name an instance only by its ID.
+    assert [line for line in with_id if "cetcd access " not in line] == []
 
 
 def test_both_languages_have_the_same_commands_and_programs():
