@@ -185,7 +185,7 @@ impl Session {
     ///
     /// etcd 3.7 serves such a list from its index, which has no leases, unless the list is sorted by value (`FastKeysOnly`
     /// in `server/etcdserver/txn/range.go`). Sorting makes it read the whole range, so the range is only the page.
-    async fn add_leases(&self, keys: &mut [FoundKey], revision: i64) -> Result<(), Failure> {
+    pub(crate) async fn add_leases(&self, keys: &mut [FoundKey], revision: i64) -> Result<(), Failure> {
         let has_long_ends =
             keys.first().into_iter().chain(keys.last()).map(|end| end.key.len()).sum::<usize>() > SAFE_REQUEST_BYTES;
         let at_once = if has_long_ends { 1 } else { keys.len().max(1) };

@@ -63,6 +63,12 @@ pub enum Error {
         /// Its quota in bytes.
         quota: u64,
     },
+    /// Other searches of the cluster are running, or the member may still be working on one that failed.
+    #[error("the cluster may still be busy with an earlier search; try again in {seconds} s")]
+    SearchBusy {
+        /// The time to wait.
+        seconds: u64,
+    },
     /// An alarm is active although it was disarmed.
     #[error("etcd raised the alarm again at once, so its cause remains")]
     AlarmReturned,
@@ -182,6 +188,7 @@ impl Error {
         matches!(
             self,
             Self::NotServing { .. }
+                | Self::SearchBusy { .. }
                 | Self::NotInSync { .. }
                 | Self::TooManyLearners
                 | Self::UnsafeReconfiguration { .. }

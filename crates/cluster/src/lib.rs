@@ -28,6 +28,7 @@ mod pace;
 mod peer;
 pub mod quota;
 pub mod recent;
+pub mod search;
 mod session;
 mod snapshot;
 mod target;

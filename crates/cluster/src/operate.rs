@@ -32,6 +32,7 @@ use crate::{
     client::{Use, not_serving, too_slow},
     edit::Edit,
     metrics::{self, Unread},
+    search::{Matches, Search},
     session::{Passwords, ROOT, Session},
     snapshot,
     users::{Change, Page, Part, Role, User},
@@ -254,6 +255,10 @@ impl ClusterReader for ClusterClient {
             async move { member.keys(&range).await }
         };
         self.at_first(through, ask).await
+    }
+
+    async fn search_keys(&self, through: &[Target], search: &Search) -> Result<Matches> {
+        self.at_first(through, |member| async move { member.search_keys(search).await }).await
     }
 
     async fn leases(&self, through: &[Target], part: Part) -> Result<Page<FoundLease>> {

@@ -22,6 +22,7 @@ use crate::{
     browse::{FoundLease, KeyPage, KeyRange},
     edit::Edit,
     feed::Feed,
+    search::{Matches, Search},
     users::{Change, Page, Part, Role, User},
 };
 
@@ -111,6 +112,11 @@ pub trait ClusterReader: Send + Sync + 'static {
 
     /// Reads keys linearizably. Returns fewer than the limit if a full page is too large or times out.
     async fn keys(&self, through: &[Target], range: &KeyRange) -> Result<KeyPage, Error>;
+
+    /// Examines a bounded number of keys, and returns those whose names match.
+    async fn search_keys(&self, _through: &[Target], _search: &Search) -> Result<Matches, Error> {
+        Err(Error::NoMemberToAsk)
+    }
 
     /// Lists leases by ascending ID. A lease that expires during the call is left out.
     async fn leases(&self, through: &[Target], part: Part) -> Result<Page<FoundLease>, Error>;

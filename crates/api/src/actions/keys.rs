@@ -30,14 +30,20 @@ action! {
             "Limit" limit: Option<u64> => range(1, 100), example("50");
             /// Also returns the values of the listed keys. Cannot be combined with Delimiter. Default: false.
             "WithValues" with_values: Option<bool> => example("false");
+            /// Returns only keys whose names contain this text, ignoring case. At most 1024 characters. One call
+            /// examines at most 50,000 keys, so a page may be empty without being the last. Cannot be combined with
+            /// Key, Delimiter or WithValues.
+            "Contains" contains: Option<String> => length(0, 1024), key_name(), example("nginx");
         }
         response: DescribeEtcdKeysResponse {
             /// The keys.
             "Keys" keys: Option<Vec<EtcdKey>>;
             /// The groups of keys, each up to and including Delimiter. Null without Delimiter.
             "Prefixes" prefixes: Option<Vec<String>>;
-            /// Number of matching keys on this and all later pages.
+            /// Number of matching keys on this and all later pages. Contains does not reduce it.
             "Count" count: u64 => example("1");
+            /// Number of keys that this call examined. Null without Contains.
+            "Searched" searched: Option<u64> => example("1");
             /// Value to pass as After to get the next page. Null on the last page.
             "Next" next: Option<String> => example("L2E=");
             /// The revision at which the keys were read.

@@ -1,4 +1,4 @@
-//! Lets one read of past revisions run at a time, and pauses after one that the member may still be working on.
+//! Lets one expensive read run at a time, and pauses after one that the member may still be working on.
 
 use std::{
     collections::HashMap,
@@ -21,6 +21,7 @@ const AFTER_CANCEL: Duration = Duration::from_secs(1);
 pub enum Purpose {
     Changes,
     Fingerprint,
+    Search,
 }
 
 #[derive(Default)]

@@ -10,7 +10,11 @@ use cetcd_api::{
     },
     structures::{EtcdKey, EtcdLease},
 };
-use cetcd_cluster::browse::{FoundKey, FoundLease, KeyRange};
+use cetcd_cluster::{
+    browse::{FoundKey, FoundLease, KeyRange},
+    search::Search,
+};
+use cetcd_core::Instance;
 
 use super::{
     clusters::{part, unresponsive},
@@ -36,13 +40,22 @@ impl Handler<DescribeEtcdKeys> for Service {
         let writable = self.key_access_to(context, &request.instance_id) == KeyAccess::Write;
         let is_single = request.key.as_deref().is_some_and(|key| !key.is_empty());
         let with_value = is_single || request.with_values == Some(true);
+        let delimiter = request.delimiter.as_deref().filter(|delimiter| !delimiter.is_empty());
+        let contains = request.contains.filter(|text| !text.is_empty());
+        if contains.is_some() && (with_value || delimiter.is_some()) {
+            return Err(invalid(
+                "Contains",
+                "cannot be combined with `Key`, `Delimiter` or `WithValues`",
+                "不能与 `Key`、`Delimiter` 或 `WithValues` 同时使用",
+            ));
+        }
         let range = if let Some(key) = request.key.as_deref().filter(|key| !key.is_empty()) {
             KeyRange::one(decoded("Key", key)?)
         } else {
             let after = request.after.as_deref().filter(|key| !key.is_empty());
             let after = after.map(|key| decoded("After", key)).transpose()?;
             let limit = request.limit.and_then(|limit| u32::try_from(limit).ok()).unwrap_or(PAGE);
-            if let Some(delimiter) = request.delimiter.as_deref().filter(|delimiter| !delimiter.is_empty()) {
+            if let Some(delimiter) = delimiter {
                 if with_value {
                     return Err(invalid(
                         "WithValues",
@@ -57,11 +70,15 @@ impl Handler<DescribeEtcdKeys> for Service {
                     keys: Some(listing.page.keys.into_iter().map(|key| shown(key, false)).collect()),
                     prefixes: Some(listing.groups),
                     count: listing.page.count,
+                    searched: None,
                     revision: listing.page.revision,
                     writable,
                 });
             }
             let prefix = request.prefix.unwrap_or_default().into_bytes();
+            if let Some(text) = contains {
+                return self.search_keys(&instance, &Search { prefix, after, text, limit }, writable).await;
+            }
             KeyRange { values: with_value, ..KeyRange::page(prefix, after.as_deref(), limit) }
         };
         let page = self.clusters.reader.keys(&self.answering(&instance).await?, &range).await;
@@ -71,8 +88,37 @@ impl Handler<DescribeEtcdKeys> for Service {
             keys: Some(page.keys.into_iter().map(|key| shown(key, with_value)).collect()),
             prefixes: None,
             count: page.count,
+            searched: None,
             next,
             revision: page.revision,
+            writable,
+        })
+    }
+}
+
+impl Service {
+    async fn search_keys(
+        &self,
+        instance: &Instance,
+        search: &Search,
+        writable: bool,
+    ) -> Result<DescribeEtcdKeysResponse, Error> {
+        let matches = self.clusters.reader.search_keys(&self.answering(instance).await?, search).await;
+        let matches = matches.map_err(|reason| match reason {
+            cetcd_cluster::Error::SearchBusy { seconds } => Error::new(
+                Code::ResourceUnavailable,
+                format!("The cluster may still be busy with an earlier search. Try again in {seconds} seconds."),
+                format!("集群可能仍在处理之前的搜索。请在 {seconds} 秒后重试。"),
+            ),
+            reason => unresponsive(&instance.id, &reason),
+        })?;
+        Ok(DescribeEtcdKeysResponse {
+            keys: Some(matches.keys.into_iter().map(|key| shown(key, false)).collect()),
+            prefixes: None,
+            count: matches.count,
+            searched: Some(matches.searched),
+            next: matches.next.map(|last| BASE64_STANDARD.encode(last)),
+            revision: matches.revision,
             writable,
         })
     }
