@@ -145,9 +145,9 @@ const keys = createRoute({
   getParentRoute: () => instance,
   path: 'keys',
   component: Keys,
-  validateSearch: (search): { prefix?: string; key?: string } => {
+  validateSearch: (search): { prefix?: string; contains?: string; key?: string } => {
     const text = (name: string) => (typeof search[name] === 'string' && search[name] ? { [name]: search[name] } : {})
-    return { ...text('prefix'), ...text('key') }
+    return { ...text('prefix'), ...text('contains'), ...text('key') }
   },
 })
 

@@ -1,5 +1,7 @@
 import { describe, expect, test } from 'vitest'
-import { dump, editable, shown } from '../src/pages/keys/value'
+import { diff } from '../src/pages/history/diff'
+import { withEndingsOf, withLineFeeds } from '../src/pages/keys/lineEndings'
+import { canonicalBase64, dump, shown } from '../src/pages/keys/value'
 
 describe('a value is shown as what it is', () => {
   test('JSON with a line for each member, as it is, and as bytes', () => {
@@ -26,7 +28,33 @@ test('a dump has sixteen bytes a line, and an end', () => {
   expect(dump(new Uint8Array(1 << 20)).split('\n')).toHaveLength(1024)
 })
 
-test('a value that a field would alter is edited in base64', () => {
-  expect(editable('值\n', 'utf-8')).toEqual({ text: '值\n', isBase64: false })
-  expect(editable('a\r\n', 'utf-8')).toEqual({ text: 'YQ0K', isBase64: true })
+test.each([
+  ['a\r\nb\r\n', 'a\nx\nb\n', 'a\r\nx\r\nb\r\n'],
+  ['a\r\nb\nc\r\nd', 'a\nB\nc\nd\ne', 'a\r\nB\nc\r\nd\r\ne'],
+  ['a\r\nb\nc\rd', 'b\nc\nd', 'b\nc\rd'],
+  ['a\r\nb\n', '', ''],
+  ['', 'a\nb', 'a\nb'],
+])('%j edited to %j is saved as %j', (original, edited, saved) => {
+  expect(withEndingsOf(original, edited)).toBe(saved)
+})
+
+test('every short text keeps its bytes, and every edit its lines', () => {
+  const texts = ['']
+  for (const text of texts) if (text.length < 4) texts.push(`${text}a`, `${text}\r`, `${text}\n`)
+  const edits = [...new Set(texts.map(withLineFeeds))]
+  for (const original of texts) {
+    expect(withEndingsOf(original, withLineFeeds(original))).toBe(original)
+    expect(edits.map((edited) => withLineFeeds(withEndingsOf(original, edited)))).toEqual(edits)
+  }
+})
+
+test('edits at both ends of a long text leave the rest unchanged', () => {
+  const original = Array.from({ length: 9000 }, (_, line) => `${line}${line % 3 ? '\r\n' : '\n'}`).join('')
+  const saved = withEndingsOf(original, `first\n${withLineFeeds(original)}last`)
+  expect(saved).toBe(`first\r\n${original}last`)
+  expect(diff(original.split('\n'), saved.split('\n')).filter(({ sign }) => sign !== ' ')).toHaveLength(3)
+})
+
+test('base64 may be wrapped, unpadded or empty', () => {
+  expect(['//\n4', '', 'a', '值'].map(canonicalBase64)).toEqual(['//4=', '', undefined, undefined])
 })

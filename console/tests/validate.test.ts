@@ -75,3 +75,16 @@ describe('formats are those of the server', () => {
     expect(settings({ Retention: text })).toEqual([]),
   )
 })
+
+test.each([
+  ['SetEtcdKeyRequest', 'Content'],
+  ['EtcdOption', 'Value'],
+  ['EtcdPermission', 'Key'],
+])('%s.%s may be empty, but not absent', (name, field) => {
+  const text = { type: 'string', minLength: 0 }
+  const definition = { type: 'object', required: [field, 'Other'], properties: { [field]: text, Other: text } }
+  const missing = (value: object) =>
+    validate({ $defs: { [name]: definition } } as unknown as Schema, name, value).map(({ path }) => path)
+  expect(missing({ [field]: '', Other: '' })).toEqual(['Other'])
+  expect(missing({ Other: 'a' })).toEqual([field])
+})

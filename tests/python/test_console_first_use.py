@@ -30,3 +30,10 @@ def test_archive_history_undo_and_load(server, version):
 @needs_own_members
 def test_tabs_folders_and_an_outage(server, version):
     visit(server, version, "folders.test.js", CETCD_BIN=str(BINARY))
+
+
+@pytest.mark.timeout(600)
+@pytest.mark.variant
+@needs_own_members
+def test_searching_and_editing_keys(server: Server, version: str) -> None:
+    visit(server, version, "keys.test.js", CETCD_BIN=str(BINARY))

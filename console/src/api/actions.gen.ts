@@ -695,6 +695,7 @@ export interface DescribeEtcdConfigurationResponse {
   StorageClass?: string | null
   Options?: EtcdOption[] | null
   SkippedPatch?: string | null
+  Warnings?: string[] | null
   RequestId: string
 }
 
@@ -828,12 +829,14 @@ export interface DescribeEtcdKeysRequest {
   Key?: string | null
   Limit?: number | null
   WithValues?: boolean | null
+  Contains?: string | null
 }
 
 export interface DescribeEtcdKeysResponse {
   Keys?: EtcdKey[] | null
   Prefixes?: string[] | null
   Count: number
+  Searched?: number | null
   Next?: string | null
   Revision: number
   Writable: boolean

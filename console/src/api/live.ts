@@ -41,6 +41,7 @@ const BY_CLOCK = [
   'DescribeEtcdLeases',
   'DescribeEtcdSlowRequests',
   'keys',
+  'matches',
   'history',
   'busy',
   'audit',

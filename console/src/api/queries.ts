@@ -17,13 +17,15 @@ interface Options {
   enabled?: boolean
   interval?: number | false
   staleTime?: number
+  /** Returns the previous response while a changed request is loading. */
+  keepsPrevious?: boolean
 }
 
 /** A reading action, asked again every `interval` milliseconds. */
 export function useRead<A extends ActionName>(
   action: A,
   request: RequestOf<A>,
-  { enabled = true, interval = false, staleTime = 0 }: Options = {},
+  { enabled = true, interval = false, staleTime = 0, keepsPrevious = false }: Options = {},
 ): UseQueryResult<ResponseOf<A>> {
   const session = useSession()
   return useQuery({
@@ -32,6 +34,7 @@ export function useRead<A extends ActionName>(
     enabled: enabled && session !== undefined,
     refetchInterval: interval,
     staleTime,
+    ...(keepsPrevious ? { placeholderData: keepPreviousData } : {}),
   })
 }
 

@@ -26,6 +26,13 @@ export interface Problem {
   values: Record<string, string | number>
 }
 
+/** Required fields in which an empty text is a value. In any other, it means that the user has not filled the field in. */
+const MAY_BE_EMPTY = [
+  ['SetEtcdKeyRequest', 'Content'],
+  ['EtcdOption', 'Value'],
+  ['EtcdPermission', 'Key'],
+] as const
+
 /** Everything that is wrong with `value` as the definition `name`, `[]` where nothing is. */
 export function validate(schema: Schema, name: string, value: unknown): Problem[] {
   const definition = schema.$defs[name]
@@ -71,7 +78,8 @@ function checkObject(
 ): void {
   for (const name of target.required ?? []) {
     const given = value[name]
-    if (given === undefined || given === null || given === '')
+    const mayBeEmpty = MAY_BE_EMPTY.some(([definition, field]) => field === name && schema.$defs[definition] === target)
+    if (given === undefined || given === null || (given === '' && !mayBeEmpty))
       problems.push({ path: join(path, name), rule: 'required', values: {} })
   }
   for (const [name, given] of Object.entries(value)) {

@@ -12,6 +12,7 @@ import { DEFAULT_REGION, setRegion, signOut, useSession, whySignedOut } from '..
 import { setTheme, useTheme, type Theme } from '../theme'
 import { Select } from './Select'
 import { Button } from './td'
+import { timeZone } from './Time'
 import { useTitle } from './useTitle'
 
 const THEMES: Theme[] = ['system', 'light', 'dark']
@@ -90,6 +91,7 @@ export function Shell() {
           <Link to="/explorer">{t('nav.explorer')}</Link>
         </nav>
         <div className="header-end">
+          <span className="time-zone quiet small">{t('nav.timeZone', { zone: timeZone() })}</span>
           {(hasRegions || session.region !== DEFAULT_REGION) && <RegionSelect region={session.region} />}
           <Preferences />
           <Button variant="text" size="small" onClick={() => signOut('left')} title={session.secretId}>

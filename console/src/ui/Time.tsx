@@ -54,7 +54,7 @@ export function Time({ at }: { at: string | null | undefined }) {
   if (!at) return <span className="quiet">–</span>
   const moment = new Date(at)
   return (
-    <time dateTime={at} title={moment.toLocaleString(language)}>
+    <time dateTime={at} title={exactTime(at, language)}>
       {ago(moment, now, language)}
     </time>
   )
@@ -69,12 +69,23 @@ export function duration(from: string, to: string | null | undefined, now: numbe
   return seconds < 60 ? `${seconds} s` : `${Math.floor(seconds / 60)} min ${seconds % 60} s`
 }
 
-/** A date and time to the second, in the browser's time zone. */
+/** The browser's time zone, in which the console shows all times. */
+export const timeZone = (): string => Intl.DateTimeFormat().resolvedOptions().timeZone
+
+/** A date and time to the second, followed by the browser's offset from UTC at that time. */
+export function exactTime(at: string, language: string): string {
+  const moment = new Date(at)
+  const minutes = -moment.getTimezoneOffset()
+  const [hours, rest] = [Math.floor(Math.abs(minutes) / 60), Math.abs(minutes) % 60]
+  const offset = `${minutes < 0 ? '-' : '+'}${hours}${rest ? `:${rest}` : ''}`
+  return `${moment.toLocaleString(language)} UTC${minutes ? offset : ''}`
+}
+
 export function ExactTime({ at }: { at: string }) {
   const language = useLanguage()
   return (
     <time dateTime={at} title={at}>
-      {new Date(at).toLocaleString(language)}
+      {exactTime(at, language)}
     </time>
   )
 }

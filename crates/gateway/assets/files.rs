@@ -6,14 +6,14 @@ pub(super) static FILES: &[File] = &[
     File {
         path: "/assets/index.css",
         content_type: "text/css; charset=utf-8",
-        etag: r#"W/"5b55a57765b200f47ada28653b596710""#,
+        etag: r#"W/"ddb943f663f5cb0c4091aea4be2a713e""#,
         brotli: include_bytes!("assets/index.css.br"),
         gzip: include_bytes!("assets/index.css.gz"),
     },
     File {
         path: "/assets/index.js",
         content_type: "text/javascript; charset=utf-8",
-        etag: r#"W/"ac74f7e082f909dfa08084fbc09c3144""#,
+        etag: r#"W/"fb7a30f18227ccb3c19757c34ad4e8a8""#,
         brotli: include_bytes!("assets/index.js.br"),
         gzip: include_bytes!("assets/index.js.gz"),
     },
@@ -41,7 +41,7 @@ pub(super) static FILES: &[File] = &[
     File {
         path: "/assets/texts.js",
         content_type: "text/javascript; charset=utf-8",
-        etag: r#"W/"685304dc02a4d99e7ea95fdb52e90247""#,
+        etag: r#"W/"c59626d351d69327072cfa4b47f58dcf""#,
         brotli: include_bytes!("assets/texts.js.br"),
         gzip: include_bytes!("assets/texts.js.gz"),
     },

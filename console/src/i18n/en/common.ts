@@ -21,6 +21,7 @@ export const common = {
   'nav.label': 'Main',
   'nav.region': 'Region',
   'nav.signOut': 'Sign out',
+  'nav.timeZone': 'Time zone: {zone}',
   'nav.skip': 'Skip to content',
   'nav.tasks': 'Tasks',
   'nav.users': 'Users',

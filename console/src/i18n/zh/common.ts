@@ -22,6 +22,7 @@ export const common: Record<keyof typeof en, string> = {
   'nav.label': '主导航',
   'nav.region': '地域',
   'nav.signOut': '退出登录',
+  'nav.timeZone': '时区：{zone}',
   'nav.skip': '跳到正文',
   'nav.tasks': '任务',
   'nav.users': '用户',

@@ -4,6 +4,7 @@ import { useT } from '../../i18n'
 import { Field } from '../../ui/Field'
 import { Input } from '../../ui/Input'
 import { Select } from '../../ui/Select'
+import { timeZone } from '../../ui/Time'
 import { type Moment, parametersOf } from './moment'
 
 interface Props {
@@ -15,7 +16,7 @@ interface Props {
 export function MomentFields({ kinds, value, onChange }: Props) {
   const t = useT()
   const { kind, text } = value
-  const zone = Intl.DateTimeFormat().resolvedOptions().timeZone
+  const zone = timeZone()
   // UTC shows which hour is meant when daylight saving time ends.
   const hint = kind === 'Time' && `${t('moment.zone', { zone })} ${parametersOf(value)?.Time ?? ''}`
   return (

@@ -11,6 +11,7 @@ import type {
 } from '../../api/types'
 import type { Translate } from '../../i18n'
 import { useSession } from '../../session'
+import { exactTime } from '../../ui/Time'
 
 export type Recovery = DescribeEtcdRecoveryResponse
 
@@ -82,5 +83,5 @@ export function placeOf(t: Translate, { Source, SnapshotName = '', Revision }: P
 }
 
 export function labelOf(t: Translate, point: Point): string {
-  return `${new Date(point.Time).toLocaleString(t.language)} · ${placeOf(t, point)}`
+  return `${exactTime(point.Time, t.language)} · ${placeOf(t, point)}`
 }

@@ -5,6 +5,7 @@ import { useT } from '../../i18n'
 import { Field } from '../../ui/Field'
 import { Textarea } from '../../ui/Input'
 import { Alert } from '../../ui/Notice'
+import { Warnings } from '../../ui/Warnings'
 import { type Option, optionChanges, toLines } from './optionLines'
 import { Editor, Setting, type State } from './Setting'
 
@@ -16,6 +17,7 @@ export function Options({ config }: State) {
     <Setting
       title={t('options.title')}
       value={config && (lines.length > 0 ? lines : t('options.none'))}
+      note={config?.Warnings && <Warnings texts={config.Warnings} />}
       editor={config && <OptionsEditor current={current} />}
     />
   )

@@ -9,7 +9,7 @@ export interface Line {
   text: string
 }
 
-/** The most pairs of lines to compare. Beyond it, a changed block is shown as removed and added. */
+/** The most pairs of lines to compare. A larger block is split first. */
 const MOST_PAIRS = 4_000_000
 
 /** Only compact JSON is indented, so a change of white space still shows. A binary value is split after each run of text. */
@@ -37,9 +37,29 @@ function marked(sign: Line['sign'], texts: string[]): Line[] {
   return texts.map((text) => ({ sign, text }))
 }
 
+/** The position of each line, or -1 if it is repeated. */
+function positions(lines: string[]): Map<string, number> {
+  const found = new Map<string, number>()
+  for (const [at, line] of lines.entries()) found.set(line, found.has(line) ? -1 : at)
+  return found
+}
+
+/** Splits a block at a line that each side has once. Without such a line, the block is removed and added. */
+function split(before: string[], after: string[]): Line[] {
+  const later = positions(after)
+  const shared = [...positions(before)]
+    .map(([text, i]) => ({ text, i, j: later.get(text) ?? -1 }))
+    .filter(({ i, j }) => i >= 0 && j >= 0)
+  const middle = shared[shared.length >> 1]
+  if (!middle) return [...marked('-', before), ...marked('+', after)]
+  const { text, i, j } = middle
+  const rest = diff(before.slice(i + 1), after.slice(j + 1))
+  return [...diff(before.slice(0, i), after.slice(0, j)), { sign: ' ', text }, ...rest]
+}
+
 /** Keeps the longest common subsequence. */
 function align(before: string[], after: string[]): Line[] {
-  if (before.length * after.length > MOST_PAIRS) return [...marked('-', before), ...marked('+', after)]
+  if (before.length * after.length > MOST_PAIRS) return split(before, after)
   const width = after.length + 1
   const lengths = new Uint16Array((before.length + 1) * width)
   const common = (i: number, j: number) => lengths[i * width + j] ?? 0

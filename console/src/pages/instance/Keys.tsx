@@ -8,16 +8,19 @@ import { useRead } from '../../api/queries'
 import type { EtcdKey } from '../../api/types'
 import { useT } from '../../i18n'
 import { Copyable } from '../../ui/Copy'
-import { Input } from '../../ui/Input'
 import { Alert } from '../../ui/Notice'
 import { Prose } from '../../ui/Prose'
 import { Empty, Failure, Waiting } from '../../ui/States'
 import { Button } from '../../ui/td'
+import { given } from '../../ui/useForm'
 import { History } from '../history/History'
-import { DeleteKey, EditKey } from '../keys/dialogs'
+import { DeleteKey } from '../keys/DeleteKey'
+import { EditKey } from '../keys/EditKey'
+import { Filter } from '../keys/Filter'
 import { DeleteFolder, ExportFolder, ImportKeys } from '../keys/folders'
 import { KeyTree, useLevel } from '../keys/KeyTree'
 import { Leases } from '../keys/Leases'
+import { Matches } from '../keys/Matches'
 import { printedKey } from '../keys/names'
 import { savePlace } from '../keys/place'
 import { StoredValue } from '../keys/StoredValue'
@@ -25,26 +28,21 @@ import { shown } from '../keys/value'
 import { bytes } from '../snapshots/backups'
 import { useShownInstance } from './context'
 
-/** Milliseconds without a letter before a prefix is looked for. */
-const REST = 300
-
 export function Keys() {
   const t = useT()
   const { InstanceId: id } = useShownInstance()
   const queries = useQueryClient()
-  const { prefix = '', key } = useSearch({ from: '/shell/instances/$id/keys' })
+  const { prefix = '', contains, key } = useSearch({ from: '/shell/instances/$id/keys' })
   const navigate = useNavigate({ from: '/instances/$id/keys' })
-  const [typed, setTyped] = useState(prefix)
   const [adding, setAdding] = useState(false)
   const [importing, setImporting] = useState(false)
   const [exporting, setExporting] = useState<string>()
   const [deleting, setDeleting] = useState<string>()
-  useEffect(() => savePlace(id, { search: { ...(prefix ? { prefix } : {}), ...(key ? { key } : {}) } }), [id, prefix, key])
-  useEffect(() => {
-    if (typed === prefix) return
-    const timer = setTimeout(() => void navigate({ search: typed ? { prefix: typed } : {}, replace: true }), REST)
-    return () => clearTimeout(timer)
-  }, [typed, prefix, navigate])
+  useEffect(() => savePlace(id, { search: given({ prefix, contains, key }) }), [id, prefix, contains, key])
+  const refresh = () => {
+    void queries.resetQueries({ predicate: ({ queryKey }) => queryKey[1] === 'matches' })
+    void queries.invalidateQueries({ predicate: ({ queryKey }) => queryKey[1] !== 'matches' })
+  }
   const found = useLevel(id, prefix)
   const first = found.data?.pages[0]
   if (found.error instanceof ApiError && found.error.code === 'UnauthorizedOperation')
@@ -52,7 +50,7 @@ export function Keys() {
   if (found.error instanceof ApiError && found.error.isUnsupported)
     return <Empty title={t('keys.unsupported')}>{t('keys.unsupportedHint')}</Empty>
   return (
-    <div className={key ? 'keys keys-chosen' : 'keys'}>
+    <div className="keys">
       <section className="card stack" aria-labelledby="keys">
         <div className="bar">
           <h2 id="keys">{t('keys.title')}</h2>
@@ -70,24 +68,17 @@ export function Keys() {
                 </Button>
               </>
             )}
-            {first && first.Count > 0 && (
+            {first && first.Count > 0 && !contains && (
               <Button size="small" variant="outline" onClick={() => setExporting(prefix)}>
                 {t('folder.export')}
               </Button>
             )}
           </div>
         </div>
+        <Filter name="contains" label={t('keys.search')} />
         <div className="search">
-          <Input
-            aria-label={t('keys.prefix')}
-            placeholder={t('keys.prefix')}
-            value={typed}
-            onChange={setTyped}
-            type="search"
-            spellCheck={false}
-            className="mono"
-          />
-          <Button variant="outline" loading={found.isRefetching} onClick={() => void queries.invalidateQueries()}>
+          <Filter name="prefix" label={t('keys.prefix')} />
+          <Button variant="outline" loading={found.isRefetching} onClick={refresh}>
             {t('keys.refresh')}
           </Button>
         </div>
@@ -96,7 +87,8 @@ export function Keys() {
         {first?.Count === 0 && (
           <Empty title={t(prefix ? 'keys.noMatch' : 'keys.none')}>{t(prefix ? 'keys.noMatchHint' : 'keys.noneHint')}</Empty>
         )}
-        {first && (
+        {first && first.Count > 0 && contains && <Matches id={id} prefix={prefix} text={contains} selected={key} />}
+        {first && !contains && (
           <KeyTree
             key={`${id} ${prefix}`}
             id={id}
@@ -108,7 +100,7 @@ export function Keys() {
         )}
       </section>
       <section className="card stack" aria-labelledby="value">
-        {key ? <Value key={key} id={id} encoded={key} /> : <Empty title={t('keys.choose')}>{t('keys.chooseHint')}</Empty>}
+        {key ? <Value key={id} id={id} encoded={key} /> : <Empty title={t('keys.choose')}>{t('keys.chooseHint')}</Empty>}
       </section>
       <History prefix={prefix} selected={key} writable={first?.Writable === true} />
       {first && <Leases id={id} writable={first.Writable} />}
@@ -118,7 +110,7 @@ export function Keys() {
       {adding && (
         <EditKey
           id={id}
-          onSaved={(saved) => void navigate({ search: (search) => ({ ...search, key: saved }) })}
+          onSaved={(saved) => void navigate({ search: (search) => ({ ...search, key: saved }), resetScroll: false })}
           onClose={() => setAdding(false)}
         />
       )}
@@ -128,7 +120,8 @@ export function Keys() {
 
 function Value({ id, encoded }: { id: string; encoded: string }) {
   const t = useT()
-  const read = useRead('DescribeEtcdKeys', { InstanceId: id, Key: encoded })
+  // The previous key stays until this one is loaded. Otherwise the page would shrink and lose its scroll position.
+  const read = useRead('DescribeEtcdKeys', { InstanceId: id, Key: encoded }, { keepsPrevious: true })
   if (read.isPending) return <Waiting />
   if (!read.data) return <Failure error={read.error} retry={() => void read.refetch()} />
   const found = read.data.Keys?.[0]
@@ -136,7 +129,7 @@ function Value({ id, encoded }: { id: string; encoded: string }) {
   const [content, encoding] = [found.Value ?? '', found.ValueEncoding ?? 'utf-8']
   const { kind } = shown(content, encoding)
   return (
-    <>
+    <div key={found.Encoded} className="stack" inert={read.isPlaceholderData}>
       <h2 id="value" className="mono wrap">
         {printedKey(found.Encoded)}
       </h2>
@@ -144,7 +137,7 @@ function Value({ id, encoded }: { id: string; encoded: string }) {
       {read.data.Writable && <Changes id={id} found={found} />}
       {found.Truncated && <Alert theme="warning" message={t('keys.truncated', { size: bytes(found.ValueSize) })} />}
       <StoredValue content={content} encoding={encoding} object={found.Object} />
-    </>
+    </div>
   )
 }
 

@@ -5,7 +5,7 @@ import { useT } from '../../i18n'
 import { Alert } from '../../ui/Notice'
 import { Prose } from '../../ui/Prose'
 import { Failure, Waiting } from '../../ui/States'
-import { Time } from '../../ui/Time'
+import { exactTime, Time } from '../../ui/Time'
 import { addressesOf } from '../addresses'
 import { AddressList } from '../AddressList'
 import { BackupsCard } from '../backups/NewestData'
@@ -127,7 +127,7 @@ function Health({ id }: { id: string }) {
       {health.error && <Failure error={health.error} retry={() => void health.refetch()} />}
       {current && conditions.length === 0 && <p className="quiet">{t('health.unknown')}</p>}
       {current?.StaleSince && (
-        <Alert theme="warning" message={t('health.stale', { time: new Date(current.StaleSince).toLocaleString(t.language) })} />
+        <Alert theme="warning" message={t('health.stale', { time: exactTime(current.StaleSince, t.language) })} />
       )}
       {current?.Hibernation && <p className="status status-idle">{t.word('hibernation', current.Hibernation)}</p>}
       {current?.Activity && !(isOutage && current.Activity.Waiting) && <Activity activity={current.Activity} />}

@@ -1,7 +1,6 @@
 // Keys as a tree. The server groups them by `/`, and each open folder loads its own pages.
 
 import { useInfiniteQuery } from '@tanstack/react-query'
-import { Link } from '@tanstack/react-router'
 import { useEffect, useState } from 'react'
 import { call } from '../../api/client'
 import { useT } from '../../i18n'
@@ -9,7 +8,8 @@ import { useSession } from '../../session'
 import { Failure, Waiting } from '../../ui/States'
 import { Button, RowButton } from '../../ui/td'
 import { given } from '../../ui/useForm'
-import { printed, printedKey } from './names'
+import { KeyRow } from './KeyRow'
+import { printed } from './names'
 import { placeOf, savePlace } from './place'
 import { decoded } from './value'
 
@@ -102,20 +102,7 @@ export function KeyTree(props: Props) {
           </li>
         ))}
         {keys.map((one) => (
-          <li key={one.Encoded} className="key-row">
-            <Link
-              from="/instances/$id/keys"
-              to="."
-              search={(search) => ({ ...search, key: one.Encoded })}
-              className={one.Encoded === selected ? 'mono active' : 'mono'}
-              data-key={one.Key}
-            >
-              {printedKey(one.Encoded, depth > 0 ? prefix : '')}
-            </Link>
-            <span className="quiet small" title={t('keys.modified')}>
-              {one.ModRevision}
-            </span>
-          </li>
+          <KeyRow key={one.Encoded} found={one} selected={selected} folder={depth > 0 ? prefix : ''} />
         ))}
       </ul>
       {level.hasNextPage && (

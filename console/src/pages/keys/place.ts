@@ -3,7 +3,7 @@
 import { currentSession } from '../../session'
 
 export interface Place {
-  search: { prefix?: string; key?: string }
+  search: { prefix?: string; contains?: string; key?: string }
   /** Whether a folder is open, for the folders that were opened or closed. */
   folders: Record<string, boolean>
 }

@@ -58,10 +58,13 @@ export function encoded(text: string): string {
   return btoa(Array.from(new TextEncoder().encode(text), (byte) => String.fromCharCode(byte)).join(''))
 }
 
-/** A value as it can be edited without harm: a browser's field would drop carriage returns. */
-export function editable(value: string, encoding: string): { text: string; isBase64: boolean } {
-  if (encoding === 'base64') return { text: value, isBase64: true }
-  return value.includes('\r') ? { text: encoded(value), isBase64: true } : { text: value, isBase64: false }
+/** Base64 with padding and without white space. Returns undefined if `text` is not base64. */
+export function canonicalBase64(text: string): string | undefined {
+  try {
+    return btoa(atob(text))
+  } catch {
+    return undefined
+  }
 }
 
 /** A base64 key as text. Returns an empty text for invalid base64, which an edited address can contain. */

@@ -1,0 +1,95 @@
+// Writes one key. The request names the revision that the user saw, so that no newer write is lost.
+
+import { useDeferredValue, useId, useMemo, useState } from 'react'
+import type { EtcdKey } from '../../api/types'
+import { useT } from '../../i18n'
+import { Field } from '../../ui/Field'
+import { FormDialog } from '../../ui/FormDialog'
+import { Input, Textarea } from '../../ui/Input'
+import { useForm } from '../../ui/useForm'
+import { Difference } from '../history/Difference'
+import { bytes } from '../snapshots/backups'
+import { endingName, withEndingsOf, withLineFeeds } from './lineEndings'
+import { printedKey } from './names'
+import { bytesOf, canonicalBase64, encoded } from './value'
+
+interface Props {
+  id: string
+  /** The key as it was when the dialog was opened. Absent for a new key. */
+  seen?: EtcdKey
+  onSaved?: (key: string) => void
+  onClose: () => void
+}
+
+export function EditKey({ id, seen, onSaved, onClose }: Props) {
+  const t = useT()
+  const [original, encoding] = [seen?.Value ?? '', seen?.ValueEncoding ?? 'utf-8']
+  const isBase64 = encoding === 'base64'
+  const [name, setName] = useState('')
+  const [typed, setTyped] = useState(() => withLineFeeds(original))
+  const value = useMemo(
+    () => (isBase64 ? canonicalBase64(typed) : withEndingsOf(original, typed)),
+    [isBase64, original, typed],
+  )
+  const previewed = useDeferredValue(value)
+  const request = {
+    InstanceId: id,
+    Key: seen?.Encoded ?? (name ? encoded(name) : undefined),
+    Content: isBase64 || value === undefined ? value : encoded(value),
+    ModRevision: seen?.ModRevision ?? 0,
+  }
+  const form = useForm('SetEtcdKey', request, () => request.Key && onSaved?.(request.Key))
+  return (
+    <FormDialog
+      title={seen ? printedKey(seen.Encoded) : t('keys.new')}
+      form={form}
+      submit={t('keys.save')}
+      disabled={value === undefined}
+      onClose={onClose}
+    >
+      {!seen && (
+        <Field label={t('keys.key')} problem={form.problem('Key')} required>
+          {(control) => <Input {...control} className="mono" value={name} onChange={setName} spellCheck={false} />}
+        </Field>
+      )}
+      <div className="key-editor">
+        <Field
+          label={t(isBase64 ? 'keys.base64' : 'keys.value')}
+          hint={original.includes('\r') && t('keys.endings', { ending: endingName(original) })}
+          problem={form.problem('Content')}
+        >
+          {(control) => <Textarea {...control} className="mono" value={typed} onChange={setTyped} spellCheck={false} />}
+        </Field>
+        {seen && <Preview original={original} edited={previewed} encoding={encoding} />}
+      </div>
+    </FormDialog>
+  )
+}
+
+function stored(Content: string, Encoding: string) {
+  return { Content, Encoding, Size: bytesOf(Content, Encoding).length, Truncated: false }
+}
+
+/** `edited` is undefined while the field has invalid base64. */
+function Preview({ original, edited, encoding }: { original: string; edited: string | undefined; encoding: string }) {
+  const t = useT()
+  const heading = useId()
+  const before = useMemo(() => stored(original, encoding), [original, encoding])
+  const after = useMemo(() => (edited === undefined ? undefined : stored(edited, encoding)), [edited, encoding])
+  return (
+    <div className="field">
+      <strong id={heading}>{t('keys.preview')}</strong>
+      {/* biome-ignore lint/a11y/noNoninteractiveTabindex: the keyboard must be able to scroll it. */}
+      <section className="key-preview" aria-labelledby={heading} tabIndex={0}>
+        {!after && (
+          <p className="problem" role="alert">
+            {t('keys.notBase64')}
+          </p>
+        )}
+        {edited === original && <p className="quiet">{t('keys.unchanged')}</p>}
+        {after && edited !== original && <Difference before={before} after={after} />}
+      </section>
+      {after && <div className="hint">{`${bytes(before.Size)} → ${bytes(after.Size)}`}</div>}
+    </div>
+  )
+}

@@ -1,0 +1,35 @@
+// A key in the tree or in the results of a search.
+
+import { Link } from '@tanstack/react-router'
+import type { EtcdKey } from '../../api/types'
+import { useT } from '../../i18n'
+import { printedKey } from './names'
+
+interface Props {
+  found: EtcdKey
+  /** The selected key, in base64. */
+  selected: string | undefined
+  /** The start of the name, which the row leaves out. */
+  folder?: string
+}
+
+export function KeyRow({ found, selected, folder }: Props) {
+  const t = useT()
+  return (
+    <li className="key-row">
+      <Link
+        from="/instances/$id/keys"
+        to="."
+        search={(search) => ({ ...search, key: found.Encoded })}
+        resetScroll={false}
+        className={found.Encoded === selected ? 'mono active' : 'mono'}
+        data-key={found.Key}
+      >
+        {printedKey(found.Encoded, folder)}
+      </Link>
+      <span className="quiet small" title={t('keys.modified')}>
+        {found.ModRevision}
+      </span>
+    </li>
+  )
+}
