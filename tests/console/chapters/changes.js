@@ -29,7 +29,7 @@ chapter('a resize is asked for, followed and done', async ({ page }) => {
   await page.locator('.chart canvas').nth(2).waitFor();
   await page.getByText('Some members are not scraped by Prometheus').first().waitFor({ state: 'hidden', timeout: 120_000 });
   await isSound(page, 'the overview of five members');
-  await picture(page, 'overview', { fullPage: true });
+  await picture(page, 'five-members', { fullPage: true });
 });
 
 chapter('events tell what was seen and done, as it happens', async ({ page, id }) => {
