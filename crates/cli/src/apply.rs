@@ -7,6 +7,7 @@ mod networks;
 mod plan;
 mod scalar;
 mod syntax;
+mod unapplied;
 
 use std::{
     collections::{HashMap, hash_map::Entry},
@@ -16,7 +17,7 @@ use std::{
     time::Duration,
 };
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result, bail, ensure};
 use cetcd_api::{
     Action, Code, Record,
     actions::{
@@ -29,12 +30,15 @@ use cetcd_api::{
     structures::Etcd,
 };
 use cetcd_client::{Document, Reply};
+use cetcd_core::{InstanceId, external::VPC_ID, shell::quote};
 use serde::Serialize;
 use serde_json::{Map, Value};
 
+pub use self::manifest::fits;
 use self::{
     manifest::Desired,
-    plan::{AT_CREATION, Difference, NAME, Plan, Update, VERSION, at, compare, lacks_lease_checkpoints, split},
+    plan::{Difference, NAME, Plan, Update, VERSION, compare, split},
+    unapplied::{Comparison, Unapplied},
 };
 use super::{
     Exit,
@@ -81,6 +85,8 @@ struct Compared<'a> {
     name: String,
     new: bool,
     differences: &'a [Difference],
+    #[serde(flatten)]
+    unapplied: &'a Unapplied,
 }
 
 /// Prints what `apply` would change.
@@ -110,6 +116,9 @@ pub fn apply(client: &Client, apply: &Apply, format: Format) -> Result<ExitCode>
                 let id = client.call(&creation)?.instance_id.clone();
                 names::adopt(client, &id, &name);
                 create::watch(client, &id, Duration::from_secs(apply.timeout))?;
+                let (mut found, current) = (Unapplied::default(), in_force(client, &client.instance(&id)?)?);
+                Comparison { client, id: &id, name: &id, found: &mut found }.conditional(&document, &current)?;
+                found.warn(&name);
                 id
             }
             Target::Existing(id) => {
@@ -152,25 +161,30 @@ fn send(client: &Client, update: Update, parameters: &Map<String, Value>, wait: 
 
 fn print_differences(all: &[Checked], format: Format) -> Result<()> {
     let (mut data, mut rows) = (Vec::new(), Vec::new());
-    for Checked { document, target, plan: Plan { differences, .. } } in all {
+    for Checked { document, target, plan: Plan { differences, unapplied, .. } } in all {
         let name = text(&document[NAME]);
         rows.extend(differences.iter().map(|it| vec![name.clone(), it.field.clone(), text(&it.from), text(&it.to)]));
         if let Some(version) = differences.iter().find(|it| it.field == VERSION) {
             warn_about_upgrade(&name, &text(&version.from), &text(&version.to));
         }
-        if matches!(target, Target::New(_)) || differences.iter().any(|it| it.field == plan::OPTIONS) {
-            crate::options::warn(plan::options(&document[plan::OPTIONS])?.iter());
-        }
-        data.push(Compared { name, new: matches!(target, Target::New(_)), differences });
+        data.push(Compared { name, new: matches!(target, Target::New(_)), differences, unapplied });
     }
-    if rows.is_empty() && format == Format::Table {
-        let is_partial = all.iter().any(|one| one.plan.is_partial);
-        inform!("No differences{}.", if is_partial { " in the other fields" } else { "" });
+    let has_table = !rows.is_empty() || format != Format::Table;
+    if has_table {
+        print(format, &serde_json::to_value(data)?, &["instance", "field", "from", "to"], rows)?;
+    }
+    for Checked { document, plan, .. } in all {
+        crate::recovery::warn(plan.network_warning.as_slice());
+        plan.unapplied.warn(&text(&document[NAME]));
+    }
+    if has_table {
         return Ok(());
     }
-    print(format, &serde_json::to_value(data)?, &["instance", "field", "from", "to"], rows)?;
-    for Checked { document, plan, .. } in all {
-        networks::warn(&text(&document[NAME]), plan);
+    if all.iter().any(|one| one.plan.unapplied.has_differences()) {
+        inform!("`cetcd apply` has nothing to change.");
+    } else {
+        let is_partial = all.iter().any(|one| one.plan.unapplied.is_partial());
+        inform!("No differences{}.", if is_partial { " in the other fields" } else { "" });
     }
     Ok(())
 }
@@ -184,18 +198,33 @@ fn check(client: &Client, apply: &Apply) -> Result<(Vec<Checked>, Option<anyhow:
     };
     let unusable = || format!("nothing was changed: cannot use {file}");
     let mut documents = manifest::read(&source).with_context(unusable)?;
+    if documents.is_empty() {
+        inform!("warning: {file} describes no instance.");
+    }
     let instances = names::instances(client)?;
     let existing: Vec<&Etcd> = instances.iter().map(|instance| &**instance).collect();
     let found = matching::assign(&documents, &existing).with_context(unusable)?;
     correct_network_ids(client, &mut documents)?;
     let folded = |name: &str| name.to_lowercase().replace(scalar::is_blank, "");
     let by_folded_name: HashMap<_, _> = existing.iter().map(|one| (folded(&one.name), &one.name)).collect();
+    let mut uses = HashMap::<&str, usize>::new();
+    for one in &existing {
+        *uses.entry(&one.name).or_default() += 1;
+    }
     let (mut all, mut creations) = (Vec::new(), HashMap::new());
     for (mut desired, found) in documents.into_iter().zip(&found) {
         complete_version(client, &mut desired.document, found.map(|index| existing[index]))?;
         let Desired { name, line, .. } = &desired;
         let checked = if let Some(index) = found {
-            check_existing(client, &desired, &instances[*index], apply.update_networks)
+            let Etcd { name, instance_id, .. } = existing[*index];
+            let is_clear = uses[name.as_str()] == 1 && !name.starts_with('-') && InstanceId::parse(name).is_none();
+            let name = quote(if is_clear { name } else { instance_id });
+            check_existing(client, &desired, &instances[*index], &name, apply.update_networks)
+        } else if desired.document[CREATE.vpc_id.name] == VPC_ID {
+            bail!(
+                "nothing was changed: {name} (line {line}) is an external cluster, which `apply` cannot create. Run \
+                 `cetcd attach` first, or remove it from the file"
+            )
         } else {
             if let Some(similar) = by_folded_name.get(&folded(name)) {
                 inform!(
@@ -288,6 +317,7 @@ fn check_new(
             creation.set(|f| f.name, desired.name.clone());
             client.check(&creation)?;
             check_new_settings(client, &shared)?;
+            crate::options::warn(&shared, true);
             unknown.insert(cetcd_client::parameters(&creation)?).clone()
         }
     };
@@ -310,34 +340,31 @@ fn check_new_settings(client: &Client, document: &Value) -> Result<()> {
     })
 }
 
+/// `name` is the word for the instance in suggested commands.
 fn check_existing(
     client: &Client,
-    Desired { document, networks, .. }: &Desired,
+    desired: &Desired,
     instance: &Reply<Etcd>,
+    name: &str,
     updates_networks: bool,
 ) -> Result<(Target, Plan)> {
+    let (id, document) = (&instance.instance_id, &desired.document);
     if crate::external::is_external(instance) {
-        inform!("{}: skipped, because it is an external cluster.", instance.instance_id);
-        return Ok((Target::Existing(instance.instance_id.clone()), Plan::default()));
+        inform!("{id}: skipped, because it is an external cluster.");
+        let mut plan = Plan::default();
+        Comparison { client, id, name, found: &mut plan.unapplied }.attached(document, instance)?;
+        return Ok((Target::Existing(id.clone()), plan));
     }
-    let (id, in_force) = (&instance.instance_id, in_force(client, instance)?);
+    let in_force = in_force(client, instance)?;
     ensure!(
         in_force[DescribeEtcdConfigurationResponse::FIELD.applied.name] == true,
         "another change is in progress. Wait for it with `cetcd wait {id} --for task`"
     );
     let mut plan = compare(document, &in_force)?;
-    if let Some(wanted) = networks {
-        networks::compare(client, id, wanted, updates_networks, &mut plan)?;
-    }
-    let changes_billing = plan.differences.iter().any(|one| one.field == CREATE.charge_type.name);
-    for (path, command) in AT_CREATION {
-        if at(document, path).is_some() && !(changes_billing && path == [CREATE.charge_prepaid.name]) {
-            inform!("{id}: {} applies only when an instance is created. Change it with `{command}`.", path.join("/"));
-            plan.is_partial = true;
-        }
-    }
-    if lacks_lease_checkpoints(document, &in_force) {
-        inform!("{id}: LeaseCheckpoints is ignored, because it requires etcd 3.4.31, 3.5.13 or later.");
+    networks::compare(client, id, name, desired, updates_networks, &mut plan)?;
+    Comparison { client, id, name, found: &mut plan.unapplied }.hosted(desired, &in_force)?;
+    if plan.differences.iter().any(|one| one.field == plan::OPTIONS) {
+        crate::options::warn(document, in_force["Https"] != false);
     }
     plan.requests.iter().try_for_each(|(update, parameters)| send(client, *update, parameters, None))?;
     Ok((Target::Existing(id.clone()), plan))

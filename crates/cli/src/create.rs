@@ -154,7 +154,7 @@ fn parameters(client: &Client, create: &Create) -> Result<Document<CreateEtcdIns
     if create.archive {
         parameters.set(|f| f.archive, true);
     }
-    if let Some(options) = create.options.parameter() {
+    if let Some(options) = create.options.given() {
         parameters.set(|f| f.options, serde_json::to_value(options)?);
     }
     let mut all = cetcd_client::parameters(&parameters)?;
@@ -164,6 +164,7 @@ fn parameters(client: &Client, create: &Create) -> Result<Document<CreateEtcdIns
         }
         all.insert(name, value);
     }
+    super::options::warn(&all.clone().into(), true);
     completed(client, Document::new(all))
 }
 

@@ -126,6 +126,10 @@ pub fn run(global: &Global, import: &Import) -> Result<()> {
         subnet_ids: (!import.subnets.is_empty()).then(|| import.subnets.clone()),
         ..Default::default()
     };
+    // Otherwise the response to the upload has the warning.
+    if client.is_dry_run() {
+        import.options.warn_without_effect(true);
+    }
     let request = ImportEtcdSnapshotRequest { new_instance, file_size, file_start: Some(STANDARD.encode(&start)) };
     super::confirm::name_reuse(&client, &import.new, None, || client.check(&request))?;
     let ticket = client.api().call(&request)?;

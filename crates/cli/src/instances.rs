@@ -133,6 +133,11 @@ fn summary_cells(client: &Client, all: &[Reply<Etcd>]) -> Result<SummaryCells> {
 }
 
 fn print_list(all: &[Reply<Etcd>], summaries: &SummaryCells, format: Format) -> Result<()> {
+    if matches!(format, Format::Json | Format::Yaml) && !super::apply::fits(&json!(all)) {
+        inform!(
+            "This list may exceed the limits of a file for `cetcd apply`. To apply it, split it into several files."
+        );
+    }
     let headings = ["id", "name", "status", "version", "members", "health", "endpoint", "public endpoint"];
     print_all(format, all, headings, |instance| {
         let [id, name, status, version] = cells!(instance; instance_id, name, status, version);

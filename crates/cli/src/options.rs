@@ -2,6 +2,8 @@
 
 use cetcd_api::structures::EtcdOption;
 use cetcd_core::options::{EtcdOptions, OPTIONS};
+use serde::Deserialize;
+use serde_json::Value;
 
 use super::output::inform;
 
@@ -26,14 +28,36 @@ fn pair(text: &str) -> Result<EtcdOption, &'static str> {
 impl OptionFlags {
     /// Returns the request's parameter, and prints the risks of the options.
     pub fn parameter(&self) -> Option<Vec<EtcdOption>> {
-        warn(self.all.iter().map(EtcdOption::pair));
+        print(parsed(&self.all).warning());
+        self.given()
+    }
+
+    /// Returns the request's parameter.
+    pub fn given(&self) -> Option<Vec<EtcdOption>> {
         Some(self.all.clone()).filter(|all| !all.is_empty())
+    }
+
+    /// Warns of the options that have no effect on an instance with or without TLS.
+    pub fn warn_without_effect(&self, https: bool) {
+        print(parsed(&self.all).without_effect(https));
     }
 }
 
-/// Prints the risks of setting these options.
-pub fn warn<'a>(changes: impl IntoIterator<Item = (&'a str, &'a str)>) {
-    if let Some([warning, _]) = EtcdOptions::default().with(changes).ok().and_then(|options| options.warning()) {
+/// Prints all warnings about the options in the parameters of CreateEtcdInstance. `https` applies unless they set it.
+pub fn warn(parameters: &Value, https: bool) {
+    let options = parsed(&Vec::deserialize(&parameters["Options"]).unwrap_or_default());
+    let https = parameters["AdvancedSettings"]["SecuritySettings"]["Https"].as_bool().unwrap_or(https);
+    print(options.warning());
+    print(options.without_effect(https));
+}
+
+/// Invalid options cause no warning, because the server refuses them.
+fn parsed(all: &[EtcdOption]) -> EtcdOptions {
+    EtcdOptions::default().with(all.iter().map(EtcdOption::pair)).unwrap_or_default()
+}
+
+fn print(warning: Option<[String; 2]>) {
+    if let Some([warning, _]) = warning {
         inform!("warning: {warning}");
     }
 }

@@ -14,7 +14,7 @@ use clap::error::ErrorKind;
 
 use super::{
     change::{Wait, change},
-    client::Client,
+    client::{Client, unless_refused},
     confirm, duration,
     key_access::{self, Access},
     options::OptionFlags,
@@ -126,6 +126,11 @@ fn amounts(text: &str) -> Result<Amounts, &'static str> {
 fn apply(client: &Client, settings: &Settings) -> Result<bool> {
     let id = &settings.id;
     let (attributes, resources, tuning) = (attributes(settings), resources(client, settings)?, tuning(settings)?);
+    if settings.options.given().is_some() {
+        let current = unless_refused(client.call(&DescribeEtcdConfigurationRequest { instance_id: id.into() }))?;
+        let https = current.and_then(|current| current.security_settings.as_ref()?.https);
+        settings.options.warn_without_effect(https.unwrap_or(true));
+    }
     let count = usize::from(attributes.is_some()) + usize::from(resources.is_some()) + usize::from(tuning.is_some());
     if count > 1 || settings.name.is_some() || (count > 0 && settings.allow_keys.is_some()) {
         settings.allow_keys.iter().try_for_each(|access| client.check(&access.request(id)))?;
@@ -243,9 +248,12 @@ pub fn run(client: &Client, settings: &Settings, format: Format) -> Result<()> {
         return Ok(());
     }
     let answer = client.call(&DescribeEtcdConfigurationRequest { instance_id: id.into() })?;
+    if settings.options.given().is_none() {
+        super::recovery::warn(answer.warnings.as_deref().unwrap_or_default());
+    }
+    let hidden = [cetcd_api::REQUEST_ID.name, DescribeEtcdConfigurationResponse::FIELD.warnings.name];
     // The table also shows settings that only a newer server knows.
-    let fields =
-        answer.json().as_object().into_iter().flatten().filter(|(name, _)| *name != cetcd_api::REQUEST_ID.name);
+    let fields = answer.json().as_object().into_iter().flatten().filter(|(name, _)| !hidden.contains(&name.as_str()));
     let options = answer.options.iter().flatten().map(|option| format!("{}={}", option.name, option.value));
     let options = options.collect::<Vec<_>>().join(" ");
     let is_options = |name: &str| name == DescribeEtcdConfigurationResponse::FIELD.options.name;

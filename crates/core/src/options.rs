@@ -225,6 +225,35 @@ impl EtcdOptions {
         self.quota_bytes().filter(|quota| *quota > LARGEST_QUOTA).map(|_| texts.map(str::to_owned))
     }
 
+    /// A warning about the options that do nothing for clients, in English and in Chinese.
+    ///
+    /// On a TLS port, etcd serves gRPC through Go's HTTP server, which ignores gRPC's keepalive settings.
+    pub fn without_effect(&self, https: bool) -> Option<[String; 2]> {
+        let is_idle = |name: &&str| {
+            if https { name.starts_with("grpc-keepalive-") } else { [CIPHER_SUITES, TLS_MIN_VERSION].contains(name) }
+        };
+        let names: Vec<&str> = self.iter().map(|(name, _)| name).filter(is_idle).collect();
+        let (en, zh, verb) = (names.join(", "), names.join("、"), if names.len() == 1 { "has" } else { "have" });
+        let texts = if https {
+            [
+                format!(
+                    "{en} {verb} no effect on an instance with TLS, because etcd applies gRPC keepalive only to ports without TLS. Configure keepalive in the clients instead."
+                ),
+                format!(
+                    "{zh} 对启用 TLS 的实例无效，因为 etcd 只在未启用 TLS 的端口上应用 gRPC keepalive。请改为在客户端配置 keepalive。"
+                ),
+            ]
+        } else {
+            [
+                format!(
+                    "{en} {verb} no effect on the clients of an instance without TLS. Only the connections between its members use TLS."
+                ),
+                format!("实例未启用 TLS，{zh} 对其客户端无效。只有成员之间的连接使用 TLS。"),
+            ]
+        };
+        (!names.is_empty()).then_some(texts)
+    }
+
     /// The flags as `version` spells them, without dashes. The quota is left out, because every member gets one.
     pub fn flags<'a>(&'a self, version: &'a EtcdVersion) -> impl Iterator<Item = (String, &'a str)> {
         self.iter().filter(|(name, _)| *name != QUOTA).map(|(name, value)| {

@@ -154,7 +154,7 @@ action! {
             "Options" options: Option<Vec<EtcdOption>> => items(0, 32);
         }
         response: ModifyEtcdSettingsResponse {
-            /// The risks of the options in the request. Null if there are none.
+            /// Warnings about options in the request that are risky or have no effect. Null if there are none.
             "Warnings" warnings: Option<Vec<String>>;
         }
         example_request: r#"{"InstanceId":"etcd-abcd1234","DiskSize":50}"#,
@@ -225,6 +225,8 @@ action! {
             "Options" options: Option<Vec<EtcdOption>>;
             /// After a downgrade: the newest patch release that automatic upgrades skip. Null if they skip none.
             "SkippedPatch" skipped_patch: Option<String> => example("v3.5.30");
+            /// Warnings about options that are set and have no effect. Null if there are none.
+            "Warnings" warnings: Option<Vec<String>>;
         }
         example_request: r#"{"InstanceId":"etcd-abcd1234"}"#,
         example_response: r#"{"Response":{"Applied":true,"DiskSize":20,"QuotaBytes":8589934592,"CustomDomains":"","CustomIPs":"","MaxRequestBytes":1572864,"MaxTxnOps":128,"SnapshotCount":10000,"HeartbeatInterval":100,"ElectionTimeout":1000,"LeaseCheckpoints":true,"SecuritySettings":{"Https":true,"ClientCertAuth":true},"Size":3,"SubnetIds":["subnet-abcd1234"],"ServiceSubnetId":"subnet-abcd1234","MaintenanceWindow":"","AutoUpgrade":"off","RequestId":"51abd77d-f503-41e7-ab28-010083e02a78"}}"#,

@@ -30,7 +30,7 @@ structure! {
         /// Kind of the warning.
         "Code" code: String => values(&[
             "MayLackLastWrites", "Alarms", "AuthEnabled", "NewerMinorVersion", "RevisionNotBumped", "NearQuota",
-            "WalAhead", "V2DataLeftOut", "NoKeys", "RevisionGap",
+            "WalAhead", "V2DataLeftOut", "NoKeys", "RevisionGap", "OptionWithoutEffect",
         ]), example("AuthEnabled");
         /// The warning in the language of the request.
         "Message" message: String => example("Authentication is on in the snapshot.");

@@ -7,7 +7,7 @@ use cetcd_api::{
     Action, FieldInfo, Input, Record, WireType,
     actions::{CreateEtcdInstance, CreateEtcdInstanceRequest, ModifyEtcdSettings, ModifyEtcdSettingsRequest},
     decode,
-    structures::{Etcd, EtcdOption},
+    structures::{Etcd, EtcdAdvancedSettings, EtcdOption},
 };
 use cetcd_client::Document;
 use cetcd_core::{InstanceId, tuning::Tuning, window::Window};
@@ -29,7 +29,7 @@ const PLACEHOLDER_ID: &str = "etcd-00000000";
 
 const SHOWN: <Etcd as Record>::Fields = Etcd::FIELD;
 /// The fields that `cetcd get` prints in addition to those of [`Etcd`].
-const ADDED_BY_GET: [&str; 2] = ["Health", INTERNET];
+const ADDED_BY_GET: [&str; 3] = ["Attachment", "Health", INTERNET];
 const INTERNET: &str = "Internet";
 
 /// The top-level fields of a document.
@@ -52,14 +52,19 @@ pub struct Desired {
     pub members: Option<usize>,
     /// The allowed networks, also if only the output of `get` has them.
     pub networks: Option<Vec<String>>,
+    /// `Internet.Enabled` in the output of `get`.
+    pub is_public: Option<bool>,
+    /// The fields that are written without a value. They are not in `document`.
+    pub blanks: Vec<&'static str>,
     /// The fields, spelled and typed as the API requires.
     pub document: Value,
 }
 
 /// Reads every instance. A document is one instance or a list of them.
 pub fn read(source: &str) -> Result<Vec<Desired>> {
-    let mut all = Vec::new();
+    let (mut all, mut has_list) = (Vec::new(), false);
     let parsed = syntax::parse(source, |document| {
+        has_list |= matches!(document.content, Content::List(_));
         let nodes = match &document.content {
             Content::Null => &[],
             Content::List(items) => &**items,
@@ -73,8 +78,23 @@ pub fn read(source: &str) -> Result<Vec<Desired>> {
         nodes.iter().try_for_each(|node| instance(node).map(|desired| all.push(desired)))
     });
     parsed.map_err(|error| with_likely_cause(error, source))?;
-    ensure!(!all.is_empty(), "the file describes no instance. A minimal document is `Name: orders`");
+    // `cetcd list` prints an empty list if there is no instance.
+    ensure!(has_list || !all.is_empty(), "the file describes no instance. A minimal document is `Name: orders`");
     Ok(all)
+}
+
+/// Returns true if this list of instances is within the limits of a file, as JSON and as the shorter YAML.
+pub fn fits(list: &Value) -> bool {
+    fn values(value: &Value) -> u64 {
+        1 + match value {
+            Value::Array(items) => items.iter().map(values).sum(),
+            Value::Object(fields) => fields.values().map(|value| 1 + values(value)).sum(),
+            _ => 0,
+        }
+    }
+    crate::output::items(list).len() <= MAX_INSTANCES
+        && values(list) <= syntax::MAX_VALUES
+        && (format!("{list:#}").len() as u64) < syntax::MAX_BYTES
 }
 
 /// Explains errors that come from copied text, such as a character that looks like YAML syntax but is not ASCII.
@@ -113,15 +133,22 @@ fn instance(node: &Node) -> Result<Desired, Invalid> {
         return Err(Invalid::at(line, format!("`{}` is not an instance ID, such as etcd-abcd1234", excerpt(id))));
     }
     let name = fields.get(NAME).and_then(text).ok_or_else(|| Invalid::at(line, "the instance has no `Name`"))?;
-    let printed = match find(INTERNET) {
-        Some(Content::Mapping(entries)) => object(&FIELDS, entries.iter().filter(|one| is_key(one, networks::FIELD)))?,
-        _ => Map::new(),
-    };
+    let within = |name: &str| if let Some(Content::Mapping(entries)) = find(name) { &entries[..] } else { &[] };
+    let printed = object(&FIELDS, within(INTERNET).iter().filter(|one| is_key(one, networks::FIELD)))?;
+    let is_public = within(INTERNET).iter().find_map(|entry| match &entry.value.content {
+        Content::Text(text) if is_key(entry, "Enabled") => scalar::boolean(text),
+        _ => None,
+    });
+    let advanced = within(CreateEtcdInstanceRequest::FIELD.advanced_settings.name);
+    let blanks = (entries.iter().chain(advanced).chain(within(INTERNET)))
+        .filter(|entry| matches!(entry.value.content, Content::Null))
+        .filter_map(|entry| Some(field_of(&FIELDS, entry).or(field_of(EtcdAdvancedSettings::TABLE, entry))?.name))
+        .collect();
     let networks = fields.get(networks::FIELD).or(printed.get(networks::FIELD)).and_then(Value::as_array);
     let networks = networks.map(|all| all.iter().filter_map(text).collect());
     let document = Value::Object(fields);
     validate(&document).map_err(|error| Invalid::at(line, format!("instance {}: {error}", excerpt(&name))))?;
-    Ok(Desired { line, name, id, members, networks, document })
+    Ok(Desired { line, name, id, members, networks, is_public, blanks, document })
 }
 
 fn is_key(entry: &Entry, name: &str) -> bool {
@@ -195,8 +222,8 @@ fn convert(field: &FieldInfo, wire: WireType, node: &Node) -> Result<Value, Inva
     })
 }
 
-/// Checks ranges and formats by the API's declarations, also for fields that no request would carry.
-fn validate(document: &Value) -> Result<()> {
+/// Decodes the fields of CreateEtcdInstance. Required fields that are left out get placeholders.
+pub fn creation(document: &Value) -> Result<CreateEtcdInstanceRequest> {
     let mut creation = Document::<CreateEtcdInstance>::new(split(document).0);
     // The real defaults come from the service, and only a new instance needs them.
     creation.set_default(|f| f.vpc_id, "default");
@@ -204,7 +231,12 @@ fn validate(document: &Value) -> Result<()> {
     creation.set_default(|f| f.subnet_ids, vec!["default"]);
     creation.set_default(|f| f.etcd_version, "default");
     creation.set_default(|f| f.size, 1);
-    decoded(&creation)?;
+    decoded(&creation)
+}
+
+/// Checks ranges and formats by the API's declarations, also for fields that no request would carry.
+fn validate(document: &Value) -> Result<()> {
+    creation(document)?;
     options(&document[OPTIONS])?;
     if let Some(window) = settings(document)?.maintenance_window.filter(|window| !window.is_empty()) {
         // The service checks the time zone, because its time zone database may differ from this machine's.
@@ -316,6 +348,13 @@ AdvancedSettings:
             let error = read(source).unwrap_err().to_string();
             assert!(error.contains(expected), "{source}: {error}");
         }
+    }
+
+    #[test]
+    fn a_printed_list_fits_up_to_the_limits_of_a_file() {
+        let list = |count, name: &str| Value::Array(vec![json!({ "Name": name }); count]);
+        assert!(fits(&list(MAX_INSTANCES, "a")) && read("[]").unwrap().is_empty());
+        assert!(!fits(&list(MAX_INSTANCES + 1, "a")) && !fits(&list(16, &"a".repeat(1 << 20))));
     }
 
     #[test]

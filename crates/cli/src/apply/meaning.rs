@@ -51,6 +51,10 @@ fn window(window: &Value) -> Option<(Vec<u8>, String)> {
 /// The mode, and the retention in seconds or in revisions.
 fn compaction(settings: &Value) -> Option<(&str, u64)> {
     let names = EtcdAutoCompactionSettings::FIELD;
+    // The service reports null if compaction is off, and an empty retention turns it off.
+    if or_empty(&settings[names.auto_compaction_retention.name]).is_empty() {
+        return Some(("off", 0));
+    }
     let mode = settings[names.auto_compaction_mode.name].as_str()?;
     let retention = settings[names.auto_compaction_retention.name].as_str()?;
     if mode == cetcd_api::values::AutoCompactionMode::Revision.as_str() {
@@ -78,6 +82,7 @@ mod tests {
             ("SubnetIds", json!(["a", "b"]), json!(["b", "a"]), json!(["a", "b", "b"])),
             ("MaintenanceWindow", json!("02:00-05:00"), json!("2:00-5:00 utc"), json!("02:00-05:00 Asia/Tokyo")),
             ("AutoCompactionSettings", keep("periodic", "2"), keep("periodic", "1h60m"), keep("revision", "2")),
+            ("AutoCompactionSettings", Value::Null, keep("periodic", ""), keep("periodic", "2")),
             ("Description", json!("a, b"), json!("a, b"), json!("a,b")),
         ] {
             assert!(is_same(field, &current, &same), "{field}");

@@ -9,26 +9,40 @@ use cetcd_api::{
 use cetcd_core::internet::network;
 use ipnet::IpNet;
 
-use super::plan::{Difference, Plan, Update};
-use crate::{
-    client::{Client, unless_refused},
-    output::inform,
+use super::{
+    manifest::Desired,
+    plan::{Difference, Plan, Update},
 };
+use crate::client::{Client, unless_refused};
 
 /// The name of the field.
 pub const FIELD: &str = EnableEtcdInternetRequest::FIELD.allowed_networks.name;
 
 /// Adds the difference to `plan`. With `updates`, also adds the request that removes it, before all others.
-pub fn compare(client: &Client, id: &str, wanted: &[String], updates: bool, plan: &mut Plan) -> Result<()> {
+///
+/// A field without a value allows no network. It closes nothing, because a template may have lost the value.
+pub fn compare(client: &Client, id: &str, name: &str, desired: &Desired, updates: bool, plan: &mut Plan) -> Result<()> {
+    let is_blank = desired.networks.is_none();
+    if is_blank && !desired.blanks.contains(&FIELD) && desired.is_public.is_none() {
+        return Ok(());
+    }
+    let (wanted, updates) = (desired.networks.as_deref().unwrap_or_default(), updates && !is_blank);
     let found = client.call(&DescribeEtcdInternetRequest { instance_id: id.into() });
     let Some(found) = (if updates { Some(found?) } else { unless_refused(found)? }) else {
-        inform!("warning: {id}: {FIELD} is not compared, because the public endpoint cannot be looked up.");
-        plan.is_partial = true;
+        plan.unapplied.unknown(FIELD, "the public endpoint cannot be looked up");
         return Ok(());
     };
     let current = found.allowed_networks.clone().unwrap_or_default();
     let (open, allowed) = (merged(&current)?, merged(wanted)?);
-    if open == allowed {
+    if open == allowed || (is_blank && !desired.blanks.contains(&FIELD)) {
+        if let Some(is_public) = desired.is_public {
+            let command = if is_public {
+                format!("internet enable {name} --allow CIDR")
+            } else {
+                format!("internet disable {name}")
+            };
+            plan.unapplied.compare("Internet.Enabled", found.enabled, is_public, &command);
+        }
         return Ok(());
     }
     let difference = Difference { field: FIELD.to_owned(), from: current.into(), to: wanted.into(), skipped: !updates };
@@ -37,6 +51,7 @@ pub fn compare(client: &Client, id: &str, wanted: &[String], updates: bool, plan
     if !updates {
         let is_wider = |one: &&IpNet| !allowed.iter().any(|network| network.contains(*one));
         plan.left_open = open.iter().filter(is_wider).map(ToString::to_string).collect();
+        plan.network_warning = Some(warning(name, &plan.left_open, is_blank));
     } else if wanted.is_empty() {
         plan.requests
             .insert(0, (Update::Close, cetcd_client::parameters(&DisableEtcdInternetRequest { instance_id })?));
@@ -47,16 +62,15 @@ pub fn compare(client: &Client, id: &str, wanted: &[String], updates: bool, plan
     Ok(())
 }
 
-/// Warns if the plan leaves the networks as they are.
-pub fn warn(name: &str, plan: &Plan) {
-    const NEXT: &str = "To use the file's networks, run `cetcd apply` with --update-networks.";
-    if !plan.left_open.is_empty() {
-        inform!(
-            "warning: {name} is still open to {}, which is more than the file allows. {NEXT}",
-            plan.left_open.join(", ")
-        );
-    } else if plan.differences.iter().any(|difference| difference.skipped) {
-        inform!("warning: {name} stays closed to some networks that the file allows. {NEXT}");
+fn warning(name: &str, left_open: &[String], is_blank: bool) -> String {
+    let next = if is_blank {
+        format!("To close it, run `cetcd internet disable {name}`, or write `{FIELD}: []` and use --update-networks.")
+    } else {
+        format!("To use the file's {FIELD}, run `cetcd apply` with --update-networks.")
+    };
+    match left_open.join(", ").as_str() {
+        "" => format!("{name} stays closed to some networks that the file allows. {next}"),
+        open => format!("{name} is still open to {open}, which is more than the file allows. {next}"),
     }
 }
 

@@ -11,7 +11,7 @@ use cetcd_core::{EtcdVersion, options::EtcdOptions, tuning::Tuning};
 use serde::Serialize;
 use serde_json::{Map, Value, json};
 
-use super::meaning::is_same;
+use super::{meaning::is_same, unapplied::Unapplied};
 use crate::names::INSTANCE_ID;
 
 /// The action that changes an existing instance.
@@ -83,15 +83,6 @@ const FIELDS: [(&[&str], Changed); 25] = [
     (&[CREATE.etcd_version.name], Changed::By(Update::Upgrade)),
 ];
 
-/// Fields that count at the creation only, and the command that changes each later.
-pub const AT_CREATION: [(&[&str], &str); 5] = [
-    (&[CREATE.advanced_settings.name, ADVANCED.backup_settings.name], "cetcd backup-policy"),
-    (&[CREATE.advanced_settings.name, ADVANCED.monitor_settings.name], "cetcd prometheus"),
-    (&[CREATE.charge_prepaid.name], "cetcd renew"),
-    (&[CREATE.archive.name], "cetcd archive"),
-    (&[CREATE.client_ca.name], "cetcd credentials rotate"),
-];
-
 /// A field that is not as the document has it.
 #[derive(Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "PascalCase")]
@@ -99,7 +90,7 @@ pub struct Difference {
     pub field: String,
     pub from: Value,
     pub to: Value,
-    /// Whether `apply` leaves the field as it is, because a flag is missing.
+    /// Whether `apply` leaves the field as it is.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub skipped: bool,
 }
@@ -109,10 +100,11 @@ pub struct Difference {
 pub struct Plan {
     pub differences: Vec<Difference>,
     pub requests: Vec<(Update, Map<String, Value>)>,
-    /// Whether the document has fields that were not compared.
-    pub is_partial: bool,
+    pub unapplied: Unapplied,
     /// The networks that stay open although the document does not allow them.
     pub left_open: Vec<String>,
+    /// The warning about a skipped difference in the networks.
+    pub network_warning: Option<String>,
 }
 
 /// Returns true for a field that only ModifyEtcdSettings takes.
@@ -128,7 +120,7 @@ pub fn split(document: &Value) -> (Map<String, Value>, Map<String, Value>) {
 }
 
 /// The value at a path of field names.
-pub fn at<'a>(document: &'a Value, path: &[&str]) -> Option<&'a Value> {
+fn at<'a>(document: &'a Value, path: &[&str]) -> Option<&'a Value> {
     path.iter().try_fold(document, |value, name| value.get(name))
 }
 

@@ -13,7 +13,7 @@ use granit_parser::{ErrorKind, Event, Parser, ScalarStyle, ScanError, Tag};
 /// The largest file, and the most text after aliases are expanded.
 pub const MAX_BYTES: u64 = 16 << 20;
 /// The most keys and values in a file after aliases are expanded.
-const MAX_VALUES: u64 = 1_000_000;
+pub const MAX_VALUES: u64 = 1_000_000;
 /// The deepest nesting of lists and mappings.
 const MAX_DEPTH: usize = 16;
 /// The key that copies the fields of other mappings.

@@ -74,6 +74,12 @@ fn spread_note(shared: &[EtcdSharedHost]) -> Note {
     Note { kind: SPREAD, holds: false, reason: "SharedNode", message }
 }
 
+fn options_note(instance: &Instance) -> Option<Note> {
+    let cluster = &instance.spec.cluster;
+    let [message, _] = cluster.options.without_effect(cluster.security.https)?;
+    Some(Note { kind: status::OPTIONS, holds: false, reason: "NoEffect", message })
+}
+
 impl<'a> Reconciler<'a> {
     pub async fn reconcile(self, memory: &mut Memory) -> Result<(), Error> {
         let Self { round, resource } = self;
@@ -237,6 +243,7 @@ impl<'a> Reconciler<'a> {
         let progress = round.api.progress(instance, round.now());
         report.advice = advice::for_instance(instance, &progress, &report.recovery, round.now());
         report.notes.extend(self.creation_notes(instance));
+        report.notes.extend(options_note(instance));
         report.notes.extend(self.predecessor_note(instance).await?);
         self.restore_or_change(instance, &progress, is_premature, &mut report, memory).await;
         let secret = self.keep_secret(instance, has_served, &mut memory.connection).await;
@@ -328,8 +335,9 @@ impl<'a> Reconciler<'a> {
         changes.retain(|request| !has_version || request.field != Field::Version.path());
         if self.resource.spec.archive.as_ref().is_some_and(|one| one.enabled && one.optional) && !api.can_archive() {
             changes.retain(|request| request.action != EnableEtcdArchive::INFO.name);
-            let message =
-                "The archive is off, because the service's `backup.url` is not an `s3://` location.".to_owned();
+            let message = "The archive is off, because pods cannot upload to the service's `backup.url`. They need a \
+                           bucket, such as an `s3://` location, and for some also the chart value `backup.podSecret`."
+                .to_owned();
             report.notes.push(Note { kind: "ArchiveSupported", holds: false, reason: "NoBucket", message });
         }
         changes.extend(self.way_out(instance, progress));

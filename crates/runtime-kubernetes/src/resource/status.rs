@@ -18,13 +18,15 @@ pub const BOOTSTRAP: &str = "BootstrapApplied";
 pub const CA: &str = "CaApplied";
 pub const DELETION_POLICY: &str = "DeletionPolicyApplied";
 pub const NETWORK: &str = "NetworkApplied";
+pub const OPTIONS: &str = "OptionsEffective";
 pub const PREDECESSOR: &str = "PredecessorRestored";
 pub const RESTORE: &str = "RestoreApplied";
 pub const SPREAD: &str = "MembersSpread";
 /// Of an `EtcdBackup`.
 pub const NAME_UNIQUE: &str = "NameUnique";
 /// The types of [`Note`]s.
-pub const NOTES: [&str; 8] = [BOOTSTRAP, CA, DELETION_POLICY, NAME_UNIQUE, NETWORK, PREDECESSOR, RESTORE, SPREAD];
+pub const NOTES: [&str; 9] =
+    [BOOTSTRAP, CA, DELETION_POLICY, NAME_UNIQUE, NETWORK, OPTIONS, PREDECESSOR, RESTORE, SPREAD];
 
 /// A condition of the resource that does not count for `Ready`.
 pub struct Note {

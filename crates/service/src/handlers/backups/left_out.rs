@@ -64,11 +64,12 @@ impl Service {
         copy.meta.archive_days = self.default_archive_days(&copy);
         copy.requests.credentials.user_ca = wanted.client_ca.is_some();
         copy.cluster.monitor.take_if(|_| !matches!(wanted.watch, Watch::Existing(_)));
+        let idle = copy.cluster.options.without_effect(copy.cluster.security.https);
         match self.create(there, wanted, TaskKind::RestoreRemoteSnapshot).await {
-            Ok(id) => Ok((id.clone(), original.left_out(&copy, id.as_str()))),
+            Ok(id) => Ok((id.clone(), original.left_out(&copy, id.as_str()).into_iter().chain(idle).collect())),
             Err(error) if error.code() == Code::DryRunOperation => {
                 let first = [Language::En, Language::Zh].map(|language| error.message(language).to_owned());
-                let lines = original.left_out(&copy, &copy.meta.name).into_iter();
+                let lines = original.left_out(&copy, &copy.meta.name).into_iter().chain(idle);
                 let [en, zh] = lines.fold(first, |[en, zh], line| [en + "\n" + &line[0], zh + "\n" + &line[1]]);
                 Err(Error::new(Code::DryRunOperation, en, zh))
             }

@@ -34,7 +34,7 @@ impl Handler<ModifyEtcdSettings> for Service {
         request: ModifyEtcdSettingsRequest,
     ) -> Result<ModifyEtcdSettingsResponse, Error> {
         let settings = Settings::try_from(&request)?;
-        let warning = options::changed(&EtcdOptions::default(), request.options.as_deref())?.warning();
+        let requested = options::changed(&EtcdOptions::default(), request.options.as_deref())?;
         let window = request.maintenance_window.as_deref().map(window).transpose()?;
         let pod_settings = request.pod_settings.as_deref().map(pods::settings).transpose()?;
         let change = |instance: &mut Instance| {
@@ -67,7 +67,10 @@ impl Handler<ModifyEtcdSettings> for Service {
         };
         self.retry(id, || async { Ok(self.try_converge(context, id, kind, &change, options()).await?.then_some(())) })
             .await?;
-        Ok(ModifyEtcdSettingsResponse { warnings: warning.map(|texts| vec![context.language.of(texts)]) })
+        let https = self.find(context, id).is_none_or(|instance| instance.spec.cluster.security.https);
+        let warnings = requested.warning().into_iter().chain(requested.without_effect(https));
+        let warnings: Vec<_> = warnings.map(|texts| context.language.of(texts)).collect();
+        Ok(ModifyEtcdSettingsResponse { warnings: Some(warnings).filter(|all| !all.is_empty()) })
     }
 }
 
@@ -123,6 +126,7 @@ impl Handler<DescribeEtcdConfiguration> for Service {
             storage_class: spec.cluster.storage_class.clone(),
             options: Some(run.options.iter().map(EtcdOption::from).collect()),
             skipped_patch: skipped.map(ToString::to_string),
+            warnings: run.options.without_effect(run.security.https).map(|texts| vec![context.language.of(texts)]),
             auto_compaction_settings: compaction,
             security_settings: Some(EtcdSecuritySettings {
                 https: Some(run.security.https),

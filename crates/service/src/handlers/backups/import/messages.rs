@@ -270,6 +270,9 @@ pub(super) fn warnings(summary: &Summary, spec: &Spec, language: Language) -> Ve
             &format!("etcd {version} 无法在恢复时提升修订版本号，请重启正在监听键的客户端。"),
         );
     }
+    if let Some([english, chinese]) = spec.cluster.options.without_effect(spec.cluster.security.https) {
+        warn("OptionWithoutEffect", &english, &chinese);
+    }
     let percent = summary.info.bytes * 100 / spec.quota_bytes().max(1);
     if percent >= NEAR_QUOTA_PERCENT {
         warn(

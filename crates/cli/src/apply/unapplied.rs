@@ -1,0 +1,272 @@
+//! Compares the fields that `apply` leaves as they are, and finds the commands that change them.
+
+use anyhow::Result;
+use cetcd_api::{
+    Action, RequestOf,
+    actions::{
+        CreateEtcdInstanceRequest, DescribeEtcdArchiveRequest, DescribeEtcdCertificatesRequest,
+        DescribeEtcdPrometheusRequest, DescribeEtcdSnapshotPoliciesRequest,
+    },
+    structures::{Etcd, EtcdBackupSettings, EtcdCaInput, EtcdMonitorSettings},
+    values::ChargeType,
+};
+use cetcd_client::Reply;
+use cetcd_core::{backup::DEFAULT_POLICY, shell::quote};
+use cetcd_pki::CheckedCa;
+use jiff::Timestamp;
+use serde::Serialize;
+use serde_json::{Value, json};
+
+use super::{
+    manifest::{self, Desired},
+    plan::{NAME, OPTIONS, VERSION, lacks_lease_checkpoints, options},
+};
+use crate::{
+    client::{Client, unless_refused},
+    output::{inform, one_line, text},
+};
+
+/// The text fields that can be cleared, with their flags of `cetcd settings`.
+const CLEARABLE: [(&str, &str); 5] = [
+    ("Description", "description"),
+    ("CustomDomains", "custom-domains"),
+    ("CustomIPs", "custom-ips"),
+    ("PodSettings", "pod-settings"),
+    ("MaintenanceWindow", "window"),
+];
+const UNREADABLE: &str = "credentials are not read back";
+
+/// The fields of a document that may still differ after `apply`. They do not affect the exit code.
+#[derive(Debug, Default, Serialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct Unapplied {
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    not_applied: Vec<Differing>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    not_compared: Vec<Unknown>,
+}
+
+#[derive(Debug, Serialize)]
+#[serde(rename_all = "PascalCase")]
+struct Differing {
+    field: String,
+    from: Value,
+    to: Value,
+    command: String,
+}
+
+#[derive(Debug, Serialize)]
+#[serde(rename_all = "PascalCase")]
+struct Unknown {
+    field: String,
+    reason: String,
+}
+
+impl Unapplied {
+    pub fn has_differences(&self) -> bool {
+        !self.not_applied.is_empty()
+    }
+
+    pub fn is_partial(&self) -> bool {
+        !self.not_compared.is_empty()
+    }
+
+    /// Records a field if its values differ. `command` is given without `cetcd`.
+    pub fn compare(&mut self, field: &str, from: impl Into<Value>, to: impl Into<Value>, command: &str) {
+        let (from, to) = (from.into(), to.into());
+        if text(&from) != text(&to) {
+            self.not_applied.push(Differing { field: field.to_owned(), from, to, command: format!("cetcd {command}") });
+        }
+    }
+
+    /// Records a field that cannot be compared.
+    pub fn unknown(&mut self, field: &str, reason: &str) {
+        self.not_compared.push(Unknown { field: field.to_owned(), reason: reason.to_owned() });
+    }
+
+    pub fn warn(&self, name: &str) {
+        let shown = |value| Some(one_line(&text(value))).filter(|text| !text.is_empty()).unwrap_or("empty".into());
+        for Differing { field, from, to, command } in &self.not_applied {
+            let (from, to) = (shown(from), shown(to));
+            inform!(
+                "warning: {name}: {field} differs and is not applied (now {from}, in the file {to}). To change it, run \
+                 `{command}`."
+            );
+        }
+        for Unknown { field, reason } in &self.not_compared {
+            inform!("warning: {name}: {field} is not compared, because {reason}.");
+        }
+    }
+}
+
+/// The comparison of one instance with its document.
+pub struct Comparison<'a> {
+    pub client: &'a Client,
+    pub id: &'a str,
+    /// The instance as commands name it, quoted for a shell.
+    pub name: &'a str,
+    pub found: &'a mut Unapplied,
+}
+
+impl Comparison<'_> {
+    /// Compares an existing instance.
+    pub fn hosted(&mut self, desired: &Desired, in_force: &Value) -> Result<()> {
+        self.conditional(&desired.document, in_force)?;
+        self.blanks(&desired.blanks, in_force)?;
+        // An even number of members was printed during a resize.
+        if let Some(count) = desired.members.filter(|count| count % 2 == 1 && desired.document["Size"].is_null()) {
+            self.found.compare("Members", in_force["Size"].clone(), count, &format!("resize {} {count}", self.name));
+        }
+        let CreateEtcdInstanceRequest { archive, client_ca, advanced_settings, .. } =
+            manifest::creation(&desired.document)?;
+        let advanced = advanced_settings.unwrap_or_default();
+        archive.map_or(Ok(()), |wanted| self.archive(wanted))?;
+        advanced.backup_settings.map_or(Ok(()), |wanted| self.backups(wanted))?;
+        advanced.monitor_settings.map_or(Ok(()), |wanted| self.monitoring(wanted))?;
+        client_ca.map_or(Ok(()), |wanted| self.ca(&wanted, in_force))
+    }
+
+    /// Compares an attached cluster, of which `apply` changes nothing.
+    pub fn attached(&mut self, document: &Value, instance: &Reply<Etcd>) -> Result<()> {
+        let name = self.name;
+        for (field, to) in document.as_object().into_iter().flatten() {
+            let from = if field == VERSION { json!(instance.version) } else { instance.json()[field].clone() };
+            match field.as_str() {
+                NAME => {}
+                _ if from == *to => {}
+                "Archive" => self.archive(*to == true)?,
+                "Description" => {
+                    let command = format!("settings {name} --description={}", quote(&text(to)));
+                    self.found.compare(field, from, to.clone(), &command);
+                }
+                "DeletionProtection" => {
+                    let command = format!("protect {name}{}", if *to == true { "" } else { " --off" });
+                    self.found.compare(field, from, to.clone(), &command);
+                }
+                _ => self.found.unknown(field, "the cluster is attached"),
+            }
+        }
+        Ok(())
+    }
+
+    /// Compares the fields whose effect depends on another field. A creation can ignore them too.
+    pub fn conditional(&mut self, document: &Value, in_force: &Value) -> Result<()> {
+        if lacks_lease_checkpoints(document, in_force) {
+            let field = "LeaseCheckpoints";
+            self.found.compare(field, false, document[field].clone(), &format!("upgrade {}", self.name));
+        }
+        let creation = manifest::creation(document)?;
+        let prepaid = ChargeType::Prepaid.as_str();
+        let is_sent = creation.charge_type == Some(ChargeType::Prepaid) && in_force["ChargeType"] != prepaid;
+        if let Some(wanted) = creation.charge_prepaid.filter(|_| !is_sent) {
+            let request = json!({ "InstanceId": self.id, "ChargeType": prepaid, "PrepaidConfig": wanted });
+            let command = format!("api call ModifyEtcdConfiguration --json {}", quote(&request.to_string()));
+            for (field, to) in [("Period", json!(wanted.period)), ("RenewFlag", json!(wanted.renew_flag))] {
+                self.found.compare(&format!("ChargePrepaid.{field}"), in_force[field].clone(), to, &command);
+            }
+        }
+        Ok(())
+    }
+
+    /// A field without a value counts as left out, although its author may have meant to clear it.
+    fn blanks(&mut self, blanks: &[&str], in_force: &Value) -> Result<()> {
+        let name = self.name;
+        for (field, flag) in CLEARABLE.into_iter().filter(|(field, _)| blanks.contains(field)) {
+            self.found.compare(field, in_force[field].clone(), Value::Null, &format!("settings {name} --{flag} ''"));
+        }
+        if blanks.contains(&OPTIONS) {
+            for (option, value) in options(&in_force[OPTIONS])?.iter() {
+                let command = format!("settings {name} --option {option}=");
+                self.found.compare(&format!("{OPTIONS}.{option}"), value, Value::Null, &command);
+            }
+        }
+        Ok(())
+    }
+
+    /// A refused lookup must not fail `apply`, which does not need its result.
+    fn look_up<A: Action>(&mut self, field: &str, request: &impl RequestOf<A>) -> Result<Option<Reply<A::Response>>> {
+        let reply = unless_refused(self.client.call(request))?;
+        if reply.is_none() {
+            self.found.unknown(field, &format!("the service refused {}", A::INFO.name));
+        }
+        Ok(reply)
+    }
+
+    fn archive(&mut self, wanted: bool) -> Result<()> {
+        if let Some(archive) = self.look_up("Archive", &DescribeEtcdArchiveRequest { instance_id: self.id.into() })? {
+            let is_on = !["disabled", "stopping", "deleting"].contains(&archive.state.as_str());
+            let verb = if wanted { "enable" } else { "disable" };
+            self.found.compare("Archive", is_on, wanted, &format!("archive {verb} {}", self.name));
+        }
+        Ok(())
+    }
+
+    /// A creation turns these settings into the default policy.
+    fn backups(&mut self, wanted: EtcdBackupSettings) -> Result<()> {
+        let request = DescribeEtcdSnapshotPoliciesRequest { instance_id: self.id.into() };
+        let Some(reply) = self.look_up("BackupSettings", &request)? else { return Ok(()) };
+        let policy = reply.snapshot_policies.iter().flatten().find(|policy| policy.name == DEFAULT_POLICY);
+        let current = json!(policy.map(|policy| &policy.backup_settings));
+        let mut fields = vec![
+            ("BackupInterval", "interval", json!(wanted.backup_interval)),
+            ("MaxBackupCount", "keep", json!(wanted.max_backup_count)),
+            ("User", "user", json!(wanted.user)),
+            ("CosBucketName", "bucket", json!(wanted.cos_bucket_name)),
+        ];
+        fields.retain(|(field, _, to)| !to.is_null() && text(to) != text(&current[field]));
+        let flags: Vec<_> = fields.iter().map(|(_, flag, to)| format!("--{flag} {}", quote(&text(to)))).collect();
+        let verb = if policy.is_some() { "modify" } else { "create" };
+        let command = format!("backup-policy {verb} {} {DEFAULT_POLICY} {}", self.name, flags.join(" "));
+        for (field, _, to) in fields {
+            self.found.compare(&format!("BackupSettings.{field}"), current[field].clone(), to, &command);
+        }
+        if wanted.password.is_some_and(|password| !password.is_empty()) {
+            self.found.unknown("Password", UNREADABLE);
+        }
+        Ok(())
+    }
+
+    fn monitoring(&mut self, wanted: EtcdMonitorSettings) -> Result<()> {
+        let request = DescribeEtcdPrometheusRequest::default();
+        let Some(reply) = self.look_up("MonitorSettings", &request)? else { return Ok(()) };
+        let (id, name) = (self.id, self.name);
+        let mut all = reply.prometheus.iter().flatten();
+        let current = all.find(|one| one.watched.iter().flatten().any(|watched| watched.instance_id == id));
+        if let Some(new) = wanted.prometheus_creation_param {
+            let (subnet, days, user) = (quote(&new.subnet_id), new.data_retention, quote(&new.grafana_user_name));
+            let command = format!("prometheus attach {name} --new {subnet} --retention {days} --grafana-user {user}");
+            for (field, to) in [("SubnetId", json!(new.subnet_id)), ("DataRetention", json!(days))] {
+                let path = format!("MonitorSettings.PrometheusCreationParam.{field}");
+                self.found.compare(&path, json!(current)[field].clone(), to, &command);
+            }
+            self.found.unknown("GrafanaUserName", UNREADABLE);
+            self.found.unknown("GrafanaPassword", UNREADABLE);
+        } else if let Some(to) = wanted.existed_prometheus_instance_id {
+            let command = match to.as_str() {
+                "" => format!("prometheus detach {name}"),
+                other => format!("prometheus attach {name} {}", quote(other)),
+            };
+            let from = current.map(|one| one.prometheus_id.as_str());
+            self.found.compare("MonitorSettings.ExistedPrometheusInstanceId", from, to, &command);
+        }
+        Ok(())
+    }
+
+    /// Compares fingerprints, so that no key is printed.
+    fn ca(&mut self, wanted: &EtcdCaInput, in_force: &Value) -> Result<()> {
+        const FIELD: &str = "ClientCa";
+        let root = wanted.root.as_deref().unwrap_or_default();
+        match CheckedCa::read(&wanted.certificate, &wanted.key, root, Timestamp::now()) {
+            _ if in_force["Https"] == false => self.found.unknown(FIELD, "the instance has no TLS"),
+            Err(refusal) => self.found.unknown(FIELD, &format!("it is not a usable CA ({refusal})")),
+            Ok(checked) => {
+                let request = DescribeEtcdCertificatesRequest { instance_id: self.id.into() };
+                let Some(known) = self.look_up(FIELD, &request)? else { return Ok(()) };
+                let command = format!("credentials rotate {} --client-ca DIR", self.name);
+                let from = known.requested_ca_fingerprint.as_deref();
+                self.found.compare(FIELD, from, checked.chain_fingerprint.as_str(), &command);
+            }
+        }
+        Ok(())
+    }
+}
