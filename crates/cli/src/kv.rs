@@ -5,6 +5,8 @@ mod connection;
 mod file;
 mod folder;
 mod import;
+mod json;
+mod spool;
 
 use std::{
     ffi::OsString,
@@ -127,11 +129,35 @@ pub struct Get {
 
 /// The key to read does not exist.
 #[derive(Debug, thiserror::Error)]
-#[error("the key {0} does not exist. To list the keys that start with it, add --prefix{hint}", hint = escape_hint(.0))]
+#[error("the key {0} does not exist{hint}", hint = missing_hint(.0))]
 pub struct NoSuchKey(String);
 
-fn escape_hint(printed: &str) -> &'static str {
-    if printed.contains(r"\\") { ". If you copied it from cetcd's output, add --escaped" } else { "" }
+fn missing_hint(printed: &str) -> String {
+    let listing = if printed.contains('*') { "" } else { ". To list the keys that start with it, add --prefix" };
+    format!("{listing}{}", hint(printed))
+}
+
+/// The likely reasons why a key or a prefix matched nothing, as further sentences.
+fn hint(printed: &str) -> String {
+    let wildcard = match printed.split_once('*') {
+        // The start of such a pattern selects more keys than the user meant, which is dangerous for a deletion.
+        Some((_, rest)) if rest.contains(|c| c != '*') => {
+            ". `*` is not a wildcard. Keys can be selected only by their start, with --prefix".to_owned()
+        }
+        Some((start, _)) => {
+            format!(". `*` is not a wildcard. For all keys with this start, use {} --prefix", quote(start))
+        }
+        None => String::new(),
+    };
+    wildcard + if printed.contains(r"\\") { ". If you copied it from cetcd's output, add --escaped" } else { "" }
+}
+
+/// Explains a selection that matched nothing, if it looks like a pattern.
+fn report_wildcard(key: &[u8]) {
+    if key.contains(&b'*') {
+        let key = printed(key);
+        inform!("No key matches {key}{}.", hint(&key));
+    }
 }
 
 /// The outcome of a change, for programs.
@@ -273,6 +299,9 @@ impl Session {
             if page.kvs().is_empty() && !get.keys.prefix {
                 return Err(NoSuchKey(printed(&from)).into());
             }
+            if page.kvs().is_empty() {
+                report_wildcard(get.keys.target.key.as_bytes());
+            }
             for pair in page.kvs() {
                 if is_data {
                     all.push(data(pair, !keys_only));
@@ -332,10 +361,11 @@ impl Session {
 
     fn delete(&mut self, client: &Client, keys: &Keys) -> Result<()> {
         let (from, end) = keys.range();
+        let hint = |count| if count == 0 { hint(&printed(keys.target.key.as_bytes())) } else { String::new() };
         if client.is_dry_run() || (keys.prefix && confirm::is_interactive(client)) {
             let count = self.read(&from, GetOptions::new().with_range(end.clone()).with_count_only())?.count();
             if client.is_dry_run() || count == 0 {
-                inform!("Found {}. Nothing was deleted.", counted(count));
+                inform!("Found {}. Nothing was deleted{}.", counted(count), hint(count));
                 return Changed { deleted: Some(0), found: Some(count), ..Changed::default() }.report();
             }
             let (prefix, subject) = (printed(keys.target.key.as_bytes()), confirm::subject(&self.instance));
@@ -350,8 +380,7 @@ impl Session {
         }
         let deletion = self.etcd.delete(from, Some(DeleteOptions::new().with_range(end)));
         let reply = self.runtime.block_on(deletion).map_err(plain)?;
-        let hint = if reply.deleted() == 0 { escape_hint(&printed(keys.target.key.as_bytes())) } else { "" };
-        inform!("Deleted {}{hint}.", counted(reply.deleted()));
+        inform!("Deleted {}{}.", counted(reply.deleted()), hint(reply.deleted()));
         let revision = reply.header().map(ResponseHeader::revision);
         Changed { deleted: Some(reply.deleted()), revision, ..Changed::default() }.report()
     }
@@ -362,6 +391,10 @@ impl Session {
     }
 
     fn watch(&mut self, keys: &Keys, start: Option<i64>, format: Format) -> Result<()> {
+        let (key, (from, end)) = (keys.target.key.as_bytes(), keys.range());
+        if key.contains(&b'*') && self.read(&from, GetOptions::new().with_range(end).with_count_only())?.count() == 0 {
+            report_wildcard(key);
+        }
         let mut seen = self.revision(keys)?;
         let mut next = start.unwrap_or(seen + 1);
         loop {
@@ -429,10 +462,12 @@ fn counted<N: std::fmt::Display + PartialEq + From<u8> + Copy>(count: N) -> Stri
     format!("{count} key{}", if count == N::from(1) { "" } else { "s" })
 }
 
-/// Whether etcd refused a request for its size or its number of operations.
+/// Whether etcd refused a request for its size or its number of operations, or the response exceeded our limit.
 fn is_too_large(error: &anyhow::Error) -> bool {
     let message = error.to_string();
-    ["request is too large", "larger than max", "too many operations"].iter().any(|text| message.contains(text))
+    ["request is too large", "larger than max", "too many operations", "message length too large"]
+        .iter()
+        .any(|text| message.contains(text))
 }
 
 /// Writes the bytes that are not UTF-8 as `\xNN`.

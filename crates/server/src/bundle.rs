@@ -24,6 +24,8 @@ const SUMS: &str = "SHA256SUMS";
 const TOOLS: [&str; 3] = ["etcd", "etcdctl", "etcdutl"];
 /// What is unpacked at most, in bytes: a version has about 70 MB.
 const MOST_BYTES: u64 = 4 << 30;
+/// The most that tar adds to a file: its header, a long name and padding.
+const ENTRY_BYTES: u64 = 2048;
 
 /// A `.tar.gz` with checksums, which is there whole or not at all, and for its owner alone.
 pub struct Archive {
@@ -78,11 +80,23 @@ fn sum_line(name: &str, mut bytes: impl Read) -> io::Result<String> {
 pub fn export(to: &Path, versions: &[(EtcdVersion, Binaries)], files: &[PathBuf]) -> Result<()> {
     let mut archive = Archive::create(to)?;
     archive.add(advisories::FILE, 0o644, advisories::CARRIED.as_bytes())?;
+    // The last MiB is for the advisories and the checksums.
+    let mut room = MOST_BYTES - (1 << 20);
     let mut add = |name: String, path: &Path| {
-        let bytes = fs::read(path).with_context(|| format!("cannot read {}", path.display()))?;
+        ensure!(!name.contains(['\n', '\r']), "{SUMS} cannot list {name:?}, which has a line break. Rename the file");
+        let unreadable = || format!("cannot read {}", path.display());
+        let size = fs::metadata(path).with_context(unreadable)?.len();
+        room = room.checked_sub(size + ENTRY_BYTES).with_context(|| {
+            let (path, limit) = (path.display(), MOST_BYTES >> 30);
+            format!("with {path}, the bundle exceeds the {limit} GiB that `cetcd versions import` reads. Copy that file separately")
+        })?;
+        let bytes = fs::read(path).with_context(unreadable)?;
         archive.add(&name, fs::metadata(path)?.permissions().mode() & 0o755, &bytes)
     };
     for (version, Binaries { etcd, etcdctl, etcdutl }) in versions {
+        if let Some(why) = never_offered(version) {
+            bail!("`cetcd versions import` would refuse etcd {version}: {why}. Name other versions");
+        }
         for (tool, path) in TOOLS.into_iter().zip([Some(etcd), etcdctl.as_ref(), etcdutl.as_ref()]) {
             path.map_or(Ok(()), |path| add(format!("versions/{version}/{tool}"), path))?;
         }

@@ -9,39 +9,99 @@ const BYTE_ORDER_MARK: char = '\u{feff}';
 /// A mark is removed from the start of every line, because `cat a b` leaves one in the middle. Other encodings are
 /// refused: a wrong guess would change the text silently.
 pub fn decode(bytes: &[u8]) -> Result<String, TextError> {
-    let text = match bytes {
-        [0xff, 0xfe, 0, 0, ..] | [0, 0, 0xfe, 0xff, ..] => return Err(TextError::Utf32),
-        [0xff, 0xfe, rest @ ..] => utf16(rest, u16::from_le_bytes)?,
-        [0xfe, 0xff, rest @ ..] => utf16(rest, u16::from_be_bytes)?,
-        _ if looks_like_utf16(bytes, u16::from_le_bytes) => utf16(bytes, u16::from_le_bytes)?,
-        _ if looks_like_utf16(bytes, u16::from_be_bytes) => utf16(bytes, u16::from_be_bytes)?,
-        _ => utf8(bytes)?.to_owned(),
-    };
-    let text = normalize_lines(&text);
-    match text.find('\0') {
-        Some(at) => Err(TextError::Nul { line: last_line(&text[..at]) }),
-        None => Ok(text),
-    }
+    Decoder::detect(bytes)?.decode(bytes)
 }
 
-fn utf8(bytes: &[u8]) -> Result<&str, TextError> {
-    str::from_utf8(bytes).map_err(|error| {
-        let (valid, rest) = bytes.split_at(error.valid_up_to());
-        TextError::NotUtf8 { line: last_line(&String::from_utf8_lossy(valid)), byte: rest[0] }
-    })
+/// Decodes the consecutive pieces of one text.
+#[derive(Clone, Copy)]
+pub(crate) struct Decoder {
+    /// Reads a code unit of UTF-16. `None` for UTF-8.
+    unit: Option<fn([u8; 2]) -> u16>,
+    previous: char,
+    /// The line on which the next piece starts, counted from 1.
+    line: usize,
+}
+
+impl Decoder {
+    pub(crate) fn detect(start: &[u8]) -> Result<Self, TextError> {
+        let unit: Option<fn([u8; 2]) -> u16> = match start {
+            [0xff, 0xfe, 0, 0, ..] | [0, 0, 0xfe, 0xff, ..] => return Err(TextError::Utf32),
+            [0xff, 0xfe, ..] => Some(u16::from_le_bytes),
+            [0xfe, 0xff, ..] => Some(u16::from_be_bytes),
+            _ if looks_like_utf16(start, u16::from_le_bytes) => Some(u16::from_le_bytes),
+            _ if looks_like_utf16(start, u16::from_be_bytes) => Some(u16::from_be_bytes),
+            _ => None,
+        };
+        Ok(Self { unit, previous: '\n', line: 1 })
+    }
+
+    /// Returns the length of `bytes` without an unfinished character at their end.
+    pub(crate) fn whole_characters(&self, bytes: &[u8]) -> usize {
+        if let Some(unit) = self.unit {
+            let pairs = bytes.as_chunks().0;
+            let is_cut = pairs.last().is_some_and(|last| (0xd800..0xdc00).contains(&unit(*last)));
+            return 2 * (pairs.len() - usize::from(is_cut));
+        }
+        match str::from_utf8(bytes) {
+            Err(error) if error.error_len().is_none() => error.valid_up_to(),
+            _ => bytes.len(),
+        }
+    }
+
+    pub(crate) fn decode(&mut self, bytes: &[u8]) -> Result<String, TextError> {
+        let converted = self.unit.map(|unit| self.utf16(bytes, unit)).transpose()?;
+        let text = converted.as_deref().map_or_else(|| self.utf8(bytes), Ok)?;
+        match text.find('\0') {
+            Some(at) => Err(TextError::Nul { line: self.line_after(&text[..at]) }),
+            None => Ok(self.normalize_lines(text)),
+        }
+    }
+
+    fn utf8<'a>(&self, bytes: &'a [u8]) -> Result<&'a str, TextError> {
+        str::from_utf8(bytes).map_err(|error| {
+            let (valid, rest) = bytes.split_at(error.valid_up_to());
+            TextError::NotUtf8 { line: self.line_after(&String::from_utf8_lossy(valid)), byte: rest[0] }
+        })
+    }
+
+    fn utf16(&self, bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Result<String, TextError> {
+        let broken = |valid: &str| TextError::BrokenUtf16 { line: self.line_after(valid) };
+        let mut text = String::with_capacity(bytes.len() / 2);
+        for character in char::decode_utf16(units(bytes, unit)) {
+            let character = character.map_err(|_| broken(&text))?;
+            text.push(character);
+        }
+        if bytes.len().is_multiple_of(2) { Ok(text) } else { Err(broken(&text)) }
+    }
+
+    fn normalize_lines(&mut self, text: &str) -> String {
+        let mut normal = String::with_capacity(text.len());
+        if self.previous == '\r' || text.contains('\r') || text.contains(BYTE_ORDER_MARK) {
+            for character in text.chars() {
+                match (self.previous, character) {
+                    ('\n' | '\r', BYTE_ORDER_MARK) => continue,
+                    ('\r', '\n') => {}
+                    (_, '\r') => normal.push('\n'),
+                    _ => normal.push(character),
+                }
+                self.previous = character;
+            }
+        } else {
+            normal.push_str(text);
+            self.previous = text.chars().next_back().unwrap_or(self.previous);
+        }
+        self.line += normal.matches('\n').count();
+        normal
+    }
+
+    fn line_after(mut self, text: &str) -> usize {
+        self.normalize_lines(text);
+        self.line
+    }
 }
 
 fn units(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> impl Iterator<Item = u16> {
     bytes.as_chunks().0.iter().copied().map(unit)
-}
-
-fn utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Result<String, TextError> {
-    let mut text = String::with_capacity(bytes.len() / 2);
-    for character in char::decode_utf16(units(bytes, unit)) {
-        let character = character.map_err(|_| TextError::BrokenUtf16 { line: last_line(&text) })?;
-        text.push(character);
-    }
-    if bytes.len().is_multiple_of(2) { Ok(text) } else { Err(TextError::BrokenUtf16 { line: last_line(&text) }) }
 }
 
 /// Requires ASCII in the first character and in most others. Almost any bytes are valid UTF-16, so a weaker test would
@@ -50,26 +110,6 @@ fn looks_like_utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> bool {
     let is_ascii = |unit: &u16| (1..0x80).contains(unit);
     units(bytes, unit).next().as_ref().is_some_and(is_ascii)
         && units(bytes, unit).filter(is_ascii).count() > bytes.len() / 4
-}
-
-fn normalize_lines(text: &str) -> String {
-    let mut normal = String::with_capacity(text.len());
-    let mut previous = '\n';
-    for character in text.chars() {
-        match (previous, character) {
-            ('\n' | '\r', BYTE_ORDER_MARK) => continue,
-            ('\r', '\n') => {}
-            (_, '\r') => normal.push('\n'),
-            _ => normal.push(character),
-        }
-        previous = character;
-    }
-    normal
-}
-
-/// Returns the number of the line on which `text` stops, counted from 1.
-fn last_line(text: &str) -> usize {
-    normalize_lines(text).matches('\n').count() + 1
 }
 
 #[cfg(test)]

@@ -3,6 +3,7 @@
 //! Editors and shells save the same text in many ways. Input from a person goes through this crate, so that the result
 //! equals that of a clean file or the error names the cause.
 
+mod chunks;
 mod encoding;
 mod environment;
 pub mod limits;
@@ -12,6 +13,7 @@ mod syntax;
 mod toml;
 mod value;
 
+pub use chunks::Chunks;
 pub use encoding::decode;
 pub use environment::{AssignmentError, Environment};
 pub use pem::{normalize_pem, read_pem};

@@ -77,7 +77,8 @@ impl TextError {
 
 fn size(bytes: u64) -> String {
     match bytes.trailing_zeros() {
-        20..64 => format!("{} MiB", bytes >> 20),
+        30..64 => format!("{} GiB", bytes >> 30),
+        20..30 => format!("{} MiB", bytes >> 20),
         10..20 => format!("{} KiB", bytes >> 10),
         _ => format!("{bytes} bytes"),
     }

@@ -17,6 +17,9 @@ use crate::{
     output::{Format, cells, inform, one_line, print_all, print_data, say},
 };
 
+/// The largest document that the API accepts, in bytes.
+const MAX_BYTES: usize = 6144;
+
 /// Policies.
 #[derive(Debug, Subcommand)]
 pub enum Policies {
@@ -74,11 +77,7 @@ pub fn run(client: &Client, command: &Policies, format: Format) -> Result<()> {
         Policies::Show { name } => {
             let answer = client.call(&GetPolicyRequest { policy_id: id(client, name)? })?;
             warn_of_problems(client, "Policy", Some(name))?;
-            let document = &answer.policy_document;
-            match format {
-                Format::Table => say!("{document}"),
-                Format::Json | Format::Yaml | Format::Name => print_data(format, &serde_json::from_str(document)?),
-            }
+            show(&answer.policy_document, format)
         }
         Policies::Check => check(client, format),
         Policies::Delete { name } => {
@@ -95,6 +94,20 @@ pub fn run(client: &Client, command: &Policies, format: Format) -> Result<()> {
             client.call(&request).map(drop)
         }
     }
+}
+
+/// Prints a document so that `write` accepts it, or warns.
+fn show(document: &str, format: Format) -> Result<()> {
+    if format == Format::Table {
+        return say!("{document}");
+    }
+    let data: serde_json::Value = serde_json::from_str(document)?;
+    match format {
+        Format::Json if format!("{data:#}").len() > MAX_BYTES => return say!("{data}"),
+        Format::Yaml => inform!("`cetcd access policy write` reads only JSON. To edit this policy, use -o json."),
+        _ => {}
+    }
+    print_data(format, &data)
 }
 
 fn check(client: &Client, format: Format) -> Result<()> {
@@ -122,11 +135,15 @@ pub fn warn_of_problems(client: &Client, kind: &str, name: Option<&str>) -> Resu
 }
 
 fn write(client: &Client, name: &str, file: &Path) -> Result<()> {
-    let document = if file.as_os_str() == "-" {
+    let mut document = if file.as_os_str() == "-" {
         cetcd_text::read_from(std::io::stdin(), "standard input", limits::POLICY)?
     } else {
         cetcd_text::read(file, limits::POLICY)?
     };
+    // `show` adds a newline, also to a document that is at the limit.
+    if document.len() > MAX_BYTES && document.ends_with('\n') {
+        document.pop();
+    }
     if let Some(present) = found(client, name)? {
         client.call(&UpdatePolicyRequest {
             policy_id: Some(present),

@@ -15,7 +15,7 @@ use cetcd_api::{
 };
 use serde::Serialize;
 
-use super::{Get, Kv, NoSuchKey, folder::Entry, shown_value, value_from_stdin};
+use super::{Get, Kv, NoSuchKey, folder::Entry, report_wildcard, shown_value, value_from_stdin};
 use crate::{
     client::{Client, is_refusal},
     external::is_external,
@@ -168,6 +168,9 @@ fn get(client: &Client, get: &Get, format: Format) -> Result<()> {
     } else {
         vec![read(client, id, wanted)?.ok_or_else(|| NoSuchKey(printed(wanted)))?]
     };
+    if all.is_empty() {
+        report_wildcard(wanted);
+    }
     for listed in all {
         let key = STANDARD.decode(&listed.encoded)?;
         // A listed key may have been deleted since.
@@ -232,6 +235,8 @@ fn delete(client: &Client, id: &str, key: &[u8], is_prefix: bool) -> Result<()> 
     let exists = request.mod_revision > 0;
     if exists {
         client.call(&request)?;
+    } else if key.contains(&b'*') {
+        inform!("`*` is not a wildcard. To delete keys with --prefix, run etcdctl with your own credentials.");
     }
     inform!("Deleted {}.", if exists { "1 key" } else { "0 keys" });
     set_outcome(serde_json::to_value(Deletion { deleted: exists.into() })?);

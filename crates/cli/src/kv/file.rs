@@ -1,28 +1,25 @@
 //! Reads the files for `cetcd kv import`: the output of `kv export`, `kv get -o json` or `etcdctl get -w json`.
 
-use std::collections::BTreeMap;
+use std::{fmt, io::Read};
 
 use anyhow::{Context, Result, anyhow, bail, ensure};
 use base64::{Engine, engine::general_purpose::STANDARD};
-use serde::{Deserialize, de::DeserializeOwned};
-use serde_json::Value;
+use cetcd_text::Chunks;
+use serde::{
+    Deserialize, Deserializer,
+    de::{IgnoredAny, Visitor},
+};
 
-use crate::key_text::printed;
+use super::{MAX_VALUE_BYTES, json::Cursor, spool::Spool};
+use crate::{key_text::printed, output::size};
 
-/// The largest file, in bytes.
-pub const MAX_BYTES: u64 = 256 << 20;
-
-/// The value of a key in a file.
-#[derive(Debug, PartialEq, Eq)]
-pub struct Stored {
-    pub value: Vec<u8>,
-    pub had_lease: bool,
-}
+/// The largest file, in bytes. It has room for a database of 8 GiB in base64.
+pub const MAX_BYTES: u64 = 16 << 30;
 
 /// The content of a file.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub struct Contents {
-    pub keys: BTreeMap<Vec<u8>, Stored>,
+    pub keys: Spool,
     /// etcdctl reported that more keys matched than it printed.
     pub is_partial: bool,
     /// etcdctl printed no value at all. It does so with `--keys-only`, and if all values are empty.
@@ -36,18 +33,8 @@ struct Exported {
     key_base64: Option<String>,
     value: Option<String>,
     value_base64: Option<String>,
-    #[serde(default)]
-    lease: Value,
-}
-
-#[derive(Deserialize)]
-#[serde(expecting = "the output of `etcdctl get -w json`")]
-struct Range {
-    header: Option<Value>,
-    #[serde(default)]
-    kvs: Vec<Pair>,
-    #[serde(default)]
-    more: bool,
+    #[serde(default, deserialize_with = "has_lease")]
+    lease: bool,
 }
 
 #[derive(Deserialize)]
@@ -55,57 +42,54 @@ struct Range {
 struct Pair {
     key: String,
     value: Option<String>,
-    #[serde(default)]
-    lease: Value,
+    #[serde(default, deserialize_with = "has_lease")]
+    lease: bool,
 }
 
 const FORMS: &str = "expected the output of `cetcd kv export` or `etcdctl get -w json`";
 
-/// Reads one output, or several of the same kind that were joined.
-pub fn parse(text: &str) -> Result<Contents> {
-    let mut contents = Contents::default();
-    match text.trim_start().chars().next() {
-        None => bail!("it is empty"),
-        Some('[') => {
-            for (one, number) in documents::<Vec<Exported>>(text)?.into_iter().flatten().zip(1_usize..) {
-                let read = || {
-                    contents.add(
-                        field("Key", one.key, one.key_base64)?,
-                        field("Value", one.value, one.value_base64)?,
-                        &one.lease,
-                    )
-                };
-                read().with_context(|| format!("entry {number}"))?;
-            }
+/// cetcd prints a lease as text, etcdctl as an integer, and jq may turn that into a float.
+fn has_lease<'de, D: Deserializer<'de>>(lease: D) -> Result<bool, D::Error> {
+    struct IsSet;
+    impl Visitor<'_> for IsSet {
+        type Value = bool;
+
+        fn expecting(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+            formatter.write_str("the ID of a lease")
         }
-        Some(_) => {
-            for range in documents::<Range>(text)? {
-                ensure!(range.header.is_some() || !range.kvs.is_empty(), FORMS);
-                contents.is_partial |= range.more;
-                contents.lacks_values |= !range.kvs.is_empty() && range.kvs.iter().all(|pair| pair.value.is_none());
-                for (pair, number) in range.kvs.into_iter().zip(1_usize..) {
-                    let read = || {
-                        contents.add(
-                            base64("key", &pair.key)?,
-                            base64("value", &pair.value.unwrap_or_default())?,
-                            &pair.lease,
-                        )
-                    };
-                    read().with_context(|| format!("entry {number}"))?;
-                }
-            }
+        fn visit_unit<E>(self) -> Result<bool, E> {
+            Ok(false)
+        }
+        fn visit_i64<E>(self, id: i64) -> Result<bool, E> {
+            Ok(id != 0)
+        }
+        fn visit_u64<E>(self, id: u64) -> Result<bool, E> {
+            Ok(id != 0)
+        }
+        fn visit_f64<E>(self, id: f64) -> Result<bool, E> {
+            Ok(id != 0.0)
+        }
+        fn visit_str<E>(self, id: &str) -> Result<bool, E> {
+            Ok(!matches!(id, "" | "0"))
+        }
+    }
+    lease.deserialize_any(IsSet)
+}
+
+/// Reads and validates one output, or several that were joined.
+pub fn parse(source: impl Read) -> Result<Contents> {
+    let mut json = Cursor::new(Chunks::new(source, MAX_BYTES), FORMS);
+    let mut contents = Contents { keys: Spool::new()?, is_partial: false, lacks_values: false };
+    ensure!(json.peek()?.is_some(), "it is empty");
+    let mut number = 0;
+    while let Some(first) = json.peek()? {
+        if first == '{' {
+            contents.read_etcdctl(&mut json, &mut number)?;
+        } else {
+            contents.read_export(&mut json, &mut number)?;
         }
     }
     Ok(contents)
-}
-
-fn documents<T: DeserializeOwned>(text: &str) -> Result<Vec<T>> {
-    serde_json::Deserializer::from_str(text).into_iter().collect::<Result<_, _>>().map_err(|error| {
-        if error.is_eof() {
-            return anyhow!("it ends in the middle of the JSON, so it is incomplete. Export the keys again");
-        }
-        anyhow!("{}; {FORMS}", cetcd_text::explain_syntax(&error.to_string(), text, error.line()))
-    })
 }
 
 fn field(name: &str, text: Option<String>, encoded: Option<String>) -> Result<Vec<u8>> {
@@ -122,39 +106,84 @@ fn base64(name: &str, text: &str) -> Result<Vec<u8>> {
 }
 
 impl Contents {
-    fn add(&mut self, key: Vec<u8>, value: Vec<u8>, lease: &Value) -> Result<()> {
+    fn read_export(&mut self, json: &mut Cursor<impl Read>, number: &mut usize) -> Result<()> {
+        json.list(|json| {
+            let Exported { key, key_base64, value, value_base64, lease } = json.value()?;
+            let add = || self.add(&field("Key", key, key_base64)?, &field("Value", value, value_base64)?, lease);
+            *number += 1;
+            add().with_context(|| format!("entry {number}"))
+        })
+    }
+
+    fn read_etcdctl(&mut self, json: &mut Cursor<impl Read>, number: &mut usize) -> Result<()> {
+        let (before, mut has_header, mut has_list, mut has_values) = (*number, false, false, false);
+        json.object(|json, name| match name {
+            "header" => json.value().map(|header: Option<IgnoredAny>| has_header = header.is_some()),
+            "more" => json.value().map(|more: bool| self.is_partial |= more),
+            "kvs" if std::mem::replace(&mut has_list, true) => bail!("`kvs` appears twice; {FORMS}"),
+            "kvs" => json.list(|json| {
+                let Pair { key, value, lease } = json.value()?;
+                has_values |= value.is_some();
+                let add = || self.add(&base64("key", &key)?, &base64("value", &value.unwrap_or_default())?, lease);
+                *number += 1;
+                add().with_context(|| format!("entry {number}"))
+            }),
+            _ => json.value().map(|IgnoredAny| ()),
+        })?;
+        ensure!(has_header || *number > before, FORMS);
+        self.lacks_values |= *number > before && !has_values;
+        Ok(())
+    }
+
+    fn add(&mut self, key: &[u8], value: &[u8], had_lease: bool) -> Result<()> {
         ensure!(!key.is_empty(), "its key is empty");
-        let had_lease = !(lease.is_null() || *lease == 0 || *lease == "0" || *lease == "");
-        let stored = Stored { value, had_lease };
         ensure!(
-            self.keys.get(&key).is_none_or(|earlier| *earlier == stored),
-            "the key {} appears twice, with different values or leases. Remove one of them",
-            printed(&key)
+            (key.len() + value.len()) as u64 <= MAX_VALUE_BYTES,
+            "its key and value exceed {}, the highest limit that --max-request-bytes can set",
+            size(MAX_VALUE_BYTES)
         );
-        self.keys.insert(key, stored);
+        ensure!(
+            self.keys.add(key, value, had_lease)?,
+            "the key {} appears twice, with different values or leases. Remove one of them",
+            printed(key)
+        );
         Ok(())
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::*;
+    use super::{super::spool::Stored, *};
+
+    fn keys(text: &str) -> Vec<Stored> {
+        parse(text.as_bytes()).unwrap().keys.keys(b"", 10).unwrap()
+    }
 
     #[test]
     fn both_formats_give_the_same_keys() {
         let own = r#"[{"Key":"a","Value":"","Lease":null},{"KeyBase64":"/w==","ValueBase64":"AP8=","Lease":"1f"}]"#;
         let etcdctl =
             r#"{"header":{},"kvs":[{"key":"YQ=="},{"key":"/w==","value":"AP8=","lease":7587869753155676417}]}"#;
-        let keys = parse(own).unwrap().keys;
-        assert_eq!(keys[&b"\xff"[..]], Stored { value: vec![0, 255], had_lease: true });
-        assert_eq!(keys, parse(etcdctl).unwrap().keys);
-        assert_eq!(keys, parse(&own.repeat(2)).unwrap().keys);
+        assert_eq!(keys(own)[1], Stored { key: vec![255], value: vec![0, 255], had_lease: true, mod_revision: 0 });
+        assert_eq!(keys(own), keys(etcdctl));
+        assert_eq!(keys(own), keys(&own.repeat(2)));
+    }
+
+    #[test]
+    fn the_buffer_may_end_at_any_byte() {
+        let text = r#"{"count":12.5,"more":false,"kvs":[{"key":"YQ=="}]}[{"Key":"\ud83d\ude80","Value":"订"}]"#;
+        let first_read = (1 << 20) + (64 << 10);
+        for cut in 0..text.len() {
+            assert_eq!(keys(&(" ".repeat(first_read - cut) + text)), keys(text), "{cut}");
+        }
     }
 
     #[test]
     fn unclear_files_are_refused_with_their_cause() {
         for (text, cause) in [
             (" ", "is empty"),
+            ("[\n\n  {\"Key\" 1}]", "at line 3 column 10"),
+            (r#"[{"Key":"a","Value":"1"},]"#, "trailing comma"),
             (r#"[{"Key":"a","Value":"1"},"#, "incomplete"),
             (r#"[{"Key":"a"}]"#, "entry 1: it has no `Value`"),
             (r#"[{"Key":"a","Value":1}]"#, "expected a string"),
@@ -163,7 +192,7 @@ mod tests {
             (r#"{"a":"1"}"#, "expected the output"),
             (r#"{"kvs":[{"key":"/a b"}]}"#, "not valid base64"),
         ] {
-            let error = format!("{:#}", parse(text).unwrap_err());
+            let error = format!("{:#}", parse(text.as_bytes()).unwrap_err());
             assert!(error.contains(cause), "{text}: {error}");
         }
     }

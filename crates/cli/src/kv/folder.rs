@@ -7,15 +7,19 @@ use base64::{Engine, engine::general_purpose::STANDARD};
 use etcd_client::{GetOptions, ResponseHeader};
 use serde::Serialize;
 
-use super::{Session, attached, counted, data, escape_hint, page_keys_after, prefix_range};
+use super::{
+    MAX_VALUE_BYTES, Session, attached, counted, data, file, hint, import::request_bytes, page_keys_after, prefix_range,
+};
 use crate::{
     address::Choice,
     client::Client,
     key_text::{Escaped, printed},
-    output::{self, Format, inform, print_data, say},
+    output::{self, Format, inform, print_data, say, size},
 };
 
 const SEPARATOR: u8 = b'/';
+/// The end of an export.
+const END: &[u8] = b"\n]\n";
 /// Keys in a page of a listing. Most of a page may belong to one folder.
 const LIST_KEYS: i64 = 500;
 
@@ -90,7 +94,7 @@ impl Folder {
 fn report_none(prefix: &[u8]) {
     match printed(prefix).as_str() {
         "" => inform!("The instance has no keys."),
-        prefix => inform!("No key starts with {prefix}{}.", escape_hint(prefix)),
+        prefix => inform!("No key starts with {prefix}{}.", hint(prefix)),
     }
 }
 
@@ -162,12 +166,20 @@ pub fn export(client: &Client, export: &Export, format: Format) -> Result<()> {
     let (prefix, session) = (export.folder.prefix()?, export.folder.open(client)?);
     let ((mut from, end), mut revision) = (prefix_range(&prefix), export.folder.rev);
     let (mut count, mut leased, mut page_keys) = (0_usize, 0_usize, 16);
+    let (mut bytes, mut largest) = (END.len() as u64, (0, Vec::new()));
     loop {
         let options = GetOptions::new().with_range(end.clone()).with_limit(page_keys);
         let page = session.read(&from, options.with_revision(revision.unwrap_or(0)))?;
         revision = revision.or(page.header().map(ResponseHeader::revision));
         for pair in page.kvs() {
-            output::write(format_args!("{}\n{}", if count == 0 { "[" } else { "," }, data(pair, true)))?;
+            let entry = output::one_line(&data(pair, true).to_string());
+            let line = format!("{}\n{entry}", if count == 0 { "[" } else { "," });
+            output::write_bytes(line.as_bytes())?;
+            bytes += line.len() as u64;
+            let request = request_bytes(pair.key(), pair.value());
+            if request > largest.0 {
+                largest = (request, pair.key().to_vec());
+            }
             count += 1;
             leased += usize::from(pair.lease() != 0);
         }
@@ -178,10 +190,24 @@ pub fn export(client: &Client, export: &Export, format: Format) -> Result<()> {
         report_none(&prefix);
         return say!("[]");
     }
-    say!("\n]")?;
+    output::write_bytes(END)?;
     inform!("Exported {} at revision {}.", counted(count), revision.unwrap_or_default());
     if leased > 0 {
         inform!("Keys with a lease: {leased}. `cetcd kv import` skips them unless you add --drop-leases.");
+    }
+    if bytes > file::MAX_BYTES {
+        let (bytes, limit) = (size(bytes), size(file::MAX_BYTES));
+        inform!(
+            "warning: the export has {bytes}, and `cetcd kv import` reads at most {limit}. Export smaller prefixes."
+        );
+    }
+    let (request, key) = (largest.0, printed(&largest.1));
+    if request > MAX_VALUE_BYTES {
+        inform!("warning: `cetcd kv import` cannot write {key}, which is too large. Copy it with a snapshot instead.");
+    } else if session.limits(client).is_some_and(|limits| request > limits.max_request_bytes) {
+        inform!(
+            "warning: to write {key}, `cetcd kv import` needs an instance with --max-request-bytes {request} or more."
+        );
     }
     Ok(())
 }

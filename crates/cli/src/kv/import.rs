@@ -1,9 +1,10 @@
 //! `cetcd kv import`: compares a file with the cluster, shows the difference, and writes it.
 
-use std::{io, path::PathBuf};
+use std::{fs::File, io, path::PathBuf};
 
 use anyhow::{Context, Result, ensure};
-use cetcd_api::actions::DescribeEtcdConfigurationRequest;
+use cetcd_api::actions::{DescribeEtcdConfigurationRequest, DescribeEtcdConfigurationResponse};
+use cetcd_client::Reply;
 use etcd_client::{Compare, CompareOp, KeyValue, Txn, TxnOp, TxnOpResponse, TxnResponse};
 use serde::Serialize;
 
@@ -11,8 +12,9 @@ use super::{
     MAX_RESPONSE_BYTES, Session,
     connection::plain,
     counted,
-    file::{self, Contents, Stored},
+    file::{self, Contents},
     is_too_large,
+    spool::{Spool, Stored},
 };
 use crate::{
     address::Choice,
@@ -25,6 +27,8 @@ use crate::{
 
 /// Keys in one transaction. If etcd refuses that many, the transaction is split.
 const BATCH_KEYS: usize = 64;
+/// The largest response for several keys. Their values in the cluster may be much larger than those in the file.
+const BATCH_RESPONSE_BYTES: usize = 16 << 20;
 /// Room in a request for its header and the user's name.
 const OVERHEAD_BYTES: usize = 128;
 
@@ -73,6 +77,10 @@ impl Verdict {
         }
     }
 
+    fn is_write(self) -> bool {
+        matches!(self, Self::Create | Self::Update)
+    }
+
     /// The operation, and for a skipped key the reason for programs and for people.
     fn words(self) -> (&'static str, Option<(&'static str, &'static str)>) {
         match self {
@@ -86,26 +94,60 @@ impl Verdict {
     }
 }
 
-/// A key of the file.
-#[derive(Clone, Copy)]
-struct Step<'a> {
-    key: &'a [u8],
-    value: &'a [u8],
-    verdict: Verdict,
-    /// In the preview. It is 0 if the key did not exist.
-    mod_revision: i64,
+/// The outcome of comparing the file with the cluster.
+#[derive(Default)]
+struct Preview {
+    create: usize,
+    update: usize,
+    unchanged: usize,
+    skip: usize,
+    shown: Vec<Step>,
+    /// The size of all writes.
+    bytes: u64,
+    /// The size and the key of the largest write.
+    largest: (u64, Vec<u8>),
 }
 
-impl Step<'_> {
+impl Preview {
+    fn add(&mut self, Stored { key, value, .. }: &Stored, verdict: Verdict, show: usize) {
+        match verdict {
+            Verdict::Create => self.create += 1,
+            Verdict::Update => self.update += 1,
+            Verdict::Unchanged => self.unchanged += 1,
+            Verdict::HadLease | Verdict::HasLease | Verdict::Changed => self.skip += 1,
+        }
+        if verdict != Verdict::Unchanged && self.shown.len() < show {
+            self.shown.push(Step { key: key.clone(), verdict });
+        }
+        let bytes = if verdict.is_write() { request_bytes(key, value) } else { 0 };
+        self.bytes += bytes;
+        if bytes > self.largest.0 {
+            self.largest = (bytes, key.clone());
+        }
+    }
+}
+
+/// The size of the request that imports a key. The key is in it twice: in the comparison and in the write.
+pub fn request_bytes(key: &[u8], value: &[u8]) -> u64 {
+    (2 * key.len() + value.len() + OVERHEAD_BYTES) as u64
+}
+
+/// A key in the output.
+struct Step {
+    key: Vec<u8>,
+    verdict: Verdict,
+}
+
+impl Step {
     fn print(&self) -> Result<()> {
         let (operation, reason) = self.verdict.words();
         let reason = reason.map(|(_, words)| format!("  ({words})")).unwrap_or_default();
-        say!("{operation:6}  {}{reason}", printed_word(self.key))
+        say!("{operation:6}  {}{reason}", printed_word(&self.key))
     }
 
     fn data(&self) -> Change {
         let (operation, reason) = self.verdict.words();
-        Change { key: printed(self.key), operation, skip_reason: reason.map(|(code, _)| code) }
+        Change { key: printed(&self.key), operation, skip_reason: reason.map(|(code, _)| code) }
     }
 }
 
@@ -135,42 +177,34 @@ struct Report {
 pub fn run(client: &Client, import: &Import, format: Format) -> Result<()> {
     let contents = read(import)?;
     let session = Session::open(client, &import.id, import.address)?;
-    let steps = session.compare(&contents, import.drop_leases)?;
-    let count = |verdict| steps.iter().filter(|step| step.verdict == verdict).count();
-    let [create, update, unchanged] = [Verdict::Create, Verdict::Update, Verdict::Unchanged].map(count);
-    let skip = steps.len() - create - update - unchanged;
-    let shown: Vec<_> = steps.iter().filter(|step| step.verdict != Verdict::Unchanged).take(import.show).collect();
+    let preview = session.compare(&contents.keys, import)?;
+    let Preview { create, update, unchanged, skip, ref shown, .. } = preview;
+    let writes = create + update;
     if format == Format::Table {
-        shown.iter().try_for_each(|step| step.print())?;
+        shown.iter().try_for_each(Step::print)?;
     }
-    if shown.len() < steps.len() - unchanged {
-        inform!("Showing {} of {} keys. Use --show for more.", shown.len(), steps.len() - unchanged);
+    if shown.len() < writes + skip {
+        inform!("Showing {} of {} keys. Use --show for more.", shown.len(), writes + skip);
     }
     inform!("{create} to create, {update} to update, {unchanged} unchanged, {skip} skipped.");
-    let writes: Vec<_> =
-        steps.iter().copied().filter(|step| matches!(step.verdict, Verdict::Create | Verdict::Update)).collect();
-    session.require_room(client, &writes)?;
+    session.require_room(client, &preview)?;
     let (mut done, mut changed) = (0, Vec::new());
     if client.is_dry_run() {
         inform!("Dry run: nothing was written.");
-    } else if !writes.is_empty() {
+    } else if writes > 0 {
         if confirm::is_interactive(client) {
             confirm::explain(
                 client,
-                &format!("This writes {} to {}.", counted(writes.len()), confirm::subject(&session.instance)),
+                &format!("This writes {} to {}.", counted(writes), confirm::subject(&session.instance)),
             );
             ensure!(confirm::agrees("Make these changes? [y/N]"), "nothing was changed");
         }
-        if writes.len() > BATCH_KEYS {
+        if writes > BATCH_KEYS {
             inform!("If this is interrupted, only some keys are written. Run it again for the rest.");
         }
-        let mut progress = Progress::default();
-        for batch in writes.chunks(BATCH_KEYS) {
-            session.write(batch, &mut done, &mut changed).with_context(|| {
-                format!("the import stopped after at least {done} of {} keys (run it again for the rest)", writes.len())
-            })?;
-            progress.show_with("Writing keys", &format!(": {done} of {}", writes.len()));
-        }
+        session.write_all(&contents.keys, writes, &mut done, &mut changed).with_context(|| {
+            format!("the import stopped after at least {done} of {writes} keys (run it again for the rest)")
+        })?;
         inform!("Wrote {}.", counted(done));
     }
     if format == Format::Table {
@@ -182,7 +216,7 @@ pub fn run(client: &Client, import: &Import, format: Format) -> Result<()> {
             unchanged_count: unchanged,
             skip_count: skip,
             done_count: done,
-            changes: shown.into_iter().map(Step::data).collect(),
+            changes: shown.iter().map(Step::data).collect(),
             skipped: changed.iter().map(Step::data).collect(),
         };
         print_data(format, &serde_json::to_value(report)?)?;
@@ -196,12 +230,13 @@ pub fn run(client: &Client, import: &Import, format: Format) -> Result<()> {
 }
 
 fn read(import: &Import) -> Result<Contents> {
-    let (text, name) = if import.file.as_os_str() == "-" {
-        (cetcd_text::read_from(io::stdin(), "standard input", file::MAX_BYTES)?, "standard input".to_owned())
+    let (source, name): (Box<dyn io::Read>, _) = if import.file.as_os_str() == "-" {
+        (Box::new(io::stdin()), "standard input".to_owned())
     } else {
-        (cetcd_text::read(&import.file, file::MAX_BYTES)?, import.file.display().to_string())
+        let name = import.file.display().to_string();
+        (Box::new(File::open(&import.file).with_context(|| format!("cannot read {name}"))?), name)
     };
-    let contents = file::parse(&text).with_context(|| format!("nothing was changed: cannot import {name}"))?;
+    let contents = file::parse(source).with_context(|| format!("nothing was changed: cannot import {name}"))?;
     ensure!(
         !contents.lacks_values || import.allow_empty,
         "nothing was changed: {name} has keys but no values, as after `etcdctl get --keys-only`. If the values are \
@@ -210,24 +245,28 @@ fn read(import: &Import) -> Result<Contents> {
     if contents.is_partial {
         inform!("warning: {name} has only some of the keys that matched, because etcdctl ran with --limit.");
     }
-    if contents.keys.is_empty() {
+    if contents.keys.count() == 0 {
         inform!("warning: {name} has no keys.");
     }
     Ok(contents)
 }
 
 impl Session {
-    fn transact(&self, txn: Txn) -> Result<TxnResponse> {
-        let mut kv = self.etcd.kv_client().max_decoding_message_size(MAX_RESPONSE_BYTES);
+    fn transact(&self, txn: Txn, keys: usize) -> Result<TxnResponse> {
+        let limit = if keys > 1 { BATCH_RESPONSE_BYTES } else { MAX_RESPONSE_BYTES };
+        let mut kv = self.etcd.kv_client().max_decoding_message_size(limit);
         self.runtime.block_on(kv.txn(txn)).map_err(plain)
     }
 
-    fn compare<'a>(&self, contents: &'a Contents, drops_leases: bool) -> Result<Vec<Step<'a>>> {
-        let (mut steps, mut progress) = (Vec::new(), Progress::default());
-        let (all, mut batch_keys): (Vec<_>, _) = (contents.keys.iter().collect(), BATCH_KEYS);
-        while let Some(batch) = all[steps.len()..].chunks(batch_keys).next() {
-            let reads: Vec<_> = batch.iter().map(|(key, _)| TxnOp::get(key.as_slice(), None)).collect();
-            let responses = match self.transact(Txn::new().and_then(reads)) {
+    /// Also plans the writes in `spool`.
+    fn compare(&self, spool: &Spool, import: &Import) -> Result<Preview> {
+        let (mut preview, mut progress) = (Preview::default(), Progress::default());
+        let (mut after, mut compared, mut batch_keys) = (Vec::new(), 0, BATCH_KEYS);
+        loop {
+            let batch = spool.keys(&after, batch_keys)?;
+            let Some(last) = batch.last() else { return Ok(preview) };
+            let reads: Vec<_> = batch.iter().map(|stored| TxnOp::get(&*stored.key, None)).collect();
+            let responses = match self.transact(Txn::new().and_then(reads), batch.len()) {
                 Err(error) if is_too_large(&error) && batch.len() > 1 => {
                     batch_keys = batch.len() / 2;
                     continue;
@@ -235,41 +274,46 @@ impl Session {
                 reply => reply?.op_responses(),
             };
             ensure!(responses.len() == batch.len(), "etcd did not return every key that was requested");
-            for (&(key, stored), response) in batch.iter().zip(&responses) {
+            for (stored, response) in batch.iter().zip(&responses) {
                 let current = if let TxnOpResponse::Get(found) = response { found.kvs().first() } else { None };
-                let (verdict, mod_revision) =
-                    (Verdict::of(stored, current, drops_leases), current.map_or(0, KeyValue::mod_revision));
-                steps.push(Step { key, value: &stored.value, verdict, mod_revision });
+                let verdict = Verdict::of(stored, current, import.drop_leases);
+                preview.add(stored, verdict, import.show);
+                if verdict.is_write() {
+                    spool.plan_write(&stored.key, current.map_or(0, KeyValue::mod_revision))?;
+                }
             }
-            if all.len() > BATCH_KEYS {
-                progress.show_with("Comparing keys", &format!(": {} of {}", steps.len(), all.len()));
+            after.clone_from(&last.key);
+            compared += batch.len();
+            // A few large values must not slow down the rest of the file.
+            batch_keys = BATCH_KEYS.min(batch_keys + 1);
+            if spool.count() > BATCH_KEYS {
+                progress.show_with("Comparing keys", &format!(": {compared} of {}", spool.count()));
             }
         }
-        Ok(steps)
     }
 
-    /// Refuses an import that the instance's limits would stop half-way. A user who may not read them skips this check.
-    fn require_room(&self, client: &Client, writes: &[Step<'_>]) -> Result<()> {
-        let request = DescribeEtcdConfigurationRequest { instance_id: self.instance.instance_id.clone() };
-        let Ok(limits) = client.call(&request) else { return Ok(()) };
-        // The key is in the request twice: in the comparison and in the write.
-        let bytes = |step: &Step<'_>| (2 * step.key.len() + step.value.len() + OVERHEAD_BYTES) as u64;
-        if let Some(step) = writes.iter().find(|step| bytes(step) > limits.max_request_bytes) {
-            anyhow::bail!(
-                "nothing was changed: {} needs a request of {} bytes, and the limit is {}. To raise it, run `cetcd \
-                 settings {} --max-request-bytes BYTES`",
-                printed(step.key),
-                bytes(step),
-                limits.max_request_bytes,
-                self.name
-            );
-        }
+    /// Returns `None` if the user may not read the instance's limits.
+    pub(super) fn limits(&self, client: &Client) -> Option<Reply<DescribeEtcdConfigurationResponse>> {
+        client.call(&DescribeEtcdConfigurationRequest { instance_id: self.instance.instance_id.clone() }).ok()
+    }
+
+    /// Refuses an import that the instance's limits would stop half-way.
+    fn require_room(&self, client: &Client, preview: &Preview) -> Result<()> {
+        let Some(limits) = self.limits(client) else { return Ok(()) };
+        let (bytes, key) = &preview.largest;
+        ensure!(
+            *bytes <= limits.max_request_bytes,
+            "nothing was changed: {} needs a request of {bytes} bytes, and the limit is {}. To raise it, run `cetcd \
+             settings {} --max-request-bytes BYTES`",
+            printed(key),
+            limits.max_request_bytes,
+            self.name
+        );
         let used = self
             .runtime
             .block_on(self.etcd.maintenance_client().status())
             .map_or(0, |status| status.raft_used_db_size());
-        let (needed, free) =
-            (writes.iter().map(bytes).sum::<u64>(), limits.quota_bytes.saturating_sub(u64::try_from(used)?));
+        let (needed, free) = (preview.bytes, limits.quota_bytes.saturating_sub(u64::try_from(used)?));
         ensure!(
             needed <= free,
             "nothing was changed: the keys need about {}, and the quota has {} left. To raise it, run `cetcd settings {} \
@@ -281,14 +325,24 @@ impl Session {
         Ok(())
     }
 
+    fn write_all(&self, spool: &Spool, total: usize, done: &mut usize, changed: &mut Vec<Step>) -> Result<()> {
+        let (mut batch, mut progress) = (spool.writes(&[], BATCH_KEYS)?, Progress::default());
+        while let Some(last) = batch.last() {
+            self.write(&batch, done, changed)?;
+            progress.show_with("Writing keys", &format!(": {done} of {total}"));
+            batch = spool.writes(&last.key, BATCH_KEYS)?;
+        }
+        Ok(())
+    }
+
     /// Writes the keys that are still as in the preview. A batch that fails as a whole is split.
-    fn write<'a>(&self, batch: &[Step<'a>], done: &mut usize, changed: &mut Vec<Step<'a>>) -> Result<()> {
-        let unchanged = batch.iter().map(|step| Compare::mod_revision(step.key, CompareOp::Equal, step.mod_revision));
-        let puts = batch.iter().map(|step| TxnOp::put(step.key, step.value, None));
+    fn write(&self, batch: &[Stored], done: &mut usize, changed: &mut Vec<Step>) -> Result<()> {
+        let unchanged = batch.iter().map(|one| Compare::mod_revision(&*one.key, CompareOp::Equal, one.mod_revision));
+        let puts = batch.iter().map(|one| TxnOp::put(&*one.key, &*one.value, None));
         let txn = Txn::new().when(unchanged.collect::<Vec<_>>()).and_then(puts.collect::<Vec<_>>());
-        match (self.transact(txn), batch) {
+        match (self.transact(txn, batch.len()), batch) {
             (Ok(reply), _) if reply.succeeded() => *done += batch.len(),
-            (Ok(_), [step]) => changed.push(Step { verdict: Verdict::Changed, ..*step }),
+            (Ok(_), [one]) => changed.push(Step { key: one.key.clone(), verdict: Verdict::Changed }),
             (Err(error), _) if batch.len() == 1 || !is_too_large(&error) => return Err(self.with_limit_hint(error)),
             _ => {
                 let (first, second) = batch.split_at(batch.len() / 2);

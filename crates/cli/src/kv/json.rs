@@ -1,0 +1,143 @@
+//! Walks through a JSON file of any size. Only the value that is being parsed is in memory.
+
+use std::io::Read;
+
+use anyhow::{Error, Result, anyhow, ensure};
+use cetcd_text::Chunks;
+use serde::de::DeserializeOwned;
+
+use crate::output::size;
+
+/// The most text for one value. A value of 10 MiB fits even if each byte is written as `\u0000`.
+const MAX_TEXT_BYTES: usize = 64 << 20;
+/// The longest string outside an entry. The parser copies a misplaced string into its error several times.
+const MAX_STRING_BYTES: usize = 64 << 10;
+const MAX_MESSAGE_CHARS: usize = 200;
+
+/// A position in a stream of JSON.
+pub struct Cursor<R> {
+    chunks: Chunks<R>,
+    buffer: String,
+    at: usize,
+    /// The line and the column of `at`, counted from 0.
+    place: (usize, usize),
+    /// The end of each syntax error, which names the accepted formats.
+    forms: &'static str,
+}
+
+impl<R: Read> Cursor<R> {
+    pub fn new(chunks: Chunks<R>, forms: &'static str) -> Self {
+        Self { chunks, buffer: String::new(), at: 0, place: (0, 0), forms }
+    }
+
+    /// Skips white space. Returns the next character, or `None` at the end.
+    pub fn peek(&mut self) -> Result<Option<char>> {
+        loop {
+            self.advance(self.rest().len() - self.rest().trim_ascii_start().len());
+            if !self.rest().is_empty() || !self.read_more()? {
+                return Ok(self.rest().chars().next());
+            }
+        }
+    }
+
+    /// Parses the next value inside a list or an object.
+    pub fn value<T: DeserializeOwned>(&mut self) -> Result<T> {
+        let most = if self.peek()? == Some('"') { MAX_STRING_BYTES } else { usize::MAX };
+        loop {
+            let text = &self.rest()[..self.rest().floor_char_boundary(most)];
+            let mut values = serde_json::Deserializer::from_str(text).into_iter();
+            let (parsed, length) = (values.next(), values.byte_offset());
+            match parsed {
+                // A number at the end of the buffer may have more digits.
+                Some(Ok(value)) if length < self.rest().len() => {
+                    self.advance(length);
+                    return Ok(value);
+                }
+                Some(Err(error)) if !error.is_eof() => {
+                    let message = error.to_string();
+                    let message = message.rsplit_once(" at line ").map_or(&*message, |(start, _)| start);
+                    return Err(self.invalid(message, error.line(), error.column()));
+                }
+                _ if self.rest().len() > most => return Err(self.invalid("unexpected long string", 1, 1)),
+                _ => ensure!(self.read_more()?, incomplete()),
+            }
+        }
+    }
+
+    /// Calls `item` at each item of a list.
+    pub fn list(&mut self, item: impl FnMut(&mut Self) -> Result<()>) -> Result<()> {
+        self.between('[', ']', item)
+    }
+
+    /// Calls `field` at each value of an object, with its name.
+    pub fn object(&mut self, mut field: impl FnMut(&mut Self, &str) -> Result<()>) -> Result<()> {
+        self.between('{', '}', |json| {
+            let name: String = json.value()?;
+            json.require(':')?;
+            field(json, &name)
+        })
+    }
+
+    fn between(&mut self, open: char, close: char, mut item: impl FnMut(&mut Self) -> Result<()>) -> Result<()> {
+        self.require(open)?;
+        let mut is_first = true;
+        while self.peek()? != Some(close) {
+            if !std::mem::take(&mut is_first) {
+                self.require(',')?;
+                ensure!(self.peek()? != Some(close), self.invalid("trailing comma", 1, 1));
+            }
+            item(self)?;
+        }
+        self.require(close)
+    }
+
+    fn require(&mut self, mark: char) -> Result<()> {
+        let found = self.peek()?.ok_or_else(incomplete)?;
+        ensure!(found == mark, self.invalid(&format!("`{mark}` is missing"), 1, 1));
+        self.advance(1);
+        Ok(())
+    }
+
+    fn rest(&self) -> &str {
+        &self.buffer[self.at..]
+    }
+
+    fn advance(&mut self, bytes: usize) {
+        let (passed, (line, column)) = (&self.rest()[..bytes], self.place);
+        self.place = match passed.rsplit_once('\n') {
+            Some((_, last)) => (line + passed.matches('\n').count(), last.len()),
+            None => (line, column + bytes),
+        };
+        self.at += bytes;
+    }
+
+    /// Doubles the unread text, so that parsing a long value again takes linear time. Returns false at the end.
+    fn read_more(&mut self) -> Result<bool> {
+        self.buffer.drain(..std::mem::take(&mut self.at));
+        let before = self.buffer.len();
+        ensure!(
+            before <= MAX_TEXT_BYTES,
+            "the entry on line {} is larger than the limit of {}",
+            self.place.0 + 1,
+            size(MAX_TEXT_BYTES as u64)
+        );
+        while self.buffer.len() <= (2 * before).clamp(1 << 20, MAX_TEXT_BYTES)
+            && let Some(chunk) = self.chunks.read()?
+        {
+            self.buffer.push_str(&chunk);
+        }
+        Ok(self.buffer.len() > before)
+    }
+
+    /// `line` and `column` are counted from 1, from the current position.
+    fn invalid(&self, problem: &str, line: usize, column: usize) -> Error {
+        let problem: String = problem.chars().take(MAX_MESSAGE_CHARS).collect();
+        let column = if line > 1 { column } else { self.place.1 + column };
+        let message = format!("{problem} at line {} column {column}", self.place.0 + line);
+        anyhow!("{}; {}", cetcd_text::explain_syntax(&message, self.rest(), line), self.forms)
+    }
+}
+
+fn incomplete() -> Error {
+    anyhow!("it ends in the middle of the JSON, so it is incomplete. Export the keys again")
+}
