@@ -5,7 +5,7 @@ import subprocess
 from datetime import UTC, datetime
 
 import pytest
-from support.command import cetcd, output_of
+from support.command import cetcd, following, output_of
 from support.server import NO_RATE_LIMIT, needs_own_members, server_fixture
 from support.terminal import on_screen
 from support.waiting import until
@@ -180,3 +180,28 @@ def test_restore_at_now_has_the_last_write(server):
     kv(server, "put", "/now", "last")
     assert "copy: done" in output_of(server, "restore", "orders", "--at", "now", "--new", "copy", "--size", "1")
     assert cetcd(server, "kv", "get", "copy", "/now") == "last"
+
+
+def test_events_start_at_a_printed_time(server):
+    everything = cetcd(server, "events", "orders", "--since", "1d", "-o", "json")
+    since = everything[len(everything) // 2]["Time"]
+    wanted = [one for one in everything if datetime.fromisoformat(one["Time"]) >= datetime.fromisoformat(since)]
+    found = cetcd(server, "events", "orders", "--since", since, "-o", "json")
+    assert [one for one in found if one in everything] == wanted != everything
+    assert "Showing the newest 1 of" in output_of(server, "events", "orders", "--since", "1d", "--limit", "1")
+    with following(server, "events", "orders", "--since", since, "--follow", "-o", "json") as lines:
+        assert json.loads(next(lines)) == wanted[-1]
+
+
+def test_stop_suggests_hibernate(server):
+    assert "'hibernate'" in cetcd(server, "-o", "name", "stop", "orders", code=2)
+    assert "'wake'" in cetcd(server, "start", "orders", code=2)
+    assert "hibernate" not in cetcd(server, "archive", "stop", "orders", code=2)
+
+
+def test_unmatched_wildcard_suggests_a_prefix(server):
+    load(server, {"/star/a": "v", "/literal*": "v"})
+    for command in ("get", "get --prefix", "del", "del --prefix", "del --dry-run", "ls", "export"):
+        assert "use /star/ --prefix" in output_of(server, "kv", *command.split(), "orders", "/star/*", code=4 if command == "get" else 0)
+    assert "only by their start" in output_of(server, "kv", "del", "orders", "*/a")
+    assert output_of(server, "kv", "get", "orders", "/literal*") == kv(server, "get", "/star/a") == "v"

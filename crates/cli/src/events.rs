@@ -1,14 +1,17 @@
 //! `cetcd events`.
 
+use std::collections::HashSet;
+
 use anyhow::Result;
 use cetcd_api::{actions::DescribeEtcdEventsRequest, structures::EtcdEvent};
 use cetcd_client::Reply;
 use clap::ValueEnum;
+use jiff::Timestamp;
 
 use super::{
     client::{Client, filter},
     follow::repeat,
-    output::{Format, cells, print_items, print_streamed},
+    output::{Format, cells, inform, print_all, print_streamed},
 };
 
 /// Lists what was seen of an instance, what was done about it, and why: the newest first.
@@ -19,9 +22,12 @@ pub struct Events {
     /// Minimum severity to show
     #[arg(long, value_enum, default_value_t = Level::Info)]
     level: Level,
-    /// Maximum number of events to show
-    #[arg(long, default_value_t = 50, value_parser = super::values::up_to::<100>)]
-    limit: u16,
+    /// Show only events from this time on, such as 10m or 2026-01-01T03:00:00Z
+    #[arg(long, value_name = "TIME", value_parser = crate::moment::timestamp)]
+    since: Option<Timestamp>,
+    /// Maximum number of events to show [default: 50, or all with --since]
+    #[arg(long, value_parser = super::values::up_to::<100>)]
+    limit: Option<u16>,
     /// Print the events oldest first, then keep printing new ones
     #[arg(long, short)]
     follow: bool,
@@ -36,6 +42,7 @@ enum Level {
 
 /// The largest page of DescribeEtcdEvents.
 const PAGE: u16 = 100;
+const DEFAULT_LIMIT: usize = 50;
 
 /// Prints the events.
 pub fn run(client: &Client, events: &Events, format: Format) -> Result<()> {
@@ -44,17 +51,40 @@ pub fn run(client: &Client, events: &Events, format: Format) -> Result<()> {
         Level::Warning => filter("level", &["warning", "error"]),
         Level::Error => filter("level", &["error"]),
     };
-    let limit = if events.follow { PAGE } else { events.limit };
     let request = DescribeEtcdEventsRequest {
         instance_id: events.instance.clone(),
         filters,
         offset: None,
-        limit: Some(limit.into()),
+        limit: Some(PAGE.into()),
     };
+    let most = events.limit.map_or(if events.since.is_some() { usize::MAX } else { DEFAULT_LIMIT }, usize::from);
     if events.follow {
-        return follow(client, &request, events.limit, format);
+        return follow(client, &request, events.since, most, format);
     }
-    print_items(format, &client.call(&request)?, |f| f.events, ["time", "level", "message", "reason"], row)
+    let mut all = read(client, &request, events.since)?;
+    if events.since.is_some() && all.len() > most {
+        inform!("Showing the newest {most} of {} events. Omit --limit to see all.", all.len());
+    }
+    all.truncate(most);
+    print_all(format, &all, ["time", "level", "message", "reason"], row)
+}
+
+/// Returns the newest page, or all events from `since` on.
+fn read(
+    client: &Client,
+    request: &DescribeEtcdEventsRequest,
+    since: Option<Timestamp>,
+) -> Result<Vec<Reply<EtcdEvent>>> {
+    let mut all = client.call(request)?.items(|f| f.events);
+    let Some(since) = since else { return Ok(all) };
+    let is_wanted = |event: &Reply<EtcdEvent>| event.time.parse().ok().is_none_or(|time: Timestamp| time >= since);
+    if all.len() == usize::from(PAGE) && all.iter().all(is_wanted) {
+        all = client.list(request)?;
+    }
+    // A new event moves the last one of a page to the next page.
+    let mut seen = HashSet::new();
+    all.retain(|event| is_wanted(event) && seen.insert(event.event_id.clone()));
+    Ok(all)
 }
 
 fn row(event: &Reply<EtcdEvent>) -> [String; 4] {
@@ -62,14 +92,20 @@ fn row(event: &Reply<EtcdEvent>) -> [String; 4] {
 }
 
 /// An event may be recorded after later ones, so what is new is found by its ID and not by its time.
-fn follow(client: &Client, request: &DescribeEtcdEventsRequest, mut most: u16, format: Format) -> Result<()> {
-    let mut known = Vec::new();
+fn follow(
+    client: &Client,
+    request: &DescribeEtcdEventsRequest,
+    since: Option<Timestamp>,
+    mut most: usize,
+    format: Format,
+) -> Result<()> {
+    let mut known = HashSet::new();
     repeat(true, || {
-        let newest = client.call(request)?.items(|f| f.events);
-        for event in newest.iter().take(most.into()).rev().filter(|event| !known.contains(&event.event_id)) {
+        let newest = read(client, request, since)?;
+        for event in newest.iter().take(most).rev().filter(|event| !known.contains(&event.event_id)) {
             print_streamed(format, event.json(), row(event).join("  ").trim_end())?;
         }
-        (known, most) = (newest.iter().map(|event| event.event_id.clone()).collect(), PAGE);
+        (known, most) = (newest.iter().map(|event| event.event_id.clone()).collect(), usize::MAX);
         Ok(())
     })
 }

@@ -18,9 +18,16 @@ use super::{
 /// The commands of `cetcd snapshot` that `cetcd backup` also runs.
 const VERBS: [&str; 5] = ["create", "delete", "list", "ls", "restore"];
 
+/// Words of other tools, and the commands that do their job.
+const SYNONYMS: [(&str, &str); 3] = [("stop", "hibernate"), ("suspend", "hibernate"), ("start", "wake")];
+
 /// Parses a command line. `backup VERB` stands for `snapshot VERB`, unless an instance is named VERB.
 pub fn parse(command: &Command, words: Vec<OsString>) -> Result<ArgMatches, clap::Error> {
-    let parse = |words| command.clone().try_get_matches_from(words).map_err(|error| public_only(command, error));
+    let options: Vec<&Arg> = command.get_arguments().collect();
+    let first = next_positional(&options, &words, 1);
+    let synonym = first.and_then(|at| SYNONYMS.into_iter().find(|(word, _)| words[at].eq_ignore_ascii_case(word)));
+    let corrected = |error| public_only(command, error, synonym.map(|(_, meant)| meant));
+    let parse = |words| command.clone().try_get_matches_from(words).map_err(corrected);
     let Some((verb, rewritten)) = as_snapshot_command(command, &words) else {
         return parse(words).inspect(warn_about_late_verb);
     };
@@ -78,7 +85,7 @@ fn next_positional(options: &[&Arg], words: &[OsString], mut at: usize) -> Optio
 }
 
 /// Corrects clap's suggestions: none is a command that only cetcd runs, and a verb of another command names that command.
-fn public_only(root: &Command, mut error: clap::Error) -> clap::Error {
+fn public_only(root: &Command, mut error: clap::Error, meant: Option<&str>) -> clap::Error {
     if error.kind() != ErrorKind::InvalidSubcommand {
         return error;
     }
@@ -88,8 +95,9 @@ fn public_only(root: &Command, mut error: clap::Error) -> clap::Error {
     let owners = root.get_subcommands().filter(|one| !one.is_hide_set() && one.find_subcommand(&typed).is_some());
     let mut names: Vec<String> = owners.map(|one| format!("{} {typed}", one.get_name())).collect();
     let similar = error.remove(ContextKind::SuggestedSubcommand);
+    names.splice(..0, meant.map(str::to_owned));
     // A common verb, such as `list`, says nothing about the command.
-    if names.is_empty() || names.len() > 2 || root.find_subcommand(&typed).is_some() {
+    if meant.is_none() && (names.is_empty() || names.len() > 2 || root.find_subcommand(&typed).is_some()) {
         names = if let Some(ContextValue::Strings(similar)) = similar { similar } else { Vec::new() };
         names.retain(|name| !is_internal(name));
     }

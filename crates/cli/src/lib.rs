@@ -257,9 +257,9 @@ enum Command {
     /// Read, write, list, watch, export or import the keys of an instance
     #[command(subcommand)]
     Kv(kv::Kv),
-    /// Print the variables that point etcdctl at an instance: eval "$(cetcd env ID)"
+    /// Print the variables that point etcdctl at an instance: eval "$(cetcd env orders)"
     Env(env::Env),
-    /// Run the matching etcdctl against an instance: cetcd ctl ID -- get --prefix /
+    /// Run the matching etcdctl against an instance: cetcd ctl orders -- get --prefix /
     Ctl(ctl::Ctl),
     /// Show what takes the space in an instance or a snapshot file
     Analyze(analyze::Analyze),

@@ -19,7 +19,7 @@ pub fn read(argument: &str) -> Result<Map<String, Value>> {
         anyhow!("the parameters are not valid JSON: {reason}")
     })?;
     let Value::Object(parameters) = parameters else {
-        bail!("the parameters must be a JSON object, for example '{{\"InstanceId\":\"etcd-abcd1234\"}}'");
+        bail!("the parameters must be a JSON object, for example '{{\"InstanceId\":\"orders\"}}'");
     };
     Ok(parameters)
 }
