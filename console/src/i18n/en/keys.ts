@@ -8,7 +8,7 @@ export const keys = {
   'folder.deleteTitle': 'Delete folder',
   'folder.download': 'Download',
   'folder.export': 'Export',
-  'folder.exportHint': 'Number of keys: {count}. The file has their values unencrypted. You can import it here or with `cetcd kv import`.',
+  'folder.exportHint': 'Number of keys: {count}. The file has their values unencrypted. You can import it with `cetcd kv import`, or here if it has at most 1,000 keys and 64 MiB.',
   'folder.exportTitle': 'Export keys',
   'folder.file': 'File',
   'folder.import': 'Import',

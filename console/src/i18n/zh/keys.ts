@@ -10,7 +10,7 @@ export const keys: Record<keyof typeof en, string> = {
   'folder.deleteTitle': '删除目录',
   'folder.download': '下载',
   'folder.export': '导出',
-  'folder.exportHint': '共 {count} 个键。文件中的值未加密，可在此处或用 `cetcd kv import` 导入。',
+  'folder.exportHint': '共 {count} 个键。文件中的值未加密，可用 `cetcd kv import` 导入；不超过 1,000 个键和 64 MiB 时也可在此处导入。',
   'folder.exportTitle': '导出键',
   'folder.file': '文件',
   'folder.import': '导入',
