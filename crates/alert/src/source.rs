@@ -72,9 +72,13 @@ impl Source for Instances {
         let all = self.monitor.all_conditions(&instance, now);
         // What is not known yet after a start was wrong when it was last known.
         let Some(condition) = all.iter().find(|condition| condition.kind == alert.kind) else {
-            // These conditions are absent once `tls.cert` is no longer set, or once the instance has woken.
-            let is_optional =
-                matches!(alert.kind, ConditionKind::ApiCertificateValid | ConditionKind::HibernatedDataPresent);
+            // These conditions are absent once `tls.cert` or a token is no longer set, or once the instance has woken.
+            let is_optional = matches!(
+                alert.kind,
+                ConditionKind::ApiCertificateValid
+                    | ConditionKind::BackupCredentialsValid
+                    | ConditionKind::HibernatedDataPresent
+            );
             let is_dormant = self.view.status(&alert.instance).is_some_and(|status| status.is_dormant());
             return (is_optional && !all.is_empty()) || (is_dormant && !hibernation::applies(alert.kind));
         };

@@ -18,6 +18,14 @@ pub enum Error {
         /// What is wrong with it.
         reason: String,
     },
+    /// The credentials are absent or malformed. No request was sent.
+    #[error("cannot use the credentials for {bucket:?}: {reason}")]
+    Credentials {
+        /// The name of the bucket.
+        bucket: String,
+        /// The fault, without any part of the credentials.
+        reason: String,
+    },
     /// There is no such object.
     #[error("{path} does not exist in backup storage")]
     NotFound {

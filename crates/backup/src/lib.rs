@@ -3,7 +3,8 @@
 //! # Overview
 //!
 //! - [`Location`] reads the setting `backup.url` (`file:///dir`, `s3://bucket/prefix?endpoint=…&region=…`,
-//!   `cos://bucket/prefix?region=…`), and [`store::open`] makes an [`ObjectStore`] of it.
+//!   `cos://bucket/prefix?region=…`, `azblob://container/prefix?endpoint=…`), and [`store::open`] makes an
+//!   [`ObjectStore`] of it.
 //!   [`Location::in_bucket`] puts the bucket that a request names (`CosBucketName`) in the place of its own.
 //! - [`Repository`] keeps snapshots in an [`ObjectStore`]:
 //!   [`create`](Repository::create) streams one in, [`list`](Repository::list) tells which there are,
@@ -46,6 +47,7 @@ mod location;
 mod manifest;
 mod pipeline;
 mod progress;
+mod provider;
 mod repository;
 pub mod restore;
 pub mod restore_test;
@@ -58,6 +60,7 @@ pub use key::BackupKey;
 pub use location::{DATA_DIR, Location};
 pub use manifest::{Contents, Manifest, RestoreTestOutcome, RestoreTestResult};
 pub use progress::Progress;
+pub use provider::TokenLife;
 pub use repository::{ImportError, Inventory, Listing, Received, Repository, Stored, Upload};
 pub use restore::{RestoreTool, RestoredMember};
 pub use restore_test::RestoreTester;

@@ -8,7 +8,7 @@ use std::{
 
 use percent_encoding::percent_decode_str;
 
-use crate::{Error, Result};
+use crate::{Error, Result, provider::Provider, store::azure};
 
 /// Stands for the data directory in the name of a location. A moved or copied data directory then uses its own backups.
 pub const DATA_DIR: &str = "$DATA_DIR/";
@@ -18,15 +18,14 @@ pub const DATA_DIR: &str = "$DATA_DIR/";
 pub enum Location {
     /// A folder of this machine, or one that is mounted.
     Folder(PathBuf),
-    /// A bucket that speaks S3.
-    S3(Bucket),
-    /// A bucket of Tencent COS.
-    Cos(Bucket),
+    /// A bucket of an object storage.
+    Bucket(Bucket),
 }
 
-/// A bucket.
+/// A bucket, which Azure calls a container.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Bucket {
+    pub(crate) provider: Provider,
     /// Its name; for COS with the account's number behind it.
     pub name: String,
     /// What the names of all objects begin with; without a slash at either end.
@@ -41,22 +40,36 @@ pub struct Bucket {
     pub virtual_host: bool,
 }
 
-/// What may follow a bucket in a URL.
-const OPTIONS: [&str; 4] = ["endpoint", "region", "ca_file", "style"];
+const FORMS: &str = "expected file:///folder, s3://bucket, cos://bucket or azblob://container";
+/// In lower case, the text before the secret of a SAS token, a connection string or a made-up option.
+const SECRET_MARKS: [&str; 5] = ["sig=", "sig%3d", "key=", "token=", "secret="];
+
+impl Bucket {
+    /// Applies the provider's own rules.
+    fn checked(self) -> Result<Self, &'static str> {
+        match self.provider {
+            Provider::Cos if self.region.is_none() && self.endpoint.is_none() => {
+                Err("COS needs a region (or an endpoint): ?region=ap-guangzhou")
+            }
+            Provider::Azure => azure::check(&self).map(|()| self),
+            Provider::S3 | Provider::Cos => Ok(self),
+        }
+    }
+}
 
 impl Location {
-    /// Reads `file:///dir` (or a path that begins with `/`), `s3://bucket/prefix?endpoint=…&region=…` or
-    /// `cos://bucket/prefix?region=…`. Both take `ca_file=/ca.pem`, and S3 takes `style=virtual-host`. Credentials do not
-    /// belong into it: a URL is shown in places.
+    /// Reads `file:///dir` (or a path that begins with `/`), `s3://bucket/prefix?endpoint=…&region=…`,
+    /// `cos://bucket/prefix?region=…` or `azblob://container/prefix?endpoint=…`. Buckets take `ca_file=/ca.pem`, and S3
+    /// takes `style=virtual-host`. Credentials are refused, because the URL is shown to users.
     pub fn parse(url: &str) -> Result<Self> {
         let bad = |reason: &str| Error::Url { url: without_secrets(url), reason: reason.to_owned() };
         if url.starts_with('/') {
             return Ok(Self::Folder(PathBuf::from(url)));
         }
-        let (scheme, rest) =
-            url.split_once("://").ok_or_else(|| bad("expected file:///folder, s3://bucket or cos://bucket"))?;
+        let (scheme, rest) = url.split_once("://").ok_or_else(|| bad(FORMS))?;
         let (place, query) = rest.split_once('?').unwrap_or((rest, ""));
-        if place.contains('@') {
+        let provider = Provider::of_scheme(scheme);
+        if place.contains('@') || (provider == Some(Provider::Azure) && secret_start(rest).is_some()) {
             return Err(bad(
                 "put credentials in `backup.access_key_id` and `backup.secret_access_key`, not in the URL",
             ));
@@ -74,16 +87,18 @@ impl Location {
             }
             return Ok(Self::Folder(PathBuf::from(path)));
         }
+        let provider = provider.ok_or_else(|| bad(FORMS))?;
         let (name, prefix) = place.split_once('/').unwrap_or((place, ""));
         let mut options = BTreeMap::new();
         for pair in query.split('&').filter(|pair| !pair.is_empty()) {
             let (key, value) = pair.split_once('=').ok_or_else(|| bad("options must have the form name=value"))?;
-            if !OPTIONS.contains(&key) {
-                return Err(bad(&format!("unknown option {key:?}; the options are {}", OPTIONS.join(", "))));
+            if !provider.options().contains(&key) {
+                return Err(bad(&format!("unknown option {key:?}; the options are {}", provider.options().join(", "))));
             }
             options.insert(key, decode(value)?);
         }
         let mut bucket = Bucket {
+            provider,
             name: String::new(),
             prefix: decode(prefix)?.trim_matches('/').to_owned(),
             endpoint: options.remove("endpoint"),
@@ -105,13 +120,14 @@ impl Location {
             return Err(bad("the prefix must not have . or .. as a segment"));
         }
         bucket.name = checked_name(name).map_err(|reason| bad(&reason))?;
-        match scheme {
-            "s3" => Ok(Self::S3(bucket)),
-            "cos" if bucket.region.is_none() && bucket.endpoint.is_none() => {
-                Err(bad("COS needs a region (or an endpoint): ?region=ap-guangzhou"))
-            }
-            "cos" => Ok(Self::Cos(bucket)),
-            _ => Err(bad("expected file:///folder, s3://bucket or cos://bucket")),
+        bucket.checked().map(Self::Bucket).map_err(bad)
+    }
+
+    /// Returns `None` for a folder.
+    pub fn bucket(&self) -> Option<&Bucket> {
+        match self {
+            Self::Folder(_) => None,
+            Self::Bucket(bucket) => Some(bucket),
         }
     }
 
@@ -128,8 +144,7 @@ impl Location {
                 return format!("{DATA_DIR}{}", folder.strip_prefix(data_dir).unwrap_or(folder).display());
             }
             Self::Folder(folder) => return Self::Folder(folder.components().collect()).to_string(),
-            Self::S3(bucket) => ("s3", bucket),
-            Self::Cos(bucket) => ("cos", bucket),
+            Self::Bucket(bucket) => (bucket.provider.scheme(), bucket),
         };
         let place = format!("{scheme}://{}/{}", bucket.name, escaped(&bucket.prefix));
         let endpoint = bucket.endpoint.as_deref().map(|url| format!("?endpoint={}", url.trim_end_matches('/')));
@@ -139,18 +154,20 @@ impl Location {
     /// Whether both are buckets of one storage service, so that the credentials of one may be tried on the other.
     pub fn is_same_service(&self, other: &Self) -> bool {
         match (self, other) {
-            (Self::S3(own), Self::S3(other)) | (Self::Cos(own), Self::Cos(other)) => own.endpoint == other.endpoint,
+            (Self::Bucket(own), Self::Bucket(other)) => {
+                own.provider == other.provider && own.endpoint == other.endpoint
+            }
             _ => false,
         }
     }
 
     /// The same place with the bucket that a request names; a folder keeps it as a folder within.
     pub fn in_bucket(&self, bucket: &str) -> Result<Self> {
-        let name = checked_name(bucket).map_err(|reason| Error::Url { url: bucket.to_owned(), reason })?;
+        let bad = |reason: &str| Error::Url { url: bucket.to_owned(), reason: reason.to_owned() };
+        let name = checked_name(bucket).map_err(|reason| bad(&reason))?;
         Ok(match self {
             Self::Folder(folder) => Self::Folder(folder.join(name)),
-            Self::S3(own) => Self::S3(Bucket { name, ..own.clone() }),
-            Self::Cos(own) => Self::Cos(Bucket { name, ..own.clone() }),
+            Self::Bucket(own) => Self::Bucket(Bucket { name, ..own.clone() }.checked().map_err(bad)?),
         })
     }
 }
@@ -160,8 +177,7 @@ impl fmt::Display for Location {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (scheme, bucket) = match self {
             Self::Folder(folder) => return write!(f, "file://{}", escaped(&folder.to_string_lossy())),
-            Self::S3(bucket) => ("s3", bucket),
-            Self::Cos(bucket) => ("cos", bucket),
+            Self::Bucket(bucket) => (bucket.provider.scheme(), bucket),
         };
         write!(f, "{scheme}://{}", bucket.name)?;
         if !bucket.prefix.is_empty() {
@@ -194,11 +210,20 @@ fn checked_name(name: &str) -> Result<String, String> {
     Err("a bucket name must have 3 to 63 characters from a-z, 0-9, `-` and `.`".to_owned())
 }
 
+fn secret_start(text: &str) -> Option<usize> {
+    let text = text.to_ascii_lowercase();
+    SECRET_MARKS.iter().filter_map(|mark| Some(text.find(mark)? + mark.len())).min()
+}
+
 fn without_secrets(url: &str) -> String {
-    match (url.split_once("://"), url.rsplit_once('@')) {
+    let mut shown = match (url.split_once("://"), url.rsplit_once('@')) {
         (Some((scheme, _)), Some((_, place))) => format!("{scheme}://…@{place}"),
         _ => url.to_owned(),
+    };
+    if let Some(start) = secret_start(&shown) {
+        shown.replace_range(start.., "…");
     }
+    shown
 }
 
 #[cfg(test)]
@@ -216,6 +241,7 @@ mod tests {
             "s3://bucket/a%40b?ca_file=/etc/a%26b.pem",
             "s3://bucket/some/prefix?endpoint=http://127.0.0.1:9000&region=eu-west-1",
             "cos://backups-1250000000/etcd?region=ap-guangzhou",
+            "azblob://backups/etcd?endpoint=https://account.blob.core.windows.net&ca_file=/ca.pem",
         ] {
             assert_eq!(Location::parse(url).unwrap().to_string(), url);
         }
@@ -245,6 +271,13 @@ mod tests {
             "s3://bucket?acl=public",
             "s3://bucket?endpoint=127.0.0.1",
             "cos://bucket-1250000000",
+            "azblob://backups",
+            "azblob://back.ups?endpoint=https://a",
+            "azblob://back--ups?endpoint=https://a",
+            "azblob://backups?endpoint=https://",
+            "azblob://backups?endpoint=https://a/?b",
+            "azblob://backups?endpoint=https://user:password@a",
+            "azblob://backups?endpoint=https://a&region=westeurope",
         ] {
             assert!(matches!(Location::parse(url), Err(Error::Url { .. })), "{url}");
         }
@@ -254,6 +287,19 @@ mod tests {
     fn credentials_in_a_url_are_refused_and_not_repeated() {
         let said = Location::parse("s3://AKID:hunter2@bucket/prefix").unwrap_err().to_string();
         assert!(said.contains("credentials") && !said.contains("hunter2"), "{said}");
+    }
+
+    #[test]
+    fn a_pasted_token_or_connection_string_is_not_repeated() {
+        for url in [
+            "azblob://backups?endpoint=https://a&sv=1&sig=hunter2",
+            "azblob://backups?endpoint=https://a%3Fsig%3Dhunter2",
+            "azblob://backups/p&SIG=hunter2?endpoint=https://a",
+            "https://a.blob.core.windows.net/backups?sig=hunter2&sp=r",
+            "AccountName=a;AccountKey=hunter2;BlobEndpoint=https://a",
+        ] {
+            assert!(!Location::parse(url).unwrap_err().to_string().contains("hunter2"), "{url}");
+        }
     }
 
     #[test]

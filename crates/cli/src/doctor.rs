@@ -32,7 +32,7 @@ use super::{
     output::{print, size, text},
     permissions,
 };
-use cetcd_server::{advisories, disks, policies, serve, settings::Settings, state, storage};
+use cetcd_server::{advisories, backup_credentials, disks, policies, serve, settings::Settings, state, storage};
 
 /// What etcd asks of a disk: 99 of 100 writes to its log are durable within this.
 const SYNC: Duration = Duration::from_millis(10);
@@ -225,7 +225,7 @@ async fn backups(settings: &Settings, dir: &Path) -> Result<Found> {
     // A folder that this user created might not be writable for the service.
     let may_probe = match location.unwrap_or_else(|| Location::in_data_dir(dir)) {
         Location::Folder(folder) => folder.exists(),
-        _ => true,
+        Location::Bucket(_) => true,
     };
     let mut warnings = Vec::new();
     // The `store` check reports a store that does not open.
@@ -244,6 +244,7 @@ async fn backups(settings: &Settings, dir: &Path) -> Result<Found> {
         let probed = probe(storage::storage(settings, dir)?.as_ref(), &token, jiff::Timestamp::now()).await;
         probed.map_err(|failure| failure.error)?;
     }
+    warnings.extend(backup_credentials::warnings(settings, dir, jiff::Timestamp::now())?);
     if is_default {
         let advice = "backups are in the data directory and would be lost with it. Set `backup.url`, then run `cetcd snapshot move`";
         warnings.push(advice.to_owned());

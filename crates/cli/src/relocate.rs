@@ -39,10 +39,10 @@ pub struct Move {
     /// Additional location to search, in the same format as backup.url. Needed only if the server has never used it
     #[arg(long, value_name = "URL")]
     from: Option<String>,
-    /// Access key ID for --from [default: the server's own credentials]
+    /// Access key ID or storage account for --from [default: the server's own credentials]
     #[arg(long, value_name = "ID", requires_all = ["from", "from_secret_file"])]
     from_access_key_id: Option<String>,
-    /// File with the secret access key for --from
+    /// File with the secret key or token for --from
     #[arg(long, value_name = "FILE", requires = "from_access_key_id")]
     from_secret_file: Option<PathBuf>,
     /// The server's configuration file

@@ -1,4 +1,5 @@
-//! Warnings about certificates that cetcd cannot renew: those that users have in files, their own CAs, and the API's `tls.cert`.
+//! Warnings about credentials that cetcd cannot renew: certificates that users have in files, their own CAs, the API's
+//! `tls.cert`, and tokens for backup storage.
 
 use jiff::{SignedDuration, Timestamp};
 
@@ -17,6 +18,9 @@ const SHORT_LIVED: SignedDuration = SignedDuration::from_hours(7 * 24);
 
 /// The longest time for which the warning about a user's CA is critical before the expiry.
 const LAST_NOTICE: SignedDuration = SignedDuration::from_hours(7 * 24);
+
+/// The time between a warning and the expiry, for a token that does not state its start.
+const TOKEN_NOTICE: SignedDuration = SignedDuration::from_hours(14 * 24);
 
 /// How many certificates a warning names.
 const MOST_NAMED: usize = 5;
@@ -155,6 +159,39 @@ pub fn of_api(path: &str, validity: Validity, now: Timestamp) -> Condition {
     Condition::new(kind, holds, Fact::ApiCertificateExpires { path, until }, if holds { validity.from } else { start })
 }
 
+/// A token for backup storage that states its expiry.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct BackupToken {
+    /// The setting that supplies it.
+    pub setting: &'static str,
+    /// Its start, if it states one.
+    pub from: Option<Timestamp>,
+    /// Its expiry.
+    pub until: Timestamp,
+}
+
+impl BackupToken {
+    fn warning_start(&self) -> Timestamp {
+        match self.from.filter(|from| *from < self.until) {
+            Some(from) => warning_start(Validity { from, until: self.until }),
+            None => self.until.saturating_sub(TOKEN_NOTICE).unwrap_or(self.until),
+        }
+    }
+}
+
+/// Returns the condition of the most urgent token, if there is any. The service has run since `started`.
+pub fn of_backup_tokens(tokens: &[BackupToken], started: Timestamp, now: Timestamp) -> Option<Condition> {
+    let token = tokens.iter().min_by_key(|token| (now < token.warning_start(), token.until))?;
+    let (kind, setting, until) = (ConditionKind::BackupCredentialsValid, token.setting.to_owned(), token.until);
+    let holds = now < token.warning_start();
+    let since = [started, token.warning_start()].into_iter().filter(|time| *time <= now).max().unwrap_or(now);
+    if now >= until {
+        let expired = Condition::new(kind, false, Fact::BackupTokenExpired { setting, until }, since);
+        return Some(Condition { grade: Some(Severity::Critical), ..expired });
+    }
+    Some(Condition::new(kind, holds, Fact::BackupTokenExpires { setting, until }, since))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -249,6 +286,19 @@ mod tests {
         let found = [-1, 334, 335, 357, 358, 365].map(|today| on(Some(days(0, 365)), today));
         assert_eq!(found, [critical, None, warning, warning, critical, critical]);
         assert_eq!(on(None, 360), None);
+    }
+
+    #[test]
+    fn the_most_urgent_backup_token_warns_then_becomes_critical() {
+        let on = |days: i64| Timestamp::UNIX_EPOCH + SignedDuration::from_hours(24 * days);
+        let undated = BackupToken { setting: "undated", from: None, until: on(100) };
+        let short = BackupToken { setting: "short", from: Some(on(84)), until: on(92) };
+        let severity = |tokens: &[BackupToken], days| {
+            of_backup_tokens(tokens, on(0), on(days)).filter(|found| !found.holds).map(|found| found.severity())
+        };
+        let steps = [None, Some(Severity::Warning), Some(Severity::Critical)];
+        assert_eq!([89, 90, 92].map(|days| severity(&[short], days)), steps);
+        assert_eq!([85, 86, 92].map(|days| severity(&[undated, short], days)), steps);
     }
 
     #[test]

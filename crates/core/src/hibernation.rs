@@ -153,7 +153,7 @@ pub fn applies(kind: ConditionKind) -> bool {
     use ConditionKind as Kind;
     let of_data = [Kind::HibernatedDataPresent, Kind::DataReadable, Kind::QuarantineSettled];
     let of_objects = [Kind::NamespaceKept, Kind::ClaimsKept];
-    let of_backups = [Kind::BackupsPresent, Kind::BackupsRemoved, Kind::BackupsProved];
+    let of_backups = [Kind::BackupsPresent, Kind::BackupsRemoved, Kind::BackupsProved, Kind::BackupCredentialsValid];
     let of_certificates =
         [Kind::CertificatesFresh, Kind::ClientCertificatesValid, Kind::ApiCertificateValid, Kind::ClientCaValid];
     let others = [Kind::Reconciled, Kind::Managed, Kind::LeaseRuns];

@@ -13,8 +13,8 @@ use jiff::{SignedDuration, Timestamp};
 
 use crate::{Monitor, judge};
 
-/// Returns the condition of the API's certificate at a given time.
-pub(crate) type ApiCertificateCheck = Box<dyn Fn(Timestamp) -> Option<Condition> + Send + Sync>;
+/// Returns a condition that all instances share, at a given time.
+pub(crate) type SharedCheck = Box<dyn Fn(Timestamp) -> Option<Condition> + Send + Sync>;
 
 /// Returns the conditions of an instance's WAL archive at a given time.
 pub(crate) type ArchiveCheck = Box<dyn Fn(&Instance, Timestamp) -> Vec<Condition> + Send + Sync>;
@@ -28,6 +28,11 @@ impl Monitor {
     /// Adds the condition of the API's certificate to every instance. Only the first call has an effect.
     pub fn watch_api_certificate(&self, check: impl Fn(Timestamp) -> Option<Condition> + Send + Sync + 'static) {
         self.api_certificate.get_or_init(|| Box::new(check));
+    }
+
+    /// Adds the condition of the backup storage's credentials to every instance. Only the first call has an effect.
+    pub fn watch_backup_credentials(&self, check: impl Fn(Timestamp) -> Option<Condition> + Send + Sync + 'static) {
+        self.backup_credentials.get_or_init(|| Box::new(check));
     }
 
     /// Every condition of the instance at `now`. Before the controller's first observation nothing is known.
@@ -49,6 +54,7 @@ impl Monitor {
         if !conditions.is_empty() {
             conditions.extend(self.conditions(id));
             conditions.extend(self.api_certificate.get().and_then(|check| check(now)));
+            conditions.extend(self.backup_credentials.get().and_then(|check| check(now)));
         }
         let by = wanted_by(instance).and_then(PrometheusId::parse).and_then(|id| view.prometheus_status(&id));
         conditions.extend(prometheus::condition(instance, by.as_deref()));

@@ -101,7 +101,8 @@ pub struct Monitor {
     trouble: OnceLock<watch::Receiver<Option<Trouble>>>,
     leadership: OnceLock<Arc<dyn Leadership>>,
     disks: Mutex<Vec<Disk>>,
-    pub(crate) api_certificate: OnceLock<crate::health::ApiCertificateCheck>,
+    pub(crate) api_certificate: OnceLock<crate::health::SharedCheck>,
+    pub(crate) backup_credentials: OnceLock<crate::health::SharedCheck>,
     pub(crate) archives: OnceLock<crate::health::ArchiveCheck>,
 }
 
@@ -131,6 +132,7 @@ impl Monitor {
             leadership: OnceLock::new(),
             disks: Mutex::default(),
             api_certificate: OnceLock::new(),
+            backup_credentials: OnceLock::new(),
             archives: OnceLock::new(),
         })
     }

@@ -8,6 +8,7 @@ mod analyses;
 pub mod api_certificate;
 pub mod archives;
 mod audit_copy;
+pub mod backup_credentials;
 pub mod bundle;
 pub mod copies;
 pub mod disks;

@@ -159,6 +159,7 @@ pub async fn serve(settings: Settings, reload: Arc<Notify>, stop: CancellationTo
     let hosts = Arc::new(Hosts { world: world.clone(), places: disks::places(&base.settings, &base.dir) });
     let monitor = monitor(&base, world.clusters(), &mut registry);
     monitor.watch_disks(Arc::clone(&hosts) as _);
+    crate::backup_credentials::watch(&base.settings, &base.dir, &monitor, base.clock.now())?;
     monitor.heed(state.trouble());
     monitor.follow_leadership(Arc::clone(&world.leadership));
     registry.register_collector(Box::new(metrics::Store { trouble: state.trouble() }));

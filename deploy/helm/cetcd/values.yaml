@@ -114,13 +114,16 @@ store:
 maintenance: false
 
 backup:
-  # Where backups are stored: s3://BUCKET/PREFIX?… or cos://BUCKET/PREFIX?…
+  # Where backups are stored: s3://BUCKET/PREFIX?…, cos://BUCKET/PREFIX?… or
+  # azblob://CONTAINER/PREFIX?endpoint=https://ACCOUNT.blob.core.windows.net
   # Required with several replicas. If empty, backups are stored on the PVC of the SQLite store.
   url: ""
   # A Secret with CETCD_BACKUP_ACCESS_KEY_ID and CETCD_BACKUP_SECRET_ACCESS_KEY. A change of them needs no restart.
+  # For Azure, they are the storage account's name, and an account key or a SAS token.
   secret: ""
   # A Secret with the same keys, for storage without POST uploads. Every archived member's pod gets these credentials, so
   # allow them only to read and write PREFIX/archive/. If empty, a pod gets only a signed policy for its own archive.
+  # With Azure, the archive needs this Secret, with a SAS token that cannot delete: permissions rc or rcw.
   podSecret: ""
   # The server-side encryption that uploads to S3 request: AES256, aws:kms or aws:kms:dsse.
   serverSideEncryption: ""

@@ -94,6 +94,14 @@ groups:
           summary: "The WAL archive of {{ $labels.instance }} has a gap or another fault."
           description: "Run `cetcd archive status {{ $labels.instance }}` to see the fault and the periods that can be restored. A gap is reported until it expires."
           runbook: "docs/runbooks.md#cetcdarchiveincomplete"
+      - alert: CetcdBackupCredentialsExpiring
+        expr: min(cetcd_instance_condition{condition="BackupCredentialsValid"}) == 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "A token for the backup storage expires soon or has expired."
+          description: "Run `cetcd doctor` on the server to see the setting and the date, and replace the token. Backups that use an expired token fail."
+          runbook: "docs/runbooks.md#cetcdbackupcredentialsexpiring"
       - alert: CetcdCertificateEnds
         expr: cetcd:certificate_left:seconds < 604800
         for: 1h

@@ -70,6 +70,9 @@ impl Uploader {
     }
 
     async fn put_head(&mut self, job: &Job, end: &Cursor) -> Result<()> {
+        if matches!(&self.0, Some((_, Sink::Grant(uploads))) if !uploads.can_overwrite()) {
+            return Ok(());
+        }
         let name = head(&job.config.instance, &job.config.timeline);
         let plain = serde_json::to_vec(end).map_err(|error| Error::Unavailable(error.to_string()))?;
         self.put(job, &name, job.config.key.seal(&name, &plain)?).await

@@ -15,7 +15,8 @@ const TEMPORARY: [&str; 6] =
     ["InternalError", "OperationAborted", "RequestTimeout", "ServiceUnavailable", "SlowDown", "TooManyRequests"];
 
 /// An error response.
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default, thiserror::Error)]
+#[error("{code}")]
 pub(super) struct Response {
     pub status: Option<StatusCode>,
     pub code: String,
@@ -23,8 +24,18 @@ pub(super) struct Response {
 }
 
 impl Response {
+    /// Lets a transport fail a request with this response, which [`classify`] then finds unchanged.
+    pub fn into_opendal(self) -> opendal::Error {
+        let is_temporary = self.clone().into_error("").is_retryable();
+        let error = opendal::Error::new(ErrorKind::Unexpected, self.message.clone()).set_source(self);
+        if is_temporary { error.set_temporary() } else { error }
+    }
+
     /// opendal exposes the status and the code only in the text of its errors. The tests against MinIO cover this format.
     fn of(error: &opendal::Error) -> Self {
+        if let Some(attached) = std::error::Error::source(error).and_then(|source| source.downcast_ref::<Self>()) {
+            return attached.clone();
+        }
         let text = error.to_string();
         let context = text.split(" => ").next().unwrap_or_default();
         let status = context.split_once("response: Parts { status: ").and_then(|(_, rest)| rest.get(..3)?.parse().ok());

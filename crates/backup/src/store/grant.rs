@@ -1,67 +1,33 @@
-//! Lets a pod write under one prefix of an S3 bucket.
-//!
-//! A signed POST policy needs no credentials in the pod, and the storage enforces its prefix. Some services have no POST
-//! uploads, and a presigned PUT names its object in advance. For those, a grant contains a key that the owner has supplied.
+//! Lets a pod write to a bucket without the service's credentials.
+
+mod azure;
+mod s3;
 
 use std::time::Duration;
 
 use base64::{Engine, engine::general_purpose::STANDARD};
-use bytes::Bytes;
 use cetcd_http::{Client, Options, Trust};
-use http::{
-    HeaderMap, Request, StatusCode,
-    header::{CONTENT_TYPE, ETAG, HOST},
-};
-use jiff::{SignedDuration, Timestamp};
+use jiff::Timestamp;
 use md5::Md5;
-use percent_encoding::utf8_percent_encode;
-use reqsign_aws_v4 as aws;
-use reqsign_core::{Context, OsEnv, ProvideCredential, SignRequest};
-use reqsign_file_read_tokio::TokioFileRead;
-use ring::hmac;
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
-use sha2::{Digest, Sha256};
 
-use super::{
-    Credentials, RemoteStore, UploadOptions, checked,
-    classify::{Response, classify},
-    credentials::Ambient,
-    uploads::{ErrorBody, PATH, unavailable},
-};
-use crate::{Error, Location, Result, location::Bucket};
+use super::{Credentials, UploadOptions, uploads::unavailable};
+use crate::{Error, Location, Result, location::Bucket, provider::Provider};
 
-/// Below S3's limit of seven days. Temporary credentials end a grant sooner.
-const LIFE: SignedDuration = SignedDuration::from_hours(6 * 24);
 const DOING: &str = "authorize uploads";
 /// Object Lock accepts this checksum. S3 documents only exact conditions for the `x-amz-checksum-…` fields of a form.
 const CHECKSUM: &str = "Content-MD5";
 
-type Fields = Vec<(String, String)>;
-
 /// Permission to write under a prefix and to read one object. It has no `Debug`, because it is a secret.
 #[derive(Clone, Serialize, Deserialize)]
-pub struct UploadGrant {
-    url: String,
-    /// The location's prefix, with a final slash unless it is empty.
-    root: String,
-    /// The form of an upload without a checksum. The pods of earlier releases know no other way.
-    fields: Fields,
-    /// The form of an upload with a checksum, if one is wanted.
-    fields_with_checksum: Option<Fields>,
-    /// If set, it signs every request, and uploads use PUT.
-    key: Option<Key>,
-    read_url: String,
-    ca: Option<Vec<u8>>,
-}
+pub struct UploadGrant(Grant);
 
+/// Untagged, because the pods of earlier releases read an S3 grant's fields directly.
 #[derive(Clone, Serialize, Deserialize)]
-struct Key {
-    id: String,
-    secret: String,
-    token: Option<String>,
-    region: String,
-    options: UploadOptions,
+#[serde(untagged)]
+enum Grant {
+    S3(Box<s3::Grant>),
+    Azure(azure::Grant),
 }
 
 /// What a grant allows.
@@ -84,32 +50,57 @@ impl UploadGrant {
         scope: GrantScope<'_>,
         now: Timestamp,
     ) -> Result<Self> {
-        let Location::S3(bucket) = location else { return Err(refused("pods can upload only to an s3:// location")) };
-        let credentials = match credentials {
-            Some(given) => given.clone(),
-            None if scope.shares_credentials => return Err(refused("the pods' credentials cannot be read")),
-            None => ambient(bucket).await?,
-        };
-        let key = Key {
-            id: credentials.access_key_id.clone(),
-            secret: credentials.secret_access_key.as_str().to_owned(),
-            token: credentials.session_token.as_ref().map(|token| token.as_str().to_owned()),
-            region: bucket.region.as_deref().unwrap_or("us-east-1").to_owned(),
-            options: options.clone(),
-        };
-        let parts: Vec<&str> = bucket.prefix.split('/').filter(|part| !part.is_empty()).collect();
-        let root = [parts.as_slice(), &[""]].concat().join("/");
-        let mut conditions =
-            vec![json!({ "bucket": bucket.name }), json!(["starts-with", "$key", format!("{root}{}", scope.prefix)])];
-        let fields = key.form(conditions.clone(), now);
-        conditions.push(json!(["starts-with", format!("${CHECKSUM}"), ""]));
-        let fields_with_checksum = (!options.omits_checksum).then(|| key.form(conditions, now));
-        let uploads = RemoteStore::s3(bucket, Some(&credentials), options)?.uploads;
-        let url = format!("{}/", uploads.bucket_url(parts.len(), DOING).await?);
-        let read = uploads.operator.presign_read(checked(scope.readable)?, LIFE.unsigned_abs()).await;
-        let read_url = read.map_err(|error| classify(DOING, &error))?.uri().to_string();
-        let ca = bucket.ca_file.as_ref().map(std::fs::read).transpose().map_err(Error::io("read ca_file"))?;
-        Ok(Self { url, root, fields, fields_with_checksum, key: scope.shares_credentials.then_some(key), read_url, ca })
+        Ok(Self(match location.bucket().map(|bucket| (bucket.provider, bucket)) {
+            Some((Provider::S3, bucket)) => {
+                Grant::S3(Box::new(s3::Grant::sign(bucket, credentials, options, scope, now).await?))
+            }
+            Some((Provider::Azure, bucket)) => Grant::Azure(azure::Grant::new(bucket, credentials, scope)?),
+            Some((Provider::Cos, _)) | None => {
+                return Err(refused("pods can upload only to an s3:// or azblob:// location"));
+            }
+        }))
+    }
+}
+
+/// Uses an [`UploadGrant`].
+pub struct GrantedUploads(Uploader);
+
+enum Uploader {
+    S3(Box<s3::Uploader>),
+    Azure(Box<azure::Uploader>),
+}
+
+impl GrantedUploads {
+    /// Connects to nothing yet.
+    pub fn new(grant: UploadGrant) -> Result<Self> {
+        Ok(Self(match grant.0 {
+            Grant::S3(grant) => Uploader::S3(Box::new(s3::Uploader::new(*grant)?)),
+            Grant::Azure(grant) => Uploader::Azure(Box::new(azure::Uploader::new(grant)?)),
+        }))
+    }
+
+    /// Writes an object in one request. The same write can be repeated.
+    pub async fn put(&self, name: &str, bytes: &[u8]) -> Result<()> {
+        match &self.0 {
+            Uploader::S3(uploader) => uploader.put(name, bytes).await,
+            Uploader::Azure(uploader) => uploader.put(name, bytes).await,
+        }
+    }
+
+    /// Reads the one object that the grant names.
+    pub async fn read(&self) -> Result<Vec<u8>> {
+        match &self.0 {
+            Uploader::S3(uploader) => uploader.read().await,
+            Uploader::Azure(uploader) => uploader.read().await,
+        }
+    }
+
+    /// Whether [`put`](Self::put) can give an object other contents.
+    pub fn can_overwrite(&self) -> bool {
+        match &self.0 {
+            Uploader::S3(_) => true,
+            Uploader::Azure(uploader) => uploader.can_overwrite(),
+        }
     }
 }
 
@@ -117,156 +108,65 @@ fn refused(reason: &str) -> Error {
     Error::Refused { doing: DOING.to_owned(), reason: reason.to_owned() }
 }
 
-async fn ambient(bucket: &Bucket) -> Result<Credentials> {
-    let http = RemoteStore::s3(bucket, None, &UploadOptions::default())?.uploads.http;
-    let context = Context::new().with_file_read(TokioFileRead).with_env(OsEnv).with_http_send(http);
-    let found = Ambient::new(bucket).provide_credential(&context).await.map_err(|error| unavailable(DOING, &error))?;
-    let found = found.ok_or_else(|| refused("no credentials were found"))?;
-    Ok(Credentials {
-        access_key_id: found.access_key_id,
-        secret_access_key: found.secret_access_key.into(),
-        session_token: found.session_token.map(Into::into),
-    })
-}
-
-impl Key {
-    /// The fields of a form whose signed policy has these conditions.
-    fn form(&self, mut conditions: Vec<Value>, now: Timestamp) -> Fields {
-        let scope = format!("{}/{}/s3/aws4_request", now.strftime("%Y%m%d"), self.region);
-        let mut fields = vec![
-            ("x-amz-algorithm", "AWS4-HMAC-SHA256".to_owned()),
-            ("x-amz-credential", format!("{}/{scope}", self.id)),
-            ("x-amz-date", now.strftime("%Y%m%dT%H%M%SZ").to_string()),
-        ];
-        fields.extend(self.token.clone().map(|token| ("x-amz-security-token", token)));
-        fields.extend(self.options.headers().map(|(name, value)| (name, value.to_owned())));
-        conditions.extend(fields.iter().map(|(name, value)| json!(["eq", format!("${name}"), value])));
-        let expiration = (now + LIFE).strftime("%Y-%m-%dT%H:%M:%S.000Z").to_string();
-        let policy = STANDARD.encode(json!({ "expiration": expiration, "conditions": conditions }).to_string());
-        let signature =
-            scope.split('/').chain([policy.as_str()]).fold(format!("AWS4{}", self.secret).into_bytes(), |key, part| {
-                hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, &key), part.as_bytes()).as_ref().to_vec()
-            });
-        fields.extend([("policy", policy), ("x-amz-signature", hex::encode(signature))]);
-        fields.into_iter().map(|(name, value)| (name.to_owned(), value)).collect()
-    }
-
-    async fn sign(&self, request: Request<Bytes>) -> reqsign_core::Result<Request<Bytes>> {
-        let credential = aws::Credential {
-            access_key_id: self.id.clone(),
-            secret_access_key: self.secret.clone(),
-            session_token: self.token.clone(),
-            expires_in: None,
-        };
-        let (mut parts, body) = request.into_parts();
-        let signer = aws::RequestSigner::new("s3", &self.region);
-        signer.sign_request(&Context::new(), &mut parts, Some(&credential), None).await?;
-        parts.headers.remove(HOST);
-        Ok(Request::from_parts(parts, body))
-    }
-}
-
 fn checksum(bytes: &[u8]) -> String {
     STANDARD.encode(<Md5 as md5::Digest>::digest(bytes))
 }
 
-/// Uses an [`UploadGrant`].
-pub struct GrantedUploads {
-    grant: UploadGrant,
-    client: Client,
+fn read_ca(bucket: &Bucket) -> Result<Option<Vec<u8>>> {
+    bucket.ca_file.as_ref().map(std::fs::read).transpose().map_err(Error::io("read ca_file"))
 }
 
-impl GrantedUploads {
-    /// Connects to nothing yet.
-    pub fn new(grant: UploadGrant) -> Result<Self> {
-        let trust = match &grant.ca {
-            Some(pem) => Trust::system().with_pem(pem).map_err(|error| unavailable("use ca_file", &error))?,
-            None => Trust::system(),
+fn client(ca: Option<&[u8]>) -> Result<Client> {
+    let trust = match ca {
+        Some(pem) => Trust::system().with_pem(pem).map_err(|error| unavailable("use ca_file", &error))?,
+        None => Trust::system(),
+    };
+    Ok(Client::new(Options {
+        trust,
+        proxies: cetcd_http::Proxies::ByScheme,
+        connect_timeout: Some(Duration::from_secs(10)),
+        total_timeout: Some(Duration::from_mins(1)),
+        keep_alive: Some(Duration::from_mins(1)),
+        max_body_bytes: Some(1 << 20),
+        ..Options::default()
+    }))
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+
+    use super::*;
+
+    async fn sign(url: &str, secret: &str) -> Result<UploadGrant> {
+        let credentials = Credentials {
+            access_key_id: "account".into(),
+            secret_access_key: secret.to_owned().into(),
+            session_token: None,
         };
-        let client = Client::new(Options {
-            trust,
-            proxies: cetcd_http::Proxies::ByScheme,
-            connect_timeout: Some(Duration::from_secs(10)),
-            total_timeout: Some(Duration::from_mins(1)),
-            keep_alive: Some(Duration::from_mins(1)),
-            max_body_bytes: Some(1 << 20),
-            ..Options::default()
-        });
-        Ok(Self { grant, client })
+        let scope = GrantScope { prefix: "archive/", readable: "archive/head", shares_credentials: false };
+        UploadGrant::sign(
+            &Location::parse(url)?,
+            Some(&credentials),
+            &UploadOptions::default(),
+            scope,
+            Timestamp::now(),
+        )
+        .await
     }
 
-    /// Writes an object in one request.
-    pub async fn put(&self, name: &str, bytes: &[u8]) -> Result<()> {
-        let (object, doing) = (format!("{}{}", self.grant.root, checked(name)?), format!("write {name}"));
-        // A plain 200 may be a proxy's page. S3 responds to a form with 204, and to PUT with an ETag.
-        let Some(key) = &self.grant.key else {
-            let is_stored = |status, _: &HeaderMap| status == StatusCode::NO_CONTENT;
-            return self.send(self.form(&object, bytes), is_stored, &doing).await.map(drop);
-        };
-        let mut request = Request::put(format!("{}{}", self.grant.url, utf8_percent_encode(&object, PATH)));
-        for (name, value) in key.options.headers() {
-            request = request.header(name, value);
-        }
-        if !key.options.omits_checksum {
-            request = request.header(CHECKSUM, checksum(bytes));
-        }
-        let is_stored = |status, headers: &HeaderMap| status == StatusCode::OK && headers.contains_key(ETAG);
-        self.send(request.body(Bytes::copy_from_slice(bytes)), is_stored, &doing).await.map(drop)
+    #[tokio::test]
+    async fn an_s3_grant_keeps_the_form_that_earlier_pods_read() {
+        let grant =
+            serde_json::to_value(sign("s3://backups?endpoint=http://storage.invalid", "key").await.unwrap()).unwrap();
+        assert!(["url", "root", "fields", "read_url"].iter().all(|field| grant.get(field).is_some()));
     }
 
-    fn form(&self, object: &str, bytes: &[u8]) -> http::Result<Request<Bytes>> {
-        // No content contains its own hash.
-        let boundary = hex::encode(Sha256::digest(bytes));
-        let part = format!("--{boundary}\r\nContent-Disposition: form-data; name=");
-        let mut fields = vec![("key".to_owned(), object.to_owned())];
-        match &self.grant.fields_with_checksum {
-            Some(signed) => fields.extend(signed.iter().cloned().chain([(CHECKSUM.to_owned(), checksum(bytes))])),
-            None => fields.extend_from_slice(&self.grant.fields),
+    #[tokio::test]
+    async fn no_azure_grant_is_made_from_the_service_s_credentials() {
+        for secret in ["a2V5", "sr=c&sp=rcw&sig=x"] {
+            let grant = sign("azblob://backups?endpoint=http://storage.invalid", secret).await;
+            assert!(matches!(grant, Err(Error::Refused { .. })));
         }
-        let mut body = Vec::new();
-        for (field, value) in fields {
-            body.extend_from_slice(format!("{part}\"{field}\"\r\n\r\n{value}\r\n").as_bytes());
-        }
-        body.extend_from_slice(format!("{part}\"file\"; filename=\"object\"\r\n\r\n").as_bytes());
-        body.extend_from_slice(bytes);
-        body.extend_from_slice(format!("\r\n--{boundary}--\r\n").as_bytes());
-        let content_type = format!("multipart/form-data; boundary={boundary}");
-        Request::post(&self.grant.url).header(CONTENT_TYPE, content_type).body(body.into())
-    }
-
-    /// Reads the one object that the grant names.
-    pub async fn read(&self) -> Result<Vec<u8>> {
-        let presigned = self.grant.read_url.as_str();
-        // A key outlasts the signature in the URL.
-        let unsigned = presigned.split_once('?').filter(|_| self.grant.key.is_some()).map(|(url, _)| url);
-        let request = Request::get(unsigned.unwrap_or(presigned)).body(Bytes::new());
-        self.send(request, |status, _| status == StatusCode::OK, "read an object").await
-    }
-
-    async fn send(
-        &self,
-        request: http::Result<Request<Bytes>>,
-        is_success: fn(StatusCode, &HeaderMap) -> bool,
-        doing: &str,
-    ) -> Result<Vec<u8>> {
-        let mut request = request.map_err(|error| unavailable(doing, &error))?;
-        if let Some(key) = &self.grant.key {
-            request = key.sign(request).await.map_err(|error| unavailable(doing, &error))?;
-        }
-        let is_form = request.method() == http::Method::POST;
-        let (head, body) = self.client.fetch(request).await.map_err(|error| unavailable(doing, &error))?.into_parts();
-        if is_success(head.status, &head.headers) {
-            return Ok(body.to_vec());
-        }
-        let ErrorBody { code, message } = quick_xml::de::from_reader(body.as_ref()).unwrap_or_default();
-        let mut error = Response { status: Some(head.status), code, message }.into_error(doing);
-        let is_unsupported = matches!(head.status, StatusCode::NOT_IMPLEMENTED | StatusCode::METHOD_NOT_ALLOWED);
-        if let Error::Refused { reason, .. } = &mut error
-            && is_form
-            && is_unsupported
-        {
-            reason.push_str(" (storage without POST uploads needs the setting `backup.pod_credentials_dir`)");
-        }
-        Err(error)
     }
 }

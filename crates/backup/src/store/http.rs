@@ -84,7 +84,9 @@ fn is_doubtful(response: &Parts) -> bool {
 fn require_storage(response: &Parts, body: &[u8]) -> opendal::Result<()> {
     let text = String::from_utf8_lossy(body).trim_start().to_ascii_lowercase();
     let is_page = text.starts_with("<!doctype html") || text.starts_with("<html");
-    let has_id = ["x-amz-request-id", "x-cos-request-id"].into_iter().any(|name| response.headers.contains_key(name));
+    let has_id = ["x-amz-request-id", "x-cos-request-id", "x-ms-request-id"]
+        .into_iter()
+        .any(|name| response.headers.contains_key(name));
     let has_code = text.contains("<error") && text.contains("<code>");
     if !is_page && (response.status.is_success() || has_id || has_code) {
         return Ok(());

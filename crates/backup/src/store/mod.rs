@@ -1,5 +1,6 @@
 //! Object storage, as little of it as backups need.
 
+pub(crate) mod azure;
 mod classify;
 mod copy;
 mod credentials;
@@ -35,13 +36,13 @@ pub(crate) use prefixed::Prefixed;
 pub use probe::{ProbeFailure, probe};
 pub use pulse::Pulse;
 pub use read_only::ReadOnly;
-pub use remote::RemoteStore;
+use remote::RemoteStore;
 pub use rotating::open_rotating;
 pub use rules::{BucketRules, Versions};
 pub use uploads::wait_for_aborts;
 use zeroize::Zeroizing;
 
-use crate::{Error, Location, Result};
+use crate::{Error, Location, Result, provider::Provider};
 
 /// Keeps objects under names such as `etcd-abcd1234/data/snap-0a1b2c`: parts of a-z, A-Z, 0-9, `-`, `_` and `.`,
 /// with slashes between.
@@ -103,9 +104,9 @@ pub struct ObjectInfo {
 /// What a bucket's service knows us by.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Credentials {
-    /// Names the key: `AKIA…`, `AKID…`.
+    /// Names the key: `AKIA…`, `AKID…`. For Azure, the name of the storage account.
     pub access_key_id: String,
-    /// The key.
+    /// The key. For Azure, an account key or a SAS token.
     pub secret_access_key: Zeroizing<String>,
     /// What belongs to a key that is good for some time only.
     pub session_token: Option<Zeroizing<String>>,
@@ -124,7 +125,7 @@ pub fn open(location: &Location) -> Result<Arc<dyn ObjectStore>> {
 }
 
 /// Opens the storage at `location`. Nothing is asked yet, and a folder is made when it is first written to.
-/// A folder needs no credentials, COS does; for S3 those of the environment do where none are given.
+/// A folder needs no credentials, COS and Azure do; for S3 those of the environment do where none are given.
 pub fn open_with(location: &Location, credentials: Option<&Credentials>) -> Result<Arc<dyn ObjectStore>> {
     open_as(location, credentials, &UploadOptions::default(), None)
 }
@@ -138,8 +139,11 @@ pub fn open_as(
 ) -> Result<Arc<dyn ObjectStore>> {
     Ok(match location {
         Location::Folder(folder) => Arc::new(LocalStore::new(folder).guarded_by(known)),
-        Location::S3(bucket) => Arc::new(RemoteStore::s3(bucket, credentials, options)?),
-        Location::Cos(bucket) => Arc::new(RemoteStore::cos(bucket, credentials)?),
+        Location::Bucket(bucket) => Arc::new(match bucket.provider {
+            Provider::S3 => RemoteStore::new(remote::s3(bucket, credentials, options)?),
+            Provider::Cos => RemoteStore::new(remote::cos(bucket, credentials)?),
+            Provider::Azure => RemoteStore::without_multipart(azure::open(bucket, credentials)?),
+        }),
     })
 }
 

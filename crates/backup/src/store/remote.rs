@@ -35,93 +35,105 @@ const PIECE: usize = 8 << 20;
 
 /// A bucket.
 #[derive(Debug, Clone)]
-pub struct RemoteStore {
+pub(super) struct RemoteStore {
     operator: Operator,
-    pub(super) uploads: Uploads,
+    uploads: Option<Uploads>,
 }
 
 impl RemoteStore {
-    /// A bucket that speaks S3. Without credentials, those of its usual environment variables, files and
-    /// machine roles are used; the last only for Amazon's own endpoint.
-    pub fn s3(bucket: &Bucket, credentials: Option<&Credentials>, options: &UploadOptions) -> Result<Self> {
-        let region = bucket.region.as_deref().unwrap_or("us-east-1");
-        let mut builder = S3::default().bucket(&bucket.name).root(&bucket.prefix).region(region);
-        if !options.omits_checksum {
-            builder = builder.checksum_algorithm("crc32c");
-        }
-        if bucket.virtual_host {
-            builder = builder.enable_virtual_host_style();
-        }
-        if let Some(endpoint) = &bucket.endpoint {
-            builder = builder.endpoint(endpoint).disable_ec2_metadata();
-        }
-        if let Some(credentials) = credentials {
-            builder = builder
-                .access_key_id(&credentials.access_key_id)
-                .secret_access_key(&credentials.secret_access_key)
-                .disable_config_load();
-            if let Some(token) = &credentials.session_token {
-                builder = builder.session_token(token);
-            }
-        } else {
-            builder = builder.credential_provider_chain(ProvideCredentialChain::new().push(Ambient::new(bucket)));
-        }
-        Self::over(bucket, Operator::new(builder), options, |http| Signing::s3(bucket, region, credentials, http))
+    pub fn new(uploads: Uploads) -> Self {
+        Self { operator: uploads.operator.clone(), uploads: Some(uploads) }
     }
 
-    /// A bucket of Tencent COS. Its credentials have to be given: the usual environment variables are those of
-    /// clients of the service that this is part of.
-    pub fn cos(bucket: &Bucket, credentials: Option<&Credentials>) -> Result<Self> {
-        let bad = |reason: &str| Error::Url { url: bucket.name.clone(), reason: reason.to_owned() };
-        let credentials =
-            credentials.ok_or_else(|| bad("COS needs `backup.access_key_id` and `backup.secret_access_key`"))?;
-        let endpoint = match (&bucket.endpoint, &bucket.region) {
-            (Some(endpoint), _) => endpoint.clone(),
-            (None, Some(region)) => format!("https://cos.{region}.myqcloud.com"),
-            (None, None) => return Err(bad("COS needs a region (or an endpoint): ?region=ap-guangzhou")),
-        };
-        let mut builder = Cos::default()
-            .bucket(&bucket.name)
-            .root(&bucket.prefix)
-            .endpoint(&endpoint)
-            .secret_id(&credentials.access_key_id)
-            .secret_key(&credentials.secret_access_key)
+    /// For a storage that discards unfinished uploads by itself.
+    pub fn without_multipart(operator: Operator) -> Self {
+        Self { operator, uploads: None }
+    }
+}
+
+/// A bucket that speaks S3. Without credentials, those of its usual environment variables, files and
+/// machine roles are used; the last only for Amazon's own endpoint.
+pub(super) fn s3(bucket: &Bucket, credentials: Option<&Credentials>, options: &UploadOptions) -> Result<Uploads> {
+    let region = bucket.region.as_deref().unwrap_or("us-east-1");
+    let mut builder = S3::default().bucket(&bucket.name).root(&bucket.prefix).region(region);
+    if !options.omits_checksum {
+        builder = builder.checksum_algorithm("crc32c");
+    }
+    if bucket.virtual_host {
+        builder = builder.enable_virtual_host_style();
+    }
+    if let Some(endpoint) = &bucket.endpoint {
+        builder = builder.endpoint(endpoint).disable_ec2_metadata();
+    }
+    if let Some(credentials) = credentials {
+        builder = builder
+            .access_key_id(&credentials.access_key_id)
+            .secret_access_key(&credentials.secret_access_key)
             .disable_config_load();
         if let Some(token) = &credentials.session_token {
-            builder = builder.security_token(token);
+            builder = builder.session_token(token);
         }
-        Self::over(bucket, Operator::new(builder), &UploadOptions::default(), |_| Signing::cos(credentials))
+    } else {
+        builder = builder.credential_provider_chain(ProvideCredentialChain::new().push(Ambient::new(bucket)));
     }
+    over(bucket, Operator::new(builder), options, |http| Signing::s3(bucket, region, credentials, http))
+}
 
-    fn over(
-        bucket: &Bucket,
-        operator: opendal::Result<Operator>,
-        options: &UploadOptions,
-        signing: impl FnOnce(&HttpTransporter) -> Signing,
-    ) -> Result<Self> {
-        let bad = |reason: String| Error::Url { url: bucket.name.clone(), reason };
-        let operator = operator.map_err(|error| bad(error.message().to_owned()))?;
-        let transport = Transport::new(bucket).map_err(|error| bad(error.to_string()))?;
-        let http = HttpTransporter::new(transport);
-        let signing = signing(&http);
-        let transport = if options.encryption.is_some() {
-            HttpTransporter::new(Encrypting { http: http.clone(), signing: signing.clone(), options: options.clone() })
-        } else {
-            http.clone()
-        };
-        let context = operator.base_context().with_http_transport(transport);
-        let retry = RetryLayer::new()
-            .with_max_times(TRIES)
-            .with_min_delay(FIRST_WAIT)
-            .with_max_delay(LONGEST_WAIT)
-            .with_factor(2.0)
-            .with_jitter();
-        // The limit is for each try.
-        let limit = TimeoutLayer::new().with_timeout(LIMIT).with_io_timeout(LIMIT);
-        let operator = operator.with_context(context).layer(limit).layer(retry);
-        let uploads = Uploads { operator: operator.clone(), signing, http, root: bucket.prefix.clone() };
-        Ok(Self { operator, uploads })
+/// A bucket of Tencent COS. Its credentials have to be given: the usual environment variables are those of
+/// clients of the service that this is part of.
+pub(super) fn cos(bucket: &Bucket, credentials: Option<&Credentials>) -> Result<Uploads> {
+    let bad = |reason: &str| Error::Url { url: bucket.name.clone(), reason: reason.to_owned() };
+    let credentials =
+        credentials.ok_or_else(|| bad("COS needs `backup.access_key_id` and `backup.secret_access_key`"))?;
+    let endpoint = match (&bucket.endpoint, &bucket.region) {
+        (Some(endpoint), _) => endpoint.clone(),
+        (None, Some(region)) => format!("https://cos.{region}.myqcloud.com"),
+        (None, None) => return Err(bad("COS needs a region (or an endpoint): ?region=ap-guangzhou")),
+    };
+    let mut builder = Cos::default()
+        .bucket(&bucket.name)
+        .root(&bucket.prefix)
+        .endpoint(&endpoint)
+        .secret_id(&credentials.access_key_id)
+        .secret_key(&credentials.secret_access_key)
+        .disable_config_load();
+    if let Some(token) = &credentials.session_token {
+        builder = builder.security_token(token);
     }
+    over(bucket, Operator::new(builder), &UploadOptions::default(), |_| Signing::cos(credentials))
+}
+
+fn over(
+    bucket: &Bucket,
+    operator: opendal::Result<Operator>,
+    options: &UploadOptions,
+    signing: impl FnOnce(&HttpTransporter) -> Signing,
+) -> Result<Uploads> {
+    let bad = |reason: String| Error::Url { url: bucket.name.clone(), reason };
+    let operator = operator.map_err(|error| bad(error.message().to_owned()))?;
+    let transport = Transport::new(bucket).map_err(|error| bad(error.to_string()))?;
+    let http = HttpTransporter::new(transport);
+    let signing = signing(&http);
+    let transport = if options.encryption.is_some() {
+        HttpTransporter::new(Encrypting { http: http.clone(), signing: signing.clone(), options: options.clone() })
+    } else {
+        http.clone()
+    };
+    Ok(Uploads { operator: connected(operator, transport), signing, http, root: bucket.prefix.clone() })
+}
+
+/// Gives an operator its transport, timeouts and retries.
+pub(super) fn connected(operator: Operator, transport: HttpTransporter) -> Operator {
+    let context = operator.base_context().with_http_transport(transport);
+    let retry = RetryLayer::new()
+        .with_max_times(TRIES)
+        .with_min_delay(FIRST_WAIT)
+        .with_max_delay(LONGEST_WAIT)
+        .with_factor(2.0)
+        .with_jitter();
+    // The limit is for each try.
+    let limit = TimeoutLayer::new().with_timeout(LIMIT).with_io_timeout(LIMIT);
+    operator.with_context(context).layer(limit).layer(retry)
 }
 
 #[async_trait]
@@ -178,11 +190,13 @@ impl ObjectStore for RemoteStore {
 
     async fn sweep(&self, prefix: &str, before: Timestamp) -> Result<usize> {
         checked(prefix.trim_end_matches('/'))?;
-        self.uploads.sweep(prefix, before).await
+        let Some(uploads) = &self.uploads else { return Ok(0) };
+        uploads.sweep(prefix, before).await
     }
 
     async fn rules(&self) -> Result<Option<BucketRules>> {
-        self.uploads.rules().await.map(Some)
+        let Some(uploads) = &self.uploads else { return Ok(None) };
+        uploads.rules().await.map(Some)
     }
 }
 
@@ -196,7 +210,7 @@ struct Upload {
     writer: opendal::Writer,
     name: String,
     bytes: usize,
-    uploads: Uploads,
+    uploads: Option<Uploads>,
 }
 
 #[async_trait]
@@ -238,7 +252,8 @@ impl Upload {
         }
         // opendal's writer cannot abort once one of its calls was cancelled. The upload is then found by its name.
         if self.writer.abort().await.is_err()
-            && let Err(error) = self.uploads.sweep(&self.name, Timestamp::MAX).await
+            && let Some(uploads) = &self.uploads
+            && let Err(error) = uploads.sweep(&self.name, Timestamp::MAX).await
         {
             tracing::warn!(object = self.name, %error, "cannot abort an upload; it uses space until the next cleanup");
         }

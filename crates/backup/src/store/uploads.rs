@@ -24,7 +24,7 @@ use crate::{Error, Result, location::Bucket};
 const LIMIT: Duration = Duration::from_secs(15);
 /// The most pages of uploads that one sweep reads.
 const MOST_PAGES: usize = 100;
-const QUERY: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.').remove(b'~');
+pub(super) const QUERY: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.').remove(b'~');
 pub(super) const PATH: &AsciiSet = &QUERY.remove(b'/');
 
 /// Each abort that runs in the background holds a receiver.

@@ -124,6 +124,7 @@ impl From<cetcd_backup::Error> for BackupError {
             cetcd_backup::Error::Refused { .. }
             | cetcd_backup::Error::Fenced(_)
             | cetcd_backup::Error::Url { .. }
+            | cetcd_backup::Error::Credentials { .. }
             | cetcd_backup::Error::Newer { .. } => Cause::Denied,
             _ => Cause::Passing,
         };

@@ -399,6 +399,13 @@ conditions! {
         advice: "cetcd never renews or replaces a CA that you supplied. When it expires, clients cannot connect, and repairs and backups stop. Supply a renewed or new CA with `cetcd credentials rotate ID --client-ca DIR`, or add `--generated-ca` instead to let cetcd manage the CA. Both also work after the expiry."
             / "cetcd 不会续期或替换你提供的 CA。CA 过期后客户端无法连接，修复和备份也会停止。请用 `cetcd credentials rotate ID --client-ca DIR` 提供续期后的或新的 CA，或改用 `--generated-ca` 交由 cetcd 管理。两种方式在过期后同样可用。",
     }
+    /// No token for the backup storage is about to expire.
+    BackupCredentialsValid {
+        Warning, alert: "EtcdBackupCredentialsExpiring", next: Doctor,
+        trouble: "a token for the backup storage needs renewing" / "备份存储的令牌需要更换",
+        advice: "Create a new token, and put it in the setting shown in the reason. The service reads a changed file within seconds, but an environment variable only at its next start. Backups, archiving and restores that use an expired token fail."
+            / "请创建新令牌，并写入原因中所示的配置项。服务会在几秒内读到文件的变更，环境变量则要到下次启动才生效。令牌过期后，使用它的备份、归档和恢复都会失败。",
+    }
     /// The certificate in `tls.cert` is not about to expire.
     ApiCertificateValid {
         Warning, alert: "EtcdApiCertificateExpiring", next: Doctor,

@@ -516,6 +516,10 @@ facts! {
         "the API's certificate {path} (`tls.cert`) expires at {until}" / "API 的证书 {path}（`tls.cert`）将于 {until} 到期",
     ApiCertificateExpired { path: String, until: Timestamp }
         "the API's certificate {path} (`tls.cert`) expired at {until}" / "API 的证书 {path}（`tls.cert`）已于 {until} 过期",
+    BackupTokenExpires { setting: String, until: Timestamp }
+        "the token in `{setting}` expires at {until}" / "`{setting}` 中的令牌将于 {until} 到期",
+    BackupTokenExpired { setting: String, until: Timestamp }
+        "the token in `{setting}` expired at {until}" / "`{setting}` 中的令牌已于 {until} 过期",
     AuthorityChanges "a CA rotation is in progress" / "实例正在更换 CA",
     PeersShareAuthority
         "an earlier cetcd release used one CA for both peers and clients, so the peer port accepts client certificates"

@@ -18,13 +18,13 @@ use super::load::{list, secret};
 #[derive(Debug, Clone, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Backup {
-    /// Where backups go, as cetcd_backup::Location reads it: `file:///folder`, `s3://…`, `cos://…`; the
-    /// folder `backups` of the data directory where absent.
+    /// Where backups go, as cetcd_backup::Location reads it: `file:///folder`, `s3://…`, `cos://…`,
+    /// `azblob://…`; the folder `backups` of the data directory where absent.
     pub url: Option<String>,
     /// What the bucket's service knows us by: `AKIA…`, `AKID…`. For `s3://` the environment's own credentials are
-    /// used where absent, `cos://` needs it.
+    /// used where absent, `cos://` needs it. For `azblob://`, the storage account's name.
     pub access_key_id: Option<String>,
-    /// The key that goes with it.
+    /// The key that goes with it. For `azblob://`, an account key or a SAS token.
     #[serde(deserialize_with = "secret")]
     pub secret_access_key: Option<SecretString>,
     /// What belongs to a key that is good for some time only.
@@ -94,7 +94,7 @@ impl Backup {
     /// Reads `allowed_buckets`. `ACCOUNT=` alone gives the account an empty list.
     pub fn buckets(&self) -> Result<AllowedBuckets> {
         let default = match self.url.as_deref().map(Location::parse) {
-            Some(Ok(Location::S3(bucket) | Location::Cos(bucket))) => Some(bucket.name),
+            Some(Ok(Location::Bucket(bucket))) => Some(bucket.name),
             // Opening the storage reports an invalid URL.
             _ => None,
         };

@@ -66,6 +66,7 @@ fn portable(settings: &Settings, variable: impl Fn(&str) -> Option<String>) -> R
     let paths = [
         ("backup", "credentials_dir", settings.backup.credentials_dir.clone()),
         ("backup", "credentials_file", settings.backup.credentials_file.clone()),
+        ("backup", "pod_credentials_dir", settings.backup.pod_credentials_dir.clone()),
         ("etcd", "versions_dir", settings.etcd.dir().ok()),
         ("kubernetes", "kubeconfig", settings.kubernetes.kubeconfig.clone()),
         ("runtime", "agent_certificates", settings.runtime.agent_certificates.clone()),
@@ -98,7 +99,8 @@ fn portable(settings: &Settings, variable: impl Fn(&str) -> Option<String>) -> R
 
 /// Whether the bucket's credentials come from `AWS_…` variables, and are for the server that `backup.url` names.
 fn uses_aws_variables(settings: &Settings, variable: impl Fn(&str) -> Option<String>) -> bool {
-    let Some(Ok(Location::S3(bucket))) = settings.backup.url.as_deref().map(Location::parse) else { return false };
+    let Some(Ok(location)) = settings.backup.url.as_deref().map(Location::parse) else { return false };
+    let Some(bucket) = location.bucket().filter(|_| location.falls_back_to_aws_credentials()) else { return false };
     let is_redirected =
         ["AWS_ENDPOINT_URL", "AWS_ENDPOINT", "AWS_S3_ENDPOINT"].into_iter().any(|n| variable(n).is_some());
     settings.backup.access_key_id.is_none() && (bucket.endpoint.is_some() || !is_redirected)

@@ -160,8 +160,10 @@ impl Service {
             return Ok(());
         } else if in_pods {
             (
-                "Pods can archive only to S3-compatible storage. Set the server's `backup.url` to an `s3://` location.",
-                "Pod 只能归档到兼容 S3 的存储。请将服务器的 `backup.url` 设置为 `s3://` 地址。",
+                "Pods cannot upload to the server's backup storage. Set `backup.url` to a bucket that they support, such \
+                 as an `s3://` location. Some also need `backup.pod_credentials_dir` (the chart value `backup.podSecret`).",
+                "Pod 无法上传到服务器的备份存储。请将 `backup.url` 设置为 Pod 支持的存储桶，例如 `s3://` 地址。\
+                 部分存储还需要设置 `backup.pod_credentials_dir`（chart 参数 `backup.podSecret`）。",
             )
         } else {
             (

@@ -90,14 +90,14 @@ impl StoredBackups {
         self.remember_configured().await
     }
 
-    /// The rules of the bucket that new backups for `bucket` go to. `None` for a folder.
+    /// The rules of the bucket that new backups for `bucket` go to. `None` if the storage shows none.
     pub async fn bucket_rules(&self, bucket: Option<&str>) -> Result<Option<BucketRules>, BackupError> {
         Ok(self.place(bucket)?.unfenced.rules().await?)
     }
 
     /// Whether pods can upload to the configured kind of storage.
     pub fn grants_uploads(&self) -> bool {
-        matches!(self.dependencies.location, Location::S3(_))
+        self.dependencies.location.grants_uploads(self.dependencies.pod_credentials.is_some())
     }
 
     /// Returns the access to storage for an instance's archivers.

@@ -234,17 +234,21 @@ impl StoredBackups {
     }
 
     /// Adds a location to look for snapshots in, after checking that it can be listed. Without `credentials`, those known
-    /// for the same storage service are used, or else the configured ones.
+    /// for the same storage service are used, or else the configured ones if that reveals no secret.
     pub async fn add_location(&self, location: Location, credentials: Option<Credentials>) -> Result<(), BackupError> {
         let (known, _) = self.known().await?;
         let own = known.iter().find(|known| known.location == location);
         let uploads = own.map(|known| known.uploads.clone()).unwrap_or_default();
         let related = known.into_iter().filter(|known| known.location.is_same_service(&location));
+        let current = Some(self.current()).filter(|current| current.location.lends_credentials_to(&location));
         let mut choices: Vec<Option<Credentials>> = match (&location, credentials) {
             (Location::Folder(_), _) => vec![None],
             (_, Some(given)) => vec![Some(given)],
-            (_, None) => [self.current()].into_iter().chain(related).map(|known| known.credentials).collect(),
+            (_, None) => current.into_iter().chain(related).map(|known| known.credentials).collect(),
         };
+        if choices.is_empty() {
+            choices.push(None);
+        }
         while let Some(credentials) = choices.pop() {
             match self.open(&location, credentials.as_ref(), &uploads)?.objects.list("probe/").await {
                 Ok(_) => return self.remember(Known { location, credentials, uploads }).await,

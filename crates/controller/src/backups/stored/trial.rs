@@ -30,7 +30,7 @@ impl StoredBackups {
     /// has refused nothing: the archiver waits for it.
     pub async fn try_archive_uploads(&self, in_pods: bool, bucket: Option<&str>) -> Result<(), UploadRefusal> {
         let location = self.location_for(bucket);
-        let Ok(location @ (Location::S3(_) | Location::Cos(_))) = location else { return Ok(()) };
+        let Ok(location @ Location::Bucket(_)) = location else { return Ok(()) };
         let mut outcome = self.try_as(Uploader::Service, &location).await;
         if outcome == Ok(false) {
             return Ok(());
@@ -56,7 +56,7 @@ impl StoredBackups {
             other => return Ok(matches!(other, Ok(Ok(())))),
         };
         let search = async {
-            for other in alternatives(configured).into_iter().filter(|_| matches!(location, Location::S3(_))) {
+            for other in alternatives(configured).into_iter().filter(|_| location.takes_upload_options()) {
                 if self.upload(uploader, location, &other).await.is_ok() {
                     return RefusalCause::Settings(settings(configured, &other));
                 }

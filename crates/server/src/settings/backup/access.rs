@@ -81,10 +81,14 @@ impl Backup {
             "`backup.kms_key_id` must have at most {LONGEST_KEY_ID} ASCII characters and no spaces"
         );
         // Opening the storage reports an invalid URL.
-        let is_s3 = matches!(self.url.as_deref().map(Location::parse), Some(Ok(Location::S3(_)) | Err(_)));
+        let Ok(location) = self.url.as_deref().map(Location::parse).transpose() else { return Ok(()) };
         ensure!(
-            is_s3 || (encryption.is_empty() && self.pod_credentials_dir.is_none()),
-            "`backup.server_side_encryption` and `backup.pod_credentials_dir` need an s3:// location in `backup.url`"
+            encryption.is_empty() || location.as_ref().is_some_and(Location::takes_upload_options),
+            "`backup.server_side_encryption` needs an s3:// location in `backup.url`"
+        );
+        ensure!(
+            self.pod_credentials_dir.is_none() || location.is_some_and(|location| location.grants_uploads(true)),
+            "`backup.pod_credentials_dir` needs an s3:// or azblob:// location in `backup.url`"
         );
         Ok(())
     }

@@ -1,0 +1,93 @@
+//! The kinds of bucket storage, and how they differ. Other crates ask a [`Location`] what it can do, and cannot see its kind.
+
+use jiff::Timestamp;
+
+use crate::{
+    Location,
+    store::{Credentials, azure},
+};
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Provider {
+    S3,
+    Cos,
+    Azure,
+}
+
+impl Provider {
+    pub fn of_scheme(scheme: &str) -> Option<Self> {
+        [Self::S3, Self::Cos, Self::Azure].into_iter().find(|provider| provider.scheme() == scheme)
+    }
+
+    pub fn scheme(self) -> &'static str {
+        match self {
+            Self::S3 => "s3",
+            Self::Cos => "cos",
+            Self::Azure => "azblob",
+        }
+    }
+
+    /// The options that its URL may have.
+    pub fn options(self) -> &'static [&'static str] {
+        match self {
+            Self::S3 | Self::Cos => &["endpoint", "region", "ca_file", "style"],
+            Self::Azure => &["endpoint", "ca_file"],
+        }
+    }
+}
+
+/// The period in which a token is valid, as far as the token states it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct TokenLife {
+    /// Its start.
+    pub from: Option<Timestamp>,
+    /// Its expiry. `None` if only the storage knows it.
+    pub until: Option<Timestamp>,
+}
+
+impl Location {
+    fn provider(&self) -> Option<Provider> {
+        self.bucket().map(|bucket| bucket.provider)
+    }
+
+    /// Whether [`UploadOptions`](crate::store::UploadOptions) have an effect here.
+    pub fn takes_upload_options(&self) -> bool {
+        self.provider() == Some(Provider::S3)
+    }
+
+    /// Whether the standard AWS credentials are used if none are given.
+    pub fn falls_back_to_aws_credentials(&self) -> bool {
+        self.provider() == Some(Provider::S3)
+    }
+
+    /// Whether an [`UploadGrant`](crate::store::UploadGrant) can be made, with or without credentials for pods.
+    pub fn grants_uploads(&self, has_pod_credentials: bool) -> bool {
+        match self.provider() {
+            Some(Provider::S3) => true,
+            Some(Provider::Azure) => has_pod_credentials,
+            Some(Provider::Cos) | None => false,
+        }
+    }
+
+    /// Whether this location's credentials may be tried on one that an operator has named. A signature reveals no secret,
+    /// but a token is sent as it is.
+    pub fn lends_credentials_to(&self, other: &Self) -> bool {
+        self.is_same_service(other) || ![self.provider(), other.provider()].contains(&Some(Provider::Azure))
+    }
+
+    /// Returns `None` unless the credentials are a token that cetcd can read.
+    pub fn token_life(&self, credentials: &Credentials) -> Option<TokenLife> {
+        match self.provider()? {
+            Provider::Azure => azure::Secret::read(credentials).ok()?.token().map(|token| token.life),
+            Provider::S3 | Provider::Cos => None,
+        }
+    }
+
+    /// Explains why pods must not get these credentials, if that is known without a request.
+    pub fn objection_to_pod_credentials(&self, credentials: &Credentials) -> Option<String> {
+        match self.provider()? {
+            Provider::Azure => azure::Token::for_pods(credentials).err(),
+            Provider::S3 | Provider::Cos => None,
+        }
+    }
+}

@@ -1,0 +1,67 @@
+//! Reports the tokens for backup storage that expire soon, and credentials that pods must not get.
+
+use std::path::Path;
+
+use anyhow::Result;
+use cetcd_backup::{Location, TokenLife, store::CredentialSource};
+use cetcd_core::expiry::{self, BackupToken};
+use cetcd_monitor::Monitor;
+use jiff::Timestamp;
+
+use crate::{settings::Settings, storage};
+
+const OF_SERVICE: &str = "backup.secret_access_key";
+const OF_PODS: &str = "backup.pod_credentials_dir";
+
+/// The credentials for `backup.url`, each with the setting that supplies it.
+struct Sources {
+    location: Location,
+    all: Vec<(&'static str, CredentialSource)>,
+}
+
+impl Sources {
+    fn of(settings: &Settings, dir: &Path) -> Result<Self> {
+        let backup = &settings.backup;
+        let setting = if backup.credentials_dir.is_some() { "backup.credentials_dir" } else { OF_SERVICE };
+        let mut all = vec![(setting, backup.credentials()?)];
+        all.extend(backup.pod_credentials().map(|source| (OF_PODS, source)));
+        Ok(Self { location: storage::location(settings, dir)?, all })
+    }
+
+    fn lives(&self) -> impl Iterator<Item = (&'static str, TokenLife)> {
+        self.all.iter().filter_map(|(setting, source)| Some((*setting, self.location.token_life(&source.current()?)?)))
+    }
+
+    fn tokens(&self) -> Vec<BackupToken> {
+        self.lives()
+            .filter_map(|(setting, life)| Some(BackupToken { setting, from: life.from, until: life.until? }))
+            .collect()
+    }
+
+    /// The problems that no condition reports.
+    fn warnings(&self) -> Vec<String> {
+        let unknown = self.lives().filter(|(_, life)| life.until.is_none()).map(|(setting, _)| {
+            format!("the token in `{setting}` does not state its expiry, so cetcd cannot warn before it expires")
+        });
+        let of_pods = self.all.iter().find(|(setting, _)| *setting == OF_PODS).and_then(|(_, source)| source.current());
+        let objection = of_pods.and_then(|credentials| self.location.objection_to_pod_credentials(&credentials));
+        unknown.chain(objection.map(|reason| format!("cannot use `{OF_PODS}`: {reason}"))).collect()
+    }
+}
+
+/// Gives every instance the condition of the tokens, which follows their rotation.
+pub(crate) fn watch(settings: &Settings, dir: &Path, monitor: &Monitor, started: Timestamp) -> Result<()> {
+    let sources = Sources::of(settings, dir)?;
+    for warning in sources.warnings() {
+        tracing::warn!("{warning}");
+    }
+    monitor.watch_backup_credentials(move |now| expiry::of_backup_tokens(&sources.tokens(), started, now));
+    Ok(())
+}
+
+/// Returns the findings for `cetcd doctor`.
+pub fn warnings(settings: &Settings, dir: &Path, now: Timestamp) -> Result<Vec<String>> {
+    let sources = Sources::of(settings, dir)?;
+    let failing = expiry::of_backup_tokens(&sources.tokens(), now, now).filter(|condition| !condition.holds);
+    Ok(failing.map(|condition| condition.reason.english()).into_iter().chain(sources.warnings()).collect())
+}
