@@ -108,12 +108,17 @@ def server(minio):
 
 @pytest.mark.timeout(900)
 def test_the_guide_brings_back_a_host_from_its_bucket_and_key(server, minio, version, tmp_path):
+    (settings,) = blocks("Prepare", "toml")
+    settings = re.sub(r's3://[^"]+', minio.url(), settings).replace("ACCESS_KEY", ACCESS_KEY).replace("SECRET_KEY", minio.secret)
+    follow_the_guide(server, settings, version, tmp_path)
+
+
+def follow_the_guide(server, settings, version, tmp_path):
+    """Runs every section, with `settings` as the `[backup]` table."""
     operator, api = Operator(server), Sdk(server)
     sizes = {"orders": 3, "payments": 3, "sessions": 1}
     instances = {name: made(server, version, tmp_path / name, size, name=name) for name, size in sizes.items()}
     cetcd(server, "snapshot", "create", "orders", "in-the-data-directory")
-    (settings,) = blocks("Prepare", "toml")
-    settings = re.sub(r's3://[^"]+', minio.url(), settings).replace("ACCESS_KEY", ACCESS_KEY).replace("SECRET_KEY", minio.secret)
     server.config.write_text(f"{server.config.read_text()}\n{settings}")
     assert re.search(r"^backups +ok ", operator.follow("Prepare")["sudo cetcd doctor"], re.MULTILINE)
     cetcd(server, "auth", "enable", "payments", CETCD_ROOT_PASSWORD=PASSWORD)
