@@ -87,6 +87,11 @@ impl Members {
         locked(&self.presented).clone()
     }
 
+    /// The number of members that have certificates.
+    pub fn presenting(&self) -> usize {
+        locked(&self.presented).len()
+    }
+
     /// Ends one member in each of `count` instances at once.
     pub fn kill(&self, count: usize) {
         let ids: Vec<InstanceId> = self.view.instance_ids().into_iter().take(count).collect();

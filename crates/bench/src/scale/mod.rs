@@ -123,8 +123,11 @@ async fn of(count: usize, home: &Path, etcd: Option<&str>) -> Result<Figures> {
     eprintln!("{count} instances: making them");
     let mut service = Service::start(home, etcd).await?;
     let id = service.first_instance().await?;
+    let began = Instant::now();
     service.say(&format!("copy {id} {}", count - 1))?;
     service.hear("copied")?;
+    let (seconds, used) = (began.elapsed().as_secs_f64(), processor_seconds(service.pid())?);
+    eprintln!("{count} instances: made in {seconds:.0} s, with {used:.0} s of the service's CPU time");
     service.stop().await?;
     eprintln!("{count} instances: starting");
     let began = Instant::now();
@@ -200,10 +203,11 @@ impl Service {
         writeln!(input, "{line}").context("the service has ended")
     }
 
-    /// What follows `word` on the next line that begins with it.
+    /// Returns the rest of the next line that begins with `word`. Fails if the service is silent for [`LIMIT`].
     fn hear(&self, word: &str) -> Result<String> {
         loop {
-            let line = self.heard.recv_timeout(LIMIT).with_context(|| format!("{word} was not said"))?;
+            let line =
+                self.heard.recv_timeout(LIMIT).with_context(|| format!("the service did not report \"{word}\""))?;
             if let Some(rest) = line.strip_prefix(word) {
                 return Ok(rest.to_owned());
             }

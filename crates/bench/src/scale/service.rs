@@ -117,10 +117,15 @@ async fn obey(dir: &Path, store: &dyn Store, sealer: &Sealer, members: &Members)
         match words[..] {
             ["copy", id, count] => {
                 let id = InstanceId::parse(id).context("no instance ID")?;
-                copies::make(store, sealer, &id, count.parse()?).await?;
-                // Each gets certificates of its own.
-                while members.presented().len() < 3 * members.view.instance_count() {
+                let count: usize = count.parse()?;
+                copies::make(store, sealer, &id, count).await?;
+                // The controller issues certificates for each copy. Each line of progress renews the caller's timeout.
+                let mut issued = 0;
+                while issued < 3 * (count + 1) {
                     tokio::time::sleep(Duration::from_millis(200)).await;
+                    if std::mem::replace(&mut issued, members.presenting()) < issued {
+                        println!("issued {issued}");
+                    }
                 }
                 copies::keep(dir, &members.presented())?;
                 println!("copied");
