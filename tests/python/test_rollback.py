@@ -163,6 +163,30 @@ def test_cluster_that_wrote_past_the_old_revision_is_reported(server, version, t
 
 
 @pytest.mark.variant
+def test_archive_that_followed_the_rollback_does_not_hide_a_snapshot(server, version, tmp_path):
+    host, stored = Host(server, version, tmp_path), tmp_path / "bucket" / "archive"
+    host.take_image()
+    archive.enable(server, host.id)
+    archive.archived(server, host.id, host.write("new", 200))
+    # Stands for an image whose clients wrote, and whose archiver ran, before the service looked.
+    host.power_off()
+    shutil.copytree(server.data_dir, tmp_path / "caught-up", symlinks=True, ignore=sockets)
+    stored.rename(tmp_path / "archive")
+    host.roll_back(EVERYTHING)
+    host.write("old", 20)
+    taken(host.api, host.id, "good")
+    host.power_off()
+    (tmp_path / "archive").rename(stored)
+    host.roll_back(EVERYTHING, "caught-up")
+    host.loss()
+
+    refused = cetcd(server, "snapshot", "restore", host.id, "--latest", "--replace", code=3)
+    assert "Another history" in refused and "good --replace" in refused
+    cetcd(server, *host.next_command())
+    assert host.is_well() and host.has("old/19")
+
+
+@pytest.mark.variant
 def test_own_restore_and_recovery_raise_no_alarm(server, tmp_path):
     """etcd 3.4 restores without a revision bump."""
     version = installed("v3.4")

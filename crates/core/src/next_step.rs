@@ -179,7 +179,9 @@ impl Situation<'_> {
         // A hibernated instance cannot be restored in place.
         let can_choose = status.history.is_hosted() && instance.spec.cluster.hibernate.is_none();
         let fall = status.history.fall.as_ref().filter(|_| can_choose)?;
-        if outlook.before_fall.is_some_and(|revision| fall.is_undone_by(revision)) {
+        // The archive may have more of the lost writes than that snapshot.
+        let can_compare = outlook.has_archive && fall.snapshot().is_some_and(|name| snapshots.contains(&name));
+        if outlook.before_fall.is_some_and(|revision| can_compare || fall.is_undone_by(revision)) {
             return Some(NextStep::RestoreLostWrites(self.restore_newest()));
         }
         match fall.snapshot().filter(|name| snapshots.contains(name)) {

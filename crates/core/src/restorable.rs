@@ -1,6 +1,7 @@
 //! The one answer to "what can I get back?". Every status, prompt and restore uses it. See `docs/design/recovery.md`.
 
 mod candidates;
+mod fork;
 mod order;
 #[cfg(test)]
 mod tests;
@@ -274,12 +275,20 @@ impl Restorable {
         }
         let [before_fall, after_fall, rejected] = [Standing::Wanted, Standing::Fallen, Standing::Rejected]
             .map(|standing| best(&snapshots, &ends, |place| place.standing == standing));
-        let newest = before_fall.or(after_fall).or(rejected);
+        let forked = before_fall.and_then(|chosen| {
+            let fall = candidates.fall_after(&chosen.1)?;
+            let hidden = best(&snapshots, &ends, |place| fork::may_hide(fall, &chosen.1, place))?;
+            Some(if fork::prefers_hidden(fall, &chosen.1, &hidden.1) { (hidden, chosen) } else { (chosen, hidden) })
+        });
+        let newest = forked.map(|(likely, _)| likely).or(before_fall).or(after_fall).or(rejected);
         let is_after_fall = candidates.fallen.is_some() && before_fall.is_none() && newest.is_some();
 
         let mut found = Omissions { newest, candidates: &candidates, all: Vec::new() };
         if found.standing() == Standing::Rejected {
             found.add(Cause::Rejected, true);
+        }
+        if let Some((_, (other, _))) = forked {
+            found.add(Cause::Conflict(other.clone()), true);
         }
         found.unreadable(sources);
         if archive.is_uploading && archive.unreadable.is_none() && cluster.state.is_down() {
@@ -402,8 +411,11 @@ impl<'a> Omissions<'_, 'a> {
 
     /// Data from after a rollback lacks the lost writes, although its branch is the later one.
     fn lacks(&self, place: &Place<'_>) -> bool {
-        self.standing() != Standing::Wanted
-            || self.newest.is_none_or(|(_, newest)| newest.is_replaced || place.is_after(newest))
+        let Some((_, newest)) = self.newest else { return true };
+        newest.standing != Standing::Wanted
+            || newest.is_replaced
+            || place.is_after(newest)
+            || self.candidates.fall_after(newest).is_some_and(|fall| fork::may_hide(fall, newest, place))
     }
 
     fn unreadable(&mut self, Sources { archive, unlisted, .. }: &Sources<'_>) {

@@ -237,7 +237,9 @@ impl Scenario<'_> {
         if let Some(current) = self.host.record.current.clone() {
             let timelines = self.host.record.summary().timelines;
             let stored = timelines.iter().find(|one| one.id == current.timeline).map(|one| one.reached);
-            let mut reported = self.host.archiver.report.stored;
+            // As in the supervisor, a report about an earlier timeline does not count.
+            let report = Some(&self.host.archiver.report).filter(|report| report.timeline == current.timeline);
+            let mut reported = report.map(|report| report.stored).unwrap_or_default();
             reported.advance(current.start.unwrap_or_default());
             if plan::may_resume(stored.unwrap_or_default(), reported, Some(revision)) == Some(false) {
                 self.host.record.end_timeline();
@@ -247,8 +249,8 @@ impl Scenario<'_> {
         // The controller's watch over the history, which has its own simulation.
         let snapshots = self.world.snapshots.iter().map(|(_, data)| *data);
         let is_later = |data: Data| self.world.writes[data].history == before.history && data > after.data;
-        if self.world.archived().chain(snapshots).any(is_later) {
-            self.host.note_lost_history(&self.world);
+        if let Some(lost) = self.world.archived().chain(snapshots).filter(|data| is_later(*data)).max() {
+            self.host.note_fall(&self.world, self.world.writes[lost].revision, revision);
         }
         // Otherwise they would fork the timeline, which only the digests in real segments reveal.
         self.world.lost.clear();

@@ -59,6 +59,9 @@ pub struct Fall {
     to: i64,
     /// The good snapshot with the highest revision at that time.
     snapshot: Option<String>,
+    /// When it was noticed. Only hosted clusters record this.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    noticed_at: Option<Timestamp>,
 }
 
 impl History {
@@ -103,7 +106,7 @@ impl History {
             let own = self.own(instance, snapshots).into_iter();
             let newer = own.filter(|(own, snapshot)| *own > revision && snapshot.is_good());
             let snapshot = newer.max_by_key(|(own, _)| *own).map(|(_, snapshot)| snapshot.name.clone());
-            self.fall = Some(Fall { from: self.highest, to: revision, snapshot });
+            self.fall = Some(Fall::new(self.highest, revision, snapshot));
         }
         self.highest = self.highest.max(revision);
     }
@@ -113,7 +116,7 @@ impl History {
         let own = self.own(instance, snapshots).into_iter();
         let earlier = own.filter(|(own, snapshot)| *own <= lost && snapshot.is_good() && !self.is_new(snapshot));
         let snapshot = earlier.max_by_key(|(own, _)| *own).map(|(_, snapshot)| snapshot.name.clone());
-        self.fall.get_or_insert(Fall { from: lost, to: lost, snapshot });
+        self.fall.get_or_insert(Fall::new(lost, lost, snapshot));
     }
 
     /// The revision of the last comparison, or 0.
@@ -147,7 +150,7 @@ impl History {
             let is_older =
                 |snapshot: &&Snapshot| !self.is_new(snapshot) || snapshot.fingerprint.as_deref().is_some_and(is_lost);
             let newest = own.filter(is_older).filter(|one| one.is_good()).max_by_key(|one| one.taken_at());
-            self.fall = Some(Fall { from, to: reading.revision, snapshot: newest.map(|one| one.name.clone()) });
+            self.fall = Some(Fall::new(from, reading.revision, newest.map(|one| one.name.clone())));
         } else {
             let own: Vec<&Snapshot> = own.collect();
             // cetcd restarts hosted members itself, so a restart casts no doubt on them.
@@ -209,7 +212,7 @@ impl History {
 
     /// Describes the fall. Empty if there is none.
     pub fn loss(&self) -> Reason {
-        let Some(Fall { from, to, snapshot }) = self.fall.clone() else {
+        let Some(Fall { from, to, snapshot, .. }) = self.fall.clone() else {
             return self.diverged.then_some(Fact::SourceDiverged).into();
         };
         let fact = if to < from { Fact::RevisionFell { from, to } } else { Fact::HistoryReplaced { revision: from } };
@@ -310,7 +313,7 @@ mod tests {
         let (mut instance, mut stored, good) = (attached(), History::default(), taken("p", 100));
         for revision in [1, 500] {
             observe(&mut stored, &instance, &[&good], revision, 200);
-            assert_eq!(stored.fall, Some(Fall { from: 7, to: 1, snapshot: Some(good.name.clone()) }));
+            assert_eq!(stored.fall, Some(Fall::new(7, 1, Some(good.name.clone()))));
         }
         instance.spec.requests.rebuilds_accepted += 1;
         // The clock was set back to before the snapshot.
@@ -319,7 +322,7 @@ mod tests {
             assert_eq!(stored.fall, None);
         }
         observe(&mut stored, &instance, &[&good], 2, 52);
-        assert_eq!(stored.fall, Some(Fall { from: 3, to: 2, snapshot: None }));
+        assert_eq!(stored.fall, Some(Fall::new(3, 2, None)));
     }
 
     #[test]

@@ -2,11 +2,15 @@
 
 use super::{
     Choice, Sources,
+    fork::Suspicion,
     order::{Place, Standing},
 };
-use crate::backup::{
-    Branch, Snapshot,
-    timeline::{Point, Span, TimelineSummary},
+use crate::{
+    backup::{
+        Branch, Snapshot,
+        timeline::{Point, Span, TimelineSummary, is_watched},
+    },
+    external::history::Fall,
 };
 
 /// A choice, with its place in the instance's history.
@@ -32,11 +36,11 @@ impl<'a> Candidates<'a> {
         let (contents, mut place) = (snapshot.contents.as_ref()?, Place::of_snapshot(snapshot)?);
         let cluster = self.sources.cluster;
         place.standing = self.standing(&place, place.branch);
+        let source = cluster.ancestry.sources().find(|source| source.object == snapshot.object);
+        place.is_source = source.is_some_and(|source| source.moment.is_none());
         // Restoring a safety backup undoes the restore that took it.
-        place.is_replaced &= cluster.ancestry.sources().all(|source| source.object != snapshot.object);
-        if cluster.fall.as_ref().is_some_and(|fall| fall.precedes(snapshot))
-            && place.branch.zip(self.fallen).is_some_and(|(own, fallen)| own.id == Branch::without_loss(fallen))
-        {
+        place.is_replaced &= source.is_none();
+        if self.fall_after(&place).is_some_and(|fall| fall.precedes(snapshot)) {
             place.standing = place.standing.max(Standing::Fallen);
         }
         let (name, time, version) = (snapshot.name.clone(), snapshot.taken_at(), contents.version.clone());
@@ -62,7 +66,16 @@ impl<'a> Candidates<'a> {
             let last = same.chain(place.branch).max_by_key(|branch| branch.number);
             place.standing = self.standing(&place, place.branch).min(self.standing(&place, last));
         }
+        if let Some(fall) = self.fall_after(&place) {
+            place.suspicion = Suspicion::of(fall, point, is_watched(&timeline.id));
+        }
         (Choice::Archive { timeline: timeline.id.clone(), point }, place)
+    }
+
+    /// The unaccepted fall that ended the branch of `place`.
+    pub fn fall_after(&self, place: &Place<'_>) -> Option<&'a Fall> {
+        let has_ended = place.branch?.id == Branch::without_loss(self.fallen?);
+        self.sources.cluster.fall.as_ref().filter(|_| has_ended)
     }
 
     pub fn end(&self, timeline: &'a TimelineSummary, ranges: &[Span]) -> Option<Candidate<'a>> {

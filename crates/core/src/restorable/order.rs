@@ -2,6 +2,7 @@
 
 use jiff::Timestamp;
 
+use super::fork::Suspicion;
 use crate::backup::{
     Branch, Origin, Snapshot,
     timeline::{Point, TimelineSummary, is_watched},
@@ -25,10 +26,13 @@ pub(super) struct Place<'a> {
     pub revision: i64,
     /// Whether a restore replaced this data on purpose.
     pub is_replaced: bool,
+    /// Whether a restore installed this data. It wins a tie, because a rollback can give other data the same position.
+    pub is_source: bool,
     /// The Raft index, or 0 if it is unknown.
     pub index: u64,
     pub standing: Standing,
-    time: Timestamp,
+    pub suspicion: Suspicion,
+    pub time: Timestamp,
 }
 
 impl<'a> Place<'a> {
@@ -39,7 +43,9 @@ impl<'a> Place<'a> {
             cluster_id: Some(contents.cluster_id),
             revision: contents.revision,
             is_replaced: matches!(snapshot.origin, Origin::BeforeRestore { .. }),
+            is_source: false,
             standing: Standing::Wanted,
+            suspicion: Suspicion::None,
             index: contents.position.as_ref().map_or(0, |position| position.index),
             time: snapshot.taken_at(),
         })
@@ -48,7 +54,8 @@ impl<'a> Place<'a> {
     pub fn in_timeline(timeline: &'a TimelineSummary, Point { time, index, revision }: Point) -> Self {
         let (branch, cluster_id) = (timeline.branch.as_ref(), timeline.cluster_id);
         let index = if is_watched(&timeline.id) { 0 } else { index };
-        Self { branch, cluster_id, revision, is_replaced: false, standing: Standing::Wanted, index, time }
+        let (standing, suspicion) = (Standing::Wanted, Suspicion::None);
+        Self { branch, cluster_id, revision, is_replaced: false, is_source: false, standing, suspicion, index, time }
     }
 
     pub fn is_same_branch(&self, other: &Self) -> bool {
@@ -63,11 +70,11 @@ impl<'a> Place<'a> {
     pub fn is_after(&self, other: &Self) -> bool {
         if self.is_same_branch(other) && self.index > 0 && other.index > 0 {
             // The archive's revision is only a lower bound, but its index is exact.
-            return self.index > other.index;
+            return (self.index, self.is_source) > (other.index, other.is_source);
         }
         match (self.branch, other.branch) {
             (Some(own), Some(their)) if own.id != their.id && own.number != their.number => own.number > their.number,
-            (Some(_), Some(_)) => self.revision > other.revision,
+            (Some(_), Some(_)) => (self.revision, self.is_source) > (other.revision, other.is_source),
             // A timeline whose bases are all gone.
             _ if self.cluster_id.is_none() => self.revision > other.revision || self.time > other.time,
             (Some(_), None) if self.cluster_id != other.cluster_id => true,

@@ -106,6 +106,7 @@ impl Host {
         (self.status.cluster_id, self.status.quorum) = (Some(id), QuorumState::Held);
         self.status.revision = revision;
         self.status.conditions.clear();
+        self.status.history.forget_revisions();
     }
 
     pub fn lose_cluster(&mut self, world: &World) {
@@ -130,6 +131,15 @@ impl Host {
 
     pub fn note_lost_history(&mut self, world: &World) {
         self.status.conditions = vec![Condition::new(ConditionKind::HistoryKept, false, Reason::default(), world.now)];
+    }
+
+    pub fn note_fall(&mut self, world: &World, from: i64, to: i64) {
+        self.note_lost_history(world);
+        // The marks of the last round are from before the rollback.
+        let (now, history) = (self.now(world), &mut self.status.history);
+        history.highest = from;
+        history.saw(to, &self.instance, &[]);
+        history.date_fall(now + MARK_EVERY);
     }
 
     /// Lets clients write, and the archiver read and upload. With `purges`, etcd drops the new entries before they are read.

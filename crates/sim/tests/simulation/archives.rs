@@ -26,6 +26,16 @@ fn size_limit_keeps_the_newest_data_after_a_rollback() {
 }
 
 #[test]
+fn rollback_to_the_end_of_the_archive_hides_no_snapshot() {
+    archives::run(870_000_751, Bug::None, &mut Counts::default()).unwrap();
+}
+
+#[test]
+fn rollback_to_the_start_of_a_timeline_ends_it() {
+    archives::run(870_001_329, Bug::None, &mut Counts::default()).unwrap();
+}
+
+#[test]
 fn writes_from_before_the_first_timeline_are_no_conflict() {
     archives::run(870_000_182, Bug::None, &mut Counts::default()).unwrap();
 }

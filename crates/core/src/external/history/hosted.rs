@@ -1,6 +1,8 @@
 //! The history of a cluster that cetcd hosts. Its members keep their IDs when their disks are rolled back, and cetcd's own
 //! operations may lower the revision. See `docs/design/rollbacks.md`.
 
+use std::cmp::Ordering;
+
 use jiff::{SignedDuration, Timestamp};
 use serde::{Deserialize, Serialize};
 
@@ -128,9 +130,9 @@ impl History {
 
     /// Records when a fall was first seen. Call it after [`saw`](Self::saw) and [`compare`](Self::compare).
     pub fn date_fall(&mut self, now: Timestamp) {
-        if let Some(hosted) = self.hosted.as_mut().filter(|_| self.fall.is_some()) {
-            hosted.fell_at.get_or_insert(now);
-        }
+        let Some(fall) = &mut self.fall else { return };
+        let at = self.hosted.as_mut().map_or(now, |hosted| *hosted.fell_at.get_or_insert(now));
+        fall.noticed_at.get_or_insert(at);
     }
 
     /// Whether both belong to one history, so that a reading for the one is valid for the other.
@@ -172,6 +174,25 @@ impl History {
 }
 
 impl Fall {
+    pub(super) fn new(from: i64, to: i64, snapshot: Option<String>) -> Self {
+        Self { from, to, snapshot, noticed_at: None }
+    }
+
+    /// The cluster's revision when the fall was noticed.
+    pub fn noticed_revision(&self) -> i64 {
+        self.to
+    }
+
+    /// Compares that revision with the lost one. It is lower unless clients had written past the loss.
+    pub fn progress(&self) -> Ordering {
+        self.to.cmp(&self.from)
+    }
+
+    /// Whether the fall is known to have been noticed at or before `time`.
+    pub fn was_noticed_by(&self, time: Timestamp) -> bool {
+        self.noticed_at.is_some_and(|at| at <= time)
+    }
+
     /// The good snapshot with the newest of the lost writes.
     pub fn snapshot(&self) -> Option<&str> {
         self.snapshot.as_deref()

@@ -36,6 +36,12 @@ fn restore_rejects_the_data_after_its_source() {
 }
 
 #[test]
+fn restored_snapshot_wins_a_tie_with_a_timeline() {
+    let all = [snapshot(1, 1, 5)];
+    assert_eq!(verdict(&of(&all, &archive(&[(1, &[(1, 5)], 5)]), &lost(&[&restore(&all[0], 2)]))), "p-1");
+}
+
+#[test]
 fn restore_rejects_a_change_that_kept_the_revision() {
     let mut all = [snapshot(1, 1, 5), snapshot(2, 1, 5)];
     all[1].contents.as_mut().unwrap().position.as_mut().unwrap().index += 1;
@@ -108,4 +114,40 @@ fn snapshot_from_before_the_loss_was_noticed_is_not_latest() {
     let loss = r#"{"last_loss": {"branch": "1-0-0-1", "fall": {"from": 46, "to": 60, "snapshot": "p-1"}}}"#;
     let cluster = Cluster::new(State::Deleted).with(serde_json::from_str(loss).unwrap());
     assert_eq!(verdict(&of(&all, &ArchiveSummary::default(), &cluster)), "p-1");
+}
+
+/// The verdict and the alternative after a fall between two revisions, which was noticed at second `noticed`.
+fn after_rollback(snapshots: &[Snapshot], mut archive: ArchiveSummary, [from, to]: [i64; 2], noticed: i64) -> String {
+    for timeline in &mut archive.timelines {
+        timeline.branch = Some(Branch { number: 1, id: "1-0-0-0".to_owned() });
+    }
+    let snapshots: Vec<_> = snapshots.iter().map(|one| renamed(one.clone(), "1-0-0-0")).collect();
+    let fall = serde_json::from_value(serde_json::json!({"from": from, "to": to, "noticed_at": at(noticed)})).unwrap();
+    let cluster = Cluster { fallen: Some("1-0-0-1".to_owned()), fall, ..Cluster::new(State::RolledBack) };
+    let found = of(&snapshots, &archive, &cluster);
+    format!("{}, or {}", verdict(&found), short(found.alternatives().next()))
+}
+
+#[test]
+fn timeline_that_followed_a_rollback_does_not_hide_lost_writes() {
+    let (mut all, log) = ([snapshot(20, 1, 20)], archive(&[(1, &[(1, 40)], 40)]));
+    assert_eq!(after_rollback(&all, log.clone(), [20, 10], 30), "p-20 conflict, or 1@40");
+    assert_eq!(after_rollback(&all, log.clone(), [20, 35], 35), "p-20 conflict, or 1@40");
+    // Health checks raise the index without a write.
+    let mut idle = log.clone();
+    (idle.spans[0].to.revision, idle.timelines[0].reached.revision) = (10, 10);
+    assert_eq!(after_rollback(&all, idle, [20, 10], 50), "p-20 conflict, or 1@10");
+    let restarted = archive(&[(1, &[(1, 25)], 25), (1, &[(10, 40)], 40)]);
+    assert_eq!(after_rollback(&all, restarted, [25, 10], 30), "1@25 conflict, or 2@40");
+    all[0].note(Finding::Unusable(TroubleKind::Missing, String::new()), at(50));
+    assert_eq!(after_rollback(&all, log, [20, 10], 30), "1@40 snapshot_missing, or nothing");
+}
+
+#[test]
+fn timeline_from_before_a_rollback_stays_the_first_choice() {
+    let (all, log) = ([snapshot(20, 1, 20)], archive(&[(1, &[(1, 40)], 40)]));
+    assert_eq!(after_rollback(&all, log.clone(), [20, 10], 50), "1@40, or nothing");
+    // Clients had written past its end, or the clock was rolled back too.
+    assert_eq!(after_rollback(&all, log.clone(), [20, 45], 50), "1@40 conflict, or p-20");
+    assert_eq!(after_rollback(&all, log, [20, 10], 11), "1@40 conflict, or p-20");
 }

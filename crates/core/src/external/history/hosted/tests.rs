@@ -210,6 +210,6 @@ fn next_step_restores_lost_writes_if_a_backup_has_them() {
     assert_eq!(step(&cluster, &["p-100"], Some(101)), Some(restore(None)));
     assert_eq!(step(&cluster, &["older"], Some(50)), Some(NextStep::AcceptLoss));
     // A snapshot of the new history may have the highest revision.
-    cluster.status.history.fall = Some(Fall { from: 101, to: 500, snapshot: Some("p-100".to_owned()) });
+    cluster.status.history.fall = Some(Fall::new(101, 500, Some("p-100".to_owned())));
     assert_eq!(step(&cluster, &["later", "p-100"], Some(600)), Some(restore(Some("p-100"))));
 }
