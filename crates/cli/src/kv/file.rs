@@ -171,7 +171,11 @@ mod tests {
 
     #[test]
     fn the_buffer_may_end_at_any_byte() {
-        let text = r#"{"count":12.5,"more":false,"kvs":[{"key":"YQ=="}]}[{"Key":"\ud83d\ude80","Value":"订"}]"#;
+        let text = concat!(
+            r#"{"count":12.5,"more":false,"kvs":[{"key":"YQ==","#,
+            "\n",
+            r#""version":-1e+2,"lease":7.5E3}]}[{"Key":"\ud83d\ude80","Value":"订"}]"#
+        );
         let first_read = (1 << 20) + (64 << 10);
         for cut in 0..text.len() {
             assert_eq!(keys(&(" ".repeat(first_read - cut) + text)), keys(text), "{cut}");

@@ -54,6 +54,10 @@ impl<R: Read> Cursor<R> {
                     return Ok(value);
                 }
                 Some(Err(error)) if !error.is_eof() => {
+                    // The parser reports a number that is cut after `-`, `.` or `e` as invalid, not as incomplete.
+                    if is_at_end(self.rest(), &error) && self.read_more()? {
+                        continue;
+                    }
                     let message = error.to_string();
                     let message = message.rsplit_once(" at line ").map_or(&*message, |(start, _)| start);
                     return Err(self.invalid(message, error.line(), error.column()));
@@ -136,6 +140,11 @@ impl<R: Read> Cursor<R> {
         let message = format!("{problem} at line {} column {column}", self.place.0 + line);
         anyhow!("{}; {}", cetcd_text::explain_syntax(&message, self.rest(), line), self.forms)
     }
+}
+
+fn is_at_end(text: &str, error: &serde_json::Error) -> bool {
+    let last_line = text.rsplit_once('\n').map_or(text, |(_, last)| last);
+    error.line() > text.matches('\n').count() && error.column() >= last_line.len()
 }
 
 fn incomplete() -> Error {
