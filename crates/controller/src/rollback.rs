@@ -6,7 +6,7 @@ use cetcd_archive::record;
 use cetcd_cluster::{ClusterReader, Target};
 use cetcd_core::{
     Backoff, Instance,
-    backup::{Snapshot, ancestry::Ancestry},
+    backup::{Branch, Snapshot, ancestry::Ancestry},
     clock::is_over,
     external::{
         fingerprint::{Fingerprint, Reading},
@@ -73,11 +73,13 @@ impl RollbackCheck {
         // Repairs continue while the store is unavailable, and the store logs its own failures.
         let (mut recorded, ancestry) = (records.snapshots().await.ok()?, records.ancestry().await.ok()?);
         recorded.retain(|snapshot| !ancestry.abandons(snapshot.branch()));
-        let archive = archived(world, instance, &ancestry).await.ok()?;
+        let branch = Branch::id_of(instance, status, cluster_id);
+        let archive = archived(world, instance, &ancestry, &branch).await.ok()?;
         let snapshots = borrowed(&recorded);
         let mut history = self.history.take().unwrap_or_else(|| Box::new(status.history.clone()));
         let evidence = Evidence { snapshots: &snapshots, archive: &archive };
-        let can_judge = history.follow(instance, status, observed, evidence, now) && history.fall.is_none();
+        let is_steady = history.follow(instance, status, observed, evidence, now);
+        let can_judge = is_steady && history.fall.is_none();
         self.running.take_if(|running| !can_judge || !running.history.is_same_history(&history));
 
         let voters = || observed.members.iter().filter(|member| serves(member, cluster_id));
@@ -88,14 +90,16 @@ impl RollbackCheck {
         let probed = voters().filter_map(|member| Some(member.serving()?.revision)).max();
         self.was_watched &= probed.is_some() && self.served_at.is_some_and(|at| !is_over(at, LONGEST_PAUSE, now));
         self.served_at = probed.map(|_| now);
-        let revision = match probed.filter(|_| can_judge) {
-            // The members may lag, or a backup may be newer than the probes.
-            Some(low) if low < history.highest => {
-                Box::pin(revision::read(world.reader.as_ref(), cluster_id, &targets(), history.highest)).await
+        let targets = &targets;
+        // The members may lag, or a backup may be newer than the probes.
+        let confirmed = |expected: Option<i64>| async move {
+            let (low, expected) = probed.zip(expected)?;
+            if low >= expected {
+                return Some(low);
             }
-            revision => revision,
+            Box::pin(revision::read(world.reader.as_ref(), cluster_id, &targets(), expected)).await
         };
-        if let Some(revision) = revision {
+        if let Some(revision) = confirmed(can_judge.then_some(history.highest)).await {
             history.saw(revision, instance, &snapshots);
             self.finish_comparison(&mut history, instance, now);
             history.date_fall(now);
@@ -108,6 +112,9 @@ impl RollbackCheck {
                 let (history, snapshots) = (History::clone(&history), recorded.clone());
                 (self.running, self.was_watched) = (Some(Box::new(Comparison { history, snapshots, reading })), true);
             }
+        }
+        if let Some(revision) = confirmed(history.doubtful_end(&archive).filter(|_| is_steady)).await {
+            history.compare_ends(&archive, revision);
         }
         let is_due = status.history.is_outdated_by(&history, instance, &snapshots, now);
         Some(Checked { history: self.history.insert(history), is_due })
@@ -148,15 +155,14 @@ fn borrowed(snapshots: &[Arc<Snapshot>]) -> Vec<&Snapshot> {
     snapshots.iter().map(Arc::as_ref).collect()
 }
 
-async fn archived(world: &World, instance: &Instance, ancestry: &Ancestry) -> Result<Vec<Archived>> {
+async fn archived(world: &World, instance: &Instance, ancestry: &Ancestry, branch: &str) -> Result<Vec<Archived>> {
     if instance.spec.meta.archive_days.is_none() {
         return Ok(Vec::new());
     }
     let found = record::get(world.store.as_ref(), &instance.id).await?;
     let mut summary = found.map(|found| found.value.summary()).unwrap_or_default();
     summary.keep_only(|timeline| !ancestry.abandons(timeline.branch.as_ref()));
-    let spans = summary.spans.iter();
-    Ok(spans.map(|span| Archived { from: span.from.time, to: span.to.time, revision: span.to.revision }).collect())
+    Ok(Archived::spans_of(&summary, branch))
 }
 
 /// Returns the reading of a voter that has the `earlier` writes, or of any voter if all lack them. Members that merely

@@ -276,9 +276,9 @@ impl Restorable {
         let [before_fall, after_fall, rejected] = [Standing::Wanted, Standing::Fallen, Standing::Rejected]
             .map(|standing| best(&snapshots, &ends, |place| place.standing == standing));
         let forked = before_fall.and_then(|chosen| {
-            let fall = candidates.fall_after(&chosen.1)?;
-            let hidden = best(&snapshots, &ends, |place| fork::may_hide(fall, &chosen.1, place))?;
-            Some(if fork::prefers_hidden(fall, &chosen.1, &hidden.1) { (hidden, chosen) } else { (chosen, hidden) })
+            let rollback = candidates.rollback_after(&chosen.1)?;
+            let hidden = best(&snapshots, &ends, |place| rollback.may_hide(&chosen.1, place))?;
+            Some(if rollback.prefers_hidden(&chosen.1, &hidden.1) { (hidden, chosen) } else { (chosen, hidden) })
         });
         let newest = forked.map(|(likely, _)| likely).or(before_fall).or(after_fall).or(rejected);
         let is_after_fall = candidates.fallen.is_some() && before_fall.is_none() && newest.is_some();
@@ -415,7 +415,7 @@ impl<'a> Omissions<'_, 'a> {
         newest.standing != Standing::Wanted
             || newest.is_replaced
             || place.is_after(newest)
-            || self.candidates.fall_after(newest).is_some_and(|fall| fork::may_hide(fall, newest, place))
+            || self.candidates.rollback_after(newest).is_some_and(|rollback| rollback.may_hide(newest, place))
     }
 
     fn unreadable(&mut self, Sources { archive, unlisted, .. }: &Sources<'_>) {

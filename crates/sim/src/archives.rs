@@ -254,7 +254,9 @@ impl Scenario<'_> {
         }
         // Otherwise they would fork the timeline, which only the digests in real segments reveal.
         self.world.lost.clear();
-        self.keeper(0).run()
+        self.keeper(0).run()?;
+        self.host.compare_ends(&self.world);
+        Ok(())
     }
 
     fn keeper(&mut self, crashes: u64) -> Keeper<'_> {
@@ -287,6 +289,7 @@ impl Scenario<'_> {
         }
         self.host.supervise();
         self.keeper(if has_faults { 15 } else { 0 }).run()?;
+        self.host.compare_ends(&self.world);
         if self.world.rng.chance(200) {
             self.back_up()?;
         }

@@ -42,6 +42,12 @@ impl Branch {
         self.id == id || (self.shares_cluster(id) && self.loss().is_some() && self.loss() == loss_of(id))
     }
 
+    /// Whether the loss that the history `id` follows came after it. A forced recovery may lie between the two.
+    pub fn precedes_loss(&self, id: &str) -> bool {
+        let accepted = self.id.strip_suffix("-0").and_then(last_number);
+        self.shares_cluster(id) && accepted.is_some() && accepted == loss_of(id)
+    }
+
     /// The branch for a new copy of the history `id`. It is never before the branch of a `known` copy.
     pub fn next<'a>(id: String, known: impl IntoIterator<Item = &'a Self>) -> Self {
         let last = known.into_iter().max_by_key(|branch| (branch.number, branch.id != id));
@@ -50,7 +56,11 @@ impl Branch {
 }
 
 fn loss_of(id: &str) -> Option<u64> {
-    id.strip_suffix("-1")?.rsplit('-').next()?.parse().ok()
+    last_number(id.strip_suffix("-1")?)
+}
+
+fn last_number(text: &str) -> Option<u64> {
+    text.rsplit('-').next()?.parse().ok()
 }
 
 /// The place of a snapshot in its instance's history, apart from its revision.

@@ -3,7 +3,7 @@
 
 mod hosted;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use jiff::{SignedDuration, Timestamp};
 use serde::{Deserialize, Serialize};
@@ -62,6 +62,12 @@ pub struct Fall {
     /// When it was noticed. Only hosted clusters record this.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     noticed_at: Option<Timestamp>,
+    /// The last revisions of the archive's spans that the cluster was seen to be behind. Those spans have the lost history.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    lost_ends: BTreeSet<i64>,
+    /// Whether the cluster had reached the end of another span of the earlier branch. That span may have either history.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    has_reached_an_end: bool,
 }
 
 impl History {

@@ -2,15 +2,12 @@
 
 use super::{
     Choice, Sources,
-    fork::Suspicion,
+    fork::Rollback,
     order::{Place, Standing},
 };
-use crate::{
-    backup::{
-        Branch, Snapshot,
-        timeline::{Point, Span, TimelineSummary, is_watched},
-    },
-    external::history::Fall,
+use crate::backup::{
+    Branch, Snapshot,
+    timeline::{Point, Span, TimelineSummary, is_watched},
 };
 
 /// A choice, with its place in the instance's history.
@@ -40,7 +37,7 @@ impl<'a> Candidates<'a> {
         place.is_source = source.is_some_and(|source| source.moment.is_none());
         // Restoring a safety backup undoes the restore that took it.
         place.is_replaced &= source.is_none();
-        if self.fall_after(&place).is_some_and(|fall| fall.precedes(snapshot)) {
+        if self.rollback_after(&place).and_then(|rollback| rollback.fall).is_some_and(|fall| fall.precedes(snapshot)) {
             place.standing = place.standing.max(Standing::Fallen);
         }
         let (name, time, version) = (snapshot.name.clone(), snapshot.taken_at(), contents.version.clone());
@@ -66,16 +63,17 @@ impl<'a> Candidates<'a> {
             let last = same.chain(place.branch).max_by_key(|branch| branch.number);
             place.standing = self.standing(&place, place.branch).min(self.standing(&place, last));
         }
-        if let Some(fall) = self.fall_after(&place) {
-            place.suspicion = Suspicion::of(fall, point, is_watched(&timeline.id));
+        if let Some(rollback) = self.rollback_after(&place) {
+            place.suspicion = rollback.suspicion(point, is_watched(&timeline.id));
         }
         (Choice::Archive { timeline: timeline.id.clone(), point }, place)
     }
 
-    /// The unaccepted fall that ended the branch of `place`.
-    pub fn fall_after(&self, place: &Place<'_>) -> Option<&'a Fall> {
-        let has_ended = place.branch?.id == Branch::without_loss(self.fallen?);
-        self.sources.cluster.fall.as_ref().filter(|_| has_ended)
+    /// The unaccepted loss that followed the branch of `place`.
+    pub fn rollback_after(&self, place: &Place<'_>) -> Option<Rollback<'a>> {
+        let cluster = self.sources.cluster;
+        let (fall, is_down) = (cluster.fall.as_ref(), cluster.state.is_down());
+        (place.branch?.precedes_loss(self.fallen?) && (fall.is_some() || is_down)).then_some(Rollback { fall, is_down })
     }
 
     pub fn end(&self, timeline: &'a TimelineSummary, ranges: &[Span]) -> Option<Candidate<'a>> {

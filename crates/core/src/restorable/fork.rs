@@ -16,35 +16,49 @@ pub(super) enum Suspicion {
     Likely,
 }
 
-impl Suspicion {
-    /// Judges a point of a timeline of the branch that `fall` ended.
-    pub fn of(fall: &Fall, point: Point, is_watched: bool) -> Self {
+/// The known facts about a loss that the owner has not accepted.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Rollback<'a> {
+    /// Absent if only the backups show the loss, because the store is older than its report.
+    pub fall: Option<&'a Fall>,
+    /// Whether the cluster is down, so that it can no longer be compared with the archive.
+    pub is_down: bool,
+}
+
+impl Rollback<'_> {
+    /// Judges a point of a timeline of the branch that the loss ended.
+    pub fn suspicion(self, point: Point, is_watched: bool) -> Suspicion {
+        let Some(fall) = self.fall else { return Suspicion::Possible };
         if is_watched {
             // A watch has exact revisions, and the lost history never reached this one.
             let has_followed = fall.progress().is_gt() && point.revision >= fall.noticed_revision();
-            return if has_followed { Self::Likely } else { Self::None };
+            return if has_followed { Suspicion::Likely } else { Suspicion::None };
         }
         match point.revision.cmp(&fall.noticed_revision()) {
-            _ if fall.was_noticed_by(point.time) => Self::Likely,
-            Ordering::Greater => Self::None,
+            _ if fall.was_noticed_by(point.time) => Suspicion::Likely,
+            Ordering::Greater if fall.has_lost_end(point.revision) => Suspicion::None,
+            // The time may come from a wrong clock.
+            Ordering::Greater if self.is_down || fall.has_reached_an_end() => Suspicion::Possible,
+            Ordering::Greater => Suspicion::None,
             // Clients have written past the loss, so both histories may have this revision.
-            Ordering::Less if fall.progress().is_ge() => Self::Possible,
-            Ordering::Less | Ordering::Equal => Self::Likely,
+            Ordering::Less if fall.progress().is_ge() => Suspicion::Possible,
+            Ordering::Less | Ordering::Equal => Suspicion::Likely,
         }
     }
-}
 
-/// Whether `other` may have lost writes that `chosen` lacks, whatever their positions are.
-pub(super) fn may_hide(fall: &Fall, chosen: &Place<'_>, other: &Place<'_>) -> bool {
-    other.suspicion < chosen.suspicion
-        && other.standing == Standing::Wanted
-        && other.is_same_branch(chosen)
-        && !other.is_replaced
-        && other.revision > fall.last_kept()
-}
+    /// Whether `other` may have lost writes that `chosen` lacks, whatever their positions are.
+    pub fn may_hide(self, chosen: &Place<'_>, other: &Place<'_>) -> bool {
+        other.suspicion < chosen.suspicion
+            && other.standing == Standing::Wanted
+            && other.is_same_branch(chosen)
+            && !other.is_replaced
+            && self.fall.is_none_or(|fall| other.revision > fall.last_kept())
+    }
 
-/// Whether the `hidden` copy is the better guess. If its time is after the report of the loss, a clock was wrong, and only
-/// the revisions count.
-pub(super) fn prefers_hidden(fall: &Fall, chosen: &Place<'_>, hidden: &Place<'_>) -> bool {
-    chosen.suspicion == Suspicion::Likely && (!fall.was_noticed_by(hidden.time) || chosen.revision < hidden.revision)
+    /// Whether the `hidden` copy is the better guess. If its time is after the report of the loss, a clock was wrong, and
+    /// only the revisions count.
+    pub fn prefers_hidden(self, chosen: &Place<'_>, hidden: &Place<'_>) -> bool {
+        let is_misdated = self.fall.is_some_and(|fall| fall.was_noticed_by(hidden.time));
+        chosen.suspicion == Suspicion::Likely && (!is_misdated || chosen.revision < hidden.revision)
+    }
 }

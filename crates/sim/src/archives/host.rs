@@ -11,6 +11,7 @@ use cetcd_core::{
     Instance, InstanceId, Status,
     backup::{Branch, Contents, Origin, Position, Snapshot},
     condition::{Condition, ConditionKind},
+    external::history::Archived,
     instance::Spec,
     reason::Reason,
     recovery::{QuorumLoss, QuorumState},
@@ -140,6 +141,14 @@ impl Host {
         history.highest = from;
         history.saw(to, &self.instance, &[]);
         history.date_fall(now + MARK_EVERY);
+    }
+
+    /// Does the controller's part after a fall: it compares the cluster with the ends of the archive.
+    pub fn compare_ends(&mut self, world: &World) {
+        let Some(cluster) = self.cluster else { return };
+        let branch = Branch::id_of(&self.instance, &self.status, cluster.id);
+        let spans = Archived::spans_of(&self.record.summary(), &branch);
+        self.status.history.compare_ends(&spans, world.writes[cluster.data].revision);
     }
 
     /// Lets clients write, and the archiver read and upload. With `purges`, etcd drops the new entries before they are read.

@@ -1,18 +1,26 @@
 //! The history of a cluster that cetcd hosts. Its members keep their IDs when their disks are rolled back, and cetcd's own
 //! operations may lower the revision. See `docs/design/rollbacks.md`.
 
-use std::cmp::Ordering;
+use std::{cmp::Ordering, collections::BTreeSet};
 
 use jiff::{SignedDuration, Timestamp};
 use serde::{Deserialize, Serialize};
 
 use super::{Fall, Fingerprint, History, Reading};
-use crate::{Instance, Status, backup::Snapshot, clock::is_over, divergence, observed::Observed};
+use crate::{
+    Instance, Status,
+    backup::{Branch, Snapshot, timeline::ArchiveSummary},
+    clock::is_over,
+    divergence,
+    observed::Observed,
+};
 
 /// How often a rising revision causes a write of the status. Thousands of busy instances share one store.
 const STORE_EVERY: SignedDuration = SignedDuration::from_mins(15);
 /// etcd reads every later revision to serve a watch from an old one, and blocks writes meanwhile.
 const MAX_WATCHED_REVISIONS: i64 = 10_000;
+/// Bounds the size of a [`Fall`]. The lowest ends are dropped.
+const MAX_LOST_ENDS: usize = 64;
 
 /// The part of a [`History`] that only a hosted cluster has.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -39,6 +47,23 @@ pub struct Archived {
     pub to: Timestamp,
     /// A lower bound of the revision at its end.
     pub revision: i64,
+    /// Whether it has the branch that the cluster would have without a reported loss.
+    pub is_before_loss: bool,
+}
+
+impl Archived {
+    /// The spans of `archive`. `branch` is the ID of the cluster's present branch.
+    pub fn spans_of(archive: &ArchiveSummary, branch: &str) -> Vec<Self> {
+        let branch = Branch::without_loss(branch);
+        let own = || archive.timelines.iter().filter(|one| one.branch.as_ref().is_some_and(|own| own.id == branch));
+        let spans = archive.spans.iter().map(|span| Self {
+            from: span.from.time,
+            to: span.to.time,
+            revision: span.to.revision,
+            is_before_loss: own().any(|timeline| timeline.id == span.timeline),
+        });
+        spans.collect()
+    }
 }
 
 /// The backups of an instance. They may be newer than its status, if the store was rolled back too.
@@ -135,6 +160,22 @@ impl History {
         fall.noticed_at.get_or_insert(at);
     }
 
+    /// The highest end in `archive` that may still be from after the fall.
+    pub fn doubtful_end(&self, archive: &[Archived]) -> Option<i64> {
+        self.fall.as_ref()?.doubtful_ends(archive).max()
+    }
+
+    /// Compares those ends with a `revision` that was read after them. Unlike their times, this needs no clock.
+    pub fn compare_ends(&mut self, archive: &[Archived], revision: i64) {
+        let Some(fall) = &mut self.fall else { return };
+        let (lost, reached): (Vec<i64>, Vec<i64>) = fall.doubtful_ends(archive).partition(|end| *end > revision);
+        fall.has_reached_an_end |= !reached.is_empty();
+        fall.lost_ends.extend(lost);
+        while fall.lost_ends.len() > MAX_LOST_ENDS {
+            fall.lost_ends.pop_first();
+        }
+    }
+
     /// Whether both belong to one history, so that a reading for the one is valid for the other.
     pub fn is_same_history(&self, other: &Self) -> bool {
         (self.hosted, self.accepted, self.began_at) == (other.hosted, other.accepted, other.began_at)
@@ -175,7 +216,22 @@ impl History {
 
 impl Fall {
     pub(super) fn new(from: i64, to: i64, snapshot: Option<String>) -> Self {
-        Self { from, to, snapshot, noticed_at: None }
+        Self { from, to, snapshot, noticed_at: None, lost_ends: BTreeSet::new(), has_reached_an_end: false }
+    }
+
+    fn doubtful_ends(&self, archive: &[Archived]) -> impl Iterator<Item = i64> {
+        let ends = archive.iter().filter(|span| span.is_before_loss).map(|span| span.revision);
+        ends.filter(|end| *end > self.to && !self.has_lost_end(*end))
+    }
+
+    /// Whether a span of the archive that ends at `revision` was shown to have the lost history.
+    pub fn has_lost_end(&self, revision: i64) -> bool {
+        self.lost_ends.contains(&revision)
+    }
+
+    /// Whether the cluster had reached the end of a span of the earlier branch before the two were compared.
+    pub fn has_reached_an_end(&self) -> bool {
+        self.has_reached_an_end
     }
 
     /// The cluster's revision when the fall was noticed.

@@ -1,7 +1,10 @@
 //! "Latest" after restores, accepted losses and abandoned hosts.
 
 use super::*;
-use crate::backup::ancestry::{Decision, Kept, Source};
+use crate::{
+    backup::ancestry::{Decision, Kept, Source},
+    external::history::{Archived, History},
+};
 
 fn restore(snapshot: &Snapshot, number: u64) -> Decision {
     Decision { incarnation: 0, branch: branch(number), kept: Kept::Source(Source::of(snapshot, None).unwrap().into()) }
@@ -116,15 +119,33 @@ fn snapshot_from_before_the_loss_was_noticed_is_not_latest() {
     assert_eq!(verdict(&of(&all, &ArchiveSummary::default(), &cluster)), "p-1");
 }
 
-/// The verdict and the alternative after a fall between two revisions, which was noticed at second `noticed`.
-fn after_rollback(snapshots: &[Snapshot], mut archive: ArchiveSummary, [from, to]: [i64; 2], noticed: i64) -> String {
+/// A cluster after a fall between two revisions, which was noticed at second `noticed`.
+fn rolled_back([from, to]: [i64; 2], noticed: i64) -> Cluster {
+    let fall = serde_json::from_value(serde_json::json!({"from": from, "to": to, "noticed_at": at(noticed)})).unwrap();
+    Cluster { fallen: Some("1-0-0-1".to_owned()), fall, ..Cluster::new(State::RolledBack) }
+}
+
+/// The same, after the controller has seen it at each of `revisions` beside a timeline that ends at 40.
+fn compared_at(revisions: &[i64]) -> Cluster {
+    let (cluster, mut history) = (rolled_back([20, 10], 50), History::default());
+    history.fall.clone_from(&cluster.fall);
+    for revision in revisions {
+        history.compare_ends(&[Archived { from: at(1), to: at(40), revision: 40, is_before_loss: true }], *revision);
+    }
+    Cluster { fall: history.fall, ..cluster }
+}
+
+fn after_rollback(snapshots: &[Snapshot], archive: ArchiveSummary, fall: [i64; 2], noticed: i64) -> String {
+    choices(snapshots, archive, &rolled_back(fall, noticed))
+}
+
+/// The verdict and the first alternative, if all copies have the branch before the loss.
+fn choices(snapshots: &[Snapshot], mut archive: ArchiveSummary, cluster: &Cluster) -> String {
     for timeline in &mut archive.timelines {
         timeline.branch = Some(Branch { number: 1, id: "1-0-0-0".to_owned() });
     }
     let snapshots: Vec<_> = snapshots.iter().map(|one| renamed(one.clone(), "1-0-0-0")).collect();
-    let fall = serde_json::from_value(serde_json::json!({"from": from, "to": to, "noticed_at": at(noticed)})).unwrap();
-    let cluster = Cluster { fallen: Some("1-0-0-1".to_owned()), fall, ..Cluster::new(State::RolledBack) };
-    let found = of(&snapshots, &archive, &cluster);
+    let found = of(&snapshots, &archive, cluster);
     format!("{}, or {}", verdict(&found), short(found.alternatives().next()))
 }
 
@@ -150,4 +171,35 @@ fn timeline_from_before_a_rollback_stays_the_first_choice() {
     // Clients had written past its end, or the clock was rolled back too.
     assert_eq!(after_rollback(&all, log.clone(), [20, 45], 50), "1@40 conflict, or p-20");
     assert_eq!(after_rollback(&all, log, [20, 10], 11), "1@40 conflict, or p-20");
+}
+
+#[test]
+fn wrong_clock_does_not_hide_a_continued_timeline() {
+    let judge = |cluster| choices(&[snapshot(20, 1, 20)], archive(&[(1, &[(1, 40)], 40)]), &cluster);
+    assert_eq!(judge(compared_at(&[41])), "1@40 conflict, or p-20");
+    assert_eq!(judge(compared_at(&[39, 500])), "1@40, or nothing");
+    for state in [State::Lost, State::Deleted] {
+        assert_eq!(judge(Cluster { state, ..compared_at(&[]) }), "1@40 conflict, or p-20");
+        assert_eq!(judge(Cluster { state, ..compared_at(&[39]) }), "1@40, or nothing");
+    }
+}
+
+#[test]
+fn forced_recovery_does_not_hide_a_continued_timeline() {
+    let cluster = Cluster { fallen: Some("1-ab-0-1".to_owned()), ..rolled_back([20, 10], 30) };
+    assert_eq!(choices(&[snapshot(20, 1, 20)], archive(&[(1, &[(1, 40)], 40)]), &cluster), "p-20 conflict, or 1@40");
+}
+
+#[test]
+fn lost_store_does_not_hide_a_continued_timeline() {
+    let mut log = archive(&[(1, &[(1, 40)], 40), (2, &[(41, 50)], 50)]);
+    for (timeline, id) in log.timelines.iter_mut().zip(["1-0-0-0", "1-0-0-1"]) {
+        timeline.branch.as_mut().unwrap().id = id.to_owned();
+    }
+    for state in [State::Lost, State::Deleted] {
+        let found = of(&[renamed(snapshot(20, 1, 20), "1-0-0-0")], &log, &Cluster::new(state));
+        assert!(found.needs_acceptance());
+        let named = found.latest().into_iter().chain(found.alternatives());
+        assert_eq!(Vec::from_iter(named.map(|choice| short(Some(choice)))), ["1@40", "p-20", "2@50"]);
+    }
 }

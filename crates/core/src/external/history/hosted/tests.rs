@@ -73,7 +73,7 @@ fn fall_stays_until_an_acceptance_or_a_restore() {
     ];
     for way_out in ways {
         let mut cluster = Cluster::running();
-        cluster.archive.push(Archived { from: at(10), to: at(150), revision: 101 });
+        cluster.archive.push(Archived { from: at(10), to: at(150), revision: 101, is_before_loss: true });
         assert_eq!(cluster.observe(1, 200), Some((101, 1, Some("p-100"))));
         cluster.back_up(500, 210);
         assert_eq!(cluster.observe(500, 220), Some((101, 1, Some("p-100"))));
@@ -97,7 +97,7 @@ fn backups_that_the_store_did_not_know_show_a_fall() {
     assert_eq!(cluster.observe(101, 501), Some((180, 101, Some("p-130"))));
 
     let mut cluster = Cluster::running();
-    cluster.archive.push(Archived { from: at(10), to: at(150), revision: 120 });
+    cluster.archive.push(Archived { from: at(10), to: at(150), revision: 120, is_before_loss: true });
     assert_eq!(cluster.observe(101, 500), Some((120, 101, None)));
 }
 
