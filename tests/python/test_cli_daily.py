@@ -193,6 +193,17 @@ def test_events_start_at_a_printed_time(server):
         assert json.loads(next(lines)) == wanted[-1]
 
 
+@pytest.mark.variant
+def test_events_since_reads_every_page(server, version):
+    cetcd(server, "create", "eventful", "--size", "1", "--version", version)
+    names = [f"backup-{number:03}" for number in range(101)]
+    for name in names:
+        cetcd(server, "snapshot", "create", "eventful", name)
+    events = cetcd(server, "events", "eventful", "--since", "1d", "-o", "json")
+    assert len({one["EventId"] for one in events}) == len(events)
+    assert [name for name in names if not any(name in one["Message"] for one in events)] == []
+
+
 def test_stop_suggests_hibernate(server):
     assert "'hibernate'" in cetcd(server, "-o", "name", "stop", "orders", code=2)
     assert "'wake'" in cetcd(server, "start", "orders", code=2)

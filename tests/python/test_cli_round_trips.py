@@ -92,3 +92,9 @@ def test_unreadable_bundle_is_not_written(server: Server, version: str, tmp_path
         file.truncate(size)
     assert cause in cetcd(server, "versions", "export", str(tmp_path / "bundle"), version, "--with", str(tmp_path / name), code=1)
     assert not (tmp_path / "bundle").exists()
+
+
+def test_get_warns_of_an_empty_value_that_put_refuses(server: Server) -> None:
+    cetcd(server, "kv", "put", "orders", "/empty", "")
+    assert cetcd(server, "kv", "get", "orders", "/empty") == ""
+    assert "give it '' as the value" in output_of(server, "kv", "get", "orders", "/empty")

@@ -114,6 +114,11 @@ def test_an_optional_archive_does_not_need_a_bucket(shop):
     assert "Refused" not in [one["reason"] for one in shop.status("orders")["conditions"]]
 
 
+def test_an_option_without_effect_is_reported(shop):
+    shop.apply("EtcdInstance", "orders", {**SMALL, "options": {"grpc-keepalive-timeout": "30s"}})
+    assert "grpc-keepalive-timeout" in shop.condition("orders", "NoEffect", type_="OptionsEffective")
+
+
 def test_a_resource_that_is_not_served_says_why(kube, shop, api):
     elsewhere = Resources("default", kube.environment)
     elsewhere.apply("EtcdInstance", "orders", SMALL)

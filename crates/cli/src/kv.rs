@@ -316,6 +316,8 @@ impl Session {
                     say!("{}\n{}", printed(pair.key()), shown_value(pair.value()))?;
                 } else if io::stdout().is_terminal() {
                     value_display::print_text(pair.value())?;
+                } else if pair.value().is_empty() {
+                    inform!("The value is empty. `cetcd kv put` refuses empty input, so give it '' as the value.");
                 } else {
                     output::write_bytes(pair.value())?;
                 }
