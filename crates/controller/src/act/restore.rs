@@ -1,6 +1,9 @@
 //! Restoring a snapshot: each step by itself, as the plan orders them.
 
-use std::collections::BTreeSet;
+use std::{
+    collections::BTreeSet,
+    sync::atomic::{AtomicBool, Ordering::Relaxed},
+};
 
 use cetcd_backup::restore::DEFAULT_BUMP;
 use cetcd_cluster::KvHash;
@@ -19,7 +22,10 @@ use cetcd_store::{
     Compare, Txn,
     records::{self, Record},
 };
-use futures::future::try_join_all;
+use futures::{
+    FutureExt,
+    future::{join, join_all, try_join_all},
+};
 
 use super::{Subject, required, settled, staging, superseding, write_status};
 use crate::{
@@ -137,7 +143,7 @@ pub(super) async fn highest_seen(world: &World, subject: &Subject<'_>, restore: 
 /// The highest Raft index of the members that respond; 0 if none does.
 pub(super) async fn highest_raft_index(world: &World, subject: &Subject<'_>) -> u64 {
     let targets = subject.targets();
-    let statuses = futures::future::join_all(targets.iter().map(|target| world.admin.status(target))).await;
+    let statuses = join_all(targets.iter().map(|target| world.admin.status(target))).await;
     statuses.into_iter().flatten().map(|status| status.raft_index).max().unwrap_or_default()
 }
 
@@ -329,29 +335,37 @@ pub(super) fn will_compare_members(subject: &Subject<'_>) -> bool {
     begun(subject).is_ok_and(|begun| begun.committed)
 }
 
-/// Hashes the restored members that were still starting at the last observation. A member that does not respond is
-/// stopped, so that its next start has etcd's initial corruption check instead.
-async fn hash_late_members(
-    world: &World,
-    subject: &Subject<'_>,
-    serving: &[u32],
-    revision: i64,
-) -> Result<Vec<KvHash>> {
-    let (begun, mut hashes) = (begun(subject)?, Vec::new());
-    for member in subject.observed.members.iter().filter(|member| !serving.contains(&member.ordinal)) {
-        if member.process != Process::Running || !begun.has_made(member.restored.as_deref()) {
-            continue;
-        }
-        match world.admin.hash_kv(&subject.target(member.ordinal)?, revision).await {
+/// Hashes the `serving` members, and the restored ones that were still starting at the last observation. A late member that
+/// does not respond is stopped, so that its next start has etcd's initial corruption check instead.
+async fn hash_members(world: &World, subject: &Subject<'_>, serving: &[u32], revision: i64) -> Result<Vec<KvHash>> {
+    let begun = begun(subject)?;
+    let late = subject.observed.members.iter().filter(|member| {
+        !serving.contains(&member.ordinal)
+            && member.process == Process::Running
+            && begun.has_made(member.restored.as_deref())
+    });
+    let late: Vec<u32> = late.map(|member| member.ordinal).collect();
+    let hash =
+        |ordinal: u32| async move { Ok::<_, Error>(world.admin.hash_kv(&subject.target(ordinal)?, revision).await?) };
+    // Hashing takes a second for each GB while clients wait. So members hash in parallel, and a single member does not hash.
+    let compared = if serving.len() > 1 { serving } else { &[] };
+    let is_done = AtomicBool::new(false);
+    let hashes = try_join_all(compared.iter().copied().map(hash)).inspect(|_| is_done.store(true, Relaxed));
+    let attempts = late.iter().copied().map(|ordinal| hash(ordinal).map(|attempt| (attempt, is_done.load(Relaxed))));
+    let (hashes, attempts) = join(hashes, join_all(attempts)).await;
+    let mut hashes = hashes?;
+    for (ordinal, (attempt, was_last)) in late.into_iter().zip(attempts) {
+        // A member that failed early may have become ready while the others hashed.
+        match if attempt.is_ok() || was_last { attempt } else { hash(ordinal).await } {
             Ok(hash) => hashes.push(hash),
-            Err(_) => world.members.stop(&subject.instance.value.id, member.ordinal, Stop::AtOnce).await?,
+            Err(_) => world.members.stop(&subject.instance.value.id, ordinal, Stop::AtOnce).await?,
         }
     }
     Ok(hashes)
 }
 
-/// The members that serve are a majority. Each must have at least the snapshot's revision, and all of them the same keys at one revision. That must be
-/// above all that clients have seen: a watch would miss what follows.
+/// Verifies the majority that serves. Each member must have at least the snapshot's revision, and all must have the same
+/// keys. Their revision must be above any that clients have seen, or a watch would miss later events.
 pub(super) async fn check(world: &World, subject: &Subject<'_>) -> Result<()> {
     let restore = wanted(subject)?;
     let (above, snapshot) = (begun(subject)?.above, snapshot(world, subject).await?);
@@ -367,10 +381,7 @@ pub(super) async fn check(world: &World, subject: &Subject<'_>) -> Result<()> {
         }
         lowest = lowest.min(revision);
     }
-    // Hashing takes a second for each GB while clients wait. So members hash in parallel, and a single member does not hash.
-    let compared: &[_] = if targets.len() > 1 { &targets } else { &[] };
-    let mut hashes = try_join_all(compared.iter().map(|target| world.admin.hash_kv(target, lowest))).await?;
-    hashes.extend(hash_late_members(world, subject, &serving, lowest).await?);
+    let hashes = hash_members(world, subject, &serving, lowest).await?;
     let hashes: Vec<_> = hashes.iter().map(|hash| (hash.compact_revision, hash.hash)).collect();
     let may_begin = next_try(begun(subject)?) <= world.clock.now();
     if may_begin && hashes.windows(2).any(|pair| pair[0].0 == pair[1].0 && pair[0].1 != pair[1].1) {
