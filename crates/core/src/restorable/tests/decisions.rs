@@ -200,6 +200,6 @@ fn lost_store_does_not_hide_a_continued_timeline() {
         let found = of(&[renamed(snapshot(20, 1, 20), "1-0-0-0")], &log, &Cluster::new(state));
         assert!(found.needs_acceptance());
         let named = found.latest().into_iter().chain(found.alternatives());
-        assert_eq!(Vec::from_iter(named.map(|choice| short(Some(choice)))), ["1@40", "p-20", "2@50"]);
+        assert_eq!(named.map(|choice| short(Some(choice))).collect::<Vec<_>>(), ["1@40", "p-20", "2@50"]);
     }
 }
