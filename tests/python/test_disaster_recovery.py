@@ -147,6 +147,7 @@ def follow_the_guide(server, settings, version, tmp_path):
     for name, (instance, etcd, files) in instances.items():
         now = described(api, instance)
         assert (now["Status"], now["Endpoint"], len(now["Members"])) == ("running", etcd["Endpoint"], sizes[name])
+        assert "cetcd upgrade" not in cetcd(server, "events", instance, "--limit", "100")
         with Client(etcd["Endpoint"], files) as client:
             found = client.prefix("steady/")
             assert [key for key, number in saved[name].items() if int(found.get(key, 0)) < number] == []

@@ -413,6 +413,8 @@ impl Member {
             });
         let noted = self.launched.load(Ordering::Relaxed);
         let launched = if noted == 0 { launched } else { noted };
+        // A member that was lost with its host has no record of a start either.
+        let outdated = launched < etcd.revision() && !data.is_absent();
         let (print, validity) = presents.unzip();
         let process = self.process.observed();
         let last_words = if matches!(process, Process::Exited { .. }) {
@@ -430,7 +432,7 @@ impl Member {
             process,
             data,
             restored,
-            outdated: launched < etcd.revision(),
+            outdated,
             started_with,
             // Empty if a control plane of an earlier release had this agent start it.
             advertised: advertised.filter(|urls| !urls.is_empty()),
