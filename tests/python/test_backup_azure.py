@@ -13,7 +13,7 @@ import pytest
 from support import archive
 from support.azurite import ACCOUNT, KEY, Container, Relay, azurite
 from support.clients import Sdk
-from support.command import cetcd, environment_of
+from support.command import cetcd, environment_of, output_of
 from support.life import quiet
 from support.members import health, made
 from support.moments import Archived
@@ -172,10 +172,20 @@ def test_a_missing_container_is_not_a_missing_blob(container: Container, relay: 
         assert "ContainerNotFound" in said and "is missing" not in said
 
         misroute("DELETE")
-        api.extension("DeleteEtcdSnapshot", {"InstanceId": instance, "SnapshotName": "kept"})
+        assert "marked snapshot kept for deletion" in output_of(server, "snapshot", "delete", instance, "kept")
         until("the deletion reports the container", lambda: "ContainerNotFound" in str(snapshot_named(api, instance, "kept")), 90, 0.5)
         relay.fault = None
         until("the deletion is retried", lambda: container.names(f"{instance}/data/") == before, 180, 0.5)
+
+
+def test_doctor_warns_until_the_store_is_copied(container: Container, relay: Relay) -> None:
+    refusal = b"HTTP/1.1 403 Forbidden\r\nContent-Length: 0\r\n\r\n"
+    relay.fault = lambda method, path: refusal if method == "PUT" and "/control-plane/" in unquote(path) else path
+    with host(container.settings(KEY, relay.server_port)) as server:
+        server.start()
+        until("doctor warns", lambda: "has no copy of the store" in doctor(server), 60)
+        relay.fault = None
+        until("the copy is stored", lambda: doctor(server).startswith("ok"), 60)
 
 
 def test_no_failure_reveals_the_token(container: Container, relay: Relay, version: str, tmp_path: Path) -> None:

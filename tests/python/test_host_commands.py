@@ -103,6 +103,7 @@ def test_an_adopted_instance_is_restored_with_its_own_settings(own_server, versi
         shutil.copytree(own_server.data_dir / "backups" / instance, other.data_dir / "backups" / instance)
         assert cetcd(other, "snapshot", "adopt", instance).split() == ["last"]
         until("the service lists the snapshot", lambda: not other.raw().call("DescribeEtcdBackups", {"InstanceId": instance}).code)
+        assert "archive enable" not in cetcd(other, "archive", "status", instance)
         new = cetcd(other, "snapshot", "restore", instance, "last", "--new", "again").strip()
         assert_restored_like_the_original(other, new, tmp_path)
         cetcd(other, "snapshot", "verify", "orders", "last")

@@ -65,7 +65,7 @@ pub enum Error {
         reason: String,
     },
     /// The storage refuses: the bucket is not there, the credentials are not right, the request is not allowed.
-    #[error("backup storage refused to {doing}: {reason}; check `backup.url` and its credentials")]
+    #[error("backup storage refused to {doing}: {}; check `backup.url` and its credentials", reason.trim_end_matches('.'))]
     Refused {
         /// What was tried, with the object.
         doing: String,

@@ -169,6 +169,14 @@ fn status(client: &Client, id: &str, format: Format) -> Result<()> {
     }
     let is_off = archive.state == "disabled";
     if is_off && archive.spans.is_empty() {
+        if client.instance(id).is_err_and(|error| crate::client::is_refusal(&error, cetcd_api::Code::ResourceNotFound))
+        {
+            return say!(
+                "No archive of this deleted instance is recorded. `cetcd snapshot restore {} --latest --new NAME` also \
+                 searches backup storage for one.",
+                quote(id)
+            );
+        }
         return say!("The archive is turned off. Turn it on with `cetcd archive enable {}`.", quote(id));
     }
     let outcome = if archive.test_error.is_empty() { "passed" } else { "failed" };

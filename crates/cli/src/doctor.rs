@@ -23,7 +23,8 @@ use cetcd_core::{
     condition::Severity,
 };
 use cetcd_etcd::Installer;
-use cetcd_store::{Store, records, state::STORE_FILE};
+use cetcd_recovery::StoreCopies;
+use cetcd_store::{Store, ownership, records, state::STORE_FILE};
 use serde_json::{Value, json};
 
 use super::{
@@ -38,6 +39,8 @@ use cetcd_server::{advisories, backup_credentials, disks, policies, serve, setti
 const SYNC: Duration = Duration::from_millis(10);
 /// How long the disk is measured at most.
 const MEASURING: Duration = Duration::from_secs(3);
+/// How long a service that has just started may take for its first copy of the store.
+const FIRST_COPY_WITHIN: Duration = Duration::from_secs(5);
 
 /// Names the settings.
 #[derive(Debug, clap::Args)]
@@ -236,6 +239,7 @@ async fn backups(settings: &Settings, dir: &Path) -> Result<Found> {
             bail!("{}", failure.reason);
         }
         warnings = snapshot_warnings(&backups, state.store.as_ref()).await?;
+        warnings.extend(copy_warning(settings, dir, &state.store).await?);
         warnings.extend(location_warnings(&backups, state.store.as_ref()).await?);
         warnings.extend(archive_warnings(settings, state.store.as_ref()).await?);
         warnings.extend(bucket::warnings(&backups, state.store.as_ref()).await?);
@@ -256,6 +260,24 @@ async fn backups(settings: &Settings, dir: &Path) -> Result<Found> {
     } else {
         Found::Warning(warnings.join(". "))
     })
+}
+
+/// Warns if the service has tried to copy its store to this storage, and the storage has no copy.
+async fn copy_warning(settings: &Settings, dir: &Path, store: &Arc<dyn Store>) -> Result<Option<String>> {
+    if ownership::get(store.as_ref()).await?.home != Some(storage::identity(settings, dir)?) {
+        return Ok(None);
+    }
+    let (copies, began) = (StoreCopies::new(Arc::clone(store), storage::storage(settings, dir)?), Instant::now());
+    // The storage probe reports a listing that fails.
+    while copies.list().await.is_ok_and(|listed| listed.is_empty()) {
+        if began.elapsed() > FIRST_COPY_WITHIN {
+            let advice = "backup storage has no copy of the store, which the recovery of a lost host needs. The service \
+                          retries while it runs, and its log has the cause";
+            return Ok(Some(advice.to_owned()));
+        }
+        tokio::time::sleep(FIRST_COPY_WITHIN / 10).await;
+    }
+    Ok(None)
 }
 
 /// Reports the buckets that fail the service's own probe, and the snapshots that are missing, unreadable or elsewhere.

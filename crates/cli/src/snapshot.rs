@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Result, bail};
 use cetcd_api::{
+    Code,
     actions::{
         CreateEtcdSnapshotRequest, DeleteEtcdSnapshotRequest, DescribeEtcdBackupsRequest,
         DescribeEtcdDeletedInstancesRequest, ShareEtcdSnapshotRequest, VerifyEtcdSnapshotRequest,
@@ -19,7 +20,7 @@ use clap::Subcommand;
 use super::{
     Global,
     backups::{backup_overview, one},
-    client::{Client, unless_refused},
+    client::{Client, filter, is_refusal, unless_refused},
     import, moment, names,
     output::{Format, cell, cells, inform, print, print_all, size},
     progress::Progress,
@@ -125,6 +126,7 @@ pub struct Create {
 
 /// Between two looks: under the service's limit of 20 requests a second.
 const POLL_EVERY: Duration = Duration::from_millis(150);
+const DELETION_WAIT: Duration = Duration::from_secs(5);
 
 /// Runs one of them.
 pub fn run(global: &Global, command: &Snapshots) -> Result<()> {
@@ -137,16 +139,7 @@ pub fn run(global: &Global, command: &Snapshots) -> Result<()> {
     match command {
         Snapshots::Create(create) => take(&Client::open(global)?, create, format),
         Snapshots::List { id } => list(&Client::open(global)?, id.as_deref(), format),
-        Snapshots::Delete { id, name, record_only } => {
-            let record_only = record_only.then_some(true);
-            open(id)?.call(&DeleteEtcdSnapshotRequest {
-                instance_id: id.into(),
-                snapshot_name: name.clone(),
-                record_only,
-            })?;
-            inform!("{id}: deleted snapshot {name}");
-            Ok(())
-        }
+        Snapshots::Delete { id, name, record_only } => delete(&open(id)?, id, name, *record_only),
         Snapshots::Share { id, name, accounts } => {
             open(id)?.call(&ShareEtcdSnapshotRequest {
                 instance_id: id.into(),
@@ -266,6 +259,35 @@ fn list(client: &Client, id: Option<&str>, format: Format) -> Result<()> {
     }
     let headings: Vec<&str> = ["id", "instance"].into_iter().chain(HEADINGS).collect();
     print(format, &serde_json::Value::Array(data), &headings, rows)
+}
+
+/// The service deletes the objects in the background, so this waits briefly for the outcome.
+fn delete(client: &Client, id: &str, name: &str, record_only: bool) -> Result<()> {
+    let (instance_id, record_only) = (id.to_owned(), record_only.then_some(true));
+    client.call(&DeleteEtcdSnapshotRequest { instance_id, snapshot_name: name.to_owned(), record_only })?;
+    let request =
+        DescribeEtcdBackupsRequest { instance_id: id.into(), filters: filter("name", &[name]), ..Default::default() };
+    let (began, mut refusal) = (Instant::now(), String::new());
+    while began.elapsed() < DELETION_WAIT && refusal.is_empty() && !client.is_dry_run() {
+        let left = match client.list(&request) {
+            Ok(listed) => listed.into_iter().find(|one| one.state == "deleting"),
+            // A deleted instance is forgotten with its last snapshot.
+            Err(error) if is_refusal(&error, Code::ResourceNotFound) => None,
+            Err(_) => break,
+        };
+        let Some(left) = left else {
+            inform!("{id}: deleted snapshot {name}");
+            return Ok(());
+        };
+        refusal = cell!(left.storage_msg);
+        std::thread::park_timeout(POLL_EVERY);
+    }
+    let cause = if refusal.is_empty() { refusal } else { format!(" Its objects are still stored: {refusal}.") };
+    inform!(
+        "{id}: marked snapshot {name} for deletion.{cause} The service will keep trying. Check with `cetcd snapshot list {}`.",
+        quote(id)
+    );
+    Ok(())
 }
 
 fn restore_test(client: &Client, id: &str, name: &str, timeout: u64, format: Format) -> Result<()> {

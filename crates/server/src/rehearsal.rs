@@ -60,7 +60,10 @@ impl Rehearsal {
         let fetched = fetched.with_context(|| format!("cannot read the copies of the store in {location}"))?;
         let Some((copy, source)) = fetched.best() else {
             match fetched.listed.len() {
-                0 => bail!("{location} has no copy of a store. Check `backup.url`, or finish copying the storage"),
+                0 => bail!(
+                    "{location} has no copy of a store. Check `backup.url`, or finish copying the storage. If the service \
+                     has only just reached this storage, try again in ten seconds"
+                ),
                 count => bail!(
                     "{location} has {count} copies of a store, and the master key decrypts none of them. If the key was \
                      rotated, pass the newest one with --key KEYFILE"

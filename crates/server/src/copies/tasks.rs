@@ -18,7 +18,8 @@ use super::Copies;
 const MINOR_WITHIN: Duration = Duration::from_mins(10);
 /// The shortest pause between two steps.
 const TICK: Duration = Duration::from_secs(1);
-const BACKOFF: Backoff = Backoff::seconds(2, 30);
+/// Short, because snapshots resume as soon as the storage is back, and a recovery needs the store that lists their instances.
+const BACKOFF: Backoff = Backoff::seconds(2, 8);
 
 impl Copies {
     /// Copies every change of the store until `stop`. The first upload tells earlier hosts that they are superseded.

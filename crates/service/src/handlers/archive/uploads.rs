@@ -38,8 +38,10 @@ fn refused(UploadRefusal { response, cause }: UploadRefusal) -> Error {
                 .to_owned(),
         ),
         RefusalCause::Unknown => (
-            "Check the bucket's policy and free space, and the server's credentials and `backup.kms_key_id`.".to_owned(),
-            "请检查存储桶的策略和剩余空间，以及服务器的凭证和 `backup.kms_key_id`。".to_owned(),
+            "Check that the bucket or container exists, has space and accepts the server's credentials. With S3, also check \
+             `backup.kms_key_id`."
+                .to_owned(),
+            "请确认存储桶或容器存在、仍有空间，并且接受服务器的凭证。使用 S3 时，还请检查 `backup.kms_key_id`。".to_owned(),
         ),
     };
     Error::new(
