@@ -146,7 +146,8 @@ def test_emptied_networks_differ_and_close_nothing(server: Server, version: str)
         for command in ("diff", "apply", "apply --update-networks"):
             done = run(server, command, document)
             assert done.returncode == 6 and "AllowedNetworks" in done.stdout and "`cetcd internet disable open`" in done.stderr
-    assert "`cetcd internet disable open`" in run(server, "diff", edited(printed, {"Internet.Enabled": False})).stderr
+    said = run(server, "diff", edited(printed, {"Internet.Enabled": False})).stderr
+    assert "`cetcd internet disable open`" in said and "the file contradicts itself" in said
     assert "`cetcd resize open 3`" in run(server, "diff", edited(printed, {"Members": printed["Members"] * 3})).stderr
     assert run(server, "diff", printed).stderr == "No differences.\n"
     cetcd(server, "internet", "disable", "open")

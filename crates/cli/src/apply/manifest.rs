@@ -173,7 +173,12 @@ fn object<'a>(fields: &[FieldInfo], entries: impl Iterator<Item = &'a Entry>) ->
     for entry in entries {
         let Some(field) = field_of(fields, entry) else {
             let known = fields.iter().map(|field| field.name).collect::<Vec<_>>().join(", ");
-            let problem = format!("unknown field `{}`. The fields at this level are {known}", excerpt(&entry.key));
+            let has_it = |field: &&FieldInfo| matches!(field.wire, WireType::Struct(inner) if field_of(inner.fields, entry).is_some());
+            let hint = match fields.iter().find(has_it) {
+                Some(parent) => format!("It belongs under `{}`", parent.name),
+                None => format!("The fields at this level are {known}"),
+            };
+            let problem = format!("unknown field `{}`. {hint}", excerpt(&entry.key));
             return Err(Invalid::at(entry.line, problem));
         };
         if let Some(first) = lines.insert(field.name, entry.line) {
@@ -348,6 +353,12 @@ AdvancedSettings:
             let error = read(source).unwrap_err().to_string();
             assert!(error.contains(expected), "{source}: {error}");
         }
+    }
+
+    #[test]
+    fn misplaced_field_names_its_parent() {
+        let error = read("Name: a\nBackupSettings: {MaxBackupCount: 5}\n").err().unwrap();
+        assert!(format!("{error:#}").contains("It belongs under `AdvancedSettings`"), "{error:#}");
     }
 
     #[test]

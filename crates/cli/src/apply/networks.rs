@@ -13,7 +13,10 @@ use super::{
     manifest::Desired,
     plan::{Difference, Plan, Update},
 };
-use crate::client::{Client, unless_refused};
+use crate::{
+    client::{Client, unless_refused},
+    output::inform,
+};
 
 /// The name of the field.
 pub const FIELD: &str = EnableEtcdInternetRequest::FIELD.allowed_networks.name;
@@ -32,6 +35,13 @@ pub fn compare(client: &Client, id: &str, name: &str, desired: &Desired, updates
         plan.unapplied.unknown(FIELD, "the public endpoint cannot be looked up");
         return Ok(());
     };
+    if let Some(is_public) = desired.is_public.filter(|is_public| *is_public == wanted.is_empty()) {
+        inform!(
+            "warning: {name}: the file contradicts itself. Internet.Enabled is {is_public}, but {FIELD} is {}. Correct one \
+             of them, or a difference will remain.",
+            if is_public { "empty" } else { "not empty" }
+        );
+    }
     let current = found.allowed_networks.clone().unwrap_or_default();
     let (open, allowed) = (merged(&current)?, merged(wanted)?);
     if open == allowed || (is_blank && !desired.blanks.contains(&FIELD)) {
