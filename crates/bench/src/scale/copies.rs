@@ -38,8 +38,10 @@ pub async fn make(store: &dyn Store, sealer: &Sealer, id: &InstanceId, count: us
             ops.push(Op::put(key, value));
         }
     }
-    for txn in Txn::batches(ops) {
+    // These writes queue behind those of the controller, which sets up each copy. Each line renews the caller's timeout.
+    for (number, txn) in Txn::batches(ops).into_iter().enumerate() {
         store.txn(txn).await?;
+        println!("stored {number}");
     }
     Ok(())
 }
