@@ -5,19 +5,25 @@ use std::collections::hash_map::RandomState;
 use std::hash::BuildHasher;
 use std::sync::{Mutex, PoisonError};
 
-use hmac::{Hmac, Mac};
-use sha2::Sha256;
+use ring::hmac;
 use zeroize::Zeroizing;
 
 /// A derived signing key; wiped from memory when it is dropped.
 pub(crate) type SigningKey = Zeroizing<[u8; 32]>;
 
-pub(crate) fn hmac_sha256(key: &[u8]) -> Hmac<Sha256> {
-    Hmac::<Sha256>::new_from_slice(key).expect("HMAC takes a key of any length")
+/// `ring` is faster than `sha2` on processors without SHA instructions.
+pub(crate) fn hmac_sha256(key: &[u8], parts: &[&[u8]]) -> hmac::Tag {
+    let mut mac = hmac::Context::with_key(&hmac::Key::new(hmac::HMAC_SHA256, key));
+    for part in parts {
+        mac.update(part);
+    }
+    mac.sign()
 }
 
 fn step(key: &[u8], message: &str) -> SigningKey {
-    Zeroizing::new(hmac_sha256(key).chain_update(message).finalize().into_bytes().into())
+    let mut next = Zeroizing::new([0; 32]);
+    next.copy_from_slice(hmac_sha256(key, &[message.as_bytes()]).as_ref());
+    next
 }
 
 /// `SecretDate`, `SecretService` and `SecretSigning` of the document, one out of the other.

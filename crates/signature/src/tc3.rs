@@ -8,8 +8,7 @@ mod sign;
 
 pub use sign::{Sign, sign};
 
-use hmac::Mac;
-use sha2::{Digest, Sha256};
+use ring::digest::{SHA256, digest};
 
 use crate::key::hmac_sha256;
 use crate::{Error, Hosts, KeyCache, check_time, same};
@@ -228,12 +227,16 @@ fn hex_of(digest: &[u8]) -> HexHash {
     text
 }
 
+fn hash_of(bytes: &[u8]) -> HexHash {
+    hex_of(digest(&SHA256, bytes).as_ref())
+}
+
 fn payload_hash<H: Headers>(request: &Request<'_, H>) -> HexHash {
     let unsigned = request.headers.value(CONTENT_HASH_HEADER) == Some(UNSIGNED_PAYLOAD.as_bytes());
-    hex_of(&match request.method {
-        _ if unsigned => Sha256::digest(UNSIGNED_PAYLOAD),
-        "GET" => Sha256::digest(b""),
-        _ => Sha256::digest(request.body),
+    hash_of(match request.method {
+        _ if unsigned => UNSIGNED_PAYLOAD.as_bytes(),
+        "GET" => b"",
+        _ => request.body,
     })
 }
 
@@ -273,16 +276,13 @@ fn canonical_hash<H: Headers>(
     text.extend_from_slice(authorization.signed_headers.as_bytes());
     text.push(b'\n');
     text.extend_from_slice(payload_hash);
-    Ok(hex_of(&Sha256::digest(&text)))
+    Ok(hash_of(&text))
 }
 
 /// The signature over the string to sign, as 64 hexadecimal digits.
 fn signature(key: &[u8], timestamp: i64, date: &str, service: &str, canonical: &HexHash) -> HexHash {
-    let mac = hmac_sha256(key)
-        .chain_update([ALGORITHM, "\n", &timestamp.to_string(), "\n", date, "/", service, "/tc3_request\n"].concat())
-        .chain_update(canonical)
-        .finalize();
-    hex_of(&mac.into_bytes())
+    let head = [ALGORITHM, "\n", &timestamp.to_string(), "\n", date, "/", service, "/tc3_request\n"].concat();
+    hex_of(hmac_sha256(key, &[head.as_bytes(), canonical]).as_ref())
 }
 
 #[cfg(test)]
