@@ -59,7 +59,7 @@ def test_enabling_the_archive_names_the_setting_that_the_bucket_needs(version, t
             (Rules(encryption="AES256"), 'AccessDenied). The upload succeeds with `backup.server_side_encryption = "AES256"`.'),
             (Rules(checksum=False), "InvalidRequest). The upload succeeds with `backup.checksum = false`."),
             (Rules(encryption="aws:kms", checksum=False), '= "aws:kms"` and `backup.checksum = false`.'),
-            (Rules(encryption="other"), "Check the bucket's policy"),
+            (Rules(encryption="other"), "Check that the bucket or container exists"),
         ):
             bucket.rules = rules
             assert words in cetcd(server, "archive", "enable", instance, code=3)

@@ -413,10 +413,10 @@ impl Member {
             });
         let noted = self.launched.load(Ordering::Relaxed);
         let launched = if noted == 0 { launched } else { noted };
-        // A member that was lost with its host has no record of a start either.
-        let outdated = launched < etcd.revision() && !data.is_absent();
         let (print, validity) = presents.unzip();
         let process = self.process.observed();
+        // A stopped member needs no restart. After the loss of its host, it has no record of a start either.
+        let outdated = launched < etcd.revision() && process == Process::Running;
         let last_words = if matches!(process, Process::Exited { .. }) {
             let (log, start) = (self.log().to_owned(), self.log_start.load(Ordering::Relaxed));
             blocking(move || logs::last_run(&log, start)).await.ok()
