@@ -92,7 +92,14 @@ impl StoreCopies {
         let name = format!("{}{generation}", self.prefix().await?);
         crate::upload(self.storage.as_ref(), &name, content).await?;
         let copies = self.list().await?;
-        self.delete(&copies, expired(&copies)).await
+        match self.delete(&copies, expired(&copies)).await {
+            // The copy is stored. After an error, the caller would keep adding copies that cannot be deleted.
+            Err(Error::Storage(error)) => {
+                tracing::warn!(%error, "cannot delete old copies of the store from backup storage");
+                Ok(())
+            }
+            deleted => deleted,
+        }
     }
 
     /// Deletes all but the newest copy, after a rotation of the master key.
