@@ -21,6 +21,7 @@ use cetcd_core::{
     advisory,
     backup::{Policy, Snapshot, StorageHealth},
     condition::Severity,
+    reason::{Fact, Reason},
 };
 use cetcd_etcd::Installer;
 use cetcd_recovery::StoreCopies;
@@ -262,7 +263,7 @@ async fn backups(settings: &Settings, dir: &Path) -> Result<Found> {
     })
 }
 
-/// Warns if the service has tried to copy its store to this storage, and the storage has no copy.
+/// Warns if the service has tried to copy its store to this storage, and the copy is missing or cannot be updated.
 async fn copy_warning(settings: &Settings, dir: &Path, store: &Arc<dyn Store>) -> Result<Option<String>> {
     if ownership::get(store.as_ref()).await?.home != Some(storage::identity(settings, dir)?) {
         return Ok(None);
@@ -277,7 +278,9 @@ async fn copy_warning(settings: &Settings, dir: &Path, store: &Arc<dyn Store>) -
         }
         tokio::time::sleep(FIRST_COPY_WITHIN / 10).await;
     }
-    Ok(None)
+    let health = records::get::<StorageHealth>(store.as_ref(), records::BACKUP_STORAGE).await?;
+    let failure = health.and_then(|health| health.value.store_copy);
+    Ok(failure.map(|failure| Reason::from(Fact::StoreNotCopied { error: failure.reason }).english()))
 }
 
 /// Reports the buckets that fail the service's own probe, and the snapshots that are missing, unreadable or elsewhere.

@@ -33,7 +33,7 @@ use jiff::Timestamp;
 
 pub use controller::{BackupController, BackupOutcome};
 pub use metrics::BackupMetrics;
-pub use probing::StorageProbe;
+pub use probing::{CopyOutcome, StorageProbe};
 pub use rebuild::{Mismatch, Rebuild, UnusableBases};
 pub use slots::{BackendGuard, Slots};
 pub use stored::{

@@ -34,4 +34,6 @@ pub use position::{Branch, Donor, Position};
 pub use replay::{Moment, Replay, Replayed, RevisionCheck};
 pub use restore_test::{RestoreFindings, RestoreTest};
 pub use snapshot::{Contents, Origin, RestoreTestReport, Snapshot, SnapshotState};
-pub use storage::{DEFAULT_POLICY, StorageFailure, StorageHealth, bucket_for_requests, buckets_in_use, is_bucket_name};
+pub use storage::{
+    CopyFailure, DEFAULT_POLICY, StorageFailure, StorageHealth, bucket_for_requests, buckets_in_use, is_bucket_name,
+};

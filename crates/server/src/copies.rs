@@ -16,6 +16,7 @@ use std::{
 
 use anyhow::Context;
 use cetcd_backup::{ObjectStore, store::KnownFolder};
+use cetcd_controller::backups::CopyOutcome;
 use cetcd_core::Entropy;
 use cetcd_host::files::{private_dir, write_private};
 use cetcd_recovery::{Error, Result, Sealed, StoreCopies, audit::AuditLogs, fence, succession};
@@ -30,7 +31,7 @@ use cetcd_store::{
     usage,
 };
 use tokio::{
-    sync::Mutex,
+    sync::{Mutex, watch},
     time::{Instant, sleep, timeout},
 };
 
@@ -69,6 +70,7 @@ pub struct Copies {
     /// The revision of the copy in `runtime/recovery`. Held while that file is written or read.
     local: Mutex<u64>,
     uploaded: Mutex<Option<Uploaded>>,
+    outcome: watch::Sender<CopyOutcome>,
     /// The size and time of the audit log when it was last uploaded.
     audit_uploaded: Mutex<Option<(u64, SystemTime)>>,
 }
@@ -107,6 +109,7 @@ impl Copies {
             is_settled: AtomicBool::default(),
             local: Mutex::default(),
             uploaded: Mutex::default(),
+            outcome: watch::Sender::default(),
             audit_uploaded: Mutex::default(),
         })
     }
@@ -114,6 +117,11 @@ impl Copies {
     /// The copies in backup storage.
     pub fn stored(&self) -> &StoreCopies {
         &self.stored
+    }
+
+    /// Follows the uploads of [`follow_store`](Self::follow_store).
+    pub fn outcome(&self) -> watch::Receiver<CopyOutcome> {
+        self.outcome.subscribe()
     }
 
     /// The audit logs in backup storage.

@@ -168,7 +168,7 @@ pub async fn serve(settings: Settings, reload: Arc<Notify>, stop: CancellationTo
     let (store, view) = (Arc::clone(&base.store), Arc::clone(&base.view));
     let archives = archives::open(&base.settings, &base.dir, world.clone(), store, view, Arc::clone(&backups)).await?;
     archives.register(&mut registry);
-    let probe = storage_probe(&base, &backups);
+    let probe = storage_probe(&base, &backups, &copies);
     let imports = imports(&base, &backups, &world.leadership)?;
     let histories = cetcd_indexer::Histories::new(cetcd_indexer::Sources {
         world: world.clone(),
@@ -335,9 +335,9 @@ fn imports(base: &Base, backups: &Arc<StoredBackups>, leadership: &Arc<dyn Leade
     Ok(Imports::new(Arc::new(storage), base.entropy.as_ref(), base.candidate.is_none()))
 }
 
-fn storage_probe(base: &Base, backups: &Arc<StoredBackups>) -> StorageProbe {
+fn storage_probe(base: &Base, backups: &Arc<StoredBackups>, copies: &Copies) -> StorageProbe {
     let (view, clock) = (Arc::clone(&base.view), Arc::clone(&base.clock));
-    StorageProbe { backups: Arc::clone(backups), store: base.fenced(), view, clock }
+    StorageProbe { backups: Arc::clone(backups), store: base.fenced(), view, clock, store_copy: copies.outcome() }
 }
 
 /// What copies the audit log, where that is wanted.

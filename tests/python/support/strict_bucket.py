@@ -18,11 +18,14 @@ class Rules:
     encryption: str | None = None
     # True requires a checksum, as Object Lock does. False rejects one.
     checksum: bool | None = None
+    denied_folder: str | None = None
 
-    def refusal(self, method, query, fields):
+    def refusal(self, method, path, query, fields):
         """The status and the error code for a request with these headers or form fields, or None."""
         is_form, is_part = method == "POST" and not query, "uploadId=" in query
         has_checksum = any(name == "content-md5" or name.startswith("x-amz-checksum-") for name in fields)
+        if self.denied_folder and self.denied_folder in path.split("/"):
+            return 403, "AccessDenied"
         if is_form and not self.forms:
             return 501, "NotImplemented"
         if is_part and ENCRYPTION in fields:
@@ -62,7 +65,7 @@ class StrictBucket(contextlib.ExitStack):
             form = re.findall(rb'name="([\w-]+)"\r\n\r\n(.*?)\r\n', sent)
             fields = {name.decode().lower(): value.decode(errors="replace") for name, value in form}
         is_write = method in ("PUT", "POST")
-        refusal = is_write and self.rules.refusal(method, query, fields)
+        refusal = is_write and self.rules.refusal(method, path, query, fields)
         if refusal:
             status, body, headers = refusal[0], f"<Error><Code>{refusal[1]}</Code></Error>".encode(), []
         else:

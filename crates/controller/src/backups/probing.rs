@@ -1,10 +1,10 @@
-//! Probes the buckets that new backups go to, and records which of them fail.
+//! Probes the buckets that new backups go to, and records which of them fail and whether the store is copied.
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use cetcd_core::{
     Clock,
-    backup::{StorageFailure, StorageHealth, buckets_in_use},
+    backup::{CopyFailure, StorageFailure, StorageHealth, buckets_in_use},
 };
 use cetcd_driver::{Driver, Next, Task};
 use cetcd_store::{
@@ -13,6 +13,7 @@ use cetcd_store::{
     view::View,
 };
 use futures::StreamExt;
+use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 use super::StoredBackups;
@@ -22,6 +23,20 @@ const TICK: Duration = Duration::from_secs(5);
 /// Working buckets are probed after this many ticks, or at the first tick after a backup request failed.
 const TICKS_BETWEEN_PROBES: u32 = 12;
 const PROBES_AT_ONCE: usize = 8;
+/// A failed copy of the store is reported after this many ticks. That leaves time for its retry after an outage.
+const TICKS_FOR_COPY: u32 = 5;
+
+/// The outcome of the latest attempt to copy the metadata store to backup storage.
+#[derive(Debug, Clone, Default)]
+pub enum CopyOutcome {
+    /// No attempt has finished since this control plane began to lead.
+    #[default]
+    Unknown,
+    /// The copy was stored, or none was needed.
+    Succeeded,
+    /// The attempt failed with this error.
+    Failed(String),
+}
 
 /// The leader's storage probe.
 #[derive(Clone)]
@@ -34,6 +49,8 @@ pub struct StorageProbe {
     pub view: Arc<View>,
     /// Dates failures.
     pub clock: Arc<dyn Clock>,
+    /// A storage can accept the probe and refuse the store, for example because of its prefix or its size.
+    pub store_copy: watch::Receiver<CopyOutcome>,
 }
 
 struct Probing {
@@ -41,7 +58,30 @@ struct Probing {
     /// The position within a cycle of [`TICKS_BETWEEN_PROBES`].
     tick: u32,
     working: BTreeSet<Option<String>>,
+    /// Consecutive ticks at which the storage was writable and the store's copy had failed.
+    ticks_without_copy: u32,
     probed: CancellationToken,
+}
+
+impl Probing {
+    /// The failure of the store's copy, unless a failed probe in `health` explains it.
+    fn copy_failure(&mut self, health: &StorageHealth) -> Option<CopyFailure> {
+        let ticks = std::mem::take(&mut self.ticks_without_copy);
+        if health.failure(None).is_some_and(|failure| !failure.writable) {
+            return None;
+        }
+        let reported = self.probe.view.backup_storage().store_copy.clone();
+        match &*self.probe.store_copy.borrow() {
+            CopyOutcome::Unknown => reported,
+            CopyOutcome::Succeeded => None,
+            CopyOutcome::Failed(reason) => {
+                self.ticks_without_copy = ticks.saturating_add(1);
+                let overdue = (ticks >= TICKS_FOR_COPY).then(|| self.probe.clock.now());
+                let since = reported.map(|failure| failure.since).or(overdue)?;
+                Some(CopyFailure { since, reason: reason.clone() })
+            }
+        }
+    }
 }
 
 impl Task for Probing {
@@ -52,7 +92,9 @@ impl Task for Probing {
         }
         let was_working = self.working.contains(&None);
         self.tick = (self.tick + 1) % TICKS_BETWEEN_PROBES;
-        self.probe.probe(&mut self.working).await;
+        let mut health = self.probe.probe(&mut self.working).await;
+        health.store_copy = self.copy_failure(&health);
+        self.probe.record(&health).await;
         if !self.probed.is_cancelled() {
             self.probed.cancel();
             if let Err(error) = self.probe.backups.forget_unused_locations().await {
@@ -72,13 +114,18 @@ impl Task for Probing {
 impl StorageProbe {
     /// Runs until `stop`. Cancels `probed` once the first result is visible.
     pub async fn run(self, probed: CancellationToken, stop: CancellationToken) {
-        let probing =
-            move || Probing { probe: self.clone(), tick: 0, working: BTreeSet::new(), probed: probed.clone() };
+        let probing = move || Probing {
+            probe: self.clone(),
+            tick: 0,
+            working: BTreeSet::new(),
+            ticks_without_copy: 0,
+            probed: probed.clone(),
+        };
         Driver::new("storage probe", probing).run(stop).await;
     }
 
     /// Probes the buckets in use that are not known to be `working`.
-    async fn probe(&self, working: &mut BTreeSet<Option<String>>) {
+    async fn probe(&self, working: &mut BTreeSet<Option<String>>) -> StorageHealth {
         let mut buckets = BTreeSet::from([None]);
         for instance in self.view.instances_where(|instance| !instance.spec.requests.deleting) {
             buckets.extend(buckets_in_use(&instance, &self.view.policies_of(&instance.id)));
@@ -104,8 +151,12 @@ impl StorageProbe {
             let since = before.map_or_else(|| self.clock.now(), |before| before.since);
             health.failures.push(StorageFailure { since, ..failure });
         }
-        if health != *known {
-            match self.store.txn(Txn::new().put(BACKUP_STORAGE, records::encode(&health))).await {
+        health
+    }
+
+    async fn record(&self, health: &StorageHealth) {
+        if *health != *self.view.backup_storage() {
+            match self.store.txn(Txn::new().put(BACKUP_STORAGE, records::encode(health))).await {
                 Ok(outcome) => self.view.wait_for(outcome.revision).await,
                 Err(error) => tracing::warn!(%error, "cannot record the result of the storage probe"),
             }

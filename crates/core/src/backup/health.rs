@@ -37,12 +37,15 @@ pub fn conditions(
     ]
 }
 
-/// Whether the storage that the instance's new backups go to passed its last probe.
+/// Whether the storage that the instance's new backups go to passed its last probe, and the metadata store is copied.
 pub fn storage(instance: &Instance, policies: &[impl Borrow<Policy>], health: &StorageHealth) -> Condition {
     let kind = ConditionKind::BackupStorageUsable;
-    match health.failure_for(instance, policies) {
-        Some(failure) => {
-            Condition::new(kind, false, Fact::StorageProbeFailed { error: failure.reason.clone() }, failure.since)
+    let (probe, copy) = (health.failure_for(instance, policies), health.store_copy.as_ref());
+    match probe.map(|failure| failure.since).into_iter().chain(copy.map(|failure| failure.since)).min() {
+        Some(since) => {
+            let probe = probe.map(|failure| Fact::StorageProbeFailed { error: failure.reason.clone() });
+            let copy = copy.map(|failure| Fact::StoreNotCopied { error: failure.reason.clone() });
+            Condition::new(kind, false, Reason::from(probe).and(copy), since)
         }
         None => Condition::new(kind, true, Reason::default(), instance.created_at),
     }

@@ -16,6 +16,18 @@ pub const DEFAULT_POLICY: &str = "default-backup-policy";
 pub struct StorageHealth {
     /// One entry for each bucket whose probe failed.
     pub failures: Vec<StorageFailure>,
+    /// Set while the metadata store cannot be copied to a storage that accepts the probe.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub store_copy: Option<CopyFailure>,
+}
+
+/// A lasting failure to copy the metadata store to backup storage.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CopyFailure {
+    /// When the failure was first reported.
+    pub since: Timestamp,
+    /// The error of the latest attempt.
+    pub reason: String,
 }
 
 /// A failed storage probe.

@@ -273,12 +273,12 @@ conditions! {
         advice: "Members crash when they cannot write. Free up space on the file system shown in the reason, or enlarge it. To see what is using the space, run `du -xh --max-depth=3 PATH | sort -h | tail`."
             / "请在所示文件系统上释放空间或扩容：`du -xh --max-depth=3 PATH | sort -h | tail` 可查看占用。无法写入时成员会退出。",
     }
-    /// The storage that new backups go to passed its last probe.
+    /// The storage that new backups go to passed its last probe, and the metadata store is copied there.
     BackupStorageUsable {
         Warning, alert: "EtcdBackupStorageFailing", next: Doctor,
         trouble: "the backup storage is failing" / "备份存储不可用",
-        advice: "The service could not list, write, read or delete a test object. Fix the cause shown in the reason. Check that the storage is reachable, that the bucket exists, and that `backup.url` and its credentials are correct. The condition clears at the next successful probe."
-            / "服务无法列出、写入、读取或删除测试对象。请根据所示原因处理：确认存储可以访问、存储桶存在，且 `backup.url` 及其凭据正确。下次探测成功后，该状况会自动解除。",
+        advice: "The service could not list, write, read or delete a test object, or could not upload a copy of its metadata store. Fix the cause shown in the reason. Check that the storage is reachable, that the bucket exists, and that `backup.url` and its credentials are correct. The condition clears when the probe and the upload succeed."
+            / "服务无法列出、写入、读取或删除测试对象，或无法上传元数据存储的副本。请根据所示原因处理：确认存储可以访问、存储桶存在，且 `backup.url` 及其凭据正确。探测和上传都成功后，该状况会自动解除。",
     }
     /// New writes reach the WAL archive.
     ArchiveCurrent {

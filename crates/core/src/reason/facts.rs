@@ -599,6 +599,9 @@ facts! {
         "the storage refuses to delete snapshots ({count} in total, most recently {name}): {error}"
         / "存储拒绝删除 {count} 个快照，最近一个是 {name}：{error}",
     StorageProbeFailed { error: String } "the storage probe failed: {error}" / "存储探测失败：{error}",
+    StoreNotCopied { error: String }
+        "the metadata store cannot be copied to backup storage, so the recovery of a lost host would miss recent changes: {error}"
+        / "无法将元数据存储复制到备份存储，主机丢失后的恢复将缺少最近的变更：{error}",
     BackupsMissing { count: usize, name: String, error: String }
         "missing snapshots: {count}; the newest is {name}: {error}" / "{count} 个快照缺失，最新的是 {name}：{error}",
     BackupsUnreadable { count: usize, name: String, error: String }

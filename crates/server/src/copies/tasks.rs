@@ -6,6 +6,7 @@ use std::{
     time::Duration,
 };
 
+use cetcd_controller::backups::CopyOutcome;
 use cetcd_core::Backoff;
 use cetcd_driver::{Driver, Next, Task};
 use cetcd_recovery::{Error, Result, succession};
@@ -33,6 +34,7 @@ impl Copies {
             Driver::new("recovery questions", listening).run(stop.clone()),
             self.driver("store upload", Target::Store).run(stop),
         );
+        self.outcome.send_replace(CopyOutcome::Unknown);
     }
 
     /// Copies every new record of the audit log until `stop`.
@@ -69,7 +71,12 @@ impl Target {
                 if !copies.is_settled().await? {
                     copies.settle_succession().await?;
                 }
-                Ok(copies.upload_store(MINOR_WITHIN).await? * 10)
+                let uploaded = copies.upload_store(MINOR_WITHIN).await;
+                copies.outcome.send_replace(match &uploaded {
+                    Ok(_) => CopyOutcome::Succeeded,
+                    Err(error) => CopyOutcome::Failed(error.to_string()),
+                });
+                Ok(uploaded? * 10)
             }
             Self::AuditLog => copies.upload_audit_log().await.map(|()| TICK),
         }
