@@ -9,5 +9,6 @@ mod support;
 
 mod live;
 mod operator;
+mod searches;
 mod users;
 mod watches;
