@@ -117,7 +117,17 @@ class Minio:
         """Settings with temporary credentials that allow only these S3 actions."""
         policy = {"Version": "2012-10-17", "Statement": [{"Effect": "Allow", "Action": actions, "Resource": "arn:aws:s3:::*"}]}
         form = urlencode({"Action": "AssumeRole", "Version": "2011-06-15", "Policy": json.dumps(policy)})
-        issued = ElementTree.fromstring(self.request("POST", "", body=form.encode(), service="sts"))
+
+        def assume_role():
+            try:
+                return self.request("POST", "", body=form.encode(), service="sts")
+            except S3Error as error:
+                # MinIO serves buckets before it can issue credentials.
+                if "not initialized" not in str(error):
+                    raise
+                return None
+
+        issued = ElementTree.fromstring(until("MinIO issues credentials", assume_role, 60))
         names = {"ACCESS_KEY_ID": "AccessKeyId", "SECRET_ACCESS_KEY": "SecretAccessKey", "SESSION_TOKEN": "SessionToken"}
         return {f"CETCD_BACKUP_{setting}": issued.findtext(f".//{{*}}{field}") for setting, field in names.items()}
 
