@@ -1,17 +1,16 @@
 """Copies of the store in a bucket that refuses some of their requests."""
 
-import json
-import subprocess
 import time
 
 import pytest
 from support.clients import Sdk
-from support.command import cetcd, environment_of
+from support.command import cetcd
 from support.members import health, made, problems
 from support.minio import PREFIX, Minio
-from support.server import BINARY, NO_RATE_LIMIT, Server
+from support.server import NO_RATE_LIMIT, Server
 from support.strict_bucket import Rules, StrictBucket
 from support.waiting import until
+from test_backup_azure import doctor
 
 pytestmark = [pytest.mark.variant, pytest.mark.timeout(400)]
 USABLE = "BackupStorageUsable"
@@ -19,11 +18,6 @@ USABLE = "BackupStorageUsable"
 
 def copies(minio):
     return {name for name in minio.list(f"{PREFIX}/control-plane/") if "/audit/" not in name}
-
-
-def doctor(server):
-    done = subprocess.run([BINARY, "doctor", "-o", "json"], env=environment_of(server), capture_output=True, check=False, timeout=120)
-    return next(check["Finding"] for check in json.loads(done.stdout) if check["Name"] == "backups")
 
 
 def test_an_outdated_copy_is_reported_while_snapshots_work(version, tmp_path):

@@ -119,7 +119,7 @@ impl Copies {
         &self.stored
     }
 
-    /// Follows the uploads of [`follow_store`](Self::follow_store).
+    /// Subscribes to the outcome of each background upload of the metadata store.
     pub fn outcome(&self) -> watch::Receiver<CopyOutcome> {
         self.outcome.subscribe()
     }

@@ -65,7 +65,7 @@ async fn a_timeout_pauses_searches_on_all_members() {
     });
     assert_eq!(stalled.load(SeqCst), 1);
 
-    // The pause that the error names is long enough.
+    // A retry succeeds after the delay that the error suggests.
     tokio::time::sleep(pauses[0].max(pauses[1])).await;
     let found = own.search_keys(slice::from_ref(&member.target), &search).await.unwrap();
     assert_eq!(found.keys.iter().map(|found| &found.key).collect::<Vec<_>>(), [b"/searched/web"]);

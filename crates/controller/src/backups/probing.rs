@@ -64,7 +64,7 @@ struct Probing {
 }
 
 impl Probing {
-    /// The failure of the store's copy, unless a failed probe in `health` explains it.
+    /// Returns the failed upload of the metadata store to report. An unwritable storage is reported by its probe instead.
     fn copy_failure(&mut self, health: &StorageHealth) -> Option<CopyFailure> {
         let ticks = std::mem::take(&mut self.ticks_without_copy);
         if health.failure(None).is_some_and(|failure| !failure.writable) {
