@@ -174,6 +174,21 @@ def test_detached_cluster_remembers_its_loss(version, tmp_path, archived, accept
         assert (keys(server, "copy"), before) == ((["new"], 2) if accepted else (["old"], 6))
 
 
+def test_detaching_before_the_next_base_does_not_block_the_restore(version, tmp_path):
+    with local_source(tmp_path, version) as source, served() as server:
+        instance = attach(server, source)
+        put(source, "old", 5)
+        archive.enable(server, instance)
+        rebuild(source)
+        # The base follows shortly after this line, and a status request could list the new timeline.
+        watching = f'watching the cluster for its archive instance={instance} timeline="2-'
+        until("the rebuilt cluster is watched", lambda: watching in server.log.read_text(), 60, 0.01)
+        put(source, "new")
+        cetcd(server, "delete", "prod", "--yes")
+        cetcd(server, "snapshot", "restore", instance, "--latest", "--new=copy", "--size=1")
+        assert keys(server, "copy") == ["old"]
+
+
 def test_recovery_of_a_migration_leads_to_the_watched_writes(version, tmp_path):
     with migrating(tmp_path, version, 2, archived=True) as (source, server, api, instance):
         cetcd(server, "pause", "prod")

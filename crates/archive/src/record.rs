@@ -41,6 +41,10 @@ pub struct ArchiveRecord {
     pub locations: Vec<Place>,
     /// The timeline that is being written. It is cleared only after every archiver has stopped.
     pub current: Option<Current>,
+    /// The latest timelines that ended before any of their objects was listed. A watch stores segments before its first
+    /// base, and segments do not name their branch.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub ended_unlisted: Vec<Current>,
     /// The clock of retention.
     pub window: Window,
     /// Whether the owner has asked to delete the archive, by itself or with the instance.

@@ -5,7 +5,7 @@ mod storage;
 use std::{ops::RangeInclusive, sync::Arc};
 
 use cetcd_backup::{About, BackupKey, Contents, Manifest, ObjectStore, Repository, SnapshotId, store::LocalStore};
-use cetcd_core::{Entropy, EtcdVersion, InstanceId, clock::SystemClock};
+use cetcd_core::{Entropy, EtcdVersion, InstanceId, backup::Branch, clock::SystemClock};
 use jiff::Timestamp;
 
 use crate::{
@@ -253,6 +253,29 @@ async fn lost_tail_and_mismatch_are_gaps() {
     catalog.timelines[0].segments.pop();
     record.note_listing(&catalog, Point::default(), time(0));
     assert_eq!(gaps(&record), [(10, 20)]);
+}
+
+#[tokio::test]
+async fn timeline_without_a_base_keeps_its_branch_after_it_ends() {
+    let fixture = Fixture::with(&[1..=10]).await;
+    let (listed, catalog) = aged(&fixture.timeline(&[]).await, 0);
+    let branch = Some(Branch { number: 2, id: "1-0-0-1".to_owned() });
+    let current = Current { branch: branch.clone(), ..listed.current.unwrap() };
+    for listings_before_end in [&[&catalog][..], &[&Catalog::default()], &[]] {
+        let mut record = ArchiveRecord { current: Some(current.clone()), ..ArchiveRecord::default() };
+        for listing in listings_before_end {
+            record.note_listing(listing, Point::default(), time(0));
+        }
+        record.end_timeline();
+        // The last upload may arrive after the next listing.
+        record.note_listing(&Catalog::default(), Point::default(), time(0));
+        for _ in 0..3 {
+            record = serde_json::from_str(&serde_json::to_string(&record).unwrap()).unwrap();
+            record.note_listing(&catalog, Point::default(), time(0));
+            let timeline = record.summary().timelines.remove(0);
+            assert_eq!((timeline.cluster_id, &timeline.branch), (Some(1), &branch));
+        }
+    }
 }
 
 #[tokio::test]

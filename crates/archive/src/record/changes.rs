@@ -12,6 +12,7 @@ use crate::{
 /// Bounds the size of a record.
 const MAX_DAMAGED: usize = 1000;
 const MAX_BREAKS: usize = 1000;
+const MAX_ENDED_UNLISTED: usize = 16;
 /// Another service counts as a writer for this long after its last segment.
 const FOREIGN_FOR: SignedDuration = SignedDuration::from_mins(10);
 
@@ -31,11 +32,14 @@ pub struct Start<'a> {
 }
 
 impl ArchiveRecord {
-    /// Forgets the current timeline and its progress.
+    /// Ends the current timeline, and resets the archivers' progress.
     pub fn end_timeline(&mut self) {
         (self.spans, self.timelines) = (self.spans_now(), self.timelines_now());
         self.scan = Scan { bytes: self.stored_bytes(), at: self.scan.at, ..Scan::default() };
-        (self.current, self.shipped) = (None, Shipped::default());
+        self.shipped = Shipped::default();
+        self.ended_unlisted.extend(self.current.take());
+        self.ended_unlisted.retain(|ended| self.timelines.iter().all(|listed| listed.id != ended.timeline));
+        self.ended_unlisted.drain(..self.ended_unlisted.len().saturating_sub(MAX_ENDED_UNLISTED));
     }
 
     /// Ends the current timeline, and starts another.

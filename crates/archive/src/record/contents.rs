@@ -74,11 +74,13 @@ impl ArchiveRecord {
                 }),
             }
         }
-        if let Some(current) = &self.current
-            && let Some(timeline) = timelines.iter_mut().find(|timeline| timeline.id == current.timeline)
-        {
-            timeline.cluster_id = Some(current.cluster_id);
-            timeline.branch = current.branch.clone().or(timeline.branch.take());
+        for started in self.ended_unlisted.iter().chain(&self.current) {
+            if let Some(timeline) = timelines.iter_mut().find(|timeline| timeline.id == started.timeline) {
+                timeline.cluster_id = Some(started.cluster_id);
+                timeline.branch = started.branch.clone().or(timeline.branch.take());
+            }
+        }
+        if let Some(timeline) = timelines.iter_mut().find(|timeline| self.is_current(&timeline.id)) {
             timeline.reached.advance(self.shipped.stored);
             // The entries that etcd purged before they were read.
             timeline.reached.advance(Point { index: self.shipped.resumed_at.saturating_sub(1), ..timeline.reached });
@@ -142,8 +144,8 @@ impl ArchiveRecord {
 
     /// The branches of its timelines.
     pub fn branches(&self) -> impl Iterator<Item = &Branch> {
-        let current = self.current.iter().filter_map(|current| current.branch.as_ref());
-        self.timelines.iter().filter_map(|timeline| timeline.branch.as_ref()).chain(current)
+        let started = self.ended_unlisted.iter().chain(&self.current).filter_map(|started| started.branch.as_ref());
+        self.timelines.iter().filter_map(|timeline| timeline.branch.as_ref()).chain(started)
     }
 
     /// The label for the bases of the current timeline.
