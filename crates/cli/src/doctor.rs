@@ -239,8 +239,13 @@ async fn backups(settings: &Settings, dir: &Path) -> Result<Found> {
         if may_probe && let Err(failure) = backups.check_storage(None).await {
             bail!("{}", failure.reason);
         }
+        let health = records::get::<StorageHealth>(state.store.as_ref(), records::BACKUP_STORAGE).await?;
+        let health = health.map(|record| record.value).unwrap_or_default();
+        if let Some(failure) = health.failures.first() {
+            bail!("the service's last storage probe failed: {}", failure.reason);
+        }
         warnings = snapshot_warnings(&backups, state.store.as_ref()).await?;
-        warnings.extend(copy_warning(settings, dir, &state.store).await?);
+        warnings.extend(copy_warning(settings, dir, &state.store, health).await?);
         warnings.extend(location_warnings(&backups, state.store.as_ref()).await?);
         warnings.extend(archive_warnings(settings, state.store.as_ref()).await?);
         warnings.extend(bucket::warnings(&backups, state.store.as_ref()).await?);
@@ -264,7 +269,12 @@ async fn backups(settings: &Settings, dir: &Path) -> Result<Found> {
 }
 
 /// Warns if the service has tried to copy its store to this storage, and the copy is missing or cannot be updated.
-async fn copy_warning(settings: &Settings, dir: &Path, store: &Arc<dyn Store>) -> Result<Option<String>> {
+async fn copy_warning(
+    settings: &Settings,
+    dir: &Path,
+    store: &Arc<dyn Store>,
+    health: StorageHealth,
+) -> Result<Option<String>> {
     if ownership::get(store.as_ref()).await?.home != Some(storage::identity(settings, dir)?) {
         return Ok(None);
     }
@@ -278,17 +288,11 @@ async fn copy_warning(settings: &Settings, dir: &Path, store: &Arc<dyn Store>) -
         }
         tokio::time::sleep(FIRST_COPY_WITHIN / 10).await;
     }
-    let health = records::get::<StorageHealth>(store.as_ref(), records::BACKUP_STORAGE).await?;
-    let failure = health.and_then(|health| health.value.store_copy);
-    Ok(failure.map(|failure| Reason::from(Fact::StoreNotCopied { error: failure.reason }).english()))
+    Ok(health.store_copy.map(|failure| Reason::from(Fact::StoreNotCopied { error: failure.reason }).english()))
 }
 
-/// Reports the buckets that fail the service's own probe, and the snapshots that are missing, unreadable or elsewhere.
+/// Reports the snapshots that are missing, unreadable or elsewhere.
 async fn snapshot_warnings(backups: &StoredBackups, store: &dyn Store) -> Result<Vec<String>> {
-    let health = records::get::<StorageHealth>(store, records::BACKUP_STORAGE).await?;
-    if let Some(failure) = health.as_ref().and_then(|health| health.value.failures.first()) {
-        bail!("the service's last storage probe failed: {}", failure.reason);
-    }
     let (mut troubled, mut elsewhere) = (Vec::new(), Vec::new());
     for entry in &store.range(records::SNAPSHOTS).await?.entries {
         let snapshot = records::decode::<Snapshot>(entry)?.value;

@@ -9,14 +9,13 @@ use std::{
     time::Duration,
 };
 
-use cetcd_cluster::{ClusterClient, ClusterReader, Error, Target, client::Options, search::Search};
-use etcd_client::Client;
+use cetcd_cluster::{ClusterReader, Error, Target, search::Search};
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt, copy},
     net::{TcpListener, TcpStream},
 };
 
-use crate::support::{Member, newest};
+use crate::support::{newest, started};
 
 const PREFIX: &[u8] = b"/searched/";
 
@@ -48,10 +47,7 @@ async fn stalling_relay(member: &Target, stalled: &Arc<AtomicUsize>) -> Target {
 
 #[tokio::test]
 async fn a_timeout_pauses_searches_on_all_members() {
-    let own = ClusterClient::new(Options { timeout: Duration::from_secs(20) });
-    let mut member = Member::start(&newest(), false);
-    member.serving(&own).await;
-    let mut client = Client::connect([member.target.url.to_string()], None).await.unwrap();
+    let (member, own, mut client) = started(&newest()).await;
     client.put("/searched/web", "value", None).await.unwrap();
     let stalled = Arc::default();
     let relays = [stalling_relay(&member.target, &stalled).await, stalling_relay(&member.target, &stalled).await];

@@ -8,23 +8,13 @@ use std::{
 };
 
 use cetcd_cluster::{
-    ClusterClient, ClusterReader, Error, Target, browse::KeyRange, client::Options, external::gauge, recent::Filter,
-    undo::Revisions,
+    ClusterClient, ClusterReader, Error, Target, browse::KeyRange, external::gauge, recent::Filter, undo::Revisions,
 };
-use cetcd_core::EtcdVersion;
 use cetcd_etcd::Installer;
-use etcd_client::{Client, DeleteOptions, Txn, TxnOp};
+use etcd_client::{DeleteOptions, Txn, TxnOp};
 use futures::StreamExt;
 
-use crate::support::{Member, newest, versions};
-
-async fn started(version: &EtcdVersion) -> (Member, ClusterClient, Client) {
-    let (mut member, own) =
-        (Member::start(version, false), ClusterClient::new(Options { timeout: Duration::from_secs(20) }));
-    member.serving(&own).await;
-    let client = Client::connect([member.target.url.to_string()], None).await.unwrap();
-    (member, own, client)
-}
+use crate::support::{newest, started, versions};
 
 fn prefixes(prefixes: &[&str]) -> Filter {
     Filter {

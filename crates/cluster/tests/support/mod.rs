@@ -12,7 +12,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use cetcd_cluster::{ClientCredentials, ClusterClient, ClusterReader, Target};
+use cetcd_cluster::{ClientCredentials, ClusterClient, ClusterReader, Target, client};
 use cetcd_core::{
     EtcdVersion, InstanceId,
     instance::{AutoCompaction, CompactionMode, RunConfig, Security},
@@ -24,6 +24,7 @@ use cetcd_etcd::{
     versions::{Options, default_versions_dir},
 };
 use cetcd_pki::{Authority, LeafRequest};
+use etcd_client::Client;
 
 /// The versions that `make versions` brought.
 pub fn versions() -> Versions {
@@ -243,4 +244,13 @@ pub fn addresses() -> (SocketAddr, SocketAddr) {
             return addresses;
         }
     }
+}
+
+/// Starts a member without TLS. Returns it with cetcd's client and with a plain etcd client.
+pub async fn started(version: &EtcdVersion) -> (Member, ClusterClient, Client) {
+    let (mut member, own) =
+        (Member::start(version, false), ClusterClient::new(client::Options { timeout: Duration::from_secs(20) }));
+    member.serving(&own).await;
+    let client = Client::connect([member.target.url.to_string()], None).await.unwrap();
+    (member, own, client)
 }
