@@ -4,7 +4,6 @@ import os
 import shutil
 
 import pytest
-from support import archive
 from support.changes import until_idle
 from support.clients import Sdk
 from support.command import cetcd, output_of
@@ -63,11 +62,13 @@ def test_failed_replay_withdraws_the_damaged_moments(damaged, own_server, versio
     subject = Archived(own_server, version, tmp_path)
     revisions = [subject.put("key", "0")]
     cetcd(own_server, "snapshot", "create", subject.id, "older")
-    revisions += [subject.put("key", str(number)) for number in range(1, 4)]
-    cetcd(own_server, "delete", subject.id, "--no-final-snapshot")
     kept = {"empty segment": 1, "last segment": 2, "base": 0}[damaged]
-    segments = sorted(folder_of(subject).glob("*/log/0*"))
-    victim = next(one for one in segments if archive.last_revision([one]) > revisions[kept])
+    revisions += [subject.put("key", str(number)) for number in range(1, kept + 1)]
+    # The revision in a segment's name is only a lower bound, so it does not show which segment has the next write.
+    earlier = set(folder_of(subject).glob("*/log/0*"))
+    revisions += [subject.put("key", str(number)) for number in range(kept + 1, 4)]
+    cetcd(own_server, "delete", subject.id, "--no-final-snapshot")
+    victim = min(set(folder_of(subject).glob("*/log/0*")) - earlier)
     if damaged == "base":
         (victim,) = folder_of(subject).glob("*/bases/*/data/*")
     intact = victim.read_bytes()
