@@ -256,6 +256,17 @@ async fn lost_tail_and_mismatch_are_gaps() {
 }
 
 #[tokio::test]
+async fn skipped_entries_stay_a_gap_until_and_after_the_next_base() {
+    let fixture = Fixture::with(&[1..=10]).await;
+    for bases in [&[2][..], &[2, 30]] {
+        let (mut record, _) = aged(&fixture.timeline(bases).await, 0);
+        assert_eq!(record.gaps(), []);
+        record.shipped.resumed_at = 31;
+        assert_eq!(record.gaps().iter().map(|gap| (gap.from.index, gap.to.index)).collect::<Vec<_>>(), [(10, 30)]);
+    }
+}
+
+#[tokio::test]
 async fn timeline_without_a_base_keeps_its_branch_after_it_ends() {
     let fixture = Fixture::with(&[1..=10]).await;
     let (listed, catalog) = aged(&fixture.timeline(&[]).await, 0);

@@ -96,8 +96,9 @@ impl ArchiveRecord {
         {
             let own: Vec<&Span> = spans.iter().filter(|span| span.timeline == id).collect();
             for (before, after) in own.iter().zip(own.iter().skip(1)) {
-                // A base can be ahead of the archiver.
-                if !self.is_current(&id) || self.scan.stored >= after.from.index {
+                // A base can be ahead of the archiver, which may still store the entries before it.
+                let is_skipped = before.to.index + 1 < self.shipped.resumed_at;
+                if !self.is_current(&id) || is_skipped || self.scan.stored >= after.from.index {
                     gaps.push(Span { timeline: id.clone(), from: before.to, to: after.from });
                 }
             }
