@@ -6,7 +6,7 @@ import pytest
 from support.clients import Sdk
 from support.command import cetcd
 from support.members import health, made, problems
-from support.minio import PREFIX, Minio
+from support.minio import BUCKET, PREFIX, Minio
 from support.server import NO_RATE_LIMIT, Server
 from support.strict_bucket import Rules, StrictBucket
 from support.waiting import until
@@ -40,6 +40,25 @@ def test_an_outdated_copy_is_reported_while_snapshots_work(version, tmp_path):
         until("the condition clears", lambda: USABLE not in problems(Sdk(server), instance), 60, 0.5)
         assert copies(bucket.minio) - outdated
         assert "metadata store" not in doctor(server)
+
+
+def test_an_instance_with_its_own_bucket_reports_an_unwritable_store_bucket(version, tmp_path):
+    with StrictBucket(Rules()) as bucket, Server({**NO_RATE_LIMIT, **bucket.settings()}) as server:
+        bucket.minio.make_bucket("team-backups")
+        server.start()
+        settings = {"BackupSettings": {"BackupInterval": 86400, "MaxBackupCount": 3, "CosBucketName": "team-backups"}}
+        instance = made(server, version, tmp_path, 1, AdvancedSettings=settings)[0]
+        bucket.rules = Rules(denied_folder=BUCKET)
+        # A restart saves the wait for the next probe.
+        server.kill()
+        server.start()
+        until("the failure is reported", lambda: USABLE in problems(Sdk(server), instance), 60, 0.5)
+        reason = health(Sdk(server), instance)[USABLE]["Reason"]
+        assert "metadata store cannot be copied" in reason and "AccessDenied" in reason
+        cetcd(server, "snapshot", "create", instance, "still-works")
+
+        bucket.rules = Rules()
+        until("the condition clears", lambda: USABLE not in problems(Sdk(server), instance), 60, 0.5)
 
 
 def test_a_refused_deletion_does_not_repeat_the_upload():

@@ -41,10 +41,14 @@ pub fn conditions(
 pub fn storage(instance: &Instance, policies: &[impl Borrow<Policy>], health: &StorageHealth) -> Condition {
     let kind = ConditionKind::BackupStorageUsable;
     let (probe, copy) = (health.failure_for(instance, policies), health.store_copy.as_ref());
-    match probe.map(|failure| failure.since).into_iter().chain(copy.map(|failure| failure.since)).min() {
+    // The store is copied to `backup.url`, even if all of the instance's snapshots go to other buckets.
+    let unwritable = health.failure(None).filter(|failure| !failure.writable && probe != Some(failure));
+    let copy = copy.map(|failure| (failure.since, &failure.reason));
+    let copy = copy.or(unwritable.map(|failure| (failure.since, &failure.reason)));
+    match probe.map(|failure| failure.since).into_iter().chain(copy.map(|(since, _)| since)).min() {
         Some(since) => {
             let probe = probe.map(|failure| Fact::StorageProbeFailed { error: failure.reason.clone() });
-            let copy = copy.map(|failure| Fact::StoreNotCopied { error: failure.reason.clone() });
+            let copy = copy.map(|(_, error)| Fact::StoreNotCopied { error: error.clone() });
             Condition::new(kind, false, Reason::from(probe).and(copy), since)
         }
         None => Condition::new(kind, true, Reason::default(), instance.created_at),
