@@ -180,7 +180,7 @@ def test_detaching_before_the_next_base_does_not_block_the_restore(version, tmp_
         put(source, "old", 5)
         archive.enable(server, instance)
         rebuild(source)
-        # The base follows shortly after this line, and a status request could list the new timeline.
+        # Polls the log in order to detach before the base snapshot. An API request could make the service list the archive.
         watching = f'watching the cluster for its archive instance={instance} timeline="2-'
         until("the rebuilt cluster is watched", lambda: watching in server.log.read_text(), 60, 0.01)
         put(source, "new")

@@ -41,8 +41,8 @@ pub struct ArchiveRecord {
     pub locations: Vec<Place>,
     /// The timeline that is being written. It is cleared only after every archiver has stopped.
     pub current: Option<Current>,
-    /// The latest timelines that ended before any of their objects was listed. A watch stores segments before its first
-    /// base, and segments do not name their branch.
+    /// Recent timelines that ended before a listing of backup storage found them. In storage, only a base snapshot has
+    /// the cluster ID and the branch, and these timelines may have ended without one.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub ended_unlisted: Vec<Current>,
     /// The clock of retention.

@@ -234,11 +234,13 @@ async fn only_running_time_expires_an_ended_timeline() {
     assert_eq!(deleted(&record, &catalog, 0).len(), 6);
 }
 
+fn gaps(record: &ArchiveRecord) -> Vec<(u64, u64)> {
+    record.gaps().iter().map(|gap| (gap.from.index, gap.to.index)).collect()
+}
+
 #[tokio::test]
 async fn lost_tail_and_mismatch_are_gaps() {
     let fixture = Fixture::with(&[1..=10, 11..=20]).await;
-    let gaps =
-        |record: &ArchiveRecord| record.gaps().iter().map(|gap| (gap.from.index, gap.to.index)).collect::<Vec<_>>();
     let (whole, mut catalog) = aged(&fixture.timeline(&[2]).await, 0);
     let mut record = whole.clone();
     record.note_mismatch("1-a", Point { index: 7, ..Point::default() });
@@ -262,7 +264,7 @@ async fn skipped_entries_stay_a_gap_until_and_after_the_next_base() {
         let (mut record, _) = aged(&fixture.timeline(bases).await, 0);
         assert_eq!(record.gaps(), []);
         record.shipped.resumed_at = 31;
-        assert_eq!(record.gaps().iter().map(|gap| (gap.from.index, gap.to.index)).collect::<Vec<_>>(), [(10, 30)]);
+        assert_eq!(gaps(&record), [(10, 30)]);
     }
 }
 
@@ -278,7 +280,7 @@ async fn timeline_without_a_base_keeps_its_branch_after_it_ends() {
             record.note_listing(listing, Point::default(), time(0));
         }
         record.end_timeline();
-        // The last upload may arrive after the next listing.
+        // A segment that is still being uploaded is missing from the first listing of the bucket.
         record.note_listing(&Catalog::default(), Point::default(), time(0));
         for _ in 0..3 {
             record = serde_json::from_str(&serde_json::to_string(&record).unwrap()).unwrap();

@@ -291,7 +291,7 @@ async fn copy_warning(
     Ok(health.store_copy.map(|failure| Reason::from(Fact::StoreNotCopied { error: failure.reason }).english()))
 }
 
-/// Reports the snapshots that are missing, unreadable or elsewhere.
+/// Reports the snapshots that are missing, unreadable or still in an earlier backup location.
 async fn snapshot_warnings(backups: &StoredBackups, store: &dyn Store) -> Result<Vec<String>> {
     let (mut troubled, mut elsewhere) = (Vec::new(), Vec::new());
     for entry in &store.range(records::SNAPSHOTS).await?.entries {
