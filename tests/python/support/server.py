@@ -10,6 +10,7 @@ import socket
 import subprocess
 import tempfile
 import termios
+import threading
 import time
 import urllib.error
 import urllib.request
@@ -46,20 +47,34 @@ subnets = [{ id = "subnet-other123", zone = 1 }]
 """
 
 
-def free_port():
-    """A port below those that the system gives to outgoing connections: nobody gets it in between, nor while the
-    server that listens there is killed and started again."""
+def _reserve_ports():
+    """Yields free ports. A lock on byte N of a shared file keeps port N from other workers until this process exits."""
     try:
-        first = int(Path("/proc/sys/net/ipv4/ip_local_port_range").read_text().split()[0])
+        first_outgoing = int(Path("/proc/sys/net/ipv4/ip_local_port_range").read_text().split()[0])
     except OSError:
-        first = 32768
-    while True:
-        with socket.socket() as probe:
+        first_outgoing = 32768
+    # MinIO refuses 13333, its console's default port. Tests of public addresses use ports from 32000.
+    ports = range(13334, min(max(first_outgoing, 20000), 32000))
+    CACHE.mkdir(parents=True, exist_ok=True)
+    with (CACHE / "ports.lock").open("a") as locks:
+        for port in random.SystemRandom().sample(ports, len(ports)):
             try:
-                probe.bind(("127.0.0.1", random.SystemRandom().randrange(10000, max(first, 20000))))
+                fcntl.lockf(locks, fcntl.LOCK_EX | fcntl.LOCK_NB, 1, port)
+                with socket.socket() as probe:
+                    probe.bind(("127.0.0.1", port))
             except OSError:
                 continue
-            return probe.getsockname()[1]
+            yield port
+    raise RuntimeError("every port is reserved by a test or in use")
+
+
+_ports, _ports_mutex = _reserve_ports(), threading.Lock()
+
+
+def free_port():
+    """Returns a port that no other test or outgoing connection takes, even while its server restarts."""
+    with _ports_mutex:
+        return next(_ports)
 
 
 def _number(version):
