@@ -161,9 +161,12 @@ impl Session {
         }
     }
 
-    /// Waits for a call that may be slow. If it is, the member must pass a health check: a member that is down must not
-    /// use up the call's long timeout before the next one is asked.
+    /// Waits for a call that may be slow. If it is, the member must pass a health check, so that a member that is down
+    /// does not delay the next one by the call's long timeout. The last resort is not checked.
     pub async fn while_healthy<T>(&self, call: impl Future<Output = Result<T, Failure>>) -> Result<T, Failure> {
+        if self.is_last_resort {
+            return call.await;
+        }
         let unhealthy = Box::pin(async {
             tokio::time::sleep(self.read_timeout / 3).await;
             match self.linearizable_read().await {

@@ -65,6 +65,7 @@ impl ClusterClient {
             target: target.clone(),
             user: login.flatten().map_or(ROOT, |login| &login.user).to_owned(),
             read_timeout: self.options.timeout,
+            is_last_resort: false,
             large: self.large.clone(),
             turns: self.turns.clone(),
         })
@@ -113,6 +114,22 @@ impl ClusterClient {
             }
         }
         Err(worst.unwrap_or(Error::NoMemberToAsk))
+    }
+
+    /// Like [`Self::at_first`], for a request for the cluster's data. It waits longer for the last member, which may only
+    /// be slow.
+    pub(crate) fn at_first_patiently<T, Answer>(
+        &self,
+        through: &[Target],
+        operation: impl Fn(Session) -> Answer,
+    ) -> impl Future<Output = Result<T>>
+    where
+        Answer: Future<Output = Result<T>>,
+    {
+        self.at_first(through, move |member| {
+            let is_last_resort = through.last().is_some_and(|last| last.url == member.target.url);
+            operation(Session { is_last_resort, ..member })
+        })
     }
 
     /// Writes a snapshot of the member's database to `into`, which is replaced only when the snapshot is whole
@@ -254,19 +271,19 @@ impl ClusterReader for ClusterClient {
             let range = range.after(tries.fetch_add(1, Ordering::Relaxed));
             async move { member.keys(&range).await }
         };
-        self.at_first(through, ask).await
+        self.at_first_patiently(through, ask).await
     }
 
     async fn search_keys(&self, through: &[Target], search: &Search) -> Result<Matches> {
-        self.at_first(through, |member| async move { member.search_keys(search).await }).await
+        self.at_first_patiently(through, |member| async move { member.search_keys(search).await }).await
     }
 
     async fn leases(&self, through: &[Target], part: Part) -> Result<Page<FoundLease>> {
-        self.at_first(through, |member| async move { member.leases(part).await }).await
+        self.at_first_patiently(through, |member| async move { member.leases(part).await }).await
     }
 
     async fn users(&self, through: &[Target], part: Part) -> Result<Page<User>> {
-        self.at_first(through, |member| async move { member.users(part).await }).await
+        self.at_first_patiently(through, |member| async move { member.users(part).await }).await
     }
 
     async fn user_names(&self, target: &Target) -> Result<Vec<String>> {
@@ -278,14 +295,14 @@ impl ClusterReader for ClusterClient {
     }
 
     async fn roles(&self, through: &[Target], part: Part) -> Result<Page<Role>> {
-        self.at_first(through, |member| async move { member.roles(part).await }).await
+        self.at_first_patiently(through, |member| async move { member.roles(part).await }).await
     }
 }
 
 #[async_trait]
 impl DataWriter for ClusterClient {
     async fn edit(&self, through: &[Target], edit: &Edit) -> Result<bool> {
-        self.at_first(through, |member| async move {
+        self.at_first_patiently(through, |member| async move {
             match edit {
                 Edit::Key { key, value, mod_revision } => member.swap(key, value.as_deref(), *mod_revision).await,
                 Edit::DeletePrefix { prefix, revision } => member.delete_prefix(prefix, *revision).await,
@@ -296,7 +313,7 @@ impl DataWriter for ClusterClient {
     }
 
     async fn change_users(&self, through: &[Target], change: &Change) -> Result<()> {
-        self.at_first(through, |member| async move {
+        self.at_first_patiently(through, |member| async move {
             match change {
                 Change::SetUser(user) => member.set_user(user).await,
                 Change::DeleteUser(name) => member.delete_user(name).await,

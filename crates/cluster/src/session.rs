@@ -138,6 +138,8 @@ pub struct Session {
     pub passwords: Passwords,
     /// How long an answer may take that needs no work.
     pub read_timeout: Duration,
+    /// Whether a user's request fails if this member does not respond. Its reads then have a longer timeout.
+    pub is_last_resort: bool,
     pub large: large::Connections,
     pub turns: Turns,
 }
@@ -146,6 +148,10 @@ impl Session {
     /// The same as this user, where the member asks for a user.
     pub fn for_user(self, login: &Login) -> Self {
         Self { user: login.user.clone(), passwords: Passwords::new(&[&login.password]), ..self }
+    }
+
+    fn small_read_timeout(&self) -> Duration {
+        if self.is_last_resort { self.read_timeout.max(large::LARGE_TIMEOUT) } else { self.read_timeout }
     }
 
     /// Calls, and once more after logging in where the member wants that.
@@ -257,7 +263,7 @@ impl Session {
             let options = GetOptions::new().with_count_only();
             self.client.kv_client().get(READ_KEY, Some(options)).await.map(|_| ())
         };
-        self.ask(self.read_timeout, read).await
+        self.ask(self.small_read_timeout(), read).await
     }
 
     pub async fn members(&self) -> Result<Vec<ClusterMember>> {
@@ -269,7 +275,7 @@ impl Session {
     /// The members as this one knows them.
     pub async fn known_members(&self) -> Result<Vec<ClusterMember>> {
         let list = || async { self.client.cluster_client().member_list().await };
-        let list = self.ask(self.read_timeout, list).await?;
+        let list = self.ask(self.small_read_timeout(), list).await?;
         let member = |member: &etcd_client::Member| ClusterMember {
             id: member.id(),
             name: member.name().to_owned(),
@@ -447,7 +453,7 @@ impl Session {
 
     pub async fn status(&self) -> Result<MemberStatus> {
         let status = || async { self.client.maintenance_client().status().await };
-        let status = self.ask(self.read_timeout, status).await?;
+        let status = self.ask(self.small_read_timeout(), status).await?;
         let (cluster_id, member_id, revision) =
             status.header().map_or((0, 0, 0), |header| (header.cluster_id(), header.member_id(), header.revision()));
         Ok(MemberStatus {

@@ -92,12 +92,15 @@ pub trait Revisions: Send + Sync + 'static {
 #[async_trait]
 impl Revisions for ClusterClient {
     async fn keys_at(&self, through: &[Target], range: &KeyRange, revision: u64) -> Result<KeyPage> {
-        self.at_first(through, |member| async move { member.page_at(range.clone(), revision.cast_signed()).await })
-            .await
+        self.at_first_patiently(
+            through,
+            |member| async move { member.page_at(range.clone(), revision.cast_signed()).await },
+        )
+        .await
     }
 
     async fn head(&self, through: &[Target]) -> Result<(u64, u64)> {
-        self.at_first(through, |member| async move {
+        self.at_first_patiently(through, |member| async move {
             let revision = member.page_at(KeyRange::one(vec![0]), 0).await?.revision;
             Ok((member.status().await?.cluster_id, revision))
         })
@@ -111,7 +114,7 @@ impl Revisions for ClusterClient {
             responses.filter_map(|(status, target)| Some((status.ok()?.ok()?, target.clone()))).collect();
         if members.is_empty() {
             let status = |member: Session| async move { Ok((member.status().await?, member.target)) };
-            members.push(self.at_first(through, status).await?);
+            members.push(self.at_first_patiently(through, status).await?);
         }
         let (members, mut external): (Vec<_>, Vec<_>) = members.into_iter().unzip();
         external.retain(|target| target.external.is_some());
@@ -133,19 +136,21 @@ impl Revisions for ClusterClient {
         revisions: &RangeInclusive<u64>,
         visit: &Visit<'_>,
     ) -> Result<u64> {
-        self.at_first(through, |member| async move { Box::pin(member.recent_changes(filter, revisions, visit)).await })
-            .await
+        self.at_first_patiently(through, |member| async move {
+            Box::pin(member.recent_changes(filter, revisions, visit)).await
+        })
+        .await
     }
 
     async fn has_lease(&self, through: &[Target], id: i64) -> Result<bool> {
-        self.at_first(through, |member| async move {
+        self.at_first_patiently(through, |member| async move {
             Ok(member.ask_large(GetLease { id, with_keys: false }).await?.ttl >= 0)
         })
         .await
     }
 
     async fn put_back(&self, through: &[Target], change: &PutBack<'_>) -> Result<Outcome> {
-        self.at_first(through, |member| async move { member.put_back(change).await }).await
+        self.at_first_patiently(through, |member| async move { member.put_back(change).await }).await
     }
 }
 

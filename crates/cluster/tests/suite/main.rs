@@ -10,5 +10,6 @@ mod support;
 mod live;
 mod operator;
 mod searches;
+mod stalls;
 mod users;
 mod watches;
