@@ -161,8 +161,8 @@ impl Session {
         }
     }
 
-    /// Waits for a call that may be slow. If it is, the member must pass a health check, so that a member that is down
-    /// does not delay the next one by the call's long timeout. The last resort is not checked.
+    /// Runs a call that has a long timeout. If the call is slow and the member fails a health check, returns early so
+    /// that the caller can try another member. The check is skipped if no other member remains.
     pub async fn while_healthy<T>(&self, call: impl Future<Output = Result<T, Failure>>) -> Result<T, Failure> {
         if self.is_last_resort {
             return call.await;

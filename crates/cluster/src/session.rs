@@ -138,7 +138,7 @@ pub struct Session {
     pub passwords: Passwords,
     /// How long an answer may take that needs no work.
     pub read_timeout: Duration,
-    /// Whether a user's request fails if this member does not respond. Its reads then have a longer timeout.
+    /// Whether this is the last member to try for a data request. If so, reads have a longer timeout.
     pub is_last_resort: bool,
     pub large: large::Connections,
     pub turns: Turns,

@@ -45,7 +45,7 @@ async fn data_requests_wait_for_the_last_member() {
         async { assert_eq!(client.head(&through).await.unwrap().1, 2) },
         async { assert!(client.space(&through).await.unwrap().file > 0) },
         async {
-            // The stall lasts for three timeouts of the controller's requests, which must not wait longer.
+            // Listing the members must keep its short timeout. The member resumes after three such timeouts.
             for _ in 0..3 {
                 let error = client.members(&through).await.unwrap_err().to_string();
                 assert!(error.ends_with("no response within 500 ms"), "{error}");
