@@ -23,8 +23,6 @@ jobs:
       options: --privileged --init
     steps:
       - uses: actions/checkout@v5
-        with:
-          fetch-depth: 0
       - run: .ci/prepare
       - uses: ./.github/actions/setup
       - uses: Swatinem/rust-cache@v2
@@ -32,23 +30,9 @@ jobs:
           cache-on-failure: true
       - uses: actions/cache@v4
         with:
-          path: |
-            ~/.cache/cetcd/*
-            !~/.cache/cetcd/failed-areas
+          path: ~/.cache/cetcd
           key: tools-${{ runner.arch }}-${{ hashFiles('scripts/test-env', 'tests/etcd-versions.txt', 'deploy/helm/cetcd/etcd-lines.txt', 'tests/**/go.sum', '**/*requirements.txt', '**/package-lock.json') }}
-      - uses: actions/cache/restore@v4
-        with:
-          path: ~/.cache/cetcd/failed-areas
-          key: failed-areas-${{ github.run_id }}-${{ github.run_attempt }}
-          restore-keys: failed-areas-
       - run: .ci/run
-        env:
-          CETCD_TEST_BASE: ${{ github.event.pull_request.base.sha || github.event.before }}
-      - if: ${{ !cancelled() }}
-        uses: actions/cache/save@v4
-        with:
-          path: ~/.cache/cetcd/failed-areas
-          key: failed-areas-${{ github.run_id }}-${{ github.run_attempt }}
       - if: failure()
         uses: actions/upload-artifact@v6
         with:

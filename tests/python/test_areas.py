@@ -13,6 +13,7 @@ from support.server import ROOT
 from support.skips import SECOND_TIER
 
 SUITES = ROOT / "tests/python"
+CI_PHASES = ["lint", "test", "test-rest"]
 
 
 def test_every_suite_is_in_exactly_one_area():
@@ -43,65 +44,25 @@ def test_workers_fit_the_cores_and_the_memory(cores, gibibytes, workers):
     assert capacity.workers(cores, gibibytes * 2**30) == workers
 
 
-class Repository:
-    """Commits of its own for CI's scripts, and a `make` that only reports a result."""
-
-    def __init__(self, folder):
-        self.folder = folder
-        own = {"GIT_DIR": folder / ".git", "HOME": folder, "XDG_CACHE_HOME": folder, "CETCD_TEST_PICTURES": folder}
-        self.environment = os.environ | own | {"PATH": f"{folder}:{os.environ['PATH']}", "CETCD_TEST_BASE": ""}
-        self.run("git", "init")
-
-    def run(self, *command, check=True):
-        return subprocess.run(command, cwd=self.folder, env=self.environment, capture_output=True, text=True, check=check)
-
-    def commit(self, *paths, message="Change"):
-        for path in paths:
-            (self.folder / path).parent.mkdir(parents=True, exist_ok=True)
-            (self.folder / path).touch()
-        self.run("git", "add", *paths)
-        self.run("git", "-c", "user.name=test", "-c", "user.email=test@cetcd.invalid", "commit", "-m", message)
-
-    def areas(self):
-        return self.run(ROOT / "scripts/changed-areas").stdout.splitlines()
-
-    def ci(self, failing):
-        (self.folder / "make").write_text(f'#!/bin/sh\n[ "$1" != {failing} ]\n')
-        (self.folder / "make").chmod(0o755)
-        done = self.run("bash", ROOT / ".ci/run", check=False)
-        return done.returncode, re.findall(r" s  make (.*)", done.stdout)
+@pytest.mark.parametrize("failing", [None, *CI_PHASES])
+def test_ci_runs_every_phase_whichever_fails(failing, tmp_path):
+    (tmp_path / "make").write_text(f'#!/bin/sh\n[ "$1" != {failing} ]\n')
+    (tmp_path / "make").chmod(0o755)
+    environment = os.environ | {"PATH": f"{tmp_path}:{os.environ['PATH']}", "CETCD_TEST_PICTURES": str(tmp_path)}
+    done = subprocess.run(["bash", ROOT / ".ci/run"], env=environment, capture_output=True, text=True, check=False)
+    assert re.findall(r" s  make (.*)", done.stdout) == [f"{name}: {'FAILED' if name == failing else 'passed'}" for name in CI_PHASES]
+    assert done.returncode == (1 if failing else 0)
 
 
-def test_changed_paths_choose_the_areas(tmp_path):
-    repository = Repository(tmp_path)
-    repository.commit("crates/indexer/src/lib.rs")
-    repository.commit("docs/design/history.md")
-    assert repository.areas() == ["archive required"]
-    repository.commit("crates/pki/src/a.rs", "crates/pki/src/b.rs", "tests/python/test_package.py")
-    assert repository.areas() == ["console required", "access optional", "archive optional"]
-    repository.commit("tests/python/support/shop.py", message="Fix\n\nTest-Area: healing\nTest-Area: misspelt")
-    repository.environment["CETCD_TEST_BASE"] = "HEAD~1"
-    assert repository.areas()[:2] == ["healing required", "kubernetes required"]
+def test_weekly_workflow_runs_the_whole_second_tier():
+    commands = re.findall(r"^ *- make test-all (.*)", (ROOT / ".github/workflows/weekly.yml").read_text(), re.MULTILINE)
+    assert set(commands) >= {"FORM=short", "FORM=agent", "FORM=long", "AREA=simulation"}
 
 
-def test_ci_reports_every_phase_after_a_failure(tmp_path):
-    repository = Repository(tmp_path)
-    repository.commit("console/src/main.tsx")
-    assert repository.ci("lint") == (
-        1,
-        ["lint: FAILED", "test: passed", "test-rest: passed", "test-all AREA=console FORM=variants: passed"],
-    )
-
-
-def test_failed_area_runs_again_until_it_passes(tmp_path):
-    repository = Repository(tmp_path)
-    repository.commit("console/src/main.tsx")
-    assert repository.ci("test-all")[0] == 1
-    repository.commit("unrelated.txt")
-    repository.environment["CETCD_TEST_BASE"] = "HEAD~1"
-    first_tier = ["lint: passed", "test: passed", "test-rest: passed"]
-    assert repository.ci("none") == (0, [*first_tier, "test-all AREA=console FORM=variants: passed"])
-    assert repository.ci("none") == (0, first_tier)
+def test_readme_says_what_each_area_covers():
+    section = (ROOT / "tests/README.md").read_text().split("## Choosing the areas")[1].split("\n## ")[0]
+    areas = re.findall(r"^(\w+):", (ROOT / "tests/areas.txt").read_text(), re.MULTILINE)
+    assert set(re.findall(r"^\| `(\w+)` \|", section, re.MULTILINE)) == set(areas)
 
 
 def test_groups_with_the_most_cpu_time_share_one_lane_for_each_core():
