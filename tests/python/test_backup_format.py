@@ -47,7 +47,7 @@ def test_reader_returns_the_snapshot_and_notices_a_lost_end(own_server, version,
 
 
 @pytest.mark.variant
-@pytest.mark.parametrize("release", ["0.1", "cac095d1"])
+@pytest.mark.parametrize("release", ["0.1", "cac095d1", "1114dc76"])
 def test_reader_opens_the_snapshots_and_bases_of_a_release(release, tmp_path):
     with tarfile.open(ROOT / f"tests/python/fixtures/release-{release}.tar.xz") as archive:
         wanted = (one for one in archive if "backups/" in one.name or one.name.endswith("master.key"))

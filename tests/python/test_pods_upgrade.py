@@ -21,7 +21,7 @@ pytestmark = needs_bed
 service, etcd = Kubectl("cetcd"), Resources("etcd")
 NODES = ("node1", "node2", "node3")
 FORMER_IMAGE = "localhost/cetcd:former"
-# The default of that release under Argo CD, and in installations that it had upgraded.
+# The chart's default in earlier releases, which an upgraded installation keeps.
 FORMER_VERSION = "v3.5.30"
 ALARMS = re.compile(r"spec\.resources|lost quorum|cetcd\.io/recover|is down|abnormal")
 
