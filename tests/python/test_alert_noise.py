@@ -6,7 +6,7 @@ from support.command import cetcd
 from support.disk import leave_free, server_with_mount
 from support.life import quiet
 from support.members import health, problems
-from support.progress import reached, stored_history
+from support.progress import caught_up, stored_history
 from support.receiver import Receiver
 from support.server import NO_RATE_LIMIT, needs_own_members
 from support.waiting import until
@@ -58,7 +58,7 @@ def test_compacted_and_restarted_cluster_warns_only_after_a_gap(version, tmp_pat
                 client.put("key", "overwritten")
                 revision = client.put("key", "last")
             if is_archived:
-                reached(server, subject.id, revision, "archive")
+                caught_up(server, subject.id, "archive", revision=revision)
             source.etcdctl("compact", "--physical", str(revision))
             kill_all(source)
             if is_archived:
@@ -68,7 +68,7 @@ def test_compacted_and_restarted_cluster_warns_only_after_a_gap(version, tmp_pat
 
         until("the watch is recorded", lambda: history().get("stretch"), 60)
         revision = write_compact_and_restart(is_archived=True)
-        reached(server, subject.id, revision, "fingerprint")
+        caught_up(server, subject.id, "fingerprint", revision=revision)
         until("no snapshot is held", lambda: not history().get("unconfirmed"), 60)
         assert "HistoryConfirmed" not in health(subject.api, subject.id)
 

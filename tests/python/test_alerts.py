@@ -1,13 +1,13 @@
 """Alerts by webhook, and the events that tell of the same: on a real cluster, with a real receiver."""
 
 import re
-import time
 
 import pytest
 from support.clients import Sdk
 from support.etcd import Client, etcdctl
 from support.life import described, quiet
 from support.members import client_url, health, made, member_processes
+from support.progress import caught_up
 from support.receiver import Receiver
 from support.server import Server
 from support.waiting import until
@@ -137,7 +137,7 @@ def test_what_heals_by_itself_in_time_wakes_nobody(usual_server, receiver, versi
 
     until("the endpoint has all three", has_all, 30)
     count = api.extension("DescribeEtcdEvents", {"InstanceId": instance})["TotalCount"]
-    time.sleep(5)
+    caught_up(server, instance, passes=3)
     assert receiver.heard("MembersHealthy") == []
     assert api.extension("DescribeEtcdEvents", {"InstanceId": instance})["TotalCount"] == count
 

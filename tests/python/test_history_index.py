@@ -18,7 +18,7 @@ from support.command import cetcd, output_of
 from support.etcd import Client, _field, _fields, _int_field
 from support.moments import Archived, call
 from support.production import put_many
-from support.progress import reached
+from support.progress import caught_up
 from support.server import free_port, needs_own_members
 from support.source import Source
 from support.waiting import until
@@ -178,7 +178,7 @@ def test_the_index_is_ready_without_a_query_or_a_replay(archived, kind):
     former.write_text("an earlier format")
     server.start()
     revision = [client.put("/registry/leases/nodes/a", str(number)) for number in range(1000)][-1]
-    reached(server, subject.id, revision, "index")
+    caught_up(server, subject.id, "index", revision=revision)
     assert not former.exists()
 
     compact(subject, client)
@@ -192,7 +192,7 @@ def test_the_index_is_ready_without_a_query_or_a_replay(archived, kind):
 def test_an_idle_instance_costs_no_indexing(archived):
     server, subject, _ = archived("hosted")
     revision = subject.put("/k", "1")
-    reached(server, subject.id, revision, "index")
+    caught_up(server, subject.id, "index", revision=revision)
     folder = server.data_dir / "history" / subject.id
     time.sleep(3)
     shutil.rmtree(folder)
@@ -289,7 +289,7 @@ def test_a_preview_asks_the_cluster_only_for_its_scope(plain, has_archive):
     # A fingerprint reads the large writes too. A start takes one, and none follows while the revision stays.
     server.stop()
     server.start()
-    reached(server, instance, client.status()["revision"], "fingerprint")
+    caught_up(server, instance, "fingerprint", revision=client.status()["revision"])
 
     def sent():
         with urllib.request.urlopen(f"{source.urls[0]}/metrics", timeout=10) as response:

@@ -11,7 +11,7 @@ from support.command import cetcd, output_of
 from support.kubectl import Kubectl
 from support.light_bed import needs_light_bed
 from support.moments import now
-from support.progress import reached
+from support.progress import caught_up
 from support.server import Server, free_port
 from support.shop import CONTROLLERS, CRD, collect_garbage, create, definition, encryption, pods, populate, thing, uids
 from support.source import Source
@@ -43,7 +43,7 @@ def test_a_namespace_comes_back_on_an_attached_cluster(version, tmp_path):
         def compact():
             revision = json.loads(source.etcdctl("put", "/marker", "1", "-w", "json").stdout)["header"]["revision"]
             # Kubernetes compacts only what is five minutes old.
-            reached(server, Sdk(server).call("DescribeEtcdInstances", {})["Etcds"][0]["InstanceId"], revision, "archive")
+            caught_up(server, Sdk(server).call("DescribeEtcdInstances", {})["Etcds"][0]["InstanceId"], "archive", revision=revision)
             source.etcdctl("compact", str(revision), "--physical")
 
         server.start()

@@ -12,6 +12,7 @@ from support.etcd import Client
 from support.figures import recovered, target
 from support.life import creation, credentials_of, described, follow_creation, nothing_left, wait_until_gone, wait_until_running
 from support.members import client_url, made, member_processes, one_cluster
+from support.progress import caught_up
 from support.waiting import until
 
 QUICK_ROUNDS, E2E_ROUNDS = 3, 20
@@ -192,7 +193,7 @@ def test_killed_leader_is_restarted_without_a_backoff(own_server, version, tmp_p
     instance, _, certificates = made(server, version, tmp_path)
     members = member_processes(server, instance).values()
     (leader,) = _by_role(members, certificates)["leader"]
-    _await_observation(server)
+    caught_up(server, instance)  # the service then knows the leader
     target("a killed leader is started again", _time_restart(server, leader, members), ELECTION)
 
 
@@ -204,7 +205,7 @@ def test_leader_killed_during_an_observation_is_restarted_without_a_backoff(own_
     instance, _, certificates = made(server, version, tmp_path)
     members = member_processes(server, instance).values()
     (leader,) = _by_role(members, certificates)["leader"]
-    _await_observation(server)
+    caught_up(server, instance)  # the service then knows the leader
     leader.kill(signal.SIGSTOP)
     api.call("ModifyEtcdAttribute", {"InstanceId": instance, "Description": "it is observed at once"})
     time.sleep(0.1)  # its questions are on their way
@@ -225,12 +226,6 @@ def _time_restart(server, killed, members):
 
 def _reconciliations(server):
     return int(re.search(r"^cetcd_controller_reconciliations_total (\d+)", server.get("/metrics")[1], re.MULTILINE)[1])
-
-
-def _await_observation(server):
-    """Waits for the end of an observation, by which the service knows the leader."""
-    for _ in range(2):
-        until("the instance is observed again", lambda before=_reconciliations(server): _reconciliations(server) != before)
 
 
 def _by_role(members, certificates):

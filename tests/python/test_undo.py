@@ -9,7 +9,7 @@ from support.command import at_terminal, cetcd, output_of
 from support.etcd import Client, etcdctl
 from support.load import fill
 from support.members import made
-from support.progress import reached
+from support.progress import caught_up
 from support.server import BINARY, needs_own_members
 
 
@@ -90,7 +90,7 @@ def test_large_undo_to_a_compacted_time_continues_after_a_crash(cluster):
     moment = datetime.datetime.now(datetime.UTC).isoformat()
     cluster.ctl("del", "--prefix", "/d/")
     broken = fill(client, "/d/0005", 300, "stray")
-    reached(server, cluster.id, broken, "archive")
+    caught_up(server, cluster.id, "archive", revision=broken)
     cluster.ctl("compact", broken, "--physical")
     preview = cluster.undo("/d/", moment, "--dry-run")
     assert (preview["Revision"], preview["TotalCount"]) == (revision, 2600)

@@ -12,7 +12,7 @@ from support.etcd import Client, etcdctl
 from support.life import refused
 from support.load import fill
 from support.members import made
-from support.progress import reached
+from support.progress import caught_up
 from support.server import VERSIONS, free_port, needs_own_members, newest_of_each_line, server_fixture
 from support.source import Source
 from support.undo import printed_commands, reversal, suggested
@@ -288,7 +288,7 @@ def test_a_deletion_that_a_gap_may_hide_is_not_guessed(server, attached):
     client.put("/g/password", "old")
     source.etcdctl("del", "/g/password")
     last = client.put("/g/password", "rotated")
-    reached(server, instance, last, "archive")
+    caught_up(server, instance, "archive", revision=last)
     server.kill()
     source.etcdctl("del", "/g/password")
     source.etcdctl("compact", str(client.put("/other", "")), "--physical")

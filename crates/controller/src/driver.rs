@@ -77,8 +77,9 @@ pub struct Controller {
 impl Controller {
     /// A controller over `world`; `view` tells it which instances there are.
     pub fn new(world: World, view: Arc<View>, metrics: Metrics, options: Options) -> Self {
-        let pace = Arc::new(Pace { options, view: Arc::clone(&view) });
-        Self { world: Arc::new(world), view, metrics: Arc::new(metrics), pace }
+        let metrics = Arc::new(metrics);
+        let pace = Arc::new(Pace { options, view: Arc::clone(&view), metrics: Arc::clone(&metrics) });
+        Self { world: Arc::new(world), view, metrics, pace }
     }
 
     /// Runs until cancelled. Members and endpoints go on afterwards. `observed` is sent once every instance that

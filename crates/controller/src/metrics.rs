@@ -25,6 +25,7 @@ pub struct Metrics {
     reconciliations: Counter,
     observations: Histogram,
     certificates: Family<InstanceLabel, Gauge>,
+    passes: Family<PassLabels, Counter>,
     phases: Arc<Mutex<BTreeMap<InstanceId, Phase>>>,
 }
 
@@ -49,6 +50,29 @@ struct InstanceLabel {
     instance: String,
 }
 
+#[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
+struct PassLabels {
+    instance: String,
+    task: &'static str,
+}
+
+/// The background tasks of one instance.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Loop {
+    Reconciler,
+    Backups,
+}
+
+impl Loop {
+    fn labels(self, id: &InstanceId) -> PassLabels {
+        let task = match self {
+            Self::Reconciler => "reconciler",
+            Self::Backups => "backups",
+        };
+        PassLabels { instance: id.to_string(), task }
+    }
+}
+
 /// Upper bounds in seconds: a store write is a few milliseconds, a download minutes.
 const BOUNDS: [f64; 10] = [0.002, 0.005, 0.02, 0.1, 0.5, 1.0, 5.0, 20.0, 60.0, 300.0];
 
@@ -61,6 +85,7 @@ impl Default for Metrics {
             reconciliations: Counter::default(),
             observations: Histogram::new(BOUNDS),
             certificates: Family::default(),
+            passes: Family::default(),
             phases: Arc::default(),
         }
     }
@@ -78,6 +103,8 @@ impl Metrics {
         registry.register("reconciliations", "Completed reconciliations", self.reconciliations.clone());
         let help = "Time to observe an instance, plan and record its status, before any action";
         registry.register("observation_duration_seconds", help, self.observations.clone());
+        let help = "Passes over an instance after which its reconciler or its backup controller paused";
+        registry.register("passes", help, self.passes.clone());
         registry.register("turns", FORMER_NAME, self.reconciliations.clone());
         registry.register("look_duration_seconds", FORMER_NAME, self.observations.clone());
     }
@@ -98,9 +125,21 @@ impl Metrics {
         self.set_phase(id, Some(phase));
     }
 
+    /// Counts a pass that has read the instance and is followed by a pause. Tests wait for this count.
+    pub(crate) fn passed(&self, id: &InstanceId, task: Loop) {
+        // The backup controller outlives a deleted instance, and must not bring its series back.
+        let phases = self.phases.lock().unwrap_or_else(PoisonError::into_inner);
+        if phases.contains_key(id) {
+            self.passes.get_or_create(&task.labels(id)).inc();
+        }
+    }
+
     pub(crate) fn forgot(&self, id: &InstanceId) {
         self.certificates.remove(&InstanceLabel { instance: id.to_string() });
         self.set_phase(id, None);
+        for task in [Loop::Reconciler, Loop::Backups] {
+            self.passes.remove(&task.labels(id));
+        }
     }
 
     fn set_phase(&self, id: &InstanceId, phase: Option<Phase>) {
@@ -154,5 +193,35 @@ impl TaskMetrics {
         let labels = TaskLabels { r#type: task.type_name(), state: task.state.as_str() };
         let took = task.updated_at.duration_since(task.created_at);
         self.0.get_or_create(&labels).observe(took.as_secs_f64().max(0.0));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn passes_are_counted_per_task_until_the_instance_is_forgotten() {
+        let (metrics, mut registry) = (Metrics::default(), Registry::default());
+        metrics.register(&mut registry);
+        let exported = || {
+            let mut text = String::new();
+            prometheus_client::encoding::text::encode(&mut text, &registry).expect("a string accepts any text");
+            text
+        };
+        let id = InstanceId::parse("etcd-abcd1234").expect("well formed");
+
+        metrics.saw(&id, Phase::Running, &Issued::default(), 0.0);
+        for task in [Loop::Reconciler, Loop::Backups, Loop::Reconciler] {
+            metrics.passed(&id, task);
+        }
+        for (task, count) in [("reconciler", 2), ("backups", 1)] {
+            let line = format!("cetcd_controller_passes_total{{instance=\"{id}\",task=\"{task}\"}} {count}\n");
+            assert!(exported().contains(&line), "{}", exported());
+        }
+
+        metrics.forgot(&id);
+        metrics.passed(&id, Loop::Backups);
+        assert!(!exported().contains(id.as_str()), "{}", exported());
     }
 }

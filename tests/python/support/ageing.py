@@ -3,12 +3,10 @@
 import itertools
 import json
 import os
-import re
-from datetime import datetime
 
 from .etcd import Client, _field, etcdctl
 from .life import DEFAULT_POLICY, credentials_of
-from .progress import stored_history
+from .progress import caught_up
 from .waiting import until
 
 
@@ -69,37 +67,17 @@ class Instance:
         self.run("settings", "--description", str(next(self._numbers)))
 
     def observed(self):
-        """Waits for some observations. The count is that of the server, so this needs its only instance."""
-
-        def count():
-            self.wake()
-            return int(re.search(r"^cetcd_controller_reconciliations_total (\d+)", self.server.get("/metrics")[1], re.MULTILINE)[1])
-
-        goal = count() + 3
-        until("the instance is observed", lambda: count() >= goal, 60)
+        """Waits for two observations, because the history is measured between one and the next."""
+        caught_up(self.server, self.id, passes=2, wake=True)
 
     def snapshots(self):
         return sorted(self.call("DescribeEtcdBackups", {"Limit": 100})["Backups"], key=lambda one: one["Name"])
-
-    def compared(self):
-        """Waits until the cluster has been compared with its newest snapshot. Retention and thinning wait for that."""
-        stored = [datetime.fromisoformat(one["StartedAt"]) for one in self.snapshots() if one["State"] == "done"]
-
-        def is_compared():
-            self.wake()
-            history = stored_history(self.server, self.id)
-            # Snapshots from before a restore are not compared.
-            settled = [datetime.fromisoformat(at) for at in (history.get("compared_snapshot"), history.get("began_at")) if at]
-            return settled and max(settled) >= max(stored)
-
-        if stored:
-            until("the cluster is compared with its newest snapshot", is_compared, 120)
 
     def next_snapshot(self, seconds, policy=DEFAULT_POLICY):
         """Lets an interval pass. Returns the policy's snapshot once it is stored or has failed twice."""
         before = max((one["Name"] for one in self.snapshots() if one["Policy"] == policy), default="")
         self.observed()
-        self.compared()
+        caught_up(self.server, self.id, "comparison", wake=True)
         self.server.clock.advance(seconds)
         self.wake()
 

@@ -4,7 +4,7 @@ import contextlib
 import signal
 
 from .clients import Sdk
-from .progress import reached
+from .progress import caught_up
 from .waiting import until
 
 
@@ -27,7 +27,7 @@ def enable(server, instance):
 
 def archived(server, instance, revision):
     """Waits until the revision is in storage, and returns the archive's description."""
-    reached(server, instance, revision, "archive")
+    caught_up(server, instance, "archive", revision=revision)
     return describe(server, instance)
 
 

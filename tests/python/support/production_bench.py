@@ -17,7 +17,7 @@ from .command import environment_of
 from .etcd import Client
 from .members import client_url, made, member_processes
 from .production import DELETED, OBJECTS_PER_NAMESPACE, Production, put_many
-from .progress import reached
+from .progress import caught_up
 from .server import BINARY, NO_RATE_LIMIT, VERSIONS, Server, free_port, version_to_test
 from .source import Source
 from .waiting import until
@@ -105,7 +105,7 @@ class Cluster(contextlib.ExitStack):
         until("the snapshots are tested", is_tested, PATIENCE)
 
     def archived(self, revision):
-        reached(self.server, self.id, revision, "archive", patience=PATIENCE)
+        caught_up(self.server, self.id, "archive", revision=revision, patience=PATIENCE)
         assert not archive.describe(self.server, self.id)["Gaps"]
 
     def await_quiet_index(self):

@@ -9,10 +9,11 @@ use tracing::Instrument;
 
 use super::Options;
 use crate::{
-    Error, Reconciled, Reconciler, Result,
+    Error, Metrics, Reconciled, Reconciler, Result,
     backups::{BackupController, BackupOutcome},
     external::ExternalReconciler,
     fence::while_leading,
+    metrics::Loop,
 };
 
 /// The longest pause while waiting for something that takes only a moment. In a restore, clients wait for it too.
@@ -69,7 +70,12 @@ impl Task for Reconciling {
         }
         let span = tracing::trace_span!(target: "cetcd::trace", "reconcile", instance = %self.reconciler.id());
         match self.reconciler.reconcile().instrument(span).await {
-            Ok(outcome) => self.pace.after(&outcome),
+            Ok(outcome) => {
+                if !matches!(outcome, Reconciled::Acted | Reconciled::Gone) {
+                    self.pace.metrics.passed(self.reconciler.id(), Loop::Reconciler);
+                }
+                self.pace.after(&outcome)
+            }
             Err(error) => self.pace.after_error(&error, || {
                 tracing::error!(instance = %self.reconciler.id(), %error, "a reconciliation failed; retrying");
             }),
@@ -89,7 +95,11 @@ impl Task for BackingUp {
         if self.pace.has_moved(self.controller.id(), self.home.as_ref()) {
             return Next::Done;
         }
-        match while_leading(self.leadership.as_ref(), self.controller.reconcile()).await {
+        let outcome = while_leading(self.leadership.as_ref(), self.controller.reconcile()).await;
+        if matches!(outcome, Ok(BackupOutcome::Waiting(_) | BackupOutcome::Failed)) {
+            self.pace.metrics.passed(self.controller.id(), Loop::Backups);
+        }
+        match outcome {
             Ok(BackupOutcome::Gone) => Next::Done,
             Ok(BackupOutcome::Acted) => self.pace.after(&Reconciled::Acted),
             Ok(BackupOutcome::Failed) => self.pace.after(&Reconciled::Failed),
@@ -112,6 +122,8 @@ pub(super) struct Pace {
     pub options: Options,
     /// Provides the number of instances.
     pub view: Arc<View>,
+    /// Counts the passes that are followed by a pause.
+    pub metrics: Arc<Metrics>,
 }
 
 impl Pace {
