@@ -56,7 +56,7 @@ describe('labels match the Rust sources', () => {
 
   test('for conditions', () => {
     for (const [kind, english, chinese] of found(
-      'core/src/condition/kind.rs',
+      'core/src/report/condition/kind.rs',
       /^ {4}(\w+) \{\n.*\n +trouble: "(.*)" \/ "(.*)",/gm,
     )) {
       expect([problemTitle(en, kind), problemTitle(zh, kind)]).toEqual([capitalized(english), chinese])
@@ -70,7 +70,7 @@ describe('labels match the Rust sources', () => {
   })
 
   test('for events', () => {
-    for (const [kind] of found('core/src/event.rs', /^ {4}(?!Info,|Warning,|Error,)([A-Z]\w+),$/gm))
+    for (const [kind] of found('core/src/report/event.rs', /^ {4}(?!Info,|Warning,|Error,)([A-Z]\w+),$/gm))
       expect(zh.word('event', kind)).not.toBe(kind)
   })
 })

@@ -2,26 +2,27 @@ import { readFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
 import { fixFor } from '../src/pages/outage/fix'
 
-const source = (path: string) => readFileSync(new URL(`../../crates/core/src/${path}`, import.meta.url), 'utf8')
+const source = (path: string) => readFileSync(new URL(`../../crates/${path}`, import.meta.url), 'utf8')
 
 /** The kinds of the steps without parameters that a source file names. `pattern` captures their Rust names. */
 function kindsIn(path: string, pattern: RegExp): string[] {
   const named = [...source(path).matchAll(pattern)].map(([, name]) => name)
-  const declared = [...source('suggestion.rs').matchAll(/^ {4}(\w+) "(\w+)"/gm)]
+  const declared = [...source('core/src/report/suggestion.rs').matchAll(/^ {4}(\w+) "(\w+)"/gm)]
   return declared.filter(([, name]) => named.includes(name)).map(([, , kind]) => String(kind))
 }
 
 const withoutButton = (kinds: string[]) => kinds.filter((Kind) => !fixFor({ Kind })).sort()
 
 test('every next step of the server has a button', () => {
-  const kinds = ['next_step.rs', 'external/advice.rs'].flatMap((path) => kindsIn(path, /Suggestion::(\w+)/g))
+  const paths = ['rules/src/diagnosis/next_step.rs', 'core/src/report/condition/external.rs']
+  const kinds = paths.flatMap((path) => kindsIn(path, /Suggestion::(\w+)/g))
   expect(kinds.length).toBeGreaterThan(10)
   expect(withoutButton(kinds)).toEqual([])
   expect(fixFor({ Kind: 'cancel', TaskId: 'a' })).toEqual({ kind: 'cancel', task: 'a' })
 })
 
 test('every condition has a button, unless its command needs a terminal', () => {
-  expect(withoutButton(kindsIn('condition/kind.rs', /next: (\w+)/g))).toEqual(['doctor', 'list_members'])
+  expect(withoutButton(kindsIn('core/src/report/condition/kind.rs', /next: (\w+)/g))).toEqual(['doctor', 'list_members'])
 })
 
 test('a restore keeps the suggested snapshot and skips the backup only if told to', () => {

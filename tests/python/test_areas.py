@@ -29,7 +29,7 @@ def test_every_suite_is_in_exactly_one_area():
 
 def test_second_tier_rust_tests_are_in_the_simulation_area():
     files = [path for path in ROOT.glob("crates/**/*.rs") if f'#[ignore = "{SECOND_TIER}"]' in path.read_text()]
-    assert {path.relative_to(ROOT).parts[1] for path in files} == {"core", "sim"}
+    assert {path.relative_to(ROOT).parts[1] for path in files} == {"rules", "sim"}
 
 
 def test_every_feature_in_the_readme_has_a_scenario():

@@ -13,7 +13,7 @@ use std::{
 };
 
 use bytes::Bytes;
-use cetcd_core::{InstanceId, epoch::Leadership};
+use cetcd_core::{InstanceId, base::epoch::Leadership};
 use cetcd_runtime::{Error, NewData, PlainSnapshot, Traffic};
 use futures::TryStreamExt;
 use http_body_util::{BodyExt, Full, StreamBody, combinators::BoxBody};

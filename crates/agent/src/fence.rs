@@ -12,7 +12,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use cetcd_core::epoch::Epoch;
+use cetcd_core::base::epoch::Epoch;
 use cetcd_host::files::write_atomically;
 use cetcd_runtime::Error;
 use jiff::Timestamp;

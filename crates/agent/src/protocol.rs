@@ -12,8 +12,8 @@ use std::{collections::BTreeSet, net::SocketAddr, time::Duration};
 
 use cetcd_core::{
     EtcdVersion, InstanceId,
-    instance::Internet,
-    member::{LogRange, MemberCertificates, MemberSpec},
+    desired::instance::Internet,
+    effects::member::{LogRange, MemberCertificates, MemberSpec},
 };
 use cetcd_runtime::{EndpointSpec, NewData, Stop, WorkloadId, WorkloadSpec, clients};
 use serde::{Deserialize, Serialize};
@@ -27,16 +27,16 @@ pub const CHANGES: &str = "/v1/changes";
 /// The header with a [`MakeData`].
 pub const MAKE_DATA: &str = "cetcd-make-data";
 
-/// The header with a [`RestoreTest`](cetcd_core::backup::RestoreTest).
+/// The header with a [`RestoreTest`](cetcd_core::recorded::backup::RestoreTest).
 pub const RESTORE_TEST: &str = "cetcd-restore-test";
 
-/// The header with a [`Replay`](cetcd_core::backup::Replay).
+/// The header with a [`Replay`](cetcd_core::recorded::backup::Replay).
 pub const REPLAY_JOB: &str = "cetcd-replay";
 
-/// The header with a [`Replayed`](cetcd_core::backup::Replayed).
+/// The header with a [`Replayed`](cetcd_core::recorded::backup::Replayed).
 pub const REPLAYED: &str = "cetcd-replayed";
 
-/// The header with the [`Epoch`](cetcd_core::epoch::Epoch) of a caller that leads.
+/// The header with the [`Epoch`](cetcd_core::base::epoch::Epoch) of a caller that leads.
 pub const EPOCH: &str = "cetcd-epoch";
 
 /// The line that reports the exit of a workload. Earlier releases ignore it, because it is not an instance ID.

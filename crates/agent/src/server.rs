@@ -4,8 +4,8 @@ use std::{convert::Infallible, io, path::PathBuf, sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use cetcd_core::{
-    backup::{Replay, RestoreFindings, RestoreTest},
-    epoch::Epoch,
+    base::epoch::Epoch,
+    recorded::backup::{Replay, RestoreFindings, RestoreTest},
 };
 use cetcd_pki::tls::{self, CertificateDer};
 use cetcd_runtime::{Endpoints, Error, Members, PlainSnapshot, Software};

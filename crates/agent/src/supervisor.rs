@@ -20,10 +20,9 @@ use std::{
 };
 
 use cetcd_core::{
-    clock::is_over,
-    member::{LogRange, MemberCertificates, MemberSpec, Start},
+    base::{backoff::back_off, clock::is_over},
+    effects::member::{LogRange, MemberCertificates, MemberSpec, Start},
     observed::Process,
-    plan::back_off,
 };
 use cetcd_host::files::write_atomically;
 use cetcd_runtime::{Error, Members, Stop, WorkloadPrograms, Workloads};
@@ -164,7 +163,7 @@ fn after(intent: Option<&MemberSpec>, call: &Call) -> Option<Intent> {
 #[cfg(test)]
 mod tests {
     #![allow(clippy::unwrap_used)]
-    use cetcd_core::{EtcdVersion, InstanceId, instance::Spec};
+    use cetcd_core::{EtcdVersion, InstanceId, desired::instance::Spec};
 
     use super::*;
 

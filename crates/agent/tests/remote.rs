@@ -16,10 +16,10 @@ use cetcd_agent::{
 };
 use cetcd_core::{
     EtcdVersion, InstanceId,
-    backup::{RestoreFindings, RestoreTest},
-    member::{LogPage, LogRange, MemberCertificates, MemberSpec},
+    base::presence::Doubt,
+    effects::member::{LogPage, LogRange, MemberCertificates, MemberSpec},
     observed::MemberData,
-    presence::Doubt,
+    recorded::backup::{RestoreFindings, RestoreTest},
 };
 use cetcd_runtime::{Error, Members, MembersView, NewData, Placement, PlainSnapshot, Software, Stop};
 use tokio::{
@@ -136,7 +136,7 @@ impl Members for Noted {
         Ok(())
     }
 
-    async fn disks(&self) -> Result<Vec<cetcd_core::disk::Disk>, Error> {
+    async fn disks(&self) -> Result<Vec<cetcd_core::report::disk::Disk>, Error> {
         Ok(Vec::new())
     }
 
@@ -194,9 +194,12 @@ impl Fixture {
             testing: watch::Sender::new(()),
         });
         let (address, agent) = run(&members, dir.path(), ([127, 0, 0, 1], 0).into());
-        let remote =
-            Remote::host(address, &dir.path().join(CONTROL_PLANE), Arc::new(cetcd_core::epoch::SoleLeader::default()))
-                .unwrap();
+        let remote = Remote::host(
+            address,
+            &dir.path().join(CONTROL_PLANE),
+            Arc::new(cetcd_core::base::epoch::SoleLeader::default()),
+        )
+        .unwrap();
         Self { dir, members, address, agent, remote }
     }
 
@@ -211,7 +214,7 @@ fn run(members: &Arc<Noted>, dir: &Path, listen: SocketAddr) -> (SocketAddr, Joi
     let (members, dir) = (Arc::clone(members), dir.to_owned());
     let serve = async move {
         let options =
-            cetcd_runtime_process::Options::new(dir.join("runtime"), cetcd_core::network::Networks::default());
+            cetcd_runtime_process::Options::new(dir.join("runtime"), cetcd_core::desired::network::Networks::default());
         let unused = cetcd_runtime_process::CommandLine { program: "/bin/false".into(), arguments: Vec::new() };
         let agent = Agent {
             members: Arc::clone(&members) as _,
@@ -230,7 +233,7 @@ fn run(members: &Arc<Noted>, dir: &Path, listen: SocketAddr) -> (SocketAddr, Joi
 #[tokio::test]
 async fn the_certificate_of_an_agent_opens_no_agent() {
     let fixture = Fixture::new();
-    let leader = Arc::new(cetcd_core::epoch::SoleLeader::default());
+    let leader = Arc::new(cetcd_core::base::epoch::SoleLeader::default());
     let other = Remote::host(fixture.address, &fixture.dir.path().join(AGENT), leader).unwrap();
     assert!(matches!(other.disks().await, Err(Error::Unreachable { .. })));
 }
@@ -320,7 +323,7 @@ async fn only_the_control_plane_that_the_agent_was_made_for_is_let_in() {
     let stranger = others.path().join(CONTROL_PLANE);
     std::fs::copy(fixture.dir.path().join(CONTROL_PLANE).join("ca.pem"), stranger.join("ca.pem")).unwrap();
     let stranger =
-        Remote::host(fixture.address, &stranger, Arc::new(cetcd_core::epoch::SoleLeader::default())).unwrap();
+        Remote::host(fixture.address, &stranger, Arc::new(cetcd_core::base::epoch::SoleLeader::default())).unwrap();
     let refused = stranger.remove(&id(), 0).await.unwrap_err();
     assert!(matches!(refused, Error::Unreachable { .. }), "{refused}");
     assert!(fixture.asked().is_empty());
@@ -355,7 +358,7 @@ async fn all_that_was_observed_is_to_be_observed_again_once_the_agent_can_be_rea
     let remote = Remote::host(
         later,
         &fixture.dir.path().join(CONTROL_PLANE),
-        Arc::new(cetcd_core::epoch::SoleLeader::default()),
+        Arc::new(cetcd_core::base::epoch::SoleLeader::default()),
     )
     .unwrap();
     let away = remote.observe(&id()).await.unwrap_err();

@@ -2,7 +2,7 @@
 
 use cetcd_core::{
     Instance, InstanceId,
-    condition::{Condition, ConditionKind, Severity},
+    report::condition::{Condition, ConditionKind, Severity},
 };
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};

@@ -1,7 +1,7 @@
 //! Silences of an instance, which an Alertmanager keeps. Source: its API, version 2.
 
 use bytes::Bytes;
-use cetcd_core::{InstanceId, condition::ConditionKind};
+use cetcd_core::{InstanceId, report::condition::ConditionKind};
 use http::Method;
 use jiff::Timestamp;
 use secrecy::SecretString;

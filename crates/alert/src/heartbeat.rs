@@ -5,8 +5,8 @@ use std::{sync::Arc, time::Duration};
 use bytes::Bytes;
 use cetcd_core::{
     Clock,
-    condition::{Condition, ConditionKind},
-    epoch::Leadership,
+    base::epoch::Leadership,
+    report::condition::{Condition, ConditionKind},
 };
 use cetcd_driver::{Next, Task};
 use cetcd_monitor::Monitor;

@@ -5,7 +5,11 @@ use std::{
     sync::{Mutex, PoisonError},
 };
 
-use cetcd_core::{InstanceId, clock::is_over, condition::ConditionKind, margin};
+use cetcd_core::{
+    InstanceId,
+    base::clock::is_over,
+    report::{condition::ConditionKind, margin},
+};
 use jiff::Timestamp;
 
 use crate::Alert;

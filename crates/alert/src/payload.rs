@@ -1,7 +1,7 @@
 //! The body of a notification: what Alertmanager posts to webhooks, version 4, so that what receives those receives ours.
 //! An Alertmanager itself gets what a Prometheus would post to it.
 
-use cetcd_core::condition::for_instance;
+use cetcd_core::report::condition::for_instance;
 use jiff::{SignedDuration, Timestamp};
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
@@ -83,7 +83,7 @@ fn described(alert: &Alert, end: &str, url: &str) -> Value {
 mod tests {
     #![allow(clippy::unwrap_used)]
 
-    use cetcd_core::condition::ConditionKind;
+    use cetcd_core::report::condition::ConditionKind;
 
     use super::*;
     use crate::deliver::tests::alert;

@@ -2,11 +2,9 @@
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
-use cetcd_core::{
-    condition::{Condition, ConditionKind, follows_planned_stop},
-    hibernation,
-};
+use cetcd_core::report::condition::{Condition, ConditionKind, follows_planned_stop};
 use cetcd_monitor::Monitor;
+use cetcd_rules::diagnosis::hibernation;
 use cetcd_store::view::View;
 use jiff::Timestamp;
 

@@ -1,6 +1,6 @@
 //! An alert that only shows whether notifications reach a person.
 
-use cetcd_core::condition::Severity;
+use cetcd_core::report::condition::Severity;
 use jiff::{SignedDuration, Timestamp};
 use serde_json::json;
 

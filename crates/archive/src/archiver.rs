@@ -23,7 +23,7 @@ use std::{
 };
 
 use cetcd_backup::store::{KnownFolder, UploadGrant, UploadOptions};
-use cetcd_core::{InstanceId, member::KeyPair};
+use cetcd_core::{InstanceId, effects::member::KeyPair};
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use tokio::time::{Instant, sleep_until, timeout};

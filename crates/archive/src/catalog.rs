@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use cetcd_backup::Manifest;
-use cetcd_core::{EtcdVersion, InstanceId, backup::timeline::Need};
+use cetcd_core::{EtcdVersion, InstanceId, recorded::backup::timeline::Need};
 use jiff::{SignedDuration, Timestamp};
 
 use crate::{Point, Span, is_watched};

@@ -2,10 +2,14 @@
 
 use cetcd_core::{
     Instance, Status,
-    backup::timeline::Absence,
-    condition::{Condition, ConditionKind, Severity},
-    lineage::detection::{Stretch, WatchReport},
-    reason::{Fact, Reason},
+    recorded::{
+        backup::timeline::Absence,
+        lineage::detection::{Stretch, WatchReport},
+    },
+    report::{
+        condition::{Condition, ConditionKind, Severity},
+        reason::{Fact, Reason},
+    },
 };
 use jiff::{SignedDuration, Timestamp};
 

@@ -31,7 +31,7 @@ mod window;
 
 pub use archive::{Archive, Storage};
 pub use catalog::{Base, Catalog, Object, SegmentInfo, Timeline, base_point, prefix};
-pub use cetcd_core::backup::timeline::{Point, Span, is_watched};
+pub use cetcd_core::recorded::backup::timeline::{Point, Span, is_watched};
 pub use cetcd_wal::Entry;
 pub use lineage::Lineage;
 pub use readable::{Sample, Spotted, Unreadable};

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use cetcd_backup::About;
-use cetcd_core::backup::timeline::TimelineSummary;
+use cetcd_core::recorded::backup::timeline::TimelineSummary;
 use jiff::SignedDuration;
 use serde::{Deserialize, Serialize};
 

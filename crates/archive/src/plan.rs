@@ -7,7 +7,10 @@ mod limit;
 mod pace;
 mod resume;
 
-use cetcd_core::{EtcdVersion, Instance, Status, lineage::Branch, recovery::QuorumState};
+use cetcd_core::{
+    EtcdVersion, Instance, Status,
+    recorded::{lineage::Branch, recovery::QuorumState},
+};
 use jiff::{SignedDuration, Timestamp};
 
 pub use self::{

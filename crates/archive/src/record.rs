@@ -8,11 +8,13 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use cetcd_core::{
     EtcdVersion, InstanceId,
-    backup::{
-        RestoreTestReport,
-        timeline::{Absence, TimelineSummary},
+    recorded::{
+        backup::{
+            RestoreTestReport,
+            timeline::{Absence, TimelineSummary},
+        },
+        lineage::Branch,
     },
-    lineage::Branch,
 };
 use cetcd_store::{
     Compare, Error, Result, Store, Txn,

@@ -6,7 +6,7 @@ mod storage;
 use std::{ops::RangeInclusive, sync::Arc};
 
 use cetcd_backup::{About, BackupKey, Contents, Manifest, ObjectStore, Repository, SnapshotId, store::LocalStore};
-use cetcd_core::{Entropy, EtcdVersion, InstanceId, clock::SystemClock, lineage::legacy};
+use cetcd_core::{Entropy, EtcdVersion, InstanceId, base::clock::SystemClock, recorded::lineage::legacy};
 use jiff::Timestamp;
 
 use crate::{

@@ -1,4 +1,4 @@
-//! The watcher: a task in `serve` that archives an attached cluster's writes. See `docs/design/watched-archive.md`.
+//! The watcher: a task in `serve` that archives an attached cluster's writes. See `docs/design/archive.md#the-archive-of-an-attached-cluster`.
 //!
 //! ```text
 //! dir/spool/                 segments that are not uploaded yet

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, fmt};
 
-use cetcd_core::{Entropy, EtcdVersion, InstanceId, ParseError, lineage::Branch};
+use cetcd_core::{Entropy, EtcdVersion, InstanceId, ParseError, recorded::lineage::Branch};
 use serde::{Deserialize, Serialize};
 
 /// Names a stored snapshot among those of its instance, in the names of its objects: 1 to 64 of a-z, 0-9 and

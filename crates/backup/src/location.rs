@@ -204,7 +204,7 @@ fn escaped(text: &str) -> String {
 }
 
 fn checked_name(name: &str) -> Result<String, String> {
-    if cetcd_core::backup::is_bucket_name(name) {
+    if cetcd_core::recorded::backup::is_bucket_name(name) {
         return Ok(name.to_owned());
     }
     Err("a bucket name must have 3 to 63 characters from a-z, 0-9, `-` and `.`".to_owned())

@@ -143,7 +143,7 @@ fn certificates(dir: &Path, addresses: &[Ipv4Addr]) -> Result<Credentials> {
     let peer = authority.issue_peer(&names())?;
     let client = authority.issue_client("root", now, cetcd_pki::LEAF_LIFE)?;
     let write = |name: &str, text: &str| private_file(&dir.join(name), text);
-    fs::write(dir.join("revoked.crl"), cetcd_core::member::NOTHING_REVOKED)?;
+    fs::write(dir.join("revoked.crl"), cetcd_core::effects::member::NOTHING_REVOKED)?;
     write("ca.pem", authority.cert_pem())?;
     write("server.pem", &server.cert_pem)?;
     write("server-key.pem", &server.key_pem)?;

@@ -4,7 +4,7 @@
 use std::path::Path;
 
 use anyhow::{Context, Result};
-use cetcd_core::{Clock, clock::SystemClock};
+use cetcd_core::{Clock, base::clock::SystemClock};
 use cetcd_service::accounts::{Sources, users};
 use cetcd_store::{Store, seal::Sealer};
 use clap::Subcommand;

@@ -185,7 +185,7 @@ impl Addresses {
     /// Whether the public address belongs to this machine and accepts connections from it. The endpoint always admits its
     /// own host, except on a loopback address: there every client is local, so the allowed networks apply.
     fn admits_server(&self) -> bool {
-        let networks = || self.allowed.iter().filter_map(|network| cetcd_core::internet::network(network));
+        let networks = || self.allowed.iter().filter_map(|network| cetcd_core::recorded::internet::network(network));
         let is_allowed = |source: IpAddr| networks().any(|network| network.contains(&source));
         let admits = |ip: IpAddr| if ip.is_loopback() { source_for(ip).is_some_and(is_allowed) } else { is_own(ip) };
         let targets = self.public().filter(|_| self.is_on_server).map(resolve).unwrap_or_default();

@@ -13,7 +13,7 @@ use cetcd_api::{
     actions::{CreateEtcdSnapshotRequest, DescribeEtcdKeyspaceRequest},
     structures::{EtcdKeyspace, EtcdSpace, EtcdSpaceRow, EtcdSpaceTable},
 };
-use cetcd_core::shell::quote;
+use cetcd_core::base::shell::quote;
 use cetcd_etcd::{
     keyspace::{self, Analysis, Control, Options, Report},
     snapshot_file::database_in,

@@ -30,7 +30,7 @@ use cetcd_api::{
     structures::Etcd,
 };
 use cetcd_client::{Document, Reply};
-use cetcd_core::{InstanceId, external::VPC_ID, shell::quote};
+use cetcd_core::{InstanceId, base::shell::quote, desired::external::VPC_ID};
 use serde::Serialize;
 use serde_json::{Map, Value};
 

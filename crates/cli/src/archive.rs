@@ -7,7 +7,7 @@ use cetcd_api::actions::{
     DeleteEtcdArchiveRequest, DescribeEtcdArchiveRequest, DisableEtcdArchiveRequest, EnableEtcdArchiveRequest,
     VerifyEtcdArchiveRequest,
 };
-use cetcd_core::shell::quote;
+use cetcd_core::base::shell::quote;
 
 use super::{
     change::Wait,

@@ -80,7 +80,7 @@ pub fn trimmed(text: &str) -> Result<String, Infallible> {
 /// Parses a network or a single address. Host bits are refused: they may mean the host or its whole network.
 fn network(text: &str) -> Result<IpNet, String> {
     let text = trim(text);
-    cetcd_core::internet::network(text).ok_or_else(|| match text.parse::<IpNet>() {
+    cetcd_core::recorded::internet::network(text).ok_or_else(|| match text.parse::<IpNet>() {
         Ok(network) => format!(
             "it has host bits set. Use {} for the network, or {} for the single address",
             network.trunc(),

@@ -10,7 +10,7 @@ use cetcd_api::{
     actions::{AttachEtcdClusterRequest, DisarmEtcdAlarmRequest, ModifyEtcdAttachmentRequest},
     values::AlarmType,
 };
-use cetcd_core::external::{FIRST_SNAPSHOT, LABEL};
+use cetcd_core::desired::external::{FIRST_SNAPSHOT, LABEL};
 
 use super::{
     address::program,

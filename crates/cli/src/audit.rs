@@ -5,7 +5,11 @@ use std::{path::Path, process::ExitCode};
 use anyhow::{Context, Result};
 use cetcd_api::{Code, actions::DescribeEtcdAuditLogRequest, structures::EtcdAuditRecord};
 use cetcd_client::Reply;
-use cetcd_core::{Clock, backup::Snapshot, clock::SystemClock, shell::quote};
+use cetcd_core::{
+    Clock,
+    base::{clock::SystemClock, shell::quote},
+    recorded::backup::Snapshot,
+};
 use cetcd_service::{
     AuditOptions,
     accounts::ROOT_ACCOUNT,

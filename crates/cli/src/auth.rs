@@ -8,7 +8,7 @@ use std::io::IsTerminal;
 
 use anyhow::{Context, Result, bail};
 use cetcd_api::actions::{DisableEtcdAuthRequest, ModifyEtcdAttributeRequest};
-use cetcd_core::shell::quote;
+use cetcd_core::base::shell::quote;
 use clap::Subcommand;
 use console::Term;
 use secrecy::{ExposeSecret, SecretString};

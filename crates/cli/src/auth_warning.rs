@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use cetcd_api::actions::{DescribeEtcdCertificatesRequest, DescribeEtcdUsersRequest};
-use cetcd_core::shell::quote;
+use cetcd_core::base::shell::quote;
 
 use super::{
     client::Client,

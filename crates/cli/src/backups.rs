@@ -6,7 +6,7 @@ use cetcd_api::{
     structures::EtcdBackup,
 };
 use cetcd_client::Reply;
-use cetcd_core::shell::quote;
+use cetcd_core::base::shell::quote;
 use indicatif::ProgressBar;
 
 use super::client::{Client, filter};

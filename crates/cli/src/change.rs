@@ -12,10 +12,10 @@ use cetcd_api::{
     structures::{Etcd, EtcdTaskInfo},
 };
 use cetcd_client::Reply;
-use cetcd_core::shell::quote;
+use cetcd_core::base::shell::quote;
 use cetcd_core::{
     EtcdVersion,
-    upgrade::{check, recommended_first},
+    base::upgrade::{check, recommended_first},
 };
 use indicatif::{ProgressBar, ProgressDrawTarget};
 use serde_json::json;
@@ -136,7 +136,7 @@ pub fn downgrade(client: &Client, Downgrade { id, version, wait }: &Downgrade) -
 pub fn warn_about_upgrade(name: &str, from: &str, to: &str) {
     let (Ok(from), Ok(to)) = (from.parse::<EtcdVersion>(), to.parse::<EtcdVersion>()) else { return };
     if (from.minor, to.minor) == (4, 5) {
-        inform!("warning: {}.", cetcd_core::reason::Fact::PasswordsMustNotChange.english());
+        inform!("warning: {}.", cetcd_core::report::reason::Fact::PasswordsMustNotChange.english());
     }
     if let Some(patch) = recommended_first(&from, &to) {
         inform!(

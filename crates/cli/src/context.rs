@@ -8,7 +8,7 @@ use std::{
 };
 
 use anyhow::{Context as _, Result, anyhow, bail, ensure};
-use cetcd_core::shell::quote;
+use cetcd_core::base::shell::quote;
 use cetcd_host::files::{private_dir, write_private};
 use cetcd_store::state::CREDENTIALS_FILE;
 use cetcd_text::{Environment, TextError, limits, trim};

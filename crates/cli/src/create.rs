@@ -81,7 +81,7 @@ pub struct Create {
     timeout: u64,
 }
 
-const DEFAULT_SIZE: u64 = cetcd_core::instance::DEFAULT_SIZE as u64;
+const DEFAULT_SIZE: u64 = cetcd_core::desired::instance::DEFAULT_SIZE as u64;
 
 /// Between two looks at the progress: under the service's limit of 20 requests a second.
 const POLL_EVERY: Duration = Duration::from_millis(150);

@@ -15,7 +15,7 @@ use cetcd_api::{
     structures::{EtcdCertificate, EtcdCredential},
 };
 use cetcd_client::Reply;
-use cetcd_core::shell::quote;
+use cetcd_core::base::shell::quote;
 use cetcd_host::files::{private_dir, write_private};
 
 use super::{

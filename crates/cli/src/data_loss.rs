@@ -7,7 +7,7 @@ use cetcd_api::{
     actions::{AcceptEtcdDataLossRequest, DescribeEtcdHealthRequest},
     structures::EtcdCondition,
 };
-use cetcd_core::{condition::ConditionKind, shell::quote};
+use cetcd_core::{base::shell::quote, report::condition::ConditionKind};
 
 use super::{
     change::Wait,

@@ -24,9 +24,12 @@ use cetcd_backup::{Location, store::probe};
 use cetcd_cluster::ClusterClient;
 use cetcd_controller::backups::StoredBackups;
 use cetcd_core::{
-    backup::{Policy, Snapshot, StorageHealth},
-    condition::Severity,
-    reason::{Fact, Reason},
+    desired::policy::Policy,
+    recorded::backup::{Snapshot, StorageHealth},
+    report::{
+        condition::Severity,
+        reason::{Fact, Reason},
+    },
 };
 use cetcd_etcd::Installer;
 use cetcd_recovery::StoreCopies;

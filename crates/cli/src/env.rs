@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use anyhow::{Context, Result};
-use cetcd_core::shell::quote;
+use cetcd_core::base::shell::quote;
 use serde_json::Value;
 
 use super::{

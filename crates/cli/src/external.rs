@@ -1,7 +1,7 @@
 //! Recognises and marks attached clusters.
 
 use cetcd_api::structures::Etcd;
-use cetcd_core::external::{LABEL, VPC_ID};
+use cetcd_core::desired::external::{LABEL, VPC_ID};
 
 /// Whether the instance is an external cluster.
 pub fn is_external(instance: &Etcd) -> bool {

@@ -2,7 +2,7 @@
 
 use anyhow::Result;
 use cetcd_api::actions::{DescribeEtcdHealthResponse, HibernateEtcdInstanceRequest, WakeEtcdInstanceRequest};
-use cetcd_core::shell::quote;
+use cetcd_core::base::shell::quote;
 
 use super::{
     change::{Wait, change_or_join},

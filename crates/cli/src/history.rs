@@ -10,7 +10,7 @@ use cetcd_api::{
     actions::DescribeEtcdHistoryRequest,
     structures::{EtcdHistoryCoverage, EtcdKeyChange, EtcdReadProgress},
 };
-use cetcd_core::shell::quote;
+use cetcd_core::base::shell::quote;
 use jiff::Timestamp;
 
 use super::{

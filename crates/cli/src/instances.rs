@@ -191,7 +191,7 @@ pub fn get(client: &Client, get: &Get, format: Format) -> Result<()> {
             )?;
         }
         if let Some(fields) = &attachment {
-            say!("{:20}{}", "Hosting", cetcd_core::external::LABEL)?;
+            say!("{:20}{}", "Hosting", cetcd_core::desired::external::LABEL)?;
             for (name, value) in fields.iter().filter(|(_, value)| !value.is_null()) {
                 say!("{name:20}{}", super::output::one_line(&text(value)))?;
             }

@@ -5,7 +5,7 @@ use cetcd_api::{
     actions::{DescribeEtcdAttachmentRequest, ModifyEtcdKeyAccessRequest},
     values::AllowKeys,
 };
-use cetcd_core::shell::quote;
+use cetcd_core::base::shell::quote;
 
 use super::{client::Client, output::inform};
 

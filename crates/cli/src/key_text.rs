@@ -1,7 +1,7 @@
 //! Keys as text. Every command prints a key in the same escaped form, and can read that form back.
 
 use anyhow::{Context, Result, ensure};
-use cetcd_core::shell::steers_terminal;
+use cetcd_core::base::shell::steers_terminal;
 use cetcd_etcd::keyspace::unescape;
 
 /// Reports cut a key after this many bytes, and append [`ELLIPSIS`].

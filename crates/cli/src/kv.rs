@@ -20,7 +20,7 @@ use std::{
 use anyhow::{Context, Result, bail, ensure};
 use base64::{Engine, engine::general_purpose::STANDARD};
 use cetcd_api::structures::{Etcd, EtcdCredential};
-use cetcd_core::shell::quote;
+use cetcd_core::base::shell::quote;
 use etcd_client::{EventType, GetOptions, GetResponse, KeyValue, ResponseHeader, WatchOptions};
 use serde_json::{Value, json};
 use tokio::runtime::Runtime;

@@ -5,7 +5,7 @@ use std::io::IsTerminal;
 use anyhow::Result;
 use cetcd_api::actions::{DescribeEtcdHealthRequest, DescribeEtcdMembersResponse, DescribeEtcdMetricsRequest};
 use cetcd_client::Reply;
-use cetcd_core::reason::Fact;
+use cetcd_core::report::reason::Fact;
 use serde_json::{Value, json};
 
 use super::{

@@ -14,7 +14,7 @@ use cetcd_api::{
     structures::{EtcdMigrationMember, EtcdPeerCredentials},
 };
 use cetcd_client::Reply;
-use cetcd_core::tuning::Tuning;
+use cetcd_core::desired::tuning::Tuning;
 use cetcd_text::read_pem;
 use indicatif::ProgressBar;
 

@@ -14,7 +14,7 @@ use cetcd_api::{
 use cetcd_client::Reply;
 use cetcd_core::{
     Instance, InstanceId,
-    backup::{Outline, Snapshot},
+    recorded::backup::{Outline, Snapshot},
 };
 use cetcd_store::{Store, records};
 use cetcd_text::{keyword, reveal};

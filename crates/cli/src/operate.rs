@@ -10,7 +10,7 @@ use cetcd_api::{
         PauseEtcdInstanceRequest, RestartEtcdMembersRequest, ResumeEtcdInstanceRequest,
     },
 };
-use cetcd_core::shell::quote;
+use cetcd_core::base::shell::quote;
 
 use super::{
     change::{Wait, change},

@@ -1,7 +1,7 @@
 //! `--option`, which the commands that create or configure an instance share.
 
 use cetcd_api::structures::EtcdOption;
-use cetcd_core::options::{EtcdOptions, OPTIONS};
+use cetcd_core::desired::options::{EtcdOptions, OPTIONS};
 use serde::Deserialize;
 use serde_json::Value;
 

@@ -19,7 +19,7 @@ use cetcd_api::{
     },
 };
 use cetcd_client::Reply;
-use cetcd_core::{shell::steers_terminal, visible, yaml};
+use cetcd_core::base::{shell::steers_terminal, visible, yaml};
 use clap::ValueEnum;
 use comfy_table::{Table, presets::NOTHING};
 use console::{Term, measure_text_width};

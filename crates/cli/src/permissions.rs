@@ -8,7 +8,7 @@ use std::{
 };
 
 use anyhow::{Context, Result};
-use cetcd_core::shell::quote;
+use cetcd_core::base::shell::quote;
 use rustix::{
     fs::Mode,
     process::{geteuid, umask},

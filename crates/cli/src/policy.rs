@@ -8,7 +8,7 @@ use cetcd_api::{
     },
     structures::{EtcdBackupPolicy, EtcdBackupSettings},
 };
-use cetcd_core::shell::quote;
+use cetcd_core::base::shell::quote;
 use clap::Subcommand;
 
 use super::{

@@ -8,7 +8,7 @@ use cetcd_api::{
     },
     structures::EtcdSurvivor,
 };
-use cetcd_core::shell::quote;
+use cetcd_core::base::shell::quote;
 
 use super::{
     Global,

@@ -6,7 +6,7 @@ use cetcd_api::{
     structures::EtcdRecoveryPoint,
 };
 use cetcd_client::Reply;
-use cetcd_core::suggestion::RestoreStep;
+use cetcd_core::report::suggestion::RestoreStep;
 
 use super::{
     client::Client,

@@ -1,7 +1,7 @@
 //! What the code declares, as data: `scripts/docs` makes the reference pages and the runbooks of it.
 
 use anyhow::Result;
-use cetcd_core::{condition::ConditionKind, event::EventKind};
+use cetcd_core::report::{condition::ConditionKind, event::EventKind};
 use clap::Command;
 use serde_json::{Value, json};
 

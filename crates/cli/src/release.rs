@@ -12,7 +12,7 @@ use cetcd_api::{
     actions::{DescribeEtcdConfigurationRequest, ReleaseEtcdInstanceRequest, ReleaseEtcdInstanceResponse},
     structures::EtcdReleaseFile,
 };
-use cetcd_core::shell::quote;
+use cetcd_core::base::shell::quote;
 use cetcd_etcd::SnapshotCheck;
 use cetcd_host::files::{absent_is_fine, private_dir, write_atomically};
 use serde_json::json;

@@ -11,7 +11,7 @@ use cetcd_backup::{
     store::{self, Credentials},
 };
 use cetcd_controller::backups::{Moved, StoredBackups};
-use cetcd_core::{InstanceId, backup::Snapshot};
+use cetcd_core::{InstanceId, recorded::backup::Snapshot};
 use cetcd_recovery::tenure::STILL_RUNNING;
 use cetcd_server::{copies::Copies, state};
 use cetcd_service::accounts::ROOT_ACCOUNT;

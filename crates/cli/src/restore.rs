@@ -11,8 +11,8 @@ use cetcd_api::{
     structures::{EtcdBackup, EtcdCaInput, EtcdRestoreTarget},
 };
 use cetcd_core::{
-    shell::quote,
-    suggestion::{Data, Destination, RestoreStep, Suggestion},
+    base::shell::quote,
+    report::suggestion::{Data, Destination, RestoreStep, Suggestion},
 };
 
 use super::{

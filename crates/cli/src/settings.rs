@@ -10,7 +10,7 @@ use cetcd_api::{
     structures::{EtcdAutoCompactionSettings, EtcdResources, InstanceConfig},
     values::AutoCompactionMode,
 };
-use cetcd_core::trim::budget::AUTO;
+use cetcd_core::desired::kept_history::AUTO;
 use clap::error::ErrorKind;
 
 use super::{

@@ -1,7 +1,7 @@
 //! `cetcd shutdown`: stops everything that runs for one data directory.
 
 use anyhow::{Result, bail, ensure};
-use cetcd_core::shell::quote;
+use cetcd_core::base::shell::quote;
 use cetcd_server::{
     serve::AUDIT_FILE,
     state::moved::{Host, named},

@@ -6,7 +6,7 @@ use cetcd_api::{
     structures::EtcdSilence,
 };
 use cetcd_client::Reply;
-use cetcd_core::shell::quote;
+use cetcd_core::base::shell::quote;
 use clap::Subcommand;
 
 use super::{

@@ -2,7 +2,7 @@
 
 use anyhow::Result;
 use cetcd_api::{actions::DescribeEtcdSlowRequestsRequest, structures::EtcdSlowGroup};
-use cetcd_core::shell::quote;
+use cetcd_core::base::shell::quote;
 
 use super::{
     client::Client,

@@ -15,8 +15,8 @@ use cetcd_api::{
 };
 use cetcd_client::Reply;
 use cetcd_core::{
-    backup::snapshot::{MOST_ATTEMPTS, back_off},
-    shell::quote,
+    base::shell::quote,
+    recorded::backup::snapshot::{MOST_ATTEMPTS, back_off},
 };
 use clap::Subcommand;
 

@@ -14,7 +14,7 @@ use cetcd_api::{
     structures::{EtcdActivity, EtcdBackup, EtcdCondition, EtcdHealthSummary, EtcdTaskInfo},
 };
 use cetcd_client::Reply;
-use cetcd_core::shell::quote;
+use cetcd_core::base::shell::quote;
 use clap::ValueEnum;
 use serde_json::{Value, json};
 

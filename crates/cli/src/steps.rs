@@ -2,8 +2,8 @@
 
 use cetcd_api::structures::{EtcdCondition, EtcdNextStep, EtcdRestoreStep};
 use cetcd_core::{
-    shell::quote,
-    suggestion::{Data, Destination, RestoreStep, Suggestion},
+    base::shell::quote,
+    report::suggestion::{Data, Destination, RestoreStep, Suggestion},
 };
 
 /// Returns `None` for a step that only a later release knows.

@@ -12,8 +12,8 @@ mod wording;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Result, ensure};
-use cetcd_core::shell::quote;
-use cetcd_core::{Clock, clock::SystemClock};
+use cetcd_core::base::shell::quote;
+use cetcd_core::{Clock, base::clock::SystemClock};
 use cetcd_service::accounts::ROOT_ACCOUNT;
 use cetcd_store::{
     Store, migrate,

@@ -11,7 +11,7 @@ use anyhow::{Context, Result, bail};
 use cetcd_backup::Progress;
 use cetcd_cluster::ClusterClient;
 use cetcd_controller::backups::{Backups, StoredBackups};
-use cetcd_core::{InstanceId, backup::Snapshot};
+use cetcd_core::{InstanceId, recorded::backup::Snapshot};
 use cetcd_store::{Compare, Store, Txn, records};
 use indicatif::{ProgressBar, ProgressStyle};
 

@@ -1,7 +1,7 @@
 //! Readable titles for the API's names of tasks, steps and conditions. JSON and YAML output keep the API's names.
 
 use cetcd_api::structures::{EtcdCondition, EtcdTaskInfo};
-use cetcd_core::{condition::ConditionKind, reason::capitalized};
+use cetcd_core::report::{condition::ConditionKind, reason::capitalized};
 
 /// The title of a task, from its `TaskType`.
 pub fn of_task(task: &EtcdTaskInfo) -> String {
@@ -105,7 +105,7 @@ pub fn of_problem(condition: &EtcdCondition, statuses: &[&str]) -> String {
 
 #[cfg(test)]
 mod tests {
-    use cetcd_core::task::TaskKind;
+    use cetcd_core::desired::task::TaskKind;
 
     use super::*;
 

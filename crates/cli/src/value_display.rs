@@ -4,7 +4,7 @@ use std::io::{self, IsTerminal};
 
 use anyhow::Result;
 use cetcd_api::structures::{EtcdKubernetesObject, EtcdValue};
-use cetcd_core::visible::escaped_value;
+use cetcd_core::base::visible::escaped_value;
 use cetcd_kube_storage::readable::Readable;
 use serde_json::Value;
 

@@ -5,7 +5,7 @@ use std::{
     sync::{Mutex, MutexGuard, PoisonError},
 };
 
-use cetcd_core::shell::quote;
+use cetcd_core::base::shell::quote;
 
 /// The typed names by the IDs of their instances. `None` once a name may no longer lead to its instance.
 fn typed() -> MutexGuard<'static, Option<BTreeMap<String, String>>> {

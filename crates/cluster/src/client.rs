@@ -7,7 +7,11 @@ use std::{
     time::Duration,
 };
 
-use cetcd_core::{EtcdVersion, InstanceId, divergence::Position, downgrade::Readiness, observed::Serving};
+use cetcd_core::{
+    EtcdVersion, InstanceId,
+    observed::{Serving, tally::Position},
+    recorded::downgrade::Readiness,
+};
 use etcd_client::{Certificate, Client, ConnectOptions, GetOptions, Identity, TlsOptions};
 
 use crate::{

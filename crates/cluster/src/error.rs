@@ -42,7 +42,7 @@ pub enum Error {
         /// The address as the caller or the cluster gave it.
         address: Address,
         /// The rule that forbids it.
-        why: cetcd_core::external::network::Forbidden,
+        why: cetcd_core::desired::external::network::Forbidden,
     },
     /// A member of a migration's source was to be removed before its owner asked for that. This is a bug.
     #[error("internal error: member {id:x} belongs to the source, and the migration was not asked to finish")]

@@ -3,7 +3,7 @@
 use std::{fmt, net::SocketAddr, sync::Arc};
 
 use async_trait::async_trait;
-use cetcd_core::{InstanceId, member::KeyPair};
+use cetcd_core::{InstanceId, effects::member::KeyPair};
 use zeroize::Zeroizing;
 
 use crate::{Address, ClientCredentials, ClientUrl, Error, Login, Result, Scheme, Target};
@@ -122,7 +122,7 @@ mod tests {
 
     use std::sync::atomic::{AtomicUsize, Ordering};
 
-    use cetcd_core::external::network::Forbidden;
+    use cetcd_core::desired::external::network::Forbidden;
 
     use super::*;
     use crate::{ClusterAdmin, ClusterClient, ClusterReader, users::Part};

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeSet, time::Duration};
 
-use cetcd_core::external::fingerprint::{Process, Reading, Write};
+use cetcd_core::recorded::fingerprint::{Process, Reading, Write};
 use futures::future::join_all;
 use tokio::time::{Instant, error::Elapsed, timeout_at};
 

@@ -4,8 +4,10 @@ use std::{slice, sync::Arc};
 
 use cetcd_core::{
     Instance, Status,
-    migration::{Goal, Migration},
-    operation::{Operation, OperationKind},
+    desired::{
+        migration::{Goal, Migration},
+        operation::{Operation, OperationKind},
+    },
 };
 
 use crate::{AlarmKind, ClusterAdmin, Error, Result, Target};

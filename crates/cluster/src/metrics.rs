@@ -6,7 +6,7 @@ use std::{
 };
 
 use bytes::Bytes;
-use cetcd_core::{InstanceId, certificates::Validity};
+use cetcd_core::{InstanceId, security::certificates::Validity};
 use cetcd_pki::tls::{Presents, anonymous_client, etcd_verifier};
 use http::{Request, StatusCode, header};
 use http_body_util::{BodyExt, Empty, LengthLimitError, Limited};
@@ -160,7 +160,7 @@ pub fn tls(credentials: &ClientCredentials) -> Result<ClientConfig, String> {
 mod tests {
     #![allow(clippy::unwrap_used)]
 
-    use cetcd_core::member::KeyPair;
+    use cetcd_core::effects::member::KeyPair;
     use cetcd_pki::Authority;
 
     use super::*;

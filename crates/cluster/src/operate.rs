@@ -15,12 +15,10 @@ use std::{
 use async_trait::async_trait;
 use cetcd_core::{
     EtcdVersion, InstanceId,
-    certificates::Validity,
-    divergence::{Position, UserCopy},
-    external::fingerprint::Reading,
-    member::MemberCertificates,
-    observed::Serving,
-    v2::V2Data,
+    effects::member::MemberCertificates,
+    observed::{Serving, divergence::UserCopy, tally::Position},
+    recorded::{fingerprint::Reading, v2::V2Data},
+    security::certificates::Validity,
 };
 use cetcd_etcd::SnapshotInfo;
 use futures::future::join_all;

@@ -1,4 +1,4 @@
-//! Finds keys by part of their name. See `docs/design/cluster-access.md#searching-for-keys`.
+//! Finds keys by part of their name. See `docs/design/history.md#searching-for-keys`.
 //!
 //! etcd cannot filter names, so they are read in pages. For each page it walks the index of the whole requested range,
 //! whatever the limit. Only the first read therefore names the whole range, and the others name a window near the last key.

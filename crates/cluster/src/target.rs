@@ -3,7 +3,7 @@
 use std::{fmt, net::SocketAddr, slice, sync::Arc};
 
 use async_trait::async_trait;
-use cetcd_core::{Instance, InstanceId, member::KeyPair, status::MemberRecord};
+use cetcd_core::{Instance, InstanceId, effects::member::KeyPair, recorded::status::MemberRecord};
 
 use crate::{
     Address, ClientUrl, ClusterReader, Error, MemberStatus, Result, Scheme,

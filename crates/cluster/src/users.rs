@@ -3,7 +3,7 @@
 
 use std::fmt;
 
-use cetcd_core::divergence::UserCopy;
+use cetcd_core::observed::divergence::UserCopy;
 use etcd_client::{PermissionType, RoleRevokePermissionOptions};
 use futures::{StreamExt, TryStreamExt, stream};
 use zeroize::Zeroizing;

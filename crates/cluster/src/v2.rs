@@ -1,6 +1,6 @@
 //! Asks a member's v2 API whether it has data.
 
-use cetcd_core::v2::V2Data;
+use cetcd_core::recorded::v2::V2Data;
 
 use crate::{
     Target,

@@ -1,4 +1,4 @@
-//! The reader for every watch on a cluster. See `docs/design/cluster-access.md#watches`.
+//! The reader for every watch on a cluster. See `docs/design/history.md#watches`.
 //!
 //! It asks for no fragments, because etcd measures a fragment again after each event. A response can therefore have 2 GiB,
 //! and is decoded from the HTTP/2 body as it arrives.

@@ -8,13 +8,15 @@ use std::collections::BTreeMap;
 
 use cetcd_core::{
     Status,
-    action::Action,
-    clock::is_over,
-    membership,
+    base::{
+        clock::is_over,
+        presence::{Doubt, Presence},
+    },
+    effects::action::Action,
     observed::{Observed, ObservedMember, Process},
-    presence::{Doubt, Presence},
-    status::{MemberPhase, MemberRecord},
+    recorded::status::{MemberPhase, MemberRecord},
 };
+use cetcd_rules::cluster::membership;
 use jiff::{SignedDuration, Timestamp};
 
 /// The number of consecutive observations without the data.

@@ -25,17 +25,23 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use cetcd_cluster::{AlarmKind, Target};
 use cetcd_core::{
     Instance, InstanceId, Status,
-    action::Action,
-    backup::{Snapshot, SnapshotState},
-    certificates::Handover,
-    internet::advertised_urls,
-    member::{MemberCertificates, MemberSpec, Start},
-    membership,
-    migration::MigratingMember,
+    desired::task::TaskKind,
+    effects::{
+        action::Action,
+        member::{MemberCertificates, MemberSpec, Start},
+        migration::MigratingMember,
+    },
     observed::Observed,
-    planned_stop, quarantine,
-    reason::Fact,
-    task::TaskKind,
+    recorded::{
+        backup::{Snapshot, SnapshotState},
+        internet::advertised_urls,
+    },
+    report::reason::Fact,
+    security::certificates::Handover,
+};
+use cetcd_rules::{
+    cluster::{membership, quarantine},
+    record::trust,
 };
 use cetcd_runtime::{Layout, Stop};
 use cetcd_store::{
@@ -333,7 +339,7 @@ fn member_spec(world: &World, subject: &Subject<'_>, ordinal: u32, start: Start)
         advertised: advertised_urls(instance, status, record),
         start,
         skip_corruption_check: start == Start::Existing
-            && (planned_stop::trust::is_recent(record, world.clock.now()) || restore::will_compare_members(subject)),
+            && (trust::is_recent(record, world.clock.now()) || restore::will_compare_members(subject)),
         initial_cluster,
         token: status.cluster_token.clone(),
         certificates: member_certificates(subject, ordinal)?,

@@ -4,14 +4,12 @@ use async_trait::async_trait;
 use cetcd_backup::store::Pulse;
 use cetcd_core::{
     Instance, Status,
-    clock::is_over,
-    plan::Decision,
-    reason::Fact,
-    recovery::{
-        QuorumLoss,
-        archive::{ArchiveEnd, ArchiveRead, Finding},
-    },
+    base::clock::is_over,
+    observed::archive::{ArchiveRead, Finding},
+    recorded::recovery::{ArchiveEnd, QuorumLoss},
+    report::reason::Fact,
 };
+use cetcd_rules::plan::Decision;
 use futures::{FutureExt, future::RemoteHandle};
 use jiff::{SignedDuration, Timestamp};
 

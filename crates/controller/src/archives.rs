@@ -24,8 +24,9 @@ use cetcd_archive::{
     plan::is_archived,
     record::{self, ArchiveRecord, Shipped},
 };
-use cetcd_core::{Instance, InstanceId, condition::Condition, restorable::predates_loss};
+use cetcd_core::{Instance, InstanceId, report::condition::Condition};
 use cetcd_driver::{Driver, Next, OnStop, Queue, Task};
+use cetcd_rules::backups::restorable::predates_loss;
 use cetcd_runtime::{WorkloadPrograms, Workloads};
 use cetcd_store::{Store, view::View};
 use jiff::Timestamp;

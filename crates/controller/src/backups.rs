@@ -25,10 +25,13 @@ use async_trait::async_trait;
 use cetcd_cluster::{Login, Target};
 use cetcd_core::{
     EtcdVersion, Instance, InstanceId,
-    backup::{Contents, Finding, Moment, Outline, RestoreTestReport, Snapshot, space::Folder},
-    instance::Restore,
-    lineage::{Branch, ancestry::Ancestry},
+    desired::instance::{Moment, Restore},
+    recorded::{
+        backup::{Contents, Finding, Outline, RestoreTestReport, Snapshot},
+        lineage::{Branch, ancestry::Ancestry},
+    },
 };
+use cetcd_rules::backups::space::Folder;
 use cetcd_runtime::{Members, Software};
 use jiff::Timestamp;
 

@@ -11,10 +11,13 @@ use std::{
 
 use cetcd_core::{
     Instance, Status,
-    certificates::{Handover, Holder, Issued, Leaf, Validity},
-    expiry::{ClientCertificate, Origin},
-    member::KeyPair,
-    status::{MemberRecord, Retirement},
+    effects::member::KeyPair,
+    recorded::status::{MemberRecord, Retirement},
+    report::reason::Holder,
+    security::{
+        certificates::{Handover, Issued, Leaf, Validity},
+        expiry::{ClientCertificate, Origin},
+    },
 };
 use cetcd_pki::{Authority, CA_LIFE, LEAF_LIFE, LeafRequest, inspect};
 use cetcd_store::{
@@ -493,7 +496,7 @@ fn peer_request(instance: &Instance, member: &MemberRecord) -> Request {
 fn server_request(instance: &Instance, status: &Status, member: &MemberRecord) -> Request {
     let mut dns = BTreeSet::from([format!("{}.{}.cetcd.local", instance.id, instance.region), "localhost".to_owned()]);
     if let Some(on) = instance.spec.hosting.kubernetes() {
-        let domain = status.cluster_domain.as_deref().unwrap_or(cetcd_core::network::DEFAULT_CLUSTER_DOMAIN);
+        let domain = status.cluster_domain.as_deref().unwrap_or(cetcd_core::desired::network::DEFAULT_CLUSTER_DOMAIN);
         dns.extend(on.service_names(instance.id.as_str(), domain));
     }
     dns.extend(instance.spec.cluster.custom_domains.iter().map(|name| name.to_ascii_lowercase()));

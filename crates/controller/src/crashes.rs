@@ -1,7 +1,8 @@
 //! Combines the offline check of a crash-looping member's files with its log.
 
-use cetcd_core::{starts::End, status::MemberRecord};
+use cetcd_core::recorded::status::MemberRecord;
 use cetcd_etcd::words::{self, Cause};
+use cetcd_rules::cluster::starts::End;
 use cetcd_runtime::MemberView;
 
 /// The evidence for replacing a member.

@@ -16,18 +16,22 @@ use std::sync::Arc;
 use cetcd_cluster::external::ExternalCluster;
 use cetcd_core::{
     Instance, InstanceId, Status,
-    action::Action,
-    backup::Snapshot,
-    certificates::Issued,
-    external::{Attachment, health},
-    lineage::detection::{Evidence, History},
+    desired::{external::Attachment, operation::Operation},
+    effects::action::Action,
     observed::Observed,
-    operation::Operation,
-    plan::{Decision, Inputs, Step, decide},
-    reason::Fact,
-    starts::FailedStarts,
-    status::Defragmenting,
-    v2::V2Data,
+    recorded::{
+        backup::Snapshot,
+        lineage::detection::{Evidence, History},
+        status::Defragmenting,
+        v2::V2Data,
+    },
+    report::reason::Fact,
+    security::certificates::Issued,
+};
+use cetcd_rules::{
+    cluster::{inputs::Inputs, starts::FailedStarts},
+    diagnosis::external,
+    plan::{Decision, Step, decide},
 };
 use cetcd_store::{records::Record, view::View};
 
@@ -183,7 +187,7 @@ impl ExternalReconciler {
         status.defragmenting = status.defragmenting.filter(|running| running.continues(&observed, now));
         let no_starts = FailedStarts::default();
         status.conditions =
-            health::conditions(&self.inputs(&instance.value, &status, &observed, &no_starts), attachment, &survey);
+            external::conditions(&self.inputs(&instance.value, &status, &observed, &no_starts), attachment, &survey);
         Ok(Seen { status, observed, cluster: Some(cluster) })
     }
 

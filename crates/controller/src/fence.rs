@@ -5,7 +5,7 @@
 
 use std::{future::poll_fn, task::Poll};
 
-use cetcd_core::epoch::Leadership;
+use cetcd_core::base::epoch::Leadership;
 use cetcd_store::Txn;
 
 use crate::{Result, World};

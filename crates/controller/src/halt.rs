@@ -2,11 +2,11 @@
 
 use cetcd_core::{
     Status, Task,
-    plan::Inputs,
-    reason::{Fact, Reason},
-    status::{Halt, Lack},
-    task::TaskKind,
+    desired::task::TaskKind,
+    recorded::status::{Halt, Lack},
+    report::reason::{Fact, Reason},
 };
+use cetcd_rules::cluster::inputs::Inputs;
 use cetcd_store::{
     Compare,
     records::{self, Record},

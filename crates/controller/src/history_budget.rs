@@ -1,17 +1,18 @@
-//! Observes the age and the cost of a cluster's history. [`cetcd_core::trim::budget`] makes the decisions.
+//! Observes the age and the cost of a cluster's history. [`cetcd_rules::cluster::trim::budget`] makes the decisions.
 
 use std::sync::Arc;
 
 use cetcd_cluster::{ClusterReader, Target};
 use cetcd_core::{
     Clock, Instance, Status,
-    action::Action,
-    observed::Observed,
-    reason::Reason,
-    trim::{
-        Usage,
-        budget::{self, Copies, Ledger, Mark, Measurement, ObservedBudget},
-    },
+    effects::action::Action,
+    observed::{Observed, budget::ObservedBudget},
+    recorded::ledger::{Ledger, Mark},
+    report::reason::Reason,
+};
+use cetcd_rules::cluster::trim::{
+    Usage,
+    budget::{self, Copies, Measurement},
 };
 use futures::{FutureExt, future::RemoteHandle};
 

@@ -1,7 +1,7 @@
 //! Measures how much of a database is history. etcd does not report that.
 
 use cetcd_cluster::{ClusterReader, Target, browse::KeyRange, external::gauge};
-use cetcd_core::trim::stored_bytes;
+use cetcd_rules::cluster::trim::stored_bytes;
 
 use crate::Result;
 

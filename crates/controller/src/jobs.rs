@@ -1,15 +1,20 @@
-//! The jobs of one instance. They exist only in memory, and dropping them aborts them. See `docs/design/jobs.md`.
+//! The jobs of one instance. They exist only in memory, and dropping them aborts them. See `docs/design/reconciler.md#jobs`.
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use cetcd_core::{
     Backoff, Instance, Status,
-    action::Action,
-    clock::is_over,
-    job::{Job, JobState, Purpose},
-    observed::Observed,
+    base::clock::is_over,
+    effects::action::Action,
+    observed::{
+        Observed,
+        job::{Job, JobState},
+    },
+    report::reason::Reason,
+};
+use cetcd_rules::{
+    changes::job::Purpose,
     plan::{Decision, Step},
-    reason::Reason,
 };
 use cetcd_store::records::{InstanceCertificates, Record};
 use futures::{FutureExt, future::RemoteHandle};
@@ -214,7 +219,7 @@ impl OwnedSubject {
 
 #[cfg(test)]
 mod tests {
-    use cetcd_core::{EtcdVersion, InstanceId, instance::Spec};
+    use cetcd_core::{EtcdVersion, InstanceId, desired::instance::Spec};
 
     use super::*;
 

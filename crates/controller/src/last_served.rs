@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 
 use cetcd_core::{
     observed::{Observed, ObservedMember, Process},
-    status::MemberRecord,
+    recorded::status::MemberRecord,
 };
 use jiff::Timestamp;
 
@@ -52,10 +52,10 @@ fn serves(member: &ObservedMember) -> bool {
 pub mod tests {
     use cetcd_core::{
         EtcdVersion,
-        instance::{RunConfig, Security},
+        base::presence::Presence,
+        desired::instance::{RunConfig, Security},
         observed::{Health, Serving},
-        presence::Presence,
-        status::MemberPhase,
+        recorded::status::MemberPhase,
     };
 
     use super::*;
@@ -74,7 +74,7 @@ pub mod tests {
             database_bytes: 0,
             database_bytes_in_use: 0,
             revision: 1,
-            downgrade: cetcd_core::downgrade::Readiness::default(),
+            downgrade: cetcd_core::recorded::downgrade::Readiness::default(),
         };
         ObservedMember {
             process: Process::Running,
@@ -93,8 +93,8 @@ pub mod tests {
             quota_bytes: 0,
             resources: None,
             trust: 0,
-            tuning: cetcd_core::tuning::Tuning::default(),
-            options: cetcd_core::options::EtcdOptions::default(),
+            tuning: cetcd_core::desired::tuning::Tuning::default(),
+            options: cetcd_core::desired::options::EtcdOptions::default(),
         };
         let at = [2379, 2380].map(|port| ([127, 0, 0, 1], port).into());
         let placed = MemberRecord::placed(0, String::new(), String::new(), run, at);

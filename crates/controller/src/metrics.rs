@@ -5,7 +5,7 @@ use std::{
     sync::{Arc, Mutex, PoisonError},
 };
 
-use cetcd_core::{InstanceId, Task, certificates::Issued, status::Phase};
+use cetcd_core::{InstanceId, Task, recorded::status::Phase, security::certificates::Issued};
 use prometheus_client::{
     encoding::EncodeLabelSet,
     metrics::{counter::Counter, family::Family, gauge::Gauge, histogram::Histogram},

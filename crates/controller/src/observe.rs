@@ -16,17 +16,13 @@ use std::{collections::BTreeMap, iter, sync::Arc};
 use cetcd_cluster::{Alarm, AlarmKind, ClusterMember, Target};
 use cetcd_core::{
     EtcdVersion, Instance, Status,
-    certificates::Issued,
-    clock::is_over,
-    condition::ConditionKind,
-    internet::has_certificates,
-    lineage::detection::History,
-    membership::Identity,
+    base::{clock::is_over, presence::Doubt},
     observed::{Observed, ObservedEndpoint, ObservedMember, Peer, Process, SurvivorState},
-    plan::serves,
-    presence::Doubt,
-    prometheus::wanted_by,
+    recorded::{internet::has_certificates, lineage::detection::History, membership::Identity, prometheus::wanted_by},
+    report::condition::ConditionKind,
+    security::certificates::Issued,
 };
+use cetcd_rules::cluster::inputs::serves;
 use cetcd_runtime::{EndpointView, Layout, MemberView, MembersView};
 use cetcd_store::{Store, records};
 use futures::future::join_all;
@@ -444,7 +440,7 @@ async fn observe_survivors(
     if status.cluster_id.is_none()
         || status.is_dormant()
         || instance.spec.requests.deleting
-        || cetcd_core::recovery::is_served(status, members)
+        || cetcd_rules::cluster::quorum_loss::is_served(status, members)
     {
         return Vec::new();
     }

@@ -1,6 +1,6 @@
 //! Recording how far the operation is that a person asked for.
 
-use cetcd_core::{Status, action::Action, operation::Operation};
+use cetcd_core::{Status, desired::operation::Operation, effects::action::Action};
 use cetcd_store::records::{self, Record};
 
 use crate::{

@@ -4,13 +4,16 @@ use std::{collections::BTreeSet, net::SocketAddr};
 
 use cetcd_core::{
     Instance, Status,
-    instance::Internet,
-    internet::PublicAddress,
-    member_ports::MemberPorts,
-    migration::{Exposed, Migration, PlainPort},
-    slots::{free_ordinals, slots},
-    status::MemberRecord,
+    desired::{
+        instance::Internet,
+        migration::{
+            Migration,
+            options::{Exposed, PlainPort},
+        },
+    },
+    recorded::{internet::PublicAddress, member_ports::MemberPorts, status::MemberRecord},
 };
+use cetcd_rules::cluster::slots::{free_ordinals, slots};
 use cetcd_store::{
     Compare, Txn,
     records::{self, ADDRESSES},

@@ -5,9 +5,11 @@ use std::sync::Arc;
 
 use cetcd_core::{
     Instance, InstanceId, Status, Task,
-    backup::{Snapshot, timeline::ArchiveSummary},
-    lineage::ancestry::Ancestry,
-    task::TaskState,
+    desired::task::TaskState,
+    recorded::{
+        backup::{Snapshot, timeline::ArchiveSummary},
+        lineage::ancestry::Ancestry,
+    },
 };
 use cetcd_store::{
     Store,

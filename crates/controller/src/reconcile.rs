@@ -4,13 +4,15 @@ use std::{mem, sync::Arc};
 
 use cetcd_core::{
     Instance, InstanceId, Status,
-    action::Action,
-    health,
-    migration::{self, Migration},
+    desired::migration::Migration,
+    effects::action::Action,
     observed::Observed,
-    plan::{Decision, Inputs, Step, decide},
-    reason::{Fact, Reason},
-    starts::FailedStarts,
+    report::reason::{Fact, Reason},
+};
+use cetcd_rules::{
+    cluster::{health, inputs::Inputs, starts::FailedStarts},
+    plan::{Decision, Step, decide},
+    record::migration,
 };
 use cetcd_store::{
     Compare, Txn,
@@ -64,7 +66,7 @@ pub enum Reconciled {
 
 /// Whether a restore waits for quorum to take its safety backup. That wait can take minutes and may need the owner.
 pub(crate) fn is_restore_blocked(instance: &Instance, status: &Status) -> bool {
-    status.quorum.loss().is_some() && cetcd_core::plan::restore::awaits_backup(instance, status)
+    status.quorum.loss().is_some() && cetcd_rules::plan::restore::awaits_backup(instance, status)
 }
 
 /// Brings one instance to what is wanted of it, a reconciliation at a time. It holds nothing that it could not lose.

@@ -2,26 +2,24 @@
 
 use cetcd_core::{
     Instance, Status,
-    action::Action,
-    activity::Activity,
-    certificates::Handover,
-    condition::{self, ConditionKind},
-    divergence,
-    event::{self, Event},
-    health, hibernation,
-    member_ports::MemberPorts,
-    membership, migration,
-    objects::{self, ObjectsStatus},
-    plan::{
-        Decision, Inputs, Step, auth_is_as_wanted, failed_recovery, has_leftovers, is_unresponsive, member_revocations,
-        restore,
+    desired::task::{TaskKind, TaskState},
+    effects::action::Action,
+    recorded::status::Phase,
+    report::{
+        condition::{self, ConditionKind},
+        event::Event,
+        reason::Reason,
     },
-    planned_stop, progress, quarantine,
-    reason::Reason,
-    recovery, salvage,
-    status::Phase,
-    task::{TaskKind, TaskState},
-    trim,
+    security::certificates::Handover,
+};
+use cetcd_rules::{
+    changes::progress,
+    cluster::{divergence, inputs::Inputs, member_ports, membership, quarantine, quorum_loss, salvage, trim},
+    diagnosis::{health, objects, warnings},
+    plan::{
+        Decision, Step, auth_is_as_wanted, failed_recovery, has_leftovers, is_unresponsive, member_revocations, restore,
+    },
+    record::{activity, hibernation, migration, planned_stop, trust},
 };
 use cetcd_store::{
     Compare, Txn, events,
@@ -67,8 +65,8 @@ pub(crate) async fn record(
     let mut emitted = Vec::new();
     if !instance.value.spec.requests.deleting {
         emitted.extend_from_slice(findings.events);
-        emitted.extend(event::of_change(&status.value, &next, observed, now));
-        emitted.extend(event::report_conditions(&mut next, now));
+        emitted.extend(cetcd_rules::record::events::of_change(&status.value, &next, observed, now));
+        emitted.extend(cetcd_rules::record::events::report_conditions(&mut next, now));
     }
     let mut txn = Txn::new()
         .when(Compare::mod_revision(records::instance_key(id), instance.revision))
@@ -108,7 +106,8 @@ pub(crate) async fn record(
         let given_up = given_up.or(unrecovered.map(|failed| &failed.reason));
         let spec = &instance.value.spec;
         let grows = task.before.as_ref().is_some_and(|before| before.cluster.disk_size_gb < spec.cluster.disk_size_gb);
-        let too_small = Some(objects::why_not_expanded(spec, &next.objects)).filter(|why| grows && !why.is_empty());
+        let too_small = Some(cetcd_rules::cluster::objects::why_not_expanded(spec, &next.objects))
+            .filter(|why| grows && !why.is_empty());
         if let Some(reason) = abandoned.map(|failed| &failed.reason).or(given_up).or(too_small.as_ref()) {
             task.fail(reason.clone(), now);
             txn = txn.when(Compare::mod_revision(records::task_key(&task), revision)).then(records::put_task(&task));
@@ -154,9 +153,9 @@ fn next_status(findings: &Findings<'_>, changing: Option<TaskKind>) -> Status {
     next.halt = halt::remaining(&findings.inputs).cloned();
     next.defragmenting = status.defragmenting.filter(|running| running.continues(observed, now));
     restore::note(&mut next, observed);
-    next.objects = ObjectsStatus::noted(&instance.spec, status, observed);
+    next.objects = cetcd_rules::cluster::objects::noted(&instance.spec, status, observed);
     next.differences = divergence::noted(status, observed);
-    next.data_repairs = divergence::repairs(status, &next.differences, &decision.step);
+    next.data_repairs = cetcd_rules::record::divergence::repairs(status, &next.differences, &decision.step);
     if let Some(users) = &observed.users {
         next.users.clone_from(users);
     }
@@ -166,7 +165,7 @@ fn next_status(findings: &Findings<'_>, changing: Option<TaskKind>) -> Status {
         let member = observed.member(record.ordinal);
         let unresponsive = member.is_some_and(|member| is_unresponsive(status, observed, member));
         record.unresponsive_since = record.unresponsive_since.or(Some(now)).filter(|_| unresponsive);
-        record.stopped_healthy_at = planned_stop::trust::noted(&findings.inputs, record, &decision.step);
+        record.stopped_healthy_at = trust::noted(&findings.inputs, record, &decision.step);
         record.planned_stop = planned_stop::noted(&findings.inputs, record.ordinal, &decision.step);
         let Some(member) = member else { continue };
         record.phase = progress::member_phase(member);
@@ -190,7 +189,7 @@ fn next_status(findings: &Findings<'_>, changing: Option<TaskKind>) -> Status {
         let seen = observed.endpoint.public.as_ref();
         public.opened |= seen.is_some_and(|seen| seen.serving && seen.route.listen == public.listen);
     }
-    next.member_ports = MemberPorts::noted(status, observed);
+    next.member_ports = member_ports::noted(status, observed);
     next.revocations = observed.endpoint.revocations.unwrap_or(status.revocations);
     next.member_revocations = member_revocations(status, observed);
     if instance.spec.cluster.auth.is_managed() && auth_is_as_wanted(instance, status, observed) {
@@ -205,7 +204,7 @@ fn next_status(findings: &Findings<'_>, changing: Option<TaskKind>) -> Status {
     next.trimmed = trim::noted(&findings.inputs);
     trim::budget::note(&mut next, observed, now);
     if next.quorum.recovery().is_none() {
-        next.quorum = recovery::assess(&next, observed, now).into();
+        next.quorum = quorum_loss::assess(&next, observed, now).into();
     }
     next.report_v2_data(observed.source.v2_data, now);
     next.report_restored_auth(instance, observed.auth, now);
@@ -253,8 +252,8 @@ fn next_status(findings: &Findings<'_>, changing: Option<TaskKind>) -> Status {
     condition::grade(&mut next.conditions, ConditionKind::QuotaLeft, grade);
     condition::grade(&mut next.conditions, ConditionKind::LeaseRuns, lease_grade);
     condition::set(&mut next.conditions, ConditionKind::Reconciled, failure.is_empty(), failure.clone(), now);
-    migration::warnings::report(&mut next, status, now);
-    hibernation::set_conditions(&mut next, observed, now);
+    warnings::report(&mut next, status, now);
+    cetcd_rules::diagnosis::hibernation::set_conditions(&mut next, observed, now);
     // A task ends with the record of an instance that has converged.
     let changing = changing.filter(|_| decision.step != Step::Converged);
     next.phase = match progress::phase(instance, Some(&next), changing, now) {
@@ -265,7 +264,7 @@ fn next_status(findings: &Findings<'_>, changing: Option<TaskKind>) -> Status {
     // What takes a moment only is not worth a write of its own.
     let lasts = !failure.is_empty() || decision.step.lasts();
     if lasts || next != *status {
-        next.activity = Activity::of(decision, status.activity.as_ref(), now);
+        next.activity = activity::of(decision, status.activity.as_ref(), now);
     }
     if let Some(checked) = findings.history.as_ref().filter(|checked| checked.is_due || next != *status) {
         next.history = checked.history.stored(now);

@@ -8,7 +8,8 @@ use std::{
     sync::{Arc, Mutex, PoisonError},
 };
 
-use cetcd_core::{InstanceId, Status, plan::Inputs};
+use cetcd_core::{InstanceId, Status};
+use cetcd_rules::cluster::inputs::Inputs;
 
 /// The instances whose members are being restarted.
 #[derive(Debug)]

@@ -5,12 +5,14 @@ use std::sync::Arc;
 use cetcd_cluster::{ClusterReader, Target};
 use cetcd_core::{
     Backoff, Instance,
-    backup::Snapshot,
-    clock::is_over,
-    external::fingerprint::{Fingerprint, Reading},
-    lineage::detection::{Evidence, History},
-    plan::{Inputs, serves},
+    base::clock::is_over,
+    recorded::{
+        backup::Snapshot,
+        fingerprint::{Fingerprint, Reading},
+        lineage::detection::{Evidence, History},
+    },
 };
+use cetcd_rules::cluster::inputs::{Inputs, serves};
 use futures::{FutureExt, future::RemoteHandle};
 use jiff::{SignedDuration, Timestamp};
 
@@ -74,7 +76,8 @@ impl RollbackCheck {
         let evidence = Evidence::of(status, borrowed(&recorded), &summary, &ancestry);
         let Evidence { snapshots, archive, .. } = &evidence;
         let mut history = self.history.take().unwrap_or_else(|| Box::new(status.history.clone()));
-        let is_steady = history.follow(instance, status, observed, &evidence, now);
+        let sees_difference = cetcd_rules::cluster::divergence::is_suspected(status, observed);
+        let is_steady = history.follow(instance, status, sees_difference, &evidence, now);
         let can_compare = is_steady && history.fall.is_none();
         self.running.take_if(|running| !can_compare || !running.history.is_same_history(&history));
 

@@ -2,7 +2,7 @@
 
 use std::pin::Pin;
 
-use cetcd_core::{InstanceId, clock::is_over};
+use cetcd_core::{InstanceId, base::clock::is_over};
 use futures::{
     FutureExt,
     future::{BoxFuture, MaybeDone, maybe_done},

@@ -7,7 +7,7 @@ use cetcd_cluster::{
     ClusterReader, Clusters, Target, Targets,
     external::{Credentials, ExternalCluster, Gate},
 };
-use cetcd_core::{Instance, InstanceId, epoch::Leadership, status::MemberRecord};
+use cetcd_core::{Instance, InstanceId, base::epoch::Leadership, recorded::status::MemberRecord};
 use cetcd_store::{Store, external, records, seal::Sealer};
 
 use crate::{CertificateCache, Issue, Result, World, certificate_cache::Certificates, observe::required};

@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use cetcd_core::{
-    action::Action,
-    event::{Event, EventKind},
+    effects::action::Action,
+    report::event::{Event, EventKind},
 };
 
 use crate::{World, history_budget::Cluster, targets::target};

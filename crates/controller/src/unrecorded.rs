@@ -5,11 +5,14 @@
 
 use cetcd_core::{
     Instance, Status,
-    action::Action,
-    event::{self, Event, EventKind},
+    effects::action::Action,
     observed::Observed,
-    reason::Reason,
+    report::{
+        event::{Event, EventKind},
+        reason::Reason,
+    },
 };
+use cetcd_rules::record::action_events;
 use jiff::Timestamp;
 
 /// The most that waits, should records fail for long: later ones say the same, and all have to fit one transaction.
@@ -42,7 +45,7 @@ impl UnrecordedEvents {
             // That it leads is no surprise.
             self.leader = Some(*to);
         }
-        if let Some(event) = event::of_action(action, because, instance, status, now) {
+        if let Some(event) = action_events::of_action(action, because, instance, status, now) {
             self.add(event);
         }
     }
@@ -82,7 +85,7 @@ mod tests {
             database_bytes: 0,
             database_bytes_in_use: 0,
             revision: 1,
-            downgrade: cetcd_core::downgrade::Readiness::default(),
+            downgrade: cetcd_core::recorded::downgrade::Readiness::default(),
         };
         let member = |ordinal| ObservedMember {
             process: Process::Running,

@@ -3,7 +3,8 @@
 use std::sync::Arc;
 
 use cetcd_cluster::{ClusterAdmin, ClusterReader};
-use cetcd_core::{Clock, Entropy, Instance, epoch::Leadership, network::Networks, policies::Policies};
+use cetcd_core::{Clock, Entropy, Instance, base::epoch::Leadership, desired::network::Networks};
+use cetcd_rules::cluster::policies::Policies;
 use cetcd_runtime::{Endpoints, Members, Objects, Orchestrated, Orchestrator, Software};
 use cetcd_store::{Store, seal::Sealer};
 

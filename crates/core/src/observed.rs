@@ -1,26 +1,38 @@
 //! What was seen of an instance, at one moment. The controller gathers it; the planner only reads it.
 
+pub mod archive;
+pub mod budget;
+pub mod divergence;
+pub mod job;
+pub mod liveness;
+pub mod member_ports;
+pub mod objects;
+pub mod quarantine;
+pub mod source;
+pub mod survey;
+pub mod tally;
+
 use std::net::SocketAddr;
 
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
+use self::{
+    divergence::Comparison, job::Job, liveness::Liveness, member_ports::ObservedPorts, objects::ObservedObjects,
+    quarantine::QuarantineFolder, source::ObservedSource,
+};
 use crate::{
     EtcdVersion,
-    certificates::{Handover, Issued, OnDisk},
-    divergence::{Comparison, UserCheck},
-    downgrade::Readiness,
-    internet::PublicRoute,
-    job::Job,
-    liveness::Liveness,
-    member_ports::ObservedPorts,
-    membership::Identity,
-    migration::ObservedSource,
-    objects::ObservedObjects,
-    planned_stop::HostStop,
-    presence::{Doubt, Presence},
-    quarantine::QuarantineFolder,
-    recovery::LogEnd,
+    base::{
+        clock::is_over,
+        log_end::LogEnd,
+        presence::{Doubt, Presence},
+    },
+    recorded::{
+        divergence::UserCheck, downgrade::Readiness, internet::PublicRoute, membership::Identity,
+        planned_stop::HostStop, status::Defragmenting,
+    },
+    security::certificates::{Handover, Issued, OnDisk},
 };
 
 /// One observation of an instance.
@@ -81,11 +93,11 @@ pub struct Observed {
     /// What members say of themselves while none serves, by ordinal; asked for only then.
     pub survivor_states: Vec<SurvivorState>,
     /// The crash-looping members whose database passed the last check, by ordinal.
-    pub intact_databases: Vec<(u32, crate::salvage::DatabaseEnd)>,
+    pub intact_databases: Vec<(u32, crate::recorded::salvage::DatabaseEnd)>,
     /// The read of the archive, once an automatic recovery has waited for it.
-    pub archive: Option<Box<crate::recovery::archive::ArchiveRead>>,
+    pub archive: Option<Box<crate::observed::archive::ArchiveRead>>,
     /// The age and the cost of the history, if they are known and matter.
-    pub budget: Option<Box<crate::trim::budget::ObservedBudget>>,
+    pub budget: Option<Box<crate::observed::budget::ObservedBudget>>,
     /// Whether the runtime has marked the members as released.
     pub released: bool,
     /// Data of its members that nothing starts from any more.
@@ -255,7 +267,7 @@ pub struct ObservedMember {
     pub restored: Option<String>,
     /// An earlier release started it, and this one would do so otherwise.
     pub outdated: bool,
-    /// What its process was last started with ([`crate::instance::RunConfig::line`]); absent where it never was.
+    /// What its process was last started with ([`crate::desired::instance::RunConfig::line`]); absent where it never was.
     pub started_with: Option<String>,
     /// The client URLs that it was last started with. `None` if an earlier release started it.
     pub advertised: Option<Vec<String>>,
@@ -479,6 +491,15 @@ impl ObservedMember {
     }
 }
 
+impl Defragmenting {
+    /// Whether it may still be running. Without a job, a member that responds has finished.
+    pub fn continues(&self, observed: &Observed, now: Timestamp) -> bool {
+        let has_job = observed.defragmenting() == Some(self.ordinal);
+        let member = observed.member(self.ordinal).filter(|member| member.process.may_run());
+        member.is_some_and(|member| has_job || member.serving().is_none()) && !is_over(self.since, Self::ALLOWED, now)
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -495,7 +516,7 @@ mod tests {
             database_bytes: 0,
             database_bytes_in_use: 0,
             revision: 1,
-            downgrade: crate::downgrade::Readiness::default(),
+            downgrade: crate::recorded::downgrade::Readiness::default(),
         };
         let member = ObservedMember {
             outdated: true,

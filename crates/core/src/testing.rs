@@ -1,4 +1,4 @@
-//! What the tests of this crate start from.
+//! Sample records for tests.
 #![allow(clippy::unwrap_used)]
 
 use std::net::{Ipv4Addr, SocketAddr};
@@ -7,15 +7,16 @@ use jiff::Timestamp;
 
 use crate::{
     EtcdVersion, Instance, InstanceId, Status,
-    divergence::{Comparison, Party},
-    instance::{ClusterSpec, Hosting, Meta, Requests, Spec},
-    observed::{Observed, ObservedMember, Peer, Process},
-    plan::{Inputs, Step, decide},
-    policies::Policies,
-    presence::Presence,
-    starts::FailedStarts,
-    status::MemberRecord,
-    window::Window,
+    base::presence::Presence,
+    desired::{
+        external::Attachment,
+        instance::{ClusterSpec, Hosting, Meta, Requests, Spec},
+    },
+    observed::{
+        ObservedMember, Peer, Process,
+        divergence::{Comparison, Party},
+    },
+    recorded::status::MemberRecord,
 };
 
 /// A moment, so many seconds after the first.
@@ -73,50 +74,6 @@ pub fn observed(ordinal: u32, process: Process) -> ObservedMember {
     ObservedMember { process, footprint: true, data: Presence::Present, ..ObservedMember::absent(ordinal) }
 }
 
-/// What a decision depends on beside an instance, its record and an observation.
-#[derive(Default)]
-pub struct Given {
-    pub policies: Policies,
-    pub failed_starts: FailedStarts,
-    pub may_refresh: bool,
-}
-
-impl Given {
-    /// All that a decision about these depends on.
-    pub fn inputs<'a>(
-        &'a self,
-        instance: &'a Instance,
-        status: &'a Status,
-        observed: &'a Observed,
-        now: Timestamp,
-    ) -> Inputs<'a> {
-        let Self { policies, failed_starts, may_refresh } = self;
-        Inputs { instance, status, observed, policies, failed_starts, may_refresh: *may_refresh, now }
-    }
-
-    /// What is decided.
-    pub fn plan(&self, instance: &Instance, status: &Status, observed: &Observed, now: Timestamp) -> Step {
-        decide(&self.inputs(instance, status, observed, now)).step
-    }
-}
-
-/// What is decided where nothing else is given.
-pub fn plan(instance: &Instance, status: &Status, observed: &Observed, now: Timestamp) -> Step {
-    Given::default().plan(instance, status, observed, now)
-}
-
-/// Why nothing can be done now, in English. It panics where something can.
-pub fn why_waits(instance: &Instance, status: &Status, observed: &Observed, now: Timestamp) -> String {
-    let decision = decide(&Given::default().inputs(instance, status, observed, now));
-    assert!(matches!(decision.step, Step::Wait { .. }), "{decision:?}");
-    decision.because.english()
-}
-
-/// Policies whose maintenance window is always open.
-pub fn always_open() -> Policies {
-    Policies { window: Some(Window::parse("00:00-23:59", "UTC").unwrap()), ..Policies::default() }
-}
-
 /// Comparisons in which each learner has the revision of a voter.
 pub fn matching_learners(peers: &[Peer]) -> Vec<Comparison> {
     let party = |peer: &Peer| Party { id: peer.id, learner: peer.learner };
@@ -125,4 +82,17 @@ pub fn matching_learners(peers: &[Peer]) -> Vec<Comparison> {
         Some(Comparison { parties: [party(learner), party(voter)], order: Some(std::cmp::Ordering::Equal) })
     };
     peers.iter().filter(|peer| peer.learner).filter_map(matching).collect()
+}
+
+/// An attached cluster without TLS or authentication.
+pub fn attachment(endpoints: &[String]) -> Attachment {
+    Attachment {
+        endpoints: endpoints.to_vec(),
+        cluster_id: 7,
+        auth_enabled: false,
+        user: None,
+        client_certificate: None,
+        ca: None,
+        restore_tests: None,
+    }
 }

@@ -9,7 +9,7 @@ use std::{
     path::Path,
 };
 
-use cetcd_core::salvage::DatabaseEnd;
+use cetcd_core::recorded::salvage::DatabaseEnd;
 use cetcd_wal::{Reader, Record};
 
 use crate::{bolt, pages};

@@ -7,7 +7,7 @@ use std::net::SocketAddr;
 
 use cetcd_core::{
     EtcdVersion,
-    member::{METRICS_PORT, METRICS_SOCKET, MemberPaths, MemberSpec},
+    effects::member::{METRICS_PORT, METRICS_SOCKET, MemberPaths, MemberSpec},
 };
 
 /// Counts the releases that start members otherwise than the one before, with the same desired state. One that changes a flag
@@ -129,7 +129,10 @@ fn for_version(flags: &mut Flags, spec: &MemberSpec) {
         // The default of 3.5: a member that was cut off does not depose a healthy leader on its return.
         flags.set("pre-vote", true);
     }
-    if run.tuning.discards_v2_data == Some(true) && version.minor == 6 && *version >= cetcd_core::v2::FIRST_TO_DISCARD {
+    if run.tuning.discards_v2_data == Some(true)
+        && version.minor == 6
+        && *version >= cetcd_core::recorded::v2::FIRST_TO_DISCARD
+    {
         flags.set("v2-deprecation", "write-only-skip-check");
     }
     let checkpoints_leases = run.tuning.checkpoints_leases(version) && !is_migrating;
@@ -181,12 +184,14 @@ mod tests {
 
     use cetcd_core::{
         InstanceId,
-        instance::{AutoCompaction, CompactionMode, RunConfig, Security},
-        member::{MemberCertificates, NOTHING_REVOKED},
-        tuning::Tuning,
+        desired::{
+            instance::{AutoCompaction, CompactionMode, RunConfig, Security},
+            tuning::Tuning,
+        },
+        effects::member::{MemberCertificates, NOTHING_REVOKED},
     };
 
-    use cetcd_core::member::Start;
+    use cetcd_core::effects::member::Start;
 
     use super::*;
 
@@ -201,8 +206,8 @@ mod tests {
                 quota_bytes: 8 * 1024 * 1024 * 1024,
                 resources: None,
                 trust: 0,
-                tuning: cetcd_core::tuning::Tuning::default(),
-                options: cetcd_core::options::EtcdOptions::default(),
+                tuning: cetcd_core::desired::tuning::Tuning::default(),
+                options: cetcd_core::desired::options::EtcdOptions::default(),
             },
             client: "127.1.0.5:2379".parse().unwrap(),
             peer: "127.1.0.5:2380".parse().unwrap(),
@@ -240,7 +245,7 @@ mod tests {
 
     #[test]
     fn migrating_member_listens_twice_and_starts_no_cluster_wide_work() {
-        use cetcd_core::migration::{Exposed, MigratingMember};
+        use cetcd_core::{desired::migration::options::Exposed, effects::migration::MigratingMember};
         let exposed = Exposed {
             listen: "0.0.0.0:32000".parse().unwrap(),
             advertised: "10.0.0.5:32000".parse().unwrap(),

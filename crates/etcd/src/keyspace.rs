@@ -1,4 +1,4 @@
-//! Finds out what takes the space in an etcd database, in bounded memory. See `docs/design/keyspace-analysis.md`.
+//! Finds out what takes the space in an etcd database, in bounded memory. See `docs/design/history.md#keyspace-analysis`.
 
 mod continuity;
 mod diff;

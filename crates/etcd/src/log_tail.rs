@@ -1,7 +1,7 @@
 //! The entries at the end of a member's WAL that it does not know to be committed.
 //!
 //! etcd acknowledges a write before the commit index is on disk, and `--force-new-cluster` drops every entry beyond that
-//! index. See `docs/design/quorum-recovery.md#new-addresses`.
+//! index. See `docs/design/membership.md#new-addresses`.
 
 use std::{
     fs::File,
@@ -10,7 +10,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use cetcd_core::recovery::LogEnd;
+use cetcd_core::base::log_end::LogEnd;
 use cetcd_wal::{Entry, HardState, MembershipChange, Reader, Record};
 
 /// One WAL file, read to its end.

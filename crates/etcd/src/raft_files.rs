@@ -8,7 +8,7 @@ use std::{
     time::{Duration, UNIX_EPOCH},
 };
 
-use cetcd_core::v2::V2Data;
+use cetcd_core::recorded::v2::V2Data;
 use cetcd_wal::{
     Entry, Reader, Record,
     messages::{RaftSnapshot, SnapshotFile, V2Request},

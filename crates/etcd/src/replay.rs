@@ -15,7 +15,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use cetcd_core::{EtcdVersion, backup::Replayed, tuning::Tuning};
+use cetcd_core::{EtcdVersion, desired::tuning::Tuning, recorded::backup::Replayed};
 use cetcd_wal::{
     Entry, HardState, Metadata, Record, Writer,
     messages::{AlarmMember, AlarmRequest, Header, Request},

@@ -13,11 +13,10 @@ use cetcd_cluster::{
 };
 use cetcd_core::{
     Instance, InstanceId,
-    divergence::{Position, UserCopy},
-    external::network::Forbidden,
-    member::MemberCertificates,
-    observed::Serving,
-    status::MemberRecord,
+    desired::external::network::Forbidden,
+    effects::member::MemberCertificates,
+    observed::{Serving, divergence::UserCopy, tally::Position},
+    recorded::status::MemberRecord,
 };
 
 /// Returns the error for a request that none of `through` responds to.

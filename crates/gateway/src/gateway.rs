@@ -9,7 +9,7 @@ use bytes::Bytes;
 use cetcd_api::{
     Action, ActionInfo, Class, Code, Error as ApiError, Language, SERVICE, actions::DescribeEtcdAuditLog, limits,
 };
-use cetcd_core::{Clock, clock::SystemClock};
+use cetcd_core::{Clock, base::clock::SystemClock};
 use cetcd_service::{
     Access, Context, Credentials, Discovery, Dispatch, KeyPair, Outcome,
     audit::{Attempt, AuditLog, Caller, OK, Record, is_recorded},

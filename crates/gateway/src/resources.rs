@@ -3,7 +3,7 @@
 use std::{sync::Arc, time::Instant};
 
 use cetcd_api::{Code, Error, Input};
-use cetcd_core::{Instance, owner::Owner};
+use cetcd_core::{Instance, desired::owner::Owner};
 use cetcd_service::{Dispatch, Service, audit::Caller};
 use serde_json::Value;
 

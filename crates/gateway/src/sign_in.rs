@@ -16,7 +16,7 @@ use axum::extract::{DefaultBodyLimit, State, rejection::JsonRejection};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use axum::{Json, Router};
-use cetcd_core::{Clock, clock::SystemClock};
+use cetcd_core::{Clock, base::clock::SystemClock};
 use cetcd_oidc::{Code, Error, Providers};
 use http::{StatusCode, header::CACHE_CONTROL};
 use serde::{Deserialize, Serialize};

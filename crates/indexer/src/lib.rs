@@ -26,8 +26,10 @@ use cetcd_cluster::ClusterClient;
 use cetcd_controller::{World, archives::Archives, backups::StoredBackups};
 use cetcd_core::{
     Instance, InstanceId,
-    condition::{Condition, ConditionKind},
-    reason::{Fact, Reason},
+    report::{
+        condition::{Condition, ConditionKind},
+        reason::{Fact, Reason},
+    },
 };
 use cetcd_driver::Driver;
 use cetcd_history::{Busy, BusyQuery, Change, Coverage, Index, Query, WriteQuery, Writes};

@@ -9,7 +9,7 @@ use cetcd_controller::{
     archives::watched_voters,
     backups::{Mismatch, Rebuild, UnusableBases},
 };
-use cetcd_core::{InstanceId, backup::Moment, status::MemberPhase};
+use cetcd_core::{InstanceId, desired::instance::Moment, recorded::status::MemberPhase};
 use cetcd_history::{Agreement, Effects, Mark, Part, Point};
 use cetcd_service::ReadStep;
 use tokio::task::spawn_blocking;

@@ -6,7 +6,7 @@ mod schema;
 #[cfg(test)]
 mod tests;
 
-use cetcd_core::yaml;
+use cetcd_core::base::yaml;
 use serde_json::Value;
 
 use crate::value::Stored;

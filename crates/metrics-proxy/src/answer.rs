@@ -3,7 +3,7 @@
 use std::{os::fd::AsRawFd, path::Path, time::Duration};
 
 use bytes::Bytes;
-use cetcd_core::{InstanceId, member::METRICS_SOCKET};
+use cetcd_core::{InstanceId, effects::member::METRICS_SOCKET};
 use http_body_util::{Either, Empty, Full};
 use hyper::{
     Method, Request, Response, StatusCode,

@@ -2,12 +2,17 @@
 //! backups are.
 
 use cetcd_core::{
-    Instance, InstanceId, PrometheusId, backup,
-    clock::is_over,
-    condition::{self, Condition, ConditionKind},
-    hibernation,
-    prometheus::{self, wanted_by},
-    reason::{Fact, Reason},
+    Instance, InstanceId, PrometheusId,
+    base::clock::is_over,
+    recorded::prometheus::wanted_by,
+    report::{
+        condition::{self, Condition, ConditionKind},
+        reason::{Fact, Reason},
+    },
+};
+use cetcd_rules::{
+    backups::space,
+    diagnosis::{backups, hibernation, prometheus},
 };
 use jiff::{SignedDuration, Timestamp};
 
@@ -68,9 +73,9 @@ impl Monitor {
         // The age of a backup needs no observation: it follows from records and the time.
         if let Some(status) = status.filter(|status| status.observed_generation > 0) {
             let (policies, snapshots) = (view.policies_of(id), view.snapshots_of(id));
-            conditions.extend(backup::health::conditions(instance, &policies, &snapshots, now));
-            conditions.push(backup::health::storage(instance, &policies, &view.backup_storage()));
-            conditions.push(backup::space::condition(instance, &policies, view.backup_storage().shortage, now));
+            conditions.extend(backups::conditions(instance, &policies, &snapshots, now));
+            conditions.push(backups::storage(instance, &policies, &view.backup_storage()));
+            conditions.push(space::condition(instance, &policies, view.backup_storage().shortage, now));
             conditions.extend(self.archives.get().into_iter().flat_map(|check| check(instance, now)));
             hibernation::excuse(&mut conditions, &status, now);
         }

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
-use cetcd_core::{
+use cetcd_core::report::{
     condition::{self, Condition, ConditionKind, Severity},
     disk::LowWatermark,
     margin,
@@ -258,7 +258,7 @@ mod tests {
                 id: "disk".to_owned(),
                 holds: "data".to_owned(),
                 path: "/data".into(),
-                room: cetcd_core::disk::Room { size: 2 << 30, free: mib << 20 },
+                room: cetcd_core::report::disk::Room { size: 2 << 30, free: mib << 20 },
                 free_files: Some(files),
                 read_only: false,
             };

@@ -5,7 +5,7 @@ use std::{
     time::Duration,
 };
 
-use cetcd_core::{InstanceId, clock::is_over, reason::Fact};
+use cetcd_core::{InstanceId, base::clock::is_over, report::reason::Fact};
 use jiff::{SignedDuration, Timestamp};
 
 use crate::text::Reading;

@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use cetcd_core::{
     Event, InstanceId,
-    event::{EventKind, Level},
+    report::event::{EventKind, Level},
 };
 use cetcd_driver::{Next, Task};
 use cetcd_store::{Store, events};

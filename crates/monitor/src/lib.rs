@@ -25,7 +25,7 @@ mod watch;
 
 use async_trait::async_trait;
 
-pub use cetcd_core::disk::Disk;
+pub use cetcd_core::report::disk::Disk;
 pub use history::{Point, Series};
 pub use key_count::KeyDrop;
 pub use key_events::KeyDropEvents;

@@ -3,7 +3,9 @@
 use std::{collections::BTreeMap, time::Duration};
 
 use cetcd_cluster::{Clusters, external_metrics};
-use cetcd_core::{Instance, Status, condition::Condition, external::ExternalMember, migration::Migration};
+use cetcd_core::{
+    Instance, Status, desired::migration::Migration, recorded::external::ExternalMember, report::condition::Condition,
+};
 use futures::future::join_all;
 use jiff::Timestamp;
 

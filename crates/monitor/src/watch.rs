@@ -10,14 +10,13 @@ use std::{
 use cetcd_cluster::Clusters;
 use cetcd_core::{
     Clock, Instance, InstanceId, Status,
-    condition::Condition,
-    disk::LowWatermark,
-    epoch::Leadership,
-    migration::{Migration, warnings},
-    reason::Fact,
-    status::Phase,
+    base::epoch::Leadership,
+    desired::migration::Migration,
+    recorded::status::Phase,
+    report::{condition::Condition, disk::LowWatermark, reason::Fact},
 };
 use cetcd_driver::{Driver, Next, Task};
+use cetcd_rules::diagnosis::warnings;
 use cetcd_store::{
     sqlite::Trouble,
     view::{Stale, View},

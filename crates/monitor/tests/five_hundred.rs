@@ -24,9 +24,9 @@ use async_trait::async_trait;
 use cetcd_cluster::{ClientCredentials, ClusterClient, ClusterReader, Target, client};
 use cetcd_core::{
     Clock, Instance, InstanceId, Status,
-    instance::{BackupSettings, Charge},
-    member::KeyPair,
-    status::Phase,
+    desired::instance::{BackupSettings, Charge},
+    effects::member::KeyPair,
+    recorded::status::Phase,
 };
 use cetcd_fakes::{FakeCluster, Responses};
 use cetcd_monitor::{Metric, Monitor, Options};

@@ -15,9 +15,9 @@ use async_trait::async_trait;
 use cetcd_cluster::Target;
 use cetcd_core::{
     Clock, Instance, InstanceId, Status,
-    condition::ConditionKind,
-    instance::{BackupSettings, Charge},
-    status::Phase,
+    desired::instance::{BackupSettings, Charge},
+    recorded::status::Phase,
+    report::condition::ConditionKind,
 };
 use cetcd_fakes::{FakeCluster, Responses};
 use cetcd_monitor::{Metric, Monitor, Options};

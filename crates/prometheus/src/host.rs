@@ -9,7 +9,7 @@ use std::{
 };
 
 use async_trait::async_trait;
-use cetcd_core::{InstanceId, PrometheusId, observed::Process, reason::Fact};
+use cetcd_core::{InstanceId, PrometheusId, observed::Process, report::reason::Fact};
 use cetcd_runtime::{CONFIG_DIR, OnChange, Placement, Workload, WorkloadId, WorkloadSpec, WorkloadView, Workloads};
 use secrecy::{ExposeSecret, SecretString};
 use serde_json::{Value, json};

@@ -26,7 +26,7 @@ use std::{
 };
 
 use async_trait::async_trait;
-use cetcd_core::{InstanceId, PrometheusId, member::KeyPair, reason::Fact};
+use cetcd_core::{InstanceId, PrometheusId, effects::member::KeyPair, report::reason::Fact};
 use cetcd_runtime::Placement;
 use tokio::sync::watch;
 

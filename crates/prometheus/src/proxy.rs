@@ -5,7 +5,7 @@ use std::{
     net::{Ipv4Addr, SocketAddr, TcpListener},
 };
 
-use cetcd_core::{member::KeyPair, observed::Process};
+use cetcd_core::{effects::member::KeyPair, observed::Process};
 use cetcd_metrics_proxy::{CA_FILE, CERTIFICATE_FILE, KEY_FILE, LISTEN_FILE};
 use cetcd_runtime::{Files, OnChange, Workload, WorkloadId, WorkloadSpec, Workloads};
 

@@ -6,7 +6,7 @@ use cetcd_agent::{
     Remote, Target,
     certificates::{CA, CALLER, CERTIFICATE, KEY},
 };
-use cetcd_core::{InstanceId, certificates::Validity, epoch::Leadership};
+use cetcd_core::{InstanceId, base::epoch::Leadership, security::certificates::Validity};
 use cetcd_pki::{AGENT_CA_LIFE, Authority, LeafRequest, tls::Presents};
 use cetcd_runtime::Error;
 use jiff::Timestamp;

@@ -12,7 +12,8 @@ mod tests;
 use std::{collections::BTreeSet, fmt};
 
 use cetcd_core::{
-    certificates::Validity, network::EndpointKind, observed::Process, quorum::quorum, status::MemberRecord,
+    base::quorum::quorum, desired::network::EndpointKind, observed::Process, recorded::status::MemberRecord,
+    security::certificates::Validity,
 };
 use cetcd_runtime::Layout;
 use jiff::Timestamp;

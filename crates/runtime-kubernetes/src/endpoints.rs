@@ -10,8 +10,10 @@ use std::{
 use async_trait::async_trait;
 use cetcd_agent::Remote;
 use cetcd_core::{
-    InstanceId, instance::Internet, internet::PublicAddress, member_ports::ObservedPorts, network::EndpointKind,
-    observed::ObservedPublic,
+    InstanceId,
+    desired::{instance::Internet, network::EndpointKind},
+    observed::{ObservedPublic, member_ports::ObservedPorts},
+    recorded::internet::PublicAddress,
 };
 use cetcd_runtime::{EndpointSpec, EndpointView, Endpoints, Error, Placement, Traffic, clients};
 use futures::future::join_all;

@@ -2,7 +2,7 @@
 
 use std::{iter, time::Duration};
 
-use cetcd_core::instance::Quantities;
+use cetcd_core::desired::instance::Quantities;
 use cetcd_runtime::Error;
 use k8s_openapi::{api::core::v1::ResourceRequirements, apimachinery::pkg::api::resource::Quantity};
 

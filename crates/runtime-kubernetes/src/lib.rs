@@ -42,9 +42,11 @@ use std::{
 
 use cetcd_core::{
     Clock, EtcdVersion, Instance, InstanceId,
-    epoch::Leadership,
-    network::Networks,
-    pods::{AccessMode, PodSettings, PodUser},
+    base::epoch::Leadership,
+    desired::{
+        network::Networks,
+        pods::{AccessMode, PodSettings, PodUser},
+    },
 };
 use cetcd_pki::Authority;
 use cetcd_runtime::{Error, Orchestrated, Orchestrator};

@@ -9,10 +9,9 @@ use std::{collections::BTreeMap, net::IpAddr};
 
 use cetcd_core::{
     Instance, InstanceId,
-    internet::PublicRoute,
-    member::METRICS_PORT,
-    network::{EndpointKind, OnKubernetes, Subnet, Vpc},
-    status::MemberRecord,
+    desired::network::{EndpointKind, OnKubernetes, Subnet, Vpc},
+    effects::member::METRICS_PORT,
+    recorded::{internet::PublicRoute, status::MemberRecord},
 };
 use k8s_openapi::{
     api::{
@@ -241,7 +240,7 @@ impl Manifests<'_> {
         ingress
             .extend(self.options.metrics_namespace.iter().map(|name| rule(METRICS_PORT, Some(vec![namespace(name)]))));
         // Without a namespace for metrics, an attached Prometheus runs beside the control plane.
-        if self.options.metrics_namespace.is_none() && cetcd_core::prometheus::wanted_by(instance).is_some() {
+        if self.options.metrics_namespace.is_none() && cetcd_core::recorded::prometheus::wanted_by(instance).is_some() {
             ingress.push(rule(METRICS_PORT, control.map(|control| vec![control])));
         }
         let spec = NetworkPolicySpec {

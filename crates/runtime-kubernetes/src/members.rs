@@ -6,13 +6,14 @@ use async_trait::async_trait;
 use cetcd_agent::Remote;
 use cetcd_core::{
     InstanceId,
-    disk::Disk,
-    member::{LogPage, LogRange, MemberCertificates, MemberSpec},
-    observed::MemberData,
-    presence::Doubt,
-    quarantine::QuarantineFolder,
-    release::Site,
-    v2::V2Data,
+    base::presence::Doubt,
+    effects::{
+        member::{LogPage, LogRange, MemberCertificates, MemberSpec},
+        release::Site,
+    },
+    observed::{MemberData, quarantine::QuarantineFolder},
+    recorded::v2::V2Data,
+    report::disk::Disk,
 };
 use cetcd_runtime::{Error, MemberView, Members, MembersView, NewData, Placement, PlainSnapshot, Stop};
 use futures::future::join_all;

@@ -5,9 +5,9 @@ use std::{collections::BTreeSet, net::IpAddr};
 
 use cetcd_core::{
     EtcdVersion, InstanceId,
-    certificates::Validity,
-    network::{EndpointKind, OnKubernetes},
-    objects::ObservedObjects,
+    desired::network::{EndpointKind, OnKubernetes},
+    observed::objects::ObservedObjects,
+    security::certificates::Validity,
 };
 use cetcd_runtime::Layout;
 use jiff::Timestamp;

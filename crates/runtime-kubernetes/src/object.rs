@@ -7,8 +7,8 @@ use std::{
 };
 
 use cetcd_core::{
-    internet::{PublicAddress, PublicRoute, network},
-    member_ports::MemberRoute,
+    observed::member_ports::MemberRoute,
+    recorded::internet::{PublicAddress, PublicRoute, network},
 };
 use cetcd_runtime::Error;
 use jiff::{SignedDuration, Timestamp};

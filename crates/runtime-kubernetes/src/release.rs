@@ -2,7 +2,12 @@
 
 use std::path::PathBuf;
 
-use cetcd_core::{Status, member::MemberSpec, network::EndpointKind, release::PodSite, status::MemberRecord};
+use cetcd_core::{
+    Status,
+    desired::network::EndpointKind,
+    effects::{member::MemberSpec, release::PodSite},
+    recorded::status::MemberRecord,
+};
 use cetcd_runtime::Error;
 use k8s_openapi::api::core::v1::{SecretVolumeSource, Volume, VolumeMount};
 use serde_json::json;

@@ -33,10 +33,10 @@ use async_trait::async_trait;
 use cetcd_api::{Action, actions::CreateEtcdInstance};
 use cetcd_core::{
     EtcdVersion, Instance, InstanceId, Status,
-    backup::{Policy, Snapshot},
-    next_step::NextStep,
-    owner::Owner,
+    desired::{owner::Owner, policy::Policy},
+    recorded::backup::Snapshot,
 };
+use cetcd_rules::diagnosis::next_step::NextStep;
 use jiff::Timestamp;
 use serde_json::Value;
 

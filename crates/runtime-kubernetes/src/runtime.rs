@@ -11,9 +11,11 @@ use async_trait::async_trait;
 use cetcd_agent::Remote;
 use cetcd_core::{
     EtcdVersion, Instance, InstanceId,
-    network::OnKubernetes,
-    objects::{Expansion, ObservedObjects},
-    observed::{Drift, PodDrift},
+    desired::network::OnKubernetes,
+    observed::{
+        Drift, PodDrift,
+        objects::{Expansion, ObservedObjects},
+    },
 };
 use cetcd_runtime::{Error, Layout, Objects, Placement, Software};
 use jiff::Timestamp;

@@ -7,7 +7,7 @@ use async_trait::async_trait;
 use cetcd_agent::Remote;
 use cetcd_core::{
     EtcdVersion,
-    backup::{Replay, Replayed, RestoreFindings, RestoreTest},
+    recorded::backup::{Replay, Replayed, RestoreFindings, RestoreTest},
 };
 use cetcd_runtime::{Error, Software};
 
@@ -128,7 +128,7 @@ impl Software for Runtime {
 
     fn reader_of(&self, writer: &EtcdVersion) -> EtcdVersion {
         let images: Vec<EtcdVersion> = self.shared.options.images.keys().cloned().collect();
-        cetcd_core::external::reader_of(writer, &images).unwrap_or(writer).clone()
+        cetcd_core::desired::external::reader_of(writer, &images).unwrap_or(writer).clone()
     }
 
     async fn raises_revisions(&self, version: &EtcdVersion) -> Result<bool, Error> {

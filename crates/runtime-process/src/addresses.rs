@@ -8,7 +8,7 @@ use std::{
     path::Path,
 };
 
-use cetcd_core::{internet::PublicAddress, network::Networks};
+use cetcd_core::{desired::network::Networks, recorded::internet::PublicAddress};
 use ipnet::IpNet;
 
 use super::{files, member::blocking, routes};

@@ -7,8 +7,8 @@ use std::{
 };
 
 use cetcd_core::{
-    certificates::Validity,
-    member::{KeyPair, MemberCertificates, MemberPaths},
+    effects::member::{KeyPair, MemberCertificates, MemberPaths},
+    security::certificates::Validity,
 };
 use jiff::Timestamp;
 use sha2::{Digest, Sha256};

@@ -7,7 +7,7 @@ use std::{
     time::Duration,
 };
 
-use cetcd_core::instance::Resources;
+use cetcd_core::desired::instance::Resources;
 use serde::{Deserialize, Serialize};
 
 use super::{
@@ -304,7 +304,7 @@ mod tests {
 
     #[test]
     fn fractions_are_enforced_and_an_absent_limit_is_lifted() {
-        let of_cpu = |cpu| cetcd_core::instance::Quantities::parse(Some(cpu), None).unwrap();
+        let of_cpu = |cpu| cetcd_core::desired::instance::Quantities::parse(Some(cpu), None).unwrap();
         let (root, resources) = (version_2(), Resources::new(of_cpu("250m"), of_cpu("500m")).unwrap().unwrap());
         let limits = Cgroups::new(root.path(), Path::new("/data/runtime"), Enforcement::Always).limit(
             "member",

@@ -2,7 +2,7 @@
 
 use std::{os::unix::fs::MetadataExt, path::PathBuf};
 
-use cetcd_core::disk::{Disk, merged};
+use cetcd_core::report::disk::{Disk, merged};
 
 use super::quarantine::measured;
 

@@ -10,9 +10,8 @@ use std::{
 
 use cetcd_core::{
     Backoff, Clock, InstanceId,
-    internet::PublicRoute,
-    member_ports::ObservedPorts,
-    observed::{ObservedPublic, Process},
+    observed::{ObservedPublic, Process, member_ports::ObservedPorts},
+    recorded::internet::PublicRoute,
 };
 use cetcd_endpoint::files::{self as shared, Limits, Pause, Public, Route, RouteStatus, Status};
 use rustix::process::Signal;
@@ -349,7 +348,8 @@ impl Endpoint {
             listen,
             serving: status.as_ref().is_some_and(|status| status.serving) && trouble.is_none(),
             crowded: status.as_ref().filter(|status| status.crowded).map(|status| (status.connections, status.limit)),
-            busy: connections.filter(|&(open, limit)| open > cetcd_core::health::connection_threshold(limit, true)),
+            busy: connections
+                .filter(|&(open, limit)| open > cetcd_core::report::margin::connection_threshold(limit, true)),
             reached_file_limit: status.as_ref().and_then(|status| status.reached_file_limit),
             draining: status.as_ref().map(|status| status.draining.clone()).unwrap_or_default(),
             revocations: status.as_ref().and_then(|status| status.revocations),

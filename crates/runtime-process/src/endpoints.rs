@@ -9,7 +9,7 @@ use std::{
 };
 
 use async_trait::async_trait;
-use cetcd_core::{InstanceId, instance::Internet, internet::PublicAddress};
+use cetcd_core::{InstanceId, desired::instance::Internet, recorded::internet::PublicAddress};
 use cetcd_endpoint::files::{Limits, RouteStatus};
 use tokio::sync::broadcast;
 

@@ -6,7 +6,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use cetcd_core::{observed::Process, salvage::DatabaseEnd};
+use cetcd_core::{observed::Process, recorded::salvage::DatabaseEnd};
 use jiff::Timestamp;
 use tokio::sync::watch;
 

@@ -6,7 +6,7 @@ use std::{
     path::Path,
 };
 
-use cetcd_core::presence::{Doubt, Presence};
+use cetcd_core::base::presence::{Doubt, Presence};
 pub use cetcd_host::files::{absent_is_fine, private_dir, put, remove, remove_empty_dir};
 
 /// Removes a folder and all in it; none is fine. Folders of ours that were closed are opened for it.

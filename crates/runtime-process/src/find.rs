@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeSet, path::Path, time::Duration};
 
-use cetcd_core::{InstanceId, presence::Doubt};
+use cetcd_core::{InstanceId, base::presence::Doubt};
 use tracing::warn;
 
 use super::{

@@ -8,9 +8,9 @@ use std::{
 use async_trait::async_trait;
 use cetcd_core::{
     EtcdVersion, InstanceId,
-    member::{MemberPaths, MemberSpec},
+    effects::member::{MemberPaths, MemberSpec},
     observed::MemberData,
-    v2::V2Data,
+    recorded::v2::V2Data,
 };
 
 use cetcd_runtime::{CommandLine, NewData, PlainSnapshot};
@@ -73,7 +73,7 @@ pub trait Launcher: Send + Sync + 'static {
         &self,
         _data: &Path,
         _cancelled: &dyn Fn() -> bool,
-    ) -> io::Result<Option<cetcd_core::salvage::DatabaseEnd>> {
+    ) -> io::Result<Option<cetcd_core::recorded::salvage::DatabaseEnd>> {
         Err(io::ErrorKind::Unsupported.into())
     }
 

@@ -61,7 +61,11 @@ use std::{
     time::Duration,
 };
 
-use cetcd_core::{Clock, clock::SystemClock, instance::Resources, network::Networks};
+use cetcd_core::{
+    Clock,
+    base::clock::SystemClock,
+    desired::{instance::Resources, network::Networks},
+};
 
 use self::member::blocking;
 pub use self::{

@@ -7,7 +7,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use cetcd_core::liveness::{Liveness, Sample, Tracker};
+use cetcd_core::observed::liveness::{Liveness, Sample, Tracker};
 
 /// Rates over a shorter time would mostly measure the health check itself.
 const MIN_INTERVAL: Duration = Duration::from_secs(1);

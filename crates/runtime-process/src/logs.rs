@@ -8,7 +8,7 @@ use std::{
     time::Duration,
 };
 
-use cetcd_core::member::{LogPage, LogRange};
+use cetcd_core::effects::member::{LogPage, LogRange};
 
 use super::{files::absent_is_fine, member::blocking};
 

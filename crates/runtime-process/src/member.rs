@@ -12,12 +12,11 @@ use std::{
 
 use cetcd_core::{
     Clock, InstanceId,
-    certificates::Validity,
-    instance::Resources,
-    liveness::Liveness,
-    member::{KeyPair, MemberCertificates, MemberPaths, MemberSpec, Start},
-    observed::Process,
-    presence::{Doubt, Presence},
+    base::presence::{Doubt, Presence},
+    desired::instance::Resources,
+    effects::member::{KeyPair, MemberCertificates, MemberPaths, MemberSpec, Start},
+    observed::{Process, liveness::Liveness},
+    security::certificates::Validity,
 };
 use cetcd_host::files::write_atomically;
 use tokio::time::Instant;

@@ -7,7 +7,7 @@ use std::{
     time::Duration,
 };
 
-use cetcd_core::{instance::Resources, observed::OomKill};
+use cetcd_core::{desired::instance::Resources, observed::OomKill};
 use cetcd_host::files::write_atomically;
 use tokio::time::Instant;
 use tracing::warn;

@@ -7,7 +7,7 @@ use std::{io, net::SocketAddr, path::Path};
 
 use cetcd_core::{
     InstanceId,
-    member_ports::{MemberRoute, ObservedPorts},
+    observed::member_ports::{MemberRoute, ObservedPorts},
 };
 use cetcd_endpoint::files::{self as shared, Member, ORDINAL_SEPARATOR, Public, Route, RouteStatus, Status};
 

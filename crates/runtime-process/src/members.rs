@@ -11,11 +11,13 @@ use std::{
 use async_trait::async_trait;
 use cetcd_core::{
     InstanceId,
-    disk::Disk,
-    member::{LogPage, LogRange, MemberCertificates, MemberSpec},
+    effects::{
+        member::{LogPage, LogRange, MemberCertificates, MemberSpec},
+        release::Site,
+    },
     observed::MemberData,
-    release::Site,
-    v2::V2Data,
+    recorded::v2::V2Data,
+    report::disk::Disk,
 };
 use tokio::sync::broadcast;
 

@@ -4,8 +4,8 @@ use std::{io, path::Path};
 
 use cetcd_core::{
     InstanceId,
-    member_ports::MemberRoute,
-    migration::{PeerRelay, PlainPort},
+    desired::migration::options::{PeerRelay, PlainPort},
+    observed::member_ports::MemberRoute,
 };
 use cetcd_endpoint::files::{self as shared, Public, Route, Status};
 

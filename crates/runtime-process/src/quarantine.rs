@@ -6,7 +6,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use cetcd_core::{InstanceId, disk::Room, quarantine::QuarantineFolder};
+use cetcd_core::{InstanceId, observed::quarantine::QuarantineFolder, report::disk::Room};
 
 use super::{files, kept};
 

@@ -6,7 +6,7 @@ use std::{
     path::Path,
 };
 
-use cetcd_core::{observed::Process, planned_stop::HostStop};
+use cetcd_core::{observed::Process, recorded::planned_stop::HostStop};
 use cetcd_host::files::write_atomically;
 use jiff::{SignedDuration, Timestamp};
 use rustix::fs::{Mode, OFlags};

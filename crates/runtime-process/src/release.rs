@@ -4,8 +4,10 @@ use std::{io, os::unix::fs::MetadataExt, path::Path};
 
 use cetcd_core::{
     InstanceId,
-    member::MemberSpec,
-    release::{MARKER_FILE, ProcessSite},
+    effects::{
+        member::MemberSpec,
+        release::{MARKER_FILE, ProcessSite},
+    },
 };
 use cetcd_endpoint::files::route_path;
 use cetcd_runtime::Error;

@@ -1,4 +1,4 @@
-//! All processes that run for a data directory, found without a running service. See `docs/design/data-directory.md`.
+//! All processes that run for a data directory, found without a running service. See `docs/design/processes.md#the-data-directory`.
 
 use std::{
     io,

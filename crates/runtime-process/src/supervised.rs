@@ -7,7 +7,7 @@ use std::{
     time::Duration,
 };
 
-use cetcd_core::{Clock, observed::Process, planned_stop::HostStop};
+use cetcd_core::{Clock, observed::Process, recorded::planned_stop::HostStop};
 use cetcd_host::FileId;
 use rustix::process::{Pid, Signal, getpgid};
 use tokio::{process::Child, sync::watch};

@@ -19,9 +19,11 @@ use std::{
 use async_trait::async_trait;
 use cetcd_core::{
     Clock,
-    clock::{SystemClock, is_over},
+    base::{
+        backoff::back_off,
+        clock::{SystemClock, is_over},
+    },
     observed::Process,
-    plan::back_off,
 };
 use cetcd_runtime::{
     ARCHIVER, CONFIG_DIR, CommandLine, Error, OnChange, REPORT_FILE, WorkloadId, WorkloadKind, WorkloadPrograms,

@@ -9,10 +9,12 @@ use std::{
 use async_trait::async_trait;
 use cetcd_core::{
     InstanceId,
-    instance::Internet,
-    internet::{PublicAddress, PublicRoute},
-    member_ports::{MemberRoute, ObservedPorts},
-    observed::ObservedPublic,
+    desired::instance::Internet,
+    observed::{
+        ObservedPublic,
+        member_ports::{MemberRoute, ObservedPorts},
+    },
+    recorded::internet::{PublicAddress, PublicRoute},
 };
 use serde::{Deserialize, Serialize};
 use tokio::sync::broadcast;

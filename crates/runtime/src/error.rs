@@ -2,7 +2,10 @@
 
 use std::path::PathBuf;
 
-use cetcd_core::{InstanceId, epoch::Epoch, presence::Doubt};
+use cetcd_core::{
+    InstanceId,
+    base::{epoch::Epoch, presence::Doubt},
+};
 use serde::{Deserialize, Serialize};
 
 use crate::WorkloadId;

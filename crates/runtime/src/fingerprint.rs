@@ -1,6 +1,6 @@
 //! Which certificates a member presents and refuses, in a form that can be compared and logged without giving a key away.
 
-use cetcd_core::{certificates::OnDisk, member::MemberCertificates};
+use cetcd_core::{effects::member::MemberCertificates, security::certificates::OnDisk};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
@@ -39,7 +39,7 @@ impl Fingerprint {
 
 #[cfg(test)]
 mod tests {
-    use cetcd_core::member::KeyPair;
+    use cetcd_core::effects::member::KeyPair;
 
     use super::*;
 

@@ -5,16 +5,15 @@ use std::{collections::BTreeSet, net::SocketAddr, path::PathBuf};
 use async_trait::async_trait;
 use cetcd_core::{
     EtcdVersion, InstanceId,
-    certificates::Validity,
-    disk::Disk,
-    liveness::Liveness,
-    member::{LogPage, LogRange, MemberCertificates, MemberSpec},
-    observed::{DataSpace, MemberData, OomKill, Process},
-    planned_stop::HostStop,
-    presence::{Doubt, Presence},
-    quarantine::QuarantineFolder,
-    release::Site,
-    v2::V2Data,
+    base::presence::{Doubt, Presence},
+    effects::{
+        member::{LogPage, LogRange, MemberCertificates, MemberSpec},
+        release::Site,
+    },
+    observed::{DataSpace, MemberData, OomKill, Process, liveness::Liveness, quarantine::QuarantineFolder},
+    recorded::{planned_stop::HostStop, v2::V2Data},
+    report::disk::Disk,
+    security::certificates::Validity,
 };
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
@@ -227,7 +226,7 @@ pub struct MemberView {
     pub restored: Option<String>,
     /// An earlier release started it, and this one would do so otherwise.
     pub outdated: bool,
-    /// What its process was last started with ([`cetcd_core::instance::RunConfig::line`]).
+    /// What its process was last started with ([`cetcd_core::desired::instance::RunConfig::line`]).
     pub started_with: Option<String>,
     /// The client URLs that it was last started with. `None` if an earlier release started it.
     #[serde(default)]
@@ -261,7 +260,7 @@ pub struct MemberView {
     pub damage: Option<String>,
     /// How far its database is, if that check found all its pages intact.
     #[serde(default)]
-    pub intact_database: Option<cetcd_core::salvage::DatabaseEnd>,
+    pub intact_database: Option<cetcd_core::recorded::salvage::DatabaseEnd>,
     /// Evidence of what its process is doing; `None` if that cannot be measured, and from an older agent.
     #[serde(default)]
     pub liveness: Option<Liveness>,

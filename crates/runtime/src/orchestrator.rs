@@ -5,8 +5,7 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use cetcd_core::{
     Instance, InstanceId, Status,
-    objects::ObservedObjects,
-    observed::{Drift, ObservedMember},
+    observed::{Drift, ObservedMember, objects::ObservedObjects},
 };
 use tokio::sync::broadcast;
 

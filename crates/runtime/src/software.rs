@@ -5,7 +5,7 @@ use std::path::Path;
 use async_trait::async_trait;
 use cetcd_core::{
     EtcdVersion,
-    backup::{Replay, Replayed, RestoreFindings, RestoreTest},
+    recorded::backup::{Replay, Replayed, RestoreFindings, RestoreTest},
 };
 
 use crate::Error;

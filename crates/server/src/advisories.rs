@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use anyhow::Result;
-use cetcd_core::advisory::Advisory;
+use cetcd_core::report::advisory::Advisory;
 use serde::Deserialize;
 
 /// The name of the file in the folder of versions.
@@ -40,7 +40,10 @@ pub fn load(versions_dir: &Path) -> Vec<Advisory> {
 #[cfg(test)]
 mod tests {
     #![allow(clippy::unwrap_used)]
-    use cetcd_core::{EtcdVersion, advisory::against, condition::Severity};
+    use cetcd_core::{
+        EtcdVersion,
+        report::{advisory::against, condition::Severity},
+    };
 
     use super::*;
 

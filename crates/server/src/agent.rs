@@ -9,7 +9,7 @@ use std::{
 
 use anyhow::{Context, Result};
 use cetcd_agent::{Agent, Supervisor};
-use cetcd_core::network::Networks;
+use cetcd_core::desired::network::Networks;
 use cetcd_etcd::{
     flags,
     versions::{self, Versions},
@@ -65,7 +65,7 @@ pub async fn of_host(
     let _members = state::claim_members(&dir)?;
     let software = HostSoftware::open(Arc::new(options::versions(settings)?), flags::command_arguments, &dir).await;
     // An agent has no store, so it cannot tell a new installation from an upgraded one.
-    let defaults = cetcd_core::defaults::Defaults::default();
+    let defaults = cetcd_core::desired::defaults::Defaults::default();
     let agent = open(runtime_options(settings, &dir, defaults)?, software, certificates).await?;
     let listener = cetcd_endpoint::listen(listen).with_context(|| format!("cannot listen on {listen}"))?;
     cetcd_agent::serve(agent, listener, stop).await.context("the agent failed")

@@ -2,7 +2,7 @@
 
 use std::{fmt, sync::Arc};
 
-use cetcd_core::certificates::Validity;
+use cetcd_core::security::certificates::Validity;
 use prometheus_client::{
     collector::Collector,
     encoding::{DescriptorEncoder, EncodeMetric},

@@ -4,8 +4,8 @@ use std::path::Path;
 
 use anyhow::Result;
 use cetcd_backup::{Location, TokenLife, store::CredentialSource};
-use cetcd_core::expiry::{self, BackupToken};
 use cetcd_monitor::Monitor;
+use cetcd_rules::diagnosis::expiry::{self, BackupToken};
 use jiff::Timestamp;
 
 use crate::{settings::Settings, storage};

@@ -6,12 +6,9 @@ use std::{
 };
 
 use anyhow::{Context, Result};
-use cetcd_core::{
-    certificates::Validity,
-    condition::Condition,
-    expiry::{self, CertificateFile},
-};
+use cetcd_core::{report::condition::Condition, security::certificates::Validity};
 use cetcd_monitor::Monitor;
+use cetcd_rules::diagnosis::expiry::{self, CertificateFile};
 use jiff::{SignedDuration, Timestamp};
 
 use crate::{

@@ -9,7 +9,7 @@ use async_trait::async_trait;
 use cetcd_cluster::{Address, Error, Result, external::Gate};
 use cetcd_core::{
     InstanceId,
-    external::network::{Allowed, Forbidden, listeners_for},
+    desired::external::network::{Allowed, Forbidden, listeners_for},
 };
 use cetcd_service::accounts::ROOT_ACCOUNT;
 use cetcd_store::{Store, records};

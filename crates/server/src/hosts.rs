@@ -6,9 +6,11 @@ use async_trait::async_trait;
 use cetcd_controller::World;
 use cetcd_core::{
     Instance,
-    disk::merged,
-    member::{LogPage, LogRange, MemberSpec},
-    release::Site,
+    effects::{
+        member::{LogPage, LogRange, MemberSpec},
+        release::Site,
+    },
+    report::disk::merged,
 };
 use cetcd_monitor::{Disk, Disks};
 use cetcd_runtime::clients::{Part, Report};

@@ -7,8 +7,8 @@ use cetcd_backup::{ImportError, Upload};
 use cetcd_controller::backups::{BackupError, StoredBackups, StoredUpload};
 use cetcd_core::{
     EtcdVersion,
-    backup::{Outline, Snapshot},
-    epoch::Leadership,
+    base::epoch::Leadership,
+    recorded::backup::{Outline, Snapshot},
 };
 use cetcd_etcd::snapshot_file::Summary;
 use cetcd_service::{ImportFailure, ImportStorage, IncomingSnapshot, PublishedSnapshot, ReceivedSnapshot};

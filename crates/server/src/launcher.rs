@@ -10,11 +10,13 @@ use async_trait::async_trait;
 use cetcd_backup::{RestoreTester, RestoreTool, RestoredMember, jobs};
 use cetcd_core::{
     EtcdVersion, InstanceId,
-    backup::{Replay, Replayed, RestoreFindings, RestoreTest},
-    external::nearest_reader,
-    member::{MemberPaths, MemberSpec},
+    desired::external::nearest_reader,
+    effects::member::{MemberPaths, MemberSpec},
     observed::MemberData,
-    v2::V2Data,
+    recorded::{
+        backup::{Replay, Replayed, RestoreFindings, RestoreTest},
+        v2::V2Data,
+    },
 };
 use cetcd_etcd::{Binaries, flags, offline, versions::Installer};
 use cetcd_runtime::{Error, PlainSnapshot, Software};
@@ -144,7 +146,7 @@ impl Launcher for HostSoftware {
         &self,
         data: &Path,
         cancelled: &dyn Fn() -> bool,
-    ) -> io::Result<Option<cetcd_core::salvage::DatabaseEnd>> {
+    ) -> io::Result<Option<cetcd_core::recorded::salvage::DatabaseEnd>> {
         cetcd_etcd::damage::intact_database(data, cancelled)
     }
 

@@ -4,7 +4,7 @@ use std::{collections::HashMap, sync::Arc, time::Duration};
 
 use cetcd_core::{
     Clock, InstanceId,
-    usage::{Amounts, by_day, day},
+    recorded::usage::{Amounts, by_day, day},
 };
 use cetcd_driver::{Driver, Next, OnStop, Task};
 use cetcd_store::{
@@ -213,8 +213,8 @@ mod tests {
 
     use cetcd_core::{
         EtcdVersion, Instance, Status,
-        instance::{ClusterSpec, Hosting, Meta, Requests, RunConfig, Spec},
-        status::MemberRecord,
+        desired::instance::{ClusterSpec, Hosting, Meta, Requests, RunConfig, Spec},
+        recorded::status::MemberRecord,
     };
     use cetcd_store::{memory::MemoryStore, records};
 

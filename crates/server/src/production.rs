@@ -3,7 +3,7 @@
 use std::{fs, net::IpAddr, path::Path};
 
 use cetcd_backup::Location;
-use cetcd_core::production::Setup;
+use cetcd_core::desired::production::Setup;
 
 use crate::settings::Settings;
 

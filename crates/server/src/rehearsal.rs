@@ -1,5 +1,5 @@
 //! Rehearses the loss of a host, from only the backup storage and the master key. It works on a scratch copy of the store,
-//! changes no storage, and starts no part of the service. See `docs/design/second-site.md`.
+//! changes no storage, and starts no part of the service. See `docs/design/store.md#rehearsals-and-a-second-site`.
 
 use std::{
     path::{Path, PathBuf},
@@ -11,7 +11,7 @@ use async_trait::async_trait;
 use cetcd_backup::{ObjectStore, store::ReadOnly};
 use cetcd_cluster::ClusterClient;
 use cetcd_controller::backups::{Backups, Examined, Rehearsed, StorageDependencies, StoredBackups};
-use cetcd_core::{EtcdVersion, Instance, InstanceId, Status, backup::Snapshot};
+use cetcd_core::{EtcdVersion, Instance, InstanceId, Status, recorded::backup::Snapshot};
 use cetcd_etcd::{Binaries, Installer, flags, versions::Versions};
 use cetcd_host::files::{private_dir, require_room};
 use cetcd_recovery::{

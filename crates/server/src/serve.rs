@@ -28,15 +28,15 @@ use cetcd_controller::{
 };
 use cetcd_core::{
     Clock,
-    epoch::{Leadership, SoleLeader},
-    network::Networks,
-    policies::Policies,
+    base::epoch::{Leadership, SoleLeader},
+    desired::network::Networks,
 };
 use cetcd_driver::Group;
 use cetcd_etcd::{flags, versions::Versions};
 use cetcd_gateway::{EventStreams, Gateway, Replica, SignIn};
 use cetcd_host::files::write_private;
 use cetcd_monitor::Monitor;
+use cetcd_rules::cluster::policies::Policies;
 use cetcd_runtime::{Endpoints, Members, Software};
 use cetcd_runtime_process::{self as process, ProcessEndpoints, ProcessMembers};
 use cetcd_service::{
@@ -524,7 +524,7 @@ fn service(
         tickets: Arc::default(),
         timer: Arc::new(TokioTimer),
         clock: Arc::clone(&base.clock),
-        defaults_at_start: cetcd_core::defaults::Defaults::default(),
+        defaults_at_start: cetcd_core::desired::defaults::Defaults::default(),
         limits: Limits {
             instances_per_region: settings.limits.instances_per_region,
             public_ports: settings.internet.range()?.map_or(0, |range| range.capacity()),

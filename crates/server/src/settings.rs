@@ -32,7 +32,7 @@ mod variables;
 use std::{net::SocketAddr, path::PathBuf};
 
 use anyhow::{Result, bail};
-use cetcd_core::{EtcdVersion, network::Networks};
+use cetcd_core::{EtcdVersion, desired::network::Networks};
 use ipnet::IpNet;
 use jiff::SignedDuration;
 use serde::Deserialize;

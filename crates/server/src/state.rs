@@ -198,7 +198,7 @@ pub async fn open(dir: &Path, settings: &Settings) -> Result<State> {
     };
     migrate::require_settled(state.store.as_ref()).await?;
     #[cfg(feature = "kubernetes")]
-    if settings.networks.uses(cetcd_core::network::RuntimeKind::Kubernetes) {
+    if settings.networks.uses(cetcd_core::desired::network::RuntimeKind::Kubernetes) {
         Box::pin(kubernetes::require_no_unknown_members(state.store.as_ref(), settings)).await?;
     }
     Ok(state)
@@ -209,7 +209,7 @@ pub async fn open(dir: &Path, settings: &Settings) -> Result<State> {
 pub async fn instances_with_volumes(dir: &Path, settings: &Settings) -> Result<Vec<InstanceId>> {
     let folders = members::instances_in(dir);
     #[cfg(feature = "kubernetes")]
-    if settings.networks.uses(cetcd_core::network::RuntimeKind::Kubernetes) {
+    if settings.networks.uses(cetcd_core::desired::network::RuntimeKind::Kubernetes) {
         let claims = Box::pin(kubernetes::claimed(settings)).await?.all;
         // Each is `NAMESPACE/ID`.
         let ids = claims.iter().filter_map(|claim| InstanceId::parse(claim.rsplit_once('/')?.1));
@@ -246,7 +246,7 @@ struct Unusable(String);
 /// Refuses to start an empty store under a master key that opens a copy with instances in backup storage.
 async fn require_no_earlier_store(dir: &Path, settings: &Settings) -> Result<()> {
     #[cfg(feature = "kubernetes")]
-    if settings.networks.uses(cetcd_core::network::RuntimeKind::Kubernetes) {
+    if settings.networks.uses(cetcd_core::desired::network::RuntimeKind::Kubernetes) {
         return kubernetes::require_first_installation(dir, settings).await;
     }
     let keys: Vec<_> = settings.store.master_key.iter().cloned().chain(recover::keys_in(dir)).collect();
@@ -328,7 +328,8 @@ pub async fn open_unguarded(dir: &Path) -> Result<State> {
 
 /// What to do about it, behind what is wrong.
 fn with_way_out(error: Error, dir: &Path) -> anyhow::Error {
-    let recover = format!("`cetcd --data-dir {} store recover`", cetcd_core::shell::quote(&dir.to_string_lossy()));
+    let recover =
+        format!("`cetcd --data-dir {} store recover`", cetcd_core::base::shell::quote(&dir.to_string_lossy()));
     let anew = "To start a new service instead, use another --data-dir.";
     let way_out = match &error {
         Error::Missing { .. } | Error::Behind { .. } | Error::Damaged { .. } => {

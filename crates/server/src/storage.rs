@@ -8,8 +8,8 @@ use cetcd_cluster::ClusterClient;
 use cetcd_controller::backups::{Backups, StorageDependencies, StoredBackups};
 use cetcd_core::{
     InstanceId,
-    backup::{Finding, Snapshot},
-    clock::SystemClock,
+    base::clock::SystemClock,
+    recorded::backup::{Finding, Snapshot},
 };
 use cetcd_recovery::{StoreCopies, Tenure, fence};
 use cetcd_service::{AnalysisRequest, AnalysisState, BackupStorage, Transferred, Unverified};
@@ -119,7 +119,7 @@ impl BackupStorage for ForHandlers {
         &self,
         instance: &InstanceId,
         bucket: Option<&str>,
-    ) -> Result<cetcd_core::lineage::ancestry::Ancestry, cetcd_service::Unlisted> {
+    ) -> Result<cetcd_core::recorded::lineage::ancestry::Ancestry, cetcd_service::Unlisted> {
         self.0.ancestry(instance, bucket).await.map_err(|error| cetcd_service::Unlisted(error.into()))
     }
 

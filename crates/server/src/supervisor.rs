@@ -40,8 +40,10 @@ pub async fn warn_of_kill_mode() {
 /// Prepares the unit's cgroup for the next start. The unit's script does this after a crash, but a rollback of the package
 /// replaces that script with one that does not.
 pub fn release_cgroups(data_dir: &Path) {
-    let options =
-        cetcd_runtime_process::Options::new(data_dir.join("runtime"), cetcd_core::network::Networks::default());
+    let options = cetcd_runtime_process::Options::new(
+        data_dir.join("runtime"),
+        cetcd_core::desired::network::Networks::default(),
+    );
     if let Err(error) = options.release_cgroups() {
         tracing::warn!(%error, "cannot disable the controllers of the unit's cgroup");
     }

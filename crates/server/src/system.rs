@@ -4,7 +4,7 @@ use std::fs;
 
 use cetcd_core::{
     Clock, Entropy,
-    clock::{Boot, SystemClock},
+    base::clock::{Boot, SystemClock},
 };
 use jiff::{SignedDuration, Timestamp};
 use rand::RngCore;

@@ -9,7 +9,7 @@ use std::{
 };
 
 use anyhow::{Context, Result};
-use cetcd_core::{Clock, certificates::Validity};
+use cetcd_core::{Clock, security::certificates::Validity};
 use cetcd_driver::{Driver, Next, OnStop, Task};
 use cetcd_host::files::{private_dir, write_private};
 use cetcd_pki::{Authority, CA_LIFE, LeafRequest, inspect};

@@ -1,5 +1,5 @@
 //! The audit log: one JSON line for every request that changes something or reads a secret, and for every such command on
-//! the host. `docs/design/audit.md` describes the format and the retention.
+//! the host. `docs/design/identity.md#the-audit-log` describes the format and the retention.
 //!
 //! Requests that are refused before they reach their action (signature, region, rate) are only in the request log. They
 //! belong to no account, or would let a caller write records faster than its rate limit.

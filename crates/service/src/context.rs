@@ -4,7 +4,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use cetcd_api::{ActionInfo, Language};
-use cetcd_core::reason::Reason;
+use cetcd_core::report::reason::Reason;
 use jiff::Timestamp;
 use uuid::Uuid;
 

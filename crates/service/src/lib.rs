@@ -35,7 +35,7 @@ pub mod upkeep;
 pub use accounts::{Accounts, Credentials, KeyPair, Rights};
 pub use audit::AuditOptions;
 pub use authorize::Access;
-pub use cetcd_core::key_access::KeyAccess;
+pub use cetcd_core::desired::key_access::KeyAccess;
 pub use changes::queue::Queues;
 pub use context::Context;
 pub use dispatch::{Admit, BoxedHandler, Dispatch, Handler, Outcome, Parameters, Screen, route};

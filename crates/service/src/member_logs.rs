@@ -3,7 +3,7 @@
 use async_trait::async_trait;
 use cetcd_core::{
     Instance,
-    member::{LogPage, LogRange},
+    effects::member::{LogPage, LogRange},
 };
 
 /// Reads the logs of members.

@@ -4,7 +4,10 @@ use std::sync::Arc;
 
 use cetcd_alert::Alertmanager;
 use cetcd_cluster::{Clusters, DataWriter};
-use cetcd_core::{Clock, Entropy, EtcdVersion, defaults::Defaults, network::Networks, production::Setup};
+use cetcd_core::{
+    Clock, Entropy, EtcdVersion,
+    desired::{defaults::Defaults, network::Networks, production::Setup},
+};
 use cetcd_etcd::Installer;
 use cetcd_monitor::Monitor;
 use cetcd_store::{seal::Sealer, view::View};

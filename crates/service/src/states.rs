@@ -5,9 +5,11 @@ pub(crate) mod refusal;
 use cetcd_api::{Action, Case, Error, State, States, Target};
 use cetcd_core::{
     Instance, Status, Task,
-    condition::ConditionKind,
-    migration::{Goal, Migration},
-    task::TaskKind,
+    desired::{
+        migration::{Goal, Migration},
+        task::TaskKind,
+    },
+    report::condition::ConditionKind,
 };
 use serde_json::Value;
 

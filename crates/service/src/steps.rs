@@ -6,8 +6,11 @@ use cetcd_api::{
 };
 use cetcd_core::{
     Instance, InstanceId,
-    restorable::Restorable,
-    suggestion::{Data, Destination, Records, RestoreStep, Suggestion},
+    report::suggestion::{Data, Destination, RestoreStep, Suggestion},
+};
+use cetcd_rules::{
+    backups::restorable::Restorable,
+    diagnosis::restore_step::{self, Records},
 };
 use jiff::Timestamp;
 
@@ -22,7 +25,7 @@ impl Service {
 
     /// The restore of the newest data in `found`.
     pub(crate) fn restore_step(&self, id: &InstanceId, found: &Restorable) -> Option<RestoreStep> {
-        self.with_records(id, |records| RestoreStep::newest(found, records))
+        self.with_records(id, |records| restore_step::newest(found, records))
     }
 
     /// The restore of the newest data that the records show.

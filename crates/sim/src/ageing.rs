@@ -12,7 +12,7 @@ mod installation;
 
 use std::collections::BTreeMap;
 
-use cetcd_core::condition::ConditionKind;
+use cetcd_core::report::condition::ConditionKind;
 use jiff::SignedDuration;
 
 pub use self::{handshake::Files, installation::Installation};

@@ -24,10 +24,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use cetcd_archive::{Catalog, Findings, Mark, plan};
 use cetcd_core::{
     InstanceId,
-    backup::{Origin, Policy, Snapshot, retention},
-    instance::BackupSettings,
-    lineage::ancestry::{Decision, Kept, Source},
+    desired::{instance::BackupSettings, policy::Policy},
+    recorded::{
+        backup::{Origin, Snapshot},
+        lineage::ancestry::{Decision, Kept, Source},
+    },
+};
+use cetcd_rules::backups::{
     restorable::{Choice, Restorable},
+    retention,
 };
 use jiff::SignedDuration;
 

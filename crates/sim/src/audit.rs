@@ -7,10 +7,15 @@ use std::{
 
 use cetcd_core::{
     Instance, InstanceId, Status, Task,
-    backup::{Policy, Snapshot, SnapshotState},
-    migration::Stage,
-    recovery::QuorumLoss,
-    task::{StepState, TaskKind, TaskState},
+    desired::{
+        policy::Policy,
+        task::{StepState, TaskKind, TaskState},
+    },
+    recorded::{
+        backup::{Snapshot, SnapshotState},
+        migration::Stage,
+        recovery::QuorumLoss,
+    },
 };
 use cetcd_store::{
     Entry,

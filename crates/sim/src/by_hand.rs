@@ -2,7 +2,8 @@
 
 use std::net::{Ipv4Addr, SocketAddr};
 
-use cetcd_core::{InstanceId, membership::may_be_learner, status::MemberRecord};
+use cetcd_core::{InstanceId, recorded::status::MemberRecord};
+use cetcd_rules::cluster::membership::may_be_learner;
 
 use crate::{Fault, Sim, cluster::Listed, sim::State};
 

@@ -16,7 +16,10 @@ use cetcd_api::{
     values::{AlarmType, AutoUpgrade, ChargeType, RenewFlag},
 };
 use cetcd_controller::World;
-use cetcd_core::{EtcdVersion, InstanceId, instance::Security, operation::OperationKind};
+use cetcd_core::{
+    EtcdVersion, InstanceId,
+    desired::{instance::Security, operation::OperationKind},
+};
 use cetcd_driver::Task;
 use cetcd_service::{
     Access, BoxedHandler, Context, Service,

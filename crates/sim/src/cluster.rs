@@ -8,7 +8,8 @@ use std::{
     net::SocketAddr,
 };
 
-use cetcd_core::{InstanceId, membership::founder_id, quorum::quorum};
+use cetcd_core::{InstanceId, base::quorum::quorum};
+use cetcd_rules::cluster::membership::founder_id;
 
 use crate::host::{Data, Host, Member, Run};
 

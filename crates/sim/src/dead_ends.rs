@@ -8,14 +8,13 @@ use std::collections::BTreeMap;
 use cetcd_api::Error;
 use cetcd_core::{
     InstanceId, Task,
-    backup::Snapshot,
-    condition::ConditionKind,
-    instance::Security,
-    next_step::{NextStep, Outlook, Situation},
-    operation::OperationKind,
+    desired::{instance::Security, operation::OperationKind},
+    recorded::{backup::Snapshot, status::Phase},
+    report::{condition::ConditionKind, suggestion::Data},
+};
+use cetcd_rules::{
+    diagnosis::next_step::{NextStep, Outlook, Situation},
     plan::restore::awaits_backup,
-    status::Phase,
-    suggestion::Data,
 };
 use futures::executor::block_on;
 

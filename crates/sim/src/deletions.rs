@@ -19,12 +19,10 @@ use async_trait::async_trait;
 use cetcd_controller::World;
 use cetcd_core::{
     InstanceId,
-    instance::Security,
-    member::{MemberSpec, Start},
-    objects::ObservedObjects,
-    observed::Drift,
-    operation::OperationKind,
-    quorum::quorum,
+    base::quorum::quorum,
+    desired::{instance::Security, operation::OperationKind},
+    effects::member::{MemberSpec, Start},
+    observed::{Drift, objects::ObservedObjects},
 };
 use cetcd_runtime::{Error, Layout, Objects};
 pub use cetcd_runtime_kubernetes::model::Bug;

@@ -5,7 +5,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use cetcd_cluster::Target;
-use cetcd_core::{InstanceId, condition::ConditionKind, divergence::Position, instance::Security};
+use cetcd_core::{
+    InstanceId, desired::instance::Security, observed::tally::Position, report::condition::ConditionKind,
+};
 use cetcd_fakes::no_response;
 use futures::executor::block_on;
 

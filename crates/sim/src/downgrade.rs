@@ -2,10 +2,12 @@
 
 use cetcd_core::{
     EtcdVersion, InstanceId,
-    downgrade::Readiness,
-    instance::Security,
-    task::{TaskKind, TaskState},
-    window::Window,
+    base::window::Window,
+    desired::{
+        instance::Security,
+        task::{TaskKind, TaskState},
+    },
+    recorded::downgrade::Readiness,
 };
 use futures::executor::block_on;
 

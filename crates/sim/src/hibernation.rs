@@ -1,6 +1,6 @@
 //! Scenarios that hibernate and wake an instance, while the control plane crashes and its calls fail.
 
-use cetcd_core::{InstanceId, Status, hibernation::is_hibernated};
+use cetcd_core::{InstanceId, Status, recorded::hibernation::is_hibernated};
 use futures::executor::block_on;
 
 use crate::{Change, Fault, sim::State, upkeep::Scenario};
@@ -71,7 +71,8 @@ fn sleep_and_wake(scenario: &mut Scenario, skip_backup: bool, loses_data: bool) 
             return Err("something runs during the hibernation".to_owned());
         }
         let status = status(state, id)?;
-        let is_false_alarm = |kind| !loses_data || kind != cetcd_core::condition::ConditionKind::HibernatedDataPresent;
+        let is_false_alarm =
+            |kind| !loses_data || kind != cetcd_core::report::condition::ConditionKind::HibernatedDataPresent;
         // Certificates are late until the first reconciliation after the jump has renewed them.
         match status.conditions.iter().find(|one| !one.holds && is_false_alarm(one.kind) && state.now > later) {
             Some(alarm) => Err(format!("the hibernation raises {alarm:?}")),

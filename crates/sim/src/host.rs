@@ -11,12 +11,10 @@ use std::{
 
 use cetcd_core::{
     EtcdVersion, InstanceId,
-    backup::Contents,
-    internet::PublicRoute,
-    liveness::Tracker,
-    member::{MemberCertificates, MemberSpec, Start},
-    planned_stop::HostStop,
-    quorum::quorum,
+    base::quorum::quorum,
+    effects::member::{MemberCertificates, MemberSpec, Start},
+    observed::liveness::Tracker,
+    recorded::{backup::Contents, internet::PublicRoute, planned_stop::HostStop},
 };
 
 use crate::{

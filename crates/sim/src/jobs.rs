@@ -9,7 +9,10 @@ use std::{
     task::Poll,
 };
 
-use cetcd_core::{InstanceId, instance::Security, operation::OperationKind, task::TaskState};
+use cetcd_core::{
+    InstanceId,
+    desired::{instance::Security, operation::OperationKind, task::TaskState},
+};
 use futures::executor::block_on;
 
 use crate::{Change, Flaw, Schedule, Sim, Wanted, host::Member, sim::State};

@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, path::PathBuf};
 
 use cetcd_core::{
     InstanceId,
-    presence::{Doubt, Presence},
+    base::presence::{Doubt, Presence},
 };
 
 use crate::{Fault, Flaw, sim::State};

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use cetcd_core::{
     InstanceId,
-    liveness::{Sample, Tracker},
+    observed::liveness::{Sample, Tracker},
 };
 
 use crate::{Flaw, Sim, host::Member, sim::State};

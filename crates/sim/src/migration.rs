@@ -11,11 +11,17 @@ use std::net::SocketAddr;
 use cetcd_controller::{Issue, Names, Request};
 use cetcd_core::{
     Instance, InstanceId, Status,
-    certificates::Holder,
-    external::{Attachment, ExternalMember, ExternalStatus},
-    instance::{Security, Spec},
-    member::{KeyPair, MemberCertificates, MemberSpec, Start},
-    migration::{Goal, Migration, Options, Stage},
+    desired::{
+        external::Attachment,
+        instance::{Security, Spec},
+        migration::{Goal, Migration, options::Options},
+    },
+    effects::member::{KeyPair, MemberCertificates, MemberSpec, Start},
+    recorded::{
+        external::{ExternalMember, ExternalStatus},
+        migration::Stage,
+    },
+    report::reason::Holder,
 };
 use cetcd_service::accounts::ROOT_ACCOUNT;
 use cetcd_store::{

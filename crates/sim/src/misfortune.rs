@@ -1,6 +1,6 @@
 //! What happens to a machine, none of it the control plane's doing.
 
-use cetcd_core::{InstanceId, planned_stop::HostStop};
+use cetcd_core::{InstanceId, recorded::planned_stop::HostStop};
 
 use crate::{
     Fault, Sim,

@@ -1,7 +1,10 @@
 //! Members on nodes of their own, which the control plane may not reach.
 
 use async_trait::async_trait;
-use cetcd_core::{InstanceId, objects::ObservedObjects, observed::Drift};
+use cetcd_core::{
+    InstanceId,
+    observed::{Drift, objects::ObservedObjects},
+};
 use cetcd_runtime::{Error, Layout, Objects};
 
 use crate::{Sim, fakes::refused, sim::State};

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use cetcd_core::{InstanceId, Status, backup::Snapshot};
+use cetcd_core::{InstanceId, Status, recorded::backup::Snapshot};
 use cetcd_store::{
     Entry, Op, Store, Txn,
     records::{self, SNAPSHOTS},

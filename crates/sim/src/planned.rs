@@ -8,13 +8,19 @@ use std::{collections::BTreeMap, sync::Arc};
 use cetcd_controller::World;
 use cetcd_core::{
     InstanceId,
-    condition::{Condition, ConditionKind},
-    event::{EventKind, Level},
-    instance::{Hosting, Security},
-    network::{EndpointKind, OnKubernetes},
-    planned_stop::{Cause, HostStop},
-    status::Phase,
-    window::Window,
+    base::window::Window,
+    desired::{
+        instance::{Hosting, Security},
+        network::{EndpointKind, OnKubernetes},
+    },
+    recorded::{
+        planned_stop::{Cause, HostStop},
+        status::Phase,
+    },
+    report::{
+        condition::{Condition, ConditionKind},
+        event::{EventKind, Level},
+    },
 };
 use cetcd_store::{Txn, events, records};
 use futures::executor::block_on;

@@ -9,8 +9,8 @@ use std::{sync::Arc, time::Duration};
 use cetcd_controller::World;
 use cetcd_core::{
     InstanceId,
-    epoch::{Epoch, Leadership},
-    instance::Security,
+    base::epoch::{Epoch, Leadership},
+    desired::instance::Security,
 };
 use cetcd_store::{
     Store,

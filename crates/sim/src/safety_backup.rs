@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use cetcd_core::{
     InstanceId,
-    backup::{Origin, Snapshot},
+    recorded::backup::{Origin, Snapshot},
 };
 
 use crate::sim::State;

@@ -12,7 +12,10 @@ use std::{
     },
 };
 
-use cetcd_core::{InstanceId, instance::Security, operation::OperationKind};
+use cetcd_core::{
+    InstanceId,
+    desired::{instance::Security, operation::OperationKind},
+};
 
 use crate::{Change, Fault, Faults, Flaw, Odds, Schedule, Sim, Wanted, Weather, sim::State};
 

@@ -14,7 +14,7 @@ use cetcd_controller::{
 };
 use cetcd_core::{
     Backoff, InstanceId,
-    backup::{Snapshot, SnapshotState},
+    recorded::backup::{Snapshot, SnapshotState},
 };
 
 use crate::{

@@ -2,15 +2,13 @@
 
 use cetcd_core::{
     InstanceId, Task,
-    condition::ConditionKind,
-    member::Start,
-    quorum::quorum,
-    reason::Fact,
-    slots::slots,
-    status::{Lack, Phase},
-    task::{TaskKind, TaskState},
-    window::Window,
+    base::{quorum::quorum, window::Window},
+    desired::task::{TaskKind, TaskState},
+    effects::member::Start,
+    recorded::status::{Lack, Phase},
+    report::{condition::ConditionKind, reason::Fact},
 };
+use cetcd_rules::cluster::slots::slots;
 
 use crate::{
     Fault, Sim,

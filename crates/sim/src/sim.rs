@@ -9,7 +9,8 @@ use cetcd_controller::{
     CertificateCache, Refreshes, TaskMetrics, World,
     backups::{BackupMetrics, Slots},
 };
-use cetcd_core::{InstanceId, network::Networks, policies::Policies};
+use cetcd_core::{InstanceId, desired::network::Networks};
+use cetcd_rules::cluster::policies::Policies;
 use cetcd_store::{
     Entry, ManualClock,
     memory::MemoryStore,
@@ -173,7 +174,7 @@ impl Sim {
             orchestrator: None,
             objects: None,
             archive: Some(Arc::new(crate::slow_archive::SimArchive(self.clone()))),
-            leadership: Arc::new(cetcd_core::epoch::SoleLeader::default()),
+            leadership: Arc::new(cetcd_core::base::epoch::SoleLeader::default()),
             reader: Arc::new(fakes::SimEtcd(self.clone())),
             admin: Arc::new(fakes::SimEtcd(self.clone())),
             external: Arc::new(cetcd_controller::ExternalSupport {
@@ -195,7 +196,7 @@ impl Sim {
             policies: Policies {
                 automatic_recovery,
                 isolate_expired: true,
-                window: Some(cetcd_core::window::Window::default()),
+                window: Some(cetcd_core::base::window::Window::default()),
                 // Short enough to be over in a storm.
                 quarantine_retention: SignedDuration::from_secs(30),
                 ..Policies::default()

@@ -13,11 +13,12 @@ use cetcd_controller::{
 };
 use cetcd_core::{
     Instance, InstanceId,
-    backup::{Contents, Moment, Origin, Snapshot},
-    instance::{Restore, Security},
-    recovery::{
-        LogEnd,
-        archive::{ArchiveEnd, Finding},
+    base::log_end::LogEnd,
+    desired::instance::{Moment, Restore, Security},
+    observed::archive::Finding,
+    recorded::{
+        backup::{Contents, Origin, Snapshot},
+        recovery::ArchiveEnd,
     },
 };
 use cetcd_service::NotStarted;

@@ -5,9 +5,10 @@ use std::collections::BTreeSet;
 
 use cetcd_core::{
     InstanceId,
-    backup::{Policy, Snapshot, retention},
-    instance::Security,
+    desired::{instance::Security, policy::Policy},
+    recorded::backup::Snapshot,
 };
+use cetcd_rules::backups::retention;
 use cetcd_store::{Txn, records};
 use futures::FutureExt;
 

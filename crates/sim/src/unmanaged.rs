@@ -7,12 +7,14 @@ use std::collections::BTreeSet;
 
 use cetcd_core::{
     Instance, InstanceId,
-    backup::Snapshot,
-    external::{
-        Attachment,
+    desired::{
+        external::Attachment,
+        instance::{Hosting, Spec},
+    },
+    recorded::{
+        backup::Snapshot,
         fingerprint::{Reading, Write},
     },
-    instance::{Hosting, Spec},
 };
 use cetcd_service::accounts::ROOT_ACCOUNT;
 use cetcd_store::{

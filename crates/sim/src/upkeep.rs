@@ -1,7 +1,7 @@
 //! Scenarios of the requests that the service makes by itself: it deletes an instance whose lease has expired, and upgrades
 //! one to a new patch release. The control plane crashes and its calls fail meanwhile.
 
-use cetcd_core::{Instance, InstanceId, backup::Snapshot, instance::Security, window::Window};
+use cetcd_core::{Instance, InstanceId, base::window::Window, desired::instance::Security, recorded::backup::Snapshot};
 use futures::executor::block_on;
 use jiff::Timestamp;
 

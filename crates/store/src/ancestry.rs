@@ -1,6 +1,6 @@
 //! The owner's decisions about an instance's history. The record stays for as long as the backup key does.
 
-use cetcd_core::{InstanceId, lineage::ancestry::Ancestry};
+use cetcd_core::{InstanceId, recorded::lineage::ancestry::Ancestry};
 
 use crate::{
     Compare, Error, Result, Store, Txn,

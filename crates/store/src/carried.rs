@@ -6,8 +6,10 @@ use std::collections::HashMap;
 use bytes::Bytes;
 use cetcd_core::{
     Instance, Status, Task,
-    backup::Snapshot,
-    prometheus::{Prometheus, PrometheusStatus},
+    recorded::{
+        backup::Snapshot,
+        prometheus::{Prometheus, PrometheusStatus},
+    },
 };
 use serde::Serialize;
 use serde_json::Value;

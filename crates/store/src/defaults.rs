@@ -1,6 +1,6 @@
 //! The record of the installation's defaults.
 
-use cetcd_core::defaults::Defaults;
+use cetcd_core::desired::defaults::Defaults;
 
 use crate::{Result, Store, Txn, records};
 

@@ -8,7 +8,7 @@ use std::{
     time::Duration,
 };
 
-use cetcd_core::epoch::{Epoch, Leadership};
+use cetcd_core::base::epoch::{Epoch, Leadership};
 
 use crate::{Compare, Entry, Error, LeaseId, Range, Result, Selection, Store, Txn, TxnOutcome, Watch, migrate};
 

@@ -109,7 +109,7 @@ async fn with_listed(store: &dyn Store, id: &InstanceId, key: String, txn: Txn, 
 mod tests {
     #![allow(clippy::unwrap_used)]
 
-    use cetcd_core::event::EventKind;
+    use cetcd_core::report::event::EventKind;
 
     use super::*;
     use crate::memory::MemoryStore;

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use cetcd_core::{InstanceId, member::KeyPair};
+use cetcd_core::{InstanceId, effects::member::KeyPair};
 use serde::{Deserialize, Serialize};
 
 use crate::{Op, Result, Store, records, seal::Sealer};

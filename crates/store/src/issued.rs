@@ -4,9 +4,11 @@ use std::collections::BTreeSet;
 
 use cetcd_core::{
     InstanceId,
-    certificates::Validity,
-    expiry::{self, ClientCertificate, Origin},
-    grantor::Grantor,
+    security::{
+        certificates::Validity,
+        expiry::{self, ClientCertificate, Origin},
+        grantor::Grantor,
+    },
 };
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};

@@ -1,6 +1,6 @@
 //! The owner of a WAL archive that has outlived its instance. The backup key stays for as long as this record does.
 
-use cetcd_core::{InstanceId, backup::Outline};
+use cetcd_core::{InstanceId, recorded::backup::Outline};
 use serde::{Deserialize, Serialize};
 
 use crate::records::Decode;

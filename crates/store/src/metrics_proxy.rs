@@ -2,7 +2,7 @@
 
 use std::{fmt, net::SocketAddr};
 
-use cetcd_core::member::KeyPair;
+use cetcd_core::effects::member::KeyPair;
 use serde::{Deserialize, Serialize};
 use zeroize::Zeroizing;
 

@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, fmt};
 
 use cetcd_core::{
     InstanceId,
-    member::{JwtKey, KeyPair},
+    effects::member::{JwtKey, KeyPair},
 };
 use serde::{Deserialize, Serialize};
 use zeroize::Zeroizing;
@@ -58,9 +58,9 @@ pub struct SourceTrust {
 /// The peer certificates of one hosted member that the source trusts.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SourcePair {
-    /// See [`MemberCertificates::peer`](cetcd_core::member::MemberCertificates::peer).
+    /// See [`MemberCertificates::peer`](cetcd_core::effects::member::MemberCertificates::peer).
     pub peer: KeyPair,
-    /// See [`MemberCertificates::peer_client`](cetcd_core::member::MemberCertificates::peer_client).
+    /// See [`MemberCertificates::peer_client`](cetcd_core::effects::member::MemberCertificates::peer_client).
     pub peer_client: String,
 }
 

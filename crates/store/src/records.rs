@@ -11,7 +11,7 @@
 //! | `/ancestry/{id}` | see [`crate::ancestry`]; outlives its instance | both |
 //! | `/kept-archives/{id}` | [`KeptArchive`](crate::kept_archive::KeptArchive) | the controller |
 //! | `/backup-locations` | the backup locations that were used and their credentials, sealed | the controller |
-//! | `/backup-storage` | [`StorageHealth`](cetcd_core::backup::StorageHealth) | the controller |
+//! | `/backup-storage` | [`StorageHealth`](cetcd_core::recorded::backup::StorageHealth) | the controller |
 //! | `/events/{id}/{place}` | [`Event`](cetcd_core::Event)s, see [`crate::events`] | the controller |
 //! | `/events/{id}` | the sharp falls in the number of keys | the monitor |
 //! | `/alerts/{webhook}/{alert}` | an alert that a webhook received, and not its end yet | the delivery of alerts |
@@ -26,19 +26,21 @@
 //! | `auth/accounts/{account}`, `auth/users/{account}/{user}` | an account, a user with the IDs of its key pairs | `cetcd account key` and the first start |
 //! | `auth/keys/{secret_id}` | a key pair of the API, its secret key sealed | the same |
 //! | `seal/canary` | a known text, sealed: which master key the store has | [`crate::state`] |
-//! | `/usage/{month}/{account}/{id}` | [`UsageRecord`](cetcd_core::usage::UsageRecord), see [`crate::usage`] | the meter |
+//! | `/usage/{month}/{account}/{id}` | [`UsageRecord`](cetcd_core::recorded::usage::UsageRecord), see [`crate::usage`] | the meter |
 //! | `/quota/{account}/{region}` | moves with every creation, so that two cannot pass the limit together | the API |
 
 mod decode;
 
 use std::net::SocketAddr;
 
-pub use cetcd_core::backup::{DEFAULT_POLICY, Policy as SnapshotPolicy};
+pub use cetcd_core::desired::policy::{DEFAULT_POLICY, Policy as SnapshotPolicy};
 use cetcd_core::{
     Instance, InstanceId, PrometheusId, Status, Task,
-    backup::Snapshot,
-    member::{KeyPair, MemberCertificates, NOTHING_REVOKED},
-    prometheus::{Prometheus, PrometheusStatus},
+    effects::member::{KeyPair, MemberCertificates, NOTHING_REVOKED},
+    recorded::{
+        backup::Snapshot,
+        prometheus::{Prometheus, PrometheusStatus},
+    },
 };
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use zeroize::Zeroizing;
@@ -247,7 +249,7 @@ pub struct InstanceCertificates {
     pub source: Option<crate::migration::SourceTrust>,
     /// The members' key for JWT tokens, if the instance was migrated from a source that used them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub jwt: Option<cetcd_core::member::JwtKey>,
+    pub jwt: Option<cetcd_core::effects::member::JwtKey>,
     /// What a newer release wrote beside them, which survives our rewriting.
     #[serde(flatten)]
     pub unknown: Unknown,

@@ -2,7 +2,7 @@
 
 use cetcd_core::{
     InstanceId,
-    usage::{Amounts, UsageRecord, month},
+    recorded::usage::{Amounts, UsageRecord, month},
 };
 use jiff::{Timestamp, civil::Date};
 

@@ -3,7 +3,11 @@
 //! The API stores the CA that an instance should use. The controller copies it into [`InstanceCertificates`] when a creation
 //! or rotation reaches it.
 
-use cetcd_core::{InstanceId, certificates::Validity, grantor::Grantor, member::KeyPair};
+use cetcd_core::{
+    InstanceId,
+    effects::member::KeyPair,
+    security::{certificates::Validity, grantor::Grantor},
+};
 use serde::{Deserialize, Serialize};
 use zeroize::Zeroizing;
 

@@ -13,9 +13,11 @@ use std::{
 
 use cetcd_core::{
     Instance, InstanceId, PrometheusId, Status, Task,
-    backup::{Outline, Snapshot, StorageHealth},
-    lineage::ancestry::Ancestry,
-    prometheus::{Prometheus, PrometheusStatus, wanted_by},
+    recorded::{
+        backup::{Outline, Snapshot, StorageHealth},
+        lineage::ancestry::Ancestry,
+        prometheus::{Prometheus, PrometheusStatus, wanted_by},
+    },
 };
 use futures::FutureExt;
 use jiff::Timestamp;

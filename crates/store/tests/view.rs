@@ -5,9 +5,11 @@ use std::sync::Arc;
 
 use cetcd_core::{
     Event, Instance, InstanceId, Task,
-    event::EventKind,
-    instance::{BackupSettings, ClusterSpec, Hosting, Meta, Requests, Spec},
-    task::TaskKind,
+    desired::{
+        instance::{BackupSettings, ClusterSpec, Hosting, Meta, Requests, Spec},
+        task::TaskKind,
+    },
+    report::event::EventKind,
 };
 use cetcd_store::{
     Store, Txn, events,

@@ -1,4 +1,4 @@
-//! Puts keys back. See `docs/design/undo.md`.
+//! Puts keys back. See `docs/design/history.md#undo`.
 //!
 //! ```text
 //! etcd, the archive or a snapshot ──┐

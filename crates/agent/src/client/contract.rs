@@ -11,14 +11,18 @@ use std::{
 use async_trait::async_trait;
 use cetcd_core::{
     EtcdVersion, InstanceId,
-    backup::{Replay, Replayed, RestoreFindings, RestoreTest},
-    disk::Disk,
-    instance::Internet,
-    internet::PublicAddress,
-    member::{LogPage, LogRange, MemberCertificates, MemberSpec},
+    desired::instance::Internet,
+    effects::{
+        member::{LogPage, LogRange, MemberCertificates, MemberSpec},
+        release::Site,
+    },
     observed::MemberData,
-    release::Site,
-    v2::V2Data,
+    recorded::{
+        backup::{Replay, Replayed, RestoreFindings, RestoreTest},
+        internet::PublicAddress,
+        v2::V2Data,
+    },
+    report::disk::Disk,
 };
 use cetcd_runtime::{
     EndpointSpec, EndpointView, Endpoints, Error, Members, MembersView, NewData, Placement, PlainSnapshot, Software,

@@ -2,7 +2,7 @@
 
 use std::{io, path::Path};
 
-use cetcd_core::backup::{Replay, Replayed};
+use cetcd_core::recorded::backup::{Replay, Replayed};
 use cetcd_runtime::Error;
 use http_body_util::BodyExt;
 use tokio::{fs::File, io::AsyncWriteExt};

@@ -6,10 +6,10 @@ use std::net::Ipv4Addr;
 use async_trait::async_trait;
 use cetcd_core::{
     EtcdVersion, PrometheusId,
-    backup::{RestoreFindings, RestoreTest},
-    epoch::SoleLeader,
-    member::MemberPaths,
-    network::Networks,
+    base::epoch::SoleLeader,
+    desired::network::Networks,
+    effects::member::MemberPaths,
+    recorded::backup::{RestoreFindings, RestoreTest},
 };
 use cetcd_runtime::{
     CommandLine, Files, OnChange, Software, Workload, WorkloadId, WorkloadKind, WorkloadPrograms, WorkloadSpec,

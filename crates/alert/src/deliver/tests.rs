@@ -5,7 +5,7 @@ use std::sync::Mutex;
 use async_trait::async_trait;
 use cetcd_core::{
     InstanceId,
-    condition::{ConditionKind, Severity},
+    report::condition::{ConditionKind, Severity},
 };
 use cetcd_store::memory::MemoryStore;
 use http::StatusCode;

@@ -1,6 +1,6 @@
 //! The changes of an archive's record. The controller and the simulation make the same ones. No I/O.
 
-use cetcd_core::backup::timeline::TimelineSummary;
+use cetcd_core::recorded::backup::timeline::TimelineSummary;
 use jiff::{SignedDuration, Timestamp};
 
 use super::{ArchiveRecord, Current, Place, Scan, Shipped};
@@ -75,7 +75,7 @@ impl ArchiveRecord {
 
     /// Keeps the last timeline from the size limit if `recovered` may lack its writes. Call this before the next one
     /// starts. The last one may have ended already, because it was ahead of the cluster.
-    pub fn spare_after(&mut self, recovered: &cetcd_core::recovery::Recovered) {
+    pub fn spare_after(&mut self, recovered: &cetcd_core::recorded::recovery::Recovered) {
         if recovered.from.may_trail_archive && self.spared_for.replace(recovered.at) != Some(recovered.at) {
             let last = self.timelines_now().into_iter().rfind(|timeline| self.owned.contains(&timeline.id));
             self.spared.extend(last.map(|timeline| timeline.id));

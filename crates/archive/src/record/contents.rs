@@ -2,8 +2,10 @@
 
 use cetcd_core::{
     EtcdVersion,
-    backup::timeline::{ArchiveSummary, TimelineSummary},
-    lineage::Branch,
+    recorded::{
+        backup::timeline::{ArchiveSummary, TimelineSummary},
+        lineage::Branch,
+    },
 };
 use jiff::{SignedDuration, Timestamp};
 
@@ -110,7 +112,7 @@ impl ArchiveRecord {
         gaps
     }
 
-    /// The input for [`Restorable`](cetcd_core::restorable::Restorable).
+    /// The input for [`Restorable`](cetcd_rules::backups::restorable::Restorable).
     pub fn summary(&self) -> ArchiveSummary {
         if self.is_discarded {
             return ArchiveSummary::default();

@@ -11,7 +11,7 @@ use cetcd_backup::{
     ObjectStore, Repository,
     store::{ObjectInfo, ObjectWriter},
 };
-use cetcd_core::clock::SystemClock;
+use cetcd_core::base::clock::SystemClock;
 use futures::stream::BoxStream;
 use jiff::Timestamp;
 

@@ -1,6 +1,6 @@
 //! The owner's decisions about an instance's history, beside its snapshots.
 
-use cetcd_core::{InstanceId, lineage::ancestry::Ancestry};
+use cetcd_core::{InstanceId, recorded::lineage::ancestry::Ancestry};
 
 use super::Repository;
 use crate::{BackupKey, Error, Result, SnapshotId, key::Purpose, manifest};

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use cetcd_core::{InstanceId, backup::location::Sighting};
+use cetcd_core::{InstanceId, recorded::backup::location::Sighting};
 use futures::TryStreamExt;
 
 use super::{Part, Repository};

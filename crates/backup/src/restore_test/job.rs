@@ -8,7 +8,7 @@ use std::{
 };
 
 use cetcd_cluster::{ClusterClient, ClusterReader, browse::KeyRange, client};
-use cetcd_core::{
+use cetcd_core::recorded::{
     backup::{RestoreFindings, RestoreTest},
     status::Restoring,
 };

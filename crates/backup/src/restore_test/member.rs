@@ -13,9 +13,9 @@ use std::{
 
 use cetcd_cluster::{ClientCredentials, ClusterClient, ClusterReader, Target};
 use cetcd_core::{
-    backup::RestoreTest,
-    instance::{RunConfig, Security},
-    member::{KeyPair, MemberCertificates, MemberPaths, MemberSpec, Start},
+    desired::instance::{RunConfig, Security},
+    effects::member::{KeyPair, MemberCertificates, MemberPaths, MemberSpec, Start},
+    recorded::backup::RestoreTest,
 };
 use cetcd_etcd::command_arguments;
 use cetcd_pki::{Authority, LeafRequest};
@@ -74,8 +74,8 @@ impl TestMember {
                 quota_bytes: bytes.saturating_mul(2).max(8 << 30),
                 resources: None,
                 trust: 0,
-                tuning: cetcd_core::tuning::Tuning::default(),
-                options: cetcd_core::options::EtcdOptions::default(),
+                tuning: cetcd_core::desired::tuning::Tuning::default(),
+                options: cetcd_core::desired::options::EtcdOptions::default(),
             },
             client,
             peer,

@@ -11,7 +11,7 @@ use std::{
 
 use cetcd_core::{
     EtcdVersion, InstanceId,
-    backup::{RestoreFindings, RestoreTest},
+    recorded::backup::{RestoreFindings, RestoreTest},
 };
 
 pub use job::RestoreTester;

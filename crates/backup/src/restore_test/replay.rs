@@ -8,7 +8,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use cetcd_core::backup::{Replay, Replayed};
+use cetcd_core::recorded::backup::{Replay, Replayed};
 use cetcd_etcd::replay::{self, database};
 use cetcd_wal::{Entry, Reader, Record};
 

@@ -9,7 +9,7 @@ use std::{
 };
 
 use cetcd_backup::{RestoreTester, RestoreTool, RestoredMember, jobs};
-use cetcd_core::{EtcdVersion, InstanceId, backup::RestoreTest};
+use cetcd_core::{EtcdVersion, InstanceId, recorded::backup::RestoreTest};
 use cetcd_etcd::Binaries;
 
 const VERSION: EtcdVersion = EtcdVersion::new(3, 5, 0);

@@ -17,8 +17,8 @@ use cetcd_backup::{
 use cetcd_cluster::{ClientCredentials, ClusterAdmin, ClusterClient, ClusterReader, Target, client::Options};
 use cetcd_core::{
     EtcdVersion,
-    clock::SystemClock,
-    member::{MemberPaths, MemberSpec, Start},
+    base::clock::SystemClock,
+    effects::member::{MemberPaths, MemberSpec, Start},
 };
 use cetcd_etcd::{Installer, command_arguments, database_contents};
 use etcd_client::{

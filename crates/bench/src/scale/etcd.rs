@@ -7,10 +7,12 @@ use cetcd_cluster::{ClusterMember, Error, Target};
 use cetcd_controller::backups::{BackupError, Backups, Cause, Source, Taken};
 use cetcd_core::{
     EtcdVersion, Instance, InstanceId, Status,
-    backup::{Contents, RestoreTestReport, Snapshot},
-    member::{LogPage, LogRange},
+    effects::member::{LogPage, LogRange},
     observed::Serving,
-    status::MemberRecord,
+    recorded::{
+        backup::{Contents, RestoreTestReport, Snapshot},
+        status::MemberRecord,
+    },
 };
 use cetcd_fakes::{Responses, no_response};
 use cetcd_service::{BackupStorage, LogError, MemberLogs, Transferred};
@@ -56,7 +58,7 @@ impl Responses for Etcd {
             database_bytes: DATABASE,
             database_bytes_in_use: DATABASE,
             revision: 1,
-            downgrade: cetcd_core::downgrade::Readiness::default(),
+            downgrade: cetcd_core::recorded::downgrade::Readiness::default(),
         })
     }
 
@@ -113,8 +115,8 @@ impl Backups for Storage {
         Ok(Taken { contents, location: String::new(), earlier_start: None })
     }
 
-    async fn locate(&self, snapshots: &[Snapshot]) -> Result<Vec<cetcd_core::backup::Finding>, BackupError> {
-        Ok(vec![cetcd_core::backup::Finding::At(String::new()); snapshots.len()])
+    async fn locate(&self, snapshots: &[Snapshot]) -> Result<Vec<cetcd_core::recorded::backup::Finding>, BackupError> {
+        Ok(vec![cetcd_core::recorded::backup::Finding::At(String::new()); snapshots.len()])
     }
 
     async fn stored(&self, _: &InstanceId, _: Option<&str>) -> Result<Vec<Snapshot>, BackupError> {
@@ -169,8 +171,8 @@ impl BackupStorage for Storage {
         Ok(Vec::new())
     }
 
-    async fn locate(&self, snapshot: &Snapshot) -> cetcd_core::backup::Finding {
-        cetcd_core::backup::Finding::At(snapshot.location.clone().unwrap_or_default())
+    async fn locate(&self, snapshot: &Snapshot) -> cetcd_core::recorded::backup::Finding {
+        cetcd_core::recorded::backup::Finding::At(snapshot.location.clone().unwrap_or_default())
     }
 
     async fn verify(&self, _: &Snapshot) -> Result<(), cetcd_service::Unverified> {

@@ -15,18 +15,17 @@ use std::{
 use async_trait::async_trait;
 use cetcd_core::{
     EtcdVersion, InstanceId, Status,
-    backup::{RestoreFindings, RestoreTest},
-    instance::Internet,
-    internet::PublicAddress,
-    member::{LogPage, LogRange, MemberCertificates, MemberSpec},
-    member_ports::ObservedPorts,
-    membership::{founded_cluster, founder_id},
-    observed::{MemberData, Process},
-    presence::Presence,
-    quarantine::QuarantineFolder,
-    quorum::quorum,
-    status::MemberRecord,
+    base::{presence::Presence, quorum::quorum},
+    desired::instance::Internet,
+    effects::member::{LogPage, LogRange, MemberCertificates, MemberSpec},
+    observed::{MemberData, Process, member_ports::ObservedPorts, quarantine::QuarantineFolder},
+    recorded::{
+        backup::{RestoreFindings, RestoreTest},
+        internet::PublicAddress,
+        status::MemberRecord,
+    },
 };
+use cetcd_rules::cluster::membership::{founded_cluster, founder_id};
 use cetcd_runtime::{
     EndpointSpec, EndpointView, Endpoints, Error, Fingerprint, MemberView, MembersView, NewData, Placement,
     PlainSnapshot, Software, Stop, Traffic,
@@ -289,7 +288,7 @@ impl cetcd_runtime::Members for Members {
         Ok(())
     }
 
-    async fn disks(&self) -> Result<Vec<cetcd_core::disk::Disk>, Error> {
+    async fn disks(&self) -> Result<Vec<cetcd_core::report::disk::Disk>, Error> {
         Ok(Vec::new())
     }
 

@@ -7,7 +7,7 @@ use cetcd_api::actions::{
     AttachUserPolicyRequest, CreatePolicyRequest, DeletePolicyRequest, DetachUserPolicyRequest, GetPolicyRequest,
     ListPoliciesRequest, ListPolicyProblemsRequest, UpdatePolicyRequest,
 };
-use cetcd_core::shell::quote;
+use cetcd_core::base::shell::quote;
 use cetcd_text::limits;
 use clap::Subcommand;
 

@@ -1,7 +1,7 @@
 //! Reports the access that outlasts a deleted user or role, or a sign-out.
 
 use cetcd_api::structures::RemainingAccess;
-use cetcd_core::shell::quote;
+use cetcd_core::base::shell::quote;
 
 use crate::output::inform;
 

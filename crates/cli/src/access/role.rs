@@ -8,7 +8,7 @@ use cetcd_api::actions::{
     DetachRolePolicyRequest, ListAttachedRolePoliciesRequest, UpdateAssumeRolePolicyRequest,
 };
 use cetcd_api::structures::Credentials;
-use cetcd_core::shell::quote;
+use cetcd_core::base::shell::quote;
 use clap::Subcommand;
 use serde_json::json;
 

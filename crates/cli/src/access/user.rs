@@ -5,7 +5,7 @@ use cetcd_api::actions::{
     AddUserRequest, AttachUserPolicyRequest, CreateAccessKeyRequest, DeleteAccessKeyRequest, DeleteUserRequest,
     ListAccessKeysRequest, ListUsersRequest, SignOutWebIdentityRequest, UpdateAccessKeyRequest,
 };
-use cetcd_core::shell::quote;
+use cetcd_core::base::shell::quote;
 use clap::Subcommand;
 use serde_json::{Value, json};
 

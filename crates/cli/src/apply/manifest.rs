@@ -10,7 +10,7 @@ use cetcd_api::{
     structures::{Etcd, EtcdAdvancedSettings, EtcdOption},
 };
 use cetcd_client::Document;
-use cetcd_core::{InstanceId, tuning::Tuning, window::Window};
+use cetcd_core::{InstanceId, base::window::Window, desired::tuning::Tuning};
 use cetcd_text::trim;
 use serde_json::{Map, Value, json};
 

@@ -3,7 +3,7 @@
 use std::{collections::BTreeSet, net::IpAddr};
 
 use cetcd_api::{Record, actions::DescribeEtcdConfigurationResponse, structures::EtcdAutoCompactionSettings};
-use cetcd_core::{pods::PodSettings, trim::budget::AUTO};
+use cetcd_core::desired::{kept_history::AUTO, pods::PodSettings};
 use serde_json::Value;
 
 use crate::output::items;

@@ -6,7 +6,7 @@ use cetcd_api::{
     Record,
     actions::{DescribeEtcdInternetRequest, DisableEtcdInternetRequest, EnableEtcdInternetRequest},
 };
-use cetcd_core::internet::network;
+use cetcd_core::recorded::internet::network;
 use ipnet::IpNet;
 
 use super::{

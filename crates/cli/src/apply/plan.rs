@@ -7,7 +7,10 @@ use cetcd_api::{
     structures::{EtcdAdvancedSettings, EtcdOption, EtcdSecuritySettings},
     values::AutoUpgrade,
 };
-use cetcd_core::{EtcdVersion, options::EtcdOptions, tuning::Tuning};
+use cetcd_core::{
+    EtcdVersion,
+    desired::{options::EtcdOptions, tuning::Tuning},
+};
 use serde::Serialize;
 use serde_json::{Map, Value, json};
 

@@ -11,7 +11,7 @@ use cetcd_api::{
     values::ChargeType,
 };
 use cetcd_client::Reply;
-use cetcd_core::{backup::DEFAULT_POLICY, shell::quote};
+use cetcd_core::{base::shell::quote, desired::policy::DEFAULT_POLICY};
 use cetcd_pki::CheckedCa;
 use jiff::Timestamp;
 use serde::Serialize;

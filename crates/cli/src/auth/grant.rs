@@ -12,7 +12,7 @@ use cetcd_api::{
     },
     structures::{EtcdPermission, EtcdUser},
 };
-use cetcd_core::{Entropy, shell::quote};
+use cetcd_core::{Entropy, base::shell::quote};
 use cetcd_server::system::SystemEntropy;
 use secrecy::ExposeSecret;
 use serde::Serialize;

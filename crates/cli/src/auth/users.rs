@@ -11,7 +11,7 @@ use cetcd_api::{
     },
     structures::{EtcdCertificate, EtcdPermission, EtcdRole},
 };
-use cetcd_core::shell::quote;
+use cetcd_core::base::shell::quote;
 use clap::Subcommand;
 use secrecy::ExposeSecret;
 

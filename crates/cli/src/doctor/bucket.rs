@@ -11,7 +11,8 @@ use cetcd_backup::{
 use cetcd_controller::backups::StoredBackups;
 use cetcd_core::{
     Instance,
-    backup::{Policy, bucket_for_requests, buckets_in_use},
+    desired::policy::Policy,
+    recorded::backup::{bucket_for_requests, buckets_in_use},
 };
 use cetcd_store::{Store, records};
 

@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use anyhow::Result;
-use cetcd_core::defaults::Defaults;
+use cetcd_core::desired::defaults::Defaults;
 use cetcd_server::state;
 
 use super::Found;

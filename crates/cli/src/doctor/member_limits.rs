@@ -3,7 +3,7 @@
 use std::{collections::BTreeSet, path::Path};
 
 use anyhow::Result;
-use cetcd_core::{Instance, Status, reason::Fact};
+use cetcd_core::{Instance, Status, report::reason::Fact};
 use cetcd_server::{
     settings::Settings,
     state::{self, moved::Host},

@@ -5,7 +5,7 @@ use std::path::Path;
 use anyhow::Result;
 use cetcd_core::{
     Instance,
-    production::{Gap, lacks_archive},
+    desired::production::{Gap, lacks_archive},
 };
 use cetcd_server::{production::setup, settings::Settings, state};
 use cetcd_store::records;

@@ -1,7 +1,7 @@
 //! Checks the etcd version that new instances get.
 
 use anyhow::{Context, Result};
-use cetcd_core::{EtcdVersion, advisory};
+use cetcd_core::{EtcdVersion, report::advisory};
 use cetcd_etcd::{Installer, import_command, lines};
 use cetcd_server::{advisories, serve, settings::Settings};
 

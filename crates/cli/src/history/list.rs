@@ -2,7 +2,7 @@
 
 use anyhow::Result;
 use cetcd_api::{actions::DescribeEtcdChangesRequest, structures::EtcdChange};
-use cetcd_core::shell::quote;
+use cetcd_core::base::shell::quote;
 
 use super::{History, print_coverage, when_ready};
 use crate::{

@@ -5,7 +5,7 @@ use std::os::unix::ffi::OsStrExt;
 use anyhow::{Result, ensure};
 use base64::{Engine, engine::general_purpose::STANDARD};
 use cetcd_api::actions::{DeleteEtcdKeyRequest, DescribeEtcdKeysRequest, SetEtcdKeyRequest};
-use cetcd_core::shell::quote;
+use cetcd_core::base::shell::quote;
 use etcd_client::{DeleteOptions, GetOptions, PutOptions, ResponseHeader};
 use serde::Serialize;
 

@@ -18,7 +18,7 @@ use cetcd_api::{
     structures::{Etcd, EtcdTaskInfo, RegionInstance},
 };
 use cetcd_client::Reply;
-use cetcd_core::{Instance, suggestion::Destination, task::TaskKind};
+use cetcd_core::{Instance, desired::task::TaskKind, report::suggestion::Destination};
 use cetcd_service::{
     Accounts, Credentials,
     accounts::{ROOT_ACCOUNT, keys},

@@ -11,7 +11,7 @@ use std::{
 };
 
 use anyhow::{Context, Result, bail, ensure};
-use cetcd_core::{Clock, clock::SystemClock};
+use cetcd_core::{Clock, base::clock::SystemClock};
 use cetcd_host::files::write_private;
 use cetcd_server::{
     serve::{self, CREDENTIALS_OWED_FILE},

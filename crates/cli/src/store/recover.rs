@@ -11,7 +11,7 @@ use anyhow::{Context, Result, anyhow, bail};
 use cetcd_backup::ObjectStore;
 use cetcd_cluster::ClusterClient;
 use cetcd_controller::backups::RecoveredFrom;
-use cetcd_core::{Clock, clock::SystemClock};
+use cetcd_core::{Clock, base::clock::SystemClock};
 use cetcd_recovery::{
     audit::AuditLogs,
     files::{Files, OnDisk},

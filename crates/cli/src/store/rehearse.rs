@@ -10,8 +10,9 @@ use std::{
 use anyhow::{Context, Result, bail, ensure};
 use cetcd_backup::jobs::{self, Place};
 use cetcd_controller::backups::Examined;
-use cetcd_core::{Instance, Status, restorable::Choice};
+use cetcd_core::{Instance, Status};
 use cetcd_recovery::files;
+use cetcd_rules::backups::restorable::Choice;
 use cetcd_server::{rehearsal::Rehearsal, settings::Settings, storage};
 use cetcd_store::{seal::MasterKey, state::recover};
 use jiff::Timestamp;

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use anyhow::Result;
 use cetcd_backup::ObjectStore;
-use cetcd_core::{Instance, Status, key_access::KeyAccess};
+use cetcd_core::{Instance, Status, desired::key_access::KeyAccess};
 use cetcd_host::files::write_private;
 use cetcd_recovery::fetch;
 use cetcd_service::accounts::keys;

@@ -8,7 +8,7 @@ use std::{
 
 use anyhow::{Context, Result, ensure};
 use cetcd_cluster::ClusterClient;
-use cetcd_core::{Clock, clock::SystemClock};
+use cetcd_core::{Clock, base::clock::SystemClock};
 use cetcd_recovery::tenure::STILL_RUNNING;
 use cetcd_service::accounts::ROOT_ACCOUNT;
 use cetcd_store::{

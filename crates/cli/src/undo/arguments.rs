@@ -2,7 +2,7 @@
 
 use anyhow::{Context, Result};
 use cetcd_api::actions::{DescribeEtcdKeysRequest, DescribeEtcdUndoRequest, UndoEtcdKeysRequest};
-use cetcd_core::shell::quote;
+use cetcd_core::base::shell::quote;
 use clap::builder::{NonEmptyStringValueParser, PossibleValuesParser};
 
 use crate::{client::Client, exit::Misuse, history::key_or_prefix, moment, value_display::ValueDisplay};

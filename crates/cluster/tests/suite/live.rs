@@ -11,7 +11,7 @@ use crate::support::{Credentials, Member, addresses, newest, specs, versions};
 use cetcd_cluster::{ClientCredentials, ClusterAdmin, ClusterClient, ClusterReader, Target, client::Options};
 use cetcd_core::{
     EtcdVersion,
-    member::{KeyPair, Start},
+    effects::member::{KeyPair, Start},
 };
 use cetcd_etcd::Installer;
 use cetcd_pki::{Authority, LeafRequest};

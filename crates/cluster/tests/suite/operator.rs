@@ -16,8 +16,8 @@ use cetcd_cluster::{
 };
 use cetcd_core::{
     EtcdVersion,
-    instance::Security,
-    member::{MemberSpec, Start},
+    desired::instance::Security,
+    effects::member::{MemberSpec, Start},
 };
 use cetcd_etcd::Installer;
 use etcd_client::{Certificate, Client, ConnectOptions, Identity, TlsOptions, Txn, TxnOp};

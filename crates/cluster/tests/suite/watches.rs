@@ -113,5 +113,5 @@ async fn fingerprint_scans_no_long_backlog() {
     futures::stream::iter(0..cetcd_cluster::MAX_BACKLOG + 2).for_each_concurrent(200, put).await;
     let cluster_id = own.status(&member.target).await.unwrap().cluster_id;
     let reading = own.history(&member.target, cluster_id, &[2]).await.unwrap().unwrap();
-    assert!(!reading.writes.contains(&cetcd_core::external::fingerprint::Write::new(b"key", b"value", 2, 1)));
+    assert!(!reading.writes.contains(&cetcd_core::recorded::fingerprint::Write::new(b"key", b"value", 2, 1)));
 }

@@ -15,8 +15,8 @@ use std::{
 use cetcd_cluster::{ClientCredentials, ClusterClient, ClusterReader, Target, client};
 use cetcd_core::{
     EtcdVersion, InstanceId,
-    instance::{AutoCompaction, CompactionMode, RunConfig, Security},
-    member::{KeyPair, MemberCertificates, MemberPaths, MemberSpec, NOTHING_REVOKED, Start},
+    desired::instance::{AutoCompaction, CompactionMode, RunConfig, Security},
+    effects::member::{KeyPair, MemberCertificates, MemberPaths, MemberSpec, NOTHING_REVOKED, Start},
     observed::Serving,
 };
 use cetcd_etcd::{
@@ -95,8 +95,8 @@ pub fn specs(version: &EtcdVersion, size: u32, https: bool) -> (Vec<MemberSpec>,
             quota_bytes: 8 * 1024 * 1024 * 1024,
             resources: None,
             trust: 0,
-            tuning: cetcd_core::tuning::Tuning::default(),
-            options: cetcd_core::options::EtcdOptions::default(),
+            tuning: cetcd_core::desired::tuning::Tuning::default(),
+            options: cetcd_core::desired::options::EtcdOptions::default(),
         },
         client,
         peer,

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use cetcd_archive::record;
-use cetcd_core::{Instance, Status, backup::Outline};
+use cetcd_core::{Instance, Status, recorded::backup::Outline};
 use cetcd_store::{Result, kept_archive::KeptArchive};
 
 use crate::{World, backups::source};

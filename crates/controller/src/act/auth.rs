@@ -1,6 +1,6 @@
 //! etcd's own authentication, and root's password.
 
-use cetcd_core::{Status, status::AppliedPassword};
+use cetcd_core::{Status, recorded::status::AppliedPassword};
 use cetcd_store::{passwords::RootPasswords, records};
 
 use super::{Subject, required, write_status};

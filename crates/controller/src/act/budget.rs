@@ -4,9 +4,8 @@ use std::slice;
 
 use cetcd_core::{
     Event, Instance,
-    event::EventKind,
-    reason::Fact,
-    trim::budget::{Cut, Mark},
+    recorded::ledger::{Cut, Mark},
+    report::{event::EventKind, reason::Fact},
 };
 use cetcd_store::{holds, records};
 

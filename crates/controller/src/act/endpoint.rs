@@ -2,7 +2,8 @@
 
 use std::{future::Future, net::SocketAddr, time::Duration};
 
-use cetcd_core::{InstanceId, internet::PublicRoute, member_ports, plan::serving_clients};
+use cetcd_core::{InstanceId, recorded::internet::PublicRoute};
+use cetcd_rules::{cluster::member_ports, plan::serving_clients};
 use cetcd_runtime::EndpointSpec;
 
 use super::{Subject, required};

@@ -1,9 +1,11 @@
 //! The actions of a hibernation.
 
 use cetcd_core::{
-    backup::Origin,
-    hibernation::{Hibernation, Stage},
     observed::ObservedMember,
+    recorded::{
+        backup::Origin,
+        hibernation::{Hibernation, Stage},
+    },
 };
 use cetcd_runtime::Stop;
 use cetcd_store::records;

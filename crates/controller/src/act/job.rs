@@ -1,6 +1,10 @@
 //! The three parts of a job. Only `begin` and `finish` may write the status, because `run` has an old copy of it.
 
-use cetcd_core::{action::Action, backup::Snapshot, status::UpgradeSnapshot, trim::budget_cut};
+use cetcd_core::{
+    effects::action::Action,
+    recorded::{backup::Snapshot, status::UpgradeSnapshot},
+};
+use cetcd_rules::cluster::trim::budget_cut;
 
 use super::{Subject, budget, hibernation, maintenance, salvage, staging, trim};
 use crate::{Error, Result, World};

@@ -4,13 +4,15 @@ use std::sync::Arc;
 
 use cetcd_cluster::{AlarmKind, must_age};
 use cetcd_core::{
-    action::Action,
-    backup::{Origin, Snapshot, bucket_for_requests},
-    divergence::compacted_at,
-    operation::{Operation, OperationKind},
-    reason::{Fact, Reason},
-    status::{Defragmenting, Relief, UpgradeSnapshot, UpgradeState},
+    desired::operation::{Operation, OperationKind},
+    effects::action::Action,
+    recorded::{
+        backup::{Origin, Snapshot, bucket_for_requests},
+        status::{Defragmenting, Relief, UpgradeSnapshot, UpgradeState},
+    },
+    report::reason::{Fact, Reason},
 };
+use cetcd_rules::cluster::divergence::compacted_at;
 use cetcd_store::{
     Compare, Txn,
     records::{self, Record},

@@ -2,13 +2,13 @@
 
 use cetcd_core::{
     EtcdVersion,
-    health::why_down,
-    member::Start,
+    base::quorum::quorum,
+    effects::member::Start,
     observed::ObservedMember,
-    quorum::quorum,
-    reason::{Fact, Reason},
-    status::{FailedUpgrade, UpgradeState},
+    recorded::status::{FailedUpgrade, UpgradeState},
+    report::reason::{Fact, Reason},
 };
+use cetcd_rules::cluster::health::why_down;
 use cetcd_runtime::Stop;
 use cetcd_store::{Compare, records};
 

@@ -8,9 +8,13 @@ use cetcd_cluster::{
 };
 use cetcd_core::{
     Status,
-    lineage::detection::History,
-    migration::{Exposed, Findings, MigrationStep, Stage},
-    reason::Reason,
+    desired::migration::options::Exposed,
+    effects::migration::MigrationStep,
+    recorded::{
+        lineage::detection::History,
+        migration::{Findings, Stage},
+    },
+    report::reason::Reason,
 };
 use cetcd_store::{
     Compare, Txn, external, issued, migration,

@@ -5,8 +5,9 @@ use std::{collections::BTreeSet, sync::Arc};
 
 use cetcd_core::{
     Instance, PrometheusId, Status,
-    prometheus::{Prometheus, PrometheusStatus, Watched, wanted_by, watched},
+    recorded::prometheus::{Prometheus, PrometheusStatus, wanted_by},
 };
+use cetcd_rules::diagnosis::prometheus::{Watched, watched};
 use cetcd_store::records::{self, Record};
 use futures::future::try_join_all;
 

@@ -1,11 +1,13 @@
 //! Reactions to Kubernetes objects that someone else deleted, recreated or cordoned.
 
 use cetcd_core::{
-    backup::{Origin, Snapshot, bucket_for_requests},
-    cordon::DrainSnapshot,
-    objects::{Emergency, NewAddress, ObjectsStatus},
-    slots,
+    effects::action::NewAddress,
+    recorded::{
+        backup::{Origin, Snapshot, bucket_for_requests},
+        objects::{DrainSnapshot, Emergency, ObjectsStatus},
+    },
 };
+use cetcd_rules::cluster::slots;
 use cetcd_store::{Compare, records};
 
 use super::{Subject, settled};

@@ -1,13 +1,14 @@
 //! Going on with one member where the quorum is lost, and keeping what the others have.
 
 use cetcd_core::{
-    clock::is_over,
-    member::Start,
-    plan::AGAIN_AFTER,
-    quarantine::label,
-    recovery::{QuorumState, Recovered, Recovery, Survivor, archive::ArchiveEnd},
-    status::Replaced,
+    base::clock::is_over,
+    effects::member::Start,
+    recorded::{
+        recovery::{ArchiveEnd, QuorumState, Recovered, Recovery, Survivor},
+        status::Replaced,
+    },
 };
+use cetcd_rules::{cluster::quarantine::label, plan::AGAIN_AFTER};
 use cetcd_runtime::Stop;
 
 use super::{Subject, required, start_members, write_status};

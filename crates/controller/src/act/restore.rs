@@ -9,14 +9,15 @@ use cetcd_backup::restore::DEFAULT_BUMP;
 use cetcd_cluster::KvHash;
 use cetcd_core::{
     Instance,
-    backup::{Extras, Outline, RestoreTestReport, Snapshot, SnapshotState},
-    instance::Restore,
+    desired::{instance::Restore, task::TaskKind},
     observed::Process,
-    plan::restore::{is_first_import, left_behind, next_try, serving_restored},
-    reason::{Fact, Reason},
-    status::{Halt, Preparation, Replaced, RestoreState, Restored, Restoring, Status},
-    task::TaskKind,
+    recorded::{
+        backup::{Extras, Outline, RestoreTestReport, Snapshot, SnapshotState},
+        status::{Halt, Preparation, Replaced, RestoreState, Restored, Restoring, Status},
+    },
+    report::reason::{Fact, Reason},
 };
+use cetcd_rules::plan::restore::{is_first_import, left_behind, next_try, serving_restored};
 use cetcd_runtime::Stop;
 use cetcd_store::{
     Compare, Txn,
@@ -325,7 +326,7 @@ pub(super) async fn latch(world: &World, subject: &Subject<'_>, cluster_id: u64)
     let restoring = required(status.restore.under_way_mut(), "the restore's record")?;
     restoring.cluster_id = Some(cluster_id);
     let token = restoring.token.clone();
-    cetcd_core::plan::reverted::note_replacement(&mut status, cluster_id);
+    cetcd_rules::plan::reverted::note_replacement(&mut status, cluster_id);
     (status.cluster_id, status.cluster_token, status.may_have_formed) = (Some(cluster_id), token, false);
     crate::backups::ancestry::note_fork(world, &subject.instance.value.id, &subject.status.value, &mut status).await?;
     write_status(world, subject, &status).await

@@ -2,9 +2,8 @@
 
 use cetcd_core::{
     Event,
-    backup::{Origin, Snapshot},
-    event::EventKind,
-    reason::Fact,
+    recorded::backup::{Origin, Snapshot},
+    report::{event::EventKind, reason::Fact},
 };
 use cetcd_store::{Compare, records};
 

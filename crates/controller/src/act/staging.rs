@@ -6,13 +6,17 @@ use async_trait::async_trait;
 use cetcd_backup::restore::{DEFAULT_BUMP, WAL_BYTES, require_room};
 use cetcd_core::{
     Status,
-    backup::{Origin, Snapshot},
-    clock::is_over,
+    base::clock::is_over,
     observed::{ObservedMember, Process},
+    recorded::{
+        backup::{Origin, Snapshot},
+        recovery::QuorumState,
+        status::{Founder, Preparation, RestoreState, Restoring},
+    },
+};
+use cetcd_rules::{
+    cluster::{membership, quarantine::label},
     plan::restore::{awaits_backup, is_first_import},
-    quarantine::label,
-    recovery::QuorumState,
-    status::{Founder, Preparation, RestoreState, Restoring},
 };
 use cetcd_runtime::{NewData, PlainSnapshot};
 use cetcd_store::records;
@@ -64,7 +68,7 @@ pub(super) async fn fetch(world: &World, subject: &Subject<'_>) -> Result<Done> 
         let stager = early.is_possible().then_some(&early as &dyn Stager);
         let (built, has_data) =
             world.backups.rebuild(instance, restore, moment, world.software.as_ref(), stager).await?;
-        return Ok(Done::Rebuilt(Box::new(built), has_data.then(|| Founder::all(status, subject.observed))));
+        return Ok(Done::Rebuilt(Box::new(built), has_data.then(|| membership::founders(status, subject.observed))));
     }
     world.backups.fetch(&snapshot(world, subject).await?, &restore.id).await?;
     Ok(Done::Fetched)
@@ -116,7 +120,10 @@ pub(super) async fn stage(world: &World, subject: &Subject<'_>, ordinals: &[u32]
     };
     make_data(world, subject, ordinals, file, snapshot.contents.as_ref().map_or(0, |contents| contents.revision))
         .await?;
-    Ok(Done::Staged { founders: Founder::all(&subject.status.value, subject.observed), ordinals: ordinals.to_vec() })
+    Ok(Done::Staged {
+        founders: membership::founders(&subject.status.value, subject.observed),
+        ordinals: ordinals.to_vec(),
+    })
 }
 
 /// `held` is the revision of the snapshot in `file`.

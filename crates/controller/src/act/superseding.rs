@@ -1,8 +1,8 @@
 //! A restore that replaces an unfinished one, and a restore that fails with nothing to fall back on.
 
 use cetcd_core::{
-    reason::{Fact, Reason},
-    status::{Halt, Lack, Replaced, Restoring},
+    recorded::status::{Halt, Lack, Replaced, Restoring},
+    report::reason::{Fact, Reason},
 };
 use jiff::Timestamp;
 

@@ -1,12 +1,12 @@
-//! Compacts the oldest history before space runs out. [`cetcd_core::trim`] makes the decisions.
+//! Compacts the oldest history before space runs out. [`cetcd_rules::cluster::trim`] makes the decisions.
 
 use cetcd_cluster::Target;
 use cetcd_core::{
     Event,
-    event::EventKind,
-    reason::Fact,
-    trim::{Outcome, Search, Trimmed, Usage},
+    recorded::trim::{Outcome, Trimmed},
+    report::{event::EventKind, reason::Fact},
 };
+use cetcd_rules::cluster::trim::{Search, Usage};
 use cetcd_store::holds;
 use futures::future::join_all;
 

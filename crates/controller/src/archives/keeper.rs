@@ -9,7 +9,7 @@ use cetcd_archive::{
 };
 use cetcd_core::{
     Backoff, Instance, InstanceId, Status,
-    backup::{Outline, bucket_for_requests, timeline},
+    recorded::backup::{Outline, bucket_for_requests, timeline},
 };
 use cetcd_driver::{Next, Task};
 use cetcd_store::{Txn, kept_archive, migrate, records};

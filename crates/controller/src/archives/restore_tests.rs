@@ -6,9 +6,7 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use cetcd_archive::{plan::needs_watch, record};
 use cetcd_cluster::KvHash;
 use cetcd_core::{
-    Instance, InstanceId, Status,
-    backup::{Moment, RestoreTestReport},
-    observed::Serving,
+    Instance, InstanceId, Status, desired::instance::Moment, observed::Serving, recorded::backup::RestoreTestReport,
 };
 use cetcd_driver::{Next, Task};
 use cetcd_runtime::Software;

@@ -13,7 +13,7 @@ use cetcd_archive::{
     record::{ArchiveRecord, Current, Shipped},
 };
 use cetcd_backup::store::Credentials;
-use cetcd_core::{Backoff, Instance, InstanceId, Status, observed::Process, status::MemberRecord};
+use cetcd_core::{Backoff, Instance, InstanceId, Status, observed::Process, recorded::status::MemberRecord};
 use cetcd_driver::{Next, Task};
 use cetcd_runtime::{Files, Objects, OnChange, Workload, WorkloadId, WorkloadSpec, Workloads};
 use cetcd_store::migrate;

@@ -6,7 +6,7 @@ use std::{
 };
 
 use cetcd_archive::record::ArchiveRecord;
-use cetcd_core::{EtcdVersion, backup::timeline::Absence, external::reader_of};
+use cetcd_core::{EtcdVersion, desired::external::reader_of, recorded::backup::timeline::Absence};
 
 use super::lock;
 use crate::ExternalSupport;

@@ -1,7 +1,7 @@
 //! The members of a watched cluster that can be read from.
 
 use cetcd_cluster::Target;
-use cetcd_core::{Instance, Status, observed::Serving, status::MemberPhase};
+use cetcd_core::{Instance, Status, observed::Serving, recorded::status::MemberPhase};
 use futures::future::join_all;
 
 use crate::World;

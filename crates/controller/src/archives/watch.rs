@@ -10,7 +10,7 @@ use cetcd_archive::{
     watcher::{self, Config, Source, Watcher},
 };
 use cetcd_cluster::feed::Feed;
-use cetcd_core::{EtcdVersion, Instance, InstanceId, Status, external::Attachment};
+use cetcd_core::{EtcdVersion, Instance, InstanceId, Status, desired::external::Attachment};
 use cetcd_driver::{Next, Task};
 use cetcd_store::migrate;
 use futures::{FutureExt, future::RemoteHandle};

@@ -2,12 +2,14 @@
 
 use cetcd_core::{
     Instance, InstanceId, Status,
-    backup::{Origin, Snapshot},
-    condition::ConditionKind,
-    lineage::{
-        Branch, Fork,
-        ancestry::{Decision, Kept, LastLoss, Source},
+    recorded::{
+        backup::{Origin, Snapshot},
+        lineage::{
+            Branch, Fork,
+            ancestry::{Decision, Kept, LastLoss, Source},
+        },
     },
+    report::condition::ConditionKind,
 };
 use cetcd_store::{Result, Store, Txn, ancestry, migrate, records};
 

@@ -8,15 +8,20 @@ use std::sync::Arc;
 
 use cetcd_core::{
     Instance, InstanceId, Status,
-    backup::{
-        Policy, Snapshot,
-        location::next_check,
+    desired::policy::Policy,
+    observed::Observed,
+    recorded::{
+        backup::{Snapshot, location::next_check},
+        lineage::{ancestry::Ancestry, detection::holds_retention},
+    },
+    report::event::{Event, EventKind, Level},
+};
+use cetcd_rules::{
+    backups::{
         plan::{self, Next, Observation},
         retention,
     },
-    event::{Event, EventKind, Level},
-    lineage::{ancestry::Ancestry, detection::holds_retention},
-    observed::Observed,
+    record::planned_stop::expects_members,
 };
 use cetcd_store::{
     Compare, Txn, events,
@@ -381,7 +386,7 @@ impl BackupController {
         // The stop may have been recorded or cleared during the observation.
         let after: Option<Record<Status>> =
             records::get(self.world.store.as_ref(), &records::status_key(&self.id)).await?;
-        let expects = |status: &Status| status.expects_members(&observed.members, self.now());
+        let expects = |status: &Status| expects_members(status, &observed.members, self.now());
         Ok(expects(before) || after.is_some_and(|record| expects(&record.value)))
     }
 
@@ -391,7 +396,7 @@ impl BackupController {
         let snapshot = named(seen, name)?;
         // A new request for a test clears the error, and does not wait.
         if let Some((at, tries)) = self.untried.filter(|_| !snapshot.value.test_error.is_empty()) {
-            let again = at.saturating_add(cetcd_core::backup::snapshot::back_off(tries + 2)).unwrap_or(now);
+            let again = at.saturating_add(cetcd_core::recorded::backup::snapshot::back_off(tries + 2)).unwrap_or(now);
             if again > now {
                 return Ok(BackupOutcome::Waiting(Some(again)));
             }

@@ -2,7 +2,8 @@
 
 use cetcd_core::{
     InstanceId,
-    backup::{Policy, RestoreTestReport, Snapshot},
+    desired::policy::Policy,
+    recorded::backup::{RestoreTestReport, Snapshot},
 };
 use jiff::Timestamp;
 use prometheus_client::{

@@ -4,7 +4,7 @@
 use std::{collections::VecDeque, convert::Infallible, time::Duration};
 
 use cetcd_cluster::{ClusterReader, Pace, Target};
-use cetcd_core::backup::Origin;
+use cetcd_core::recorded::backup::Origin;
 
 /// Bytes a second for each core while clients write. Their tail latency grows with this rate.
 /// See `docs/design/backups.md#throttling`.

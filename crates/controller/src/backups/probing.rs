@@ -4,13 +4,10 @@ use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use cetcd_core::{
     Clock,
-    backup::{
-        CopyFailure, StorageFailure, StorageHealth, buckets_in_use,
-        health::storage_event,
-        space::{Demand, Shortage},
-    },
+    recorded::backup::{CopyFailure, Shortage, StorageFailure, StorageHealth, buckets_in_use},
 };
 use cetcd_driver::{Driver, Next, Task};
+use cetcd_rules::{backups::space::Demand, diagnosis::backups::storage_event};
 use cetcd_store::{
     Store, Txn, events,
     records::{self, BACKUP_STORAGE},

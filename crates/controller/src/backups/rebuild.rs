@@ -15,7 +15,8 @@ use cetcd_archive::{Archive, Base, Entry, Findings, Point, Reader, Timeline, is_
 use cetcd_backup::{Progress, restore::require_room};
 use cetcd_core::{
     EtcdVersion, InstanceId,
-    backup::{Moment, Outline, Replay, Replayed, RevisionCheck},
+    desired::instance::Moment,
+    recorded::backup::{Outline, Replay, Replayed, RevisionCheck},
 };
 use cetcd_runtime::Software;
 use cetcd_wal::{Record, Writer};

@@ -3,7 +3,7 @@
 use cetcd_cluster::{MemberStatus, Target};
 use cetcd_core::{
     Instance, Status,
-    backup::{Donor, Outline},
+    recorded::backup::{Donor, Outline},
 };
 
 use super::{BackupError, Cause, Source};

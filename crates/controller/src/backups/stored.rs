@@ -33,14 +33,16 @@ use cetcd_backup::{
 use cetcd_cluster::ClusterReader;
 use cetcd_core::{
     Clock, Entropy, Instance, InstanceId,
-    backup::{
-        Contents, Finding, Moment, Origin, Position, RestoreTestReport, Snapshot, SnapshotState, is_bucket_name,
-        location, space::Folder,
+    desired::instance::{Moment, Restore},
+    recorded::{
+        backup::{
+            Contents, Finding, Origin, Position, RestoreTestReport, Snapshot, SnapshotState, is_bucket_name, location,
+        },
+        lineage::ancestry::Ancestry,
     },
-    instance::Restore,
-    lineage::ancestry::Ancestry,
 };
 use cetcd_recovery::Tenure;
+use cetcd_rules::backups::space::Folder;
 use cetcd_runtime::Software;
 use cetcd_store::{Store, ownership::Rights, seal::Sealer};
 use jiff::{SignedDuration, Timestamp};

@@ -3,14 +3,18 @@
 use cetcd_cluster::{Login, Target};
 use cetcd_core::{
     EtcdVersion, Instance, Status, Task,
-    backup::{Donor, Moment, Origin, Outline, Snapshot, SnapshotState},
-    divergence::Differences,
-    event::{Event, EventKind, Level},
-    external::fingerprint::Fingerprint,
+    desired::instance::Moment,
     observed::Observed,
-    plan::serves,
-    reason::Fact,
+    recorded::{
+        backup::{Donor, Origin, Outline, Snapshot, SnapshotState},
+        fingerprint::Fingerprint,
+    },
+    report::{
+        event::{Event, EventKind, Level},
+        reason::Fact,
+    },
 };
+use cetcd_rules::cluster::{divergence::Differences, inputs::serves};
 use cetcd_store::{
     Compare, Txn, events,
     records::{self, Record},
@@ -192,7 +196,7 @@ async fn log_in(world: &World, snapshot: &Snapshot, member: &Target) -> Result<R
         let way_out = match snapshot.policy() {
             Some(policy) => format!(
                 "set the correct ones in the policy `{policy}` with `cetcd backup-policy modify {id} {}`",
-                cetcd_core::shell::quote(policy)
+                cetcd_core::base::shell::quote(policy)
             ),
             None => "take another snapshot with the correct ones".to_owned(),
         };

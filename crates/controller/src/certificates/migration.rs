@@ -1,6 +1,6 @@
 //! The peer certificates that hosted members present to the source of a migration.
 
-use cetcd_core::{Instance, Status, certificates::Holder, migration::Migration};
+use cetcd_core::{Instance, Status, desired::migration::Migration, report::reason::Holder};
 use cetcd_store::{
     migration::{self, PeerIdentity, SourcePair, SourceTrust},
     records::InstanceCertificates,

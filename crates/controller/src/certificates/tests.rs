@@ -15,8 +15,8 @@ fn records() -> (Instance, Status) {
         "spec": {
             "name": "", "description": "", "vpc_id": "vpc-abcd1234", "service_subnet_id": "subnet-abcd1234",
             "subnet_ids": ["subnet-abcd1234"], "version": "v3.5.30", "size": 1, "security": security,
-            "auto_compaction": null, "backup": cetcd_core::instance::BackupSettings::default(), "monitor": null,
-            "custom_domains": [], "custom_ips": [], "charge": cetcd_core::instance::Charge::default(),
+            "auto_compaction": null, "backup": cetcd_core::desired::instance::BackupSettings::default(), "monitor": null,
+            "custom_domains": [], "custom_ips": [], "charge": cetcd_core::desired::instance::Charge::default(),
             "disk_size_gb": 20, "resources": null, "deletion_protection": false, "deleting": false,
         },
     });

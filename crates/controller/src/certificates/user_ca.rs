@@ -1,6 +1,6 @@
 //! Brings a CA that a user supplied into an instance's certificates.
 
-use cetcd_core::{Instance, Status, certificates::Handover, member::KeyPair};
+use cetcd_core::{Instance, Status, effects::member::KeyPair, security::certificates::Handover};
 use cetcd_pki::inspect;
 use cetcd_store::{
     records::InstanceCertificates,

@@ -2,7 +2,7 @@
 
 use std::{cmp::Reverse, sync::Arc, time::Duration};
 
-use cetcd_core::{Clock, task::TaskState};
+use cetcd_core::{Clock, desired::task::TaskState};
 use cetcd_driver::{Next, Task};
 use cetcd_store::{Store, Txn, records, view::View};
 

@@ -2,7 +2,7 @@
 
 use std::{sync::Arc, time::Duration};
 
-use cetcd_core::{Backoff, Instance, InstanceId, epoch::Leadership, network::OnKubernetes};
+use cetcd_core::{Backoff, Instance, InstanceId, base::epoch::Leadership, desired::network::OnKubernetes};
 use cetcd_driver::{Next, Task};
 use cetcd_store::view::View;
 use tracing::Instrument;

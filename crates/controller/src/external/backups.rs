@@ -3,8 +3,8 @@
 use cetcd_cluster::Clusters;
 use cetcd_core::{
     Instance, Status,
-    backup::{Donor, Outline, Snapshot},
-    external::reader_of,
+    desired::external::reader_of,
+    recorded::backup::{Donor, Outline, Snapshot},
 };
 use cetcd_store::records;
 use futures::future::join_all;

@@ -1,7 +1,11 @@
 //! Compares an attached cluster with the fingerprints of its history.
 
 use cetcd_cluster::Target;
-use cetcd_core::{Instance, backup::Snapshot, clock::is_over, lineage::detection::WatchReport};
+use cetcd_core::{
+    Instance,
+    base::clock::is_over,
+    recorded::{backup::Snapshot, lineage::detection::WatchReport},
+};
 use jiff::SignedDuration;
 
 use super::ExternalReconciler;

@@ -3,10 +3,11 @@
 use cetcd_cluster::{external::ExternalCluster, grant::Grant};
 use cetcd_core::{
     Instance, Status,
-    action::Action,
-    job::{self, JobState},
-    operation::{Operation, OperationProgress},
-    reason::Reason,
+    desired::operation::Operation,
+    effects::action::Action,
+    observed::job::{self, JobState},
+    recorded::operation::OperationProgress,
+    report::reason::Reason,
 };
 use futures::{FutureExt, future::RemoteHandle};
 use jiff::Timestamp;

@@ -2,13 +2,16 @@
 
 use cetcd_core::{
     Instance, Status, Task,
-    activity::Activity,
-    condition::{self, ConditionKind},
-    event,
     observed::Observed,
+    report::{
+        condition::{self, ConditionKind},
+        reason::Reason,
+    },
+};
+use cetcd_rules::{
+    changes::progress,
     plan::{Decision, Step},
-    progress,
-    reason::Reason,
+    record::activity,
 };
 use cetcd_store::{
     Compare, Txn, events,
@@ -35,15 +38,15 @@ impl ExternalReconciler {
         condition::set(&mut next.conditions, ConditionKind::Reconciled, failure.is_empty(), failure.clone(), now);
         let changing = task.as_ref().filter(|_| decision.step != Step::Converged).map(|task| task.value.kind);
         next.phase = progress::phase(&instance.value, Some(&next), changing, now);
-        next.activity = Activity::of(decision, stored.value.activity.as_ref(), now);
+        next.activity = activity::of(decision, stored.value.activity.as_ref(), now);
 
         let mut txn = Txn::new()
             .when(Compare::mod_revision(records::instance_key(id), instance.revision))
             .when(Compare::mod_revision(records::status_key(id), stored.revision));
         if !instance.value.spec.requests.deleting {
             let mut emitted = self.events.waiting().to_vec();
-            emitted.extend(event::of_change(&stored.value, &next, &Observed::default(), now));
-            emitted.extend(event::report_conditions(&mut next, now));
+            emitted.extend(cetcd_rules::record::events::of_change(&stored.value, &next, &Observed::default(), now));
+            emitted.extend(cetcd_rules::record::events::report_conditions(&mut next, now));
             for mut event in emitted {
                 (event.number, event.task) = (next.next_event, task.as_ref().map(|task| task.value.id.clone()));
                 next.next_event += 1;

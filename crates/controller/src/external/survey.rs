@@ -6,12 +6,10 @@ use cetcd_cluster::{
     AlarmKind, ClientUrl, ClusterMember, ClusterReader, Error, MemberStatus, Target, external::ExternalCluster, quota,
 };
 use cetcd_core::{
-    clock::is_over,
-    external::{
-        Attachment, ExternalStatus,
-        survey::{Alarms, Contact, Details, ListedMember, Reply, Survey},
-    },
-    migration::Migration,
+    base::clock::is_over,
+    desired::{external::Attachment, migration::Migration},
+    observed::survey::{Alarms, Contact, Details, ListedMember, Reply, Survey},
+    recorded::external::ExternalStatus,
 };
 use futures::future::join_all;
 use jiff::{SignedDuration, Timestamp};

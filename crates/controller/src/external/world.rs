@@ -8,10 +8,10 @@ use cetcd_cluster::{
     grant::{Grant, Grants},
 };
 use cetcd_core::{
-    EtcdVersion, Instance, InstanceId, Status, Task, lineage::detection::WatchReport, observed::Observed,
-    policies::Policies,
+    EtcdVersion, Instance, InstanceId, Status, Task, observed::Observed, recorded::lineage::detection::WatchReport,
 };
 use cetcd_etcd::Installer;
+use cetcd_rules::cluster::policies::Policies;
 use cetcd_store::{
     Txn, TxnOutcome,
     records::{self, Record},

@@ -4,8 +4,8 @@ use cetcd_cluster::Target;
 use cetcd_core::{
     Instance, Status,
     observed::{KeysHash, ObservedMember},
-    plan::serves,
 };
+use cetcd_rules::cluster::inputs::serves;
 use futures::future::join_all;
 
 use super::target;

@@ -1,4 +1,4 @@
-//! Finding the keys in which members differ. See `docs/design/divergence.md#the-keys-that-differ`.
+//! Finding the keys in which members differ. See `docs/design/membership.md#the-keys-that-differ`.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,11 +8,11 @@ use cetcd_cluster::{
 };
 use cetcd_core::{
     Instance, Status,
-    clock::is_over,
-    divergence::{Differences, Party},
-    observed::Observed,
+    base::clock::is_over,
+    observed::{Observed, divergence::Party},
 };
 use cetcd_etcd::keyspace::escape;
+use cetcd_rules::cluster::divergence::Differences;
 use futures::future::try_join_all;
 use jiff::{SignedDuration, Timestamp};
 

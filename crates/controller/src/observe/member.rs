@@ -5,10 +5,10 @@ use std::{sync::Arc, time::Duration};
 use cetcd_cluster::Target;
 use cetcd_core::{
     Instance, Status,
-    certificates::OnDisk,
-    migration::Migration,
+    base::presence::{Doubt, Presence},
+    desired::migration::Migration,
     observed::{Health, ObservedMember, Process, Serving},
-    presence::{Doubt, Presence},
+    security::certificates::OnDisk,
 };
 use cetcd_runtime::MemberView;
 

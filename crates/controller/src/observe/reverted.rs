@@ -2,7 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use cetcd_core::{InstanceId, Status, membership::Identity, observed::Observed, plan::reverted::is_suspect};
+use cetcd_core::{InstanceId, Status, observed::Observed, recorded::membership::Identity};
+use cetcd_rules::plan::reverted::is_suspect;
 
 use crate::World;
 

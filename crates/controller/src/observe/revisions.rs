@@ -1,13 +1,16 @@
-//! Comparing the members' revisions at the same applied index. See `docs/design/divergence.md`.
+//! Comparing the members' revisions at the same applied index. See `docs/design/membership.md#members-that-differ`.
 
 use cetcd_cluster::Target;
 use cetcd_core::{
     Instance, Status,
-    clock::is_over,
-    divergence::{Comparison, Party, Tally, compacted_at},
-    observed::Observed,
-    slots::slots,
+    base::clock::is_over,
+    observed::{
+        Observed,
+        divergence::{Comparison, Party},
+        tally::Tally,
+    },
 };
+use cetcd_rules::cluster::{divergence::compacted_at, slots::slots};
 use futures::future::join_all;
 use jiff::{SignedDuration, Timestamp};
 

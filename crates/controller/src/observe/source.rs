@@ -3,10 +3,14 @@
 use cetcd_cluster::{Target, external::has_reached, external_metrics};
 use cetcd_core::{
     Instance, Status,
-    external::survey::Reply,
-    member::LogRange,
-    migration::{Migration, MigrationStatus, ObservedSource, SourceContact},
-    observed::{ObservedMember, Serving},
+    desired::migration::Migration,
+    effects::member::LogRange,
+    observed::{
+        ObservedMember, Serving,
+        source::{ObservedSource, SourceContact},
+        survey::Reply,
+    },
+    recorded::migration::MigrationStatus,
 };
 use cetcd_etcd::peer_log;
 use futures::future::join_all;

@@ -3,11 +3,11 @@
 use cetcd_cluster::Target;
 use cetcd_core::{
     Instance, Status,
-    backup::Snapshot,
-    lineage::detection::History,
-    migration::{Goal, Migration, ObservedSource, was_removed},
-    observed::{Health, ObservedMember, Peer, Process},
+    desired::migration::{Goal, Migration},
+    observed::{Health, ObservedMember, Peer, Process, source::ObservedSource},
+    recorded::{backup::Snapshot, lineage::detection::History},
 };
+use cetcd_rules::cluster::census::was_removed;
 use cetcd_store::records;
 
 use crate::{Result, World, external::revision};

@@ -1,15 +1,15 @@
-//! Comparing the members' users after an upgrade. See `docs/design/divergence.md#passwords`.
+//! Comparing the members' users after an upgrade. See `docs/design/membership.md#passwords`.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use cetcd_cluster::{Result, Target};
 use cetcd_core::{
     Instance, Status,
-    clock::is_over,
-    divergence::{UserCheck, UserCopy, was_upgraded},
-    observed::Observed,
-    plan::serves,
+    base::clock::is_over,
+    observed::{Observed, divergence::UserCopy},
+    recorded::divergence::UserCheck,
 };
+use cetcd_rules::cluster::{divergence::was_upgraded, inputs::serves};
 use futures::future::try_join_all;
 use jiff::{SignedDuration, Timestamp};
 

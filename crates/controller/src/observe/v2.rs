@@ -1,7 +1,10 @@
 //! Looks for v2 data in a member's files. Hosted members do not serve the v2 API, so only a migration can bring any.
 
 use cetcd_core::{
-    Instance, Status, clock::is_over, migration::Stage, observed::ObservedMember, status::MemberRecord, v2::V2Data,
+    Instance, Status,
+    base::clock::is_over,
+    observed::ObservedMember,
+    recorded::{migration::Stage, status::MemberRecord, v2::V2Data},
 };
 use jiff::{SignedDuration, Timestamp};
 

@@ -4,8 +4,8 @@ use std::{collections::BTreeSet, net::SocketAddr};
 
 use cetcd_core::{
     PrometheusId,
-    prometheus::{Prometheus, PrometheusPhase, PrometheusStatus, Scraped},
-    reason::{Fact, Reason},
+    recorded::prometheus::{Prometheus, PrometheusPhase, PrometheusStatus, Scraped},
+    report::reason::{Fact, Reason},
 };
 use cetcd_prometheus::{Observation, Ours, Wanted};
 use cetcd_store::{

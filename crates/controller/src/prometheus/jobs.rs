@@ -2,9 +2,10 @@
 
 use cetcd_core::{
     Instance, PrometheusId, Status,
-    certificates::{Holder, Leaf},
-    member::KeyPair,
-    prometheus::{Prometheus, is_read_by_proxy},
+    effects::member::KeyPair,
+    recorded::prometheus::{Prometheus, is_read_by_proxy},
+    report::reason::Holder,
+    security::certificates::Leaf,
 };
 use cetcd_prometheus::{Job, JobTls};
 use cetcd_store::{

@@ -2,10 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use cetcd_core::{
-    certificates::{Holder, Leaf},
-    prometheus::is_read_by_proxy,
-};
+use cetcd_core::{recorded::prometheus::is_read_by_proxy, report::reason::Holder, security::certificates::Leaf};
 use cetcd_prometheus::{Error as PrometheusError, Proxy};
 use cetcd_store::{
     Compare, Txn,

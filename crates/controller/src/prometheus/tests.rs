@@ -11,11 +11,13 @@ use std::{
 use async_trait::async_trait;
 use cetcd_core::{
     Instance, InstanceId, Status,
-    clock::SystemClock,
-    instance::{ClusterSpec, Hosting, Meta, MonitorSettings, Requests, Spec},
-    member::KeyPair,
-    prometheus::{Prometheus, PrometheusPhase, PrometheusStatus},
-    status::MemberRecord,
+    base::clock::SystemClock,
+    desired::instance::{ClusterSpec, Hosting, Meta, MonitorSettings, Requests, Spec},
+    effects::member::KeyPair,
+    recorded::{
+        prometheus::{Prometheus, PrometheusPhase, PrometheusStatus},
+        status::MemberRecord,
+    },
 };
 use cetcd_prometheus::{JobTls, Observation, Ours, Proxy, Target, Wanted};
 use cetcd_runtime::Placement;
@@ -78,7 +80,11 @@ impl Watchers for Obedient {
         Observation { problem, jobs, targets }
     }
 
-    async fn grafana_problem(&self, _: &PrometheusId, _: std::net::SocketAddr) -> Option<cetcd_core::reason::Fact> {
+    async fn grafana_problem(
+        &self,
+        _: &PrometheusId,
+        _: std::net::SocketAddr,
+    ) -> Option<cetcd_core::report::reason::Fact> {
         None
     }
 
@@ -278,7 +284,7 @@ fn instance(account: &str, prometheus: Option<&str>) -> Instance {
 /// Only its addresses are asked for.
 async fn endpoints(root: &std::path::Path) -> Arc<dyn Endpoints> {
     let command = cetcd_runtime_process::CommandLine { program: "/bin/true".into(), arguments: Vec::new() };
-    let mut options = cetcd_runtime_process::Options::new(root, cetcd_core::network::Networks::default());
+    let mut options = cetcd_runtime_process::Options::new(root, cetcd_core::desired::network::Networks::default());
     options.addresses = cetcd_runtime_process::AddressMode::Ports;
     cetcd_runtime_process::ProcessEndpoints::open(options, command).await.unwrap()
 }

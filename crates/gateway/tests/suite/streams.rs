@@ -8,7 +8,7 @@ use crate::common::{Rig, V3};
 use bytes::Bytes;
 use cetcd_core::{
     Instance, InstanceId,
-    instance::{ClusterSpec, Hosting, Meta, Requests, Spec},
+    desired::instance::{ClusterSpec, Hosting, Meta, Requests, Spec},
 };
 use cetcd_gateway::{EventStreams, Options};
 use cetcd_identity::{Named, Policy};

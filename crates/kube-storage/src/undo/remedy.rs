@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use cetcd_core::shell::quote;
+use cetcd_core::base::shell::quote;
 use serde::{Deserialize, Serialize};
 
 use super::{

@@ -1,6 +1,6 @@
 #![allow(clippy::unwrap_used)]
 
-use cetcd_core::{PrometheusId, member::KeyPair};
+use cetcd_core::{PrometheusId, effects::member::KeyPair};
 
 use super::*;
 use crate::JobTls;

@@ -123,7 +123,7 @@ async fn a_metrics_proxy_is_started_anew_at_another_address_and_leaves_nothing()
     let root = tempfile::tempdir().unwrap();
     let watchers = watchers(root.path()).await;
     let folder = root.path().join("services/proxy/metrics-proxy");
-    let server = cetcd_core::member::KeyPair { cert: "cert".to_owned(), key: "key".to_owned() };
+    let server = cetcd_core::effects::member::KeyPair { cert: "cert".to_owned(), key: "key".to_owned() };
     let wanted = Proxy { listen: watchers.free_address().unwrap(), ca: "ca".to_owned(), server };
     watchers.ensure_proxy(Some(&wanted)).await.unwrap();
     let config = folder.join("config");

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use cetcd_core::{observed::PodDrift, pods::Toleration, status::MemberRecord};
+use cetcd_core::{desired::pods::Toleration, observed::PodDrift, recorded::status::MemberRecord};
 use cetcd_runtime::Layout;
 use jiff::{SignedDuration, Timestamp};
 use serde_json::{Map, Value, json};

@@ -1,6 +1,6 @@
 //! Pods that do not get their CPU and memory. See `docs/design/kubernetes.md#resources-that-no-node-has`.
 
-use cetcd_core::{instance::Resources, observed::PodDrift};
+use cetcd_core::{desired::instance::Resources, observed::PodDrift};
 use cetcd_runtime::Layout;
 
 use super::Heard;

@@ -2,7 +2,10 @@
 
 use std::net::IpAddr;
 
-use cetcd_core::objects::{Expansion, NewAddress, ObservedObjects};
+use cetcd_core::{
+    effects::action::NewAddress,
+    observed::objects::{Expansion, ObservedObjects},
+};
 use cetcd_runtime::Layout;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 

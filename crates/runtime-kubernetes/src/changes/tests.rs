@@ -2,10 +2,12 @@
 
 use cetcd_core::{
     EtcdVersion, Instance, InstanceId, Status,
-    instance::{ClusterSpec, Hosting, Meta, Requests, Spec},
-    network::OnKubernetes,
+    desired::{
+        instance::{ClusterSpec, Hosting, Meta, Requests, Spec},
+        network::OnKubernetes,
+        pods::PodSettings,
+    },
     observed::ObservedMember,
-    pods::PodSettings,
 };
 use serde_json::json;
 
@@ -235,7 +237,7 @@ fn evicted_pod_keeps_its_placement_until_it_is_unschedulable() {
 #[test]
 fn init_container_has_limits_if_the_member_has() {
     let mut world = World::new();
-    world.status.members[0].run.resources = Some(cetcd_core::instance::Resources::whole(1, 2));
+    world.status.members[0].run.resources = Some(cetcd_core::desired::instance::Resources::whole(1, 2));
     assert!(matches!(world.changes()[0].verb, Verb::RetryResize(..)));
     world.present.0.remove(&(Kind::Pod, FIRST.to_owned()));
     let pod = json!(world.changes()[0].object);
@@ -244,7 +246,7 @@ fn init_container_has_limits_if_the_member_has() {
 
 #[test]
 fn a_pod_reserves_only_its_requests_and_is_not_resized_to_lose_a_limit() {
-    use cetcd_core::instance::{Quantities, Resources};
+    use cetcd_core::desired::instance::{Quantities, Resources};
 
     let (mut world, of) = (World::new(), |cpu, memory| Quantities::parse(cpu, memory).unwrap());
     world.edit(Kind::Pod, FIRST, |pod| pod["metadata"]["annotations"][SIZE] = json!(r#"{"cpu":1,"memory_gib":1}"#));
@@ -269,7 +271,7 @@ fn sources_added_to_an_open_network_rule_are_removed() {
 
 #[test]
 fn hibernation_removes_pods_unless_their_claim_is_terminating() {
-    use cetcd_core::hibernation::{Hibernation, Stage};
+    use cetcd_core::recorded::hibernation::{Hibernation, Stage};
     let mut world = World::new();
     world.status.hibernation = Some(Hibernation { stage: Stage::Asleep, since: world.now });
     world.members = (0..3).map(ObservedMember::absent).collect();

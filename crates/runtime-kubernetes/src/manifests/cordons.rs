@@ -1,6 +1,6 @@
 //! Finds the members on cordoned nodes. No I/O.
 
-use cetcd_core::{cordon::CordonedMember, status::MemberRecord};
+use cetcd_core::{observed::objects::CordonedMember, recorded::status::MemberRecord};
 use cetcd_runtime::Layout;
 
 use super::{Manifests, name};

@@ -1,6 +1,6 @@
 //! The ports of the instance's Service that lead to one member each. See `docs/design/endpoint.md#member-ports`.
 
-use cetcd_core::{member_ports::MemberRoute, network::EndpointKind};
+use cetcd_core::{desired::network::EndpointKind, observed::member_ports::MemberRoute};
 use k8s_openapi::{api::core::v1::ServicePort, apimachinery::pkg::util::intstr::IntOrString};
 
 use super::{CLIENT_PORT, Manifests, name, number, port};

@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 
 use cetcd_core::{
     Instance, Status,
-    instance::{Quantities, Resources},
-    member::METRICS_PORT,
-    status::MemberRecord,
+    desired::instance::{Quantities, Resources},
+    effects::member::METRICS_PORT,
+    recorded::status::MemberRecord,
 };
 use k8s_openapi::{
     api::core::v1::{

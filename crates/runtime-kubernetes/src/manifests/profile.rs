@@ -2,8 +2,10 @@
 
 use cetcd_core::{
     Instance,
-    network::Vpc,
-    pods::{PodSettings, PodUser, add_missing},
+    desired::{
+        network::Vpc,
+        pods::{PodSettings, PodUser, add_missing},
+    },
 };
 use k8s_openapi::api::core::v1::{LocalObjectReference, Pod};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};

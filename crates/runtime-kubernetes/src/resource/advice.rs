@@ -3,12 +3,13 @@
 use cetcd_api::actions::DescribeEtcdRecoveryResponse as Recovery;
 use cetcd_core::{
     Instance, Status, Task,
-    condition::ConditionKind,
-    cordon,
-    next_step::NextStep,
-    owner::Field,
-    suggestion::{Data, RestoreStep, Suggestion},
+    desired::owner::Field,
+    report::{
+        condition::ConditionKind,
+        suggestion::{Data, RestoreStep, Suggestion},
+    },
 };
+use cetcd_rules::diagnosis::{cordon, next_step::NextStep};
 use jiff::{SignedDuration, Timestamp};
 
 use super::{Error, Progress, recovery, requests};

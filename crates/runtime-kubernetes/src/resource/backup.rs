@@ -5,8 +5,8 @@
 
 use cetcd_core::{
     InstanceId,
-    backup::{Snapshot, SnapshotState},
-    owner::namespace_of,
+    desired::owner::namespace_of,
+    recorded::backup::{Snapshot, SnapshotState},
 };
 use serde_json::json;
 

@@ -6,7 +6,7 @@ use cetcd_api::{
     actions::{DescribeEtcdCertificatesRequest, RotateEtcdCredentialsRequest},
     structures::EtcdCaInput,
 };
-use cetcd_core::{Instance, Status, plan::overlap_end};
+use cetcd_core::{Instance, Status, security::certificates::overlap_end};
 use cetcd_pki::CheckedCa;
 use jiff::{SignedDuration, Timestamp};
 use tokio::time::Instant;

@@ -6,7 +6,7 @@ use std::{
     sync::{Arc, Mutex},
 };
 
-use cetcd_core::owner::namespace_of;
+use cetcd_core::desired::owner::namespace_of;
 use kube::api::DynamicObject;
 use tokio::sync::Notify;
 

@@ -1,7 +1,7 @@
 //! Accepting through an annotation that a cluster has lost writes. No I/O.
 
 use cetcd_api::actions::AcceptEtcdDataLossRequest;
-use cetcd_core::{Instance, Status, condition::ConditionKind};
+use cetcd_core::{Instance, Status, report::condition::ConditionKind};
 
 use super::{requests::Request, schema::EtcdInstance};
 
@@ -29,7 +29,7 @@ pub fn acceptance(resource: &EtcdInstance, instance: &Instance, status: &Status)
 
 #[cfg(test)]
 mod tests {
-    use cetcd_core::{EtcdVersion, InstanceId, instance::Spec, reason::Fact};
+    use cetcd_core::{EtcdVersion, InstanceId, desired::instance::Spec, report::reason::Fact};
     use jiff::Timestamp;
     use serde_json::json;
 

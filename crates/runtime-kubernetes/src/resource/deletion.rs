@@ -1,6 +1,6 @@
 //! Applies the deletion policy of an `EtcdInstance`.
 
-use cetcd_core::{Instance, owner::Owner};
+use cetcd_core::{Instance, desired::owner::Owner};
 use serde_json::json;
 
 use super::{

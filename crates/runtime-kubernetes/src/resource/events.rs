@@ -3,7 +3,7 @@
 use std::{collections::BTreeSet, time::Duration};
 
 use cetcd_api::{actions::DescribeEtcdEventsRequest, structures::EtcdEvent};
-use cetcd_core::{Instance, InstanceId, event::EventKind};
+use cetcd_core::{Instance, InstanceId, report::event::EventKind};
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::{
     api::core::v1::{Event, EventSource, ObjectReference},

@@ -12,8 +12,8 @@ use cetcd_api::{
 };
 use cetcd_core::{
     Instance,
-    condition::ConditionKind,
-    owner::{Field, Owner},
+    desired::owner::{Field, Owner},
+    report::condition::ConditionKind,
 };
 use k8s_openapi::{api::core::v1::Secret, apimachinery::pkg::apis::meta::v1::Time};
 use serde_json::json;

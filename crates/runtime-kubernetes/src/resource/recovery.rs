@@ -7,7 +7,7 @@ use cetcd_api::{
     actions::{DescribeEtcdRecoveryResponse as Recovery, RestoreEtcdSnapshotRequest},
     structures::{EtcdPointInTime, EtcdRecoveryPoint},
 };
-use cetcd_core::{Instance, Status, condition::ConditionKind, status::RestoreState};
+use cetcd_core::{Instance, Status, recorded::status::RestoreState, report::condition::ConditionKind};
 
 use super::{
     Error,

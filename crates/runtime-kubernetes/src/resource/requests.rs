@@ -24,14 +24,16 @@ use cetcd_api::{
 };
 use cetcd_core::{
     EtcdVersion, Instance, InstanceId,
-    backup::{DEFAULT_POLICY, Policy},
-    instance::{BackupSettings, Spec},
-    network::Vpc,
-    options::EtcdOptions,
-    owner::Field,
-    pods::PodSettings,
-    trim::budget::AUTO,
-    window::OwnWindow,
+    base::window::OwnWindow,
+    desired::{
+        instance::{BackupSettings, Spec},
+        kept_history::AUTO,
+        network::Vpc,
+        options::EtcdOptions,
+        owner::Field,
+        pods::PodSettings,
+        policy::{DEFAULT_POLICY, Policy},
+    },
 };
 use serde_json::{Value, json};
 

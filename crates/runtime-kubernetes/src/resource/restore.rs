@@ -115,7 +115,7 @@ impl<'a> Reconciler<'a> {
         outcome
     }
 
-    /// The new value of [`cetcd_core::owner::Owner::premature_restore`]. The store keeps it, so it outlasts a restart and
+    /// The new value of [`cetcd_core::desired::owner::Owner::premature_restore`]. The store keeps it, so it outlasts a restart and
     /// a resource that is created again from the same manifest.
     pub async fn premature_restore(
         self,

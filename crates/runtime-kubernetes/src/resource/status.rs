@@ -1,7 +1,7 @@
 //! Computes the conditions of a resource. No I/O.
 
 use cetcd_api::{actions::DescribeEtcdRecoveryResponse, structures::EtcdCondition};
-use cetcd_core::{Status, condition::ConditionKind, status::Phase};
+use cetcd_core::{Status, recorded::status::Phase, report::condition::ConditionKind};
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 

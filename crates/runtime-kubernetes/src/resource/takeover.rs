@@ -1,6 +1,6 @@
 //! A new resource that finds a retained or an assigned instance, and the fields that apply only to a new instance.
 
-use cetcd_core::{Instance, InstanceId, owner::Owner};
+use cetcd_core::{Instance, InstanceId, desired::owner::Owner};
 
 use super::{
     Error, advice,

@@ -9,7 +9,7 @@ use std::{
     time::Duration,
 };
 
-use cetcd_core::{Instance, InstanceId, owner::Owner};
+use cetcd_core::{Instance, InstanceId, desired::owner::Owner};
 use cetcd_driver::{Next, OnStop, Queue, Stepped, Task};
 use kube::api::DynamicObject;
 use tokio::time::{Instant, MissedTickBehavior};

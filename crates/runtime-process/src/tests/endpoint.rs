@@ -47,7 +47,10 @@ fn served(spec: &EndpointSpec) -> EndpointView {
         public: None,
         revocations: Some(0),
         denied: 0,
-        member_ports: cetcd_core::member_ports::ObservedPorts { routes: Some(Vec::new()), blocked: Some(false) },
+        member_ports: cetcd_core::observed::member_ports::ObservedPorts {
+            routes: Some(Vec::new()),
+            blocked: Some(false),
+        },
     }
 }
 

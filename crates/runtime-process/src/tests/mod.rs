@@ -16,11 +16,11 @@ use std::{
 
 use cetcd_core::{
     EtcdVersion, InstanceId,
-    certificates::OnDisk,
-    instance::{RunConfig, Security},
-    member::{KeyPair, MemberCertificates, MemberPaths, MemberSpec, Start},
+    base::presence::Presence,
+    desired::instance::{RunConfig, Security},
+    effects::member::{KeyPair, MemberCertificates, MemberPaths, MemberSpec, Start},
     observed::Process,
-    presence::Presence,
+    security::certificates::OnDisk,
 };
 use rustix::process::{Pid, Signal, kill_process};
 use tokio::sync::broadcast;
@@ -243,8 +243,8 @@ fn spec() -> MemberSpec {
             quota_bytes: 1,
             resources: None,
             trust: 0,
-            tuning: cetcd_core::tuning::Tuning::default(),
-            options: cetcd_core::options::EtcdOptions::default(),
+            tuning: cetcd_core::desired::tuning::Tuning::default(),
+            options: cetcd_core::desired::options::EtcdOptions::default(),
         },
         client: ([127, 0, 0, 1], 1).into(),
         peer: ([127, 0, 0, 1], 2).into(),

@@ -3,7 +3,7 @@
 use std::{collections::BTreeSet, path::Path};
 
 use anyhow::{Result, bail};
-use cetcd_core::{EtcdVersion, network::Vpc};
+use cetcd_core::{EtcdVersion, desired::network::Vpc};
 use cetcd_runtime_kubernetes::{Options, running_images};
 use cetcd_store::{Compare, Store, Txn, records, view::View};
 

@@ -27,7 +27,7 @@ impl Collector for Store {
 }
 
 /// Whether this control plane is the one that acts.
-pub struct Leader(pub std::sync::Arc<dyn cetcd_core::epoch::Leadership>);
+pub struct Leader(pub std::sync::Arc<dyn cetcd_core::base::epoch::Leadership>);
 
 impl fmt::Debug for Leader {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

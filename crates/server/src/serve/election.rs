@@ -3,7 +3,7 @@
 use std::{sync::Arc, time::Duration};
 
 use anyhow::Result;
-use cetcd_core::network::RuntimeKind;
+use cetcd_core::desired::network::RuntimeKind;
 use cetcd_store::{
     Error, Store,
     election::{Candidate, TTL},

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use cetcd_core::shell::quote;
+use cetcd_core::base::shell::quote;
 
 use crate::settings::Settings;
 

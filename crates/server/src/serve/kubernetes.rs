@@ -7,10 +7,13 @@ use async_trait::async_trait;
 use cetcd_controller::World;
 use cetcd_core::{
     Instance, InstanceId,
-    backup::{DEFAULT_POLICY, Policy, Snapshot},
-    member::KeyPair,
-    network::Vpc,
-    owner::Owner,
+    desired::{
+        network::Vpc,
+        owner::Owner,
+        policy::{DEFAULT_POLICY, Policy},
+    },
+    effects::member::KeyPair,
+    recorded::backup::Snapshot,
 };
 use cetcd_gateway::Gateway;
 use cetcd_pki::{AGENT_CA_LIFE, Authority};

@@ -73,7 +73,7 @@ impl Leader {
         work.spawn(self.prometheus.clone().run(end.clone()));
         #[cfg(feature = "kubernetes")]
         if let Some(kubernetes) = self.resources.clone() {
-            let region = cetcd_core::network::preferred_region(&self.settings.regions).to_owned();
+            let region = cetcd_core::desired::network::preferred_region(&self.settings.regions).to_owned();
             work.spawn(super::kubernetes::follow_resources(kubernetes, self.gateway.clone(), region, end.clone()));
         }
         let all_current = async {

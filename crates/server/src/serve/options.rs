@@ -6,7 +6,7 @@ use std::{
 };
 
 use anyhow::{Context, Result, bail};
-use cetcd_core::{defaults::Defaults, instance::Resources};
+use cetcd_core::desired::{defaults::Defaults, instance::Resources};
 use cetcd_etcd::versions::Versions;
 use cetcd_runtime_process::{self as process, AddressMode, CommandLine};
 use cetcd_service::{AuditOptions, HostRoutes};

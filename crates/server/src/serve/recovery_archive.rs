@@ -8,10 +8,7 @@ use cetcd_controller::{
     RecoveryArchive,
     backups::{BackupError, Cause},
 };
-use cetcd_core::{
-    Clock, Instance,
-    recovery::archive::{ArchiveEnd, Finding},
-};
+use cetcd_core::{Clock, Instance, observed::archive::Finding, recorded::recovery::ArchiveEnd};
 use cetcd_gateway::Gateway;
 use cetcd_service::{NotStarted, Service};
 

@@ -42,7 +42,7 @@ pub(super) async fn open_accounts(base: &Base, stop: &CancellationToken) -> Resu
             "TENCENTCLOUD_SECRET_ID={}\nTENCENTCLOUD_SECRET_KEY={}\nTENCENTCLOUD_REGION={}\n",
             pair.secret_id,
             pair.secret_key.expose_secret(),
-            cetcd_core::network::preferred_region(&base.settings.regions)
+            cetcd_core::desired::network::preferred_region(&base.settings.regions)
         );
         let path = dir.join(CREDENTIALS_FILE);
         write_private(&path, text.as_bytes())?;

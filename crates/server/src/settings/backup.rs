@@ -6,7 +6,7 @@ use std::path::PathBuf;
 
 use anyhow::{Result, bail, ensure};
 use cetcd_backup::Location;
-use cetcd_core::backup::is_bucket_name;
+use cetcd_core::recorded::backup::is_bucket_name;
 use cetcd_service::AllowedBuckets;
 use secrecy::SecretString;
 use serde::Deserialize;

@@ -5,8 +5,10 @@ use std::{collections::BTreeMap, path::PathBuf};
 use anyhow::{Result, bail, ensure};
 use cetcd_core::{
     EtcdVersion,
-    network::{DEFAULT_CLUSTER_DOMAIN, EndpointKind, Networks, RuntimeKind},
-    pods::{AccessMode, PodSettings, PodUser, is_object_name},
+    desired::{
+        network::{DEFAULT_CLUSTER_DOMAIN, EndpointKind, Networks, RuntimeKind},
+        pods::{AccessMode, PodSettings, PodUser, is_object_name},
+    },
 };
 use jiff::SignedDuration;
 use serde::{Deserialize, Deserializer, de::Error};

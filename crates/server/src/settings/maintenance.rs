@@ -1,7 +1,7 @@
 //! When upkeep may disturb a little.
 
 use anyhow::Result;
-use cetcd_core::window::Window;
+use cetcd_core::base::window::Window;
 use serde::Deserialize;
 
 /// When upkeep may disturb a little.

@@ -1,6 +1,6 @@
 //! Reading members' metrics.
 
-use cetcd_core::disk::LowWatermark;
+use cetcd_core::report::disk::LowWatermark;
 use serde::Deserialize;
 
 /// Reading members' metrics.

@@ -3,7 +3,7 @@
 use std::{net::SocketAddr, path::PathBuf};
 
 use anyhow::{Result, bail};
-use cetcd_core::defaults::Defaults;
+use cetcd_core::desired::defaults::Defaults;
 use cetcd_runtime_process::Enforcement;
 use serde::Deserialize;
 

@@ -1,7 +1,7 @@
 #![allow(clippy::unwrap_used)]
 use std::path::Path;
 
-use cetcd_core::window::Window;
+use cetcd_core::base::window::Window;
 use cetcd_service::KeyAccess;
 use secrecy::ExposeSecret;
 

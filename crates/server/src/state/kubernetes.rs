@@ -10,7 +10,7 @@ use std::{
 };
 
 use anyhow::{Context, Result, bail};
-use cetcd_core::network::Vpc;
+use cetcd_core::desired::network::Vpc;
 use cetcd_runtime_kubernetes::{Claimed, Options};
 use cetcd_store::{Store, Txn, records, state::recover};
 

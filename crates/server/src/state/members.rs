@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use cetcd_core::{InstanceId, release::MARKER_FILE};
+use cetcd_core::{InstanceId, effects::release::MARKER_FILE};
 
 /// The instances that have at least one member in `dir` and were not released.
 pub fn instances_in(dir: &Path) -> Vec<InstanceId> {

@@ -7,7 +7,7 @@ use std::{
 };
 
 use anyhow::{Context, Result, bail, ensure};
-use cetcd_core::shell::quote;
+use cetcd_core::base::shell::quote;
 use cetcd_runtime_process::residents::{Resident, Running, residents, stop_all};
 
 /// How long `serve` may take to upload its last copy of the store.

@@ -6,12 +6,13 @@
 use cetcd_api::{Case, Error};
 use cetcd_core::{
     Instance, Status, Task,
-    cancel::spec_without,
-    instance::Spec,
-    next_step::awaits_password,
-    reason::Fact,
-    task::{StepName, StepState, TaskKind},
+    desired::{
+        instance::Spec,
+        task::{StepName, StepState, TaskKind},
+    },
+    report::reason::Fact,
 };
+use cetcd_rules::{changes::cancel::spec_without, diagnosis::next_step::awaits_password};
 use cetcd_store::{
     Compare, Txn,
     records::{self, Record},

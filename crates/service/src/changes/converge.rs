@@ -1,7 +1,7 @@
 //! Changes that take time: desired state and a task in one transaction.
 
 use cetcd_api::{Case, Error};
-use cetcd_core::{Instance, Task, task::TaskKind};
+use cetcd_core::{Instance, Task, desired::task::TaskKind};
 use cetcd_store::{Compare, Op, Txn, records};
 
 use super::admission::{Admission, Intent};

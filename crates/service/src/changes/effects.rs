@@ -6,8 +6,8 @@
 use cetcd_api::{Effect, Error, values::RenewFlag};
 use cetcd_core::{
     Instance,
-    instance::{AutoCompaction, CompactionMode, Internet},
-    prometheus::wanted_by,
+    desired::instance::{AutoCompaction, CompactionMode, Internet},
+    recorded::prometheus::wanted_by,
 };
 use jiff::Timestamp;
 

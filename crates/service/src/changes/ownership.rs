@@ -5,10 +5,13 @@ use std::sync::Arc;
 use cetcd_api::{Code, Error, structures::EtcdOwner};
 use cetcd_core::{
     Instance, InstanceId,
-    backup::{Policy, Snapshot},
-    instance::Spec,
-    owner::{Field, OwnRestore, Owner, namespace_of},
-    task::TaskKind,
+    desired::{
+        instance::Spec,
+        owner::{Field, OwnRestore, Owner, namespace_of},
+        policy::Policy,
+        task::TaskKind,
+    },
+    recorded::backup::Snapshot,
 };
 use cetcd_store::records;
 use jiff::Timestamp;

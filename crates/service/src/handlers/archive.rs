@@ -22,9 +22,8 @@ use cetcd_archive::{
 };
 use cetcd_core::{
     EtcdVersion, Instance, InstanceId,
-    instance::Spec,
-    reason::{Fact, Reason},
-    task::TaskKind,
+    desired::{instance::Spec, task::TaskKind},
+    report::reason::{Fact, Reason},
 };
 use jiff::{SignedDuration, Timestamp};
 

@@ -3,7 +3,7 @@
 use std::{ops::Range, sync::Arc};
 
 use cetcd_api::{Code, Error};
-use cetcd_core::{Instance, InstanceId, Status, Task, condition::ConditionKind};
+use cetcd_core::{Instance, InstanceId, Status, Task, report::condition::ConditionKind};
 use cetcd_store::records::{self, Record};
 use jiff::Timestamp;
 

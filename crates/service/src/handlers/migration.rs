@@ -1,4 +1,4 @@
-//! The migration of an attached cluster to hosted members. See `docs/design/migration.md`.
+//! The migration of an attached cluster to hosted members. See `docs/design/external-clusters.md#migration`.
 
 mod clients;
 mod describe;

@@ -1,7 +1,11 @@
 //! The error for each state that forbids a request. Nothing here decides whether a request is allowed.
 
 use cetcd_api::{Code, Error, State};
-use cetcd_core::{Instance, InstanceId, Task, external::LABEL, reason::Reason, suggestion::Suggestion};
+use cetcd_core::{
+    Instance, InstanceId, Task,
+    desired::external::LABEL,
+    report::{reason::Reason, suggestion::Suggestion},
+};
 use jiff::Timestamp;
 
 use super::Subject;

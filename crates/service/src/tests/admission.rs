@@ -8,11 +8,15 @@ use cetcd_api::actions::{
     RotateEtcdCredentialsRequest,
 };
 use cetcd_core::{
-    condition::{self, ConditionKind},
-    reason::Fact,
-    recovery::{QuorumLoss, QuorumState, Survivor},
-    status::{Halt, Lack, RestoreState, Restored, Restoring},
-    task::TaskKind,
+    desired::task::TaskKind,
+    recorded::{
+        recovery::{QuorumLoss, QuorumState, Survivor},
+        status::{Halt, Lack, RestoreState, Restored, Restoring},
+    },
+    report::{
+        condition::{self, ConditionKind},
+        reason::Fact,
+    },
 };
 
 use super::{
@@ -179,7 +183,7 @@ async fn failed_restore_names_the_restore_that_is_needed_now() {
     let (bench, id, _) = backed_up().await;
     restore(&bench, &id).await.unwrap();
     let mut task = cetcd_core::Task::clone(&bench.service.changing_task(&id).unwrap());
-    task.state = cetcd_core::task::TaskState::Failed;
+    task.state = cetcd_core::desired::task::TaskState::Failed;
     let txn = cetcd_store::Txn::new().then(cetcd_store::records::put_task(&task));
     assert!(bench.service.commit(txn).await.unwrap());
     let reason = Fact::RestoreLeftNoData { error: "it is damaged".to_owned(), id: id.to_string() }.into();

@@ -7,7 +7,7 @@ use cetcd_api::{
         ModifyEtcdAttributeRequest, ResizeEtcdInstance, ResizeEtcdInstanceRequest,
     },
 };
-use cetcd_core::{
+use cetcd_core::desired::{
     instance::Auth,
     task::{TaskKind, TaskState},
 };

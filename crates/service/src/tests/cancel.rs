@@ -9,9 +9,11 @@ use cetcd_api::{
     },
 };
 use cetcd_core::{
-    instance::{ClusterSpec, MonitorSettings, Spec},
-    status::{FailedUpgrade, RestoreState, Restoring, UpgradeState},
-    task::{TaskKind, TaskState},
+    desired::{
+        instance::{ClusterSpec, MonitorSettings, Spec},
+        task::{TaskKind, TaskState},
+    },
+    recorded::status::{FailedUpgrade, RestoreState, Restoring, UpgradeState},
 };
 
 use super::*;

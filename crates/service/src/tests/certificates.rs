@@ -5,8 +5,8 @@ use cetcd_api::actions::{
 };
 use cetcd_api::structures::EtcdCertificate;
 use cetcd_core::{
-    condition::{Condition, ConditionKind},
-    member::KeyPair,
+    effects::member::KeyPair,
+    report::condition::{Condition, ConditionKind},
 };
 use cetcd_pki::{Authority, inspect};
 use cetcd_store::records::InstanceCertificates;

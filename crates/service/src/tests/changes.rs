@@ -10,7 +10,7 @@ use cetcd_api::{
     structures::{ChargePrepaidConfig, InstanceConfig},
     values::{ChargeType, RenewFlag},
 };
-use cetcd_core::{
+use cetcd_core::desired::{
     instance::Charge,
     task::{TaskKind, TaskState},
 };
@@ -84,8 +84,8 @@ async fn an_upgrade_begins_only_while_every_member_serves() {
     let (bench, id) = settled().await;
     let older = Instance { generation: 1, ..bench.instance(&id).await };
     let older = Instance {
-        spec: cetcd_core::instance::Spec {
-            cluster: cetcd_core::instance::ClusterSpec {
+        spec: cetcd_core::desired::instance::Spec {
+            cluster: cetcd_core::desired::instance::ClusterSpec {
                 version: EtcdVersion::new(3, 4, 23),
                 ..older.spec.cluster.clone()
             },
@@ -111,7 +111,10 @@ async fn a_configuration_change_sets_limits_and_size_together() {
     };
     bench.ask::<ModifyEtcdConfiguration>(request).await.unwrap();
     let spec = bench.instance(&id).await.spec;
-    assert_eq!((spec.cluster.resources, spec.cluster.size), (Some(cetcd_core::instance::Resources::whole(2, 4)), 5));
+    assert_eq!(
+        (spec.cluster.resources, spec.cluster.size),
+        (Some(cetcd_core::desired::instance::Resources::whole(2, 4)), 5)
+    );
     assert_eq!(open_task(&bench, &id), TaskKind::ModifyConfiguration);
 }
 

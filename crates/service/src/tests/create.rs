@@ -9,8 +9,10 @@ use cetcd_api::{
 };
 use cetcd_core::{
     EtcdVersion, InstanceId,
-    instance::{BackupSettings, Charge, CompactionMode, Security},
-    task::{TaskKind, TaskState},
+    desired::{
+        instance::{BackupSettings, Charge, CompactionMode, Security},
+        task::{TaskKind, TaskState},
+    },
 };
 use cetcd_store::{Store, records};
 

@@ -1,6 +1,6 @@
 use cetcd_api::actions::{DescribeEtcdCredentials, DescribeEtcdCredentialsRequest};
 use cetcd_api::structures::EtcdCredential;
-use cetcd_core::member::KeyPair;
+use cetcd_core::effects::member::KeyPair;
 use cetcd_store::records::InstanceCertificates;
 
 use super::*;

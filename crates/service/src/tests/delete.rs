@@ -9,10 +9,10 @@ use cetcd_api::{
     },
 };
 use cetcd_core::{
-    progress::phase,
-    reason::Fact,
-    task::{StepState, TaskKind, TaskState},
+    desired::task::{StepState, TaskKind, TaskState},
+    report::reason::Fact,
 };
+use cetcd_rules::changes::progress::phase;
 
 use super::*;
 

@@ -4,8 +4,11 @@ use std::collections::BTreeSet;
 
 use cetcd_api::{ActionInfo, Effect, FieldInfo, Input, Product, WireType};
 use cetcd_core::{
-    backup::{Origin, Policy, Tiers},
-    instance::BackupSettings,
+    desired::{
+        instance::BackupSettings,
+        policy::{Policy, Tiers},
+    },
+    recorded::backup::Origin,
 };
 use serde_json::{Value, json};
 

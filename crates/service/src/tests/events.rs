@@ -9,7 +9,7 @@ use cetcd_api::{
 };
 use cetcd_core::{
     Event,
-    event::{EventKind, Level},
+    report::event::{EventKind, Level},
 };
 use cetcd_store::events;
 

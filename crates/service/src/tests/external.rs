@@ -2,9 +2,12 @@
 
 use cetcd_api::{Class, Target};
 use cetcd_core::{
-    external::{Attachment, ExternalMember, ExternalStatus, VPC_ID},
-    instance::{Hosting, Spec},
-    task::TaskKind,
+    desired::{
+        external::{Attachment, VPC_ID},
+        instance::{Hosting, Spec},
+        task::TaskKind,
+    },
+    recorded::external::{ExternalMember, ExternalStatus},
 };
 use serde_json::{Value, json};
 

@@ -7,9 +7,11 @@ use cetcd_api::{
     },
 };
 use cetcd_core::{
-    condition::{self, ConditionKind},
-    instance::Hosting,
-    network::{EndpointKind, OnKubernetes},
+    desired::{
+        instance::Hosting,
+        network::{EndpointKind, OnKubernetes},
+    },
+    report::condition::{self, ConditionKind},
 };
 use cetcd_store::{Txn, records};
 

@@ -1,9 +1,11 @@
 //! HibernateEtcdInstance and WakeEtcdInstance, and other requests during a hibernation.
 
 use cetcd_core::{
-    backup::{Contents, Origin},
-    hibernation::{Hibernation, Stage},
-    task::TaskKind,
+    desired::task::TaskKind,
+    recorded::{
+        backup::{Contents, Origin},
+        hibernation::{Hibernation, Stage},
+    },
 };
 use serde_json::{Value, json};
 

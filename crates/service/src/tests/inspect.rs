@@ -16,7 +16,7 @@ use cetcd_cluster::{
     edit::{Edit, Edited},
     users::{self as etcd_users, Change, Page, Part, Permission, Role, User},
 };
-use cetcd_core::member::{LogPage, LogRange};
+use cetcd_core::effects::member::{LogPage, LogRange};
 use cetcd_fakes::{Responses, no_response};
 
 use super::*;

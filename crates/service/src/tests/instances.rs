@@ -3,7 +3,7 @@ use cetcd_api::{
     actions::{CreateEtcdInstance, DescribeEtcdInstances, DescribeEtcdInstancesRequest},
     structures::Etcd,
 };
-use cetcd_core::condition::{Condition, ConditionKind};
+use cetcd_core::report::condition::{Condition, ConditionKind};
 
 use super::*;
 

@@ -6,10 +6,12 @@ use cetcd_api::actions::{
     DisableEtcdInternetRequest, EnableEtcdInternet, EnableEtcdInternetRequest,
 };
 use cetcd_core::{
-    condition::{Condition, ConditionKind},
-    instance::Auth,
-    internet::PublicAddress,
-    task::{TaskKind, TaskState},
+    desired::{
+        instance::Auth,
+        task::{TaskKind, TaskState},
+    },
+    recorded::internet::PublicAddress,
+    report::condition::{Condition, ConditionKind},
 };
 
 use super::*;

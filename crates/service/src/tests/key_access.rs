@@ -1,6 +1,6 @@
 //! The owner's choice of access to the keys of an attached cluster.
 
-use cetcd_core::migration::Stage;
+use cetcd_core::recorded::migration::Stage;
 use serde_json::json;
 
 use super::{external::send, migration::migrating, *};

@@ -8,7 +8,7 @@ use cetcd_api::{
 };
 use cetcd_core::{
     InstanceId,
-    condition::{self, ConditionKind},
+    report::condition::{self, ConditionKind},
 };
 
 use super::{Bench, at, context_at, elsewhere, refusal, running, stranger};

@@ -2,9 +2,13 @@
 
 use cetcd_api::Target;
 use cetcd_core::{
-    instance::Hosting,
-    migration::{self, Goal, Migration, Stage},
+    desired::{
+        instance::Hosting,
+        migration::{Goal, Migration, options::Options},
+    },
+    recorded::migration::Stage,
 };
+use cetcd_rules::record::migration;
 use serde_json::json;
 
 use super::{
@@ -23,7 +27,7 @@ pub(super) async fn migrating(stage: Stage) -> (Bench, InstanceId) {
         source,
         goal: Goal::Join,
         peer_address: None,
-        options: migration::Options::default(),
+        options: Options::default(),
     }));
     let mut status = migration::begun(&instance, &bench.service.view.status(&id).unwrap()).unwrap();
     let progress = status.migration.as_mut().unwrap();

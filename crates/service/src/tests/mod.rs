@@ -72,11 +72,15 @@ use cetcd_api::{
 };
 use cetcd_core::{
     Clock, Entropy, EtcdVersion, Instance, InstanceId, Status, Task,
-    backup::{Finding, Snapshot},
-    condition::{Condition, ConditionKind},
-    instance::{RunConfig, Security},
-    network::{Networks, Subnet, Vpc},
-    status::{MemberPhase, MemberRecord, Phase},
+    desired::{
+        instance::{RunConfig, Security},
+        network::{Networks, Subnet, Vpc},
+    },
+    recorded::{
+        backup::{Finding, Snapshot},
+        status::{MemberPhase, MemberRecord, Phase},
+    },
+    report::condition::{Condition, ConditionKind},
 };
 use cetcd_store::{
     Entry, LeaseId, Range, Store, Txn, TxnOutcome, Watch,
@@ -145,8 +149,8 @@ impl Bench {
         let accounts = Accounts::open(Arc::clone(&store) as Arc<dyn Store>, sealer.clone(), CancellationToken::new());
         let service = Service {
             images: Vec::new(),
-            setup: cetcd_core::production::Setup::default(),
-            cluster_domain: cetcd_core::network::DEFAULT_CLUSTER_DOMAIN.to_owned(),
+            setup: cetcd_core::desired::production::Setup::default(),
+            cluster_domain: cetcd_core::desired::network::DEFAULT_CLUSTER_DOMAIN.to_owned(),
             accounts: accounts.await.unwrap(),
             store: RequestStore::new(Arc::clone(&store) as Arc<dyn Store>),
             view: Arc::clone(&view),
@@ -178,7 +182,7 @@ impl Bench {
             past: None,
             polls: Arc::default(),
             key_access: Some(KeyAccess::Write),
-            defaults_at_start: cetcd_core::defaults::Defaults::default(),
+            defaults_at_start: cetcd_core::desired::defaults::Defaults::default(),
             clock: Arc::clone(&clock) as _,
             audit: None,
             alertmanager: None,
@@ -274,8 +278,8 @@ pub fn running(size: u8) -> Status {
         quota_bytes: 10_000_000_000,
         resources: None,
         trust: 0,
-        tuning: cetcd_core::tuning::Tuning::default(),
-        options: cetcd_core::options::EtcdOptions::default(),
+        tuning: cetcd_core::desired::tuning::Tuning::default(),
+        options: cetcd_core::desired::options::EtcdOptions::default(),
     };
     let member = |ordinal: u32| {
         let (subnet_id, zone) = ("subnet-abcd1234".to_owned(), format!("ap-guangzhou-{}", ordinal + 1));

@@ -9,9 +9,12 @@ use cetcd_api::{
     structures::EtcdRestoreTarget,
 };
 use cetcd_core::{
-    backup::{DEFAULT_POLICY, Outline, Policy},
-    instance::BackupSettings,
-    owner::{Field, OwnRestore, Owner, Restores},
+    desired::{
+        instance::BackupSettings,
+        owner::{Field, OwnRestore, Owner, Restores},
+        policy::{DEFAULT_POLICY, Policy},
+    },
+    recorded::backup::Outline,
 };
 
 use super::{restore::backed_up, *};

@@ -11,7 +11,7 @@ use cetcd_api::{
     },
     structures::{EtcdBackupSettings, EtcdSnapshotPolicy},
 };
-use cetcd_core::backup::{Policy, Tiers};
+use cetcd_core::desired::policy::{Policy, Tiers};
 
 use super::*;
 

@@ -7,9 +7,10 @@ use std::collections::BTreeSet;
 
 use cetcd_api::{ActionInfo, Class, FieldInfo, Target, WireType};
 use cetcd_core::{
-    backup::{Origin, Policy, retention},
-    instance::Auth,
+    desired::{instance::Auth, policy::Policy},
+    recorded::backup::Origin,
 };
+use cetcd_rules::backups::retention;
 use serde_json::{Value, json};
 
 use super::{

@@ -13,9 +13,9 @@ use cetcd_api::{
 };
 use cetcd_core::{
     PrometheusId,
-    member::KeyPair,
-    prometheus::{Prometheus, PrometheusPhase, PrometheusStatus},
-    task::TaskKind,
+    desired::task::TaskKind,
+    effects::member::KeyPair,
+    recorded::prometheus::{Prometheus, PrometheusPhase, PrometheusStatus},
 };
 use cetcd_store::{
     metrics_proxy::{self, MetricsProxy},

@@ -5,9 +5,9 @@ use cetcd_api::{
     actions::{RecoverEtcdInstance, RecoverEtcdInstanceRequest, ResizeEtcdInstance, ResizeEtcdInstanceRequest},
 };
 use cetcd_core::{
-    reason::LostVoter,
-    recovery::{QuorumLoss, QuorumState, Survivor},
-    task::{TaskKind, TaskState},
+    desired::task::{TaskKind, TaskState},
+    recorded::recovery::{QuorumLoss, QuorumState, Survivor},
+    report::reason::LostVoter,
 };
 
 use super::*;
@@ -98,7 +98,7 @@ async fn another_accounts_instance_is_not_recovered() {
 
 #[tokio::test]
 async fn members_that_reject_the_login_are_not_recovered() {
-    use cetcd_core::{condition, reason::Fact};
+    use cetcd_core::report::{condition, reason::Fact};
     let (bench, id) = without_quorum(vec![survivor(0, 7)]).await;
     let mut status = Status::clone(&bench.service.view.status(&id).unwrap());
     condition::set(&mut status.conditions, ConditionKind::Reconciled, false, Fact::AwaitsRootPassword, at(5));

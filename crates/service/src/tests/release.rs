@@ -5,16 +5,18 @@ use std::collections::BTreeMap;
 use base64::{Engine, engine::general_purpose::STANDARD};
 use cetcd_api::actions::{ReleaseEtcdInstance, ReleaseEtcdInstanceRequest, ReleaseEtcdInstanceResponse};
 use cetcd_core::{
-    certificates::Validity,
-    grantor::Grantor,
-    hibernation::Hibernate,
-    instance::{Hosting, Internet, Spec},
-    internet::PublicAddress,
-    member::{KeyPair, MemberSpec},
-    network::{EndpointKind, OnKubernetes},
-    owner::Owner,
-    release::{PodSite, ProcessSite, Site},
-    task::TaskKind,
+    desired::{
+        instance::{Hibernate, Hosting, Internet, Spec},
+        network::{EndpointKind, OnKubernetes},
+        owner::Owner,
+        task::TaskKind,
+    },
+    effects::{
+        member::{KeyPair, MemberSpec},
+        release::{PodSite, ProcessSite, Site},
+    },
+    recorded::internet::PublicAddress,
+    security::{certificates::Validity, grantor::Grantor},
 };
 use cetcd_store::{
     records::{InstanceCertificates, MemberPairs},

@@ -7,10 +7,12 @@ use cetcd_api::{
     structures::EtcdRestoreTarget,
 };
 use cetcd_core::{
-    backup::{Outline, Snapshot, SnapshotState},
-    instance::Spec,
-    reason::LostVoter,
-    recovery::{QuorumLoss, QuorumState},
+    desired::instance::Spec,
+    recorded::{
+        backup::{Outline, Snapshot, SnapshotState},
+        recovery::{QuorumLoss, QuorumState},
+    },
+    report::reason::LostVoter,
 };
 
 use super::{snapshots::taken, *};

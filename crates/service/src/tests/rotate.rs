@@ -1,5 +1,5 @@
 use cetcd_api::actions::{RotateEtcdCredentials, RotateEtcdCredentialsRequest};
-use cetcd_core::{status::Rotation, task::TaskKind};
+use cetcd_core::{desired::task::TaskKind, recorded::status::Rotation};
 
 use super::*;
 

@@ -10,9 +10,12 @@ use cetcd_api::{
     structures::EtcdRestoreTarget,
 };
 use cetcd_core::{
-    backup::{Contents, Policy, RestoreTestReport, Snapshot, SnapshotState},
-    instance::{BackupSettings, Restore},
-    task::{TaskKind, TaskState},
+    desired::{
+        instance::{BackupSettings, Restore},
+        policy::Policy,
+        task::{TaskKind, TaskState},
+    },
+    recorded::backup::{Contents, RestoreTestReport, Snapshot, SnapshotState},
 };
 
 use super::*;

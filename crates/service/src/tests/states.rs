@@ -2,13 +2,17 @@
 
 use cetcd_api::{ActionInfo, Case, State, States, Target};
 use cetcd_core::{
-    hibernation::{Hibernate, Hibernation, Stage},
-    instance::{Hosting, Internet, Restore},
-    migration::{Goal, Migration},
-    operation::Pause,
-    recovery::{QuorumState, Recovery, Survivor},
-    status::{Halt, Lack, RestoreState, Restoring},
-    task::TaskKind,
+    desired::{
+        instance::{Hibernate, Hosting, Internet, Restore},
+        migration::{Goal, Migration},
+        operation::Pause,
+        task::TaskKind,
+    },
+    recorded::{
+        hibernation::{Hibernation, Stage},
+        recovery::{QuorumState, Recovery, Survivor},
+        status::{Halt, Lack, RestoreState, Restoring},
+    },
 };
 use serde_json::{Value, json};
 
@@ -87,11 +91,11 @@ pub(super) async fn enter(World { bench, id }: &World, state: State) -> &'static
                 source: external::attachment(),
                 goal,
                 peer_address: None,
-                options: cetcd_core::migration::Options::default(),
+                options: cetcd_core::desired::migration::options::Options::default(),
             };
             spec.requests.migration = Some(Box::new(migration));
-            status.migration = cetcd_core::migration::begun(&instance, &status).unwrap().migration;
-            status.migration.as_mut().unwrap().stage = cetcd_core::migration::Stage::Ready;
+            status.migration = cetcd_rules::record::migration::begun(&instance, &status).unwrap().migration;
+            status.migration.as_mut().unwrap().stage = cetcd_core::recorded::migration::Stage::Ready;
             (None, "migration")
         }
         State::Releasing => {

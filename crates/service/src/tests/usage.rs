@@ -1,7 +1,7 @@
 //! What instances have used and cost, and what becomes of those that are not paid for.
 
 use cetcd_api::actions::{DescribeEtcdUsage, DescribeEtcdUsageRequest, ModifyEtcdSettings, ModifyEtcdSettingsRequest};
-use cetcd_core::{
+use cetcd_core::recorded::{
     backup::{Contents, Snapshot, SnapshotState},
     usage::{Amounts, by_day},
 };
@@ -123,7 +123,7 @@ async fn nothing_is_changed_of_an_instance_that_is_not_paid_for() {
 async fn expired_instance_is_left_alone_while_paused() {
     let (bench, id, since) = isolated().await;
     let mut instance = bench.instance(&id).await;
-    instance.spec.meta.pause = Some(cetcd_core::operation::Pause { since, note: String::new() });
+    instance.spec.meta.pause = Some(cetcd_core::desired::operation::Pause { since, note: String::new() });
     bench.write(Txn::new().then(records::put_instance(&instance))).await;
     let before = bench.everything().await;
     bench.service.end_expired(later(since, 2 * DAY)).await;

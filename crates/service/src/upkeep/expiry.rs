@@ -10,7 +10,7 @@ use cetcd_api::{
         WakeEtcdInstanceRequest,
     },
 };
-use cetcd_core::{Clock, Instance, backup::Snapshot, epoch::Leadership, task::TaskKind};
+use cetcd_core::{Clock, Instance, base::epoch::Leadership, desired::task::TaskKind, recorded::backup::Snapshot};
 use cetcd_driver::{Next, Task};
 use jiff::Timestamp;
 

@@ -8,12 +8,14 @@ use cetcd_api::{
 };
 use cetcd_core::{
     Clock, Instance,
-    epoch::Leadership,
-    patching::{self, Patch},
-    policies::Policies,
-    task::{TaskKind, TaskState},
+    base::epoch::Leadership,
+    desired::task::{TaskKind, TaskState},
 };
 use cetcd_driver::{Next, Task};
+use cetcd_rules::{
+    changes::patching::{self, Patch},
+    cluster::policies::Policies,
+};
 use jiff::{SignedDuration, Timestamp};
 
 use super::EVERY;

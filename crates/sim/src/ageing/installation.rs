@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use cetcd_alert::{Alert, Instances, Source};
 use cetcd_api::actions as api;
 use cetcd_controller::{PkiIssuer, Retention, World};
-use cetcd_core::{InstanceId, instance::BackupSettings};
+use cetcd_core::{InstanceId, desired::instance::BackupSettings};
 use cetcd_driver::Task;
 use cetcd_store::{Store, defaults, events};
 use futures::executor::block_on;

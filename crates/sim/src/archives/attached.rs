@@ -13,7 +13,11 @@ use cetcd_archive::{
     plan::{self, Remains, Resume},
     record::Shipped,
 };
-use cetcd_core::{InstanceId, external::Attachment, instance::Hosting, restorable::Restorable};
+use cetcd_core::{
+    InstanceId,
+    desired::{external::Attachment, instance::Hosting},
+};
+use cetcd_rules::backups::restorable::Restorable;
 use jiff::{SignedDuration, Timestamp};
 
 use super::{

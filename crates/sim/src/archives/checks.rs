@@ -3,10 +3,8 @@
 use std::collections::BTreeMap;
 
 use cetcd_archive::{Catalog, Mark, times};
-use cetcd_core::{
-    backup::{Origin, Snapshot},
-    restorable::{Choice, Cluster, Restorable, Sources, State},
-};
+use cetcd_core::recorded::backup::{Origin, Snapshot};
+use cetcd_rules::backups::restorable::{Choice, Cluster, Restorable, Sources, State};
 use jiff::SignedDuration;
 
 use super::{

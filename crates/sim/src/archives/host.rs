@@ -9,14 +9,17 @@ use cetcd_archive::{
 };
 use cetcd_core::{
     Instance, InstanceId, Status,
-    backup::{Contents, Origin, Position, Snapshot, timeline::TimelineSummary},
-    condition::{Condition, ConditionKind},
-    instance::Spec,
-    lineage::{Branch, Fork, detection::Evidence},
-    observed::Observed,
-    reason::Reason,
-    recovery::{QuorumLoss, QuorumState},
-    status::MemberRecord,
+    desired::instance::Spec,
+    recorded::{
+        backup::{Contents, Origin, Position, Snapshot, timeline::TimelineSummary},
+        lineage::{Branch, Fork, detection::Evidence},
+        recovery::{QuorumLoss, QuorumState},
+        status::MemberRecord,
+    },
+    report::{
+        condition::{Condition, ConditionKind},
+        reason::Reason,
+    },
 };
 use jiff::{SignedDuration, Timestamp};
 
@@ -162,7 +165,7 @@ impl Host {
         let evidence = Evidence::of(&before, snapshots, &summary, &world.decisions);
 
         let history = &mut self.status.history;
-        if history.follow(&self.instance, &before, &Observed::default(), &evidence, now) {
+        if history.follow(&self.instance, &before, false, &evidence, now) {
             history.judge(revision, &self.instance, &evidence);
             history.date_fall(now);
             history.compare_ends(&evidence.archive, revision);

@@ -1,7 +1,7 @@
 //! Reverts the host to any of its images. The product must find the loss from its records and the storage alone.
 
 use cetcd_archive::plan;
-use cetcd_core::{backup::Origin, lineage::ancestry::Decision};
+use cetcd_core::recorded::{backup::Origin, lineage::ancestry::Decision};
 
 use super::{
     Bug, POLICY, Scenario, checks,

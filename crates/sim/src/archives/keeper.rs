@@ -9,7 +9,7 @@ use cetcd_archive::{
     times,
 };
 use cetcd_backup::{About, Contents, Manifest, SnapshotId};
-use cetcd_core::backup::timeline;
+use cetcd_core::recorded::backup::timeline;
 use jiff::SignedDuration;
 
 use super::{

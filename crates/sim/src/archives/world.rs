@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use cetcd_archive::{Catalog, Mark, Object, Timeline, record::ArchiveRecord};
 use cetcd_backup::Manifest;
-use cetcd_core::{backup::Snapshot, lineage::ancestry::Ancestry};
+use cetcd_core::recorded::{backup::Snapshot, lineage::ancestry::Ancestry};
 use jiff::{SignedDuration, Timestamp};
 
 use crate::Rng;

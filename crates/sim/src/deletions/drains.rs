@@ -8,11 +8,8 @@
 
 use std::net::SocketAddr;
 
-use cetcd_core::{
-    backup::{Origin, retention::KEPT_BEFORE_CHANGES},
-    cordon::has_stranded_member,
-    status::MemberRecord,
-};
+use cetcd_core::recorded::{backup::Origin, status::MemberRecord};
+use cetcd_rules::{backups::retention::KEPT_BEFORE_CHANGES, diagnosis::cordon::has_stranded_member};
 use cetcd_runtime_kubernetes::model::Model;
 use futures::executor::block_on;
 

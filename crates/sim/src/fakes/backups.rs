@@ -9,11 +9,11 @@ use async_trait::async_trait;
 use cetcd_controller::backups::{BackupError, Backups, Cause, Source, Stager, Taken};
 use cetcd_core::{
     EtcdVersion, Instance, InstanceId,
-    backup::{
-        Contents, Finding, Moment, RestoreTestReport, Snapshot, TroubleKind,
+    desired::instance::{Moment, Restore},
+    recorded::backup::{
+        Contents, Finding, RestoreTestReport, Snapshot, TroubleKind,
         location::{Sighting, find},
     },
-    instance::Restore,
 };
 
 use super::{SimEtcd, refused, time_of};
@@ -84,7 +84,10 @@ impl Backups for SimBackups {
                 bytes: 20_512,
                 stored_bytes: 4000,
                 sha256: String::new(),
-                position: from.branch.clone().map(|branch| cetcd_core::backup::Position { branch, index: data.index }),
+                position: from
+                    .branch
+                    .clone()
+                    .map(|branch| cetcd_core::recorded::backup::Position { branch, index: data.index }),
             };
             let whole = Stored { snapshot: snapshot.clone(), contents: Some(contents.clone()), at: Some(location) };
             state.host.stored.insert(key(snapshot), whole);

@@ -9,11 +9,9 @@ use std::{
 use async_trait::async_trait;
 use cetcd_core::{
     InstanceId,
-    instance::Internet,
-    internet::{PublicAddress, has_certificates},
-    member_ports::ObservedPorts,
-    migration::Goal,
-    observed::ObservedPublic,
+    desired::{instance::Internet, migration::Goal},
+    observed::{ObservedPublic, member_ports::ObservedPorts},
+    recorded::internet::{PublicAddress, has_certificates},
 };
 use cetcd_runtime::{EndpointSpec, EndpointView, Endpoints, Error, Placement, Traffic};
 use tokio::sync::broadcast;

@@ -11,15 +11,14 @@ use cetcd_cluster::{
 };
 use cetcd_core::{
     EtcdVersion, InstanceId,
-    divergence::{Position, UserCopy},
-    external::fingerprint::Reading,
-    member::MemberCertificates,
-    observed::Serving,
-    quorum::quorum,
-    slots::slots,
+    base::quorum::quorum,
+    effects::member::MemberCertificates,
+    observed::{Serving, divergence::UserCopy, tally::Position},
+    recorded::fingerprint::Reading,
 };
 use cetcd_etcd::testing::Database;
 use cetcd_fakes::no_response;
+use cetcd_rules::cluster::slots::slots;
 use futures::StreamExt;
 
 use crate::{

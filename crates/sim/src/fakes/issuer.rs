@@ -6,8 +6,8 @@ use cetcd_cluster::Target;
 use cetcd_controller::{Error, Facts, Issue, Names, Request, Result};
 use cetcd_core::{
     InstanceId,
-    certificates::Validity,
-    member::{KeyPair, MemberCertificates},
+    effects::member::{KeyPair, MemberCertificates},
+    security::certificates::Validity,
 };
 use jiff::{SignedDuration, Timestamp};
 

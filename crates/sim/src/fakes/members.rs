@@ -5,15 +5,15 @@ use std::{collections::BTreeSet, net::SocketAddr};
 use async_trait::async_trait;
 use cetcd_core::{
     EtcdVersion, InstanceId,
-    backup::{RestoreFindings, RestoreTest},
-    liveness::Tracker,
-    member::{LogPage, LogRange, MemberCertificates, MemberSpec, Start},
-    membership::founder_id,
-    observed::{DataSpace, MemberData, Peer, Process},
-    presence::{Doubt, Presence},
-    quarantine::QuarantineFolder,
-    quorum::quorum,
+    base::{
+        presence::{Doubt, Presence},
+        quorum::quorum,
+    },
+    effects::member::{LogPage, LogRange, MemberCertificates, MemberSpec, Start},
+    observed::{DataSpace, MemberData, Peer, Process, liveness::Tracker, quarantine::QuarantineFolder},
+    recorded::backup::{RestoreFindings, RestoreTest},
 };
+use cetcd_rules::cluster::membership::founder_id;
 use cetcd_runtime::{
     Error, Fingerprint, MemberView, Members, MembersView, NewData, Placement, PlainSnapshot, Software, Stop,
 };
@@ -167,7 +167,7 @@ impl Members for SimMembers {
             let cluster = state.host.clusters.get(instance).filter(|known| known.id == data.cluster);
             let peers = cluster.map(|cluster| cluster.peers.iter().map(peer).collect()).unwrap_or_default();
             let (cluster_id, member_id, index) = (data.cluster, data.id, data.index);
-            let log_end = Some(cetcd_core::recovery::LogEnd { term: 0, index });
+            let log_end = Some(cetcd_core::base::log_end::LogEnd { term: 0, index });
             Ok(MemberData { cluster_id, member_id, index, revision: index.cast_signed(), peers, log_end })
         };
         self.0.effect(format!("files in the data of {name}"), apply, |_| absent()).await
@@ -290,7 +290,7 @@ impl Members for SimMembers {
         self.0.effect(format!("forget {instance}"), apply, |_| refused(format!("forget {instance}"))).await
     }
 
-    async fn disks(&self) -> Result<Vec<cetcd_core::disk::Disk>, Error> {
+    async fn disks(&self) -> Result<Vec<cetcd_core::report::disk::Disk>, Error> {
         Ok(Vec::new())
     }
 

@@ -5,7 +5,7 @@ use std::{
     net::{Ipv4Addr, SocketAddr},
 };
 
-use cetcd_core::network::Networks;
+use cetcd_core::desired::network::Networks;
 use cetcd_runtime::{Error, Placement};
 
 use super::refused;

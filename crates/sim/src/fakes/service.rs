@@ -7,9 +7,11 @@ use cetcd_cluster::Target;
 use cetcd_controller::{World, backups::Backups};
 use cetcd_core::{
     Instance, InstanceId,
-    backup::{Finding, Snapshot, TroubleKind},
-    member::{LogPage, LogRange, MemberSpec},
-    release::{ProcessSite, Site},
+    effects::{
+        member::{LogPage, LogRange, MemberSpec},
+        release::{ProcessSite, Site},
+    },
+    recorded::backup::{Finding, Snapshot, TroubleKind},
 };
 use cetcd_fakes::{FakeCluster, FakeVersions, Responses, no_response};
 use cetcd_monitor::Monitor;
@@ -51,8 +53,8 @@ pub(crate) fn service(sim: &Sim, world: &World) -> (Service, BoxFuture<'static, 
         regions: vec![REGION.to_owned()],
         versions: Arc::new(FakeVersions::all_installed(&[&VERSIONS[..], &[crate::downgrade::NEXT_MINOR]].concat())),
         images: Vec::new(),
-        setup: cetcd_core::production::Setup::default(),
-        cluster_domain: cetcd_core::network::DEFAULT_CLUSTER_DOMAIN.to_owned(),
+        setup: cetcd_core::desired::production::Setup::default(),
+        cluster_domain: cetcd_core::desired::network::DEFAULT_CLUSTER_DOMAIN.to_owned(),
         clusters: cluster.clusters(),
         writer: cluster,
         logs: Arc::clone(&outside) as _,
@@ -64,7 +66,7 @@ pub(crate) fn service(sim: &Sim, world: &World) -> (Service, BoxFuture<'static, 
         past: None,
         polls: Arc::default(),
         key_access: Some(KeyAccess::Off),
-        defaults_at_start: cetcd_core::defaults::Defaults::default(),
+        defaults_at_start: cetcd_core::desired::defaults::Defaults::default(),
         clock: Arc::clone(&world.clock),
         audit: None,
         alertmanager: None,

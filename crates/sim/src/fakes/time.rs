@@ -1,6 +1,6 @@
 //! Time and randomness by seed.
 
-use cetcd_core::{Clock, Entropy, InstanceId, clock::Boot};
+use cetcd_core::{Clock, Entropy, InstanceId, base::clock::Boot};
 use jiff::Timestamp;
 
 use crate::{Sim, sim::State};

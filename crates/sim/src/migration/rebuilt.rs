@@ -1,7 +1,7 @@
 //! A source that comes back wiped or restored. It has the same IDs and addresses, and knows no hosted member.
 
 use cetcd_cluster::{ClusterMember, MemberStatus, Target};
-use cetcd_core::{InstanceId, migration::Stage, observed::Serving};
+use cetcd_core::{InstanceId, observed::Serving, recorded::migration::Stage};
 
 use super::{Counts, FIRST_SOURCE_ORDINAL, address, stage, stop_anywhere};
 use crate::{Change, Sim, fakes::VERSIONS, sim::State, upkeep::Scenario};
@@ -37,7 +37,7 @@ impl Sim {
             database_bytes: 0,
             database_bytes_in_use: 0,
             revision: revision.cast_signed(),
-            downgrade: cetcd_core::downgrade::Readiness::default(),
+            downgrade: cetcd_core::recorded::downgrade::Readiness::default(),
         };
         let status = MemberStatus {
             cluster_id,

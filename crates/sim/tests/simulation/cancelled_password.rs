@@ -1,6 +1,6 @@
 //! After a cancel, root may have a password that the desired state no longer names.
 
-use cetcd_core::instance::Security;
+use cetcd_core::desired::instance::Security;
 use cetcd_sim::{Change, Flaw, Schedule, Sim, Wanted};
 use futures::executor::block_on;
 

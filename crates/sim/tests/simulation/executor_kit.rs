@@ -7,7 +7,7 @@ use std::{
     sync::atomic::{AtomicUsize, Ordering},
 };
 
-use cetcd_core::{InstanceId, instance::Security};
+use cetcd_core::{InstanceId, desired::instance::Security};
 use cetcd_sim::{Change, Fate, Flaw, Schedule, Sim, Wanted, Weather};
 use futures::executor::block_on;
 use prometheus_client::{encoding::text::encode, registry::Registry};

@@ -1,6 +1,6 @@
 //! A new release that starts members otherwise restarts them a few instances at a time.
 
-use cetcd_core::{InstanceId, instance::Security};
+use cetcd_core::{InstanceId, desired::instance::Security};
 use cetcd_sim::{Flaw, Schedule, Sim, Wanted};
 use futures::executor::block_on;
 

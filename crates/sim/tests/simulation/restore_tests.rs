@@ -14,8 +14,8 @@ use cetcd_controller::{
 };
 use cetcd_core::{
     EtcdVersion, InstanceId,
-    backup::{Finding, RestoreFindings, RestoreTest, RestoreTestReport, Snapshot, SnapshotState},
-    instance::Security,
+    desired::instance::Security,
+    recorded::backup::{Finding, RestoreFindings, RestoreTest, RestoreTestReport, Snapshot, SnapshotState},
 };
 use cetcd_runtime::{Error, Software};
 use cetcd_sim::{Client, Flaw, Schedule, Sim, Wanted, Weather};

@@ -2,8 +2,8 @@
 
 use cetcd_core::{
     InstanceId, Status,
-    backup::Snapshot,
-    task::{Task, TaskKind, TaskState},
+    desired::task::{Task, TaskKind, TaskState},
+    recorded::backup::Snapshot,
 };
 use cetcd_sim::{Change, Schedule, Sim};
 use cetcd_store::{
@@ -169,7 +169,7 @@ fn refused_second_restore_keeps_the_instance_closed() {
         life.schedule.step();
     }
     let (state, why) = life.outcome();
-    assert_eq!((state, life.status().phase), (TaskState::Failed, cetcd_core::status::Phase::Abnormal));
+    assert_eq!((state, life.status().phase), (TaskState::Failed, cetcd_core::recorded::status::Phase::Abnormal));
     assert!(why.contains("so the instance stays down"), "{why}");
     assert_eq!(life.sim.violations(), [""; 0]);
 }

@@ -2,8 +2,8 @@
 
 use cetcd_core::{
     Instance, InstanceId, PrometheusId,
-    instance::{MonitorSettings, Security},
-    prometheus::{Prometheus, PrometheusPhase, PrometheusStatus, Scraped},
+    desired::instance::{MonitorSettings, Security},
+    recorded::prometheus::{Prometheus, PrometheusPhase, PrometheusStatus, Scraped},
 };
 use cetcd_sim::{Flaw, Schedule, Sim, Wanted};
 use cetcd_store::{

@@ -2,10 +2,13 @@
 
 use cetcd_core::{
     Instance, Status, Task,
-    backup::{Policy, Snapshot, StorageHealth},
-    event::Event,
-    prometheus::{Prometheus, PrometheusStatus},
-    usage::UsageRecord,
+    desired::policy::Policy,
+    recorded::{
+        backup::{Snapshot, StorageHealth},
+        prometheus::{Prometheus, PrometheusStatus},
+        usage::UsageRecord,
+    },
+    report::event::Event,
 };
 use serde::de::DeserializeOwned;
 

@@ -30,7 +30,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
-use cetcd_core::{Clock, clock::SystemClock};
+use cetcd_core::{Clock, base::clock::SystemClock};
 use tokio::sync::{mpsc, oneshot, watch};
 
 use self::draft::Draft;

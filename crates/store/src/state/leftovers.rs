@@ -3,7 +3,7 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
-use cetcd_core::{InstanceId, release::MARKER_FILE};
+use cetcd_core::{InstanceId, effects::release::MARKER_FILE};
 
 use super::{CREDENTIALS_FILE, KEY_FILE, STORE_FILE, exists, recover};
 use crate::sqlite::{mark, peek::Peek};

@@ -8,7 +8,7 @@ use std::{
     time::Duration,
 };
 
-use cetcd_core::epoch::Leadership;
+use cetcd_core::base::epoch::Leadership;
 use jiff::Timestamp;
 
 use super::Memory;

@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use cetcd_core::instance::Spec;
+use cetcd_core::desired::instance::Spec;
 use cetcd_core::{EtcdVersion, Instance, InstanceId, Status};
 use jiff::Timestamp;
 use tempfile::TempDir;
@@ -117,7 +117,7 @@ async fn released_members_are_no_sign_of_a_lost_store() {
     for folder in [used("1").await, tempfile::tempdir().unwrap()] {
         let instance = folder.path().join("runtime/members/etcd-abcd1234");
         fs::create_dir_all(instance.join("0/data/member")).unwrap();
-        fs::write(instance.join(cetcd_core::release::MARKER_FILE), "").unwrap();
+        fs::write(instance.join(cetcd_core::effects::release::MARKER_FILE), "").unwrap();
         let mark = folder.path().join("cetcd.db-mark");
         if mark.exists() {
             fs::remove_file(mark).unwrap();

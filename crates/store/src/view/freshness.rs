@@ -5,7 +5,7 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
-use cetcd_core::{Clock, InstanceId, clock::SystemClock};
+use cetcd_core::{Clock, InstanceId, base::clock::SystemClock};
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;

@@ -17,7 +17,7 @@ use std::{
 
 use anyhow::{Context, Result, anyhow, bail, ensure};
 use cetcd_backup::jobs::{self, Place};
-use cetcd_core::shell::quote;
+use cetcd_core::base::shell::quote;
 use cetcd_host::files::write_private;
 use cetcd_recovery::{
     fetch,

@@ -4,10 +4,12 @@ use std::collections::BTreeSet;
 
 use cetcd_core::{
     Backoff,
-    backup::{Snapshot, timeline::ArchiveSummary},
-    lineage::ancestry::Ancestry,
-    restorable::{Choice, Cluster, Restorable, Sources, State},
+    recorded::{
+        backup::{Snapshot, timeline::ArchiveSummary},
+        lineage::ancestry::Ancestry,
+    },
 };
+use cetcd_rules::backups::restorable::{Choice, Cluster, Restorable, Sources, State};
 use jiff::{SignedDuration, Timestamp};
 
 use super::{BackupController, Records};

@@ -1,14 +1,15 @@
-//! Makes room for a scheduled snapshot in a backup folder. [`cetcd_core::backup::space`] makes the decisions.
+//! Makes room for a scheduled snapshot in a backup folder. [`cetcd_rules::backups::space`] makes the decisions.
 
 use cetcd_core::{
-    backup::{
-        Policy, Snapshot,
-        space::{Attempt, Room, restore_bytes},
-    },
-    event::{Event, EventKind, Level},
+    desired::policy::Policy,
     observed::Observed,
-    reason::Fact,
+    recorded::backup::Snapshot,
+    report::{
+        event::{Event, EventKind, Level},
+        reason::Fact,
+    },
 };
+use cetcd_rules::backups::space::{Attempt, Room, restore_bytes};
 use cetcd_store::{
     Compare, Txn, defaults,
     records::{self, Record},

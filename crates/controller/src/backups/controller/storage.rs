@@ -4,9 +4,10 @@ use std::collections::BTreeSet;
 
 use cetcd_core::{
     Instance,
-    backup::{Snapshot, TroubleKind, retention},
-    event::{Event, EventKind, Level},
+    recorded::backup::{Snapshot, TroubleKind},
+    report::event::{Event, EventKind, Level},
 };
+use cetcd_rules::backups::retention;
 use cetcd_store::{Compare, Txn, records};
 use jiff::{SignedDuration, Timestamp};
 

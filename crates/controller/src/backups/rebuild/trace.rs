@@ -3,7 +3,7 @@
 use std::{collections::BTreeSet, ops::RangeInclusive};
 
 use cetcd_archive::{Entry, Mark, Point, Segment};
-use cetcd_core::backup::RevisionCheck;
+use cetcd_core::recorded::backup::RevisionCheck;
 use cetcd_wal::MembershipChange;
 
 /// Whose copy a replay builds. Copies differ only in doubtful transactions, which their receiver alone may have refused.

@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use cetcd_archive::{Base, Point};
 use cetcd_backup::{Progress, restore::require_room};
-use cetcd_core::backup::Moment;
+use cetcd_core::desired::instance::Moment;
 
 use super::{BackupError, Cause, Checks, Pass, Rebuild, Rebuilt, local_error, trace::View};
 

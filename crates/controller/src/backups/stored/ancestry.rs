@@ -1,6 +1,6 @@
 //! Reads and writes an instance's ancestry in backup storage.
 
-use cetcd_core::{InstanceId, lineage::ancestry::Ancestry};
+use cetcd_core::{InstanceId, recorded::lineage::ancestry::Ancestry};
 
 use super::{StoredBackups, places::Place, search::limited};
 use crate::backups::{BackupError, Cause};

@@ -11,7 +11,7 @@ use cetcd_backup::{
     About, BackupKey, Location, SnapshotId,
     store::{Credentials, GrantScope, ReadOnly, UploadGrant, UploadOptions},
 };
-use cetcd_core::{Instance, InstanceId, backup::Origin};
+use cetcd_core::{Instance, InstanceId, recorded::backup::Origin};
 
 use super::{OUTLINE, StoredBackups, of_etcd, places::Place};
 use crate::backups::{BackupError, Cause, Source, pace, rebuild::BUILD};

@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, path::PathBuf};
 use cetcd_backup::{About, BackupKey, ImportError, Received, Upload};
 use cetcd_core::{
     EtcdVersion,
-    backup::{Outline, Snapshot},
+    recorded::backup::{Outline, Snapshot},
 };
 use cetcd_store::{Op, imports::Import, records};
 

@@ -7,10 +7,7 @@ use std::{
 
 use cetcd_archive::record::{self, ArchiveRecord};
 use cetcd_backup::{DATA_DIR, Location, ObjectStore};
-use cetcd_core::{
-    Instance, InstanceId,
-    backup::{Policy, Snapshot},
-};
+use cetcd_core::{Instance, InstanceId, desired::policy::Policy, recorded::backup::Snapshot};
 use cetcd_recovery::Tenure;
 use cetcd_store::{
     Txn,

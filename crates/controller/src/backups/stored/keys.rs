@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use cetcd_backup::{BackupKey, ObjectStore, store::check_readable};
-use cetcd_core::{InstanceId, backup::Snapshot};
+use cetcd_core::{InstanceId, recorded::backup::Snapshot};
 use cetcd_store::{Compare, Txn, records, seal::Sealer};
 use futures::TryStreamExt;
 

@@ -7,8 +7,8 @@ use cetcd_backup::{About, Progress, SnapshotId, jobs::Place};
 use cetcd_cluster::KvHash;
 use cetcd_core::{
     Instance, InstanceId,
-    backup::{Contents, Moment, Origin, Position, RestoreTest, Snapshot},
-    instance::Restore,
+    desired::instance::{Moment, Restore},
+    recorded::backup::{Contents, Origin, Position, RestoreTest, Snapshot},
 };
 use cetcd_runtime::Software;
 

@@ -10,7 +10,7 @@ use cetcd_backup::{
     DATA_DIR, Location, ObjectStore, Repository,
     store::{self, Credentials, KnownFolder, UploadOptions},
 };
-use cetcd_core::backup::{Snapshot, StorageFailure};
+use cetcd_core::recorded::backup::{Snapshot, StorageFailure};
 use cetcd_recovery::tenure::STILL_RUNNING;
 use cetcd_store::{
     Compare, Txn,

@@ -12,10 +12,10 @@ use cetcd_archive::{Catalog, Unreadable, record};
 use cetcd_backup::{Progress, jobs::Place};
 use cetcd_core::{
     EtcdVersion, Instance, InstanceId, Status,
-    backup::{Moment, Origin, RestoreFindings, RestoreTest, Snapshot, buckets_in_use, timeline::ArchiveSummary},
-    external::reader_of,
-    restorable::{self, Choice, Cluster, Restorable, Sources, State},
+    desired::{external::reader_of, instance::Moment},
+    recorded::backup::{Origin, RestoreFindings, RestoreTest, Snapshot, buckets_in_use, timeline::ArchiveSummary},
 };
+use cetcd_rules::backups::restorable::{self, Choice, Cluster, Restorable, Sources, State};
 use cetcd_runtime::Software;
 use cetcd_store::{Txn, ownership, records};
 
@@ -114,7 +114,10 @@ impl StoredBackups {
             if let Some(stored) = stored {
                 (snapshot.location, snapshot.trouble) = (stored.location, stored.trouble);
             } else {
-                let missing = cetcd_core::backup::Finding::Unusable(cetcd_core::backup::TroubleKind::Missing, here);
+                let missing = cetcd_core::recorded::backup::Finding::Unusable(
+                    cetcd_core::recorded::backup::TroubleKind::Missing,
+                    here,
+                );
                 snapshot.note(missing, self.dependencies.clock.now());
             }
             // Retention may have removed one snapshot of each policy since the store was copied.

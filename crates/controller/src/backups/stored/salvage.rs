@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, path::Path};
 use cetcd_backup::{About, jobs::Place};
 use cetcd_core::{
     Instance, InstanceId,
-    backup::{Outline, Snapshot},
+    recorded::backup::{Outline, Snapshot},
 };
 use tokio::io::AsyncWriteExt;
 

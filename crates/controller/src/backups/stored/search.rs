@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, time::Duration};
 use cetcd_backup::{Inventory, Progress, SnapshotId};
 use cetcd_core::{
     InstanceId,
-    backup::{
+    recorded::backup::{
         Finding, Snapshot, TroubleKind,
         location::{Sighting, find, sample},
     },

@@ -3,7 +3,7 @@
 use std::{os::unix::fs::MetadataExt, path::Path, sync::atomic::Ordering, time::Duration};
 
 use cetcd_backup::{Location, restore};
-use cetcd_core::backup::space::{self, Folder};
+use cetcd_rules::backups::space::{self, Folder};
 
 use super::StoredBackups;
 

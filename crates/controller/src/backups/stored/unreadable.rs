@@ -3,7 +3,7 @@
 use cetcd_backup::Listing;
 use cetcd_core::{
     InstanceId,
-    backup::{Finding, Snapshot, TroubleKind},
+    recorded::backup::{Finding, Snapshot, TroubleKind},
 };
 use cetcd_store::records;
 

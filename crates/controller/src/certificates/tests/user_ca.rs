@@ -1,4 +1,4 @@
-use cetcd_core::grantor::Grantor;
+use cetcd_core::security::grantor::Grantor;
 use cetcd_store::user_ca::{SuppliedCa, UserCa};
 
 use super::{super::user_ca::CaChange, *};

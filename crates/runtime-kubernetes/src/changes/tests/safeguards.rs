@@ -1,9 +1,11 @@
 //! Objects that someone else deleted or recreated.
 
 use cetcd_core::{
-    hibernation::{Hibernation, Stage},
-    objects::RefusedSize,
-    operation::Pause,
+    desired::operation::Pause,
+    recorded::{
+        hibernation::{Hibernation, Stage},
+        objects::RefusedSize,
+    },
 };
 use k8s_openapi::api::core::v1::Namespace;
 

@@ -3,11 +3,13 @@
 use cetcd_api::structures::EtcdRecoveryOmission;
 use cetcd_core::{
     InstanceId,
-    condition::Condition,
-    instance::Restore,
-    next_step::NextStep,
-    owner::{OwnRestore, Owner, Restores},
+    desired::{
+        instance::Restore,
+        owner::{OwnRestore, Owner, Restores},
+    },
+    report::condition::Condition,
 };
+use cetcd_rules::diagnosis::next_step::NextStep;
 use jiff::Timestamp;
 use serde_json::json;
 

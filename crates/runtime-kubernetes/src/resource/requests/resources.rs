@@ -1,7 +1,7 @@
 //! Translates `spec.resources`.
 
 use cetcd_api::structures::{EtcdResources, InstanceConfig};
-use cetcd_core::instance::{Quantities, Resources};
+use cetcd_core::desired::instance::{Quantities, Resources};
 use serde_json::Value;
 
 use crate::resource::schema;

@@ -3,8 +3,10 @@
 use cetcd_api::Input;
 use cetcd_core::{
     InstanceId,
-    instance::{AutoCompaction, BackupSettings, CompactionMode, Resources, Spec},
-    network::Networks,
+    desired::{
+        instance::{AutoCompaction, BackupSettings, CompactionMode, Resources, Spec},
+        network::Networks,
+    },
 };
 use jiff::Timestamp;
 
@@ -125,7 +127,7 @@ fn nothing_is_requested_once_every_field_matches_or_is_absent() {
     (has.size, has.disk_size_gb, has.subnet_ids) = (3, 30, vec!["subnet-one".to_owned()]);
     has.resources = Some(Resources::whole(2, 4));
     has.auto_compaction = Some(AutoCompaction { mode: CompactionMode::Periodic, retention: "1h".to_owned() });
-    has.tuning = cetcd_core::tuning::Tuning {
+    has.tuning = cetcd_core::desired::tuning::Tuning {
         max_request_bytes: Some(2048),
         max_txn_ops: Some(500),
         snapshot_count: Some(5000),
@@ -136,9 +138,9 @@ fn nothing_is_requested_once_every_field_matches_or_is_absent() {
     };
     has.auth.enabled = Some(true);
     has.pod_settings = PodSettings::parse(r#"{"nodeSelector": {"disk": "ssd"}}"#).unwrap();
-    has.hibernate = Some(cetcd_core::hibernation::Hibernate { skip_backup: false });
+    has.hibernate = Some(cetcd_core::desired::instance::Hibernate { skip_backup: false });
     (policy.settings.interval_seconds, policy.settings.max_count) = (600, 3);
-    policy.tiers = cetcd_core::backup::Tiers { hourly: 1, daily: 7, weekly: 4 };
+    policy.tiers = cetcd_core::desired::policy::Tiers { hourly: 1, daily: 7, weekly: 4 };
     for spec in [every_field(), json!({})] {
         assert_eq!(actions(&requests(spec, &instance, Some(&policy), None)), []);
     }
@@ -253,7 +255,7 @@ fn compaction_is_turned_off_once() {
 #[test]
 fn disabled_compaction_ends_the_history_budget_and_auto_keeps_it() {
     let mut instance = instance();
-    instance.spec.meta.kept_history = cetcd_core::trim::budget::KeptHistory::Budget;
+    instance.spec.meta.kept_history = cetcd_core::desired::kept_history::KeptHistory::Budget;
     let count = |mode| {
         let spec = json!({ "compaction": { "mode": mode, "retention": "auto" } });
         requests(spec, &instance, None, None).len()
@@ -268,7 +270,8 @@ fn only_an_edit_of_its_own_field_withdraws_a_task() {
     current.cluster.resources = Some(Resources::whole(2, 999));
     let is_withdrawn = |spec, before: &Spec| withdraws(&resource("shop", spec).spec, before, &current);
     assert!(!is_withdrawn(json!({}), &before), "an API user started the task");
-    before.meta.owner = Some(cetcd_core::owner::Owner { fields: [Field::Resources].into(), ..Default::default() });
+    before.meta.owner =
+        Some(cetcd_core::desired::owner::Owner { fields: [Field::Resources].into(), ..Default::default() });
     assert!(is_withdrawn(json!({}), &before));
     assert!(is_withdrawn(json!({ "resources": { "cpu": 2, "memoryGiB": 4 } }), &before));
     assert!(!is_withdrawn(json!({ "resources": { "cpu": 2, "memoryGiB": 999 }, "size": 5 }), &before));

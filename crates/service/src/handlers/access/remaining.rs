@@ -7,7 +7,7 @@ use cetcd_api::{
     actions::{DescribeEtcdBackups, DescribeEtcdCertificates, ListAccessKeys},
     structures::{EtcdCertificate, RemainingAccess},
 };
-use cetcd_core::{Instance, InstanceId, grantor::Grantor};
+use cetcd_core::{Instance, InstanceId, security::grantor::Grantor};
 
 use crate::accounts::people::{Credential, Person};
 use crate::handlers::credentials::certificates::trusted;

@@ -2,7 +2,7 @@
 
 use cetcd_api::{Code, Error};
 use cetcd_archive::{RefusalCause, UploadRefusal};
-use cetcd_core::{Instance, backup::bucket_for_requests};
+use cetcd_core::{Instance, recorded::backup::bucket_for_requests};
 
 use crate::Service;
 

@@ -2,7 +2,10 @@
 
 use cetcd_api::{Code, Error, Language};
 use cetcd_archive::{is_watched, plan::MAX_BACKLOG};
-use cetcd_core::{Instance, InstanceId, backup::Moment, instance::Spec};
+use cetcd_core::{
+    Instance, InstanceId,
+    desired::instance::{Moment, Spec},
+};
 
 use crate::Service;
 

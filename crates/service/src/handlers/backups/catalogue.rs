@@ -12,10 +12,12 @@ use cetcd_api::{
 };
 use cetcd_core::{
     Instance, InstanceId,
-    backup::{Snapshot, SnapshotState, retention},
-    lineage::ancestry::Ancestry,
-    restorable::Choice,
+    recorded::{
+        backup::{Snapshot, SnapshotState},
+        lineage::ancestry::Ancestry,
+    },
 };
+use cetcd_rules::backups::{restorable::Choice, retention};
 use cetcd_store::{
     Compare, Txn,
     records::{self, Record},

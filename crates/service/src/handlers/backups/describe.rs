@@ -7,7 +7,8 @@ use cetcd_api::{
 };
 use cetcd_core::{
     Instance,
-    backup::{Origin, Policy, Snapshot},
+    desired::policy::Policy,
+    recorded::backup::{Origin, Snapshot},
 };
 use jiff::Timestamp;
 

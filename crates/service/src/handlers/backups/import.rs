@@ -16,11 +16,13 @@ use cetcd_api::{
 };
 use cetcd_core::{
     Clock, EtcdVersion, Instance, InstanceId,
-    backup::{Origin, Outline, Snapshot},
-    instance::{Restore, Spec},
-    network::Vpc,
-    suggestion::Suggestion,
-    task::TaskKind,
+    desired::{
+        instance::{Restore, Spec},
+        network::Vpc,
+        task::TaskKind,
+    },
+    recorded::backup::{Origin, Outline, Snapshot},
+    report::suggestion::Suggestion,
 };
 use cetcd_etcd::snapshot_file::{self, Limits, Summary};
 use cetcd_store::{Txn, imports::Import, records};

@@ -6,12 +6,14 @@ use std::time::Duration;
 use cetcd_api::{Code, Error, Language};
 use cetcd_core::{
     InstanceId,
-    backup::{DEFAULT_POLICY, Extras, Policy},
-    instance::{BackupSettings, Spec},
-    internet::has_certificates,
-    network::Vpc,
-    shell::quote,
-    task::TaskKind,
+    base::shell::quote,
+    desired::{
+        instance::{BackupSettings, Spec},
+        network::Vpc,
+        policy::{DEFAULT_POLICY, Policy},
+        task::TaskKind,
+    },
+    recorded::{backup::Extras, internet::has_certificates},
 };
 
 use crate::{

@@ -8,12 +8,12 @@ use cetcd_api::{Error, structures::EtcdPointInTime};
 use cetcd_archive::{Archive, Catalog, Mark, Point, Span, Timeline, is_watched, times::MARK_INTERVAL};
 use cetcd_core::{
     InstanceId,
-    backup::{Contents, Moment, Snapshot, timeline::Absence},
-    instance::Restore,
-    recovery::LogEnd,
-    restorable::Omission,
-    suggestion::Destination,
+    base::log_end::LogEnd,
+    desired::instance::{Moment, Restore},
+    recorded::backup::{Contents, Snapshot, timeline::Absence},
+    report::suggestion::Destination,
 };
+use cetcd_rules::backups::restorable::Omission;
 use jiff::{SignedDuration, Timestamp};
 
 use super::recovery::{ListedArchive, TIMEOUT};

@@ -13,9 +13,9 @@ use cetcd_api::{
 };
 use cetcd_core::{
     Instance, InstanceId,
-    backup::{Policy, retention},
-    instance::BackupSettings,
+    desired::{instance::BackupSettings, policy::Policy},
 };
+use cetcd_rules::backups::retention;
 use cetcd_store::{
     Compare, Op, Txn,
     records::{self, Record},

@@ -10,11 +10,18 @@ use cetcd_api::{
 use cetcd_archive::{Catalog, health::State as ArchiveState, record::ArchiveRecord};
 use cetcd_core::{
     InstanceId,
-    backup::{Snapshot, timeline::ArchiveSummary},
-    condition::ConditionKind,
-    lineage::ancestry::Ancestry,
-    restorable::{Choice, Cluster, Omission, Restorable, Sources, State},
-    suggestion::{Destination, RestoreStep, Suggestion},
+    recorded::{
+        backup::{Snapshot, timeline::ArchiveSummary},
+        lineage::ancestry::Ancestry,
+    },
+    report::{
+        condition::ConditionKind,
+        suggestion::{Destination, RestoreStep, Suggestion},
+    },
+};
+use cetcd_rules::{
+    backups::restorable::{Choice, Cluster, Omission, Restorable, Sources, State},
+    diagnosis::restore_step,
 };
 
 use super::catalogue::{Listed, supersedes};
@@ -259,7 +266,7 @@ impl Service {
             return Ok(latest);
         }
         let candidates = found.latest().or(found.newest.as_ref()).into_iter().chain(found.alternatives());
-        let step = |choice| self.with_records(id, |records| RestoreStep::of(choice, records)).keeping(into);
+        let step = |choice| self.with_records(id, |records| restore_step::of(choice, records)).keeping(into);
         Err(not_latest(id, found, candidates.map(step).collect()))
     }
 }

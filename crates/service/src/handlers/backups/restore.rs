@@ -9,15 +9,15 @@ use cetcd_api::{
 };
 use cetcd_core::{
     EtcdVersion, Instance, InstanceId,
-    backup::Contents,
-    condition::ConditionKind,
-    external::reader_of,
-    instance::{Auth, ClusterSpec, DEFAULT_SIZE, LARGEST_QUOTA, Meta, Requests, Restore, Spec},
-    internet::has_certificates,
-    plan::restore::would_back_up,
-    suggestion::Destination,
-    task::TaskKind,
+    desired::{
+        external::reader_of,
+        instance::{Auth, ClusterSpec, DEFAULT_SIZE, LARGEST_QUOTA, Meta, Requests, Restore, Spec},
+        task::TaskKind,
+    },
+    recorded::{backup::Contents, internet::has_certificates},
+    report::{condition::ConditionKind, suggestion::Destination},
 };
+use cetcd_rules::{diagnosis::restore_step, plan::restore::would_back_up};
 use cetcd_store::{passwords::RootPasswords, records};
 
 use self::requested::Requested;
@@ -128,7 +128,7 @@ impl Service {
     /// only the controller can tell whether they will return.
     fn require_quorum_for_backup(&self, id: &InstanceId) -> Result<(), Error> {
         let is_planned = self.view.status(id).is_some_and(|status| status.is_interrupted(ConditionKind::Quorum));
-        let needs_flag = self.with_records(id, Destination::of) == Destination::InPlace { skip_backup: true };
+        let needs_flag = self.with_records(id, restore_step::destination) == Destination::InPlace { skip_backup: true };
         if is_planned || !needs_flag {
             return Ok(());
         }
@@ -290,7 +290,7 @@ impl Service {
         let is_same_network = base.cluster.vpc_id == vpc_id;
         base.cluster.storage_class.take_if(|_| !is_same_network);
         if !is_same_network || !self.allows_pod_settings(&there.region, &vpc_id) {
-            base.cluster.pod_settings = cetcd_core::pods::PodSettings::default();
+            base.cluster.pod_settings = cetcd_core::desired::pods::PodSettings::default();
         }
         base.cluster.storage_class = pods::storage_class(target.storage_class.clone())?.or(base.cluster.storage_class);
         if let Some(settings) = &target.pod_settings {

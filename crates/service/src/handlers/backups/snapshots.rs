@@ -12,10 +12,11 @@ use cetcd_api::{
 };
 use cetcd_core::{
     InstanceId, Task,
-    backup::{Moment, Origin, Snapshot, SnapshotState, bucket_for_requests, retention},
-    suggestion::Suggestion,
-    task::TaskKind,
+    desired::{instance::Moment, task::TaskKind},
+    recorded::backup::{Origin, Snapshot, SnapshotState, bucket_for_requests},
+    report::suggestion::Suggestion,
 };
+use cetcd_rules::backups::retention;
 use cetcd_store::{
     Compare, Txn,
     records::{self, Record},

@@ -6,9 +6,11 @@ use async_trait::async_trait;
 use cetcd_api::{Code, Error};
 use cetcd_core::{
     Instance, InstanceId,
-    backup::{Finding, Snapshot, Trouble, TroubleKind, bucket_for_requests},
-    instance::Restore,
-    lineage::ancestry::Ancestry,
+    desired::instance::Restore,
+    recorded::{
+        backup::{Finding, Snapshot, Trouble, TroubleKind, bucket_for_requests},
+        lineage::ancestry::Ancestry,
+    },
 };
 
 use crate::{AnalysisRequest, AnalysisState, Service};

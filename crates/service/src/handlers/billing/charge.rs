@@ -7,7 +7,11 @@ use cetcd_api::{
         RenewEtcdInstanceRequest, RenewEtcdInstanceResponse,
     },
 };
-use cetcd_core::{Instance, lease::Lease, suggestion::Suggestion, task::TaskKind};
+use cetcd_core::{
+    Instance,
+    desired::{lease::Lease, task::TaskKind},
+    report::suggestion::Suggestion,
+};
 
 use crate::{Context, Handler, Service, steps::Suggests};
 

@@ -5,7 +5,7 @@ use cetcd_api::{
     actions::{DescribeEtcdUsage, DescribeEtcdUsageRequest, DescribeEtcdUsageResponse},
     structures::EtcdUsage,
 };
-use cetcd_core::usage::{Amounts, day};
+use cetcd_core::recorded::usage::{Amounts, day};
 use cetcd_store::usage::of_account;
 use jiff::{SignedDuration, ToSpan, civil::Date};
 

@@ -10,7 +10,12 @@ use cetcd_api::{
     },
     structures::{EtcdCertificate, EtcdCredential},
 };
-use cetcd_core::{Instance, InstanceId, expiry, grantor::Grantor, member::KeyPair, suggestion::Suggestion};
+use cetcd_core::{
+    Instance, InstanceId,
+    effects::member::KeyPair,
+    report::suggestion::Suggestion,
+    security::{expiry, grantor::Grantor},
+};
 use cetcd_pki::Authority;
 use cetcd_store::{
     Compare, Txn,

@@ -6,7 +6,10 @@ use cetcd_api::{
     Code, Error,
     actions::{RevokeEtcdCertificate, RevokeEtcdCertificateRequest, RevokeEtcdCertificateResponse},
 };
-use cetcd_core::{Instance, InstanceId, condition::ConditionKind, suggestion::Suggestion};
+use cetcd_core::{
+    Instance, InstanceId,
+    report::{condition::ConditionKind, suggestion::Suggestion},
+};
 use cetcd_pki::Authority;
 use cetcd_store::{
     Compare, Txn,

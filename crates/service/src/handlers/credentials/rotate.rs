@@ -4,7 +4,9 @@ use cetcd_api::{
     Code, Effect, Error,
     actions::{RotateEtcdCredentials, RotateEtcdCredentialsRequest, RotateEtcdCredentialsResponse},
 };
-use cetcd_core::{Instance, InstanceId, plan::overlap_end, status::Rotation, task::TaskKind};
+use cetcd_core::{
+    Instance, InstanceId, desired::task::TaskKind, recorded::status::Rotation, security::certificates::overlap_end,
+};
 use cetcd_store::{Compare, Op, records, user_ca};
 
 use super::user_ca::RequestedCa;

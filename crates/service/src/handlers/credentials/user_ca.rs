@@ -6,7 +6,7 @@ use cetcd_api::{
     Code, Effect, Error,
     structures::{EtcdCa, EtcdCaInput},
 };
-use cetcd_core::{Instance, certificates::Validity, member::KeyPair};
+use cetcd_core::{Instance, effects::member::KeyPair, security::certificates::Validity};
 use cetcd_pki::{CaChain, CaRefusal, CheckedCa, Renewal, first_forbidden_name, inspect};
 use cetcd_store::{
     records::InstanceCertificates,

@@ -1,4 +1,4 @@
-//! Records who wrote a revision through cetcd, and finds that person again. See `docs/design/audit.md#callers-in-history`.
+//! Records who wrote a revision through cetcd, and finds that person again. See `docs/design/history.md#callers-in-history`.
 
 use std::{
     collections::{BTreeMap, HashMap},

@@ -4,7 +4,9 @@ use std::time::Duration;
 
 use cetcd_api::{Code, Error};
 use cetcd_cluster::{Target, users::Part};
-use cetcd_core::{Instance, InstanceId, external::Attachment, status::MemberPhase, suggestion::Suggestion};
+use cetcd_core::{
+    Instance, InstanceId, desired::external::Attachment, recorded::status::MemberPhase, report::suggestion::Suggestion,
+};
 
 use crate::{Service, steps::Suggests};
 

@@ -15,7 +15,8 @@ use cetcd_cluster::{
     browse::KeyRange,
     users::{Access, Change, Part, Permission, Role, WantedUser},
 };
-use cetcd_core::{Instance, divergence::loses_passwords, suggestion::Suggestion};
+use cetcd_core::{Instance, report::suggestion::Suggestion};
+use cetcd_rules::cluster::divergence::loses_passwords;
 
 use super::clusters::{part, unconfirmed, unresponsive};
 use crate::{Context, Handler, Service, dry_run, steps::Suggests};

@@ -1,4 +1,4 @@
-//! What takes the space in a snapshot, and how two snapshots differ. See `docs/design/keyspace-analysis.md`.
+//! What takes the space in a snapshot, and how two snapshots differ. See `docs/design/history.md#keyspace-analysis`.
 
 use std::sync::Arc;
 
@@ -12,7 +12,7 @@ use cetcd_api::{
 };
 use cetcd_core::{
     InstanceId,
-    backup::{Snapshot, SnapshotState},
+    recorded::backup::{Snapshot, SnapshotState},
 };
 use cetcd_etcd::keyspace::{Change, DEFAULT_ROWS, Diff, Growth, Options, Report, Row, Table, Usage, unescape};
 

@@ -8,8 +8,8 @@ use cetcd_api::{
 use cetcd_cluster::MemberStatus;
 use cetcd_core::{
     Instance, Status,
-    reason::{Fact, LostVoter},
-    status::{MemberPhase, MemberRecord},
+    recorded::status::{MemberPhase, MemberRecord},
+    report::reason::{Fact, LostVoter},
 };
 use futures::future::join_all;
 

@@ -1,6 +1,6 @@
 //! Names the snapshot that has the revisions which the history budget compacted.
 
-use cetcd_core::{InstanceId, shell::quote};
+use cetcd_core::{InstanceId, base::shell::quote};
 
 use crate::Service;
 

@@ -1,4 +1,4 @@
-//! DescribeEtcdUndo and UndoEtcdKeys. See `docs/design/undo.md`.
+//! DescribeEtcdUndo and UndoEtcdKeys. See `docs/design/history.md#undo`.
 
 mod aim;
 mod commands;
@@ -25,7 +25,7 @@ use cetcd_api::{
     structures::{EtcdKeyUndo, EtcdUndoGroup, EtcdUndoSummary},
 };
 use cetcd_cluster::{Target, undo::Revisions};
-use cetcd_core::{Instance, InstanceId, backup::Snapshot};
+use cetcd_core::{Instance, InstanceId, recorded::backup::Snapshot};
 use cetcd_etcd::keyspace::escape;
 use cetcd_kube_storage::undo::{Goal, STOP_STAGE};
 use cetcd_undo::{Group, Page, Request, Selection, Skip, State, Step, Summary, room::Room};

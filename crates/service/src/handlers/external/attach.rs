@@ -11,10 +11,12 @@ use cetcd_api::{
 };
 use cetcd_core::{
     Instance, InstanceId,
-    backup::{Origin, Snapshot},
-    external::{Attachment, FIRST_SNAPSHOT, VPC_ID},
-    instance::{DEFAULT_SIZE, Hosting, Spec},
-    operation::OperationKind,
+    desired::{
+        external::{Attachment, FIRST_SNAPSHOT, VPC_ID},
+        instance::{DEFAULT_SIZE, Hosting, Spec},
+        operation::OperationKind,
+    },
+    recorded::backup::{Origin, Snapshot},
 };
 use cetcd_store::{Compare, Op, Txn, external, records, retry};
 

@@ -9,11 +9,13 @@ use cetcd_cluster::{
 };
 use cetcd_core::{
     EtcdVersion, InstanceId,
-    certificates::Validity,
-    external::{self, Attachment},
-    member::KeyPair,
-    network::Vpc,
+    desired::{
+        external::{self, Attachment},
+        network::Vpc,
+    },
+    effects::member::KeyPair,
     observed::Serving,
+    security::certificates::Validity,
 };
 use cetcd_pki::tls::{Part, Presents, anonymous_client};
 use cetcd_store::external::ExternalSecrets;
@@ -278,7 +280,7 @@ impl Trial<'_> {
 }
 
 fn forbidden(error: &ClusterError) -> Option<Error> {
-    use cetcd_core::external::network::Forbidden;
+    use cetcd_core::desired::external::network::Forbidden;
     let ClusterError::Forbidden { address, why } = error else { return None };
     let (english, chinese) = match why {
         Forbidden::NotAllowed => (

@@ -2,7 +2,7 @@
 
 use cetcd_api::structures::{EtcdMember, EtcdMemberState};
 use cetcd_cluster::{MemberStatus, external::ExternalCluster};
-use cetcd_core::{Instance, InstanceId, Status, external::ExternalMember};
+use cetcd_core::{Instance, InstanceId, Status, recorded::external::ExternalMember};
 use futures::future::join_all;
 
 use crate::{

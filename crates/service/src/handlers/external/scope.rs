@@ -3,9 +3,11 @@
 use cetcd_api::{Code, Error};
 use cetcd_core::{
     Instance,
-    external::LABEL,
-    instance::Spec,
-    operation::OperationKind::{CompactHistory, DefragmentMembers, DisarmCorrupt, DisarmNoSpace},
+    desired::{
+        external::LABEL,
+        instance::Spec,
+        operation::OperationKind::{CompactHistory, DefragmentMembers, DisarmCorrupt, DisarmNoSpace},
+    },
 };
 
 /// Refuses every change to the desired state of an external cluster, except for its own records and a requested operation.

@@ -3,10 +3,11 @@
 use cetcd_api::{Code, Error};
 use cetcd_core::{
     EtcdVersion, Instance,
-    migration::Goal,
-    suggestion::{Data, Destination, RestoreStep},
-    v2::{FIRST_TO_DISCARD, V2Data},
+    desired::migration::Goal,
+    recorded::v2::{FIRST_TO_DISCARD, V2Data},
+    report::suggestion::{Data, RestoreStep},
 };
+use cetcd_rules::diagnosis::restore_step;
 use futures::future::join_all;
 
 use crate::{Context, Service};
@@ -69,7 +70,8 @@ impl Service {
         } else if status.v2_data == Some(V2Data::Expiring) {
             // "Latest" would be an older snapshot if the new one failed.
             let data = Data::Snapshot("without-v2".to_owned());
-            let restore = RestoreStep { data, into: Destination::of(Some((&*instance, &*status))) }.command(id);
+            let restore =
+                RestoreStep { data, into: restore_step::destination(Some((&*instance, &*status))) }.command(id);
             (
                 format!(
                     "Some keys have a TTL, which would crash etcd 3.6. Try again a minute after they have expired. Or stop the clients, run `cetcd snapshot create {id} without-v2` and then `{restore}`, which drops the v2 data."

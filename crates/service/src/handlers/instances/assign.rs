@@ -6,10 +6,12 @@ use cetcd_api::{
 };
 use cetcd_core::{
     Instance,
-    network::preferred_region,
-    owner::{Owner, namespace_of},
-    pods::is_object_name,
-    task::TaskKind,
+    desired::{
+        network::preferred_region,
+        owner::{Owner, namespace_of},
+        pods::is_object_name,
+        task::TaskKind,
+    },
 };
 
 use crate::{Context, Handler, Service, accounts::ROOT_ACCOUNT};

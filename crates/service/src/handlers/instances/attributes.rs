@@ -7,7 +7,9 @@ use cetcd_api::{
         ModifyEtcdAttributeRequest, ModifyEtcdAttributeResponse,
     },
 };
-use cetcd_core::{Instance, InstanceId, internet::is_guarded, suggestion::Suggestion, task::TaskKind};
+use cetcd_core::{
+    Instance, InstanceId, desired::task::TaskKind, recorded::internet::is_guarded, report::suggestion::Suggestion,
+};
 use cetcd_store::{Compare, records};
 
 use super::{internet::needs_auth, parameters};

@@ -8,11 +8,13 @@ use cetcd_api::{
 };
 use cetcd_core::{
     Instance,
-    instance::{Quantities, Resources},
-    lease,
-    prometheus::wanted_by,
-    reason::Fact,
-    task::TaskKind,
+    desired::{
+        instance::{Quantities, Resources},
+        lease,
+        task::TaskKind,
+    },
+    recorded::prometheus::wanted_by,
+    report::reason::Fact,
 };
 
 use super::parameters;

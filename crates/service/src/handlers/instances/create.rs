@@ -6,11 +6,13 @@ use cetcd_api::{
 };
 use cetcd_core::{
     EtcdVersion, Instance, InstanceId, Task,
-    defaults::Defaults,
-    instance::{ClusterSpec, DEFAULT_DISK_SIZE_GB, Hosting, Meta, Requests, Spec},
-    network::{Networks, Vpc},
-    options::EtcdOptions,
-    task::TaskKind,
+    desired::{
+        defaults::Defaults,
+        instance::{ClusterSpec, DEFAULT_DISK_SIZE_GB, Hosting, Meta, Requests, Spec},
+        network::{Networks, Vpc},
+        options::EtcdOptions,
+        task::TaskKind,
+    },
 };
 use cetcd_store::{Compare, Op, Store, Txn, passwords::RootPasswords, records, retry, user_ca};
 use zeroize::Zeroizing;

@@ -6,8 +6,10 @@ use cetcd_api::{
 };
 use cetcd_core::{
     Instance,
-    backup::Snapshot,
-    lineage::{Branch, ancestry::Decision},
+    recorded::{
+        backup::Snapshot,
+        lineage::{Branch, ancestry::Decision},
+    },
 };
 use cetcd_store::{Compare, Txn, ancestry, migrate, records};
 

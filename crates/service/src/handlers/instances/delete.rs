@@ -6,10 +6,11 @@ use cetcd_api::{
 };
 use cetcd_core::{
     Instance, Task,
-    migration::Migration,
-    reason::Fact,
-    suggestion::Suggestion,
-    task::{TaskKind, TaskState},
+    desired::{
+        migration::Migration,
+        task::{TaskKind, TaskState},
+    },
+    report::{reason::Fact, suggestion::Suggestion},
 };
 use cetcd_store::{
     Compare, Store, Txn,

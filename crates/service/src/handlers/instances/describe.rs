@@ -9,10 +9,10 @@ use cetcd_api::{
 };
 use cetcd_core::{
     Instance, InstanceId, Status,
-    progress::phase,
-    status::{MemberPhase, MemberRecord, Phase},
-    task::TaskKind,
+    desired::task::TaskKind,
+    recorded::status::{MemberPhase, MemberRecord, Phase},
 };
+use cetcd_rules::changes::progress::phase;
 use jiff::Timestamp;
 
 use crate::{

@@ -6,8 +6,8 @@ use cetcd_api::{
 };
 use cetcd_core::{
     EtcdVersion, Instance,
-    downgrade::{self, Refusal},
-    task::TaskKind,
+    desired::task::TaskKind,
+    recorded::downgrade::{self, Refusal},
 };
 
 use super::parameters;

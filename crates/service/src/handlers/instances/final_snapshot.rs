@@ -8,7 +8,7 @@ use cetcd_api::{
 };
 use cetcd_core::{
     Instance,
-    backup::{Snapshot, SnapshotState},
+    recorded::backup::{Snapshot, SnapshotState},
 };
 use jiff::SignedDuration;
 

@@ -11,14 +11,12 @@ use cetcd_api::{
 };
 use cetcd_core::{
     Instance,
-    backup::Snapshot,
-    expiry::user_ca_not_valid,
-    hibernation::{Hibernate, is_hibernated},
-    progress::phase,
-    reason::Reason,
-    status::Phase,
-    task::TaskKind,
+    desired::{instance::Hibernate, task::TaskKind},
+    recorded::{backup::Snapshot, hibernation::is_hibernated, status::Phase},
+    report::reason::Reason,
+    security::expiry::user_ca_not_valid,
 };
+use cetcd_rules::changes::progress::phase;
 
 use crate::{
     Context, Handler, Service,

@@ -12,12 +12,12 @@ use cetcd_api::{
 };
 use cetcd_core::{
     Instance, InstanceId,
-    condition::ConditionKind,
-    instance::{Internet, Security},
-    internet::{has_certificates, is_guarded, network},
-    reason::Fact,
-    suggestion::Suggestion,
-    task::TaskKind,
+    desired::{
+        instance::{Internet, Security},
+        task::TaskKind,
+    },
+    recorded::internet::{has_certificates, is_guarded, network},
+    report::{condition::ConditionKind, reason::Fact, suggestion::Suggestion},
 };
 use ipnet::IpNet;
 use tokio::sync::OwnedMutexGuard;

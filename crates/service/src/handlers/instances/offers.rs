@@ -10,7 +10,7 @@ use cetcd_api::{
     },
     structures::{EtcdSubnet, RegionInstance, VersionInstance},
 };
-use cetcd_core::{EtcdVersion, network::Networks};
+use cetcd_core::{EtcdVersion, desired::network::Networks};
 use serde_json::json;
 
 use crate::{Context, Handler, KeyAccess, Service};

@@ -13,9 +13,11 @@ use cetcd_api::{
 };
 use cetcd_core::{
     Instance, InstanceId,
-    member::LogRange,
-    operation::{Operation, OperationKind, Pause},
-    task::TaskKind,
+    desired::{
+        operation::{Operation, OperationKind, Pause},
+        task::TaskKind,
+    },
+    effects::member::LogRange,
 };
 use cetcd_store::{Compare, Store, records};
 use jiff::Timestamp;

@@ -3,8 +3,10 @@
 use cetcd_api::{Code, Error, structures::EtcdOption};
 use cetcd_core::{
     Instance,
-    instance::Spec,
-    options::{EtcdOptions, Refusal},
+    desired::{
+        instance::Spec,
+        options::{EtcdOptions, Refusal},
+    },
 };
 
 use crate::Service;

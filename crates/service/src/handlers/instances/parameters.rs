@@ -9,9 +9,11 @@ use cetcd_api::{
 };
 use cetcd_core::{
     EtcdVersion,
-    instance::{AutoCompaction, BackupSettings, Charge, CompactionMode, Security},
-    network::{Networks, Vpc},
-    trim::budget::{AUTO, KeptHistory},
+    desired::{
+        instance::{AutoCompaction, BackupSettings, Charge, CompactionMode, Security},
+        kept_history::{AUTO, KeptHistory},
+        network::{Networks, Vpc},
+    },
 };
 use cetcd_etcd::catalogue::never_offered;
 use zeroize::Zeroizing;
@@ -195,7 +197,7 @@ pub(crate) fn seconds(retention: &str) -> Option<u64> {
 /// Refuses a `CosBucketName` that no storage accepts. `parameter` is the path of the settings in the request.
 pub(crate) fn check_bucket(settings: Option<&EtcdBackupSettings>, parameter: &str) -> Result<(), Error> {
     let name = settings.and_then(|settings| settings.cos_bucket_name.as_deref());
-    let Some(name) = name.filter(|name| !name.is_empty() && !cetcd_core::backup::is_bucket_name(name)) else {
+    let Some(name) = name.filter(|name| !name.is_empty() && !cetcd_core::recorded::backup::is_bucket_name(name)) else {
         return Ok(());
     };
     Err(Error::new(

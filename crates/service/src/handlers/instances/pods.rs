@@ -3,8 +3,10 @@
 use cetcd_api::{Code, Error};
 use cetcd_core::{
     Instance,
-    instance::Spec,
-    pods::{PodSettings, is_object_name},
+    desired::{
+        instance::Spec,
+        pods::{PodSettings, is_object_name},
+    },
 };
 
 use crate::Service;

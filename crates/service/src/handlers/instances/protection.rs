@@ -9,7 +9,7 @@ use cetcd_api::{
     },
 };
 
-use cetcd_core::task::TaskKind;
+use cetcd_core::desired::task::TaskKind;
 
 use crate::{Context, Handler, Service};
 

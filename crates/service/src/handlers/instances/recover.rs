@@ -12,14 +12,18 @@ use cetcd_api::{
 };
 use cetcd_core::{
     Instance, Status, Task,
-    condition::ConditionKind,
-    next_step::awaits_password,
-    reason::{Fact, Reason},
-    recovery::{QuorumState, Survivor},
-    restorable::Choice,
-    salvage::instead_of_recovery,
-    suggestion::{RestoreStep, Suggestion},
-    task::TaskKind,
+    desired::task::TaskKind,
+    recorded::recovery::{QuorumState, Survivor},
+    report::{
+        condition::ConditionKind,
+        reason::{Fact, Reason},
+        suggestion::Suggestion,
+    },
+};
+use cetcd_rules::{
+    backups::restorable::Choice,
+    cluster::salvage::instead_of_recovery,
+    diagnosis::{next_step::awaits_password, restore_step},
 };
 use cetcd_store::{Compare, records};
 
@@ -131,7 +135,7 @@ impl Service {
         let snapshot = self.view.snapshots_of(&instance.id).into_iter().find(|one| one.name == *name)?;
         let is_same_history = status?.is_on(snapshot.branch());
         let ([en, zh], command) =
-            (newest.text(), RestoreStep::of(&newest, Some((instance, status?))).command(&instance.id));
+            (newest.text(), restore_step::of(&newest, Some((instance, status?))).command(&instance.id));
         (is_same_history && *revision > survivor.revision).then(|| {
             context.language.of([
                 format!(". A backup may have newer data: {en}. To restore that instead, run `{command}`"),

@@ -1,5 +1,5 @@
 //! ReleaseEtcdInstance. The first call returns the files and stores nothing, so an abandoned release needs no cleanup. The
-//! second call confirms those files and records the request. See `docs/design/release.md`.
+//! second call confirms those files and records the request. See `docs/design/reconciler.md#releasing-an-instance`.
 
 mod files;
 mod pods;
@@ -15,15 +15,15 @@ use cetcd_api::{
 };
 use cetcd_core::{
     Instance, InstanceId, Status, Task,
-    internet::shared_urls,
-    member::{MemberSpec, Start},
-    progress::phase,
-    reason::Fact,
-    release::Site,
-    status::Phase,
-    suggestion::Suggestion,
-    task::TaskKind,
+    desired::task::TaskKind,
+    effects::{
+        member::{MemberSpec, Start},
+        release::Site,
+    },
+    recorded::{internet::shared_urls, status::Phase},
+    report::{reason::Fact, suggestion::Suggestion},
 };
+use cetcd_rules::changes::progress::phase;
 use cetcd_store::{
     Compare, Txn,
     records::{self, InstanceCertificates},

@@ -9,12 +9,12 @@ use cetcd_api::{
 };
 use cetcd_core::{
     EtcdVersion, Instance,
-    progress::phase,
-    status::Phase,
-    suggestion::Suggestion,
-    task::TaskKind,
-    upgrade::{self, Refusal},
+    base::upgrade::{self, Refusal},
+    desired::task::TaskKind,
+    recorded::status::Phase,
+    report::suggestion::Suggestion,
 };
+use cetcd_rules::changes::progress::phase;
 
 use super::parameters;
 use crate::{Context, Handler, Service, steps::Suggests};
@@ -96,7 +96,7 @@ impl Service {
 
 fn refused(refusal: Refusal, Instance { id, .. }: &Instance, from: &EtcdVersion, to: &EtcdVersion) -> Error {
     let (en, zh) = match refusal {
-        Refusal::Older if cetcd_core::downgrade::check(from, to).is_ok() => {
+        Refusal::Older if cetcd_core::recorded::downgrade::check(from, to).is_ok() => {
             return Error::new(
             Code::OperationDenied,
             format!(

@@ -1,7 +1,11 @@
 //! What is offered depends on what runs an instance.
 
 use cetcd_api::{Code, Error};
-use cetcd_core::{EtcdVersion, PrometheusId, instance::Spec, network::RuntimeKind, suggestion::Suggestion};
+use cetcd_core::{
+    EtcdVersion, PrometheusId,
+    desired::{instance::Spec, network::RuntimeKind},
+    report::suggestion::Suggestion,
+};
 
 use super::{options, parameters};
 use crate::{Service, steps::Suggests};

@@ -13,11 +13,13 @@ use cetcd_api::{
 };
 use cetcd_core::{
     Instance,
-    instance::{CompactionMode, Spec},
-    options::EtcdOptions,
-    task::TaskKind,
-    tuning::Tuning,
-    window::OwnWindow,
+    base::window::OwnWindow,
+    desired::{
+        instance::{CompactionMode, Spec},
+        options::EtcdOptions,
+        task::TaskKind,
+        tuning::Tuning,
+    },
 };
 
 use super::{options, parameters, pods};

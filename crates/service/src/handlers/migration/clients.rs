@@ -3,10 +3,7 @@
 use std::time::Duration;
 
 use cetcd_cluster::external_metrics;
-use cetcd_core::{
-    Instance,
-    migration::{Migration, SourceMember},
-};
+use cetcd_core::{Instance, desired::migration::Migration, recorded::migration::SourceMember};
 use futures::future::join_all;
 
 use crate::Service;

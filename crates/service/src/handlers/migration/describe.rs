@@ -7,10 +7,12 @@ use cetcd_api::{
 };
 use cetcd_core::{
     Instance, Status,
-    condition::ConditionKind,
-    migration::{Goal, MigrationStatus, SourceMember, Stage},
-    status::{MemberPhase, MemberRecord},
-    suggestion::RestoreStep,
+    desired::migration::Goal,
+    recorded::{
+        migration::{MigrationStatus, SourceMember, Stage},
+        status::{MemberPhase, MemberRecord},
+    },
+    report::{condition::ConditionKind, suggestion::RestoreStep},
 };
 
 use crate::{Context, Handler, Service, handlers::lookup::endpoint};

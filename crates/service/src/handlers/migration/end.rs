@@ -9,10 +9,12 @@ use cetcd_api::{
 };
 use cetcd_core::{
     Instance, InstanceId, Status,
-    migration::{Goal, MigrationStatus, Stage},
-    reason::{Fact, Reason},
-    suggestion::Suggestion,
-    task::TaskKind,
+    desired::{migration::Goal, task::TaskKind},
+    recorded::migration::{MigrationStatus, Stage},
+    report::{
+        reason::{Fact, Reason},
+        suggestion::Suggestion,
+    },
 };
 
 use super::denied;

@@ -3,7 +3,7 @@
 use std::net::IpAddr;
 
 use cetcd_api::{Error, structures::EtcdPeerCredentials};
-use cetcd_core::{EtcdVersion, InstanceId, member::KeyPair};
+use cetcd_core::{EtcdVersion, InstanceId, effects::member::KeyPair};
 use cetcd_pki::{Authority, CaRefusal, CheckedCa, LeafRequest, inspect, tls::Presents};
 use cetcd_store::migration::{PeerCredentials, PeerIdentity};
 use jiff::{SignedDuration, Timestamp};

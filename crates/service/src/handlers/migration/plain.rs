@@ -25,7 +25,7 @@ pub(super) fn requested_networks(request: &StartEtcdMigrationRequest) -> Result<
         ));
     }
     let read = |text: &String| {
-        let network = cetcd_core::internet::network(text).filter(|network| network.prefix_len() >= 8);
+        let network = cetcd_core::recorded::internet::network(text).filter(|network| network.prefix_len() >= 8);
         network.ok_or_else(|| {
             Error::wrong_value(text, "PeerAllowedCidrs").expected(
                 "an IP address, or a CIDR network no larger than /8 with no host bits set",

@@ -8,7 +8,11 @@ use cetcd_cluster::{
     external::{Credentials, ExternalCluster},
     external_metrics, quota,
 };
-use cetcd_core::{EtcdVersion, Instance, external::Attachment, instance::Spec, member::KeyPair, migration::Options};
+use cetcd_core::{
+    EtcdVersion, Instance,
+    desired::{external::Attachment, instance::Spec, migration::options::Options},
+    effects::member::KeyPair,
+};
 use futures::future::join_all;
 use jiff::Timestamp;
 
@@ -280,15 +284,15 @@ impl Source {
             return Ok(());
         }
         let gb = needed.saturating_mul(2).div_ceil(1_000_000_000);
-        let (english, chinese) = if needed <= cetcd_core::instance::LARGEST_QUOTA {
+        let (english, chinese) = if needed <= cetcd_core::desired::instance::LARGEST_QUOTA {
             (format!("Use a `DiskSize` of at least {gb}."), format!("请将 `DiskSize` 设为至少 {gb}。"))
-        } else if needed <= cetcd_core::options::MOST_QUOTA {
+        } else if needed <= cetcd_core::desired::options::MOST_QUOTA {
             (
                 format!("Add `--option quota-backend-bytes={needed}`, and use a `DiskSize` of at least {gb}."),
                 format!("请加上 `--option quota-backend-bytes={needed}`，并将 `DiskSize` 设为至少 {gb}。"),
             )
         } else {
-            let most = cetcd_core::options::MOST_QUOTA;
+            let most = cetcd_core::desired::options::MOST_QUOTA;
             (
                 format!("Lower the source's `--quota-backend-bytes` to {most} or less."),
                 format!("请将源集群的 `--quota-backend-bytes` 降至不超过 {most}。"),

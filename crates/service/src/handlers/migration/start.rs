@@ -9,12 +9,14 @@ use cetcd_api::{
 use cetcd_cluster::ClientUrl;
 use cetcd_core::{
     EtcdVersion, Instance, InstanceId, Task,
-    external::network::Allowed,
-    instance::{ClusterSpec, DEFAULT_DISK_SIZE_GB, DEFAULT_SIZE, Spec},
-    migration::{Goal, Migration, Options},
-    options::{EtcdOptions, QUOTA},
-    task::TaskKind,
-    tuning::Tuning,
+    desired::{
+        external::network::Allowed,
+        instance::{ClusterSpec, DEFAULT_DISK_SIZE_GB, DEFAULT_SIZE, Spec},
+        migration::{Goal, Migration, options::Options},
+        options::{EtcdOptions, QUOTA},
+        task::TaskKind,
+        tuning::Tuning,
+    },
 };
 use cetcd_store::{Compare, migration, records, user_ca};
 

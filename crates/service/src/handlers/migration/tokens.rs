@@ -1,9 +1,9 @@
-//! Gives the hosted members the source's kind of token. See `docs/design/migration.md#tokens`.
+//! Gives the hosted members the source's kind of token. See `docs/design/external-clusters.md#tokens`.
 
 use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
 use cetcd_api::Error;
 use cetcd_cluster::Tokens;
-use cetcd_core::member::JwtKey;
+use cetcd_core::effects::member::JwtKey;
 use jiff::Timestamp;
 use serde_json::Value;
 

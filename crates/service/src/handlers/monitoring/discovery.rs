@@ -5,7 +5,7 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use cetcd_core::{
     InstanceId, PrometheusId,
-    prometheus::{is_read_by_proxy, wanted_by},
+    recorded::prometheus::{is_read_by_proxy, wanted_by},
 };
 use cetcd_store::{Store, metrics_proxy, records, seal::Sealer, view::View};
 use serde_json::{Value, json};
@@ -51,7 +51,7 @@ impl StoredTargets {
         }
         // Where the Prometheus is one of ours, it is the owner's.
         let record = self.view.prometheus().into_iter().find(|record| record.id == *id);
-        let is_owners = |record: &cetcd_core::prometheus::Prometheus| {
+        let is_owners = |record: &cetcd_core::recorded::prometheus::Prometheus| {
             (&record.account, &record.region) == (&instance.account, &instance.region)
         };
         if record.is_some_and(|record| !is_owners(&record)) {
@@ -66,14 +66,14 @@ impl StoredTargets {
         } else {
             None
         };
-        let group = |member: &cetcd_core::status::MemberRecord| {
+        let group = |member: &cetcd_core::recorded::status::MemberRecord| {
             let mut labels = json!({ "instance": instance.id, "member": instance.id.member_name(member.ordinal) });
             if proxy.is_some() {
                 labels["__metrics_path__"] = json!(format!("/{}/{}/metrics", instance.id, member.ordinal));
             }
             let mut direct = member.client;
             if instance.spec.hosting.kubernetes().is_some() {
-                direct.set_port(cetcd_core::member::METRICS_PORT);
+                direct.set_port(cetcd_core::effects::member::METRICS_PORT);
             }
             json!({ "targets": [proxy.unwrap_or(direct).to_string()], "labels": labels })
         };

@@ -17,8 +17,8 @@ use cetcd_api::{
 };
 use cetcd_core::{
     Event, InstanceId, Task,
-    event::{EventKind, Level},
-    task::TaskState,
+    desired::task::TaskState,
+    report::event::{EventKind, Level},
 };
 use cetcd_store::events;
 use jiff::{RoundMode, TimestampRound, Unit};

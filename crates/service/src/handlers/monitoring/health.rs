@@ -12,13 +12,20 @@ use cetcd_api::{
 };
 use cetcd_core::{
     Instance,
-    activity::Activity,
-    condition::{self, Condition, ConditionKind, Severity},
-    next_step::{NextStep, Outlook, Situation},
+    recorded::recovery::QuorumLoss,
+    report::{
+        activity::Activity,
+        condition::{self, Condition, ConditionKind, Severity},
+        suggestion::Suggestion,
+    },
+};
+use cetcd_rules::{
+    backups::restorable::{Choice, State, is_salvaged},
+    diagnosis::{
+        next_step::{NextStep, Outlook, Situation},
+        restore_step,
+    },
     plan::Rule,
-    recovery::QuorumLoss,
-    restorable::{Choice, State},
-    suggestion::{RestoreStep, Suggestion},
 };
 use jiff::{SignedDuration, Timestamp};
 
@@ -145,13 +152,13 @@ impl Service {
         });
         // The records may not know an archive yet, so an archived instance is never given up on their word.
         let is_archived = instance.spec.meta.archive_days.is_some() && status.cluster_id.is_some();
-        let newest = RestoreStep::newest(&found, Some((instance, &status)));
+        let newest = restore_step::newest(&found, Some((instance, &status)));
         let is_before_fall = found.state != State::Serving && !found.is_after_fall;
         let outlook = Outlook {
             has_archive: is_archived || !found.ranges.is_empty(),
             newest: newest.as_ref(),
             before_fall: found.newest.as_ref().filter(|_| is_before_fall).map(Choice::revision),
-            is_salvaged: status.salvage().is_some_and(|salvage| salvage.is_latest(&found)),
+            is_salvaged: status.salvage().is_some_and(|salvage| is_salvaged(salvage, &found)),
         };
         let snapshots = &in_place.collect::<Vec<_>>();
         Situation { instance, status: &status, task: task.as_deref(), snapshots, outlook, now }.next_step()

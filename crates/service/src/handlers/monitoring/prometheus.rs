@@ -13,9 +13,8 @@ use cetcd_api::{
 };
 use cetcd_core::{
     Instance, PrometheusId,
-    prometheus::{Prometheus, PrometheusPhase, PrometheusStatus},
-    reason::Fact,
-    suggestion::Suggestion,
+    recorded::prometheus::{Prometheus, PrometheusPhase, PrometheusStatus},
+    report::{reason::Fact, suggestion::Suggestion},
 };
 use cetcd_store::{
     Compare, Txn,

@@ -3,10 +3,12 @@
 use cetcd_api::{Code, Effect, Error, structures::EtcdMonitorSettings};
 use cetcd_core::{
     PrometheusId,
-    instance::MonitorSettings,
-    network::{RuntimeKind, Vpc},
-    prometheus::Prometheus,
-    suggestion::Suggestion,
+    desired::{
+        instance::MonitorSettings,
+        network::{RuntimeKind, Vpc},
+    },
+    recorded::prometheus::Prometheus,
+    report::suggestion::Suggestion,
 };
 use cetcd_store::{
     Compare, Op, Txn,

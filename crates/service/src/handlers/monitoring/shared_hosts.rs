@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use cetcd_api::{Language, structures::EtcdSharedHost};
-use cetcd_core::{Instance, Status, quorum::tolerance};
+use cetcd_core::{Instance, Status, base::quorum::tolerance};
 
 /// Lists the hosts that run more than one member. A pod whose node is not known yet is left out.
 pub(super) fn shared_hosts(instance: &Instance, status: &Status, language: Language) -> Vec<EtcdSharedHost> {

@@ -10,7 +10,7 @@ use cetcd_api::{
     },
     structures::EtcdSilence,
 };
-use cetcd_core::condition::ConditionKind;
+use cetcd_core::report::condition::ConditionKind;
 use jiff::SignedDuration;
 
 use crate::{

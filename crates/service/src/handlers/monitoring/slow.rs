@@ -14,7 +14,7 @@ use cetcd_api::{
     actions::{DescribeEtcdSlowRequests, DescribeEtcdSlowRequestsRequest, DescribeEtcdSlowRequestsResponse},
     structures::{EtcdSlowClient, EtcdSlowGroup},
 };
-use cetcd_core::{Instance, member::LogRange};
+use cetcd_core::{Instance, effects::member::LogRange};
 use cetcd_endpoint::clients::{Link, Part, Report};
 use cetcd_etcd::keyspace::{Options, escape, group};
 use futures::future::{join, join_all};

@@ -2,12 +2,14 @@
 
 use cetcd_core::{
     EtcdVersion, Instance,
-    condition::{self, Condition, ConditionKind},
-    progress::phase,
-    reason::Fact,
-    status::Phase,
-    upgrade,
+    base::upgrade,
+    recorded::status::Phase,
+    report::{
+        condition::{self, Condition, ConditionKind},
+        reason::Fact,
+    },
 };
+use cetcd_rules::changes::progress::phase;
 
 use crate::{Context, Service};
 

@@ -6,11 +6,10 @@ use cetcd_api::{
 };
 use cetcd_core::{
     Instance, Status, Task,
-    cancel::{Refused, spec_without},
-    reason::Fact,
-    suggestion::Suggestion,
-    task::TaskKind,
+    desired::task::TaskKind,
+    report::{reason::Fact, suggestion::Suggestion},
 };
+use cetcd_rules::changes::cancel::{Refused, spec_without};
 use cetcd_store::{
     Compare, Txn,
     records::{self, Record},

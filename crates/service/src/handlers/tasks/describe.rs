@@ -12,7 +12,7 @@ use cetcd_api::{
 };
 use cetcd_core::{
     Task,
-    task::{TaskKind, TaskState},
+    desired::task::{TaskKind, TaskState},
 };
 
 use super::progress;

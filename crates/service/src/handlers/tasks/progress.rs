@@ -10,8 +10,8 @@ use cetcd_api::{
 };
 use cetcd_core::{
     Task,
-    suggestion::Suggestion,
-    task::{Step, StepState, TaskKind},
+    desired::task::{Step, StepState, TaskKind},
+    report::suggestion::Suggestion,
 };
 
 use crate::{Context, Handler, Service, handlers::lookup::time, steps::Suggests};

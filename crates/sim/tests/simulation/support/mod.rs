@@ -1,6 +1,6 @@
 //! An instance to begin with, and what follows it until something is so.
 
-use cetcd_core::{InstanceId, instance::Security};
+use cetcd_core::{InstanceId, desired::instance::Security};
 use cetcd_sim::{Flaw, Schedule, Sim, Wanted};
 use futures::executor::block_on;
 use serde_json::Value;

@@ -3,8 +3,8 @@
 use cetcd_api::{Code, Error, Language, structures::EtcdImportWarning};
 use cetcd_core::{
     EtcdVersion,
-    instance::{LARGEST_QUOTA, Spec},
-    suggestion::Suggestion,
+    desired::instance::{LARGEST_QUOTA, Spec},
+    report::suggestion::Suggestion,
 };
 use cetcd_etcd::snapshot_file::{Error as FileError, Summary};
 

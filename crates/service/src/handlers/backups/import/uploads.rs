@@ -13,7 +13,7 @@ use bytes::Bytes;
 use cetcd_api::Error;
 use cetcd_core::{
     Entropy, EtcdVersion, InstanceId,
-    backup::{Contents, Outline, Snapshot},
+    recorded::backup::{Contents, Outline, Snapshot},
 };
 use cetcd_driver::{Driver, Next, Task};
 use cetcd_etcd::snapshot_file::{self, Limits, Summary};

@@ -4,7 +4,7 @@ use std::{fmt::Display, time::Duration};
 
 use cetcd_api::{Code, Error};
 use cetcd_archive::{Point, Span};
-use cetcd_core::backup::timeline::Need;
+use cetcd_core::recorded::backup::timeline::Need;
 use jiff::Timestamp;
 
 pub fn empty() -> Error {

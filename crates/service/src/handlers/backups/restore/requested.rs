@@ -5,10 +5,13 @@ use std::sync::Arc;
 use cetcd_api::{Code, Error, actions::RestoreEtcdSnapshotRequest};
 use cetcd_core::{
     InstanceId,
-    backup::{Contents, Snapshot, SnapshotState},
-    instance::Restore,
-    restorable::{Cause, Choice, Omission, State},
-    suggestion::{Destination, RestoreStep, Suggestion},
+    desired::instance::Restore,
+    recorded::backup::{Contents, Snapshot, SnapshotState},
+    report::suggestion::{Destination, Suggestion},
+};
+use cetcd_rules::{
+    backups::restorable::{Cause, Choice, Omission, State},
+    diagnosis::restore_step,
 };
 
 use crate::{
@@ -111,7 +114,7 @@ impl Service {
             Destination::New(_) if !dry_run::is_under_way() => &Destination::New(None),
             same => same,
         };
-        let step = self.with_records(source, |records| RestoreStep::of(newest, records));
+        let step = self.with_records(source, |records| restore_step::of(newest, records));
         let command = step.keeping(Some(into)).command(source);
         let [en, zh] = newest.text();
         [

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use cetcd_api::{Language, actions::UndoEtcdKeysRequest, structures::EtcdUndoCommand};
-use cetcd_core::shell::quote;
+use cetcd_core::base::shell::quote;
 use cetcd_etcd::keyspace::escape;
 use cetcd_kube_storage::undo::{Hazard, MAX_REMEDIES, Remedy};
 use cetcd_undo::{Skip, Summary};

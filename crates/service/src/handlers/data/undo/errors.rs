@@ -5,8 +5,8 @@ use std::sync::Arc;
 use cetcd_api::{Code, Error};
 use cetcd_core::{
     Instance, InstanceId,
-    backup::{Snapshot, timeline::ArchiveSummary},
-    shell::quote,
+    base::shell::quote,
+    recorded::backup::{Snapshot, timeline::ArchiveSummary},
 };
 use cetcd_etcd::keyspace::escape;
 use cetcd_history::Cursor;

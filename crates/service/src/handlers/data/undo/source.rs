@@ -6,14 +6,16 @@ use cetcd_api::Error;
 use cetcd_archive::is_watched;
 use cetcd_core::{
     Status,
-    backup::{
-        Snapshot,
-        timeline::{Span, TimelineSummary},
+    recorded::{
+        backup::{
+            Snapshot,
+            timeline::{Span, TimelineSummary},
+        },
+        lineage::ancestry::Ancestry,
     },
-    lineage::ancestry::Ancestry,
-    restorable::{Choice, Restorable},
 };
 use cetcd_history::rows::ChangeId;
+use cetcd_rules::backups::restorable::{Choice, Restorable};
 use cetcd_undo::{
     Source,
     branches::{Branches, Copy},
@@ -157,14 +159,14 @@ impl Histories {
 
 #[cfg(test)]
 mod tests {
-    use cetcd_core::{
+    use cetcd_core::recorded::{
         backup::timeline::{ArchiveSummary, Point},
         lineage::{
             ancestry::{Decision, Kept},
             legacy,
         },
-        restorable::{Cluster, Sources, State},
     };
+    use cetcd_rules::backups::restorable::{Cluster, Sources, State};
 
     use super::*;
 

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use cetcd_api::{Error, actions::UndoEtcdKeysRequest, structures::EtcdPointInTime};
 use cetcd_cluster::Target;
-use cetcd_core::{Instance, InstanceId, backup::Snapshot};
+use cetcd_core::{Instance, InstanceId, recorded::backup::Snapshot};
 use cetcd_history::{Cursor, Keys, Query, rows::ChangeId};
 use cetcd_undo::{Changes, Request, Selection, Source};
 

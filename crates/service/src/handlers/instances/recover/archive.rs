@@ -7,12 +7,12 @@ use cetcd_api::{
 use cetcd_archive::record::ArchiveRecord;
 use cetcd_core::{
     Instance, InstanceId, Status,
-    backup::timeline::ArchiveSummary,
-    instance::Restore,
-    next_step::awaits_password,
-    recovery::LogEnd,
-    suggestion::{Data, Destination, RestoreStep, Suggestion},
+    base::log_end::LogEnd,
+    desired::instance::Restore,
+    recorded::backup::timeline::ArchiveSummary,
+    report::suggestion::{Data, Destination, RestoreStep, Suggestion},
 };
+use cetcd_rules::diagnosis::{next_step::awaits_password, restore_step};
 
 use super::shown;
 use crate::{
@@ -35,10 +35,9 @@ impl Service {
         request: &RecoverEtcdInstanceRequest,
     ) -> Result<Option<RecoverEtcdInstanceResponse>, Error> {
         let Some(instance) = self.find(context, &request.instance_id) else { return Ok(None) };
-        let Some((end, last)) = self
-            .archive_beyond_survivors(&instance)
-            .await
-            .map_err(|error| unusable(&instance.id, &error, self.with_records(&instance.id, Destination::of)))?
+        let Some((end, last)) = self.archive_beyond_survivors(&instance).await.map_err(|error| {
+            unusable(&instance.id, &error, self.with_records(&instance.id, restore_step::destination))
+        })?
         else {
             return Ok(None);
         };

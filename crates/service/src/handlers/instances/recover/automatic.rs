@@ -7,9 +7,9 @@ use cetcd_api::{
 use cetcd_archive::record::{self, ArchiveRecord};
 use cetcd_core::{
     Instance,
-    instance::Restore,
-    recovery::archive::{ArchiveEnd, Finding},
-    task::TaskKind,
+    desired::{instance::Restore, task::TaskKind},
+    observed::archive::Finding,
+    recorded::recovery::ArchiveEnd,
 };
 use jiff::Timestamp;
 

@@ -5,7 +5,11 @@ use cetcd_api::{
     actions::{RecoverEtcdInstanceRequest, RecoverEtcdInstanceResponse},
     structures::EtcdSurvivor,
 };
-use cetcd_core::{instance::Restore, next_step::awaits_password, restorable::Omission, suggestion::Suggestion};
+use cetcd_core::{desired::instance::Restore, report::suggestion::Suggestion};
+use cetcd_rules::{
+    backups::restorable::{Omission, is_salvaged},
+    diagnosis::next_step::awaits_password,
+};
 
 use super::{shown, story};
 use crate::{Context, Service, steps::Suggests};
@@ -24,7 +28,7 @@ impl Service {
         let (mut response, is_dry_run) = (shown(context, &instance, Some(&status)), request.dry_run == Some(true));
         let (survey, _) = self.survey(context, id, true).await?;
         let found = &survey.restorable;
-        let is_latest = salvage.is_latest(found);
+        let is_latest = is_salvaged(salvage, found);
         let skips = request.skip_archive == Some(true);
         // The survivor lacks writes, so continuing with it is the owner's explicit choice.
         if response.recoverable && !is_latest && (skips || found.latest().is_some_and(|data| data.moment().is_some())) {

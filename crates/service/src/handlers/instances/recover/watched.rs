@@ -3,9 +3,12 @@
 use cetcd_api::{Code, Error};
 use cetcd_core::{
     Instance, Status,
-    backup::timeline::{ArchiveSummary, is_watched},
-    restorable::{Choice, Omission},
-    suggestion::{RestoreStep, Suggestion},
+    recorded::backup::timeline::{ArchiveSummary, is_watched},
+    report::suggestion::{RestoreStep, Suggestion},
+};
+use cetcd_rules::{
+    backups::restorable::{Choice, Omission},
+    diagnosis::restore_step,
 };
 
 use crate::{Context, Service, steps::Suggests};
@@ -63,7 +66,7 @@ impl Service {
         let found = self.restorable_in(&instance.id, &summary);
         let end = found.newest.iter().chain(found.alternatives()).max_by_key(|end| end.revision());
         let end = end.filter(|end| end.revision() > kept);
-        let restore = end.map(|end| RestoreStep::of(end, Some((instance, status))));
+        let restore = end.map(|end| restore_step::of(end, Some((instance, status))));
         let mut text = [
             format!("The archive has revision {reached}, and the newest surviving member has revision {kept}."),
             format!("归档已达到版本号 {reached}，最新的幸存成员的版本号为 {kept}。"),

@@ -4,7 +4,10 @@ use std::collections::BTreeMap;
 
 use base64::{Engine, engine::general_purpose::STANDARD};
 use cetcd_api::structures::EtcdReleaseFile;
-use cetcd_core::{Instance, Status, member::MemberSpec, release::Site};
+use cetcd_core::{
+    Instance, Status,
+    effects::{member::MemberSpec, release::Site},
+};
 use cetcd_store::records::InstanceCertificates;
 use sha2::{Digest, Sha256};
 

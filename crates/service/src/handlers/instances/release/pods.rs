@@ -1,7 +1,7 @@
 //! The StatefulSets of released pod members. Each member has its own, because its flags and volume claim differ from the
 //! others', and because ordinals have gaps.
 
-use cetcd_core::{
+use cetcd_core::effects::{
     member::{MemberPaths, MemberSpec},
     release::PodSite,
 };

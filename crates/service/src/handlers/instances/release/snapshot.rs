@@ -5,7 +5,7 @@ use std::io;
 use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
 use bytes::Bytes;
 use cetcd_api::{Action, Code, Effect, Error, actions::ReleaseEtcdInstance};
-use cetcd_core::{InstanceId, suggestion::Suggestion};
+use cetcd_core::{InstanceId, report::suggestion::Suggestion};
 use cetcd_store::records;
 use futures::{
     StreamExt,

@@ -2,7 +2,11 @@
 
 use std::{net::SocketAddr, path::Path};
 
-use cetcd_core::{Instance, InstanceId, Status, member::MemberSpec, release::ProcessSite, shell::quote};
+use cetcd_core::{
+    Instance, InstanceId, Status,
+    base::shell::quote,
+    effects::{member::MemberSpec, release::ProcessSite},
+};
 
 use super::files::{Takeover, lines};
 

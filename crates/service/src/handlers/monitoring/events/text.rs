@@ -3,9 +3,11 @@
 use cetcd_api::Language;
 use cetcd_core::{
     Event,
-    condition::{ConditionKind, exact_title},
-    event::{AuthChange, AuthorityStep, EventKind, PLANNED, REBOOT, RecoveryStep, RestoreStep, SHUTDOWN},
-    reason::capitalized,
+    report::{
+        condition::{ConditionKind, exact_title},
+        event::{AuthChange, AuthorityStep, EventKind, PLANNED, REBOOT, RecoveryStep, RestoreStep, SHUTDOWN},
+        reason::capitalized,
+    },
 };
 
 /// One sentence: what happened, and to which member. `{member}` stands for the member's name, `{}` for what the event is about.

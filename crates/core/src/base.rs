@@ -1,0 +1,17 @@
+//! Small types and pure functions that know nothing about instances.
+
+pub mod backoff;
+pub mod clock;
+pub mod entropy;
+pub mod epoch;
+pub mod id;
+pub mod log_end;
+pub mod parse;
+pub mod presence;
+pub mod quorum;
+pub mod shell;
+pub mod upgrade;
+pub mod version;
+pub mod visible;
+pub mod window;
+pub mod yaml;

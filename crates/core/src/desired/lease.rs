@@ -1,0 +1,176 @@
+//! The lease of a prepaid instance: whole months, after which it renews itself or wants to be renewed. Nothing is done to an
+//! instance whose lease has ended.
+
+use jiff::{SignedDuration, Timestamp, ToSpan, tz::TimeZone};
+
+use crate::{desired::instance::Charge, security::expiry::Expiring};
+
+/// How `PREPAID` is written.
+pub const PREPAID: &str = "PREPAID";
+const RENEWS: &str = "NOTIFY_AND_AUTO_RENEW";
+const UNANNOUNCED: &str = "DISABLE_NOTIFY_AND_MANUAL_RENEW";
+
+/// How long before its end a lease is to be renewed.
+const NOTICE: SignedDuration = Expiring::PREPAID_PERIOD.notice;
+
+/// A lease as it stands.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Lease {
+    /// When it ends, or renews itself.
+    pub ends: Timestamp,
+    /// Whether its end is to be said before: it does not renew itself, and its owner wants to know.
+    pub is_announced: bool,
+}
+
+impl Lease {
+    /// The whole days that are left, where so few are that its owner is to be warned: 0 on the last one, and after it.
+    pub fn days_left(&self, now: Timestamp) -> Option<i64> {
+        let left = self.ends.duration_since(now);
+        (self.is_announced && left <= NOTICE).then(|| left.as_hours().max(0) / 24)
+    }
+}
+
+impl Charge {
+    /// The lease at `now`; `None` for an instance that is paid by the hour. `created_at` counts where it was never renewed.
+    pub fn lease(&self, created_at: Timestamp, now: Timestamp) -> Option<Lease> {
+        let period = self.period.filter(|months| *months > 0 && self.kind == PREPAID)?;
+        let first = self.paid_until.or_else(|| after(created_at, period))?;
+        let flag = self.renew_flag.as_deref();
+        if flag != Some(RENEWS) {
+            return Some(Lease { ends: first, is_announced: flag != Some(UNANNOUNCED) });
+        }
+        // From the first end on: a month that is short does not shorten those after it.
+        let ends = (0..).map_while(|times: i64| after(first, times.checked_mul(period)?)).find(|end| *end > now);
+        Some(Lease { ends: ends?, is_announced: false })
+    }
+
+    /// The same, paid for so many months more: from the end of the lease, or from now where that is past.
+    #[must_use]
+    pub fn renewed(&self, months: i64, created_at: Timestamp, now: Timestamp) -> Self {
+        let ends = self.lease(created_at, now).map_or(now, |lease| lease.ends.max(now));
+        Self { paid_until: after(ends, months).or(self.paid_until), ..self.clone() }
+    }
+
+    /// Applies the billing mode, period and renewal mode of `wanted`, and keeps the time that is already paid for.
+    ///
+    /// A new period applies from the next renewal. A switch to prepaid billing buys one period.
+    #[must_use]
+    pub fn changed_to(&self, wanted: &Self, created_at: Timestamp, now: Timestamp) -> Self {
+        if (&self.kind, self.period, &self.renew_flag) == (&wanted.kind, wanted.period, &wanted.renew_flag) {
+            return self.clone();
+        }
+        // The expiry is derived from the old period and renewal mode, so it must be stored before they change.
+        let expiry = self.lease(created_at, now).map(|lease| lease.ends);
+        let remaining = expiry.or(self.paid_until).filter(|until| *until > now);
+        let paid_until = match wanted.period {
+            Some(period) => expiry.or_else(|| after(remaining.unwrap_or(now), period)),
+            None => remaining,
+        };
+        Self { paid_until, ..wanted.clone() }
+    }
+
+    /// Returns the charge of a copy that is created at `now`. A copy gets at least one period, like any new instance.
+    #[must_use]
+    pub fn for_copy(&self, now: Timestamp) -> Self {
+        let first_end = self.period.and_then(|period| after(now, period));
+        let paid_until = self.paid_until.filter(|until| first_end.is_some_and(|end| *until > end));
+        Self { paid_until, ..self.clone() }
+    }
+}
+
+/// So many months later, by the calendar of UTC; `None` past the end of time.
+pub fn after(moment: Timestamp, months: i64) -> Option<Timestamp> {
+    let months = i32::try_from(months).ok().filter(|months| *months < 12_000)?;
+    Some(moment.to_zoned(TimeZone::UTC).checked_add(months.months()).ok()?.timestamp())
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+    use super::*;
+
+    fn at(text: &str) -> Timestamp {
+        text.parse().unwrap()
+    }
+
+    fn prepaid(flag: &str) -> Charge {
+        Charge { kind: PREPAID.to_owned(), period: Some(1), renew_flag: Some(flag.to_owned()), paid_until: None }
+    }
+
+    const MADE: &str = "2026-01-31T12:00:00Z";
+
+    #[test]
+    fn a_lease_ends_by_the_calendar_and_says_so_a_week_before() {
+        let lease = prepaid("NOTIFY_AND_MANUAL_RENEW").lease(at(MADE), at(MADE)).unwrap();
+        assert_eq!(lease.ends, at("2026-02-28T12:00:00Z"));
+        assert_eq!(lease.days_left(at("2026-02-20T12:00:00Z")), None);
+        assert_eq!(lease.days_left(at("2026-02-25T11:00:00Z")), Some(3));
+        assert_eq!(lease.days_left(at("2026-04-01T00:00:00Z")), Some(0));
+        assert_eq!(Charge::default().lease(at(MADE), at(MADE)), None);
+    }
+
+    #[test]
+    fn one_that_renews_itself_or_is_to_be_silent_says_nothing() {
+        let now = at("2026-04-02T00:00:00Z");
+        let renewing = prepaid("NOTIFY_AND_AUTO_RENEW").lease(at(MADE), now).unwrap();
+        assert_eq!((renewing.ends, renewing.days_left(now)), (at("2026-04-28T12:00:00Z"), None));
+        let unannounced = prepaid("DISABLE_NOTIFY_AND_MANUAL_RENEW").lease(at(MADE), now).unwrap();
+        assert_eq!((unannounced.ends, unannounced.days_left(now)), (at("2026-02-28T12:00:00Z"), None));
+    }
+
+    #[test]
+    fn a_renewal_begins_where_the_lease_ends_or_now() {
+        let charge = prepaid("NOTIFY_AND_MANUAL_RENEW");
+        let until = |now: &str| charge.renewed(2, at(MADE), at(now)).paid_until.unwrap();
+        assert_eq!(until("2026-02-01T00:00:00Z"), at("2026-04-28T12:00:00Z"));
+        assert_eq!(until("2026-06-15T00:00:00Z"), at("2026-08-15T00:00:00Z"));
+    }
+
+    #[test]
+    fn changing_period_or_renewal_mode_keeps_the_expiry() {
+        let charges: Vec<Charge> = [RENEWS, UNANNOUNCED, "NOTIFY_AND_MANUAL_RENEW"]
+            .into_iter()
+            .flat_map(|flag| [1, 12].map(|months| Charge { period: Some(months), ..prepaid(flag) }))
+            .collect();
+        let expiry = |charge: &Charge, now| charge.lease(at(MADE), now).unwrap().ends;
+        for now in ["2026-02-01T00:00:00Z", "2026-03-03T00:00:00Z", "2028-06-01T00:00:00Z"].map(at) {
+            // Earlier releases stored no `paid_until` before the first renewal.
+            for paid_until in [None, Some(at("2026-05-31T12:00:00Z"))] {
+                for (before, wanted) in charges.iter().flat_map(|one| charges.iter().map(move |other| (one, other))) {
+                    let before = Charge { paid_until, ..before.clone() };
+                    let changed = before.changed_to(wanted, at(MADE), now);
+                    assert_eq!((changed.period, &changed.renew_flag), (wanted.period, &wanted.renew_flag));
+                    if expiry(&before, now) <= now && wanted.renew_flag.as_deref() == Some(RENEWS) {
+                        assert!(expiry(&changed, now) > now, "automatic renewal renews an expired instance");
+                    } else {
+                        assert_eq!(expiry(&changed, now), expiry(&before, now), "{before:?} to {wanted:?} at {now}");
+                    }
+                }
+            }
+        }
+    }
+
+    #[test]
+    fn paid_time_survives_a_switch_to_hourly_billing_and_back() {
+        let monthly = prepaid(UNANNOUNCED);
+        let hourly = monthly.changed_to(&Charge::default(), at(MADE), at(MADE));
+        assert_eq!(hourly.lease(at(MADE), at(MADE)), None);
+        let back = |now: &str| hourly.changed_to(&monthly, at(MADE), at(now)).paid_until.unwrap();
+        assert_eq!(back("2026-02-01T00:00:00Z"), at("2026-03-28T12:00:00Z"));
+        assert_eq!(back("2026-06-15T00:00:00Z"), at("2026-07-15T00:00:00Z"));
+    }
+
+    #[test]
+    fn repeating_the_current_settings_changes_nothing() {
+        let charge = prepaid(RENEWS);
+        assert_eq!(charge.changed_to(&charge, at(MADE), at("2026-06-15T00:00:00Z")), charge);
+    }
+
+    #[test]
+    fn a_restored_copy_gets_at_least_one_period() {
+        let original = Charge { paid_until: Some(at("2026-06-01T00:00:00Z")), ..prepaid(UNANNOUNCED) };
+        let expiry = |now: &str| original.for_copy(at(now)).lease(at(now), at(now)).unwrap().ends;
+        assert_eq!(expiry("2026-02-01T00:00:00Z"), at("2026-06-01T00:00:00Z"));
+        assert_eq!(expiry("2026-07-01T00:00:00Z"), at("2026-08-01T00:00:00Z"));
+    }
+}

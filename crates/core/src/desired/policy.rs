@@ -1,0 +1,211 @@
+//! When backups are due: a grid of slots for each policy, spread over instances.
+
+use jiff::{SignedDuration, Timestamp};
+use serde::{Deserialize, Serialize};
+
+use crate::{InstanceId, desired::instance::BackupSettings};
+
+/// First runs of policies that were made together are spread over at most this time, in seconds.
+const SPREAD_SECONDS: u64 = 3600;
+
+/// When an instance is backed up, and how much is kept.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Policy {
+    /// Its name, unique within the instance.
+    pub name: String,
+    /// What it does.
+    pub settings: BackupSettings,
+    /// Where its grid of slots begins; the instance's creation where absent.
+    #[serde(default)]
+    pub created_at: Option<Timestamp>,
+    /// The last slot for which a run was begun, so that none is made up twice. Written with the snapshot's record.
+    #[serde(default)]
+    pub last_slot: Option<Timestamp>,
+    /// What is kept beside the newest `settings.max_count`.
+    #[serde(default)]
+    pub tiers: Tiers,
+    /// Every so many of its snapshots are verified by restoring one; 0: none.
+    #[serde(default = "every_one", rename = "drill_every")]
+    pub test_every: u32,
+    /// Whether it deletes snapshots early if their disk has no room for a new one.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub thins: bool,
+    /// When it last did that.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub thinned_at: Option<Timestamp>,
+}
+
+/// How many snapshots are kept by age: the newest of each of so many hours, days and weeks (UTC, from Monday) that
+/// have one. 0: none for that reason.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
+pub struct Tiers {
+    /// Hours.
+    pub hourly: u32,
+    /// Days.
+    pub daily: u32,
+    /// Weeks.
+    pub weekly: u32,
+}
+
+fn every_one() -> u32 {
+    1
+}
+
+impl Policy {
+    /// A policy made at `now`, all of whose snapshots are verified.
+    pub fn new(name: String, settings: BackupSettings, now: Timestamp) -> Self {
+        Self {
+            name,
+            settings,
+            created_at: Some(now),
+            last_slot: None,
+            tiers: Tiers::default(),
+            test_every: every_one(),
+            thins: false,
+            thinned_at: None,
+        }
+    }
+
+    /// Seconds between two runs; at least one.
+    pub fn interval(&self) -> i64 {
+        i64::try_from(self.settings.interval_seconds.max(1)).unwrap_or(i64::MAX)
+    }
+
+    /// The first slot. Instances that were made together do not meet there: each policy of each has a place of its
+    /// own within the interval, or the first hour of a longer one. `born` is the instance's creation.
+    pub fn first_slot(&self, instance: &InstanceId, born: Timestamp) -> Timestamp {
+        later(self.created_at.unwrap_or(born), self.jitter(instance))
+    }
+
+    /// Replaces the settings. A new interval counts from the last run. On the old grid, each change of the interval could
+    /// make a run due at once, and repeated changes would push older backups out of retention.
+    pub fn set_settings(&mut self, instance: &InstanceId, settings: BackupSettings) {
+        let is_rescheduled = settings.interval_seconds != self.settings.interval_seconds;
+        self.settings = settings;
+        if let Some(last) = self.last_slot.filter(|_| is_rescheduled) {
+            self.created_at = Some(later(last, -self.jitter(instance)));
+        }
+    }
+
+    /// Seconds from the start of the grid to the first slot.
+    fn jitter(&self, instance: &InstanceId) -> i64 {
+        let spread = self.settings.interval_seconds.clamp(1, SPREAD_SECONDS);
+        let text = instance.as_str().bytes().chain([0]).chain(self.name.bytes());
+        let hash = text.fold(0xcbf2_9ce4_8422_2325_u64, |h, b| (h ^ u64::from(b)).wrapping_mul(0x0100_0000_01b3));
+        // The low bits of this hash follow the last bytes too closely.
+        i64::try_from((hash >> 17) % spread).unwrap_or_default()
+    }
+
+    /// The last slot that has come; `None` before the first.
+    pub fn slot_before(&self, instance: &InstanceId, born: Timestamp, now: Timestamp) -> Option<Timestamp> {
+        let first = self.first_slot(instance, born);
+        let passed = now.as_second() - first.as_second();
+        // A policy that is made only in the future was made while the clock was ahead: its slots go back from there.
+        let made_ahead = self.created_at.unwrap_or(born) > now;
+        (passed >= 0 || made_ahead).then(|| later(first, passed.div_euclid(self.interval()) * self.interval()))
+    }
+
+    /// The slot for which a run is due: the last one, unless a run was begun for it. Those before it that were
+    /// missed are made up by the same run.
+    pub fn due(&self, instance: &InstanceId, born: Timestamp, now: Timestamp) -> Option<Timestamp> {
+        let slot = self.slot_before(instance, born, now)?;
+        // One that is still to come was begun while the clock was ahead.
+        self.last_slot.is_none_or(|last| last < slot || last > now).then_some(slot)
+    }
+
+    /// The first slot after `now`.
+    pub fn next_slot(&self, instance: &InstanceId, born: Timestamp, now: Timestamp) -> Timestamp {
+        match self.slot_before(instance, born, now) {
+            Some(slot) => later(slot, self.interval()),
+            None => self.first_slot(instance, born),
+        }
+    }
+}
+
+/// So many seconds after `at`; the end of time where that is before it.
+fn later(at: Timestamp, seconds: i64) -> Timestamp {
+    at.saturating_add(SignedDuration::from_secs(seconds)).unwrap_or(Timestamp::MAX)
+}
+
+/// The name of the policy that is created with an instance.
+pub const DEFAULT_POLICY: &str = "default-backup-policy";
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{recorded::backup::testing::policy, testing::at};
+
+    fn id(text: &str) -> InstanceId {
+        InstanceId::parse(text).expect("well formed")
+    }
+
+    #[test]
+    fn slots_are_an_interval_apart_and_the_first_comes_within_it() {
+        let policy = policy("p", 600, 3);
+        let id = id("etcd-abcd1234");
+        let first = policy.first_slot(&id, at(0)).as_second();
+        assert!((0..600).contains(&first), "{first}");
+        assert_eq!(policy.slot_before(&id, at(0), at(first - 1)), None);
+        assert_eq!(policy.slot_before(&id, at(0), at(first)), Some(at(first)));
+        assert_eq!(policy.slot_before(&id, at(0), at(first + 1799)), Some(at(first + 1200)));
+        assert_eq!(policy.next_slot(&id, at(0), at(first - 1)), at(first));
+        assert_eq!(policy.next_slot(&id, at(0), at(first)), at(first + 600));
+    }
+
+    #[test]
+    fn new_interval_counts_from_the_last_run() {
+        let (mut policy, id) = (policy("p", 600, 3), id("etcd-abcd1234"));
+        let last = policy.first_slot(&id, at(0)).as_second() + 6000;
+        policy.last_slot = Some(at(last));
+        for interval_seconds in [601, 602, 7200, 300] {
+            policy.set_settings(&id, BackupSettings { interval_seconds, ..policy.settings.clone() });
+            let next = last + policy.interval();
+            assert_eq!(policy.due(&id, at(0), at(next - 1)), None);
+            assert_eq!(policy.due(&id, at(0), at(next)), Some(at(next)));
+        }
+    }
+
+    #[test]
+    fn a_clock_that_was_ahead_keeps_no_one_from_being_backed_up() {
+        let (mut policy, id, year) = (policy("p", 600, 3), id("etcd-abcd1234"), 365 * 24 * 3600);
+        policy.last_slot = Some(at(year));
+        let slot = policy.due(&id, at(0), at(10_000)).expect("it is due");
+        policy.last_slot = Some(slot);
+        assert_eq!(policy.due(&id, at(0), at(10_000)), None);
+        policy.created_at = Some(at(year));
+        policy.last_slot = None;
+        let slot = policy.due(&id, at(year), at(10_000)).expect("it is due");
+        assert!((9_400..=10_000).contains(&slot.as_second()), "{slot}");
+    }
+
+    #[test]
+    fn instances_made_together_are_not_backed_up_together() {
+        let policy = policy("default-backup-policy", 3600, 24);
+        let slots: std::collections::BTreeSet<i64> =
+            (0..100).map(|n| policy.first_slot(&id(&format!("etcd-abcd12{n:02}")), at(0)).as_second() / 60).collect();
+        assert!(slots.len() > 30, "100 instances share {} of 60 minutes", slots.len());
+    }
+
+    #[test]
+    fn a_long_interval_does_not_leave_an_instance_without_a_backup_for_as_long() {
+        let policy = policy("weekly", 7 * 24 * 3600, 4);
+        assert!(policy.first_slot(&id("etcd-abcd1234"), at(0)) < at(3600));
+    }
+
+    #[test]
+    fn runs_that_were_missed_are_due_once() {
+        let mut policy = policy("p", 60, 3);
+        let id = id("etcd-abcd1234");
+        let slot = policy.due(&id, at(0), at(100_000)).expect("many were missed");
+        policy.last_slot = Some(slot);
+        assert_eq!(policy.due(&id, at(0), at(100_000)), None);
+        assert_eq!(policy.due(&id, at(0), policy.next_slot(&id, at(0), at(100_000))), Some(later(slot, 60)));
+    }
+
+    #[test]
+    fn a_record_from_before_is_still_read() {
+        let text = r#"{"name":"default-backup-policy","settings":{"interval_seconds":3600,"max_count":24,"user":null,"cos_bucket_name":null}}"#;
+        let policy: Policy = serde_json::from_str(text).expect("the form of the first release");
+        assert_eq!((policy.test_every, policy.created_at, policy.tiers), (1, None, Tiers::default()));
+    }
+}

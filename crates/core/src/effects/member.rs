@@ -1,0 +1,202 @@
+//! Everything that it takes to start a member, whatever starts it.
+
+use std::{fmt, net::SocketAddr, path::PathBuf};
+
+use serde::{Deserialize, Serialize};
+
+use crate::{InstanceId, desired::instance::RunConfig, effects::migration::MigratingMember};
+
+/// What a member is to be started with.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct MemberSpec {
+    /// Its instance.
+    pub instance: InstanceId,
+    /// Its number within the instance.
+    pub ordinal: u32,
+    /// What it is started with.
+    pub run: RunConfig,
+    /// Where it serves clients.
+    pub client: SocketAddr,
+    /// Where it serves peers.
+    pub peer: SocketAddr,
+    /// `advertise-client-urls`. If empty, the member advertises `client`.
+    #[serde(default)]
+    pub advertised: Vec<String>,
+    /// Whether it founds the cluster or joins it. etcd ignores it where the data directory holds a member.
+    pub start: Start,
+    /// Starts without etcd's initial corruption check. This applies to one start, after a [planned stop](cetcd_rules::record::trust).
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub skip_corruption_check: bool,
+    /// `initial-cluster`: `name=https://peer` of every member that etcd is to expect.
+    pub initial_cluster: String,
+    /// `initial-cluster-token`.
+    pub token: String,
+    /// Its certificates.
+    pub certificates: MemberCertificates,
+    /// Set while the member may share its cluster with the source of a migration.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub migration: Option<MigratingMember>,
+}
+
+/// `initial-cluster-state`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Start {
+    /// Founds a cluster; only while no cluster ID was latched.
+    New,
+    /// Joins a cluster that has added it, without any data.
+    Join,
+    /// Goes on with its own data, and never without.
+    Existing,
+    /// Continues with its own data as the only member, whatever members there were: with `--force-new-cluster`.
+    Forced,
+    /// Like `Forced`, but fails unless its whole log can be kept. Only for a runtime that reports the end of the log.
+    ForcedWithWholeLog,
+}
+
+impl Start {
+    /// Whether etcd gets `--force-new-cluster`.
+    pub fn is_forced(self) -> bool {
+        matches!(self, Self::Forced | Self::ForcedWithWholeLog)
+    }
+
+    /// The word of etcd's flag.
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::New => "new",
+            Self::Join | Self::Existing | Self::Forced | Self::ForcedWithWholeLog => "existing",
+        }
+    }
+}
+
+/// A certificate and its key, PEM.
+#[derive(Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+pub struct KeyPair {
+    /// The certificate.
+    pub cert: String,
+    /// The private key, PKCS#8.
+    pub key: String,
+}
+
+impl fmt::Debug for KeyPair {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("KeyPair(redacted)")
+    }
+}
+
+/// What a member presents to clients and peers, and which CAs it trusts.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+pub struct MemberCertificates {
+    /// The CAs that certificates of clients may be of, PEM.
+    pub ca: String,
+    /// The CAs that certificates of peers may be of, PEM.
+    pub peer_ca: String,
+    /// Shown to clients, where https is on.
+    pub server: KeyPair,
+    /// Shown to peers.
+    pub peer: KeyPair,
+    /// A second certificate for the key of `peer`, without names or addresses, for the connections that the member opens.
+    /// Empty except during a migration.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub peer_client: String,
+    /// The revoked certificates of clients, a CRL in DER. It never has no bytes where clients are asked for certificates: etcd
+    /// would refuse every client.
+    pub revoked: Vec<u8>,
+    /// The key for JWT tokens. Without one, the member uses simple tokens.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub jwt: Option<JwtKey>,
+}
+
+/// How members sign JWT tokens.
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct JwtKey {
+    /// etcd's `sign-method`.
+    pub method: String,
+    /// A private key in PEM, or an HMAC secret.
+    pub key: String,
+    /// The lifetime of a token.
+    pub ttl_minutes: i64,
+}
+
+impl fmt::Debug for JwtKey {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("JwtKey(redacted)")
+    }
+}
+
+/// A CRL that names no certificate, in DER. etcd looks only for serial numbers in it, so that it need not be of the CA.
+pub const NOTHING_REVOKED: &[u8] = include_bytes!("nothing-revoked.crl");
+
+/// Where a member serves its metrics without TLS: a socket in its own folder, which no other user can open.
+pub const METRICS_SOCKET: &str = "metrics:0";
+
+/// Where a member in a pod serves its metrics and its health, without TLS.
+pub const METRICS_PORT: u16 = 2381;
+
+/// Where a runtime put the files of a member.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct MemberPaths {
+    /// `data-dir`.
+    pub data: PathBuf,
+    /// The CAs of clients.
+    pub ca: PathBuf,
+    /// The CAs of peers.
+    pub peer_ca: PathBuf,
+    /// Certificate shown to clients.
+    pub server_cert: PathBuf,
+    /// Its key.
+    pub server_key: PathBuf,
+    /// Certificate shown to peers.
+    pub peer_cert: PathBuf,
+    /// Its key.
+    pub peer_key: PathBuf,
+    /// The revoked certificates of clients, which etcd reads at every handshake.
+    pub revoked: PathBuf,
+}
+
+impl MemberPaths {
+    /// The file of [`MemberCertificates::jwt`].
+    pub fn jwt_key(&self) -> PathBuf {
+        self.peer_cert.with_file_name("jwt.key")
+    }
+
+    /// The file of [`MemberCertificates::peer_client`].
+    pub fn peer_client_cert(&self) -> PathBuf {
+        self.peer_cert.with_file_name("peer-client.crt")
+    }
+}
+
+impl MemberSpec {
+    /// The address at which its peer certificate is served and valid.
+    pub fn advertised_peer(&self) -> SocketAddr {
+        let exposed = self.migration.and_then(|migrating| migrating.exposed);
+        exposed.filter(|exposed| exposed.plain.is_none()).map_or(self.peer, |exposed| exposed.advertised)
+    }
+
+    /// The member's name.
+    pub fn name(&self) -> String {
+        self.instance.member_name(self.ordinal)
+    }
+
+    /// What it is started with, in the one line that a runtime keeps beside its process.
+    pub fn line(&self) -> String {
+        if self.start.is_forced() { self.run.forced_line() } else { self.run.line() }
+    }
+}
+
+/// Which lines of a member's log are wanted.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LogRange {
+    /// Those from this [`LogPage::next`] on; the last ones where absent.
+    pub from: Option<u64>,
+    /// At most so many.
+    pub lines: usize,
+}
+
+/// Lines of a member's log.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+pub struct LogPage {
+    /// The oldest first, without their ends.
+    pub lines: Vec<String>,
+    /// Where the lines after these begin.
+    pub next: u64,
+}

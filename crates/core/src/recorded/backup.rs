@@ -1,0 +1,33 @@
+//! Backups as the service knows them: when one is due, what is kept, whether all is well. No I/O: what moves bytes
+//! is the controller's, and follows [`plan::next`].
+//!
+//! ```text
+//!   policies ─┐
+//!   snapshots ┼► plan::next ─► Delete · Take · Begin · Collect · Restore test · Wait
+//!   now ──────┘        └ retention::surplus, policy::Policy::last_slot
+//! ```
+
+pub mod location;
+mod outline;
+mod position;
+mod replay;
+mod restore_test;
+pub mod snapshot;
+mod storage;
+mod stored_origin;
+#[cfg(any(test, feature = "testing"))]
+pub mod testing;
+pub mod timeline;
+
+pub use self::{
+    location::{Finding, Trouble, TroubleKind},
+    outline::{Extras, Outline},
+    position::{Donor, Position},
+    replay::{Replay, Replayed, RevisionCheck},
+    restore_test::{RestoreFindings, RestoreTest},
+    snapshot::{Contents, Origin, RestoreTestReport, Snapshot, SnapshotState},
+    storage::{
+        CopyFailure, Shortage, StorageFailure, StorageHealth, bucket_for_requests, buckets_in_use, is_bucket_name,
+    },
+};
+use crate::desired::{instance::Moment, policy::Policy};

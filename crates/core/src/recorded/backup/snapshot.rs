@@ -1,0 +1,494 @@
+//! A snapshot as it is recorded, from when it was asked for.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use jiff::{SignedDuration, Timestamp};
+use serde::{Deserialize, Serialize};
+
+use super::{Moment, Outline, Policy, Position, Trouble, stored_origin::StoredOrigin};
+use crate::{
+    Backoff, Entropy, EtcdVersion, Instance, InstanceId, Status, recorded::lineage::Branch, security::grantor::Grantor,
+};
+
+/// A snapshot that was asked for, is being taken, or is there. It outlives its instance.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[expect(clippy::struct_excessive_bools, reason = "each is an independent field of the stored record")]
+pub struct Snapshot {
+    /// Its name, unique within the instance.
+    pub name: String,
+    /// The instance that it is of.
+    pub instance: InstanceId,
+    /// Owner of the instance.
+    pub account: String,
+    /// Region of the instance.
+    pub region: String,
+    /// The instance's name and settings. Recorded only when the instance is deleted or the snapshot is adopted.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub outline: Option<Box<Outline>>,
+    /// Why it is taken.
+    pub origin: Origin,
+    /// How far it is.
+    pub state: SnapshotState,
+    /// When it was asked for, or the slot that it is for.
+    pub requested_at: Timestamp,
+    /// When the last try began.
+    pub started_at: Option<Timestamp>,
+    /// When the last try ended.
+    pub ended_at: Option<Timestamp>,
+    /// How often it was tried.
+    pub attempts: u32,
+    /// What went wrong in the last try; empty otherwise.
+    pub message: String,
+    /// The task that shows it, where a request asked for it.
+    pub task: Option<String>,
+    /// The etcd user that takes it where auth asks for one. The password is sealed in the store, not here.
+    pub user: Option<String>,
+    /// The bucket that it goes to; the service's default where absent.
+    pub bucket: Option<String>,
+    /// What it is called in the object storage, drawn with the record: a try that is repeated finds what the one
+    /// before it left.
+    pub object: String,
+    /// Where its objects were written or last found, bucket included. Absent until then, also in records of earlier
+    /// releases.
+    #[serde(default)]
+    pub location: Option<String>,
+    /// Why its objects could not be found or read at the last check.
+    #[serde(default)]
+    pub trouble: Option<Trouble>,
+    /// What it holds, once it is there.
+    pub contents: Option<Contents>,
+    /// The cluster's history at about the time of the snapshot.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub fingerprint: Option<Box<crate::recorded::fingerprint::Fingerprint>>,
+    /// How it was last verified.
+    #[serde(rename = "drill")]
+    pub restore_test: Option<RestoreTestReport>,
+    /// A restore test was asked for, whatever its policy says.
+    #[serde(default, rename = "drill_wanted")]
+    pub test_wanted: bool,
+    /// Why the last attempt at a restore test could not run; empty otherwise.
+    #[serde(default)]
+    pub test_error: String,
+    /// The other accounts that may make instances of it.
+    #[serde(default)]
+    pub shared_with: BTreeSet<String>,
+    /// Who added each of those accounts. Earlier releases did not record it.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub shared_by: BTreeMap<String, Grantor>,
+    /// It is to be removed.
+    pub deleting: bool,
+    /// Its deletion removes only the record and leaves the storage alone.
+    #[serde(default)]
+    pub record_only: bool,
+    /// Why it is still there though it is to go; absent unless the storage refused to remove it.
+    #[serde(default)]
+    pub refusal: Option<Refusal>,
+    /// The restores that it is needed for, each with when that ends at the latest. It is not removed before.
+    #[serde(default)]
+    pub held_for: BTreeMap<String, Timestamp>,
+    /// The highest revision that keys had when it was restored in place; 0 where it never was. Kept here too, since it
+    /// outlives its instance.
+    #[serde(default)]
+    pub raised_to: i64,
+    /// The generation of the instance, if a request to delete it asked for this snapshot.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub final_for: Option<u64>,
+    /// Whether its data comes from the archive and not from a member. Such a snapshot says nothing about the cluster's
+    /// present state or about scheduled backups. See `docs/design/archive.md#a-moment-as-a-snapshot`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub rebuilt: bool,
+    /// Whether its owner adopted it, or put it back into storage after it had expired. Only a request removes it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub adopted: bool,
+    /// The moment that the backup controller is to build it from.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub moment: Option<Box<Moment>>,
+}
+
+/// A removal that the storage refused.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Refusal {
+    /// When it last did.
+    pub at: Timestamp,
+    /// How many times in a row.
+    pub times: u32,
+    /// What it said.
+    pub reason: String,
+}
+
+/// Why a snapshot is taken.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(from = "StoredOrigin", into = "StoredOrigin")]
+pub enum Origin {
+    /// A request did: only a request removes it.
+    Manual,
+    /// A policy did.
+    Policy {
+        /// Its name.
+        policy: String,
+    },
+    /// What an upgrade could be undone with.
+    BeforeUpgrade {
+        /// The version that was upgraded to.
+        version: EtcdVersion,
+    },
+    /// What a restore replaced.
+    BeforeRestore {
+        /// The restore.
+        restore: String,
+    },
+    /// The final backup of a hibernation.
+    BeforeHibernation,
+    /// The node of the only member was cordoned.
+    BeforeDrain,
+    /// It was uploaded, and the instance was created from it. Only a request removes it.
+    Import,
+}
+
+/// How far a snapshot is.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum SnapshotState {
+    /// To be taken, or tried again.
+    Pending,
+    /// Being taken, or was when the control plane died.
+    Running,
+    /// There, whole.
+    Done,
+    /// Abandoned.
+    Failed,
+}
+
+impl SnapshotState {
+    /// The word that the API shows.
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::Pending => "pending",
+            Self::Running => "running",
+            Self::Done => "done",
+            Self::Failed => "failed",
+        }
+    }
+}
+
+/// What a snapshot holds, taken from itself.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Contents {
+    /// The version that wrote it.
+    pub version: EtcdVersion,
+    /// The cluster that it is of.
+    pub cluster_id: u64,
+    /// The revision of its keys.
+    pub revision: i64,
+    /// How many revisions of keys it has, deletions among them.
+    pub keys: u64,
+    /// Bytes of the snapshot as etcd sent it.
+    pub bytes: u64,
+    /// Bytes that it takes in the object storage.
+    pub stored_bytes: u64,
+    /// SHA-256 of the snapshot, lower-case hex.
+    pub sha256: String,
+    /// Its place in the instance's history. Absent for an import, and if an earlier release took it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub position: Option<Position>,
+}
+
+/// The outcome of restoring a snapshot to see whether it can be.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RestoreTestReport {
+    /// When it ended.
+    pub at: Timestamp,
+    /// Whether what was restored is what the snapshot holds.
+    pub passed: bool,
+    /// Why not; empty where it passed.
+    pub message: String,
+    /// How long it took from nothing to a member that serves, in milliseconds.
+    pub millis: u64,
+}
+
+/// A restore that goes on for longer than this no longer keeps its snapshot from being removed.
+const LONGEST_HOLD: SignedDuration = SignedDuration::from_hours(24);
+
+/// After so many tries a snapshot is abandoned: the next slot, or its owner, asks for another.
+pub const MOST_ATTEMPTS: u32 = 5;
+
+/// The pause after a try that failed: 5 s, 10 s, 20 s … up to five minutes.
+pub fn back_off(attempts: u32) -> SignedDuration {
+    Backoff::seconds(5, 300).signed_pause(attempts.saturating_sub(1))
+}
+
+impl Snapshot {
+    /// A snapshot of `instance` that was asked for at `requested_at` and is still to be taken. `object` is a name from
+    /// [`Snapshot::draw_object`].
+    pub fn wanted(instance: &Instance, name: String, origin: Origin, requested_at: Timestamp, object: String) -> Self {
+        Self {
+            name,
+            instance: instance.id.clone(),
+            account: instance.account.clone(),
+            region: instance.region.clone(),
+            outline: None,
+            origin,
+            state: SnapshotState::Pending,
+            requested_at,
+            started_at: None,
+            ended_at: None,
+            attempts: 0,
+            message: String::new(),
+            task: None,
+            user: None,
+            bucket: None,
+            object,
+            location: None,
+            trouble: None,
+            test_error: String::new(),
+            record_only: false,
+            contents: None,
+            fingerprint: None,
+            restore_test: None,
+            test_wanted: false,
+            refusal: None,
+            shared_with: BTreeSet::new(),
+            shared_by: BTreeMap::new(),
+            deleting: false,
+            held_for: BTreeMap::new(),
+            raised_to: 0,
+            final_for: None,
+            rebuilt: false,
+            adopted: false,
+            moment: None,
+        }
+    }
+
+    /// The same request, for a moment of the archive.
+    #[must_use]
+    pub fn of_moment(self, moment: Moment) -> Self {
+        Self { rebuilt: true, moment: Some(Box::new(moment)), ..self }
+    }
+
+    /// The moment that still has to be built for it.
+    pub fn awaited_moment(&self) -> Option<&Moment> {
+        self.moment.as_deref().filter(|_| self.is_open() && !self.deleting)
+    }
+
+    /// What the snapshot is called that the change under way begins with: a restore, a hibernation or an upgrade. The
+    /// generation tells two of a kind apart.
+    pub fn name_before_change(instance: &Instance, status: &Status) -> String {
+        match status.restore_under_way(instance) {
+            Some(restore) => {
+                let short: String = restore.id.chars().take(8).collect();
+                format!("before-restore-{short}")
+            }
+            None if instance.spec.cluster.hibernate.is_some() => format!("before-hibernation-{}", instance.generation),
+            None if status.needs_downgraded_snapshot(&instance.spec) => {
+                format!("after-{}-{}", instance.spec.cluster.version, instance.generation)
+            }
+            None => format!("before-{}-{}", instance.spec.cluster.version, instance.generation),
+        }
+    }
+
+    /// The same for a slot of a policy.
+    pub fn of_policy(instance: &Instance, policy: &Policy, slot: Timestamp, name: String, object: String) -> Self {
+        let origin = Origin::Policy { policy: policy.name.clone() };
+        Self {
+            user: policy.settings.user.clone(),
+            bucket: policy.settings.cos_bucket_name.clone(),
+            ..Self::wanted(instance, name, origin, slot, object)
+        }
+    }
+
+    /// A new name in the object storage: `snap-` and twelve of a-z0-9.
+    pub fn draw_object(entropy: &dyn Entropy) -> String {
+        format!("snap-{}", entropy.lowercase_alphanumeric(12))
+    }
+
+    /// Whether it was taken and nothing is known against it.
+    pub fn is_good(&self) -> bool {
+        self.is_stored()
+            && !self.is_missing()
+            && self.restore_test.as_ref().is_none_or(|restore_test| restore_test.passed)
+    }
+
+    /// Whether it is good, and could be read at the last check.
+    pub fn is_usable(&self) -> bool {
+        self.is_good() && self.trouble.is_none()
+    }
+
+    /// Whether a restore of it into an instance of this version would be accepted.
+    pub fn is_restorable_with(&self, version: &EtcdVersion) -> bool {
+        self.is_good() && self.contents.as_ref().is_some_and(|all| version.reads_data_of(&all.version))
+    }
+
+    /// Whether it was restored once, and was what it should be.
+    pub fn is_verified(&self) -> bool {
+        self.is_good() && self.restore_test.is_some()
+    }
+
+    /// Keeps it from being removed until `restore` is done, or has taken all too long.
+    pub fn hold_for(&mut self, restore: &str, now: Timestamp) {
+        self.held_for.retain(|_, until| *until > now);
+        self.held_for.insert(restore.to_owned(), now.saturating_add(LONGEST_HOLD).unwrap_or(now));
+    }
+
+    /// When no restore needs it any more at the latest; `None` where none does now.
+    pub fn held_until(&self, now: Timestamp) -> Option<Timestamp> {
+        self.held_for.values().copied().filter(|until| *until > now).max()
+    }
+
+    /// When it may be removed, as far as anything stands in the way: a restore that needs it, or a storage that refused
+    /// and is asked again after 5 s, then more and more seldom, up to every few hours.
+    pub fn removable_at(&self, now: Timestamp) -> Option<Timestamp> {
+        let again = self.refusal.as_ref().filter(|refusal| refusal.at <= now).map(|refusal| {
+            let pause = Backoff::seconds(5, 20_480).signed_pause(refusal.times.saturating_sub(1));
+            refusal.at.saturating_add(pause).unwrap_or(Timestamp::MAX)
+        });
+        let again = again.filter(|again| *again > now);
+        self.held_until(now).into_iter().chain(again).max()
+    }
+
+    /// The storage refused to remove it.
+    pub fn refuse_removal(&mut self, reason: String, now: Timestamp) {
+        let times = self.refusal.as_ref().map_or(0, |refusal| refusal.times).saturating_add(1);
+        self.refusal = Some(Refusal { at: now, times, reason });
+    }
+
+    /// Whether retention neither deletes it nor counts it, whatever its origin.
+    pub fn is_exempt(&self) -> bool {
+        self.rebuilt || self.adopted
+    }
+
+    /// Whether it is still to be taken.
+    pub fn is_open(&self) -> bool {
+        matches!(self.state, SnapshotState::Pending | SnapshotState::Running)
+    }
+
+    /// The policy that it is of.
+    pub fn policy(&self) -> Option<&str> {
+        match &self.origin {
+            Origin::Policy { policy } => Some(policy),
+            _ => None,
+        }
+    }
+
+    /// Whether it is taken in its own time, and not as a step of a change.
+    pub fn is_independent(&self) -> bool {
+        matches!(self.origin, Origin::Manual | Origin::Policy { .. } | Origin::BeforeDrain)
+    }
+
+    /// When its data is from: the start of the try that succeeded.
+    pub fn taken_at(&self) -> Timestamp {
+        self.started_at.unwrap_or(self.requested_at)
+    }
+
+    /// Its branch, if it has a position.
+    pub fn branch(&self) -> Option<&Branch> {
+        Some(&self.contents.as_ref()?.position.as_ref()?.branch)
+    }
+
+    /// A sort key: a higher one has newer data. Snapshots without a position come first, in the order of their times.
+    pub fn order(&self) -> (Option<(u64, i64, u64)>, Timestamp, &str) {
+        let place = |contents: &Contents| {
+            contents.position.as_ref().map(|position| (position.branch.number, contents.revision, position.index))
+        };
+        (self.contents.as_ref().and_then(place), self.taken_at(), &self.name)
+    }
+
+    /// When it may be tried (again). One that was cut off by a crash: at once.
+    pub fn next_try(&self) -> Timestamp {
+        match (self.state, self.ended_at) {
+            (SnapshotState::Pending, Some(ended)) if self.attempts > 0 => {
+                ended.saturating_add(back_off(self.attempts)).unwrap_or(Timestamp::MAX)
+            }
+            _ => self.requested_at,
+        }
+    }
+
+    /// Whether it may be tried now. One that was asked for in the future was asked for while the clock was ahead.
+    pub fn may_be_tried(&self, now: Timestamp) -> bool {
+        self.next_try() <= now || self.requested_at > now || self.ended_at.is_some_and(|ended| ended > now)
+    }
+
+    /// A try begins.
+    pub fn begin(&mut self, now: Timestamp) {
+        self.state = SnapshotState::Running;
+        self.started_at = Some(now);
+        self.ended_at = None;
+        self.attempts = self.attempts.saturating_add(1);
+    }
+
+    /// It is there.
+    pub fn succeed(&mut self, contents: Contents, now: Timestamp) {
+        self.state = SnapshotState::Done;
+        self.ended_at = Some(now);
+        self.contents = Some(contents);
+        self.message.clear();
+    }
+
+    /// The try failed as every other would.
+    pub fn fail_for_good(&mut self, message: &str, now: Timestamp) {
+        self.attempts = MOST_ATTEMPTS;
+        self.fail(message, now);
+    }
+
+    /// The try failed: it is tried again, or abandoned.
+    pub fn fail(&mut self, message: &str, now: Timestamp) {
+        let spent = self.attempts >= MOST_ATTEMPTS;
+        self.state = if spent { SnapshotState::Failed } else { SnapshotState::Pending };
+        self.ended_at = Some(now);
+        message.clone_into(&mut self.message);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{
+        recorded::backup::testing::{contents, manual},
+        testing::at,
+    };
+
+    #[test]
+    fn a_snapshot_is_tried_with_longer_and_longer_pauses_and_then_abandoned() {
+        let mut snapshot = manual("m", 0);
+        let mut pauses = Vec::new();
+        while snapshot.is_open() {
+            let now = snapshot.next_try();
+            snapshot.begin(now);
+            snapshot.fail("no leader", now);
+            pauses.push(snapshot.next_try().duration_since(now).as_secs());
+        }
+        assert_eq!((snapshot.state, snapshot.attempts), (SnapshotState::Failed, MOST_ATTEMPTS));
+        assert_eq!(pauses[..4], [5, 10, 20, 40]);
+    }
+
+    #[test]
+    fn a_snapshot_is_held_until_the_last_restore_that_needs_it_is_done() {
+        let mut snapshot = manual("m", 0);
+        snapshot.hold_for("a", at(10));
+        snapshot.hold_for("b", at(20));
+        assert_eq!(snapshot.held_until(at(30)), Some(at(20 + 24 * 3600)));
+        snapshot.held_for.remove("b");
+        assert_eq!(snapshot.held_until(at(30)), Some(at(10 + 24 * 3600)));
+        assert_eq!(snapshot.held_until(at(10 + 24 * 3600)), None);
+    }
+
+    #[test]
+    fn one_that_failed_its_restore_test_is_not_good() {
+        let mut snapshot = manual("m", 0);
+        snapshot.begin(at(1));
+        snapshot.succeed(contents(), at(2));
+        assert!(snapshot.is_good() && !snapshot.is_verified());
+        snapshot.restore_test =
+            Some(RestoreTestReport { at: at(3), passed: false, message: "hash differs".into(), millis: 1 });
+        assert!(!snapshot.is_good() && !snapshot.is_verified());
+    }
+
+    #[test]
+    fn a_try_that_succeeds_leaves_no_message() {
+        let mut snapshot = manual("m", 0);
+        snapshot.begin(at(1));
+        snapshot.fail("no leader", at(2));
+        snapshot.begin(at(9));
+        snapshot.succeed(contents(), at(10));
+        assert_eq!((snapshot.message.as_str(), snapshot.taken_at()), ("", at(9)));
+    }
+}

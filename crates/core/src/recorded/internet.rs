@@ -1,0 +1,128 @@
+//! An instance's public address: where it is, and what the endpoint is to do about it.
+
+use std::net::{IpAddr, SocketAddr};
+
+use ipnet::IpNet;
+use serde::{Deserialize, Serialize};
+
+use crate::{
+    Instance, Status,
+    desired::instance::{Auth, Security},
+    recorded::{member_ports, status::MemberRecord},
+};
+
+/// The public address of an instance. It is the instance's own as long as it is recorded.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PublicAddress {
+    /// Where the endpoint listens.
+    pub listen: SocketAddr,
+    /// The name that clients know the address by, where there is one.
+    #[serde(default)]
+    pub name: Option<String>,
+    /// Whether the endpoint was ever seen to accept connections there. That is waited for once: an address that goes
+    /// away later is reported, and holds up no other change.
+    #[serde(default)]
+    pub opened: bool,
+    /// Whether the IP address was chosen from the host's routes, because the settings name none.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub detected: bool,
+    /// Whether members advertise this address instead of the private ones. False for a load balancer and for an address
+    /// that an earlier release opened, because clients beside the members may be unable to connect to those.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub advertised_alone: bool,
+    /// How many ports after `listen` are reserved to lead to one member each.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub member_ports: Option<u8>,
+}
+
+impl PublicAddress {
+    /// An address that is not open yet.
+    pub fn new(listen: SocketAddr, name: Option<String>) -> Self {
+        Self { listen, name, opened: false, detected: false, advertised_alone: false, member_ports: None }
+    }
+
+    /// What clients connect to: the name where there is one, else the address, and the port.
+    pub fn host_and_port(&self) -> String {
+        self.host_with(self.listen.port())
+    }
+
+    fn host_with(&self, port: u16) -> String {
+        let address = SocketAddr::new(self.listen.ip(), port);
+        self.name.as_ref().map_or_else(|| address.to_string(), |name| format!("{name}:{port}"))
+    }
+
+    /// The port that leads to `ordinal`, if one is reserved.
+    pub fn member_port(&self, ordinal: u32) -> Option<u16> {
+        let ordinal = u8::try_from(ordinal).ok().filter(|ordinal| *ordinal < self.member_ports.unwrap_or(0))?;
+        self.listen.port().checked_add(u16::from(ordinal) + 1)
+    }
+
+    /// The shared address, followed by those of the members.
+    pub fn addresses(&self) -> impl Iterator<Item = SocketAddr> {
+        let ports = (0..).map_while(|ordinal| self.member_port(ordinal));
+        std::iter::once(self.listen).chain(ports.map(|port| SocketAddr::new(self.listen.ip(), port)))
+    }
+}
+
+/// The client URLs that a member should advertise: its member port if it has one, and otherwise the [`shared_urls`].
+///
+/// A client that syncs the member list replaces its endpoints with these URLs, and some sync only once. So one of them has to
+/// outlive the member. `etcdctl --cluster` connects to every URL, so remote clients must not be given loopback addresses.
+pub fn advertised_urls(instance: &Instance, status: &Status, member: &MemberRecord) -> Vec<String> {
+    let own = match usable_public(instance, status) {
+        Some(public) => public.member_port(member.ordinal).map(|port| public.host_with(port)),
+        None => member_ports::private_address(status, member.ordinal).map(|address| address.to_string()),
+    };
+    own.filter(|_| !status.member_ports.blocked)
+        .map_or_else(|| shared_urls(instance, status, member), |address| vec![url(member, &address)])
+}
+
+/// The client URLs of a member without a member port. They include an address that all members share.
+pub fn shared_urls(instance: &Instance, status: &Status, member: &MemberRecord) -> Vec<String> {
+    let public = usable_public(instance, status);
+    let mut addresses = Vec::new();
+    if !public.is_some_and(|public| public.advertised_alone) {
+        addresses.push(member.client.to_string());
+        addresses.extend(status.endpoint.map(|endpoint| endpoint.to_string()));
+    }
+    addresses.extend(public.map(PublicAddress::host_and_port));
+    addresses.iter().map(|address| url(member, address)).collect()
+}
+
+fn usable_public<'a>(instance: &Instance, status: &'a Status) -> Option<&'a PublicAddress> {
+    // A new instance has no clients to misdirect, and its members need no restart once the address is open.
+    let is_usable = |public: &&PublicAddress| public.opened || status.observed_generation == 0;
+    instance.spec.cluster.internet.as_ref().and(status.public.as_ref()).filter(is_usable)
+}
+
+fn url(member: &MemberRecord, address: &str) -> String {
+    let scheme = if member.run.security.https { "https" } else { "http" };
+    format!("{scheme}://{address}")
+}
+
+/// What the endpoint is to do beside its first address.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PublicRoute {
+    /// Where it listens.
+    pub listen: SocketAddr,
+    /// The networks that are let in.
+    pub allowed: Vec<IpNet>,
+}
+
+/// Reads a network, or an address, which is a network of one. `None` also where the address has bits beyond its prefix: it may
+/// mean the host, or the network around it.
+pub fn network(text: &str) -> Option<IpNet> {
+    let network = text.parse::<IpAddr>().map(IpNet::from).ok().or_else(|| text.parse().ok())?;
+    (network.trunc() == network).then_some(network)
+}
+
+/// Whether every client needs credentials, by what is desired: a certificate of the instance's CA, or a
+/// password. Without either no instance is opened to the public.
+pub fn is_guarded(security: Security, auth: Auth) -> bool {
+    has_certificates(security) || auth.enabled == Some(true)
+}
+
+/// Whether clients have to show a certificate.
+pub fn has_certificates(security: Security) -> bool {
+    security.https && security.client_cert_auth
+}

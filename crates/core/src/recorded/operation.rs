@@ -1,0 +1,48 @@
+//! What a person asks to be done once, such as a restart; and the pause, in which nothing is done.
+//!
+//! An operation is desired state like any other, so the planner's care for quorum and clients holds for it.
+//! See `docs/design/reconciler.md#operations-on-request`.
+
+use std::collections::BTreeSet;
+
+use serde::{Deserialize, Serialize};
+
+use crate::{Instance, Status, desired::operation::Operation, report::reason::Reason};
+
+/// How far an operation is. It is written after each step: a step that a crash cuts off is done again.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct OperationProgress {
+    /// [`Operation::generation`].
+    pub generation: u64,
+    /// The members that are done; empty for an operation of one step.
+    pub members: BTreeSet<u32>,
+    /// Why the operation was given up.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub failure: Option<Reason>,
+}
+
+impl Operation {
+    /// The operation that was asked for and is not over.
+    pub fn under_way<'a>(instance: &'a Instance, status: &Status) -> Option<&'a Self> {
+        let operation = instance.spec.cluster.operation.as_ref()?;
+        (operation.generation == instance.generation && status.observed_generation < operation.generation)
+            .then_some(operation)
+    }
+
+    /// What was done of it; absent before its first step.
+    pub fn progress<'a>(&self, status: &'a Status) -> Option<&'a OperationProgress> {
+        status.operation.as_ref().filter(|progress| progress.generation == self.generation)
+    }
+
+    /// Whether it has yet to come to this member.
+    pub fn awaits(&self, status: &Status, ordinal: u32) -> bool {
+        let is_left = |progress: &OperationProgress| progress.failure.is_none() && !progress.members.contains(&ordinal);
+        self.names(ordinal) && self.progress(status).is_none_or(is_left)
+    }
+
+    /// Its progress once it is given up for `reason`.
+    pub fn failed(&self, status: &Status, reason: Reason) -> OperationProgress {
+        let members = self.progress(status).map(|progress| progress.members.clone()).unwrap_or_default();
+        OperationProgress { generation: self.generation, members, failure: Some(reason) }
+    }
+}

@@ -1,0 +1,106 @@
+//! Records that a member is out of service for routine maintenance, until it serves, shows a fault or runs out of time.
+//!
+//! The record changes what is reported, and never delays a repair. See `docs/design/planned-stops.md`.
+
+use jiff::{SignedDuration, Timestamp};
+use serde::{Deserialize, Serialize};
+
+use crate::{
+    Status,
+    base::clock::is_over,
+    report::condition::{ConditionKind, is_passing},
+};
+
+/// The event that stopped all processes of a host, as recorded by its runtime.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum HostStop {
+    /// The host restarted, with or without an orderly shutdown.
+    Reboot,
+    /// Somebody ran `cetcd shutdown`.
+    Shutdown,
+}
+
+/// Why a member is out of service.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Cause {
+    /// It stopped together with the rest of its host.
+    Host(HostStop),
+    /// The controller restarts its process.
+    Restart,
+    /// The controller restarts it on Kubernetes, which may take a new pod and a new image.
+    PodRestart,
+    /// Its pod is evicted from a node that is being drained.
+    Eviction,
+    /// It is a healthy member that is being replaced, or that member's successor.
+    Replacement,
+}
+
+impl Cause {
+    /// How long the stop counts as planned.
+    pub fn limit(self) -> SignedDuration {
+        SignedDuration::from_mins(match self {
+            Self::Restart => 2,
+            Self::Host(_) => 3,
+            Self::PodRestart | Self::Eviction => 5,
+            Self::Replacement => 10,
+        })
+    }
+}
+
+/// The progress of a planned stop.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Stage {
+    /// The member has not stopped yet.
+    Announced,
+    /// The member has stopped.
+    Stopped,
+    /// The member runs again, so another exit is a crash.
+    Starting,
+}
+
+/// The record of one member's planned stop.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PlannedStop {
+    /// The reason for the stop.
+    pub cause: Cause,
+    /// When the controller decided on the stop or first saw it. The time that a host was off does not count.
+    pub since: Timestamp,
+    /// Its progress.
+    pub stage: Stage,
+}
+
+impl PlannedStop {
+    /// A stop that has just been announced.
+    pub fn new(cause: Cause, since: Timestamp) -> Self {
+        Self { cause, since, stage: Stage::Announced }
+    }
+
+    /// Whether the stop has lasted too long to count as planned.
+    pub fn has_expired(self, now: Timestamp) -> bool {
+        is_over(self.since, self.cause.limit(), now)
+    }
+}
+
+impl Status {
+    /// Whether any member is in a planned stop that has not expired.
+    pub fn has_planned_stop(&self, now: Timestamp) -> bool {
+        // A request may have read the clock just before the stop was recorded.
+        let is_current = |stop: PlannedStop| now.duration_since(stop.since).abs() < stop.cause.limit();
+        self.members.iter().filter_map(|record| record.planned_stop).any(is_current)
+    }
+
+    /// Whether the condition fails only because of a planned stop that has not expired.
+    pub fn is_planned(&self, kind: ConditionKind, now: Timestamp) -> bool {
+        self.has_planned_stop(now) && self.conditions.iter().any(|one| one.kind == kind && one.is_planned())
+    }
+}
+
+impl Status {
+    /// Whether the condition fails because of such an interruption.
+    pub fn is_interrupted(&self, kind: ConditionKind) -> bool {
+        self.conditions.iter().any(|one| one.kind == kind && !one.holds && is_passing(&one.reason))
+    }
+}

@@ -1,0 +1,317 @@
+//! Quorum loss: which members are left, and with which one a recovery by force would continue.
+//!
+//! Only what is known to be committed outlives `--force-new-cluster`; all members agree on it as far as they know of
+//! it, so the survivor that knows of most holds all that any survivor does.
+
+mod failure;
+
+use jiff::{SignedDuration, Timestamp};
+use serde::{Deserialize, Serialize};
+
+pub use self::failure::FailedRecovery;
+use crate::{
+    base::{log_end::LogEnd, quorum::quorum},
+    desired::instance::Moment,
+    report::reason::{Fact, LostVoter, Reason},
+};
+
+/// How long no member serves before a recovery begins.
+pub const GRACE: SignedDuration = SignedDuration::from_secs(5);
+
+/// The same while a voter with data does not respond, because its log may be longer.
+pub const TIMEOUT: SignedDuration = SignedDuration::from_secs(15);
+
+/// Whether the cluster has a quorum, and what is being done where it has none.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(from = "Stored", into = "Stored")]
+pub enum QuorumState {
+    /// It has one, as far as is known.
+    #[default]
+    Held,
+    /// No member serves.
+    Lost(QuorumLoss),
+    /// A recovery by force goes on.
+    Recovering(Recovery),
+}
+
+/// The fields of the record that tell it.
+#[derive(Serialize, Deserialize)]
+struct Stored {
+    #[serde(default)]
+    quorum_loss: Option<QuorumLoss>,
+    #[serde(default)]
+    recovery: Option<Recovery>,
+}
+
+impl From<Stored> for QuorumState {
+    fn from(stored: Stored) -> Self {
+        stored.recovery.map_or_else(|| stored.quorum_loss.into(), Self::Recovering)
+    }
+}
+
+impl From<QuorumState> for Stored {
+    fn from(state: QuorumState) -> Self {
+        let (quorum_loss, recovery) = match state {
+            QuorumState::Held => (None, None),
+            QuorumState::Lost(loss) => (Some(loss), None),
+            QuorumState::Recovering(recovery) => (None, Some(recovery)),
+        };
+        Self { quorum_loss, recovery }
+    }
+}
+
+impl From<Option<QuorumLoss>> for QuorumState {
+    fn from(loss: Option<QuorumLoss>) -> Self {
+        loss.map_or(Self::Held, Self::Lost)
+    }
+}
+
+impl QuorumState {
+    /// What is left of the cluster, while no member serves and none is recovered from by force.
+    pub fn loss(&self) -> Option<&QuorumLoss> {
+        match self {
+            Self::Lost(loss) => Some(loss),
+            Self::Held | Self::Recovering(_) => None,
+        }
+    }
+
+    /// The recovery by force that goes on.
+    pub fn recovery(&self) -> Option<&Recovery> {
+        match self {
+            Self::Recovering(recovery) => Some(recovery),
+            Self::Held | Self::Lost(_) => None,
+        }
+    }
+
+    /// What is lost, and what a recovery keeps or would keep; `None` where the cluster has a quorum.
+    pub fn describe(&self) -> Option<Reason> {
+        match self {
+            Self::Held => None,
+            Self::Lost(loss) => Some(loss.describe()),
+            Self::Recovering(recovery) => {
+                Some(Reason::from(Fact::RecoversSince { at: recovery.began_at }).and(recovery.from.bound()))
+            }
+        }
+    }
+
+    /// The times that decisions depend on.
+    pub(crate) fn times(&mut self) -> impl Iterator<Item = &mut Timestamp> {
+        let times = match self {
+            Self::Held => [None, None],
+            Self::Lost(loss) => [Some(&mut loss.since), loss.joined_at.as_mut()],
+            Self::Recovering(recovery) => [recovery.forced_at.as_mut(), None],
+        };
+        times.into_iter().flatten()
+    }
+}
+
+/// What was observed of a cluster in which no member serves, as last recorded.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct QuorumLoss {
+    /// Since when no member serves, without the time in which the cluster was not observed.
+    pub since: Timestamp,
+    /// When the last of those that answer came back: whether they are a quorum after all shows soon after that.
+    #[serde(default)]
+    pub joined_at: Option<Timestamp>,
+    /// Whether a survivor gave the member list. Else all on record are held for voters, also those that were not
+    /// added yet.
+    #[serde(default)]
+    pub listed: bool,
+    /// How many members have a vote, as far as a survivor knows.
+    pub voters: usize,
+    /// Voters that cannot come back: their data is gone, or nothing is known of them. By ordinal where they have one.
+    pub lost: Vec<LostVoter>,
+    /// Voters that have their data and do not answer, by ordinal.
+    #[serde(rename = "silent")]
+    pub unresponsive: Vec<u32>,
+    /// Voters that have their data and answer, by ordinal.
+    pub survivors: Vec<Survivor>,
+    /// Voters that the others look for where they are not, since a person changed their peer URLs.
+    #[serde(default)]
+    pub misplaced: Vec<u32>,
+    /// How many of the voters a person added that never started.
+    #[serde(default)]
+    pub strangers: usize,
+}
+
+/// A voter that answers while the cluster has no quorum.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+pub struct Survivor {
+    /// Its number.
+    pub ordinal: u32,
+    /// The last index of the log that it knows to be committed.
+    pub index: u64,
+    /// The revision of its keys.
+    pub revision: i64,
+    /// It holds all that was acknowledged before this; absent where it was never seen to serve.
+    pub complete_until: Option<Timestamp>,
+    /// Whether it knows of a leader: then there is a quorum after all, or was a moment ago.
+    #[serde(default)]
+    pub led: bool,
+    /// The last entry in its WAL. It is set on all survivors or on none: see [`QuorumLoss::keeps_every_write`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub log_end: Option<LogEnd>,
+    /// The last entry in its WAL if that was read, whatever is known of the other survivors.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub last_entry: Option<LogEnd>,
+    /// Whether an automatic recovery chose it although the archive may have later entries.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub may_trail_archive: bool,
+}
+
+/// A recovery by force that goes on. Written before anything is touched.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Recovery {
+    /// The member that is gone on with, as it was when it was chosen.
+    pub from: Survivor,
+    /// When it was chosen.
+    pub began_at: Timestamp,
+    /// When it was last to be started with force; written before it is. etcd then drops what it does not know to be
+    /// committed, so that a second time could cost what was acknowledged since the first.
+    #[serde(default)]
+    pub forced_at: Option<Timestamp>,
+}
+
+/// A recovery by force that has ended: from then on the cluster served again.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Recovered {
+    /// The member that was gone on with, as it was when it was chosen.
+    pub from: Survivor,
+    /// When it served.
+    pub at: Timestamp,
+}
+
+impl QuorumLoss {
+    /// Whether no restart can bring a quorum back. That is unknown before a survivor gave the list of voters.
+    pub fn is_final(&self) -> bool {
+        let left = self.voters.saturating_sub(self.lost.len());
+        // Two that look for each other in the wrong places do not meet once they were started again.
+        let together = if left > 1 && self.misplaced.len() >= left { 1 } else { left };
+        self.listed && together < quorum(self.voters)
+    }
+
+    /// Whether a member survives and none knows of a leader. During an election no member serves for a moment.
+    pub fn is_recoverable(&self) -> bool {
+        !self.survivors.is_empty() && !self.survivors.iter().any(|survivor| survivor.led)
+    }
+
+    /// Whether a majority of the voters reports a leader. If so, a forced recovery would not help.
+    pub fn has_led_majority(&self) -> bool {
+        self.survivors.iter().filter(|survivor| survivor.led).count() >= quorum(self.voters)
+    }
+
+    /// Whether every voter is confirmed to have no data, so that only a snapshot can bring the cluster back.
+    pub fn is_total(&self) -> bool {
+        !self.lost.is_empty() && self.survivors.is_empty() && self.unresponsive.is_empty()
+    }
+
+    /// Whether the only member that ever had a vote survives, and waits for members that a person added and never
+    /// started: it holds all that was ever acknowledged.
+    pub fn costs_nothing(&self) -> bool {
+        self.listed && self.strangers > 0 && self.survivors.len() == 1 && self.voters == self.strangers + 1
+    }
+
+    /// Whether the logs of a majority were compared. The newest of them has every acknowledged write.
+    pub fn keeps_every_write(&self) -> bool {
+        self.listed
+            && self.survivors.len() >= quorum(self.voters)
+            && self.survivors.iter().all(|survivor| survivor.log_end.is_some())
+    }
+
+    /// Whether no backup can have a write that the survivors lack.
+    pub fn is_lossless(&self) -> bool {
+        self.keeps_every_write() || (self.listed && self.survivors.len() + self.strangers == self.voters)
+    }
+
+    /// The member that a recovery goes on with: the one that knows of most.
+    pub fn choice(&self) -> Option<&Survivor> {
+        let rank = |s: &Survivor| (s.log_end, s.index, s.revision, std::cmp::Reverse(s.ordinal));
+        let best = self.survivors.iter().max_by_key(|s| rank(s))?;
+        // If two logs end in the same term, the longer one contains the other.
+        let term = |s: &Survivor| s.last_entry.map(|last| last.term);
+        self.survivors.iter().filter(|s| term(s) == term(best)).max_by_key(|s| (s.last_entry, rank(s)))
+    }
+
+    /// When the loss began, or when the last survivor came back if that was later.
+    pub fn unchanged_since(&self) -> Timestamp {
+        self.joined_at.map_or(self.since, |joined| joined.max(self.since))
+    }
+
+    /// How long a recovery waits for more members after [`Self::unchanged_since`].
+    pub fn patience(&self) -> SignedDuration {
+        if self.unresponsive.is_empty() { GRACE } else { TIMEOUT }
+    }
+
+    /// What is lost and what a recovery would keep.
+    pub fn describe(&self) -> Reason {
+        self.describe_with(Reason::default())
+    }
+
+    /// Like [`Self::describe`], with `causes` explaining why the unresponsive members are down.
+    pub fn describe_with(&self, causes: Reason) -> Reason {
+        let (answer, needed) = (self.survivors.len(), quorum(self.voters));
+        let mut facts = vec![Fact::NoneServes { since: self.since, answer, voters: self.voters }];
+        if answer < needed {
+            facts.push(Fact::QuorumNeeds { needed });
+        }
+        let (mut ordinals, mut unrecorded) = (Vec::new(), Vec::new());
+        for voter in &self.lost {
+            match voter {
+                LostVoter::Member(ordinal) => ordinals.push(*ordinal),
+                LostVoter::Unrecorded(_) => unrecorded.push(Fact::CannotComeBack { voter: voter.clone() }),
+            }
+        }
+        if !ordinals.is_empty() {
+            facts.push(Fact::DataMissing { ordinals });
+        }
+        facts.extend(unrecorded);
+        if !self.unresponsive.is_empty() {
+            facts.push(Fact::DoNotAnswer { ordinals: self.unresponsive.clone() });
+        }
+        facts.extend(causes.into_facts());
+        if !self.misplaced.is_empty() {
+            facts.push(Fact::DoNotFindEachOther { ordinals: self.misplaced.clone() });
+        }
+        match self.choice() {
+            Some(survivor) => facts.extend(survivor.bound().into_facts()),
+            None if self.is_total() => facts.push(Fact::AllDataMissing),
+            None => facts.push(Fact::NoSurvivor),
+        }
+        facts.into_iter().collect()
+    }
+}
+
+impl Survivor {
+    /// Whether a forced recovery from this member keeps a committed entry. A log that ends in an older term has other
+    /// entries at that index.
+    pub fn keeps(&self, entry: LogEnd) -> bool {
+        self.index >= entry.index
+            || self.last_entry.is_some_and(|last| last.index >= entry.index && last.term >= entry.term)
+    }
+
+    /// What continuing with it keeps, and what may be lost.
+    pub fn bound(&self) -> Reason {
+        let Self { ordinal, revision, index, .. } = *self;
+        if let Some(end) = self.log_end {
+            return Fact::KeepsWholeLog { ordinal, index: end.index }.into();
+        }
+        let complete = match self.complete_until {
+            Some(at) => Fact::CompleteUntil { at },
+            None => Fact::LastWritesMayBeMissing,
+        };
+        Reason::from(Fact::Keeps { ordinal, revision, index })
+            .and(complete)
+            .and(self.may_trail_archive.then_some(Fact::ArchiveMayHaveMore))
+    }
+}
+
+/// The last restorable moment of the cluster's own history.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ArchiveEnd {
+    /// The moment.
+    pub moment: Moment,
+    /// Its last entry.
+    pub entry: LogEnd,
+    /// Whether later entries may exist that cannot be restored now.
+    pub is_partial: bool,
+}

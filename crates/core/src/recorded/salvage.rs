@@ -1,0 +1,45 @@
+//! Saves the database of a member that cannot start, if no other member has that data.
+//!
+//! The database becomes an ordinary snapshot, so every surface finds it among the [restorable](cetcd_rules::backups::restorable) data.
+//! See `docs/design/membership.md#a-member-that-cannot-start`.
+
+use serde::{Deserialize, Serialize};
+
+use crate::{Status, base::log_end::LogEnd};
+
+/// How far a database is.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct DatabaseEnd {
+    /// The revision of its keys.
+    pub revision: i64,
+    /// The last Raft index that was applied to it.
+    pub index: u64,
+}
+
+/// The database of a member that crash-loops. All its pages were checked.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct IntactDatabase {
+    /// The member.
+    pub ordinal: u32,
+    /// How far it is.
+    pub end: DatabaseEnd,
+    /// The name of its snapshot, once that is stored.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub snapshot: Option<String>,
+}
+
+impl DatabaseEnd {
+    /// Its last entry. A database does not record the term reliably, so any term counts.
+    pub fn entry(self) -> LogEnd {
+        LogEnd { term: 0, index: self.index }
+    }
+}
+
+impl Status {
+    /// The newest intact database, if the quorum is lost and a forced recovery would lack some of its entries.
+    pub fn salvage(&self) -> Option<&IntactDatabase> {
+        let choice = if self.recovery_failure().is_some() { None } else { self.quorum.loss()?.choice() };
+        let best = self.intact_databases.iter().max_by_key(|one| (one.end.index, one.snapshot.is_some()))?;
+        choice.is_none_or(|survivor| !survivor.keeps(best.end.entry())).then_some(best)
+    }
+}

@@ -1,0 +1,188 @@
+//! The restore of a snapshot in the place of an instance's data, and what of it must not be forgotten.
+
+use jiff::Timestamp;
+use serde::{Deserialize, Serialize};
+
+use super::Replaced;
+use crate::recorded::backup::Snapshot;
+
+/// What became of the restore that was last begun.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(from = "Stored", into = "Stored")]
+pub enum RestoreState {
+    /// None was begun, or it is done: see [`Status::restored`](super::Status::restored).
+    #[default]
+    None,
+    /// It is under way.
+    UnderWay(Restoring),
+    /// The one with this ID was refused: it replaced nothing, and the instance goes on as it was.
+    Refused(String),
+}
+
+/// The fields of the record that tell it.
+#[derive(Serialize, Deserialize)]
+struct Stored {
+    #[serde(default)]
+    restoring: Option<Restoring>,
+    #[serde(default)]
+    refused_restore: Option<String>,
+}
+
+impl From<Stored> for RestoreState {
+    fn from(stored: Stored) -> Self {
+        match (stored.restoring, stored.refused_restore) {
+            // An earlier release kept what was refused before.
+            (Some(restoring), _) => Self::UnderWay(restoring),
+            (None, Some(id)) => Self::Refused(id),
+            (None, None) => Self::None,
+        }
+    }
+}
+
+impl From<RestoreState> for Stored {
+    fn from(state: RestoreState) -> Self {
+        let (restoring, refused_restore) = match state {
+            RestoreState::None => (None, None),
+            RestoreState::UnderWay(restoring) => (Some(restoring), None),
+            RestoreState::Refused(id) => (None, Some(id)),
+        };
+        Self { restoring, refused_restore }
+    }
+}
+
+impl RestoreState {
+    /// The record of the one that is under way.
+    pub fn under_way(&self) -> Option<&Restoring> {
+        match self {
+            Self::UnderWay(restoring) => Some(restoring),
+            Self::None | Self::Refused(_) => None,
+        }
+    }
+
+    /// The same, to be changed.
+    pub fn under_way_mut(&mut self) -> Option<&mut Restoring> {
+        match self {
+            Self::UnderWay(restoring) => Some(restoring),
+            Self::None | Self::Refused(_) => None,
+        }
+    }
+}
+
+/// A restore that is under way, and what of it must not be forgotten.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+pub struct Restoring {
+    /// Which.
+    pub id: String,
+    /// The token of the cluster that it makes: never one that was used before.
+    pub token: String,
+    /// The point of no return has passed: the endpoint may be closed and data may be replaced.
+    #[serde(rename = "backed_up")]
+    pub committed: bool,
+    /// The progress of the slow work.
+    #[serde(default)]
+    pub preparation: Preparation,
+    /// The ID of the cluster that it made, recorded when its first member served.
+    pub cluster_id: Option<u64>,
+    /// What it restores, as it was when it began; absent where an earlier release began it.
+    #[serde(default)]
+    pub snapshot: Option<Box<Snapshot>>,
+    /// The highest revision that clients are known to have seen of the instance, or of the one that the snapshot is of: the
+    /// restored keys begin far above it.
+    #[serde(default)]
+    pub above: i64,
+    /// The Raft index at which the restored log begins, above the index in any password token of the replaced cluster. It is 0
+    /// if an earlier release began the restore.
+    #[serde(default)]
+    pub raft_index: u64,
+    /// How often what it had made was bad or lost, and was made again: what it replaces is no longer in its place.
+    #[serde(default)]
+    pub again: Option<Replaced>,
+    /// Whether it replaces a cluster that was down, without a safety backup. The replaced data may then have writes that
+    /// exist nowhere else.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_recovery: bool,
+}
+
+/// The slow work of a restore, which is done while the old cluster serves.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Preparation {
+    /// The snapshot was downloaded and verified.
+    pub fetched: bool,
+    /// The old cluster has served since the restore began, so a later quorum loss does not waive the safety backup.
+    pub has_served: bool,
+    /// The safety backup was taken.
+    pub backed_up: bool,
+    /// The members that the staged data was made for.
+    pub founders: Vec<Founder>,
+    /// The ordinals of the members that have new data staged beside their old data.
+    pub staged: Vec<u32>,
+    /// Consecutive failures of the current step.
+    pub failures: u32,
+    /// When the first of those failures happened.
+    pub failing_since: Option<Timestamp>,
+}
+
+/// A member of the restored cluster. Staged data lists all members and is removed with a member's directory, so it is outdated
+/// if any of these fields changes.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Founder {
+    /// Its number.
+    pub ordinal: u32,
+    /// Its peer URL.
+    pub peer_url: String,
+    /// The member ID of its old data. `None` if it has no data or the ID is unknown.
+    pub old_id: Option<u64>,
+}
+
+impl Restoring {
+    /// Whether no member's data can have been replaced yet, by this restore or by an earlier attempt.
+    pub fn is_reversible(&self) -> bool {
+        !self.committed && self.again.is_none()
+    }
+
+    /// Whether the replaced data goes to quarantine, because no backup has it. Otherwise the next backup deletes it.
+    pub fn quarantines(&self) -> bool {
+        self.is_recovery || !self.preparation.backed_up
+    }
+
+    /// Returns the members whose staged data is valid for `founders`. After the commit, the old IDs no longer matter.
+    pub fn staged_for(&self, founders: &[Founder]) -> &[u32] {
+        let same = |(a, b): (&Founder, &Founder)| {
+            (a.ordinal, &a.peer_url) == (b.ordinal, &b.peer_url) && (self.committed || a.old_id == b.old_id)
+        };
+        let made_for = &self.preparation.founders;
+        let is_valid = made_for.len() == founders.len() && made_for.iter().zip(founders).all(same);
+        if is_valid { &self.preparation.staged } else { &[] }
+    }
+
+    /// The Raft index for a restore that begins `now`, given the highest index that a member reported.
+    ///
+    /// Members may all be dead, so the time in microseconds is the main bound: no cluster commits a million entries a second.
+    /// The reported index covers a clock that was set back.
+    pub fn first_raft_index(now: Timestamp, reported: u64) -> u64 {
+        const MARGIN: u64 = 1_000_000_000;
+        u64::try_from(now.as_microsecond()).unwrap_or(0).max(reported.saturating_add(MARGIN))
+    }
+
+    /// Whether data with this mark is of the cluster that it makes. An earlier release marked it with the restore's ID.
+    pub fn has_made(&self, mark: Option<&str>) -> bool {
+        mark == Some(self.token.as_str()) || (self.again.is_none() && mark == Some(self.id.as_str()))
+    }
+}
+
+/// A restore that was done.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Restored {
+    /// Which.
+    pub id: String,
+    /// When it was checked. What it replaced is kept until there is a good backup from after that.
+    pub at: Timestamp,
+    /// Members that may still have data of the replaced cluster. That data is quarantined before they rejoin.
+    #[serde(default)]
+    pub left_behind: Vec<u32>,
+    /// Whether it replaces a cluster that was down, without a safety backup. The replaced data may then have writes that
+    /// exist nowhere else.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_recovery: bool,
+}

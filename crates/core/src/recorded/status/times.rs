@@ -1,0 +1,171 @@
+//! Durations that decisions depend on, kept right when the clock is set and when the control plane was away.
+
+use jiff::{SignedDuration, Timestamp};
+
+use super::Status;
+use crate::base::clock::Boot;
+
+/// Two readings of one moment differ by less, without the clock having been set.
+const NOT_SET: SignedDuration = SignedDuration::from_secs(2);
+
+/// A cluster that is not as desired is observed again within this.
+const OBSERVED_AGAIN: SignedDuration = SignedDuration::from_secs(3);
+
+impl Status {
+    /// Keeps the durations that are measured from times in this record what they are, where the clock was set since: those
+    /// times are expressed by the clock as it is now. Answers whether anything changed.
+    ///
+    /// Without it a clock that is set forward ends a member that has just become unresponsive, or the overlap of two CAs; one
+    /// that is set back keeps both from ever coming.
+    pub fn keep_time(&mut self, boot: Boot, now: Timestamp) -> bool {
+        let set_by = match &self.clock {
+            Some(known) if known.id == boot.id => boot.at.duration_since(known.at),
+            // What ran before the machine's last start does not run now: only the future is impossible.
+            _ => SignedDuration::ZERO,
+        };
+        let was_set = set_by.abs() >= NOT_SET;
+        let mut moved = false;
+        for time in self.measured_from() {
+            let kept = if was_set { time.saturating_add(set_by).unwrap_or(now) } else { *time };
+            moved |= std::mem::replace(time, kept.min(now)) != *time;
+        }
+        let is_known = self.clock.as_ref().is_some_and(|known| known.id == boot.id) && !was_set;
+        if !is_known {
+            self.clock = Some(boot);
+        }
+        moved || !is_known
+    }
+
+    /// Leaves the time without observations out of how long members are unresponsive, and a quorum is lost: a member that
+    /// was unresponsive before a pause and is after it may have served in between, and a machine that slept has no leader
+    /// for a moment when it wakes. The last observation ended at `watched_until`; absent where the control plane has just
+    /// started. Answers whether anything changed.
+    pub fn leave_out_unwatched(&mut self, watched_until: Option<Timestamp>, now: Timestamp) -> bool {
+        let unwatched = watched_until.map(|until| now.duration_since(until).saturating_sub(OBSERVED_AGAIN));
+        if unwatched.is_some_and(|unwatched| !unwatched.is_positive()) {
+            return false;
+        }
+        let unresponsive = self.members.iter_mut().filter_map(|member| member.unresponsive_since.as_mut());
+        let mut moved = false;
+        let is_lost = self.quorum.loss().is_some();
+        for since in unresponsive.chain(self.quorum.times().filter(|_| is_lost)) {
+            let counted = unwatched.and_then(|unwatched| since.saturating_add(unwatched).ok());
+            let counted = counted.unwrap_or(now).min(now);
+            moved |= std::mem::replace(since, counted) != counted;
+        }
+        moved
+    }
+
+    /// Forgets since when members are unresponsive, strangers are listed and the quorum is lost. What a person does in a pause
+    /// must not count as a fault that has lasted long, once the pause is over.
+    pub fn restart_timeouts(&mut self) {
+        for member in &mut self.members {
+            member.unresponsive_since = None;
+        }
+        self.strangers.clear();
+        if self.quorum.loss().is_some() {
+            self.quorum = crate::recorded::recovery::QuorumState::Held;
+        }
+    }
+
+    /// The times that something is decided by: how long ago they were.
+    fn measured_from(&mut self) -> impl Iterator<Item = &mut Timestamp> {
+        let members = self.members.iter_mut().flat_map(|member| {
+            let replaced = member.replaced.as_mut().map(|replaced| &mut replaced.last);
+            let stopped = member.planned_stop.as_mut().map(|stop| &mut stop.since);
+            [member.unresponsive_since.as_mut(), replaced, stopped].into_iter().flatten()
+        });
+        let relief = self.relief.as_mut().map(|relief| &mut relief.at);
+        let own =
+            [relief, self.defragmented_at.as_mut(), self.rotation.overlap_since.as_mut(), self.isolated_since.as_mut()];
+        let conditions = self.conditions.iter_mut().map(|condition| &mut condition.since);
+        let restored = self.restored.as_mut().map(|restored| &mut restored.at);
+        let again = self.restore.under_way_mut().into_iter().flat_map(|restoring| {
+            let again = restoring.again.as_mut().map(|again| &mut again.last);
+            again.into_iter().chain(restoring.preparation.failing_since.as_mut())
+        });
+        let strangers = self.strangers.iter_mut().map(|stranger| &mut stranger.since);
+        let quarantined = self.quarantined.iter_mut().map(|copy| &mut copy.since);
+        let own = own.into_iter().flatten().chain(self.quorum.times()).chain(restored).chain(again);
+        let defragmenting = self.defragmenting.as_mut().map(|running| &mut running.since);
+        let hibernation = self.hibernation.as_mut().map(|hibernation| &mut hibernation.since);
+        let trimmed = self.trimmed.as_mut().map(|trimmed| &mut trimmed.at);
+        let own = own.chain(hibernation).chain(self.woken_at.as_mut()).chain(trimmed);
+        let own = own.chain(self.rotation.retirement.as_mut().map(|retirement| &mut retirement.since));
+        members.chain(own).chain(defragmenting).chain(conditions).chain(strangers).chain(quarantined)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{
+        recorded::{
+            membership::Stranger,
+            recovery::{QuorumState, Recovery, Survivor},
+        },
+        report::condition::{Condition, ConditionKind},
+        testing::{self, at},
+    };
+
+    fn boot(id: &str, second: i64) -> Boot {
+        Boot { id: id.to_owned(), at: at(second) }
+    }
+
+    /// Something began at 1000, by a clock that says that the machine was started at 100.
+    fn status() -> Status {
+        let condition = Condition::new(ConditionKind::Quorum, false, "", at(1000));
+        Status { clock: Some(boot("a", 100)), conditions: vec![condition], ..Status::default() }
+    }
+
+    #[test]
+    fn what_lasted_a_while_lasts_as_long_after_the_clock_was_set() {
+        for set_by in [-90 * 24 * 3600, -900, 3600, 300 * 24 * 3600] {
+            let (mut status, now) = (status(), at(1007 + set_by));
+            assert!(status.keep_time(boot("a", 100 + set_by), now));
+            assert_eq!(now.duration_since(status.conditions[0].since).as_secs(), 7, "set by {set_by} s");
+            assert!(!status.keep_time(boot("a", 100 + set_by), now), "once is enough");
+        }
+    }
+
+    #[test]
+    fn what_is_tried_again_after_a_while_is_not_put_off_for_as_long_as_the_clock_was_wrong() {
+        let survivor = Survivor { ordinal: 0, index: 1, revision: 1, ..Survivor::default() };
+        let recovery = Recovery { from: survivor, began_at: at(900), forced_at: Some(at(1000)) };
+        let mut status = Status {
+            quorum: QuorumState::Recovering(recovery),
+            strangers: vec![Stranger { id: 1, since: at(1000) }],
+            ..status()
+        };
+        status.keep_time(boot("a", 100 - 900), at(1007 - 900));
+        assert_eq!(status.quorum.recovery().and_then(|recovery| recovery.forced_at), Some(at(100)));
+        assert_eq!(status.strangers[0].since, at(100));
+    }
+
+    #[test]
+    fn a_clock_that_no_one_set_changes_nothing_and_after_a_start_only_the_future_goes() {
+        let mut unset = status();
+        assert!(!unset.keep_time(boot("a", 101), at(5000)));
+        assert_eq!(unset, status());
+        let mut restarted = status();
+        assert!(restarted.keep_time(boot("b", 300), at(400)));
+        assert_eq!(restarted.conditions[0].since, at(400));
+    }
+
+    /// For how many seconds a member counts as unresponsive at 2000, which was so first at 1000.
+    fn unresponsive_for(watched_until: Option<i64>) -> i64 {
+        let mut status = testing::status(1);
+        status.members[0].unresponsive_since = Some(at(1000));
+        let changed = status.leave_out_unwatched(watched_until.map(at), at(2000));
+        let since = status.members[0].unresponsive_since.map(|since| at(2000).duration_since(since).as_secs());
+        assert_eq!(changed, since != Some(1000));
+        since.unwrap_or_default()
+    }
+
+    #[test]
+    fn time_without_observations_does_not_count() {
+        assert_eq!(unresponsive_for(Some(1998)), 1000, "observed all the time");
+        assert_eq!(unresponsive_for(Some(1500)), 503, "not observed for 500 s");
+        assert_eq!(unresponsive_for(None), 0, "the control plane has just started");
+    }
+}

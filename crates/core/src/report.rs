@@ -1,0 +1,10 @@
+//! The vocabulary of reports: reasons, conditions, events and suggested steps.
+
+pub mod activity;
+pub mod advisory;
+pub mod condition;
+pub mod disk;
+pub mod event;
+pub mod margin;
+pub mod reason;
+pub mod suggestion;

@@ -1,0 +1,299 @@
+//! Conditions: what is true of an instance now, why, and since when.
+
+mod alerting;
+pub mod external;
+mod kind;
+
+use std::cmp::Reverse;
+
+use jiff::Timestamp;
+use serde::{Deserialize, Deserializer, Serialize, de::IgnoredAny};
+
+pub use self::kind::ConditionKind;
+use crate::{
+    InstanceId,
+    report::reason::{Fact, Reason},
+};
+
+/// How urgent it is that a good state does not hold.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Severity {
+    /// To be known; nothing suffers.
+    Info,
+    /// A person should look at it, by day.
+    Warning,
+    /// Clients suffer, or will soon.
+    Critical,
+}
+
+impl Severity {
+    /// As alerting systems call it.
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::Info => "info",
+            Self::Warning => "warning",
+            Self::Critical => "critical",
+        }
+    }
+}
+
+/// One condition. `holds` true is the good state for every kind.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Condition {
+    /// What it is about.
+    pub kind: ConditionKind,
+    /// Whether the good state holds.
+    pub holds: bool,
+    /// Why, with its evidence; empty where there is nothing to say.
+    #[serde(flatten)]
+    pub reason: Reason,
+    /// When `holds` last changed.
+    pub since: Timestamp,
+    /// How urgent it is, where that depends on more than the kind.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub grade: Option<Severity>,
+    /// How urgent it was when an event last reported that it does not hold; absent once one reported that it holds again.
+    #[serde(rename = "told", default, skip_serializing_if = "Option::is_none")]
+    pub reported: Option<Severity>,
+}
+
+impl Condition {
+    /// A condition that no event has reported.
+    pub fn new(kind: ConditionKind, holds: bool, reason: impl Into<Reason>, since: Timestamp) -> Self {
+        Self { kind, holds, reason: reason.into(), since, grade: None, reported: None }
+    }
+
+    /// How urgent it is where the good state does not hold.
+    pub fn severity(&self) -> Severity {
+        if self.is_planned() {
+            return Severity::Info;
+        }
+        self.grade.unwrap_or_else(|| self.kind.severity())
+    }
+
+    /// Splits a failing condition into its title, in English and in Chinese, and the cause to show below it.
+    pub fn title_and_cause(&self) -> ([String; 2], Reason) {
+        match self.reason.facts() {
+            [count @ (Fact::OneMemberDown { .. } | Fact::MembersDown { .. }), causes @ ..] => {
+                ([count.english(), count.chinese()], causes.iter().cloned().collect())
+            }
+            _ => (exact_title(&self.reason).unwrap_or(self.kind.trouble()).map(str::to_owned), self.reason.clone()),
+        }
+    }
+
+    /// Whether it is why members or the endpoint do not serve, where they do not.
+    fn stops_serving(&self) -> bool {
+        match self.kind {
+            ConditionKind::HostDiskLeft => self.severity() == Severity::Critical,
+            ConditionKind::LeaseRuns => matches!(self.reason.facts(), [Fact::IsolatedSince { .. }]),
+            kind => matches!(
+                kind,
+                ConditionKind::UpgradeSucceeded | ConditionKind::ClusterAccessible | ConditionKind::HistoryKept
+            ),
+        }
+    }
+}
+
+/// The title of a failing condition whose reason contradicts the usual title of its kind, in English and in Chinese.
+pub fn exact_title(reason: &Reason) -> Option<[&'static str; 2]> {
+    match reason.facts().first()? {
+        Fact::Electing { .. } => Some(["the cluster is electing a leader", "集群正在选举 Leader"]),
+        Fact::LeaderIsSlow { .. } => Some(["the cluster is not responding in time", "集群未能及时响应"]),
+        Fact::DataOfOtherCluster | Fact::DataOfLaterCluster => {
+            Some(["the members have the data of another cluster", "成员持有的是另一个集群的数据"])
+        }
+        _ => title(reason),
+    }
+}
+
+/// The problem to deal with first: the most urgent one, and a cause before its consequences. The advice for a lost quorum
+/// would mislead if the disk is full.
+pub fn worst(conditions: &[Condition]) -> Option<&Condition> {
+    let broken = conditions.iter().filter(|condition| !condition.holds && !is_version_notice(condition));
+    let causes = broken.filter(|condition| !follows_planned_stop(condition, conditions));
+    // A planned outage needs nobody, but it explains more than a warning about backups does.
+    let rank = |condition: &Condition| {
+        if condition.is_planned() && condition.kind.is_vital() { Severity::Warning } else { condition.severity() }
+    };
+    causes.max_by_key(|condition| (rank(condition), condition.stops_serving(), Reverse(condition.kind)))
+}
+
+/// Whether the condition only informs about the etcd version. Nearly every release has a known issue, so that is no problem.
+pub fn is_version_notice(condition: &Condition) -> bool {
+    condition.kind == ConditionKind::VersionSupported && !condition.holds && condition.severity() == Severity::Info
+}
+
+/// The lost quorum or the planned stop that `condition` merely follows from, if any.
+pub fn cause_of<'a>(condition: &Condition, all: &'a [Condition]) -> Option<&'a Condition> {
+    use ConditionKind::{
+        ArchiveCurrent, BackupsRecent, LeaderStable, MembersHealthy, MetricsRead, MonitoringServed, PeersNear, Quorum,
+    };
+    let lost = all.iter().find(|one| one.kind == Quorum && !one.holds);
+    let cause = lost.or_else(|| all.iter().find(|one| one.kind == MembersHealthy && one.is_planned()))?;
+
+    let follows = match condition.kind {
+        kind if kind == cause.kind => false,
+        _ if condition.is_planned() => true,
+        // A member's own fault stays visible while the others start.
+        MembersHealthy => !cause.is_planned(),
+        MetricsRead | MonitoringServed => true,
+        // One that began earlier has a cause of its own.
+        ArchiveCurrent | BackupsRecent | LeaderStable | PeersNear => lost.is_some() && condition.since >= cause.since,
+        _ => false,
+    };
+    (follows && !condition.holds).then_some(cause)
+}
+
+/// Whether `condition` is only a symptom of a planned stop.
+pub fn follows_planned_stop(condition: &Condition, all: &[Condition]) -> bool {
+    cause_of(condition, all).is_some_and(Condition::is_planned)
+}
+
+/// An advice with the instance in its commands, so that they can be pasted.
+pub fn for_instance(advice: &str, id: &InstanceId) -> String {
+    advice.replace(" ID", &format!(" {id}"))
+}
+
+/// Reads conditions, without those of a kind that only a newer release knows: this one could not act on them.
+///
+/// # Errors
+/// What is read is no list.
+pub fn known<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<Condition>, D::Error> {
+    /// A condition, or one that only a newer release knows.
+    #[derive(Deserialize)]
+    #[serde(untagged)]
+    enum Read {
+        Known(Condition),
+        Newer(IgnoredAny),
+    }
+    let all = Vec::<Read>::deserialize(deserializer)?;
+    let known = |read| match read {
+        Read::Known(condition) => Some(condition),
+        Read::Newer(_) => None,
+    };
+    Ok(all.into_iter().filter_map(known).collect())
+}
+
+/// Puts `kind` at its new value, keeping `since` while `holds` does not change. Answers whether `holds` or
+/// the reason changed.
+pub fn set(
+    conditions: &mut Vec<Condition>,
+    kind: ConditionKind,
+    holds: bool,
+    reason: impl Into<Reason>,
+    now: Timestamp,
+) -> bool {
+    let reason = reason.into();
+    match conditions.iter_mut().find(|condition| condition.kind == kind) {
+        Some(condition) if condition.holds == holds && condition.reason == reason => false,
+        Some(condition) => {
+            if condition.holds != holds {
+                condition.since = now;
+            }
+            condition.holds = holds;
+            condition.reason = reason;
+            true
+        }
+        None => {
+            conditions.push(Condition::new(kind, holds, reason, now));
+            conditions.sort_by_key(|condition| condition.kind);
+            true
+        }
+    }
+}
+
+/// Says how urgent `kind` is now, where that depends on more than the kind.
+pub fn grade(conditions: &mut [Condition], kind: ConditionKind, grade: Option<Severity>) {
+    if let Some(condition) = conditions.iter_mut().find(|condition| condition.kind == kind) {
+        condition.grade = grade;
+    }
+}
+
+/// Whether the reason of a failing condition is such an interruption.
+pub fn is_passing(reason: &Reason) -> bool {
+    matches!(reason.facts().first(), Some(Fact::Electing { .. })) || title(reason).is_some()
+}
+
+impl Condition {
+    /// Whether it fails only because of a planned stop.
+    pub fn is_planned(&self) -> bool {
+        !self.holds && title(&self.reason).is_some()
+    }
+
+    /// Whether it fails for another reason than a planned stop.
+    pub fn is_fault(&self) -> bool {
+        !self.holds && !self.is_planned()
+    }
+}
+
+/// The title of a planned stop in English and in Chinese, or `None` for any other reason.
+pub fn title(reason: &Reason) -> Option<[&'static str; 2]> {
+    Some(match reason.facts().first()? {
+        Fact::StartsAfterReboot => ["members are starting after a reboot", "主机重启后，成员正在启动"],
+        Fact::StartsAfterShutdown => ["members are starting after a shutdown", "关停之后，成员正在启动"],
+        Fact::PlannedRestart { .. } | Fact::PodEvicted { .. } => ["a member is being restarted", "有成员正在重启"],
+        Fact::PlannedReplacement { .. } => ["a member is being replaced", "有成员正在替换"],
+        _ => return None,
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_condition_that_only_a_newer_release_knows_keeps_no_one_from_reading_the_others() {
+        let old = Condition::new(ConditionKind::Quorum, true, "", Timestamp::UNIX_EPOCH);
+        let mut newer = serde_json::to_value(&old).expect("plain data");
+        newer["kind"] = "Unheard".into();
+        let text = serde_json::json!([newer, old]).to_string();
+        assert_eq!(known(&mut serde_json::Deserializer::from_str(&text)).expect("a list"), [old]);
+    }
+
+    #[test]
+    fn a_cause_is_shown_before_what_follows_from_it_and_nothing_else_hides_a_lost_quorum() {
+        use ConditionKind::{HostDiskLeft, LeaseRuns, Quorum};
+        let at = Timestamp::UNIX_EPOCH;
+        let beside_a_lost_quorum = |kind, grade, reason: Option<Fact>| {
+            let other = Condition { grade: Some(grade), ..Condition::new(kind, false, reason, at) };
+            worst(&[Condition::new(Quorum, false, "", at), other]).expect("two are broken").kind
+        };
+        assert_eq!(beside_a_lost_quorum(HostDiskLeft, Severity::Critical, None), HostDiskLeft);
+        assert_eq!(beside_a_lost_quorum(HostDiskLeft, Severity::Warning, None), Quorum);
+        assert_eq!(beside_a_lost_quorum(LeaseRuns, Severity::Critical, Some(Fact::IsolatedSince { at })), LeaseRuns);
+        assert_eq!(beside_a_lost_quorum(LeaseRuns, Severity::Critical, Some(Fact::LeaseEnds { at, days: 0 })), Quorum);
+    }
+
+    #[test]
+    fn an_archive_that_stops_with_the_quorum_is_its_symptom() {
+        let failing = |kind, second| Condition::new(kind, false, "", Timestamp::constant(second, 0));
+        let all = [failing(ConditionKind::Quorum, 10)];
+        let follows = |second| cause_of(&failing(ConditionKind::ArchiveCurrent, second), &all).is_some();
+        assert_eq!([5, 15].map(follows), [false, true]);
+    }
+
+    #[test]
+    fn the_title_counts_the_members_that_are_down() {
+        let failing =
+            |reason: Reason| Condition::new(ConditionKind::MembersHealthy, false, reason, Timestamp::UNIX_EPOCH);
+        let cause = Reason::from(Fact::NoProcess { ordinal: 1 }).and(Fact::NoProcess { ordinal: 2 });
+        let counted = Reason::from(Fact::MembersDown { down: 2, members: 3 }).and(cause.clone());
+        let (title, shown) = failing(counted).title_and_cause();
+        assert_eq!(title, ["2 of 3 members are down", "3 个成员中有 2 个不可用"]);
+        assert_eq!(shown, cause);
+        assert_eq!(failing(cause).title_and_cause().0, ["a member is down", "有成员不可用"]);
+    }
+
+    #[test]
+    fn since_moves_only_when_the_state_changes() {
+        let at = |s| Timestamp::from_second(s).expect("small");
+        let mut all = Vec::new();
+        assert!(set(&mut all, ConditionKind::Quorum, true, "", at(1)));
+        assert!(!set(&mut all, ConditionKind::Quorum, true, "", at(2)));
+        assert!(set(&mut all, ConditionKind::Quorum, true, "3 of 3", at(3)));
+        assert_eq!(all[0].since, at(1));
+        assert!(set(&mut all, ConditionKind::Quorum, false, "1 of 3", at(4)));
+        assert_eq!(all[0].since, at(4));
+    }
+}

@@ -1,0 +1,105 @@
+//! The steps that cetcd suggests, as data. Each client words them. See `docs/design/next-steps.md`.
+
+mod restore;
+
+use std::fmt::Display;
+
+pub use self::restore::{Data, Destination, RestoreStep};
+
+/// Declares the steps without parameters: the variant, its name in the API, and its command.
+macro_rules! suggestions {
+    ($($variant:ident $kind:literal $command:literal,)*) => {
+        /// A step that the owner of an instance can take.
+        #[derive(Debug, Clone, PartialEq, Eq)]
+        pub enum Suggestion {
+            $(#[doc = concat!("`cetcd ", $command, "`")] $variant,)*
+            /// Cancel the task with this ID.
+            Cancel(String),
+            /// Restore a backup.
+            Restore(RestoreStep),
+        }
+
+        impl Suggestion {
+            /// The steps without parameters.
+            pub const PLAIN: &[Self] = &[$(Self::$variant),*];
+
+            /// The step's name in the API.
+            pub fn kind(&self) -> &'static str {
+                match self {
+                    $(Self::$variant => $kind,)*
+                    Self::Cancel(_) => "cancel",
+                    Self::Restore(_) => "restore",
+                }
+            }
+
+            /// The command line. `instance` is an ID, or a name that is quoted for the shell.
+            pub fn command(&self, instance: &dyn Display) -> String {
+                let pattern = match self {
+                    $(Self::$variant => concat!("cetcd ", $command),)*
+                    Self::Cancel(task) => return format!("cetcd cancel {task}"),
+                    Self::Restore(restore) => return restore.command(instance),
+                };
+                pattern.replace(" ID", &format!(" {instance}"))
+            }
+        }
+    };
+}
+
+suggestions! {
+    Status "status" "status ID",
+    Get "get" "get ID",
+    List "list" "list",
+    Logs "logs" "logs ID",
+    Events "events" "events ID",
+    Tasks "tasks" "tasks ID",
+    Top "top" "top ID",
+    Doctor "doctor" "doctor",
+    ListMembers "list_members" "ctl ID -- member list",
+    MigrationStatus "migration_status" "migrate status ID",
+    Recover "recover" "recover ID",
+    AcceptLoss "accept_loss" "accept-loss ID",
+    Resume "resume" "resume ID",
+    Wake "wake" "wake ID",
+    Renew "renew" "renew ID --months 1",
+    GrowDisk "grow_disk" "settings ID --disk-size GB",
+    RaiseMemory "raise_memory" "settings ID --cpu CORES --memory GIB",
+    Defragment "defragment" "defrag ID",
+    Downgrade "downgrade" "downgrade ID VERSION",
+    Apply "apply" "apply -f FILE",
+    Unprotect "unprotect" "protect ID --off",
+    Delete "delete" "delete ID",
+    Release "release" "release ID --write DIR",
+    ArchiveStatus "archive_status" "archive status ID",
+    ListSnapshots "list_snapshots" "snapshot list ID",
+    DeleteSnapshot "delete_snapshot" "snapshot delete ID NAME",
+    Import "import" "import FILE --new NAME",
+    SetPassword "set_password" "auth password ID",
+    SendPassword "send_password" "auth enable ID --password-stdin",
+    EnableAuth "enable_auth" "auth enable ID",
+    DisableAuth "disable_auth" "auth disable ID",
+    SetRole "set_role" "auth role set ID NAME",
+    ListCertificates "list_certificates" "credentials list ID",
+    RotateCredentials "rotate_credentials" "credentials rotate ID",
+    EndOverlap "end_overlap" "credentials rotate ID --end-overlap",
+    EnableInternet "enable_internet" "internet enable ID --allow CIDR",
+    DisableInternet "disable_internet" "internet disable ID",
+    ListPrometheus "list_prometheus" "prometheus list",
+    DetachPrometheus "detach_prometheus" "prometheus detach ID",
+    DeletePrometheus "delete_prometheus" "prometheus delete PROMETHEUS",
+}
+
+impl Suggestion {
+    /// The words for callers of the API that may accompany the command in a text, in English and in Chinese.
+    pub fn remark(&self) -> [&'static str; 2] {
+        match self {
+            Self::Recover => [" (RecoverEtcdInstance with DryRun)", "（即 RecoverEtcdInstance 的 DryRun）"],
+            Self::SetPassword => [" (ModifyEtcdAttribute with Password)", "（即 ModifyEtcdAttribute 的 Password）"],
+            Self::SendPassword => [" (`EnableAuth`)", "（`EnableAuth`）"],
+            Self::Wake => [" (WakeEtcdInstance)", "（WakeEtcdInstance）"],
+            Self::Status => [" or call DescribeEtcdHealth", "或调用 DescribeEtcdHealth "],
+            Self::Downgrade => [" or call DowngradeEtcdInstance", " 或调用 DowngradeEtcdInstance"],
+            Self::DisableAuth => ["call DisableEtcdAuth or ", " DisableEtcdAuth 或"],
+            _ => ["", ""],
+        }
+    }
+}

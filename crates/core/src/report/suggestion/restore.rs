@@ -1,0 +1,145 @@
+//! Turns restorable data into a restore that the instance accepts. Every suggested restore comes from here.
+
+use std::fmt::Display;
+
+use crate::base::shell::quote;
+
+/// The data that a restore asks for.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Data {
+    /// The latest data. The restore reads the storage, so it may find newer data than the records have.
+    Latest {
+        /// Whether newer data may exist than can be restored.
+        accept_loss: bool,
+    },
+    /// The snapshot with this name.
+    Snapshot(String),
+    /// A moment of the archive.
+    Moment {
+        /// Its timeline.
+        timeline: String,
+        /// Its index there.
+        index: u64,
+    },
+}
+
+impl Data {
+    /// The latest data, unless newer data may exist.
+    pub const LATEST: Self = Self::Latest { accept_loss: false };
+}
+
+/// Where a restore puts the data.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Destination {
+    /// The instance itself.
+    InPlace {
+        /// Whether to skip the safety backup.
+        skip_backup: bool,
+    },
+    /// A new instance, with its name if the owner has chosen one.
+    New(Option<String>),
+}
+
+/// A restore to suggest.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct RestoreStep {
+    /// The data.
+    pub data: Data,
+    /// Where it goes.
+    pub into: Destination,
+}
+
+impl RestoreStep {
+    /// A restore in place.
+    pub fn in_place(data: Data, skip_backup: bool) -> Self {
+        Self { data, into: Destination::InPlace { skip_backup } }
+    }
+
+    /// Keeps the choices of an earlier request, so that a request for a copy never leads to replacing the original.
+    #[must_use]
+    pub fn keeping(self, requested: Option<&Destination>) -> Self {
+        match (requested, &self.into) {
+            (Some(into @ Destination::New(_)), _)
+            | (Some(into @ Destination::InPlace { skip_backup: true }), Destination::InPlace { .. }) => {
+                Self { into: into.clone(), ..self }
+            }
+            _ => self,
+        }
+    }
+
+    /// Whether the restore gives up newer data that may exist.
+    pub fn accepts_loss(&self) -> bool {
+        self.data == Data::Latest { accept_loss: true }
+    }
+
+    /// Whether the restore replaces data without a safety backup.
+    pub fn skips_backup(&self) -> bool {
+        self.into == Destination::InPlace { skip_backup: true }
+    }
+
+    /// Whether the restore creates an instance.
+    pub fn is_into_new(&self) -> bool {
+        matches!(self.into, Destination::New(_))
+    }
+
+    /// The command line. `instance` is an ID, or a name that is quoted for the shell.
+    pub fn command(&self, instance: &dyn Display) -> String {
+        format!("cetcd snapshot restore {instance} {}", self.arguments())
+    }
+
+    /// The part of the command line after the instance.
+    pub fn arguments(&self) -> String {
+        let data = match &self.data {
+            Data::Latest { .. } => "--latest".to_owned(),
+            Data::Snapshot(name) => quote(name),
+            Data::Moment { timeline, index } => format!("--timeline {} --index {index}", quote(timeline)),
+        };
+        let into = match &self.into {
+            Destination::InPlace { .. } => "--replace".to_owned(),
+            Destination::New(name) => format!("--new {}", quote(name.as_deref().unwrap_or("NAME"))),
+        };
+        let accept = if self.accepts_loss() { " --accept-loss" } else { "" };
+        let skip = if self.skips_backup() { " --skip-backup" } else { "" };
+        format!("{data} {into}{accept}{skip}")
+    }
+
+    /// Whole sentences that suggest this restore of the newest data, in English and in Chinese.
+    pub fn advice(&self, instance: &dyn Display) -> [String; 2] {
+        let (command, [en, zh]) = (self.command(instance), self.caution());
+        [
+            format!("To restore the newest data in the backups, run `{command}`.{en}"),
+            format!("如需恢复备份中最新的数据，请执行 `{command}`。{zh}"),
+        ]
+    }
+
+    /// The sentences to append if the restore accepts a loss, in English and in Chinese.
+    pub fn caution(&self) -> [&'static str; 2] {
+        if !self.accepts_loss() {
+            return ["", ""];
+        }
+        [
+            " Newer data may exist than can be restored now. Without `--accept-loss`, the restore changes nothing and lists the causes, which you may be able to fix.",
+            "可能存在目前无法恢复的更新数据。去掉 `--accept-loss` 时，恢复命令不做任何更改，只列出原因，请尽量先排除。",
+        ]
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn requested_destination_is_kept_if_it_can_work() {
+        let (copy, new) = (Destination::New(Some("my copy".to_owned())), Destination::New(None));
+        let [plain, skipping] = [false, true].map(|skip_backup| Destination::InPlace { skip_backup });
+        for (into, requested, expected) in [
+            (&skipping, &copy, "--latest --new 'my copy'"),
+            (&plain, &skipping, "--latest --replace --skip-backup"),
+            (&skipping, &plain, "--latest --replace --skip-backup"),
+            (&new, &skipping, "--latest --new NAME"),
+        ] {
+            let step = RestoreStep { data: Data::LATEST, into: into.clone() };
+            assert_eq!(step.keeping(Some(requested)).arguments(), expected);
+        }
+    }
+}

@@ -1,0 +1,5 @@
+//! Certificates, their expiry, and the identity that granted an access.
+
+pub mod certificates;
+pub mod expiry;
+pub mod grantor;

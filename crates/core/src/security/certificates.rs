@@ -1,0 +1,255 @@
+//! When certificates hold, and when they are to be replaced.
+
+use jiff::{SignedDuration, Timestamp};
+use serde::{Deserialize, Serialize};
+
+use crate::{report::reason::Holder, security::expiry::ClientCertificate};
+
+/// The time that members get to switch their server certificates before the CA of those certificates expires.
+const LAST_MOMENT: SignedDuration = SignedDuration::from_mins(10);
+
+/// The default lifetimes of a CA and of a leaf, with the day by which they are backdated. A certificate that was reissued
+/// while the clock was years behind starts much earlier, and those years must not count as its age.
+const CA_SPAN: SignedDuration = SignedDuration::from_hours(3651 * 24);
+const LEAF_SPAN: SignedDuration = SignedDuration::from_hours(366 * 24);
+
+/// When a certificate holds.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Validity {
+    /// From this second on.
+    pub from: Timestamp,
+    /// Up to this second.
+    pub until: Timestamp,
+}
+
+impl Validity {
+    /// Whether it holds now.
+    pub fn holds(self, now: Timestamp) -> bool {
+        self.from <= now && now < self.until
+    }
+
+    /// When both hold.
+    #[must_use]
+    pub fn both(self, other: Self) -> Self {
+        Self { from: self.from.max(other.from), until: self.until.min(other.until) }
+    }
+
+    /// The expiry that a replacement must keep, unless the certificate is replaced because of its age.
+    ///
+    /// If the clock went back, the replacement is then valid under both clocks.
+    pub fn expiry_to_keep(self, now: Timestamp) -> Option<Timestamp> {
+        (now < self.after_twelfths(8)).then_some(self.until)
+    }
+
+    /// Its last `span`, or all of it if it is shorter.
+    fn last(self, span: SignedDuration) -> Self {
+        let from = self.until.checked_sub(span).map_or(self.from, |from| from.max(self.from));
+        Self { from, ..self }
+    }
+
+    /// When so many twelfths of its life are over.
+    fn after_twelfths(self, twelfths: i32) -> Timestamp {
+        let from = self.last(CA_SPAN).from;
+        let life = self.until.duration_since(from);
+        from.saturating_add(SignedDuration::from_secs(life.as_secs() / 12 * i64::from(twelfths))).unwrap_or(self.until)
+    }
+
+    /// Whether it is time to replace it: two thirds of its life are over, or it has not begun, since it was issued while
+    /// the clock was ahead.
+    pub fn is_due(self, now: Timestamp) -> bool {
+        now < self.from || now >= self.after_twelfths(8)
+    }
+
+    /// Whether next to nothing of its life is left: eleven twelfths are over.
+    pub fn is_ending(self, now: Timestamp) -> bool {
+        now >= self.after_twelfths(11)
+    }
+
+    /// Whether it should have been replaced a while ago: three quarters of its life are over.
+    pub fn is_late(self, now: Timestamp) -> bool {
+        now >= self.after_twelfths(9)
+    }
+}
+
+/// A certificate that a CA of the instance issued.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Leaf {
+    /// What presents it.
+    pub holder: Holder,
+    /// When it holds.
+    pub validity: Validity,
+    /// When the CA ends that would issue the next one.
+    pub limit: Timestamp,
+    /// Whether it is for the names and addresses that it should be for.
+    pub named: bool,
+}
+
+impl Leaf {
+    /// Whether it is to be issued anew. One that ends with its CA would gain nothing, unless it has not begun.
+    pub fn is_due(&self, now: Timestamp) -> bool {
+        self.ends(now) || (!self.named && now < self.limit)
+    }
+
+    /// Whether that is for its time, so that soon no client is let in by it.
+    pub fn ends(&self, now: Timestamp) -> bool {
+        let gains = self.validity.until < self.limit || now < self.validity.from;
+        now < self.limit && gains && self.validity.is_due(now)
+    }
+}
+
+/// How far the change from one CA to the next is.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
+pub enum Handover {
+    /// There is one CA.
+    #[default]
+    None,
+    /// The next one is there, and the next one of peers. They issue nothing yet; members that start trust both.
+    Introduced,
+    /// The next CA of peers is there, and that of clients stays. It issues nothing yet; members that start trust both.
+    PeersIntroduced,
+    /// The next one issues to clients and peers. The former issues what is shown to clients, and its clients are let
+    /// in: clients that trust only the former go on.
+    Overlap,
+    /// The next ones issue everything. The former are still trusted.
+    Withdrawn,
+}
+
+/// The certificates of an instance that are in the store, as far as a plan asks for them.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct Issued {
+    /// The CA; absent where there is none yet.
+    pub authority: Option<Validity>,
+    /// The CA before it, while that is trusted.
+    pub former: Option<Validity>,
+    /// If a user supplied the CA: when it and all its issuers are valid. cetcd cannot renew such a CA.
+    pub user_ca: Option<Validity>,
+    /// Whether a user supplied the former CA.
+    pub former_is_users: bool,
+    /// The CA that an automatic rotation replaced, if it still issues the server certificates.
+    pub retired_issuer: Option<Validity>,
+    /// The CA of peers; absent where they share the CA of clients.
+    pub peers: Option<Validity>,
+    /// Whether members may let in clients at their port for peers: an earlier release made one CA for both.
+    pub peers_trust_clients: bool,
+    /// How far the change between the two is.
+    pub handover: Handover,
+    /// What it issued.
+    pub leaves: Vec<Leaf>,
+    /// How often certificates of clients were revoked.
+    pub revocations: u64,
+    /// The client certificates that users have, unless a requested rotation invalidated them.
+    pub clients: Vec<ClientCertificate>,
+}
+
+impl Issued {
+    /// The leaf that ends first.
+    pub fn soonest(&self) -> Option<&Leaf> {
+        self.leaves.iter().min_by_key(|leaf| leaf.validity.until)
+    }
+
+    /// Whether there is a CA that is not valid now: it has expired, or is not valid yet.
+    pub fn authority_fails(&self, now: Timestamp) -> bool {
+        self.authorities().chain(self.retired_issuer).any(|authority| !authority.holds(now))
+    }
+
+    /// Whether it is time for the next CA. A user's CA is replaced only on request.
+    pub fn authority_is_due(&self, now: Timestamp) -> bool {
+        self.user_ca.is_none() && self.authorities().any(|authority| authority.is_due(now))
+    }
+
+    /// Whether the peer CA must be rotated alone, because the client CA is the user's.
+    pub fn only_peers_are_due(&self, now: Timestamp) -> bool {
+        self.user_ca.is_some() && self.peers.is_some_and(|peers| peers.is_due(now))
+    }
+
+    /// Whether the former CA is about to expire, which ends an overlap. Users replace their CA shortly before it expires, so
+    /// its overlap lasts as long as possible.
+    pub fn former_is_ending(&self, now: Timestamp) -> bool {
+        self.former.is_some_and(|former| {
+            former.is_ending(now) && (!self.former_is_users || former.until.duration_since(now) <= LAST_MOMENT)
+        })
+    }
+
+    /// Whether the server certificates must leave a retired CA now, because it is about to expire.
+    pub fn retired_issuer_is_ending(&self, now: Timestamp) -> bool {
+        self.retired_issuer.is_some_and(|ca| ca.is_ending(now) && ca.until.duration_since(now) <= LAST_MOMENT)
+    }
+
+    /// Whether a certificate's renewal is overdue. One that expires with a user's CA or a retired CA cannot be renewed yet.
+    pub fn is_late(&self, leaf: &Leaf, now: Timestamp) -> bool {
+        let ca_stays = self.user_ca.is_some() || self.former_is_users || self.retired_issuer.is_some();
+        let awaits_ca = ca_stays && leaf.validity.until == leaf.limit;
+        leaf.validity.last(LEAF_SPAN).is_late(now) && !(awaits_ca && now < leaf.limit)
+    }
+
+    fn authorities(&self) -> impl Iterator<Item = Validity> {
+        self.authority.into_iter().chain(self.peers)
+    }
+}
+
+/// How what a member has on disk compares with what the store has for it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub enum OnDisk {
+    /// It is the same; or there is nothing to compare.
+    #[default]
+    Same,
+    /// Certificates differ and the keys are the same: each file is replaced by itself, at any moment.
+    OtherCertificates,
+    /// Something differs, and what is on disk has ended: no client is let in by it, so that nothing can be lost.
+    Ended,
+    /// A key differs: a handshake that reads a certificate and a key in between fails, so it is best replaced while
+    /// the member does not run.
+    OtherKeys,
+}
+
+/// When an overlap ends that began at `since`.
+pub fn overlap_end(since: Timestamp, overlap_seconds: u64) -> Timestamp {
+    let overlap = SignedDuration::from_secs(i64::try_from(overlap_seconds).unwrap_or(i64::MAX));
+    since.saturating_add(overlap).unwrap_or(Timestamp::MAX)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::testing::at;
+
+    const YEAR: i64 = 365 * 24 * 3600;
+
+    fn leaf(until: i64, limit: i64, named: bool) -> Leaf {
+        Leaf { holder: Holder::Client, validity: Validity { from: at(0), until: at(until) }, limit: at(limit), named }
+    }
+
+    #[test]
+    fn a_leaf_is_due_when_two_thirds_of_its_life_are_over_and_not_before() {
+        let leaf = leaf(YEAR, 10 * YEAR, true);
+        assert!(!leaf.is_due(at(YEAR / 3 * 2 - 1)));
+        assert!(leaf.is_due(at(YEAR / 3 * 2)));
+        assert!(leaf.is_due(at(2 * YEAR)), "also when it has ended");
+    }
+
+    #[test]
+    fn a_leaf_that_has_not_begun_is_as_due_as_one_that_has_ended() {
+        let leaf = leaf(YEAR, 10 * YEAR, true);
+        assert!(leaf.is_due(at(-1)) && !leaf.is_due(at(0)));
+        let with_its_ca = Leaf { limit: at(YEAR), ..leaf };
+        assert!(with_its_ca.is_due(at(-1)));
+    }
+
+    #[test]
+    fn a_leaf_that_ends_with_its_ca_is_not_renewed_again_and_again() {
+        assert!(!leaf(YEAR, YEAR, true).is_due(at(YEAR - 1)));
+    }
+
+    #[test]
+    fn a_leaf_for_other_names_is_due_as_long_as_its_ca_can_issue() {
+        assert!(leaf(YEAR, YEAR, false).is_due(at(1)));
+        assert!(!leaf(YEAR, YEAR, false).is_due(at(YEAR)));
+    }
+
+    #[test]
+    fn a_leaf_is_late_only_a_while_after_it_was_due() {
+        let validity = leaf(YEAR, 10 * YEAR, true).validity;
+        assert!(!validity.is_late(at(YEAR / 3 * 2)));
+        assert!(validity.is_late(at(YEAR / 4 * 3)));
+    }
+}

@@ -1,0 +1,91 @@
+//! A snapshot that is built from the archive stands in for no snapshot of the cluster.
+
+use cetcd_core::{
+    Status,
+    desired::{
+        external::Attachment,
+        instance::{Hosting, Moment},
+    },
+    recorded::{
+        backup::{
+            RestoreTestReport, Snapshot,
+            testing::{contents, manual, placed, policy, taken},
+        },
+        lineage::detection::holds_retention,
+    },
+    testing::attachment,
+};
+use proptest::prelude::*;
+
+use crate::{
+    backups::{
+        plan::{self, Next, Observation},
+        retention,
+    },
+    diagnosis::backups,
+    testing::{at, instance},
+};
+
+fn requested(second: i64) -> Snapshot {
+    manual("moment", second).of_moment(Moment { timeline: "1".to_owned(), time: at(second), index: 1, revision: None })
+}
+
+fn tested(snapshot: Snapshot, second: i64, passed: bool) -> Snapshot {
+    let report = RestoreTestReport { at: at(second), passed, message: String::new(), millis: 1 };
+    Snapshot { restore_test: Some(report), ..snapshot }
+}
+
+fn built(second: i64, revision: i64) -> Snapshot {
+    let mut snapshot = requested(second);
+    snapshot.begin(at(second));
+    snapshot.succeed(contents(), at(9000));
+    tested(placed(snapshot, 1, revision), 9001, true)
+}
+
+proptest! {
+    #[test]
+    fn rebuilt_snapshot_changes_neither_retention_nor_health(
+        results in prop::collection::vec(prop::option::of(any::<bool>()), 0..6),
+        second in 0..9000_i64,
+        revision in 1..70_i64,
+    ) {
+        let mut attached = instance(1);
+        attached.spec.hosting = Hosting::External(Box::new(Attachment { cluster_id: 1, ..attachment(&[]) }));
+        let policies = [policy("p", 600, 2)];
+        let scheduled = (1..).zip(results).map(|(run, result): (i64, _)| {
+            let snapshot = placed(taken("p", run * 600), 1, run * 10);
+            result.map_or(snapshot.clone(), |passed| tested(snapshot, run * 600 + 5, passed))
+        });
+        let judged = |all: &[Snapshot]| {
+            let surplus = retention::surplus(&policies, all).into_iter().cloned().collect::<Vec<_>>();
+            let conditions = backups::conditions(&attached, &policies, all, at(9002));
+            (surplus, conditions, holds_retention(&attached, &Status::default(), all))
+        };
+        let before: Vec<Snapshot> = scheduled.collect();
+        let after = [before.clone(), vec![built(second, revision)]].concat();
+        prop_assert_eq!(judged(&before), judged(&after));
+    }
+}
+
+#[test]
+fn moment_is_built_and_retried_during_a_hibernation() {
+    let next = |snapshot: &Snapshot, now| {
+        let observation = Observation {
+            instance: &snapshot.instance,
+            born: at(0),
+            ready: true,
+            hibernating: true,
+            holds_retention: false,
+            unconfirmed: &[],
+            policies: &[],
+            snapshots: std::slice::from_ref(snapshot),
+            before_change: "",
+        };
+        plan::next(&observation, at(now))
+    };
+    let mut snapshot = requested(10);
+    assert_eq!(next(&snapshot, 10), Next::Take { name: "moment".to_owned() });
+    snapshot.begin(at(10));
+    snapshot.fail("the storage is away", at(11));
+    assert_eq!(next(&snapshot, 12), Next::Wait { until: Some(at(16)) });
+}

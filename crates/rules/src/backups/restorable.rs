@@ -1,0 +1,552 @@
+//! The one answer to "what can I get back?". Every status, prompt and restore uses it. See `docs/design/backups.md#what-can-be-restored`.
+
+mod candidates;
+mod fork;
+mod order;
+#[cfg(test)]
+mod tests;
+mod text;
+
+use cetcd_core::{
+    EtcdVersion, Instance, Status,
+    desired::instance::Moment,
+    recorded::{
+        backup::{
+            Snapshot,
+            timeline::{Absence, ArchiveSummary, Point, Span},
+        },
+        lineage::{
+            Loss,
+            ancestry::{Ancestry, LastLoss},
+            detection::Fall,
+            legacy,
+        },
+        recovery::QuorumState,
+        salvage::IntactDatabase,
+    },
+    report::condition::ConditionKind,
+};
+use jiff::Timestamp;
+
+use self::{
+    candidates::{Candidate, Candidates},
+    order::{Place, Standing},
+};
+
+/// Whether the cluster still has its newest data.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum State {
+    /// It does, or it is hibernated.
+    Serving,
+    /// It serves, but has lost writes that it had.
+    RolledBack,
+    /// It is down.
+    Lost,
+    /// The instance does not exist any more.
+    Deleted,
+}
+
+impl State {
+    /// Whether the cluster takes no more writes, so that its archive can catch up with it.
+    pub fn is_down(self) -> bool {
+        matches!(self, Self::Lost | Self::Deleted)
+    }
+}
+
+/// The last known facts about the cluster.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Cluster {
+    /// Its state.
+    pub state: State,
+    /// Its ID and the highest revision that it was seen at.
+    pub seen: Option<(u64, i64)>,
+    /// The last rollback, until the owner has accepted it.
+    pub fallen: Option<Box<Loss>>,
+    /// The evidence of that rollback.
+    pub fall: Option<Fall>,
+    /// The number of losses that the owner has accepted.
+    pub accepted: u64,
+    /// The owner's decisions. [`Cluster::with`] adds them.
+    pub ancestry: Ancestry,
+    /// The revision at which it was hibernated, until it serves again.
+    pub final_revision: Option<i64>,
+    /// The intact database of a damaged member, until it is stored as a snapshot: the member and its revision.
+    pub unsaved: Option<(u32, i64)>,
+}
+
+impl Cluster {
+    /// A cluster of which only the state is known.
+    pub fn new(state: State) -> Self {
+        Self {
+            state,
+            seen: None,
+            fallen: None,
+            fall: None,
+            accepted: 0,
+            ancestry: Ancestry::default(),
+            final_revision: None,
+            unsaved: None,
+        }
+    }
+
+    /// Adds the owner's decisions, and the last loss of a deleted instance.
+    #[must_use]
+    pub fn with(mut self, ancestry: Ancestry) -> Self {
+        if let Some(LastLoss { branch, loss, fall }) =
+            ancestry.last_loss.clone().filter(|_| self.state == State::Deleted)
+        {
+            self.fallen = loss.or_else(|| legacy::branch(0, &branch).loss);
+            self.fall = fall;
+        }
+        Self { ancestry, ..self }
+    }
+
+    /// Reads the facts from the records. `instance` is absent if it was deleted.
+    pub fn of(instance: Option<&Instance>, status: &Status) -> Self {
+        let Some(instance) = instance else { return Self::new(State::Deleted) };
+        let fallen = status.cluster_id.filter(|_| status.has_lost_history());
+        let serving = Self {
+            fallen: fallen.and_then(|_| status.branch()?.loss),
+            fall: fallen.and(status.history.fall.clone()),
+            accepted: instance.spec.requests.rebuilds_accepted,
+            ..Self::new(if fallen.is_some() { State::RolledBack } else { State::Serving })
+        };
+        // Without an archive, an attached cluster has no newer data than its snapshots, so an outage changes nothing.
+        let is_attached = !instance.spec.hosting.is_hosted();
+        if is_attached && instance.spec.meta.archive_days.is_none() {
+            return serving;
+        }
+        let fails = |kind| status.conditions.iter().any(|one| one.kind == kind && !one.holds);
+        let lacks_quorum = fails(ConditionKind::Quorum) || (is_attached && fails(ConditionKind::ClusterAccessible));
+        let is_down = status.quorum != QuorumState::Held
+            || status.halt.is_some()
+            || (lacks_quorum && status.cluster_id.is_some() && !status.expects_no_service());
+        Self {
+            state: if is_down { State::Lost } else { serving.state },
+            seen: status.cluster_id.map(|id| (id, status.history.highest.max(status.revision))),
+            final_revision: status.final_revision,
+            unsaved: status
+                .salvage()
+                .filter(|found| found.snapshot.is_none())
+                .map(|found| (found.ordinal, found.end.revision)),
+            ..serving
+        }
+    }
+}
+
+/// Whether the cluster went down after `flushed_at`. An archiver's report from before then may lack the last writes.
+pub fn predates_loss(flushed_at: Option<Timestamp>, instance: &Instance, status: &Status, now: Timestamp) -> bool {
+    let kinds = [ConditionKind::Quorum, ConditionKind::ClusterAccessible];
+    let failing = status.conditions.iter().filter(|one| !one.holds && kinds.contains(&one.kind));
+    let lost_at = status.quorum.loss().map(|loss| loss.since).or_else(|| failing.map(|one| one.since).max());
+    // After the clock was set back, no report could reach that time.
+    lost_at.is_some_and(|at| at <= now && flushed_at < Some(at))
+        && Cluster::of(Some(instance), status).state == State::Lost
+}
+
+/// Everything that the answer depends on.
+#[derive(Debug, Clone, Copy)]
+pub struct Sources<'a> {
+    /// The instance's snapshots, in any state and order.
+    pub snapshots: &'a [&'a Snapshot],
+    /// The errors of the locations whose snapshots could not be listed.
+    pub unlisted: &'a [String],
+    /// Its archive.
+    pub archive: &'a ArchiveSummary,
+    /// Its cluster.
+    pub cluster: &'a Cluster,
+}
+
+/// Data that can be restored.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Choice {
+    /// A snapshot.
+    Snapshot {
+        /// Its name.
+        name: String,
+        /// When it was taken.
+        time: Timestamp,
+        /// Its revision.
+        revision: i64,
+        /// The etcd version that wrote it.
+        version: EtcdVersion,
+    },
+    /// A moment of the archive.
+    Archive {
+        /// Its timeline.
+        timeline: String,
+        /// Its position there.
+        point: Point,
+    },
+}
+
+impl Choice {
+    /// The time of the data.
+    pub fn time(&self) -> Timestamp {
+        match self {
+            Self::Snapshot { time, .. } => *time,
+            Self::Archive { point, .. } => point.time,
+        }
+    }
+
+    /// The revision of the data, or a lower bound of it.
+    pub fn revision(&self) -> i64 {
+        match self {
+            Self::Snapshot { revision, .. } => *revision,
+            Self::Archive { point, .. } => point.revision,
+        }
+    }
+
+    /// The moment to rebuild, if the data is in the archive.
+    pub fn moment(&self) -> Option<Moment> {
+        let Self::Archive { timeline, point } = self else { return None };
+        Some(Moment { timeline: timeline.clone(), time: point.time, index: point.index, revision: None })
+    }
+}
+
+/// The cause of an [`Omission`].
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Cause {
+    /// The archive has later entries, but an object before them is missing, damaged or cannot be replayed.
+    Gap {
+        /// The timeline.
+        timeline: String,
+        /// The furthest point that was stored.
+        reached: Point,
+    },
+    /// A source could not be read, so its content is unknown.
+    Unreadable(String),
+    /// Another history has writes of its own.
+    Conflict(Choice),
+    /// Every usable backup has writes that the owner decided against.
+    Rejected,
+    /// A newer snapshot is not in storage.
+    SnapshotMissing(String),
+    /// A newer snapshot failed its restore test.
+    SnapshotDamaged(String),
+    /// Some moments need an etcd version that is not installed.
+    Version(EtcdVersion, Absence),
+    /// The cluster reached this revision, and no backup has it.
+    LaterWrites(i64),
+    /// The cluster was hibernated at this revision, and no backup has it. The members' disks at another site may.
+    FinalWrites(i64),
+    /// The archiver is still trying to upload later entries, or has not reported since the loss.
+    Uploading,
+    /// A damaged member's database may have newer data, and is not stored as a snapshot yet.
+    Unsaved {
+        /// The member.
+        ordinal: u32,
+        /// The revision of the database.
+        revision: i64,
+    },
+}
+
+/// Data that the newest choice lacks or may lack.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Omission {
+    /// The cause.
+    pub cause: Cause,
+    /// Whether newer data may still exist, so that only a person can give it up.
+    pub is_blocking: bool,
+}
+
+/// The restorable data of an instance.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Restorable {
+    /// The state of the cluster.
+    pub state: State,
+    /// The good snapshots, newest data first. Those of data that the owner replaced or rejected come last.
+    pub snapshots: Vec<Choice>,
+    /// The parts of the archive in which every moment can be restored, oldest first.
+    pub ranges: Vec<Span>,
+    /// The parts that cannot be restored.
+    pub gaps: Vec<Span>,
+    /// The newest data.
+    pub newest: Option<Choice>,
+    /// Whether that data was written after a rollback, because no backup from before it can be restored.
+    pub is_after_fall: bool,
+    /// The data that it leaves out.
+    pub omissions: Vec<Omission>,
+}
+
+impl Restorable {
+    /// Works out the answer.
+    pub fn of(sources: &Sources<'_>) -> Self {
+        let Sources { archive, cluster, .. } = *sources;
+        let (ranges, gaps) = ranges(archive);
+        let candidates = Candidates::new(*sources);
+        let snapshots = candidates.good_snapshots();
+        // An unreadable archive cannot be restored now, so accepting its loss must lead to a snapshot if there is one.
+        let usable = archive.timelines.iter().rev().filter(|_| archive.unreadable.is_none() || snapshots.is_empty());
+        let mut ends = Vec::new();
+        for timeline in usable {
+            let restored = candidates.restored_point(timeline).filter(|point| covers(&ranges, &timeline.id, *point));
+            ends.extend(candidates.end(timeline, &ranges));
+            ends.extend(restored.map(|point| candidates.moment(timeline, point)));
+        }
+        let [before_fall, after_fall, rejected] = [Standing::Wanted, Standing::Fallen, Standing::Rejected]
+            .map(|standing| best(&snapshots, &ends, |place| place.standing == standing));
+        let forked = before_fall.and_then(|chosen| {
+            let rollback = candidates.rollback_after(&chosen.1)?;
+            let hidden = best(&snapshots, &ends, |place| rollback.may_hide(&chosen.1, place))?;
+            Some(if rollback.prefers_hidden(&chosen.1, &hidden.1) { (hidden, chosen) } else { (chosen, hidden) })
+        });
+        let newest = forked.map(|(likely, _)| likely).or(before_fall).or(after_fall).or(rejected);
+        let is_after_fall = !candidates.losses.is_empty() && before_fall.is_none() && newest.is_some();
+
+        let mut found = Omissions { newest, candidates: &candidates, all: Vec::new() };
+        if found.standing() == Standing::Rejected {
+            found.add(Cause::Rejected, true);
+        }
+        if let Some((_, (other, _))) = forked {
+            found.add(Cause::Conflict(other.clone()), true);
+        }
+        found.unreadable(sources);
+        if archive.is_uploading && archive.unreadable.is_none() && cluster.state.is_down() {
+            found.add(Cause::Uploading, true);
+        }
+        if let Some((ordinal, revision)) = cluster.unsaved {
+            let cluster_id = cluster.seen.map(|(id, _)| id);
+            // A forced recovery keeps the cluster ID and may lower the revision, so only the same revision is proof.
+            if newest.is_none_or(|(_, place)| place.cluster_id != cluster_id || place.revision != revision) {
+                found.add(Cause::Unsaved { ordinal, revision }, true);
+            }
+        }
+        found.archive(archive, &ranges);
+        found.snapshots(sources.snapshots);
+        if let Some((choice, _)) = after_fall.filter(|_| before_fall.is_some()) {
+            // A cluster that still serves gets a safety backup before its data is replaced, and a deleted one has none.
+            found.add(Cause::Conflict(choice.clone()), cluster.state == State::Lost);
+        }
+        found.other_tips(&snapshots, &ends);
+        if let Some(((id, revision), (_, place))) = cluster.seen.filter(|_| cluster.state != State::Serving).zip(newest)
+            && place.cluster_id == Some(id)
+            && found.all.iter().all(|omission| !omission.is_blocking)
+        {
+            match cluster.final_revision.filter(|last| place.revision < *last) {
+                Some(last) => found.add(Cause::FinalWrites(last), true),
+                None if place.revision < revision => found.add(Cause::LaterWrites(revision), false),
+                None => {}
+            }
+        }
+        let (newest, omissions) = (newest.map(|(choice, _)| choice.clone()), found.all);
+        let snapshots = snapshots.into_iter().map(|(choice, _)| choice).collect();
+        Self { state: cluster.state, snapshots, ranges, gaps, newest, is_after_fall, omissions }
+    }
+
+    /// The data that "latest" restores. While the cluster serves, people use it to roll back, so it is a snapshot.
+    pub fn latest(&self) -> Option<&Choice> {
+        if self.state == State::Serving { self.snapshots.first() } else { self.newest.as_ref() }
+    }
+
+    /// The omissions that a person must accept before "latest" is restored.
+    pub fn obstacles(&self) -> impl Iterator<Item = &Omission> {
+        self.omissions.iter().filter(|omission| omission.is_blocking && self.state != State::Serving)
+    }
+
+    /// Whether "latest" is refused until a person accepts the loss.
+    pub fn needs_acceptance(&self) -> bool {
+        self.obstacles().next().is_some()
+    }
+
+    /// The ends of other histories.
+    pub fn alternatives(&self) -> impl Iterator<Item = &Choice> {
+        self.omissions.iter().filter_map(|omission| match &omission.cause {
+            Cause::Conflict(choice) => Some(choice),
+            _ => None,
+        })
+    }
+}
+
+/// Cuts the moments whose etcd version is unavailable out of the spans. Returns the rest, and all gaps.
+fn ranges(archive: &ArchiveSummary) -> (Vec<Span>, Vec<Span>) {
+    let (mut ranges, mut gaps) = (Vec::new(), archive.gaps.clone());
+    for span in &archive.spans {
+        let mut parts = vec![span.clone()];
+        for (need, _) in archive.unmet(&span.timeline).filter(|(_, absence)| *absence == Absence::Unavailable) {
+            for part in std::mem::take(&mut parts) {
+                let from = if need.after.index > part.from.index { need.after } else { part.from };
+                let until = need.until.filter(|until| until.index <= part.to.index);
+                if from.index >= part.to.index || !need.covers(from.index + 1) {
+                    parts.push(part);
+                    continue;
+                }
+                gaps.push(Span { from, to: until.unwrap_or(part.to), ..part.clone() });
+                parts.push(Span { to: from, ..part.clone() });
+                parts.extend(until.map(|from| Span { from, ..part }));
+            }
+        }
+        ranges.append(&mut parts);
+    }
+    (ranges, gaps)
+}
+
+fn covers(ranges: &[Span], timeline: &str, point: Point) -> bool {
+    ranges.iter().any(|range| range.timeline == timeline && range.contains(point.index))
+}
+
+/// Both lists have their best candidate first.
+fn best<'c, 'a>(
+    snapshots: &'c [Candidate<'a>],
+    ends: &'c [Candidate<'a>],
+    admits: impl Fn(&Place<'_>) -> bool,
+) -> Option<&'c Candidate<'a>> {
+    let snapshot = snapshots.iter().find(|(_, place)| admits(place));
+    // Two timelines of one branch are parts of the same log, and the earlier one may reach further.
+    let ends = ends.iter().filter(|(_, place)| admits(place));
+    let end = ends.reduce(|best, next| {
+        let is_further = next.1.is_same_branch(&best.1) && next.1.is_after(&best.1);
+        if is_further || next.1.is_in_later_branch(&best.1) { next } else { best }
+    });
+    match (snapshot, end) {
+        (Some(snapshot), Some(end)) if snapshot.1.is_replaced || !snapshot.1.is_after(&end.1) => Some(end),
+        _ => snapshot.or(end),
+    }
+}
+
+/// Collects the omissions of the newest choice.
+struct Omissions<'c, 'a> {
+    newest: Option<&'c Candidate<'a>>,
+    candidates: &'c Candidates<'a>,
+    all: Vec<Omission>,
+}
+
+impl<'a> Omissions<'_, 'a> {
+    fn add(&mut self, cause: Cause, is_blocking: bool) {
+        match self.all.iter_mut().find(|known| known.cause == cause) {
+            Some(known) => known.is_blocking |= is_blocking,
+            None => self.all.push(Omission { cause, is_blocking }),
+        }
+    }
+
+    fn standing(&self) -> Standing {
+        self.newest.map_or(Standing::Wanted, |(_, newest)| newest.standing)
+    }
+
+    /// Data from after a rollback lacks the lost writes, although its branch is the later one.
+    fn lacks(&self, place: &Place<'_>) -> bool {
+        let Some((_, newest)) = self.newest else { return true };
+        newest.standing != Standing::Wanted
+            || newest.is_replaced
+            || place.is_after(newest)
+            || self.candidates.rollback_after(newest).is_some_and(|rollback| rollback.may_hide(newest, place))
+    }
+
+    fn is_other_tip(&self, place: &Place<'_>) -> bool {
+        self.candidates.is_other_tip(place) || self.newest.is_some_and(|(_, newest)| place.has_overtaken(newest))
+    }
+
+    /// Names the newest copy of each other branch with writes that the owner has not decided against.
+    fn other_tips(&mut self, snapshots: &[Candidate<'a>], ends: &[Candidate<'a>]) {
+        for (_, other) in snapshots.iter().chain(ends) {
+            if self.is_other_tip(other)
+                && let Some((tip, _)) = best(snapshots, ends, |place| place.is_same_branch(other))
+                && self.newest.is_none_or(|(newest, _)| newest != tip)
+            {
+                self.add(Cause::Conflict(tip.clone()), true);
+            }
+        }
+    }
+
+    fn unreadable(&mut self, Sources { archive, unlisted, .. }: &Sources<'_>) {
+        for error in archive.unreadable.iter().chain(*unlisted) {
+            self.add(Cause::Unreadable(error.clone()), true);
+        }
+        // An earlier location has only timelines from before those of the present one.
+        if let Some(error) = &archive.unlisted {
+            let is_superseded = matches!(self.newest, Some((Choice::Archive { .. }, _)));
+            self.add(Cause::Unreadable(error.clone()), !is_superseded);
+        }
+    }
+
+    fn archive(&mut self, archive: &'a ArchiveSummary, ranges: &[Span]) {
+        let chosen =
+            self.newest.filter(|(_, place)| place.standing == Standing::Wanted).and_then(|(choice, _)| choice.moment());
+        let chosen_at =
+            archive.timelines.iter().position(|one| Some(&one.id) == chosen.as_ref().map(|at| &at.timeline));
+        let last = archive.timelines.iter().rev().find_map(|timeline| self.candidates.end(timeline, ranges));
+        // A later branch began with a restore, in which a person chose between the rivals.
+        let is_decided = self.newest.zip(last).is_some_and(|((_, newest), (_, last))| newest.is_in_later_branch(&last));
+        for (position, timeline) in archive.timelines.iter().enumerate() {
+            let (_, reached) = self.candidates.moment(timeline, timeline.reached);
+            let is_newer = match (chosen_at, self.newest) {
+                (Some(chosen_at), Some((_, newest))) if reached.branch.and(newest.branch).is_none() => {
+                    position >= chosen_at
+                }
+                _ => self.lacks(&reached),
+            };
+            let has_continued = self.newest.is_some_and(|(_, newest)| reached.has_continued_past(newest));
+            let is_rival = has_continued || (timeline.is_rival && !is_decided);
+            let matters = is_rival || self.is_other_tip(&reached) || (is_newer && reached.standing == Standing::Wanted);
+            let stored = archive.spans.iter().rfind(|span| span.timeline == timeline.id).map(|span| span.to.index);
+            if matters && stored.unwrap_or(0) < timeline.reached.index {
+                self.add(Cause::Gap { timeline: timeline.id.clone(), reached: timeline.reached }, true);
+            }
+            if let Some(point) = self.candidates.restored_point(timeline)
+                && !covers(ranges, &timeline.id, point)
+                && self.lacks(&Place::in_timeline(timeline, point))
+            {
+                self.add(Cause::Gap { timeline: timeline.id.clone(), reached: point }, true);
+            }
+            for (need, absence) in archive.unmet(&timeline.id) {
+                let cuts_end = absence == Absence::Unavailable && stored.is_some_and(|end| need.covers(end));
+                self.add(Cause::Version(need.version.clone(), absence), matters && cuts_end);
+            }
+            if let Some((end, _)) = self.candidates.end(timeline, ranges).filter(|_| is_rival)
+                && self.newest.is_none_or(|(newest, _)| *newest != end)
+            {
+                self.add(Cause::Conflict(end), true);
+            }
+        }
+    }
+
+    fn snapshots(&mut self, snapshots: &[&'a Snapshot]) {
+        let candidates = self.candidates;
+        let stored = snapshots.iter().filter(|snapshot| snapshot.is_stored());
+        let (mut missing, mut damaged, mut doubtful) = (None, None, None);
+        let mut cold = None;
+        for (snapshot, candidate) in stored.filter_map(|snapshot| Some((*snapshot, candidates.snapshot(snapshot)?))) {
+            let (choice, place) = &candidate;
+            if self.newest.is_some_and(|(newest, _)| newest == choice) {
+                if let Some(trouble) = &snapshot.trouble {
+                    self.add(Cause::Unreadable(trouble.reason.clone()), true);
+                }
+                continue;
+            }
+            let slot = if place.is_replaced || place.standing != Standing::Wanted || !self.lacks(place) {
+                continue;
+            } else if let Some(trouble) = snapshot.trouble.as_ref().filter(|trouble| trouble.is_cold) {
+                cold = cold.max(Some((snapshot.order(), &trouble.reason)));
+                continue;
+            } else if snapshot.is_missing() {
+                &mut missing
+            } else if !snapshot.is_good() {
+                &mut damaged
+            } else {
+                // It has a later time or a higher revision, but no position that could confirm it.
+                &mut doubtful
+            };
+            if slot.as_ref().is_none_or(|(_, (_, known)): &(_, Candidate<'_>)| place.is_after(known)) {
+                *slot = Some((snapshot.name.clone(), candidate));
+            }
+        }
+        if let Some((_, reason)) = cold {
+            self.add(Cause::Unreadable(reason.clone()), true);
+        }
+        if let Some((name, _)) = missing {
+            self.add(Cause::SnapshotMissing(name), true);
+        }
+        if let Some((name, _)) = damaged {
+            self.add(Cause::SnapshotDamaged(name), false);
+        }
+        // An earlier snapshot with a higher revision means a wrong clock or a rollback. Only a person can tell which.
+        if let Some((_, (choice, _))) = doubtful.filter(|_| self.newest.is_some_and(|(_, at)| at.branch.is_none())) {
+            self.add(Cause::Conflict(choice), true);
+        }
+    }
+}
+
+/// Whether its snapshot is the data that "latest" restores.
+pub fn is_salvaged(database: &IntactDatabase, found: &Restorable) -> bool {
+    matches!(found.latest(), Some(Choice::Snapshot { name, .. }) if Some(name) == database.snapshot.as_ref())
+}

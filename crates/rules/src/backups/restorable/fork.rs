@@ -1,0 +1,73 @@
+//! Recognises a timeline that continued with the writes after a rollback.
+//!
+//! An archiver notices a rollback only if the cluster lacks the last archived entry. Otherwise, its timeline keeps the
+//! earlier branch until the controller reports the loss, and can overtake a backup that has the lost writes.
+
+use std::cmp::Ordering;
+
+use cetcd_core::recorded::{backup::timeline::Point, lineage::detection::Fall};
+
+use super::order::{Place, Standing};
+
+/// How likely a copy of the branch before a rollback was written after that rollback.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Suspicion {
+    None,
+    Possible,
+    Likely,
+}
+
+/// The known facts about a loss that the owner has not accepted.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Rollback<'a> {
+    /// Absent if only the backups show the loss, because the store is older than its report.
+    pub fall: Option<&'a Fall>,
+    /// Whether the cluster is down, so that it can no longer be compared with the archive.
+    pub is_down: bool,
+    /// Whether an accepted loss began the branch. The image may then be of the abandoned history, whatever its revision.
+    pub has_sibling: bool,
+}
+
+impl Rollback<'_> {
+    /// Judges a point of a timeline of the branch that the loss ended.
+    pub fn suspicion(self, point: Point, is_watched: bool) -> Suspicion {
+        let Some(fall) = self.fall else { return Suspicion::Possible };
+        if is_watched {
+            // A watch has exact revisions, and the lost history never reached this one.
+            let has_followed = fall.progress().is_gt() && point.revision >= fall.noticed_revision();
+            return if has_followed { Suspicion::Likely } else { Suspicion::None };
+        }
+        match point.revision.cmp(&fall.noticed_revision()) {
+            _ if fall.was_noticed_by(point.time) => Suspicion::Likely,
+            Ordering::Greater if fall.has_lost_end(point.revision) => Suspicion::None,
+            // The time may come from a wrong clock.
+            Ordering::Greater if self.is_down || fall.has_reached_an_end() => Suspicion::Possible,
+            Ordering::Greater => Suspicion::None,
+            // Clients have written past the loss, so both histories may have this revision.
+            Ordering::Less if fall.progress().is_ge() => Suspicion::Possible,
+            Ordering::Less | Ordering::Equal => Suspicion::Likely,
+        }
+    }
+
+    /// Whether `other` may have lost writes that `chosen` lacks, whatever their positions are.
+    pub fn may_hide(self, chosen: &Place<'_>, other: &Place<'_>) -> bool {
+        other.suspicion < chosen.suspicion
+            && other.standing == Standing::Wanted
+            && other.is_same_branch(chosen)
+            && !other.is_replaced
+            && (self.has_sibling || self.is_past_image(other))
+    }
+
+    fn is_past_image(self, place: &Place<'_>) -> bool {
+        self.fall.is_none_or(|fall| place.revision > fall.last_kept())
+    }
+
+    /// Whether the `hidden` copy is the better guess. If its time is after the report of the loss, a clock was wrong, and
+    /// only the revisions count.
+    pub fn prefers_hidden(self, chosen: &Place<'_>, hidden: &Place<'_>) -> bool {
+        let is_misdated = self.fall.is_some_and(|fall| fall.was_noticed_by(hidden.time));
+        chosen.suspicion == Suspicion::Likely
+            && self.is_past_image(hidden)
+            && (!is_misdated || chosen.revision < hidden.revision)
+    }
+}

@@ -1,0 +1,172 @@
+//! The space that snapshots take in a backup folder. See `docs/design/backups.md#disk-space`.
+
+mod forecast;
+#[cfg(test)]
+mod tests;
+
+use std::collections::BTreeSet;
+
+use cetcd_core::{
+    desired::{instance::Spec, policy::Policy},
+    recorded::backup::Snapshot,
+};
+use jiff::Timestamp;
+
+pub use self::forecast::{Demand, condition};
+
+/// The free space that every large write leaves for the running members.
+pub const RESERVE_BYTES: u64 = 100_000_000;
+/// The WAL files of a restored member.
+pub const WAL_BYTES: u64 = 128_000_000;
+/// Room for the members and their logs to grow until the next snapshot.
+const GROWTH_BYTES: u64 = 64_000_000;
+
+/// The disk of a backup folder.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Folder {
+    /// The location, as snapshot records name it.
+    pub location: String,
+    /// The free bytes.
+    pub free: u64,
+    /// Whether restores use the same disk.
+    pub is_shared: bool,
+    /// The largest [`restore_bytes`] of all instances.
+    pub largest_restore: u64,
+}
+
+/// The space that a restore needs on this host: the downloaded snapshot, and the new data of each local member. If the
+/// members run elsewhere, a restore test needs one.
+pub fn restore_bytes(spec: &Spec, database_bytes: u64) -> u64 {
+    let members = if spec.hosting.is_process() { u64::from(spec.cluster.size) } else { 1 };
+    database_bytes + members * (database_bytes + WAL_BYTES)
+}
+
+/// A scheduled snapshot that is about to be taken.
+#[derive(Debug, Clone, Copy)]
+pub struct Attempt<'a> {
+    /// Its policy.
+    pub policy: &'a Policy,
+    /// All snapshots of its instance.
+    pub snapshots: &'a [Snapshot],
+    /// Its destination.
+    pub folder: &'a Folder,
+    /// The present size of the database.
+    pub database_bytes: u64,
+    /// The space to keep on this disk for a restore.
+    pub restore_bytes: u64,
+    /// Whether an earlier attempt failed, perhaps because the data no longer compresses as well.
+    pub is_retry: bool,
+    /// Whether retention is suspended.
+    pub holds_retention: bool,
+    /// The objects that retention keeps whatever their policy says.
+    pub spared: &'a [String],
+}
+
+/// The step before a scheduled snapshot.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Room<'a> {
+    /// Take it.
+    Take,
+    /// Delete snapshots first.
+    Thin {
+        /// The snapshots, the least valuable first.
+        surplus: Vec<&'a Snapshot>,
+        /// The snapshot that must be intact for that.
+        successor: &'a Snapshot,
+    },
+    /// It would take the space of a restore.
+    Reserved {
+        /// The free bytes that both need.
+        needed: u64,
+    },
+}
+
+fn stored_bytes(snapshot: &Snapshot) -> u64 {
+    snapshot.contents.as_ref().map_or(0, |contents| contents.stored_bytes)
+}
+
+impl<'a> Attempt<'a> {
+    /// Chooses the step. Snapshots are deleted only if that frees enough space.
+    pub fn decide(&self, now: Timestamp) -> Room<'a> {
+        let own = self.own();
+        let Some(&newest) = own.last() else { return Room::Take };
+        let size = self.expected_bytes(newest);
+        let free = self.folder.free;
+
+        let for_snapshot = RESERVE_BYTES + size;
+        let for_restore = for_snapshot + self.restore_bytes;
+        let with_safety_backup = for_restore + size;
+        if !self.policy.thins || self.holds_retention {
+            // A full policy replaces a snapshot, and so gives the space back.
+            let grows = self.holds_retention || own.len() < self.policy.settings.max_count as usize;
+            let older: u64 = own.iter().rev().skip(1).map(|one| stored_bytes(one)).sum();
+            let is_cause = free < with_safety_backup && free + older >= with_safety_backup;
+            return if grows && is_cause { Room::Reserved { needed: with_safety_backup } } else { Room::Take };
+        }
+
+        let growth = if self.restore_bytes > 0 { GROWTH_BYTES } else { 0 };
+        let uncompressed = self.is_retry.then_some(RESERVE_BYTES + self.database_bytes);
+        let goals = [with_safety_backup + growth, with_safety_backup, for_restore, for_snapshot];
+
+        // A deletion that the storage refuses must not cause further ones.
+        let pending: u64 = self.here().filter(|one| one.deleting).map(stored_bytes).sum();
+        let mut freed = free + pending;
+        let kept = self.kept(&own, now);
+        let available: u64 = own.iter().filter(|one| !kept.contains(&*one.name)).map(|one| stored_bytes(one)).sum();
+        let goal = goals.into_iter().chain(uncompressed).filter(|goal| *goal <= freed + available).max();
+
+        let mut remaining = own;
+        let mut surplus = Vec::new();
+        while Some(freed) < goal
+            && let Some(index) = least_valuable(&remaining, &kept)
+        {
+            freed += stored_bytes(remaining[index]);
+            surplus.push(remaining.remove(index));
+        }
+        if surplus.is_empty() { Room::Take } else { Room::Thin { surplus, successor: newest } }
+    }
+
+    fn here(&self) -> impl Iterator<Item = &'a Snapshot> {
+        self.snapshots.iter().filter(|one| one.location.as_ref() == Some(&self.folder.location))
+    }
+
+    /// The policy's usable snapshots in this folder, oldest first.
+    fn own(&self) -> Vec<&'a Snapshot> {
+        let is_own = |one: &&Snapshot| one.policy() == Some(&self.policy.name) && one.is_usable() && !one.is_exempt();
+        let mut own: Vec<_> = self.here().filter(is_own).collect();
+        own.sort_by_key(|one| one.order());
+        own
+    }
+
+    /// Assumes that the former data compresses nearly as well as before, and that its growth does not compress.
+    fn expected_bytes(&self, newest: &Snapshot) -> u64 {
+        let former = newest.contents.as_ref().map_or(0, |contents| contents.bytes);
+        let growth = self.database_bytes.saturating_sub(former);
+        (stored_bytes(newest) + growth).min(self.database_bytes) * 11 / 10
+    }
+
+    /// The names of the snapshots that are never thinned.
+    fn kept(&self, own: &[&'a Snapshot], now: Timestamp) -> BTreeSet<&'a str> {
+        let tested = || own.iter().filter(|one| one.is_verified());
+        let last_taken = own.iter().max_by_key(|one| one.taken_at());
+        let ends = [own.first(), tested().next(), tested().next_back(), last_taken];
+        let last_of_branches = own.chunk_by(|a, b| a.branch() == b.branch()).filter_map(<[_]>::last);
+        let in_use = own.iter().filter(|one| {
+            one.test_wanted
+                || one.held_until(now).is_some()
+                || !one.shared_with.is_empty()
+                || self.spared.contains(&one.object)
+        });
+        ends.into_iter().flatten().chain(last_of_branches).chain(in_use).map(|one| one.name.as_str()).collect()
+    }
+}
+
+/// The snapshot that leaves the smallest gap for its age, so that recent snapshots stay closer together than old ones.
+fn least_valuable(snapshots: &[&Snapshot], kept: &BTreeSet<&str>) -> Option<usize> {
+    let last = snapshots.len().checked_sub(1)?;
+    let seconds = |from: usize, to: usize| {
+        snapshots[to].taken_at().duration_since(snapshots[from].taken_at()).as_secs().unsigned_abs()
+    };
+    let middle = (1..last).filter(|index| !kept.contains(&*snapshots[*index].name));
+    middle.min_by_key(|index| seconds(index - 1, index + 1) * 10_000 / seconds(index - 1, last).max(1))
+}

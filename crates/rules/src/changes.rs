@@ -1,0 +1,6 @@
+//! Follows a requested change: its progress, its jobs and its cancellation.
+
+pub mod cancel;
+pub mod job;
+pub mod patching;
+pub mod progress;

@@ -1,0 +1,189 @@
+//! From what was observed to what is shown: milestones of tasks and status words.
+
+#[cfg(test)]
+mod tests;
+
+use cetcd_core::{
+    Instance, Status,
+    desired::task::{StepName, TaskKind},
+    observed::{Health, Observed, ObservedMember, Process},
+    recorded::{
+        hibernation::is_hibernated,
+        status::{MemberPhase, Phase},
+    },
+    report::condition::{Condition, ConditionKind},
+    security::certificates::{Handover, OnDisk},
+};
+use jiff::{SignedDuration, Timestamp};
+
+use crate::{
+    cluster::{inputs::serves, slots::slots},
+    plan::{auth_is_as_wanted, is_placed, restore},
+};
+
+/// How many of the first steps of a task are passed.
+pub fn passed_steps(kind: TaskKind, instance: &Instance, status: &Status, observed: &Observed) -> usize {
+    // Stopped members load their certificates when they wake, so the task only waits for the planner to converge.
+    if kind == TaskKind::RotateCredentials && status.is_asleep() {
+        return kind.steps().len();
+    }
+    kind.steps().iter().take_while(|step| is_passed(**step, instance, status, observed)).count()
+}
+
+fn is_passed(step: StepName, instance: &Instance, status: &Status, observed: &Observed) -> bool {
+    let all_members = |wanted: &dyn Fn(&ObservedMember) -> bool| observed.members.iter().all(wanted);
+    let version = &instance.spec.cluster.version;
+    match step {
+        StepName::PrepareEnv => is_placed(instance, status) && observed.credentials,
+        StepName::InstallSuit => observed.installed,
+        StepName::CreateEtcd => is_serving(status, observed),
+        StepName::RecoverEtcd => {
+            status.quorum.recovery().is_none()
+                && observed.members.iter().any(|m| status.cluster_id.is_some_and(|id| serves(m, id)))
+        }
+        StepName::InstallMonitor => observed.monitored,
+        StepName::CreateBackupPolicy => observed.backup_policy,
+        StepName::BackupEtcd if instance.spec.cluster.hibernate.is_some() => status.is_dormant(),
+        StepName::BackupEtcd => {
+            status.is_secured(&instance.spec) || status.members.iter().all(|member| member.run.version == *version)
+        }
+        StepName::BackupReplaced => restored(instance, status) || restore::is_backup_settled(instance, status),
+        StepName::RestoreEtcd => restored(instance, status) || restore::is_swapped(instance, status, observed),
+        StepName::CheckEtcd => restored(instance, status),
+        StepName::TrustAuthority => {
+            status.rotation.begun >= instance.spec.requests.credentials.rotations && !status.any_to_trust_another()
+        }
+        StepName::IssueCredentials => observed.issued.handover != Handover::Introduced,
+        // The last step of its task: it is passed when nothing is left to do, which the plan tells.
+        StepName::ResizeEtcd | StepName::UpgradeEtcd | StepName::OpenEndpoint | StepName::OpenInternet => true,
+        StepName::ReserveAddress => status.public.is_some(),
+        StepName::CloseInternet => observed.endpoint.public.is_none() && status.public.is_none(),
+        StepName::UpdateCertificates => {
+            observed.issued.leaves.iter().all(|leaf| leaf.named) && all_members(&|m| m.presents == OnDisk::Same)
+        }
+        StepName::UpdateEtcd => {
+            let slots = slots(instance, status);
+            let wanted = status.run_config(&instance.spec);
+            let updated = status.members.iter().all(|record| record.run == wanted);
+            let shown = observed.members.iter().all(|member| member.presents == OnDisk::Same);
+            updated && shown && slots.missing.is_empty() && slots.surplus.is_empty() && is_serving(status, observed)
+        }
+        StepName::UpdateAuth => auth_is_as_wanted(instance, status, observed),
+        StepName::StopEtcd if status.is_asleep() => true,
+        StepName::StopEtcd => !observed.endpoint.routed && all_members(&|m| !m.process.may_run()),
+        StepName::RemoveData => all_members(&|m| !m.footprint && m.process == Process::Absent),
+        // Passed by Action::Forget itself, in the transaction that deletes the records.
+        StepName::CleanEnv => false,
+    }
+}
+
+/// Whether the last restore that was asked for is done.
+fn restored(instance: &Instance, status: &Status) -> bool {
+    status.restore_under_way(instance).is_none()
+}
+
+/// Whether every recorded member has its data and serves as a voter of the latched cluster, and the endpoint accepts connections.
+pub fn is_serving(status: &Status, observed: &Observed) -> bool {
+    let Some(cluster_id) = status.cluster_id else { return false };
+    !status.members.is_empty()
+        && status
+            .members
+            .iter()
+            .all(|r| observed.member(r.ordinal).is_some_and(|m| m.data.is_held() && serves(m, cluster_id)))
+        && observed.endpoint.serving
+}
+
+/// The longest that a step of a change, such as a leadership transfer, keeps clients waiting.
+const PLANNED_PAUSE: SignedDuration = SignedDuration::from_secs(10);
+
+/// The instance's status word, the same wherever it is shown. `changing` is the task that changes it: what is being done shows
+/// from the answer to its request until its task ends, so that a client that waits for `running` does not find the one from
+/// before.
+///
+/// An instance whose clients cannot read and write does not look well, whatever is being done to it. One that is created,
+/// restored or deleted is not expected to serve, and one in a [planned stop](cetcd_core::recorded::planned_stop) is `updating`.
+pub fn phase(instance: &Instance, status: Option<&Status>, changing: Option<TaskKind>, now: Timestamp) -> Phase {
+    let phase = match (changing, status) {
+        _ if instance.spec.requests.deleting => Phase::Deleting,
+        (Some(TaskKind::DeleteInstance), _) => Phase::Deleting,
+        (Some(TaskKind::CreateInstance), _) | (None | Some(TaskKind::CreateSnapshot), None) => Phase::Creating,
+        (Some(TaskKind::ResizeInstance), _) => Phase::Resizing,
+        (Some(TaskKind::UpgradeInstance), _) => Phase::Upgrading,
+        (
+            Some(
+                TaskKind::ModifyConfiguration
+                | TaskKind::ModifyAttribute
+                | TaskKind::DowngradeInstance
+                | TaskKind::RotateCredentials
+                | TaskKind::ReleaseInstance
+                | TaskKind::EnableInternet
+                | TaskKind::DisableInternet
+                | TaskKind::HibernateInstance
+                | TaskKind::WakeInstance
+                | TaskKind::StartMigration
+                | TaskKind::FinishMigration
+                | TaskKind::AbortMigration,
+            ),
+            _,
+        ) => Phase::Updating,
+        (Some(TaskKind::RecoverInstance), _) => Phase::Abnormal,
+        (Some(TaskKind::RestoreRemoteSnapshot), _) => Phase::Restoring,
+        // A snapshot changes nothing.
+        (None | Some(TaskKind::CreateSnapshot), Some(status)) => without_task(instance, status, now),
+    };
+    let is_isolated = status.is_some_and(|status| status.isolated_since.is_some());
+    let allowed = match phase {
+        Phase::Running | Phase::Abnormal | Phase::Updating if is_isolated => return Phase::Isolated,
+        Phase::Running => SignedDuration::ZERO,
+        Phase::Updating | Phase::Resizing | Phase::Upgrading => PLANNED_PAUSE,
+        _ => return phase,
+    };
+    let is_planned = |kind| status.is_some_and(|status| status.is_planned(kind, now));
+    let lacks = |condition: &&Condition| !condition.holds && condition.kind.is_vital() && !is_planned(condition.kind);
+    let since = status.iter().flat_map(|status| &status.conditions).filter(lacks).map(|c| c.since).min();
+    if since.is_some_and(|since| now.duration_since(since) >= allowed) { Phase::Abnormal } else { phase }
+}
+
+/// What the record alone says, where no task changes the instance.
+fn without_task(instance: &Instance, status: &Status, now: Timestamp) -> Phase {
+    let holds = |kind| status.conditions.iter().any(|condition| condition.kind == kind && condition.holds);
+    let will_hold = |kind| holds(kind) || status.is_planned(kind, now);
+    let is_hosted = instance.spec.hosting.is_hosted();
+    let reachable = if is_hosted { ConditionKind::EndpointServing } else { ConditionKind::ClusterAccessible };
+    let is_losing_volumes = status.conditions.iter().any(|condition| {
+        !condition.holds && matches!(condition.kind, ConditionKind::ClaimsKept | ConditionKind::NamespaceKept)
+    });
+    if status.halted(instance).is_some() || is_losing_volumes || status.has_lost_history() {
+        Phase::Abnormal
+    } else if is_hibernated(instance, status) {
+        Phase::Hibernated
+    } else if !restored(instance, status) {
+        Phase::Restoring
+    } else if status.observed_generation == 0 {
+        Phase::Creating
+    } else if status.quorum.recovery().is_some() {
+        Phase::Abnormal
+    } else if status.observed_generation < instance.generation || status.rotation.settled != status.rotation.trust {
+        // The end of an overlap of two CAs comes by itself, and restarts members.
+        Phase::Updating
+    } else if instance.spec.requests.migration.is_some() && holds(ConditionKind::MembersHealthy) {
+        Phase::Updating
+    } else if holds(ConditionKind::MembersHealthy) && holds(reachable) {
+        Phase::Running
+    } else if will_hold(ConditionKind::MembersHealthy) && will_hold(reachable) {
+        Phase::Updating
+    } else {
+        Phase::Abnormal
+    }
+}
+
+/// A member's status word.
+pub fn member_phase(member: &ObservedMember) -> MemberPhase {
+    match (&member.process, &member.health) {
+        (Process::Absent, _) => MemberPhase::Pending,
+        (Process::Exited { .. }, _) => MemberPhase::Stopped,
+        (_, Health::Serving(serving)) if serving.learner => MemberPhase::Learner,
+        (_, Health::Serving(_)) => MemberPhase::Running,
+        (_, Health::NotServing(_) | Health::NotAsked) => MemberPhase::Unhealthy,
+    }
+}

@@ -1,0 +1,17 @@
+//! Interprets one observation of a cluster. The planner and the diagnosis both build on these answers.
+
+pub mod census;
+pub mod divergence;
+pub mod health;
+pub mod inputs;
+pub mod member_ports;
+pub mod membership;
+pub mod objects;
+pub mod policies;
+pub mod quarantine;
+pub mod quorum_loss;
+pub mod salvage;
+pub mod slots;
+pub mod starts;
+pub mod trim;
+pub mod unresponsive;

@@ -1,0 +1,137 @@
+//! Explains why a member does not serve.
+
+use cetcd_core::{
+    Status,
+    desired::operation::Pause,
+    observed::{Health, Observed, ObservedMember, Process},
+    recorded::planned_stop::{HostStop, Stage},
+    report::reason::{Fact, Reason},
+};
+
+use crate::cluster::{inputs::serves, unresponsive};
+
+/// Since when an instance is paused, and why.
+pub fn why_paused(pause: &Pause) -> Reason {
+    let note = (!pause.note.is_empty()).then(|| Fact::Words { words: pause.note.clone() });
+    Reason::from(Fact::Paused { since: pause.since }).and(note)
+}
+
+/// Why the member does not serve with its data as a voter of the latched cluster; empty where it does.
+pub fn why_down(status: &Status, member: &ObservedMember, cluster_id: u64) -> Reason {
+    let ordinal = member.ordinal;
+    if serves(member, cluster_id) && member.data.is_held() {
+        return Reason::default();
+    }
+    if member.is_terminating() {
+        return Fact::PodTerminating { ordinal }.into();
+    }
+    if let Some(doubt) = member.data.doubt().filter(|_| member.process != Process::Unknown) {
+        return Fact::DataUnknown { ordinal, doubt: doubt.clone() }.into();
+    }
+    let fact = match (&member.process, &member.health) {
+        (Process::Absent, _) => Fact::NoProcess { ordinal },
+        (Process::Exited { .. }, _) => match why_stopped(status, member) {
+            Some(fact) => fact,
+            None => return why_ended(status, member),
+        },
+        (Process::Unknown, Health::NotServing(why)) => {
+            return why_unresponsive(status, member, why).and(why_unobserved(member));
+        }
+        (_, Health::NotServing(_)) if status.is_defragmenting(ordinal) => Fact::Defragmenting { ordinal },
+        (_, Health::NotServing(why)) => return why_unresponsive(status, member, why),
+        _ if serves(member, cluster_id) => Fact::LostItsData { ordinal },
+        (_, Health::Serving(serving)) if serving.cluster_id != cluster_id => Fact::InOtherCluster {
+            ordinal,
+            cluster: format!("{:x}", serving.cluster_id),
+            wanted: format!("{cluster_id:x}"),
+        },
+        (_, Health::Serving(_)) => Fact::IsLearner { ordinal },
+        (_, Health::NotAsked) => Fact::NotAsked { ordinal },
+    };
+    fact.into()
+}
+
+/// Why the process of a member has ended, by its own log.
+fn why_ended(status: &Status, member: &ObservedMember) -> Reason {
+    let (ordinal, error) = (member.ordinal, member.last_error.clone());
+    let times = match member.process {
+        Process::Exited { quick_exits, .. } => quick_exits,
+        Process::Running | Process::Unknown | Process::Absent => 0,
+    };
+    let replaced = status.member(ordinal).and_then(|record| record.replaced.as_ref());
+    let replaced = replaced.map(|replaced| replaced.times).filter(|times| *times >= MOST_REPLACEMENTS);
+    let in_vain = replaced.map(|times| Fact::ReplacedInVain { ordinal, times });
+    if let Some(error) = member.bad_data.clone().filter(|_| times > 1) {
+        return Reason::from(Fact::EndsOverItsData { ordinal, times, error }).and(in_vain);
+    }
+    if let Some(fact) = oom_kill(member) {
+        return fact.into();
+    }
+    let fact = match (error, times > 1) {
+        (Some(error), true) => Fact::KeepsEnding { ordinal, times, error },
+        (None, true) => Fact::KeepsBeingEnded { ordinal, times },
+        (Some(error), false) => Fact::Ended { ordinal, error },
+        (None, false) => Fact::EndedWithoutError { ordinal },
+    };
+    Reason::from(fact).and(in_vain.filter(|_| member.unexplained_crash))
+}
+
+pub(crate) fn oom_kill(member: &ObservedMember) -> Option<Fact> {
+    let ordinal = member.ordinal;
+    let limit = member.oom_kill?.limit_bytes;
+    Some(limit.map_or(Fact::OomKilledOnHost { ordinal }, |limit| Fact::OomKilled { ordinal, limit }))
+}
+
+/// Why a member that runs does not serve, and how often it was restarted for that.
+fn why_unresponsive(status: &Status, member: &ObservedMember, error: &str) -> Reason {
+    let ordinal = member.ordinal;
+    let times = status.member(ordinal).map_or(0, |record| record.restarted_unresponsive);
+    let minutes = unresponsive::timeout(times).as_mins();
+    // Other timeouts apply to a frozen or busy member.
+    let is_idle = member.liveness.is_none_or(|liveness| !liveness.is_frozen() && !liveness.is_busy());
+    let in_vain = (times > 0 && is_idle).then_some(Fact::RestartedInVain { ordinal, times, minutes });
+    Reason::from(Fact::DoesNotServe { ordinal, error: error.to_owned() }).and(in_vain).and(oom_kill(member))
+}
+
+/// Which member keeps ending soon after its start, and why: what is done next waits for it.
+pub fn why_members_end(status: &Status, observed: &Observed) -> Reason {
+    let member = observed.members.iter().find(|m| matches!(m.process, Process::Exited { quick_exits: 2.., .. }));
+    member.map_or_else(Reason::default, |member| why_ended(status, member))
+}
+
+pub(crate) fn why_unobserved(member: &ObservedMember) -> Option<Fact> {
+    let doubt = member.data.doubt().filter(|_| member.process == Process::Unknown)?;
+    Some(Fact::MemberUnobserved { ordinal: member.ordinal, doubt: doubt.clone() })
+}
+
+/// Empty if the source serves and none of its members is known to be down.
+pub(crate) fn why_source_is_down(status: &Status, observed: &Observed) -> Reason {
+    let source = &observed.source;
+    if source.serving.is_empty() && !source.loss(status).is_empty() {
+        return Fact::SourceIsSplit.into();
+    }
+    if let Some(error) = source.error.clone().filter(|_| source.serving.is_empty()) {
+        return Fact::SourceUnreachable { error }.into();
+    }
+    let names = status.migration.iter().flat_map(|progress| source.down.iter().map(move |id| progress.name_of(*id)));
+    names.map(|name| Fact::SourceMemberDown { name }).collect()
+}
+
+/// So many times may a member's data be quarantined in [`AGAIN_AFTER`]; then something else is wrong.
+pub const MOST_REPLACEMENTS: u32 = 3;
+
+/// Why the member's process exited, if it did not crash.
+pub(crate) fn why_stopped(status: &Status, member: &ObservedMember) -> Option<Fact> {
+    let ordinal = member.ordinal;
+    match member.stopped_by {
+        // The loss matters more than the reason for the stop.
+        Some(_) if member.data.is_absent() => Some(Fact::DataMissing { ordinals: vec![ordinal] }),
+        Some(HostStop::Reboot) => Some(Fact::StoppedByReboot { ordinal }),
+        Some(HostStop::Shutdown) => Some(Fact::StoppedByShutdown { ordinal }),
+        None => {
+            let stop = status.member(ordinal)?.planned_stop?;
+            let is_clean = matches!(member.process, Process::Exited { quick_exits: 0, .. });
+            (is_clean && stop.stage != Stage::Starting).then_some(Fact::StoppedAsPlanned { ordinal })
+        }
+    }
+}

@@ -1,0 +1,151 @@
+//! Data of members that nothing starts from any more, and how long it is kept.
+//!
+//! A member whose data is bad, or differs from the majority's, joins anew; what it had is quarantined first. So is what
+//! the others have where a cluster goes on with one member by force. Such a copy may hold what the cluster has lost: it
+//! stays until a person removes it. Every other copy goes after a while, and earlier where the disk is nearly full.
+
+use cetcd_core::{
+    Status,
+    observed::Observed,
+    recorded::quarantine::Quarantined,
+    report::reason::{Fact, Reason},
+};
+use jiff::Timestamp;
+
+use crate::cluster::inputs::Inputs;
+
+/// What the names of copies begin with that are moved at `now`: names sort by time.
+pub fn label(now: Timestamp) -> String {
+    now.strftime("%Y%m%dT%H%M%SZ").to_string()
+}
+
+/// The copies that there are. What could not be read stays on record as it was.
+pub fn noted(status: &Status, observed: &Observed, now: Timestamp) -> Vec<Quarantined> {
+    let Some(names) = &observed.quarantine.names else { return status.quarantined.clone() };
+    let from_archive = status.restored.as_ref().filter(|restored| restored.is_recovery);
+    let recovers = status.quorum.recovery().is_some()
+        || status.restore.under_way().is_some_and(|begun| begun.is_recovery)
+        || from_archive.is_some_and(|restored| !restored.left_behind.is_empty());
+    let forced_at = status.recovered.as_ref().map(|recovered| recovered.at);
+    let recovered_at = forced_at.max(from_archive.map(|restored| restored.at)).map(label);
+    let note = |name: &String| {
+        let known = status.quarantined.iter().find(|copy| copy.name == *name).cloned();
+        known.unwrap_or_else(|| Quarantined {
+            name: name.clone(),
+            since: now,
+            is_last_copy: recovers
+                || !status.differences.is_empty()
+                || recovered_at.as_ref().is_some_and(|at| name <= at),
+        })
+    };
+    names.iter().map(note).collect()
+}
+
+/// The copy that goes next, if any is due: the oldest.
+pub fn outlived<'a>(inputs: &Inputs<'a>) -> Option<&'a Quarantined> {
+    let kept = &inputs.observed.quarantine;
+    let names = kept.names.as_ref()?;
+    let is_over = |copy: &Quarantined| inputs.now.duration_since(copy.since) >= inputs.policies.quarantine_retention;
+    let may_go = |copy: &&Quarantined| !copy.is_last_copy && names.contains(&copy.name);
+    let due = inputs.status.quarantined.iter().filter(may_go).filter(|copy| inputs.is_disk_low() || is_over(copy));
+    due.min_by_key(|copy| (copy.since, &copy.name))
+}
+
+/// What is kept and until when, and whether a person has to decide about any of it.
+pub fn describe(inputs: &Inputs<'_>) -> (bool, Reason) {
+    let folder = &inputs.observed.quarantine.folder;
+    let path = |copy: &Quarantined| format!("{folder}/{}", copy.name);
+    let (last, others): (Vec<_>, Vec<_>) = inputs.status.quarantined.iter().partition(|copy| copy.is_last_copy);
+    let paths: Vec<String> = last.iter().map(|copy| path(copy)).collect();
+    let may_hold = (!paths.is_empty()).then(|| Fact::MayHoldLostWrites { paths: paths.join(" ") });
+    let kept = others.into_iter().map(|copy| Fact::KeptUntil {
+        path: path(copy),
+        until: copy.since.saturating_add(inputs.policies.quarantine_retention).unwrap_or(copy.since),
+    });
+    (last.is_empty(), Reason::from(may_hold).and(kept.collect::<Reason>()))
+}
+
+#[cfg(test)]
+mod tests {
+    use cetcd_core::{
+        observed::quarantine::QuarantineFolder,
+        recorded::recovery::{QuorumState, Recovered, Recovery, Survivor},
+        report::disk::Room,
+    };
+    use jiff::SignedDuration;
+
+    use super::*;
+    use crate::{
+        cluster::policies::Policies,
+        testing::{self, Given, at},
+    };
+
+    const DAY: i64 = 24 * 3600;
+
+    fn observed(names: &[&str]) -> Observed {
+        let names = Some(names.iter().map(|name| (*name).to_owned()).collect());
+        let quarantine = QuarantineFolder { folder: "/quarantine".to_owned(), names, room: None };
+        Observed { quarantine, ..Observed::default() }
+    }
+
+    /// A status in which these were first observed then, a day apart.
+    fn with(names: &[&str]) -> Status {
+        let mut status = testing::status(3);
+        for (day, count) in (0..).zip(1..=names.len()) {
+            status.quarantined = noted(&status, &observed(&names[..count]), at(day * DAY));
+        }
+        status
+    }
+
+    /// Copies are kept for a week.
+    fn given() -> Given {
+        let quarantine_retention = SignedDuration::from_hours(7 * 24);
+        Given { policies: Policies { quarantine_retention, ..Policies::default() }, ..Given::default() }
+    }
+
+    fn next(status: &Status, observed: &Observed, day: i64) -> Option<String> {
+        let (given, instance) = (given(), testing::instance(3));
+        let inputs = given.inputs(&instance, status, observed, at(day * DAY));
+        outlived(&inputs).map(|copy| copy.name.clone())
+    }
+
+    #[test]
+    fn copies_go_after_their_time_and_the_oldest_first() {
+        let (status, seen) = (with(&["b", "a"]), observed(&["b", "a"]));
+        assert_eq!([6, 7, 9].map(|day| next(&status, &seen, day)), [None, Some("b".to_owned()), Some("b".to_owned())]);
+    }
+
+    #[test]
+    fn copies_give_way_where_the_disk_is_nearly_full() {
+        let (status, mut seen) = (with(&["b", "a"]), observed(&["b", "a"]));
+        seen.quarantine.room = Some(Room { size: 1 << 40, free: 1 << 30 });
+        assert_eq!(next(&status, &seen, 1).as_deref(), Some("b"));
+    }
+
+    #[test]
+    fn what_cannot_be_read_is_neither_forgotten_nor_removed() {
+        let (mut status, mut seen) = (with(&["a"]), observed(&["a"]));
+        seen.quarantine.names = None;
+        status.quarantined = noted(&status, &seen, at(DAY));
+        assert_eq!((status.quarantined.len(), next(&status, &seen, 30)), (1, None));
+    }
+
+    #[test]
+    fn what_a_recovery_by_force_quarantined_stays_until_a_person_removes_it() {
+        let survivor = Survivor { ordinal: 0, index: 1, revision: 1, ..Survivor::default() };
+        let mut status = testing::status(3);
+        status.quorum = QuorumState::Recovering(Recovery { from: survivor.clone(), began_at: at(0), forced_at: None });
+        let mut seen = observed(&["a"]);
+        seen.quarantine.room = Some(Room { size: 1 << 40, free: 1 << 30 });
+        status.quarantined = noted(&status, &seen, at(1));
+        (status.quorum, status.recovered) = (QuorumState::Held, Some(Recovered { from: survivor, at: at(9) }));
+        assert_eq!(next(&status, &seen, 300), None);
+        let (given, instance) = (given(), testing::instance(3));
+        let (is_settled, reason) = describe(&given.inputs(&instance, &status, &seen, at(300 * DAY)));
+        assert!(!is_settled && reason.english().contains("rm -r /quarantine/a"), "{reason}");
+        // What was there before an earlier release's recovery ended is of the same kind; what came later is not.
+        let (before, after) = (label(at(5)), label(at(100)));
+        let found = noted(&status, &observed(&[&before, &after]), at(200));
+        assert_eq!(found.iter().map(|copy| copy.is_last_copy).collect::<Vec<_>>(), [true, false]);
+    }
+}

@@ -1,0 +1,124 @@
+//! What is left of a cluster without a quorum, by what is on record and what was observed.
+
+use cetcd_core::{
+    Status,
+    observed::{Observed, ObservedMember, Peer, Process},
+    recorded::{
+        recovery::{QuorumLoss, Survivor},
+        status::MemberRecord,
+    },
+    report::reason::{Fact, LostVoter, Reason},
+};
+use jiff::Timestamp;
+
+use crate::cluster::membership;
+
+/// Whether a member serves the recorded cluster, or the one that a restore is making.
+pub fn is_served(status: &Status, members: &[ObservedMember]) -> bool {
+    let is_restoring = status.restore.under_way().is_some_and(|begun| !begun.is_reversible());
+    let mut serving = members.iter().filter_map(ObservedMember::serving);
+    serving.any(|member| is_restoring || Some(member.cluster_id) == status.cluster_id)
+}
+
+/// Explains a loss in which all remaining data belongs to another cluster, as with disks from before a restore.
+pub fn other_cluster(status: &Status, observed: &Observed) -> Option<Reason> {
+    let loss = status.quorum.loss().filter(|loss| loss.survivors.is_empty() && !loss.unresponsive.is_empty())?;
+    let is_restoring = status.restore.under_way().is_some_and(|begun| !begun.is_reversible());
+    let wanted = status.cluster_id.filter(|_| !is_restoring)?;
+
+    let mut facts = vec![Fact::DataOfOtherCluster];
+    for &ordinal in &loss.unresponsive {
+        let state = observed.survivor_states.iter().find(|one| one.ordinal == ordinal && one.cluster_id != wanted)?;
+        if status.restored.is_none() || status.history.later_cluster() == Some(state.cluster_id) {
+            facts[0] = Fact::DataOfLaterCluster;
+        }
+        let cluster = format!("{:x}", state.cluster_id);
+        facts.push(Fact::InOtherCluster { ordinal, cluster, wanted: format!("{wanted:x}") });
+    }
+    Some(facts.into_iter().collect())
+}
+
+/// What is left of a cluster in which no member serves; `None` where one does, or before the cluster had an ID.
+/// `since` stays that of `status`, where the loss is on record.
+pub fn assess(status: &Status, observed: &Observed, now: Timestamp) -> Option<QuorumLoss> {
+    let cluster_id = status.cluster_id?;
+    if observed.membership.is_some() || is_served(status, &observed.members) {
+        return None;
+    }
+    let survivor_state = |record: &MemberRecord| {
+        observed.survivor_states.iter().find(|s| s.ordinal == record.ordinal && s.cluster_id == cluster_id)
+    };
+    let lists = observed.survivor_states.iter().filter(|s| s.cluster_id == cluster_id && !s.peers.is_empty());
+    // The list of the one that knows of most is the newest.
+    let listed: Option<&[Peer]> = lists.max_by_key(|s| s.index).map(|s| s.peers.as_slice());
+    let entry = |record: &MemberRecord| membership::entry_in(listed?, status, observed, record);
+    let is_learner = |record: &MemberRecord| membership::identity(status, observed, record).is_some_and(|i| i.learner);
+    let has_vote = |record: &MemberRecord| entry(record).is_some_and(|peer| membership::has_vote(status, record, peer));
+    let votes = |record: &MemberRecord| listed.is_none() || has_vote(record);
+    let mut loss = QuorumLoss {
+        since: status.quorum.loss().map_or(now, |loss| loss.since),
+        joined_at: None,
+        listed: listed.is_some(),
+        voters: 0,
+        lost: Vec::new(),
+        unresponsive: Vec::new(),
+        survivors: Vec::new(),
+        misplaced: Vec::new(),
+        strangers: 0,
+    };
+    for record in status.members.iter().filter(|record| votes(record)) {
+        loss.voters += 1;
+        let member = observed.member(record.ordinal);
+        let data = member.is_some_and(|member| member.data.is_present());
+        let doubt = member.is_some_and(|member| member.data.doubt().is_some());
+        let runs = member.is_some_and(|member| member.process == Process::Running);
+        // A forced start would fail on those files too.
+        let cannot_start = status.intact_databases.iter().any(|one| one.ordinal == record.ordinal);
+        match survivor_state(record) {
+            Some(survivor_state) if data && !cannot_start && !survivor_state.learner && !is_learner(record) => {
+                loss.survivors.push(Survivor {
+                    ordinal: record.ordinal,
+                    index: survivor_state.index,
+                    revision: survivor_state.revision,
+                    complete_until: record.served_at,
+                    led: survivor_state.led,
+                    log_end: survivor_state.log_end,
+                    last_entry: survivor_state.log_end,
+                    may_trail_archive: false,
+                });
+            }
+            // A process that goes on without its directory has its vote until it ends.
+            _ if data || doubt || runs => loss.unresponsive.push(record.ordinal),
+            _ => {
+                loss.lost.push(LostVoter::Member(record.ordinal));
+                continue;
+            }
+        }
+        if entry(record).is_some_and(|peer| !peer.urls.iter().any(|url| record.is_at(url))) {
+            loss.misplaced.push(record.ordinal);
+        }
+    }
+    // A forced start on damaged files would fail after the sound members were quarantined.
+    let is_damaged = |one: &Survivor| observed.member(one.ordinal).is_some_and(|member| member.bad_data.is_some());
+    if !loss.survivors.iter().all(is_damaged) {
+        loss.unresponsive.extend(loss.survivors.extract_if(.., |one| is_damaged(one)).map(|one| one.ordinal));
+        loss.unresponsive.sort_unstable();
+    }
+    let ours: Vec<u64> = status.members.iter().filter_map(|record| Some(entry(record)?.id)).collect();
+    for peer in listed.unwrap_or_default().iter().filter(|peer| !peer.learner && !ours.contains(&peer.id)) {
+        loss.voters += 1;
+        loss.strangers += usize::from(!peer.started);
+        loss.lost.push(LostVoter::Unrecorded(peer.urls.join(", ")));
+    }
+    if !(status.objects.readdressed && loss.keeps_every_write()) {
+        for survivor in &mut loss.survivors {
+            survivor.log_end = None;
+        }
+    }
+    if let Some(before) = status.quorum.loss() {
+        let answered = |ordinal: u32| before.survivors.iter().any(|survivor| survivor.ordinal == ordinal);
+        let has_come = loss.survivors.iter().any(|survivor| !answered(survivor.ordinal));
+        loss.joined_at = if has_come { Some(now) } else { before.joined_at };
+    }
+    Some(loss)
+}

@@ -1,0 +1,156 @@
+//! When members ended and when a start of theirs failed: what the pause before the next start depends on.
+
+use std::collections::BTreeMap;
+
+use cetcd_core::{
+    Status,
+    desired::instance::RunConfig,
+    effects::action::Action,
+    observed::{Observed, ObservedMember, Process},
+    recorded::status::MemberRecord,
+};
+use jiff::Timestamp;
+
+/// The last time that a member's process ended, or that it could not be started.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct End {
+    /// When.
+    pub at: Timestamp,
+    /// How many times in a row it ended soon after its start, or could not be started.
+    pub times: u32,
+}
+
+impl End {
+    /// The last end of a process that was `started_with` something and is started with `run` next. Where that differs, its
+    /// quick ends do not count: a pause that grew over a version or a setting ends with it.
+    pub fn of(process: Process, run: &RunConfig, started_with: Option<&str>) -> Option<Self> {
+        let Process::Exited { at, quick_exits } = process else { return None };
+        let is_other = started_with.is_some_and(|line| !run.is_described_by(line));
+        Some(Self { at, times: if is_other { 0 } else { quick_exits } })
+    }
+}
+
+/// The members whose last start failed before there was a process. Such a start leaves nothing to be observed. It is lost
+/// with the control plane, which costs one more try each.
+#[derive(Debug, Clone, Default)]
+pub struct FailedStarts(BTreeMap<u32, FailedStart>);
+
+/// A start that failed.
+#[derive(Debug, Clone)]
+struct FailedStart {
+    end: End,
+    /// What the member was to be started with: the pause ends when that changes.
+    line: Option<String>,
+}
+
+fn line(status: &Status, ordinal: u32) -> Option<String> {
+    status.member(ordinal).map(|record| record.run.line())
+}
+
+impl FailedStarts {
+    /// Notes how an action ended. Of several members that were started together all count as failed: the next observation
+    /// shows which of them run.
+    pub fn note(&mut self, action: &Action, succeeded: bool, status: &Status, now: Timestamp) {
+        let ordinals = match action {
+            Action::Bootstrap { ordinals } | Action::RestartMembers { ordinals } => ordinals.as_slice(),
+            Action::JoinMember { ordinal } | Action::ForceNewCluster { ordinal } => std::slice::from_ref(ordinal),
+            _ => return,
+        };
+        for ordinal in ordinals {
+            if succeeded {
+                self.0.remove(ordinal);
+            } else {
+                let times = self.0.get(ordinal).map_or(0, |failed| failed.end.times).saturating_add(1);
+                self.0.insert(*ordinal, FailedStart { end: End { at: now, times }, line: line(status, *ordinal) });
+            }
+        }
+    }
+
+    /// Forgets the members that run, and those that are started with something else next.
+    pub fn settle(&mut self, status: &Status, observed: &Observed) {
+        self.0.retain(|ordinal, failed| {
+            let runs = observed.member(*ordinal).is_none_or(|member| member.process == Process::Running);
+            !runs && failed.line == line(status, *ordinal)
+        });
+    }
+
+    /// Whether any member waits for its next try.
+    pub fn any(&self) -> bool {
+        !self.0.is_empty()
+    }
+
+    /// When the member last ended or could not be started; `None` where it runs, or was never started.
+    pub fn last_end(&self, record: &MemberRecord, member: &ObservedMember) -> Option<End> {
+        let ended = End::of(member.process, &record.run, member.started_with.as_deref());
+        let failed =
+            self.0.get(&record.ordinal).filter(|_| member.process != Process::Running).map(|failed| failed.end);
+        match (ended, failed) {
+            (Some(ended), Some(failed)) if ended.at <= failed.at => {
+                Some(End { at: failed.at, times: failed.times.max(ended.times) })
+            }
+            (Some(ended), _) => Some(ended),
+            (None, failed) => failed,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::testing::{self, at};
+
+    fn restart(failed: &mut FailedStarts, succeeded: bool, second: i64) {
+        failed.note(&Action::RestartMembers { ordinals: vec![0] }, succeeded, &testing::status(1), at(second));
+    }
+
+    /// When the only member last ended, and how many times in a row.
+    fn last(failed: &FailedStarts, process: Process) -> Option<(i64, u32)> {
+        let end = failed.last_end(&testing::member(0), &testing::observed(0, process))?;
+        Some((end.at.as_second(), end.times))
+    }
+
+    #[test]
+    fn starts_that_fail_one_after_the_other_count_like_ends() {
+        let mut failed = FailedStarts::default();
+        (1..=3).for_each(|second| restart(&mut failed, false, second));
+        assert_eq!(last(&failed, Process::Absent), Some((3, 3)));
+        assert_eq!(last(&failed, Process::Exited { at: at(2), quick_exits: 5 }), Some((3, 5)));
+    }
+
+    #[test]
+    fn a_later_end_of_the_process_counts_as_it_was_observed() {
+        let mut failed = FailedStarts::default();
+        restart(&mut failed, false, 1);
+        assert_eq!(last(&failed, Process::Exited { at: at(9), quick_exits: 0 }), Some((9, 0)));
+    }
+
+    #[test]
+    fn a_start_that_succeeded_ends_the_count() {
+        let mut failed = FailedStarts::default();
+        restart(&mut failed, false, 1);
+        restart(&mut failed, true, 2);
+        assert!(!failed.any() && last(&failed, Process::Absent).is_none());
+    }
+
+    #[test]
+    fn a_member_that_runs_or_is_started_with_something_else_is_forgotten() {
+        let (status, mut changed) = (testing::status(1), testing::status(1));
+        changed.members[0].run.quota_bytes += 1;
+        for (status, process) in [(&status, Process::Running), (&changed, Process::Absent)] {
+            let mut failed = FailedStarts::default();
+            restart(&mut failed, false, 1);
+            let members = vec![testing::observed(0, process)];
+            failed.settle(status, &Observed { members, ..Observed::default() });
+            assert!(!failed.any());
+        }
+    }
+
+    #[test]
+    fn quick_ends_count_only_for_what_the_process_was_started_with() {
+        let (run, ended) = (testing::member(0).run, Process::Exited { at: at(1), quick_exits: 5 });
+        for same in [None, Some(run.line()), Some(run.forced_line())] {
+            assert_eq!(End::of(ended, &run, same.as_deref()), Some(End { at: at(1), times: 5 }));
+        }
+        assert_eq!(End::of(ended, &run, Some("the version before")), Some(End { at: at(1), times: 0 }));
+    }
+}

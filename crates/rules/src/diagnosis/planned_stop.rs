@@ -1,0 +1,96 @@
+//! Derives conditions from the recorded planned stops. Every other report follows from those conditions.
+
+use cetcd_core::{
+    base::quorum::quorum,
+    observed::{ObservedMember, Process},
+    recorded::planned_stop::{Cause, HostStop},
+    report::{
+        condition::{Condition, ConditionKind},
+        reason::Fact,
+    },
+};
+
+use crate::{
+    cluster::{health::why_down, inputs::Inputs},
+    diagnosis::health::Found,
+};
+
+/// Replaces the reason of each failing condition that planned stops explain completely. The condition still fails.
+pub(crate) fn explain(inputs: &Inputs<'_>, found: &mut [Found]) {
+    let Some(headline) = headline(inputs) else { return };
+    for (kind, _, reason) in found.iter_mut().filter(|(_, holds, _)| !holds) {
+        let lacks_members = reason.facts().iter().any(|fact| matches!(fact, Fact::MembersMissing { .. }));
+        if !lacks_members && is_explained(inputs, *kind) {
+            *reason = headline.clone().into();
+        }
+    }
+}
+
+fn headline(inputs: &Inputs<'_>) -> Option<Fact> {
+    let stops = inputs.status.members.iter().filter_map(|record| Some((record, record.planned_stop?)));
+    // A replacement is named after the member that leaves.
+    let (record, stop) = stops.min_by_key(|(record, _)| !record.retired)?;
+    let ordinal = record.ordinal;
+
+    Some(match stop.cause {
+        Cause::Host(HostStop::Reboot) => Fact::StartsAfterReboot,
+        Cause::Host(HostStop::Shutdown) => Fact::StartsAfterShutdown,
+        Cause::Restart | Cause::PodRestart => Fact::PlannedRestart { ordinal },
+        Cause::Eviction => Fact::PodEvicted { ordinal },
+        Cause::Replacement => Fact::PlannedReplacement { ordinal },
+    })
+}
+
+fn is_explained(inputs: &Inputs<'_>, kind: ConditionKind) -> bool {
+    let observed = inputs.observed;
+    let mut members = observed.members.iter();
+    match kind {
+        ConditionKind::MembersHealthy => members.all(|member| will_serve(inputs, member)),
+        ConditionKind::Quorum => will_have_quorum(inputs),
+        ConditionKind::MembersObserved => {
+            observed.unobserved.is_none()
+                && members.all(|member| member.process != Process::Unknown || cause(inputs, member).is_some())
+        }
+        ConditionKind::EndpointServing | ConditionKind::PublicAddressServing => {
+            // A failed attempt to start the endpoint shows in `Reconciled`.
+            let has_failed = |one: &Condition| one.is_fault() && [kind, ConditionKind::Reconciled].contains(&one.kind);
+            let is_starting = !observed.endpoint.serving && !inputs.status.conditions.iter().any(has_failed);
+            is_starting && members.any(|member| matches!(cause(inputs, member), Some(Cause::Host(_))))
+        }
+        _ => false,
+    }
+}
+
+fn cause(inputs: &Inputs<'_>, member: &ObservedMember) -> Option<Cause> {
+    Some(inputs.status.member(member.ordinal)?.planned_stop?.cause)
+}
+
+/// Whether the member serves, or only a planned stop prevents that.
+fn will_serve(inputs: &Inputs<'_>, member: &ObservedMember) -> bool {
+    let Inputs { status, observed, .. } = *inputs;
+    let is_up = status.cluster_id.is_some_and(|cluster_id| why_down(status, member, cluster_id).is_empty());
+
+    // One of two voters cannot serve while the other restarts.
+    let responds = observed.survivor_states.iter().any(|state| state.ordinal == member.ordinal && state.answers);
+    let awaits_peer = responds && member.data.is_present() && status.quorum.loss().is_some_and(|loss| loss.voters == 2);
+
+    is_up || awaits_peer || cause(inputs, member).is_some()
+}
+
+fn will_have_quorum(inputs: &Inputs<'_>) -> bool {
+    let Inputs { status, observed, .. } = *inputs;
+    let loss = status.quorum.loss();
+    if loss.is_some_and(|loss| loss.is_final() || !loss.misplaced.is_empty()) {
+        return false;
+    }
+
+    // A successor has no vote until it has caught up.
+    let is_joining = |member: &ObservedMember| {
+        let is_retired = status.member(member.ordinal).is_some_and(|record| record.retired);
+        cause(inputs, member) == Some(Cause::Replacement) && !is_retired
+    };
+    let voters = observed.members.iter().filter(|member| !is_joining(member));
+    let needed = quorum(loss.map_or(voters.clone().count(), |loss| loss.voters));
+
+    voters.filter(|member| will_serve(inputs, member)).count() >= needed
+}

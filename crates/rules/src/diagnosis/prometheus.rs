@@ -1,0 +1,124 @@
+//! Checks that a Prometheus scrapes the members.
+
+use cetcd_core::{
+    Instance, InstanceId,
+    base::clock::is_over,
+    recorded::prometheus::{PrometheusStatus, Scraped, wanted_by},
+    report::{
+        condition::{Condition, ConditionKind},
+        reason::{Fact, Reason},
+    },
+};
+use jiff::{SignedDuration, Timestamp};
+
+/// How long a scrape may fail, or a Prometheus not serve, before what waits for it calls that a failure: one that has
+/// just begun needs so long for its first observation.
+pub const TIMEOUT: SignedDuration = SignedDuration::from_secs(60);
+
+/// How far an instance is from being watched by the Prometheus it should be watched by.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Watched {
+    /// All its members are read.
+    Whole,
+    /// Not yet, which is not to be wondered at.
+    Soon,
+    /// Not, and not only for a moment: why.
+    Failing(Reason),
+}
+
+/// How `status`, of the Prometheus `id`, stands to an instance of so many members.
+pub fn watched(id: &str, status: &PrometheusStatus, instance: &InstanceId, members: usize, now: Timestamp) -> Watched {
+    let lasts = |since: Timestamp| is_over(since, TIMEOUT, now);
+    if !status.serves() {
+        let reason = not_serving(id, status);
+        return if lasts(status.since) { Watched::Failing(reason) } else { Watched::Soon };
+    }
+    let Some(scraped) = status.attached.get(instance) else { return Watched::Soon };
+    if scraped.is_whole() && scraped.up as usize >= members {
+        return Watched::Whole;
+    }
+    if lasts(scraped.since) { Watched::Failing(not_scraped(id, scraped)) } else { Watched::Soon }
+}
+
+/// Whether the instance is watched as its owner wants; absent where it was not asked for. `status` is that of the
+/// Prometheus that is wanted, where there is one.
+pub fn condition(instance: &Instance, status: Option<&PrometheusStatus>) -> Option<Condition> {
+    let id = wanted_by(instance)?;
+    let condition =
+        |holds, reason: Reason, since| Some(Condition::new(ConditionKind::MonitoringServed, holds, reason, since));
+    let Some(status) = status else {
+        return condition(false, Fact::PrometheusMissing { id: id.to_owned() }.into(), instance.created_at);
+    };
+    if !status.serves() {
+        return condition(false, not_serving(id, status), status.since);
+    }
+    match status.attached.get(&instance.id) {
+        Some(scraped) if scraped.is_whole() => condition(true, Reason::default(), scraped.since.max(status.since)),
+        Some(scraped) => condition(false, not_scraped(id, scraped), scraped.since),
+        None => condition(false, Fact::PrometheusNotSetUp { id: id.to_owned() }.into(), status.since),
+    }
+}
+
+fn not_serving(id: &str, status: &PrometheusStatus) -> Reason {
+    let because = if status.reason.is_empty() { Fact::PrometheusStarts.into() } else { status.reason.clone() };
+    Fact::PrometheusNotServing { id: id.to_owned(), because }.into()
+}
+
+fn not_scraped(id: &str, scraped: &Scraped) -> Reason {
+    let Scraped { members, up, .. } = *scraped;
+    Reason::from(Fact::PrometheusReads { id: id.to_owned(), up, members }).and(scraped.reason.clone())
+}
+
+#[cfg(test)]
+mod tests {
+    use cetcd_core::recorded::prometheus::PrometheusPhase;
+
+    use super::*;
+    use crate::testing::{at, instance};
+
+    fn status(phase: PrometheusPhase, scraped: Option<(u32, u32)>) -> PrometheusStatus {
+        let scraped = scraped.map(|(up, members)| Scraped { members, up, reason: Reason::default(), since: at(0) });
+        let attached = scraped.map(|scraped| (instance(3).id, scraped)).into_iter().collect();
+        PrometheusStatus { phase, attached, ..PrometheusStatus::new(at(0)) }
+    }
+
+    #[test]
+    fn an_instance_is_watched_once_every_member_is_read() {
+        let (id, running) = (instance(3).id, PrometheusPhase::Running);
+        let seen = |scraped, now| watched("p", &status(running, scraped), &id, 3, at(now));
+        assert_eq!(seen(Some((3, 3)), 1), Watched::Whole);
+        assert_eq!(seen(Some((2, 3)), 1), Watched::Soon);
+        assert_eq!(seen(Some((1, 1)), 1), Watched::Soon, "it knows of one of three");
+        assert_eq!(seen(None, 1), Watched::Soon);
+        assert_eq!(
+            seen(Some((2, 3)), 60),
+            Watched::Failing(Fact::PrometheusReads { id: "p".to_owned(), up: 2, members: 3 }.into())
+        );
+    }
+
+    #[test]
+    fn one_that_does_not_serve_is_waited_for_a_minute_before_it_is_a_failure() {
+        let dead = PrometheusStatus { reason: "it ended".into(), ..status(PrometheusPhase::Abnormal, Some((3, 3))) };
+        assert_eq!(watched("p", &dead, &instance(3).id, 3, at(59)), Watched::Soon);
+        let Watched::Failing(reason) = watched("p", &dead, &instance(3).id, 3, at(60)) else {
+            panic!("it is waited for")
+        };
+        assert_eq!(reason.english(), "Prometheus p: it ended");
+    }
+
+    #[test]
+    fn the_condition_reports_a_prometheus_that_is_gone_dead_or_blind() {
+        let mut watched = instance(3);
+        assert_eq!(condition(&watched, None), None, "nobody asked for one");
+        watched.spec.cluster.monitor =
+            Some(cetcd_core::desired::instance::MonitorSettings { prometheus: Some("prom-abcd1234".to_owned()) });
+        let holds = |status: Option<PrometheusStatus>| {
+            let condition = condition(&watched, status.as_ref()).expect("one is wanted");
+            (condition.holds, condition.reason.is_empty())
+        };
+        assert_eq!(holds(Some(status(PrometheusPhase::Running, Some((3, 3))))), (true, true));
+        for bad in [None, Some((PrometheusPhase::Abnormal, 3)), Some((PrometheusPhase::Running, 2))] {
+            assert_eq!(holds(bad.map(|(phase, up)| status(phase, Some((up, 3))))), (false, false), "{bad:?}");
+        }
+    }
+}

@@ -1,0 +1,82 @@
+//! Turns restorable data into a restore that the instance accepts. Every suggested restore comes from here.
+
+use cetcd_core::{
+    Instance, Status,
+    desired::migration::Migration,
+    recorded::recovery::QuorumState,
+    report::suggestion::{Data, Destination, RestoreStep},
+};
+
+use crate::{
+    backups::restorable::{Choice, Restorable},
+    plan::restore::would_back_up,
+};
+
+/// The records of an instance, or `None` if it was deleted.
+pub type Records<'a> = Option<(&'a Instance, &'a Status)>;
+
+/// The instance itself if cetcd may replace its data, and otherwise a new one.
+pub fn destination(records: Records<'_>) -> Destination {
+    let Some((instance, status)) = records else { return Destination::New(None) };
+    let spec = &instance.spec;
+    let is_ours = spec.hosting.is_hosted() && Migration::with_source(instance, status).is_none();
+    let is_hibernated = spec.cluster.hibernate.is_some() && status.is_dormant();
+    if !is_ours || is_hibernated || spec.requests.is_leaving() {
+        return Destination::New(None);
+    }
+    // The safety backup would wait for a quorum.
+    Destination::InPlace { skip_backup: status.quorum != QuorumState::Held && would_back_up(instance, status) }
+}
+
+/// The restore of exactly this data.
+pub fn of(choice: &Choice, records: Records<'_>) -> RestoreStep {
+    match choice {
+        Choice::Snapshot { name, version, .. } => {
+            // A restore in place keeps the etcd version. A new instance gets one that reads the snapshot.
+            let reader = records.filter(|(instance, status)| status.version(&instance.spec).reads_data_of(version));
+            RestoreStep { data: Data::Snapshot(name.clone()), into: destination(reader) }
+        }
+        Choice::Archive { timeline, point } => RestoreStep {
+            data: Data::Moment { timeline: timeline.clone(), index: point.index },
+            into: destination(records),
+        },
+    }
+}
+
+/// The restore of the newest data, or `None` if nothing can be restored.
+pub fn newest(found: &Restorable, records: Records<'_>) -> Option<RestoreStep> {
+    let newest = found.newest.as_ref()?;
+    let mut step = of(newest, records);
+    if found.latest() == Some(newest) {
+        step.data = Data::Latest { accept_loss: found.needs_acceptance() };
+    }
+    Some(step)
+}
+
+#[cfg(test)]
+mod tests {
+    use cetcd_core::EtcdVersion;
+
+    use super::*;
+    use crate::{
+        diagnosis::restore_step,
+        testing::{at, instance, status},
+    };
+
+    fn snapshot(version: EtcdVersion) -> Choice {
+        Choice::Snapshot { name: "nightly".to_owned(), time: at(1), revision: 5, version }
+    }
+
+    #[test]
+    fn data_goes_to_a_new_instance_unless_it_fits_in_place() {
+        let (mut instance, status) = (instance(3), status(3));
+        let own = snapshot(instance.spec.cluster.version.clone());
+        let arguments = |choice: &Choice, records: Records<'_>| restore_step::of(choice, records).arguments();
+        assert_eq!(arguments(&own, Some((&instance, &status))), "nightly --replace");
+        assert_eq!(arguments(&own, None), "nightly --new NAME");
+        let later = snapshot(EtcdVersion::new(3, 6, 0));
+        assert_eq!(arguments(&later, Some((&instance, &status))), "nightly --new NAME");
+        instance.spec.requests.deleting = true;
+        assert_eq!(arguments(&own, Some((&instance, &status))), "nightly --new NAME");
+    }
+}

@@ -1,0 +1,168 @@
+//! The planner: from what is desired, recorded and observed to the one thing to do next, and why.
+//!
+//! It is a pure function, so that every small state can be explored and every decision replayed.
+//!
+//! [`RULES`] is the one order in which it asks.
+
+mod auth;
+mod certificates;
+mod cordon;
+mod corrupt;
+mod creation;
+mod defragment;
+mod diverged;
+mod downgrade;
+mod endpoint;
+#[cfg(test)]
+mod evidence;
+mod external;
+mod hibernation;
+mod internet;
+mod jobs;
+mod maintenance;
+mod membership;
+mod migration;
+mod nodes;
+mod objects;
+mod peer_urls;
+mod recovery;
+pub mod recovery_source;
+mod release;
+mod requested;
+mod restart;
+pub mod restore;
+pub mod reverted;
+mod rollback;
+mod rolling;
+mod rules;
+mod space;
+#[cfg(test)]
+mod tests;
+mod unresponsive;
+
+use cetcd_core::{
+    base::quorum::quorum,
+    effects::action::Action,
+    observed::{Observed, ObservedMember, Peer, Process},
+    recorded::status::MemberRecord,
+    report::reason::{Fact, Reason},
+};
+use jiff::{SignedDuration, Timestamp};
+
+pub(crate) use self::defragment::shortage;
+pub use self::{
+    auth::auth_is_as_wanted,
+    certificates::member_revocations,
+    corrupt::{AGAIN_AFTER, Agreement, agreeing, agreement, is_the_only_one_left, may_be_replaced},
+    creation::is_placed,
+    defragment::has_leftovers,
+    endpoint::serving_clients,
+    internet::not_public,
+    maintenance::is_worthwhile,
+    membership::never_started,
+    peer_urls::edited,
+    recovery::failed_recovery,
+    rollback::MOST_QUICK_ENDS,
+    rules::{RULES, Rule, Scope},
+    unresponsive::is_unresponsive,
+};
+use crate::cluster::inputs::{Inputs, serves};
+
+/// What to do now, by which rule, and why.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Decision {
+    /// The rule that decided; absent where none has anything to do: all is as desired.
+    pub rule: Option<&'static Rule>,
+    /// Why.
+    pub because: Reason,
+    /// What to do.
+    pub step: Step,
+    /// Whether the rule asks for a job that is already running. The step is then a wait.
+    pub runs_job: bool,
+}
+
+/// What to do now.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Step {
+    /// Do this, then observe again.
+    Act(Action),
+    /// Nothing can be done until something changes, or until the given time.
+    Wait {
+        /// When to observe again at the latest; `None` where only a change matters.
+        until: Option<Timestamp>,
+    },
+    /// What is desired is there.
+    Converged,
+}
+
+impl Step {
+    /// Whether it may take more than a moment, so that people should see it while it lasts.
+    pub fn lasts(&self) -> bool {
+        match self {
+            Self::Act(action) => action.may_take_long(),
+            Self::Wait { .. } | Self::Converged => true,
+        }
+    }
+}
+
+/// What a rule answers: what to do, and why.
+struct Plan {
+    step: Step,
+    because: Reason,
+}
+
+impl Plan {
+    /// Waits until something changes, or until a time.
+    fn wait(until: Option<Timestamp>, because: impl Into<Reason>) -> Self {
+        Self { step: Step::Wait { until }, because: because.into() }
+    }
+}
+
+/// Turns an action into a plan.
+trait Because {
+    /// The plan to do it.
+    fn because(self, because: impl Into<Reason>) -> Plan;
+}
+
+impl Because for Action {
+    fn because(self, because: impl Into<Reason>) -> Plan {
+        Plan { step: Step::Act(self), because: because.into() }
+    }
+}
+
+/// Describes the restart or replacement that is planned for a member that is down.
+pub fn planned_repair(inputs: &Inputs<'_>, member: &ObservedMember) -> Option<Fact> {
+    let record = inputs.status.member(member.ordinal)?;
+    reverted::outlook(inputs.status, inputs.observed, member.ordinal)
+        .or_else(|| unresponsive::outlook(inputs, record, member))
+        .or_else(|| corrupt::outlook(inputs, record, member))
+}
+
+/// Decides the next step by the first of [`RULES`] that has anything to say.
+pub fn decide(inputs: &Inputs<'_>) -> Decision {
+    for rule in RULES.iter().filter(|rule| rule.scope.covers(&inputs.instance.spec.hosting)) {
+        if let Some(Plan { step, because }) = (rule.ask)(inputs) {
+            if step == Step::Converged {
+                break;
+            }
+            // A rule asks for its job until the result is there.
+            let runs_job = matches!(&step, Step::Act(action) if inputs.observed.job_like(action).is_some());
+            let step = if runs_job { Step::Wait { until: None } } else { step };
+            let decision = Decision { rule: Some(rule), because, step, runs_job };
+            #[cfg(test)]
+            evidence::note(&decision);
+            return decision;
+        }
+    }
+    Decision { rule: None, because: Reason::default(), step: Step::Converged, runs_job: false }
+}
+
+impl<'a> Inputs<'a> {
+    /// Waits while it is not known whether a member on record has its data: for what takes the place of data.
+    fn wait_for_unknown_data(&self) -> Option<Plan> {
+        let unknown = |(record, member): (&MemberRecord, &ObservedMember)| {
+            Some(Fact::DataUnknown { ordinal: record.ordinal, doubt: member.data.doubt()?.clone() })
+        };
+        self.observed_members().find_map(unknown).map(|fact| Plan::wait(None, fact))
+    }
+}

@@ -1,0 +1,52 @@
+//! etcd's own authentication: on or off as the owner asked, with the password that he gave. What he never asked for
+//! stays as he has it.
+
+use cetcd_core::{Instance, Status, observed::Observed};
+
+use super::{Action, Because, Fact, Inputs, Plan, Step, quorum};
+
+/// Turns authentication on or off, or gives root the password. Every member serves when this is asked.
+pub(super) fn converge(inputs: &Inputs<'_>) -> Option<Plan> {
+    let auth = inputs.instance.spec.cluster.auth;
+    let wanted = auth.wanted(inputs.status.observed_generation);
+    if wanted.is_none() && auth.password_generation == 0 {
+        return None;
+    }
+    let Some(on) = inputs.observed.auth else {
+        return Some(Plan::wait(None, Fact::AuthUnknown));
+    };
+    match (wanted, on) {
+        (Some(true), false) => Some(Action::EnableAuth.because(Fact::AuthIsOff)),
+        (Some(false), true) => Some(Action::DisableAuth.because(Fact::AuthIsOn)),
+        // While auth is off, the password is kept for when it is turned on.
+        (_, true) if !is_given(inputs.instance, inputs.status) => {
+            Some(Action::SetRootPassword.because(Fact::PasswordIsNew))
+        }
+        _ => None,
+    }
+}
+
+/// Does the same as soon as the cluster has a quorum, since clients wait for it. While the state of authentication is
+/// unknown, everything else goes on.
+pub(super) fn guard(inputs: &Inputs<'_>) -> Option<Plan> {
+    let decides = inputs.serving().len() >= quorum(inputs.voters());
+    converge(inputs).filter(|plan| decides && matches!(plan.step, Step::Act(_)))
+}
+
+/// Whether root has the password that the owner gave last, as far as is recorded; true where he gave none.
+fn is_given(instance: &Instance, status: &Status) -> bool {
+    let generation = instance.spec.cluster.auth.password_generation;
+    generation == 0
+        || status.root_password.is_some_and(|p| Some(p.cluster_id) == status.cluster_id && p.generation == generation)
+}
+
+/// Whether authentication is as the owner wants it.
+pub fn auth_is_as_wanted(instance: &Instance, status: &Status, observed: &Observed) -> bool {
+    let auth = instance.spec.cluster.auth;
+    let wanted = auth.wanted(status.observed_generation);
+    match observed.auth {
+        _ if wanted.is_none() && auth.password_generation == 0 => true,
+        None => false,
+        Some(on) => wanted.is_none_or(|wanted| wanted == on) && (!on || is_given(instance, status)),
+    }
+}

@@ -1,0 +1,148 @@
+//! Certificates: renewed long before they end, given to members that run, and moved from one CA to the next.
+
+use cetcd_core::{
+    Status,
+    observed::Observed,
+    security::{
+        certificates::{Handover, OnDisk, overlap_end},
+        expiry,
+    },
+};
+
+use super::{Action, Because, Fact, Inputs, MemberRecord, ObservedMember, Plan, Process, rolling};
+
+/// Renews what ends, and a CA that is not valid now. It comes before all that heals: a member that presents what has ended is
+/// refused by all others, so that neither it nor anything else of it could be seen to serve.
+pub(super) fn renew(inputs: &Inputs<'_>) -> Option<Plan> {
+    let (issued, now) = (&inputs.observed.issued, inputs.now);
+    let ending = || {
+        let leaf = issued.leaves.iter().find(|leaf| leaf.ends(now))?;
+        Some(Fact::CertificateIsDue { holder: leaf.holder, until: leaf.validity.until })
+    };
+    invalid_user_ca(inputs).or_else(|| {
+        let fact = issued.authority_fails(now).then_some(Fact::AuthorityNotValid).or_else(ending)?;
+        Some(Action::IssueCredentials.because(fact))
+    })
+}
+
+/// Handles a user's CA that is not valid now. Only the user can renew it. Until then members cannot be observed, so a repair
+/// would only close the connections that clients still have.
+fn invalid_user_ca(inputs: &Inputs<'_>) -> Option<Plan> {
+    let (issued, now) = (&inputs.observed.issued, inputs.now);
+    let has_expired = issued.former_is_users && issued.former.is_some_and(|former| now >= former.until);
+    let invalid = issued.authority.filter(|authority| issued.user_ca.is_some() && !authority.holds(now));
+    let Some(validity) = invalid else {
+        let ends_overlap = has_expired && issued.handover == Handover::Overlap;
+        return ends_overlap
+            .then(|| Action::ChangeAuthority { to: Handover::Withdrawn }.because(Fact::AuthorityNotValid));
+    };
+    let is_requested = inputs.instance.spec.requests.credentials.rotations > inputs.status.rotation.begun;
+    Some(if is_requested || issued.handover == Handover::Introduced {
+        Action::IssueCredentials.because(Fact::AuthorityNotValid)
+    } else {
+        Plan::wait(None, expiry::user_ca_not_valid(&inputs.instance.id, validity))
+    })
+}
+
+/// Issues anew what is for other names than it should be. It comes after what heals: members are let in as they are, and
+/// names that no certificate can carry would keep them from it for good.
+pub(super) fn rename(inputs: &Inputs<'_>) -> Option<Plan> {
+    let leaf = inputs.observed.issued.leaves.iter().find(|leaf| leaf.is_due(inputs.now))?;
+    Some(Action::IssueCredentials.because(Fact::CertificateNamesDiffer { holder: leaf.holder }))
+}
+
+/// Brings it to the members that run; the others get it when they are started. After what heals without it: a disk
+/// that takes no file must not keep the others from being served. Another key waits for a restart that is to come, unless
+/// no client is let in before or a revocation is pending.
+pub(super) fn deliver(inputs: &Inputs<'_>) -> Option<Plan> {
+    let wanted = rolling::Wanted::of(inputs);
+    let differs = |record: &MemberRecord, member: &ObservedMember| match member.presents {
+        OnDisk::Same => false,
+        OnDisk::OtherCertificates | OnDisk::Ended => true,
+        OnDisk::OtherKeys => is_revoking(inputs) || !wanted.differs(record, member),
+    };
+    let ordinals: Vec<u32> = inputs
+        .observed_members()
+        .filter(|(record, member)| member.process == Process::Running && differs(record, member))
+        .map(|(_, member)| member.ordinal)
+        .collect();
+    let because = Fact::CertificatesNotDelivered { ordinals: ordinals.clone() };
+    (!ordinals.is_empty()).then(|| Action::DeliverCertificates { ordinals }.because(because))
+}
+
+/// The next step of a revocation, for an instance whose certificates are otherwise left alone.
+pub(super) fn revoke(inputs: &Inputs<'_>) -> Option<Plan> {
+    is_revoking(inputs).then(|| deliver(inputs)).flatten().or_else(|| end_connections(inputs))
+}
+
+fn is_revoking(inputs: &Inputs<'_>) -> bool {
+    inputs.observed.issued.revocations > inputs.status.enforced_revocations()
+}
+
+/// The next value of [`Status::member_revocations`].
+pub fn member_revocations(status: &Status, observed: &Observed) -> Option<u64> {
+    let has_list = |member: &ObservedMember| match member.process {
+        Process::Running => member.presents == OnDisk::Same,
+        Process::Unknown => false,
+        // A member gets the list when it is started.
+        Process::Absent | Process::Exited { .. } => true,
+    };
+    let cannot_close = observed.endpoint.serving && observed.endpoint.revocations.is_none();
+    let is_enforced = observed.unobserved.is_none() && observed.members.iter().all(has_list);
+    let is_new = observed.issued.revocations > status.enforced_revocations();
+    if cannot_close && is_enforced && is_new { Some(observed.issued.revocations) } else { status.member_revocations }
+}
+
+/// Ends the connections from before a certificate was revoked, once members refuse that certificate.
+pub(super) fn end_connections(inputs: &Inputs<'_>) -> Option<Plan> {
+    let ended = inputs.observed.endpoint.revocations?;
+    (ended != inputs.observed.issued.revocations).then(|| Action::EndConnections.because(Fact::CertificateRevoked))
+}
+
+/// Begins to give peers a CA of their own, where an earlier release let them share that of clients. That takes two restarts
+/// of every member, so it is done when members are restarted for a release anyway, and before they are.
+pub(super) fn part_peers(inputs: &Inputs<'_>) -> Option<Plan> {
+    let (issued, begun) = (&inputs.observed.issued, inputs.status.rotation.begun);
+    // The rotation that is asked for does it too.
+    let due = issued.peers_trust_clients && inputs.instance.spec.requests.credentials.rotations <= begun;
+    (due && issued.handover == Handover::None && inputs.may_refresh)
+        .then(|| Action::ChangeAuthority { to: Handover::PeersIntroduced }.because(Fact::PeersShareAuthority))
+}
+
+/// Goes on from one CA to the next, where it is wanted or the CA is near its end. Every member serves and runs with
+/// what is wanted when this is asked, so that each step stands on the one before.
+pub(super) fn change_authority(inputs: &Inputs<'_>) -> Option<Plan> {
+    let (issued, wanted, rotation) =
+        (&inputs.observed.issued, &inputs.instance.spec.requests.credentials, &inputs.status.rotation);
+    let to = match issued.handover {
+        Handover::None if retirement_is_over(inputs) => Handover::None,
+        Handover::None if wanted.rotations > rotation.begun => Handover::Introduced,
+        Handover::None if rotation.retirement.is_none() && issued.authority_is_due(inputs.now) => Handover::Introduced,
+        Handover::None if inputs.may_refresh && issued.only_peers_are_due(inputs.now) => Handover::PeersIntroduced,
+        // Only members see what peers show: no client needs time to learn of it.
+        Handover::PeersIntroduced if inputs.may_refresh || wanted.rotations > rotation.begun => Handover::Withdrawn,
+        Handover::Introduced => Handover::Overlap,
+        Handover::Overlap if is_over(inputs) => Handover::Withdrawn,
+        Handover::Withdrawn => Handover::None,
+        Handover::None | Handover::PeersIntroduced | Handover::Overlap => return None,
+    };
+    Some(Action::ChangeAuthority { to }.because(Fact::AuthorityChanges))
+}
+
+/// Whether members should stop trusting the CA that an automatic rotation replaced.
+fn retirement_is_over(inputs: &Inputs<'_>) -> bool {
+    inputs.status.rotation.retirement.is_some_and(|retirement| {
+        retirement.is_over(inputs.now)
+            || inputs.instance.spec.requests.credentials.end_overlap == retirement.trust
+            || inputs.observed.issued.retired_issuer_is_ending(inputs.now)
+    })
+}
+
+/// Whether a rotation may continue past its overlap. An automatic one does not wait here: it retires the former CA.
+fn is_over(inputs: &Inputs<'_>) -> bool {
+    let (wanted, rotation) = (&inputs.instance.spec.requests.credentials, &inputs.status.rotation);
+    let until = rotation.overlap_since.map(|since| overlap_end(since, wanted.overlap_seconds));
+    wanted.end_overlap == rotation.trust
+        || until.is_none_or(|until| inputs.now >= until)
+        || inputs.observed.issued.former_is_ending(inputs.now)
+}

@@ -1,0 +1,198 @@
+//! Members whose data differs from the others', and members whose own files are bad.
+//!
+//! The alarm CORRUPT may name no member, or the wrong one. So hashes of the keys, at one revision, are held against
+//! each other, and what more than half of the voters agree on is right. Where nothing is, a person decides.
+
+use cetcd_core::{Status, base::clock::is_over, observed::KeysHash, security::certificates::OnDisk};
+
+use super::{
+    Action, Because, Fact, Inputs, MemberRecord, Observed, ObservedMember, Plan, Process, Reason, SignedDuration,
+    Timestamp, certificates, diverged, membership, quorum, restart, unresponsive,
+};
+use crate::cluster::{divergence, health::MOST_REPLACEMENTS};
+
+/// After so long a replacement counts as the first again.
+pub const AGAIN_AFTER: SignedDuration = SignedDuration::from_hours(1);
+
+/// A process that ended so many times in a row soon after its start does not do better by itself.
+const HOPELESS_EXITS: u32 = 3;
+
+/// The same if the offline check found no damage. The extra crashes give a passing cause time to clear.
+const UNEXPLAINED_EXITS: u32 = 5;
+
+/// What is done about an alarm: a member that differs is quarantined, one at a time, and once all agree the alarm is
+/// disarmed.
+pub(super) fn repair(inputs: &Inputs<'_>) -> Option<Plan> {
+    let observed = inputs.observed;
+    let peers = observed.membership.as_deref().filter(|_| observed.corrupt)?;
+    let is_alone = is_the_only_one_left(inputs.status, observed);
+    let voters = crate::cluster::membership::holders(peers);
+    let agreement = agreement(&observed.hashes, voters);
+    // A majority can lack a write that one member has.
+    let is_ahead = |hash: &KeysHash| inputs.status.member(hash.ordinal).is_some_and(|r| diverged::is_ahead(inputs, r));
+    let is_disputed = matches!(agreement, Agreement::Majority(right)
+        if observed.hashes.iter().any(|hash| hash.differs_from(right) && is_ahead(hash)));
+    let (false, Agreement::Majority(right)) = (is_alone || is_disputed, agreement) else {
+        let because = match agreement {
+            _ if is_alone => Fact::OnlyMemberMayDiffer.into(),
+            _ if is_disputed => divergence::describe(inputs.status, observed),
+            Agreement::Impossible => Fact::NoMajorityAgrees.into(),
+            _ => Fact::HashesMissing { known: observed.hashes.len(), voters }.into(),
+        };
+        return Some(undecided(inputs, because));
+    };
+    // One after the other: the one that is quarantined leaves the cluster first.
+    if inputs
+        .members()
+        .any(|(record, member)| inputs.peer(record).is_some() && !member.is_some_and(|member| member.data.is_present()))
+    {
+        return None;
+    }
+    let differs = |record: &MemberRecord| {
+        observed.hashes.iter().any(|hash| hash.ordinal == record.ordinal && hash.differs_from(right))
+            || diverged::is_outvoted(inputs, record)
+    };
+    let odd = || inputs.serving().into_iter().filter(|(record, _)| differs(record));
+    let Some((record, member)) = odd().next() else {
+        let agrees = |hash: &KeysHash, ordinal: u32| hash.ordinal == ordinal && hash.agrees_with(right);
+        let known = |record: &MemberRecord| observed.hashes.iter().any(|hash| agrees(hash, record.ordinal));
+        let untold = inputs.observed_members().any(|(r, m)| m.process == Process::Running && !known(r));
+        let agree = Fact::AllHoldTheSame { ordinals: agreeing(&observed.hashes, right), revision: right.at };
+        return (!untold).then(|| match diverged::beyond_hashes(inputs) {
+            Some(because) => undecided(inputs, because),
+            None => Action::DisarmCorrupt.because(agree),
+        });
+    };
+    let is_spared = membership::others_hold_quorum(inputs, record.ordinal) && inputs.defragmenting().is_none();
+    if !may_be_replaced(record, inputs.now) || !is_spared || diverged::await_comparison(inputs, record).is_some() {
+        return None;
+    }
+    let transfer = if member.leads() { inputs.successor(record.ordinal, |other| !differs(other)) } else { None };
+    let ordinals = vec![record.ordinal];
+    let because = Fact::DataDiffers { ordinals: ordinals.clone() };
+    Some(transfer.unwrap_or(Action::Quarantine { ordinals }).because(because))
+}
+
+/// The plan while it is unknown which members have the right data. No member is added, because it might copy wrong data.
+/// A member that is down is still repaired, because its hash may complete a majority.
+fn undecided(inputs: &Inputs<'_>, because: Reason) -> Plan {
+    certificates::deliver(inputs)
+        .or_else(|| restart::prepare(inputs))
+        .or_else(|| unresponsive::restart(inputs))
+        // A restore is the way out if the members never agree.
+        .or_else(|| super::restore::prepare_in_place(inputs))
+        .unwrap_or_else(|| Plan::wait(None, because))
+}
+
+/// The members that hold what is right.
+pub fn agreeing(hashes: &[KeysHash], right: &KeysHash) -> Vec<u32> {
+    hashes.iter().filter(|hash| hash.agrees_with(right)).map(|hash| hash.ordinal).collect()
+}
+
+/// Whether the cluster lists one member only, and others that a person removed from it still have their data: one that
+/// agrees with itself proves nothing, and what they hold may be the only right copy.
+pub fn is_the_only_one_left(status: &Status, observed: &Observed) -> bool {
+    let has_data = |ordinal| observed.member(ordinal).is_some_and(|member| !member.data.is_absent());
+    let is_removed = |record: &MemberRecord| {
+        crate::cluster::membership::entry(status, observed, record).is_none() && has_data(record.ordinal)
+    };
+    observed.membership.as_ref().is_some_and(|peers| peers.len() == 1) && status.members.iter().any(is_removed)
+}
+
+/// While the alarm is raised nothing is as desired, also where a member's hash was not reported this time.
+pub(super) fn unresolved(inputs: &Inputs<'_>) -> Option<Plan> {
+    let observed = inputs.observed;
+    let voters =
+        observed.membership.as_deref().map_or(inputs.status.members.len(), crate::cluster::membership::holders);
+    let because = Fact::HashesMissing { known: observed.hashes.len(), voters };
+    observed.corrupt.then(|| Plan::wait(None, because))
+}
+
+/// What the hashes of the voters' keys say together.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Agreement<'a> {
+    /// More than half of the voters hold this.
+    Majority(&'a KeysHash),
+    /// Nothing: too many voters did not say what they hold, or of another part of history.
+    Unknown,
+    /// No majority holds the same, whatever the others have.
+    Impossible,
+}
+
+/// What more than half of the voters hold, if anything.
+pub fn agreement(hashes: &[KeysHash], voters: usize) -> Agreement<'_> {
+    let agreeing = |one: &KeysHash| hashes.iter().filter(|other| other.agrees_with(one)).count();
+    let Some(most) = hashes.iter().max_by_key(|one| agreeing(one)) else { return Agreement::Unknown };
+    if agreeing(most) >= quorum(voters) {
+        return Agreement::Majority(most);
+    }
+    // Those that have not answered may all hold the same, or what one of the others has.
+    let untold = voters.saturating_sub(hashes.len());
+    let may_have = |one: &KeysHash| voters.saturating_sub(hashes.iter().filter(|h| h.differs_from(one)).count());
+    let possible = untold.max(hashes.iter().map(may_have).max().unwrap_or_default());
+    if possible >= quorum(voters) { Agreement::Unknown } else { Agreement::Impossible }
+}
+
+/// A listed member that ends again and again over its own files is quarantined, and joins anew. Only while the others
+/// do without it.
+pub(super) fn bad_data(inputs: &Inputs<'_>) -> Option<Plan> {
+    inputs.observed.membership.as_ref()?;
+    let (record, member) = inputs
+        .observed_members()
+        .find(|(record, member)| is_hopeless(inputs, record, member) && is_to_be_replaced(inputs, record, member))?;
+    let ordinals = vec![record.ordinal];
+    let because = inputs.why_down(&ordinals).and(outlook(inputs, record, member));
+    Some(Action::Quarantine { ordinals }.because(because))
+}
+
+/// Announces the replacement of a crash-looping member.
+pub(super) fn outlook(inputs: &Inputs<'_>, record: &MemberRecord, member: &ObservedMember) -> Option<Fact> {
+    let is_planned = member.data.is_present() && inputs.pause().is_none() && is_to_be_replaced(inputs, record, member);
+    is_planned.then(|| Fact::ReplacementDue { ordinal: record.ordinal, crashes: crash_limit(member) })
+}
+
+/// Whether the member's data is the likely cause of its crashes.
+///
+/// An offline check cannot find every kind of damage. So the data is also blamed if nothing else explains the crashes:
+/// another member serves with the same version and settings, and the disk and the certificates are in order.
+pub(super) fn crashes_on_its_data(inputs: &Inputs<'_>, record: &MemberRecord, member: &ObservedMember) -> bool {
+    let has_healthy_twin =
+        || inputs.observed_members().any(|(other, seen)| other.run == record.run && seen.serving().is_some());
+    let room = inputs.observed.quarantine.room;
+    let lacks_space =
+        room.is_some_and(|room| inputs.policies.low_disk.is_critical(room) || room.free < member.disk_bytes);
+    let has_valid_certificates = member.presents != OnDisk::Ended && !member.trusts_no_ca;
+    member.bad_data.is_some()
+        || (member.unexplained_crash && !lacks_space && has_valid_certificates && has_healthy_twin())
+}
+
+fn crash_limit(member: &ObservedMember) -> u32 {
+    if member.bad_data.is_some() { HOPELESS_EXITS } else { UNEXPLAINED_EXITS }
+}
+
+/// Whether the member will be replaced once it has crashed often enough.
+pub(super) fn is_to_be_replaced(inputs: &Inputs<'_>, record: &MemberRecord, member: &ObservedMember) -> bool {
+    crashes_on_its_data(inputs, record, member)
+        // A version that does not get on with its files is abandoned first, not the files.
+        && (record.moved_from.is_none() || stays(inputs, record))
+        && inputs.peer(record).is_some()
+        && may_be_replaced(record, inputs.now)
+        && membership::others_hold_quorum(inputs, record.ordinal)
+}
+
+/// Whether the member keeps the version that it does not serve with: its upgrade was abandoned without a way back, since
+/// the others serve with it.
+fn stays(inputs: &Inputs<'_>, record: &MemberRecord) -> bool {
+    let spec = &inputs.instance.spec;
+    inputs.status.abandoned(spec).is_some() && record.run.version == *inputs.status.version(spec)
+}
+
+/// Whether a member with data ended so often soon after its start that another start does not help.
+pub(super) fn is_hopeless(inputs: &Inputs<'_>, record: &MemberRecord, member: &ObservedMember) -> bool {
+    member.data.is_present() && inputs.last_end(record, member).is_some_and(|end| end.times >= crash_limit(member))
+}
+
+/// Whether a replacement may help: three that did not are enough.
+pub fn may_be_replaced(record: &MemberRecord, now: Timestamp) -> bool {
+    record.replaced.as_ref().is_none_or(|r| r.times < MOST_REPLACEMENTS || is_over(r.last, AGAIN_AFTER, now))
+}

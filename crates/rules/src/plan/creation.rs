@@ -1,0 +1,118 @@
+//! The beginning and the end of an instance: up to the moment when its cluster has an ID, and its deletion.
+
+use cetcd_core::{Instance, Status, recorded::status::Lack};
+
+use super::{
+    Action, Because, Fact, Inputs, Observed, ObservedMember, Plan, Process, certificates, internet, migration, restart,
+    unresponsive,
+};
+use crate::cluster::{membership::founded_cluster, slots::slots};
+
+/// Nothing that serves a client or runs may be left when its data goes, and nothing at all when the records go.
+pub(super) fn delete(inputs: &Inputs<'_>) -> Option<Plan> {
+    let next = || dismantle(inputs.observed).because(Fact::IsDeleted);
+    inputs.instance.spec.requests.deleting.then(|| migration::leave(inputs, Fact::IsDeleted).unwrap_or_else(next))
+}
+
+/// The next step that removes the endpoint and the members, or [`Action::Forget`] once nothing is left.
+pub(super) fn dismantle(observed: &Observed) -> Action {
+    let ordinals = |wanted: &dyn Fn(&ObservedMember) -> bool| -> Vec<u32> {
+        observed.members.iter().filter(|m| wanted(m)).map(|m| m.ordinal).collect()
+    };
+    let running = ordinals(&|m| m.process == Process::Running);
+    let left = ordinals(&|m| m.footprint || m.process != Process::Absent);
+    match (observed.endpoint.routed, running.is_empty(), left.is_empty()) {
+        (true, _, _) => Action::RemoveEndpoint,
+        (_, false, _) => Action::StopMembers { ordinals: running },
+        (_, _, false) => match ordinals(&|m| m.process == Process::Unknown).first() {
+            Some(ordinal) => Action::AbandonMember { ordinal: *ordinal },
+            None => Action::RemoveMembers { ordinals: left },
+        },
+        _ => Action::Forget,
+    }
+}
+
+/// Leaves the members alone after a failed restore left them without usable data.
+pub(super) fn await_owner(inputs: &Inputs<'_>) -> Option<Plan> {
+    let halt = inputs.status.halted(inputs.instance).filter(|halt| halt.lacks == Lack::Data)?;
+    Some(Plan::wait(None, halt.reason.clone()))
+}
+
+/// Everything up to the moment when the cluster has an ID.
+pub(super) fn create(inputs: &Inputs<'_>) -> Option<Plan> {
+    let (status, observed) = (inputs.status, inputs.observed);
+    if status.cluster_id.is_some() {
+        return None;
+    }
+    // Members that the copy of the store does not know would not find each other at new addresses.
+    let unknown = observed.members.iter().find(|member| !member.data.is_absent());
+    if let Some(member) = unknown.filter(|_| status.may_have_formed && !is_placed(inputs.instance, status)) {
+        return Some(Plan::wait(None, Fact::AddressUnknown { ordinal: member.ordinal }));
+    }
+    // The ID is latched as soon as any founder serves, before anything else is started: from then on `new` is no
+    // longer safe.
+    let latch = || {
+        let (ordinal, serving) =
+            observed.members.iter().find_map(|member| Some((member.ordinal, member.serving()?)))?;
+        Some(Action::LatchCluster { cluster_id: serving.cluster_id }.because(Fact::FounderServes { ordinal }))
+    };
+    internet::reserve_for_founders(inputs)
+        .or_else(|| prepare(inputs))
+        .or_else(latch)
+        .or_else(|| latch_unseen(inputs))
+        .or_else(|| unresponsive::restart_founder(inputs))
+        .or_else(|| Some(bootstrap(inputs)))
+}
+
+/// Founders start together, since one alone has no quorum.
+fn bootstrap(inputs: &Inputs<'_>) -> Plan {
+    let (ordinals, until) = restart::due(inputs, inputs.observed_members());
+    if ordinals.is_empty() {
+        return Plan::wait(until, Fact::NotFormed);
+    }
+    let because = inputs.why_down(&ordinals);
+    Action::Bootstrap { ordinals }.because(because)
+}
+
+/// What members need to be started and to be observed: a place, certificates that hold, binaries. A creation or a restore
+/// that waits for long must not wait for what has ended.
+pub(super) fn prepare(inputs: &Inputs<'_>) -> Option<Plan> {
+    if !is_placed(inputs.instance, inputs.status) {
+        return Some(Action::Place.because(Fact::NoAddresses));
+    }
+    if !inputs.observed.credentials {
+        return Some(Action::IssueCredentials.because(Fact::NoCertificates));
+    }
+    certificates::renew(inputs)
+        .or_else(|| certificates::rename(inputs))
+        .or_else(|| certificates::deliver(inputs))
+        .or_else(|| (!inputs.observed.installed).then(|| restart::install(inputs)))
+}
+
+/// Latches a cluster that does not serve now, but has a route or a backup from after the copy that the store was restored
+/// from. Bootstrapping it again would start a founder that lost its data under its old ID, and make an empty cluster where
+/// every founder lost its data.
+fn latch_unseen(inputs: &Inputs<'_>) -> Option<Plan> {
+    let (status, observed) = (inputs.status, inputs.observed);
+    if !status.may_have_formed || (!observed.endpoint.routed && observed.backed_up == Some(false)) {
+        return None;
+    }
+    if !observed.endpoint.routed && observed.backed_up.is_none() {
+        return Some(Plan::wait(None, Fact::BackupsUnknown));
+    }
+    if let Some(wait) = inputs.wait_for_unknown_data() {
+        return Some(wait);
+    }
+    let read = observed.identities.first().map(|(_, identity)| identity.cluster_id);
+    let with_data = inputs.observed_members().find(|(_, member)| member.data.is_present());
+    if let (None, Some((record, _))) = (read, with_data) {
+        return Some(Plan::wait(None, Fact::ClusterIdUnreadable { ordinal: record.ordinal }));
+    }
+    let cluster_id = read.unwrap_or_else(|| founded_cluster(status));
+    Some(Action::LatchCluster { cluster_id }.because(Fact::MayHaveFormed))
+}
+
+/// Whether every wanted place has a member on record, and the endpoint an address.
+pub fn is_placed(instance: &Instance, status: &Status) -> bool {
+    status.endpoint.is_some() && !status.cluster_token.is_empty() && slots(instance, status).missing.is_empty()
+}

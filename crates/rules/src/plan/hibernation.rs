@@ -1,0 +1,66 @@
+//! Stopping all members for a hibernation, and starting them again.
+
+use cetcd_core::recorded::{backup::Snapshot, hibernation::Stage};
+
+use super::{Action, Because, Fact, Inputs, Plan, Process, Reason, Step, certificates};
+
+/// Takes the final backup, then commits to stopping. Every member serves when this is asked, and no claim or namespace is
+/// being deleted.
+pub(super) fn prepare(inputs: &Inputs<'_>) -> Option<Plan> {
+    let Inputs { instance, status, observed, .. } = *inputs;
+    let request = instance.spec.cluster.hibernate?;
+    if !request.skip_backup {
+        if status.final_backup != Some(Snapshot::name_before_change(instance, status)) {
+            return Some(Action::TakeFinalBackup.because(Fact::HibernationNeedsBackup));
+        }
+        if observed.snapshot_running {
+            return Some(Plan::wait(None, Fact::HibernationAwaitsSnapshot));
+        }
+    }
+    Some(enter(Stage::Stopping, Fact::HibernationRequested))
+}
+
+/// Decides alone while the instance is dormant, so that no later rule starts, replaces or quarantines a member.
+pub(super) fn hold(inputs: &Inputs<'_>) -> Option<Plan> {
+    let Inputs { instance, status, observed, .. } = *inputs;
+    let stage = status.hibernation_stage()?;
+    let is_requested = instance.spec.cluster.hibernate.is_some();
+    // Data can be backed up and moved only while members run. A deleted namespace admits no new pods, so a wake is futile.
+    let seen = &observed.objects;
+    let at_risk = seen.is_emergency() && (stage != Stage::Asleep || seen.deleted_namespace.is_none());
+    if !status.is_dormant() {
+        // A cancelled wake. No client could write while the endpoint was closed, so the final backup is still current.
+        let goes_back = is_requested && !at_risk && !observed.endpoint.routed && status.quorum.recovery().is_none();
+        return goes_back.then(|| enter(Stage::Stopping, Fact::HibernationRequested));
+    }
+    if !is_requested {
+        return Some(enter(Stage::Waking, Fact::WakeRequested));
+    }
+    if at_risk {
+        let claim = seen.deleted_claims.first().map(|&ordinal| Reason::from(Fact::ClaimBlocksHibernation { ordinal }));
+        let because = claim.unwrap_or_else(|| seen.emergency());
+        return Some(Action::RecordHibernation { stage: Stage::Waking }.because(because));
+    }
+    if observed.endpoint.routed && stage == Stage::Asleep {
+        // The store was recovered from a copy that predates a wake, so clients may have written since.
+        return Some(enter(Stage::Stopping, Fact::HibernationRequested));
+    }
+    if observed.endpoint.routed {
+        return Some(Action::RemoveEndpoint.because(Fact::HibernationRequested));
+    }
+    let running = observed.members.iter().filter(|member| member.process == Process::Running);
+    let ordinals: Vec<u32> = running.map(|member| member.ordinal).collect();
+    if !ordinals.is_empty() {
+        return Some(Action::ShutDownMembers { ordinals }.because(Fact::HibernationRequested));
+    }
+    // A member whose agent cannot be reached is stopped by the deletion of its pod.
+    if stage == Stage::Stopping {
+        return Some(enter(Stage::Asleep, Fact::HibernationRequested));
+    }
+    let converged = || Plan { step: Step::Converged, because: Reason::default() };
+    Some(certificates::renew(inputs).or_else(|| super::nodes::await_objects(inputs)).unwrap_or_else(converged))
+}
+
+fn enter(stage: Stage, because: Fact) -> Plan {
+    Action::RecordHibernation { stage }.because(because)
+}

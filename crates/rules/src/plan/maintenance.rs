@@ -1,0 +1,98 @@
+//! Upkeep while all is well: defragmentation in its window, member by member, and what quarantine need not keep.
+
+use cetcd_core::{Status, base::clock::is_over, desired::operation::OperationKind, report::margin};
+
+use super::{Action, Because, Fact, Inputs, MemberRecord, ObservedMember, Plan, SignedDuration, defragment};
+use crate::cluster::quarantine::outlived;
+
+/// What can be given back has to be at least so many bytes …
+const WORTHWHILE_BYTES: u64 = 100_000_000;
+/// … and at least this part of the database, in percent.
+const WORTHWHILE_PERCENT: u64 = 45;
+
+/// Between two members: caches warm up again, and what was late catches up.
+pub const SETTLING: SignedDuration = SignedDuration::from_mins(1);
+
+/// Removes a copy of a former member's data whose time is over. Every member serves when this is asked.
+pub(super) fn empty_quarantine(inputs: &Inputs<'_>) -> Option<Plan> {
+    let agree = !inputs.observed.corrupt
+        && inputs.status.differences.is_empty()
+        && inputs.serving().len() == inputs.status.members.len();
+    let copy = outlived(inputs).filter(|_| agree)?;
+    let name = copy.name.clone();
+    let because = if inputs.is_disk_low() {
+        Fact::DiskNearlyFull { name: name.clone() }
+    } else {
+        Fact::QuarantineIsOver { name: name.clone() }
+    };
+    Some(Action::DropQuarantined { name }.because(because))
+}
+
+/// The next defragmentation. Everything else is as wanted when this is asked.
+pub(super) fn defragment(inputs: &Inputs<'_>) -> Option<Plan> {
+    let because = |ordinal| {
+        if inputs.is_requested(OperationKind::DefragmentMembers, ordinal) {
+            Fact::Requested
+        } else {
+            Fact::MostlyFreePages { ordinals: vec![ordinal] }
+        }
+    };
+    let (record, member) = pending(inputs).into_iter().min_by_key(|(_, member)| member.leads())?;
+    let because = because(record.ordinal);
+    if let Some(wait) = defragment::await_snapshot(inputs) {
+        // Routine maintenance must not keep an unrelated task open.
+        let is_idle = inputs.status.observed_generation == inputs.instance.generation;
+        return (is_idle || because == Fact::Requested).then_some(wait);
+    }
+    // If only the leader is left, it transfers leadership first: its followers would wait while it is defragmented.
+    Some(match inputs.successor(record.ordinal, |_| true).filter(|_| member.leads()) {
+        Some(transfer) => transfer.because(because),
+        None => defragment::step(inputs, record, member, because),
+    })
+}
+
+/// Fails a requested defragmentation because a remaining member lacks the disk space for it.
+pub(super) fn refuse(inputs: &Inputs<'_>) -> Option<Plan> {
+    let because = inputs.serving().into_iter().find_map(|(&MemberRecord { ordinal, .. }, member)| {
+        let (needed, free) = defragment::shortage(inputs.observed, member)?;
+        let is_requested = inputs.is_requested(OperationKind::DefragmentMembers, ordinal);
+        is_requested.then_some(Fact::NoRoomToDefragment { ordinal, needed, free })
+    })?;
+    Some(Action::FailOperation { reason: because.clone().into() }.because(because))
+}
+
+/// The member that is defragmented next, once nothing stands in the way: what the endpoint has to drain. None while
+/// only the leader is left.
+pub(super) fn next<'a>(inputs: &Inputs<'a>) -> Option<(&'a MemberRecord, &'a ObservedMember)> {
+    pending(inputs).into_iter().find(|(_, member)| !member.leads() && !inputs.observed.snapshot_running)
+}
+
+fn pending<'a>(inputs: &Inputs<'a>) -> Vec<(&'a MemberRecord, &'a ObservedMember)> {
+    let settles = inputs.status.defragmented_at.is_some_and(|at| !is_over(at, SETTLING, inputs.now));
+    let serving = inputs.serving();
+    if serving.len() < inputs.status.members.len() || !inputs.can_spare_one() {
+        return Vec::new();
+    }
+    let is_time = inputs.in_window() && !settles && inputs.observed.out_of_space.is_empty();
+    let is_requested = |record: &MemberRecord| inputs.is_requested(OperationKind::DefragmentMembers, record.ordinal);
+    let due = serving
+        .into_iter()
+        .filter(|(record, member)| is_requested(record) || (is_time && is_worthwhile(inputs.status, member)));
+    // Members with enough space go first. On a shared disk, they may free enough for the others.
+    due.filter(|(_, member)| defragment::shortage(inputs.observed, member).is_none()).collect()
+}
+
+/// Whether a defragmentation gives enough back for what it costs: the member serves no client for 2 to 20 s a GB.
+///
+/// A member that is reported as fragmented stays due within the margin, so that the next window clears its condition.
+pub fn is_worthwhile(status: &Status, member: &ObservedMember) -> bool {
+    let is_own = |fact: &Fact| matches!(fact, Fact::MostlyFreePages { ordinals } if ordinals.contains(&member.ordinal));
+    let is_raised = margin::is_reported(&status.conditions, is_own);
+    let least_bytes = margin::FRAGMENTATION.upper_limit(WORTHWHILE_BYTES, is_raised);
+    let least_percent = margin::FRAGMENTATION.upper_limit(WORTHWHILE_PERCENT, is_raised);
+
+    member.serving().is_some_and(|s| {
+        let free = s.database_bytes.saturating_sub(s.database_bytes_in_use);
+        free >= least_bytes && free * 100 >= s.database_bytes * least_percent
+    })
+}

@@ -1,0 +1,367 @@
+//! The cluster's members: joining by learners, leaving, and replacing members that lost their data.
+
+use super::{
+    Action, Because, Fact, Inputs, MemberRecord, ObservedMember, Peer, Plan, Process, SignedDuration, cordon, corrupt,
+    diverged, quorum, restart, rollback::MOST_QUICK_ENDS, serves,
+};
+use crate::cluster::{
+    membership::{self, STRANGER_GRACE},
+    slots::{Slots, slots, slots_by},
+};
+
+/// How long a member that is one too many may run without serving. A large database takes longer to read, but is not
+/// needed.
+const SPARE_TIMEOUT: SignedDuration = SignedDuration::from_secs(30);
+
+/// Brings what is half done, or broken, to its end: at each moment at most one member is on its way.
+pub(super) fn finish(inputs: &Inputs<'_>) -> Option<Plan> {
+    // Without the cluster's own list nothing is known of its members.
+    inputs.observed.membership.as_ref()?;
+    let kept = places(inputs).kept;
+    let is_kept = |record: &MemberRecord| kept.iter().any(|other| other.ordinal == record.ordinal);
+    inputs.members().find_map(|(record, member)| match inputs.peer(record) {
+        None => outside(inputs, record, member, is_kept(record)).and_then(|plan| diverged::before_adding(inputs, plan)),
+        Some(peer) => inside(inputs, record, member, peer, is_kept(record)),
+    })
+}
+
+/// Starts a member that was added with a vote at once, where no member answers with the list: a cluster of one that got a
+/// second voter has no quorum until that runs. Where it was not added after all, etcd refuses to start it.
+pub(super) fn join_blindly(inputs: &Inputs<'_>) -> Option<Plan> {
+    if inputs.observed.membership.is_some() || !inputs.serving().is_empty() {
+        return None;
+    }
+    let is_due = |record: &MemberRecord, member: Option<&ObservedMember>| {
+        member.is_none_or(|member| member.data.is_absent() && restart::is_due(inputs, record, member))
+    };
+    let (record, _) = inputs
+        .members()
+        .find(|(record, member)| record.adding && is_due(record, *member) && inputs.can_start(record))?;
+    let ordinal = record.ordinal;
+    Some(Action::JoinMember { ordinal }.because(Fact::AddedWithVote { ordinal }))
+}
+
+/// A member on record that the cluster does not list: it was never added, or it was removed. What a removed one
+/// left goes first, so that it can never come back with it.
+pub(super) fn outside(
+    inputs: &Inputs<'_>,
+    record: &MemberRecord,
+    member: Option<&ObservedMember>,
+    kept: bool,
+) -> Option<Plan> {
+    let ordinal = record.ordinal;
+    let (ordinals, because) = (vec![ordinal], Fact::NotInCluster { ordinal });
+    if may_be_listed_elsewhere(inputs, record, member) {
+        return None;
+    }
+    if member.is_some_and(|member| member.process == Process::Running) {
+        return Some(Action::StopMembers { ordinals }.because(because));
+    }
+    // Retired first: a change of the size must not make it wanted again once its volume is given up.
+    if !kept && member.is_some_and(|member| member.process == Process::Unknown) {
+        let action = if record.retired { Action::AbandonMember { ordinal } } else { Action::RetireMember { ordinal } };
+        return Some(action.because(because));
+    }
+    // What cannot be seen is not removed, and nothing is begun anew in its place. But where a member is one too many and
+    // the cluster has removed its ID, what it holds is not needed, whatever that is.
+    let needless = !kept && inputs.identity(record).is_some() && !diverged::has_differed(inputs, record);
+    if !needless && member.is_some_and(|member| member.data.doubt().is_some()) {
+        return None;
+    }
+    // Data goes only where the cluster has reported that its member was removed. Of what no ID is known it has not.
+    if member.is_some_and(|member| member.data.is_present())
+        && (inputs.identity(record).is_none() || diverged::has_differed(inputs, record))
+    {
+        return Some(Action::Quarantine { ordinals }.because(because));
+    }
+    if let Some(member) = member.filter(|member| member.footprint) {
+        // A restore stages data in the directory of a member that cannot join yet.
+        let holds_staged =
+            kept && member.data.is_absent() && inputs.status.restore.under_way().is_some() && !can_add(inputs);
+        return (!holds_staged).then(|| Action::RemoveMembers { ordinals }.because(because));
+    }
+    if !kept {
+        return Some(Action::DropMember { ordinal }.because(because));
+    }
+    if !inputs.observed.credentials {
+        return Some(Action::IssueCredentials.because(Fact::NoCertificates));
+    }
+    can_add(inputs).then(|| Action::AddToCluster { ordinal }.because(because))
+}
+
+/// A member that the cluster lists, on its way in, or without the data that it had.
+fn inside(
+    inputs: &Inputs<'_>,
+    record: &MemberRecord,
+    member: Option<&ObservedMember>,
+    peer: &Peer,
+    kept: bool,
+) -> Option<Plan> {
+    let ordinal = record.ordinal;
+    let remove = Action::RemoveFromCluster { ordinal, id: peer.id };
+    let lacks_data = member.is_none_or(|member| member.data.is_absent());
+    let runs = member.is_some_and(|member| member.process == Process::Running);
+    if !kept && (peer.learner || !peer.started) {
+        return Some(remove.because(Fact::NotNeeded { ordinal }));
+    }
+    // A learner whose flag was cleared by hand is listed as a voter, has no vote and never gets one.
+    let doubtful = membership::is_doubtful_voter(inputs.status, record, peer);
+    if (peer.started && lacks_data) || doubtful {
+        // It lost its data: under its old ID it could vote against what it once promised. A member of the others'
+        // quorum must not be waited for.
+        // Not while its process makes it, as a founder's does that was started last.
+        if lacks_data && runs && member.and_then(ObservedMember::serving).is_none() {
+            return None;
+        }
+        // Where its process still serves, it is missed like any other, and decides on its own removal with them. A voter whose
+        // promotion was never confirmed may have its vote: it has to serve too, or is taken out before.
+        let serves_still = member.is_some_and(|member| serves(member, inputs.cluster_id()));
+        let (voters, serving) = (inputs.voters().saturating_sub(doubtful_voters(inputs)), inputs.serving().len());
+        let may_go = match (doubtful, serves_still) {
+            // With or without a vote, the cluster can spare it where the others are a quorum.
+            (true, _) => serving >= quorum(voters) && !awaits_others(inputs, ordinal) && !awaits_stranger(inputs),
+            (false, true) => serving == inputs.voters() && serving > 1,
+            (false, false) => peer.learner || others_hold_quorum(inputs, ordinal),
+        };
+        if !may_go {
+            return None;
+        }
+        let leads = member.is_some_and(ObservedMember::leads);
+        let transfer = if leads { inputs.successor(ordinal, is_sound(inputs)) } else { None };
+        let because = if lacks_data { Fact::JoinsWithoutData { ordinal } } else { Fact::VoteUnconfirmed { ordinal } };
+        return Some(transfer.unwrap_or(remove).because(because));
+    }
+    if !peer.started && lacks_data && !runs {
+        let is_due = member.is_none_or(|member| restart::is_due(inputs, record, member));
+        let start = || Action::JoinMember { ordinal }.because(Fact::AddedAndNotStarted { ordinal });
+        return (is_due && inputs.can_start(record)).then(start);
+    }
+    let caught_up =
+        member.and_then(ObservedMember::serving).is_some_and(|s| s.learner && s.cluster_id == inputs.cluster_id());
+    // With its vote the majority grows: those that serve must have it.
+    let carries = inputs.serving().len() + 1 >= quorum(inputs.voters() + 1);
+    let promote = || Action::PromoteMember { ordinal, id: peer.id }.because(Fact::HasCaughtUp { ordinal });
+    (peer.learner && caught_up && carries && diverged::objection(inputs, ordinal, peer).is_none()).then(promote)
+}
+
+/// Takes out a member that a person added and that never started. It counts for the quorum and keeps others from being
+/// added: at once where one of ours is missing, else after a while. One that started is a person's to remove.
+pub(super) fn remove_stranger(inputs: &Inputs<'_>) -> Option<Plan> {
+    if inputs.status.strangers.is_empty() {
+        return None;
+    }
+    let everyone_serves = inputs.serving().len() == inputs.status.members.len();
+    let strangers = membership::strangers(inputs.status, inputs.observed);
+    let peer = strangers.into_iter().filter(|peer| !peer.started).find(|peer| {
+        let noted = inputs.status.strangers.iter().find(|noted| noted.id == peer.id);
+        noted.is_some_and(|noted| !everyone_serves || inputs.now.duration_since(noted.since) >= STRANGER_GRACE)
+    })?;
+    Some(Action::RemoveStranger { id: peer.id }.because(never_started(peer)))
+}
+
+/// Waits for a voter that a person added, which starts or is removed soon: until then the cluster can spare no other.
+pub(super) fn await_stranger(inputs: &Inputs<'_>) -> Option<Plan> {
+    let strangers = membership::strangers(inputs.status, inputs.observed);
+    let peer = strangers.into_iter().find(|peer| !peer.started && !peer.learner)?;
+    let noted = inputs.status.strangers.iter().find(|noted| noted.id == peer.id);
+    let until = noted.and_then(|noted| noted.since.checked_add(STRANGER_GRACE).ok());
+    Some(Plan::wait(until, never_started(peer)))
+}
+
+/// That a person added the member and it never started.
+pub fn never_started(peer: &Peer) -> Fact {
+    let (id, urls) = (format!("{:x}", peer.id), peer.urls.join(", "));
+    Fact::StrangerNeverStarted { id, urls, seconds: STRANGER_GRACE.as_secs() }
+}
+
+/// Takes out a voter that is one too many and does not come back: nothing waits for a member that is to leave anyway.
+pub(super) fn let_go(inputs: &Inputs<'_>) -> Option<Plan> {
+    inputs.observed.membership.as_ref()?;
+    let surplus = places(inputs).surplus;
+    let (ordinal, id) = surplus.into_iter().rev().find_map(|record| {
+        let member = inputs.observed.member(record.ordinal)?;
+        let stays_away = member.process != Process::Running && !inputs.can_start(record);
+        let peer = inputs.peer(record).filter(|peer| peer.started && !peer.learner)?;
+        let gone = stays_away || is_failing(inputs, record, member);
+        (gone && others_hold_quorum(inputs, record.ordinal)).then_some((record.ordinal, peer.id))
+    })?;
+    Some(Action::RemoveFromCluster { ordinal, id }.because(Fact::NotNeeded { ordinal }))
+}
+
+/// Which member fills which place: where there are too many, those stay that are well.
+fn places<'a>(inputs: &Inputs<'a>) -> Slots<'a> {
+    let slots = slots(inputs.instance, inputs.status);
+    if slots.surplus.is_empty() {
+        return slots;
+    }
+    slots_by(inputs.instance, inputs.status, |record| {
+        let member = inputs.observed.member(record.ordinal);
+        match inputs.peer(record) {
+            Some(peer) if peer.started && !peer.learner => {
+                member.is_none_or(|member| member.data.is_absent() || is_failing(inputs, record, member)).into()
+            }
+            Some(_) => 2,
+            None => 3,
+        }
+    })
+}
+
+/// Whether a member did not come back by being started again, cannot be started, or has run without serving for a while.
+fn is_failing(inputs: &Inputs<'_>, record: &MemberRecord, member: &ObservedMember) -> bool {
+    if member.process == Process::Running && !member.is_terminating() {
+        let unresponsive = record.unresponsive_since.filter(|_| member.serving().is_none());
+        return unresponsive.is_some_and(|since| inputs.now.duration_since(since) >= SPARE_TIMEOUT);
+    }
+    if member.process == Process::Unknown {
+        return member.serving().is_none();
+    }
+    member.data.doubt().is_some() || inputs.last_end(record, member).is_some_and(|end| end.times >= 2)
+}
+
+/// Whether its data may be of a member that is listed at a URL that is not ours. Nothing is done to it until that is
+/// known.
+fn may_be_listed_elsewhere(inputs: &Inputs<'_>, record: &MemberRecord, member: Option<&ObservedMember>) -> bool {
+    // A founder that was started last makes its data at any moment.
+    member.is_some_and(|member| !member.data.is_absent() || member.process == Process::Running)
+        && inputs.identity(record).is_none()
+        && membership::strangers(inputs.status, inputs.observed).iter().any(|peer| peer.started)
+}
+
+/// Changes the members towards what is wanted. Every member serves when this is asked.
+pub(super) fn change(inputs: &Inputs<'_>) -> Option<Plan> {
+    let slots = cordon::removal_order(inputs);
+    if !slots.missing.is_empty() {
+        return Some(Action::Place.because(Fact::PlacesMissing { count: slots.missing.len() }));
+    }
+    if slots.surplus.is_empty() {
+        return None;
+    }
+    if let Some(wait) = diverged::hold_removals(inputs) {
+        return Some(wait);
+    }
+    let stays = |other: &MemberRecord| slots.kept.iter().any(|kept| kept.ordinal == other.ordinal);
+    if let Some(last) = last_to_leave(inputs) {
+        if let Some(leader) = slots.surplus.iter().find(|record| leads(inputs, record)) {
+            let transfer = inputs.successor(leader.ordinal, stays);
+            return transfer.map(|transfer| transfer.because(Fact::NotNeeded { ordinal: leader.ordinal }));
+        }
+        if has_clients(inputs, last) {
+            let ordinal = last.ordinal;
+            let restart = || Action::MoveClients { ordinal }.because(Fact::LeavesWithClients { ordinal });
+            return Some(if inputs.can_start(last) { restart() } else { restart::missing(inputs) });
+        }
+    }
+    if let Some(record) = leaving(inputs) {
+        if let Some(wait) = diverged::await_comparison(inputs, record) {
+            return Some(wait);
+        }
+        let id = inputs.peer(record)?.id;
+        let ordinal = record.ordinal;
+        return Some(Action::RemoveFromCluster { ordinal, id }.because(Fact::NotNeeded { ordinal }));
+    }
+    // Only the leader is left to go: it transfers leadership to one that stays.
+    let leader = slots.surplus.first()?;
+    let transfer = inputs.successor(leader.ordinal, stays)?;
+    Some(transfer.because(Fact::NotNeeded { ordinal: leader.ordinal }))
+}
+
+/// The members that clients are to leave now, since they are about to be taken out.
+pub(super) fn departing<'a>(inputs: &Inputs<'a>) -> Vec<&'a MemberRecord> {
+    match last_to_leave(inputs) {
+        _ if diverged::hold_removals(inputs).is_some() => Vec::new(),
+        Some(last) if has_clients(inputs, last) || inputs.observed.endpoint.backends.contains(&last.client) => {
+            vec![last]
+        }
+        last => last.into_iter().chain(leaving(inputs)).collect(),
+    }
+}
+
+/// Where one member is to stay: the one that will leave as the second of two voters. It is removed before it ends, since
+/// the removal takes both, and may then end without a goodbye. So its clients leave it before, by a restart: while there
+/// are three, clients do not notice; a cluster of one that moves pauses, as it does for every restart.
+fn last_to_leave<'a>(inputs: &Inputs<'a>) -> Option<&'a MemberRecord> {
+    let slots = cordon::removal_order(inputs);
+    let all = inputs.status.members.len();
+    let is_due =
+        slots.kept.len() == 1 && (2..=3).contains(&all) && inputs.serving().len() == all && inputs.voters() == all;
+    slots.surplus.first().copied().filter(|_| is_due)
+}
+
+/// Whether clients are still connected to a member that the endpoint no longer passes new connections to.
+fn has_clients(inputs: &Inputs<'_>, record: &MemberRecord) -> bool {
+    inputs.observed.endpoint.draining.contains(&record.client)
+}
+
+fn leads(inputs: &Inputs<'_>, record: &MemberRecord) -> bool {
+    inputs.observed.member(record.ordinal).is_some_and(ObservedMember::leads)
+}
+
+/// The follower to remove next, once serving members fill all desired places. Members on cordoned nodes go first, and then
+/// the highest ordinal. Ordinals cycle through the subnets, so this keeps the subnets even.
+fn leaving<'a>(inputs: &Inputs<'a>) -> Option<&'a MemberRecord> {
+    let slots = cordon::removal_order(inputs);
+    let serving = inputs.serving();
+    let all_serve = slots.missing.is_empty() && serving.len() == inputs.status.members.len();
+    if !all_serve || inputs.observed.membership.is_none() {
+        return None;
+    }
+    slots.surplus.into_iter().rev().find(|record| !leads(inputs, record))
+}
+
+/// Whether a member may be added: every voter of ours serves, and no other member is on the way in. Whether a voter that a
+/// person added serves, etcd knows: it adds none while one is away.
+fn can_add(inputs: &Inputs<'_>) -> bool {
+    let peers = inputs.observed.membership.as_deref().unwrap_or_default();
+    let away = |(record, member): (&MemberRecord, Option<&ObservedMember>)| {
+        inputs.peer(record).is_some() && !member.is_some_and(|member| serves(member, inputs.cluster_id()))
+    };
+    // A learner that is listed as a voter leaves first: etcd takes no second one.
+    peers.iter().all(|peer| peer.started && !peer.learner)
+        && !inputs.members().any(away)
+        && doubtful_voters(inputs) == 0
+}
+
+/// Whether a person added a voter that never started: it leaves first, since it may count for the quorum.
+fn awaits_stranger(inputs: &Inputs<'_>) -> bool {
+    membership::strangers(inputs.status, inputs.observed).iter().any(|peer| !peer.started && !peer.learner)
+}
+
+/// Whether another member does not serve and may come back, or is taken out before: that is waited for.
+fn awaits_others(inputs: &Inputs<'_>, ordinal: u32) -> bool {
+    let mut others = inputs.members().filter(|(record, _)| record.ordinal != ordinal);
+    others.any(|(record, member)| {
+        let Some(member) = member.filter(|member| member.serving().is_none() || member.is_terminating()) else {
+            return false;
+        };
+        if member.data.is_absent() {
+            return inputs.peer(record).is_some() && others_hold_quorum(inputs, record.ordinal);
+        }
+        // It may come back with its data, and no member is added in its place before that is known.
+        let is_doubted = member.data.doubt().is_some();
+        // A few quick exits prove nothing: the process may have been killed.
+        let may_return = match inputs.last_end(record, member) {
+            Some(end) => end.times < MOST_QUICK_ENDS,
+            None => !is_failing(inputs, record, member),
+        };
+        is_doubted || (member.data.is_present() && may_return) || corrupt::is_to_be_replaced(inputs, record, member)
+    })
+}
+
+/// How many members the list calls voters that may have no vote.
+fn doubtful_voters(inputs: &Inputs<'_>) -> usize {
+    let is_doubtful = |(record, _): &(&MemberRecord, Option<&ObservedMember>)| {
+        inputs.peer(record).is_some_and(|peer| membership::is_doubtful_voter(inputs.status, record, peer))
+    };
+    inputs.members().filter(is_doubtful).count()
+}
+
+/// Whether a member has its data.
+fn is_sound<'a>(inputs: &'a Inputs<'_>) -> impl Fn(&MemberRecord) -> bool + 'a {
+    |record| inputs.observed.member(record.ordinal).is_some_and(|member| member.data.is_present())
+}
+
+/// Whether the cluster can decide on the removal of a member without it.
+pub(super) fn others_hold_quorum(inputs: &Inputs<'_>, ordinal: u32) -> bool {
+    let others = inputs.staying().iter().filter(|(record, _)| record.ordinal != ordinal).count();
+    others >= quorum(inputs.voters())
+}

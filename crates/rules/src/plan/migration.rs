@@ -1,0 +1,417 @@
+//! The rules of a migration. See `docs/design/external-clusters.md#migration`.
+//!
+//! While the source has members, [`abort`] or [`run`] always decides. Every later rule is thereby suspended, unless it is
+//! called from here.
+
+use cetcd_core::{
+    base::clock::is_over,
+    desired::migration::{Goal, Migration},
+    effects::migration::MigrationStep,
+    security::certificates::OnDisk,
+};
+
+use super::{
+    Action, Because, Fact, Inputs, MemberRecord, ObservedMember, Peer, Plan, Process, Reason, SignedDuration, Step,
+    certificates, corrupt, creation, diverged, internet, membership, recovery, restart, serving_clients, unresponsive,
+};
+use crate::cluster::{census::Census, health::why_source_is_down, member_ports};
+
+/// How long a forced abort or a deletion waits for a quorum that can remove the hosted members. It covers an election and
+/// the restart of a member.
+const FORCE_AFTER: SignedDuration = SignedDuration::from_secs(15);
+
+/// How long a member that was promoted into a tie may stay, if no other member has tested the network.
+const TIE_FOR: SignedDuration = SignedDuration::from_secs(10);
+
+fn step(step: MigrationStep, because: impl Into<Reason>) -> Plan {
+    Action::Migrate(step).because(because)
+}
+
+fn goal(inputs: &Inputs<'_>) -> Option<Goal> {
+    Migration::with_source(inputs.instance, inputs.status).map(|migration| migration.goal)
+}
+
+/// Joins the source, and replaces it once the owner asks for that.
+pub(super) fn run(inputs: &Inputs<'_>) -> Option<Plan> {
+    let finishes = goal(inputs)? == Goal::Finish;
+    // The source may be serving where cetcd cannot see it, so no policy starts a recovery.
+    let may_recover = finishes && inputs.status.is_recovery_requested(inputs.instance);
+    let plan = certificates::renew(inputs)
+        .or_else(|| recovery::go_on(inputs))
+        .or_else(|| restart::dead_members(inputs))
+        .or_else(|| may_recover.then(|| recovery::begin(inputs)).flatten())
+        .or_else(|| unresponsive::restart(inputs))
+        .or_else(|| serve(inputs))
+        .or_else(|| creation::prepare(inputs))
+        .or_else(|| certificates::end_connections(inputs));
+    Some(plan.unwrap_or_else(|| match (Census::of(inputs), hold(inputs)) {
+        (Some(census), _) if finishes => finish(inputs, &census),
+        (_, Some(hold)) => hold,
+        (Some(census), None) => join(inputs, &census),
+        (None, None) => without_list(inputs),
+    }))
+}
+
+/// Waits for the owner to choose a side, because the source has lost data. After an outage, waits until that is known.
+fn hold(inputs: &Inputs<'_>) -> Option<Plan> {
+    let census = Census::of(inputs);
+    let suspicion = census.and_then(|census| {
+        let is_unchecked = census.follows_outage() && census.is_uncompared();
+        census.suspects_restore().then_some(Fact::SourceDiverged).or(is_unchecked.then_some(Fact::SidesNotCompared))
+    });
+    let loss = inputs.observed.source.loss(inputs.status).and(suspicion);
+    let is_held = !loss.is_empty() && goal(inputs)?.distrusts_source(&inputs.observed.members);
+    is_held.then(|| wait(inputs, loss))
+}
+
+/// Routes clients to the hosted voters. The endpoint opens with the first learner, so that its address can be given out.
+fn serve(inputs: &Inputs<'_>) -> Option<Plan> {
+    let seen = &inputs.observed.endpoint;
+    if !seen.routed && !relays_peers(inputs) && !inputs.observed_members().any(|(_, member)| member.serving().is_some())
+    {
+        return None;
+    }
+    let mut backends = serving_clients(inputs.status, inputs.observed, inputs.cluster_id());
+    if backends.is_empty() {
+        // A voter that cetcd cannot reach may still serve its clients.
+        let silent = inputs.observed_members().filter(|(_, member)| member.serving().is_none());
+        backends = silent.map(|(record, _)| record.client).filter(|client| seen.backends.contains(client)).collect();
+    }
+    let public = internet::route(inputs);
+    let is_current = seen.backends == backends
+        && seen.public.as_ref().map(|public| &public.route) == public.as_ref()
+        && member_ports::are_routed(inputs.instance, inputs.status, inputs.observed, &backends);
+    let because = if seen.serving { Fact::EndpointOutdated } else { Fact::EndpointClosed };
+    (!seen.serving || !is_current).then(|| Action::ServeEndpoint { backends, public }.because(because))
+}
+
+/// Whether peers connect through the endpoint process.
+fn relays_peers(inputs: &Inputs<'_>) -> bool {
+    inputs.status.members.iter().any(|record| record.exposed.is_some_and(|exposed| exposed.plain.is_some()))
+}
+
+/// Closes the endpoint to clients. The peers' relays stay until the hosted members have left the cluster.
+fn close_endpoint(inputs: &Inputs<'_>) -> Option<Action> {
+    let seen = &inputs.observed.endpoint;
+    if !relays_peers(inputs) {
+        return seen.routed.then_some(Action::RemoveEndpoint);
+    }
+    let is_open = !seen.backends.is_empty() || seen.public.is_some();
+    is_open.then(|| Action::ServeEndpoint { backends: Vec::new(), public: None })
+}
+
+fn without_list(inputs: &Inputs<'_>) -> Plan {
+    wait(inputs, Reason::from(Fact::MembersNotListed).and(why_source_is_down(inputs.status, inputs.observed)))
+}
+
+/// Waits for a change, or until a dead member may be restarted.
+fn wait(inputs: &Inputs<'_>, because: impl Into<Reason>) -> Plan {
+    Plan::wait(restart::due(inputs, inputs.observed_members()).1, because)
+}
+
+fn source_is_gone(inputs: &Inputs<'_>) -> Plan {
+    wait(inputs, Fact::SourceIsGone { id: inputs.instance.id.to_string() })
+}
+
+fn name_of(inputs: &Inputs<'_>, peer: &Peer) -> String {
+    inputs.status.migration.as_ref().map(|progress| progress.name_of(peer.id)).unwrap_or_default()
+}
+
+/// Adds and promotes hosted members for as long as the source keeps the majority.
+fn join(inputs: &Inputs<'_>, census: &Census<'_>) -> Plan {
+    if census.source_voters() == 0 {
+        return source_is_gone(inputs);
+    }
+    let (repair, waiting) = match tend(inputs, census, false) {
+        Some(plan) if matches!(plan.step, Step::Act(_)) => (Some(plan), None),
+        waiting => (None, waiting),
+    };
+    if let Some(plan) = repair.or_else(|| shed(inputs, census)).or_else(|| hand_back(inputs, census)).or(waiting) {
+        return plan;
+    }
+    if let Some(peer) = census.unfit_source_member() {
+        let name = name_of(inputs, peer);
+        return wait(
+            inputs,
+            if peer.learner { Fact::SourceHasLearner { name } } else { Fact::SourceMemberDown { name } },
+        );
+    }
+    if inputs.observed.source.serving.is_empty() {
+        return wait(inputs, Reason::from(Fact::AwaitsSource).and(why_source_is_down(inputs.status, inputs.observed)));
+    }
+    // A finish cannot be aborted, so a learner that it would not promote must not count as ready.
+    if let Some(objection) =
+        census.learner().and_then(|(record, peer)| diverged::objection(inputs, record.ordinal, peer))
+    {
+        return wait(inputs, objection);
+    }
+    if census.is_ready() {
+        let converged = || Plan { step: Step::Converged, because: Reason::default() };
+        return internet::settle(inputs).unwrap_or_else(converged);
+    }
+    if let Some(obstacle) = obstacle(inputs, census) {
+        return wait(inputs, obstacle);
+    }
+    let next = match census.learner() {
+        Some((record, peer)) => promote(inputs, census, record, peer, census.source_keeps_majority()),
+        None => add(inputs, census),
+    };
+    next.unwrap_or_else(|| wait(inputs, Fact::AwaitsRoomToJoin))
+}
+
+/// Why no further member joins, although both sides are up.
+fn obstacle(inputs: &Inputs<'_>, census: &Census<'_>) -> Option<Fact> {
+    if census.has_alarm() {
+        Some(Fact::SourceHasAlarm)
+    } else if let Some(difference) = census.difference(true) {
+        Some(difference)
+    } else if let Some(record) = census.unreached_voter() {
+        Some(Fact::SourceHasNotConnected { ordinal: record.ordinal, url: record.peer_url() })
+    } else if !census.source_has_majority() {
+        Some(Fact::SourceLacksMajority { id: inputs.instance.id.to_string() })
+    } else {
+        (census.hosted.is_empty() && !census.lacks_members()).then_some(Fact::JoinUntested)
+    }
+}
+
+/// Removes the hosted member that must not be in the cluster before the finish.
+fn shed(inputs: &Inputs<'_>, census: &Census<'_>) -> Option<Plan> {
+    let (record, peer) = census.surplus()?;
+    let because = Fact::WouldMakeTie { ordinal: record.ordinal };
+    let is_recent = census.promoted_by_source().is_some_and(|(_, at)| !is_over(at, TIE_FOR, inputs.now));
+    if is_recent && !census.is_proven() {
+        return Some(wait(inputs, because));
+    }
+    withdraw(inputs, census, record, peer, because.into())
+}
+
+/// Only the leader compacts automatically, and only the source's members have the owner's flags for that.
+fn hand_back(inputs: &Inputs<'_>, census: &Census<'_>) -> Option<Plan> {
+    let leads = |record: &MemberRecord| inputs.observed.member(record.ordinal).is_some_and(ObservedMember::leads);
+    let from = census.hosted.iter().find(|(record, _)| leads(record))?.1.id;
+    let to = inputs.observed.source.serving.first()?.id;
+    Some(step(MigrationStep::MoveLeader { from, to }, Fact::HostedMemberLeads))
+}
+
+/// Promotes the last learner, takes over leadership and removes the source's members.
+fn finish(inputs: &Inputs<'_>, census: &Census<'_>) -> Plan {
+    if census.source.is_empty() {
+        return step(MigrationStep::Separate, Fact::SourceIsRemoved);
+    }
+    if let Some(difference) = census.difference(false).filter(|_| !inputs.observed.source.serving.is_empty()) {
+        return wait(inputs, difference);
+    }
+    let remove = |peer: &Peer| {
+        step(MigrationStep::RemoveSource { id: peer.id }, Fact::SourceIsReplaced { name: name_of(inputs, peer) })
+    };
+    let learner = census.learner();
+    let preparation = tend(inputs, census, true)
+        .or_else(|| {
+            learner.and_then(|(record, peer)| promote(inputs, census, record, peer, census.survives_promotion()))
+        })
+        // Such a member adds nothing to the quorum, and etcd adds no member while it is listed.
+        .or_else(|| census.unfit_source_member().map(remove))
+        .or_else(|| add(inputs, census));
+    if let Some(plan) = preparation {
+        return plan;
+    }
+    let voters = inputs.serving();
+    let successor = voters.first().and_then(|(_, member)| member.serving());
+    let Some(successor) = successor.filter(|_| voters.len() == census.hosted.len()) else {
+        let ordinals: Vec<u32> = census.hosted.iter().map(|(record, _)| record.ordinal).collect();
+        return wait(inputs, Reason::from(Fact::AwaitsHostedVoters).and(inputs.why_down(&ordinals)));
+    };
+    // The source's last member has its last copy. Waiting earlier would prolong the tie.
+    if census.source.len() == 1 && census.is_uncompared() {
+        return wait(inputs, Fact::SidesNotCompared);
+    }
+    if let Some(leader) = inputs.observed.source.serving.iter().find(|contact| contact.leads) {
+        return step(MigrationStep::MoveLeader { from: leader.id, to: successor.member_id }, Fact::SourceLeads);
+    }
+    let next = census.source.iter().copied().find(|peer| census.survives_removal(peer));
+    next.map_or_else(|| wait(inputs, Fact::RemovalCostsQuorum), remove)
+}
+
+/// Starts, replaces and cleans up hosted members. Returns `None` once all listed ones are up.
+fn tend(inputs: &Inputs<'_>, census: &Census<'_>, finishes: bool) -> Option<Plan> {
+    let repair = |(record, member): (&MemberRecord, Option<&ObservedMember>)| match inputs.peer(record) {
+        Some(peer) => listed(inputs, census, record, peer, finishes),
+        None => membership::outside(inputs, record, member, true).filter(|plan| !is_addition(plan)),
+    };
+    let down = census.hosted_down();
+    inputs.members().find_map(repair).or_else(|| {
+        (!down.is_empty()).then(|| wait(inputs, Reason::from(Fact::AwaitsHostedMembers).and(inputs.why_down(&down))))
+    })
+}
+
+fn is_addition(plan: &Plan) -> bool {
+    matches!(plan.step, Step::Act(Action::AddToCluster { .. }))
+}
+
+/// Starts a member that was added, and withdraws one that has to join again.
+fn listed(
+    inputs: &Inputs<'_>,
+    census: &Census<'_>,
+    record: &MemberRecord,
+    peer: &Peer,
+    finishes: bool,
+) -> Option<Plan> {
+    let (ordinal, member) = (record.ordinal, inputs.observed.member(record.ordinal));
+    let lacks_data = member.is_none_or(|member| member.data.is_absent());
+    let runs = member.is_some_and(|member| member.process == Process::Running);
+    // A finish cannot be aborted, so it must not wait for a member that will not return.
+    let is_beyond_repair = |member: &ObservedMember| {
+        let is_cut_off = member.process == Process::Unknown && member.serving().is_none();
+        let is_hopeless = corrupt::is_hopeless(inputs, record, member);
+        (is_hopeless && member.bad_data.is_some()) || (finishes && (is_hopeless || is_cut_off))
+    };
+    // A member's log shows its vote only after it has applied the promotion.
+    let is_applying = runs && member.and_then(ObservedMember::serving).is_none_or(|serving| serving.learner);
+    let because: Reason = if !record.is_only_at(&peer.urls) {
+        super::edited(record, peer).into()
+    } else if census.is_vote_unconfirmed(record, peer) && !is_applying {
+        Fact::VoteUnconfirmed { ordinal }.into()
+    } else if peer.started && lacks_data && (!runs || census.responds(record)) {
+        Fact::JoinsWithoutData { ordinal }.into()
+    } else if member.is_some_and(is_beyond_repair) {
+        inputs.why_down(&[ordinal])
+    } else if finishes && peer.learner && diverged::lacks_writes(inputs, peer) {
+        Fact::LearnerDiffers { ordinal }.into()
+    } else {
+        let is_due = member.is_none_or(|member| restart::is_due(inputs, record, member));
+        let start = || Action::JoinMember { ordinal }.because(Fact::AddedAndNotStarted { ordinal });
+        return (!peer.started && lacks_data && is_due && inputs.can_start(record)).then(start);
+    };
+    let plan = withdraw(inputs, census, record, peer, because.clone());
+    Some(plan.unwrap_or_else(|| wait(inputs, because.and(Fact::RemovalCostsQuorum))))
+}
+
+/// Removes a hosted member from the cluster. Returns `None` if the cluster cannot spare it.
+fn withdraw(
+    inputs: &Inputs<'_>,
+    census: &Census<'_>,
+    record: &MemberRecord,
+    peer: &Peer,
+    because: Reason,
+) -> Option<Plan> {
+    if !census.survives_removal(peer) {
+        return None;
+    }
+    if inputs.observed.member(record.ordinal).is_some_and(ObservedMember::leads) {
+        let to = inputs.observed.source.serving.first()?.id;
+        return Some(step(MigrationStep::MoveLeader { from: peer.id, to }, because));
+    }
+    Some(step(MigrationStep::Withdraw { ordinal: record.ordinal, id: peer.id }, because))
+}
+
+fn add(inputs: &Inputs<'_>, census: &Census<'_>) -> Option<Plan> {
+    let may_join = |(record, member): &(&MemberRecord, Option<&ObservedMember>)| {
+        inputs.peer(record).is_none()
+            && !record.retired
+            && membership::outside(inputs, record, *member, true).is_some_and(|plan| is_addition(&plan))
+    };
+    let ordinal = inputs.members().find(may_join).filter(|_| census.lacks_members())?.0.ordinal;
+    Some(step(MigrationStep::Add { ordinal }, Fact::JoinsSource { ordinal }))
+}
+
+/// A learner can catch up over the connections that it opens itself. It must also accept the source's, or it could never
+/// be sent a snapshot.
+fn promote(
+    inputs: &Inputs<'_>,
+    census: &Census<'_>,
+    record: &MemberRecord,
+    peer: &Peer,
+    is_safe: bool,
+) -> Option<Plan> {
+    let ordinal = record.ordinal;
+    if !census.is_reached(peer.id) {
+        return Some(Plan::wait(None, Fact::SourceHasNotConnected { ordinal, url: record.peer_url() }));
+    }
+    is_safe.then(|| match diverged::objection(inputs, ordinal, peer) {
+        Some(objection) => wait(inputs, objection),
+        None => step(MigrationStep::Promote { ordinal, id: peer.id }, Fact::HasCaughtUp { ordinal }),
+    })
+}
+
+/// Removes the hosted members, and makes the instance external again.
+pub(super) fn abort(inputs: &Inputs<'_>) -> Option<Plan> {
+    let goal = goal(inputs).filter(|goal| matches!(goal, Goal::Abort | Goal::Abandon))?;
+    if let Some(hold) = hold(inputs) {
+        return Some(hold);
+    }
+    let census = Census::of(inputs);
+    if census.as_ref().is_some_and(|census| census.source_voters() == 0) {
+        return Some(source_is_gone(inputs));
+    }
+    if goal == Goal::Abandon
+        && let Some(plan) = leave(inputs, Fact::MigrationIsAborted)
+    {
+        return Some(plan);
+    }
+    if goal == Goal::Abandon || inputs.status.members.is_empty() {
+        let action = match creation::dismantle(inputs.observed) {
+            Action::Forget => Action::Migrate(MigrationStep::Revert),
+            action => action,
+        };
+        return Some(action.because(Fact::MigrationIsAborted));
+    }
+    // The hosted members may be needed for the quorum that removes them.
+    let blocked = |because: Reason| {
+        let advice = Fact::AbortCanBeForced { id: inputs.instance.id.to_string() };
+        let repair = certificates::renew(inputs).or_else(|| restart::dead_members(inputs));
+        let repair = repair.or_else(|| certificates::deliver(inputs));
+        let source = why_source_is_down(inputs.status, inputs.observed);
+        repair.unwrap_or_else(|| wait(inputs, because.and(source).and(advice)))
+    };
+    let Some(census) = census else { return Some(blocked(Fact::MembersNotListed.into())) };
+    if let Some(close) = close_endpoint(inputs) {
+        return Some(close.because(Fact::MigrationIsAborted));
+    }
+    let next = match census.next_to_withdraw() {
+        Some((record, peer)) => withdraw(inputs, &census, record, peer, Fact::MigrationIsAborted.into())
+            .ok_or_else(|| Reason::from(Fact::RemovalCostsQuorum)),
+        None => inputs
+            .members()
+            .find_map(|(record, member)| membership::outside(inputs, record, member, false))
+            .ok_or_else(|| Reason::from(Fact::AwaitsHostedMembers)),
+    };
+    Some(next.unwrap_or_else(blocked))
+}
+
+/// Removes the hosted members from the cluster before they are deleted by force, because they would count against the
+/// source's quorum. Returns `None` once that is done or has been impossible for [`FORCE_AFTER`].
+pub(super) fn leave(inputs: &Inputs<'_>, because: Fact) -> Option<Plan> {
+    let progress = Migration::with_source(inputs.instance, inputs.status)?.progress(inputs.status)?;
+    let census = Census::of(inputs);
+    if inputs.status.members.is_empty() || census.as_ref().is_some_and(|census| census.source_voters() == 0) {
+        return None;
+    }
+    if let Some(close) = close_endpoint(inputs) {
+        return Some(close.because(because));
+    }
+    let Some(census) = census.filter(Census::can_withdraw) else {
+        let until = progress.blocked_since.unwrap_or(inputs.now).checked_add(FORCE_AFTER).ok()?;
+        let waiting = || Plan::wait(Some(until), Reason::from(because).and(Fact::AwaitsSource));
+        return (inputs.now < until).then(|| restart::dead_members(inputs).unwrap_or_else(waiting));
+    };
+    match census.next_to_withdraw() {
+        Some((record, peer)) => withdraw(inputs, &census, record, peer, because.into()),
+        None => inputs.members().find_map(|(record, member)| membership::outside(inputs, record, member, false)),
+    }
+}
+
+/// Moves the members to their own peer URLs, and ends the migration. Every member serves when this is asked.
+pub(super) fn complete(inputs: &Inputs<'_>) -> Option<Plan> {
+    inputs.instance.spec.requests.migration.as_ref()?;
+    // The certificates from the source's CA may be valid only for the exposed addresses.
+    let outdated = inputs.observed_members().filter(|(_, member)| member.presents != OnDisk::Same);
+    let ordinals: Vec<u32> = outdated.map(|(record, _)| record.ordinal).collect();
+    if !ordinals.is_empty() {
+        return Some(Plan::wait(None, Fact::CertificatesNotDelivered { ordinals }));
+    }
+    let exposed = inputs.members().find_map(|(record, _)| {
+        let peer = inputs.peer(record).filter(|peer| peer.urls != [record.own_peer_url()])?;
+        Some(MigrationStep::Readdress { ordinal: record.ordinal, id: peer.id })
+    });
+    Some(step(exposed.unwrap_or(MigrationStep::Complete), Fact::SourceIsRemoved))
+}

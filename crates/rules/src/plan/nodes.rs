@@ -1,0 +1,87 @@
+//! Members on the nodes of an orchestrator: their objects, nodes that are lost, and nodes that are drained.
+
+use cetcd_core::base::presence::Doubt;
+
+use super::{Action, Because, Fact, Inputs, ObservedMember, Plan, membership};
+
+/// Brings the objects to what the recorded members need.
+pub(super) fn apply_objects(inputs: &Inputs<'_>) -> Option<Plan> {
+    let drift = inputs.observed.drift.as_ref().filter(|drift| drift.is_due)?;
+    Some(Action::ApplyObjects.because(Fact::ObjectsDiffer { objects: drift.objects.clone() }))
+}
+
+/// No change is done while the orchestrator refuses a part of it, such as a larger volume.
+pub(super) fn await_objects(inputs: &Inputs<'_>) -> Option<Plan> {
+    let objects = inputs.observed.drift.as_ref()?.objects.clone();
+    Some(Plan::wait(None, Fact::ObjectsDiffer { objects }))
+}
+
+/// Retires a member that has been unreachable or terminating for too long, if the others have a quorum. It is then replaced
+/// as in a move. It may still be running, but its peers reject it once it is removed.
+pub(super) fn replace_unreachable(inputs: &Inputs<'_>) -> Option<Plan> {
+    let after = inputs.policies.replace_after?;
+    inputs.observed.membership.as_ref()?;
+    let (record, _) = inputs.observed_members().find(|(record, member)| {
+        let Some(Doubt::Unobserved { since, .. } | Doubt::Terminating { since }) = member.data.doubt() else {
+            return false;
+        };
+        // A hibernated member has no pod, which says nothing about its node.
+        let since = inputs.status.woken_at.map_or(*since, |woken_at| woken_at.max(*since));
+        !record.retired
+            && inputs.status.hibernation.is_none()
+            && (member.serving().is_none() || member.is_terminating())
+            && inputs.now.duration_since(since) >= after
+            && membership::others_hold_quorum(inputs, record.ordinal)
+    })?;
+    Some(Action::RetireMember { ordinal: record.ordinal }.because(inputs.why_down(&[record.ordinal])))
+}
+
+/// Retires a member whose pod settings cannot be changed in place. It serves until its successor has joined.
+pub(super) fn replace_outdated(inputs: &Inputs<'_>) -> Option<Plan> {
+    let ordinal = inputs.observed.drift.as_ref()?.pods.replaceable?;
+    let is_replacing = inputs.status.members.iter().any(|record| record.retired);
+    (!is_replacing).then(|| Action::RetireMember { ordinal }.because(Fact::PodSettingsChanged { ordinal }))
+}
+
+/// Retires a member that shares its node. It serves until its successor has joined.
+pub(super) fn spread(inputs: &Inputs<'_>) -> Option<Plan> {
+    let ordinal = inputs.observed.drift.as_ref()?.pods.crowded?;
+    let is_replacing = inputs.status.members.iter().any(|record| record.retired);
+    (!is_replacing).then(|| Action::RetireMember { ordinal }.because(Fact::SharesNode { ordinal }))
+}
+
+/// A rolling restart waits for every member, so it would never reach one whose pod cannot start.
+pub(super) fn assign_resources(inputs: &Inputs<'_>) -> Option<Plan> {
+    let ordinal = inputs.observed.drift.as_ref()?.pods.misfit?;
+    Some(Action::AssignResources { ordinal }.because(Fact::PodCannotStart { ordinal }))
+}
+
+/// Why no further member is restarted. If a broken sidecar reached every pod, clients could connect to none.
+pub(super) fn stalled_rollout(inputs: &Inputs<'_>) -> Option<Fact> {
+    let unready = inputs.observed.drift.as_ref()?.pods.unready;
+    unready.map(|ordinal| Fact::SidecarNotReady { ordinal }).or_else(|| stalled_resize(inputs))
+}
+
+/// Why the other members keep their resources: a pod with resources that no node has would not survive its deletion.
+fn stalled_resize(inputs: &Inputs<'_>) -> Option<Fact> {
+    let ordinal = inputs.observed.drift.as_ref()?.pods.unresized?;
+    let wanted = inputs.instance.spec.cluster.resources;
+    inputs.status.members.iter().any(|record| record.run.resources != wanted).then_some(Fact::PodNotResized { ordinal })
+}
+
+/// Holds back every change while a member is in a terminating pod, even if it still serves. It only loses its leadership.
+pub(super) fn await_termination(inputs: &Inputs<'_>) -> Option<Plan> {
+    let (record, _) = inputs.serving().into_iter().find(|(_, member)| member.is_terminating())?;
+    Some(vacate(inputs).unwrap_or_else(|| Plan::wait(None, Fact::PodTerminating { ordinal: record.ordinal })))
+}
+
+/// Transfers leadership away from a member that is about to be evicted.
+pub(super) fn vacate(inputs: &Inputs<'_>) -> Option<Plan> {
+    let observed = inputs.observed;
+    let stays = |ordinal: u32| {
+        !observed.draining.contains(&ordinal) && !observed.member(ordinal).is_some_and(ObservedMember::is_terminating)
+    };
+    let ordinal = inputs.observed.members.iter().find(|member| member.leads() && !stays(member.ordinal))?.ordinal;
+    inputs.serving().iter().find(|(record, _)| stays(record.ordinal))?;
+    Some(inputs.successor(ordinal, |record| stays(record.ordinal))?.because(Fact::NodeIsDrained { ordinal }))
+}

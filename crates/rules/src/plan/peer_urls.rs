@@ -1,0 +1,51 @@
+//! Peer URLs that a person changed with `etcdctl member update`. The member is the same: only its entry is put right.
+//!
+//! Members that run keep their connections; one that is started again finds no member at a wrong URL. So this comes before
+//! any start.
+
+use cetcd_core::observed::Peer;
+
+use super::{Action, Because, Fact, Inputs, MemberRecord, Plan};
+use crate::cluster::membership;
+
+/// Corrects one peer URL, where any is not what the member serves its peers at.
+pub(super) fn put_back(inputs: &Inputs<'_>) -> Option<Plan> {
+    let peers = inputs.observed.membership.as_deref()?;
+    let changed = |(record, peer): &(&MemberRecord, &Peer)| !record.is_only_at(&peer.urls);
+    let listed = || inputs.status.members.iter().filter_map(|record| Some((record, inputs.peer(record)?)));
+    let (first, _) = listed().find(changed)?;
+    // A learner would lose its flag and never get a vote: it joins anew.
+    // An unconfirmed voter has no flag to lose, and may have a real vote. `membership` decides whether it can be spared.
+    let joins_anew = |(_, peer): &(&MemberRecord, &Peer)| !peer.started || peer.learner;
+    if let Some((record, peer)) = listed().filter(changed).find(joins_anew) {
+        return Some(Action::RemoveFromCluster { ordinal: record.ordinal, id: peer.id }.because(edited(record, peer)));
+    }
+    // etcd takes no URL that another entry has.
+    let holder = |(record, peer): &(&MemberRecord, &Peer)| {
+        peers.iter().find(|other| other.id != peer.id && other.urls.iter().any(|url| record.is_at(url)))
+    };
+    if let Some((record, peer)) = listed().filter(changed).find(|pair| holder(pair).is_none()) {
+        let (ordinal, id, url) = (record.ordinal, peer.id, record.peer_url());
+        return Some(Action::PutPeerUrlBack { ordinal, id, url }.because(edited(record, peer)));
+    }
+    let strangers = membership::strangers(inputs.status, inputs.observed);
+    let idle = |peer: &&Peer| !peer.started && strangers.iter().any(|stranger| stranger.id == peer.id);
+    if let Some(peer) = listed().filter(changed).filter_map(|pair| holder(&pair)).find(idle) {
+        return Some(Action::RemoveStranger { id: peer.id }.because(super::membership::never_started(peer)));
+    }
+    // They have each other's: one makes room. No member serves peers at port 1.
+    let temporary = |record: &MemberRecord| format!("https://{}:1", record.peer.ip());
+    let is_ours = |peer: &Peer| listed().any(|(_, own)| own.id == peer.id);
+    let swapped = listed().filter(changed).filter(|pair| holder(pair).is_some_and(is_ours));
+    if let Some((record, peer)) = swapped.into_iter().find(|(record, peer)| peer.urls != [temporary(record)]) {
+        let (ordinal, id, url) = (record.ordinal, peer.id, temporary(record));
+        return Some(Action::PutPeerUrlBack { ordinal, id, url }.because(edited(record, peer)));
+    }
+    super::restore::prepare_in_place(inputs)
+        .or_else(|| Some(Plan::wait(None, Fact::PeerUrlTaken { ordinal: first.ordinal })))
+}
+
+/// That a person changed the peer URL.
+pub fn edited(record: &MemberRecord, peer: &Peer) -> Fact {
+    Fact::PeerUrlEdited { ordinal: record.ordinal, urls: peer.urls.join(", "), right: record.peer_url() }
+}

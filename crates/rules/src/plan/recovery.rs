@@ -1,0 +1,196 @@
+//! Going on without a quorum: by policy, or because a person asked for it.
+//!
+//! ```text
+//!   no member serves, and no restart helps ─ BeginRecovery (the intent) ─ no client is sent to it ─ the others stop
+//!     ─ their data is quarantined ─ ForceNewCluster ─ it serves alone ─ EndRecovery ─ the others join as learners
+//! ```
+
+use cetcd_core::{
+    desired::migration::Migration,
+    recorded::recovery::{FailedRecovery, QuorumLoss, Survivor},
+};
+
+use super::{
+    Action, Because, Fact, Inputs, ObservedMember, Plan, Process, Reason, SignedDuration, certificates, corrupt,
+    internet, objects,
+    recovery_source::{self, Source},
+    restart,
+};
+use crate::cluster::{membership::STRANGER_GRACE, quorum_loss::assess, salvage::is_repaired};
+
+/// How long a member that was started with force, or came back after it, may take to serve before that is done again.
+pub const FORCED_ONCE_IN: SignedDuration = SignedDuration::from_secs(120);
+
+/// Goes on with a recovery that has begun. Nothing else is done meanwhile.
+pub(super) fn go_on(inputs: &Inputs<'_>) -> Option<Plan> {
+    let recovery = inputs.status.quorum.recovery()?;
+    let ordinal = recovery.from.ordinal;
+    let (Some(record), Some(member)) = (inputs.status.member(ordinal), inputs.observed.member(ordinal)) else {
+        return Some(gone(ordinal));
+    };
+    let forced = recovery.forced_at.is_some();
+    let act = |action: Action| Some(action.because(Fact::ContinuesWith { ordinal }));
+    if inputs.observed.membership.is_some() && !inputs.serving().is_empty() {
+        let alone = inputs.voters() == 1 && inputs.serving().iter().any(|(server, _)| server.ordinal == ordinal);
+        // Where others serve, the lost came back: nothing has to be forced any more.
+        if alone || !forced {
+            let serves = Fact::SurvivorServes { ordinal };
+            return Some(Action::EndRecovery { forced: alone && forced }.because(serves));
+        }
+    }
+    // What is acknowledged before the end is recorded might be lost once more: so nothing is.
+    if inputs.observed.endpoint.routed && !inputs.observed.endpoint.backends.is_empty() {
+        return act(Action::ServeEndpoint { backends: Vec::new(), public: internet::route(inputs) });
+    }
+    let others = || inputs.members().filter_map(|(_, member)| member).filter(|member| member.ordinal != ordinal);
+    if let Some(wait) = inputs.wait_for_unknown_data() {
+        return Some(wait);
+    }
+    if member.data.is_absent() {
+        // Before force nothing was decided: another that has its data is chosen in its place.
+        let again = !forced && others().any(|member| member.data.is_present());
+        let lost = Fact::LostItsData { ordinal };
+        return Some(if again { Action::EndRecovery { forced: false }.because(lost) } else { gone(ordinal) });
+    }
+    let running: Vec<u32> = others().filter(|m| m.process == Process::Running).map(|m| m.ordinal).collect();
+    if !running.is_empty() {
+        return act(Action::StopMembers { ordinals: running });
+    }
+    let left: Vec<u32> = others().filter(|member| member.data.is_present()).map(|member| member.ordinal).collect();
+    if !left.is_empty() {
+        return act(Action::Quarantine { ordinals: left });
+    }
+    if !inputs.can_start(record) {
+        return Some(restart::missing(inputs));
+    }
+    let saving = salvage(inputs).filter(|_| Migration::with_source(inputs.instance, inputs.status).is_none());
+    if saving.is_some() && inputs.observed.job_like(&Action::SalvageDatabase { ordinal }).is_some() {
+        return saving;
+    }
+    let due_again = recovery.forced_at.map(|at| at.saturating_add(FORCED_ONCE_IN).unwrap_or(inputs.now));
+    if due_again.is_none_or(|at| at <= inputs.now) {
+        return act(Action::ForceNewCluster { ordinal });
+    }
+    // It was forced once: whether or not that came to an effect, its next start shows.
+    let (due, until) = restart::due(inputs, std::iter::once((record, member)));
+    if !due.is_empty() {
+        return act(Action::RestartMembers { ordinals: due });
+    }
+    // With certificates that do not hold it cannot be observed to serve.
+    saving.or_else(|| certificates::deliver(inputs)).or_else(|| {
+        let because = Reason::from(Fact::ContinuesWith { ordinal }).and(Fact::SurvivorStarts { ordinal });
+        Some(Plan::wait(until.or(due_again), because))
+    })
+}
+
+fn gone(ordinal: u32) -> Plan {
+    Plan::wait(None, Fact::SurvivorLostItsData { ordinal })
+}
+
+/// Returns the next value of [`Status::failed_recovery`](cetcd_core::Status::failed_recovery).
+pub fn failed_recovery(inputs: &Inputs<'_>) -> Option<Box<FailedRecovery>> {
+    let Inputs { instance, status, observed, now, .. } = *inputs;
+    let recovery = status.quorum.recovery();
+    if let Some((failed, recovery)) = status.recovery_failure().zip(recovery) {
+        let runs = status.member(recovery.from.ordinal).is_some_and(|record| is_repaired(record, observed, now));
+        return Some(Box::new(FailedRecovery { began_at: failed.began_at.filter(|_| !runs), ..failed.clone() }));
+    }
+    let Some(reason) = why_it_cannot_finish(inputs) else {
+        return status.failed_recovery.clone().filter(|_| status.observed_generation < instance.generation);
+    };
+    let began_at = recovery.map(|recovery| recovery.began_at);
+    Some(Box::new(FailedRecovery { generation: instance.generation, began_at, at: now, reason }))
+}
+
+fn why_it_cannot_finish(inputs: &Inputs<'_>) -> Option<Reason> {
+    let Inputs { instance, status, observed, .. } = *inputs;
+    let is_forced = status.quorum.recovery().is_some_and(|recovery| recovery.forced_at.is_some());
+    let has_no_survivor =
+        status.is_recovery_requested(instance) && status.quorum.loss().is_some_and(|loss| loss.survivors.is_empty());
+    let is_wanted = status.quorum.recovery().is_some() || has_no_survivor;
+    if !is_wanted || observed.unobserved.is_some() || status.restore_under_way(instance).is_some() {
+        return None;
+    }
+    let mut crashing = Vec::new();
+    for (record, member) in inputs.observed_members() {
+        if (is_forced || has_no_survivor) && corrupt::is_hopeless(inputs, record, member) {
+            crashing.push(record.ordinal);
+        } else if !member.data.is_absent() || member.process.may_run() {
+            return None;
+        }
+    }
+    let cause = if crashing.is_empty() { Fact::AllDataMissing.into() } else { inputs.why_down(&crashing) };
+    Some(Reason::from(Fact::RecoveryFailed).and(cause))
+}
+
+/// Stores the intact database of a member that cannot start. The member is not restarted meanwhile.
+pub(super) fn salvage(inputs: &Inputs<'_>) -> Option<Plan> {
+    let found = inputs.status.salvage().filter(|found| found.snapshot.is_none() && inputs.serving().is_empty())?;
+    let (ordinal, member) = (found.ordinal, inputs.observed.member(found.ordinal)?);
+    let because = Fact::DatabaseIsIntact { ordinal, revision: found.end.revision };
+    (!member.process.may_run() && member.data.is_present())
+        .then(|| Action::SalvageDatabase { ordinal }.because(because))
+}
+
+/// Begins a recovery, where no member has served for a while and it is desired: by policy only where no restart can help,
+/// on request wherever a member is left. Dead members have been restarted when this is asked.
+pub(super) fn begin(inputs: &Inputs<'_>) -> Option<Plan> {
+    let asked = inputs.status.is_recovery_requested(inputs.instance);
+    // From an earlier observation: one alone may be of a moment between two leaders.
+    inputs.status.quorum.loss()?;
+    let loss = assess(inputs.status, inputs.observed, inputs.now)?;
+    if let Some(plan) = objects::certify_addresses(inputs).filter(|_| !asked) {
+        return Some(plan);
+    }
+    if !(asked || inputs.policies.automatic_recovery || loss.costs_nothing() || objects::is_scattered(inputs, &loss)) {
+        return None;
+    }
+    if !asked && objects::risks_log_tail(inputs, &loss) {
+        return None;
+    }
+    if !(asked || loss.is_final()) || loss.survivors.iter().any(|survivor| survivor.led) {
+        return None;
+    }
+    // One that lacks only its binaries or its certificates may bring the quorum back.
+    let stopped = |member: &ObservedMember| member.data.is_present() && member.process != Process::Running;
+    let mut stopped = inputs.observed_members().filter(|(_, member)| stopped(member) && !asked);
+    if stopped.any(|(record, _)| !inputs.can_start(record)) {
+        return Some(restart::missing(inputs));
+    }
+    if inputs.status.restore_under_way(inputs.instance).is_some_and(|restore| restore.recovery.is_some()) {
+        return None;
+    }
+    let choice = loss.choice()?;
+    let waited = if !asked && loss.costs_nothing() { STRANGER_GRACE } else { loss.patience() };
+    let until = loss.unchanged_since().saturating_add(waited).unwrap_or(inputs.now);
+    if inputs.now < until {
+        return Some(Plan::wait(Some(until), loss.describe().and(Fact::MembersMayReturn)));
+    }
+    // Members that present expired certificates refuse the control plane, and may serve among themselves.
+    let undelivered = certificates::deliver(inputs).filter(|_| !asked);
+    // The handler of a request has compared the archive already. A restore replaces the data anyway.
+    let needs_archive = !asked
+        && inputs.instance.spec.meta.archive_days.is_some()
+        && !loss.is_lossless()
+        && inputs.status.restore_under_way(inputs.instance).is_none();
+    undelivered
+        .or_else(|| needs_archive.then(|| compare_archive(inputs, &loss, choice)))
+        .or_else(|| Some(Action::BeginRecovery { from: choice.clone() }.because(loss.describe())))
+}
+
+/// Chooses between the archive and the best survivor.
+fn compare_archive(inputs: &Inputs<'_>, loss: &QuorumLoss, choice: &Survivor) -> Plan {
+    let warning = |doubt: Reason| Reason::from((!doubt.is_empty()).then_some(Fact::ArchiveMayHaveMore)).and(doubt);
+    match recovery_source::choose(inputs.observed.archive.as_deref(), choice) {
+        Source::Undecided(doubt) => Plan::wait(None, Reason::from(Fact::ReadsArchive).and(doubt)),
+        Source::Watched(revision) => Plan::wait(None, Fact::WatchedArchiveIsNewer { revision }),
+        Source::Archive(end, doubt) => {
+            let because = Reason::from(Fact::ArchiveIsNewer { index: end.entry.index }).and(warning(doubt));
+            Action::RestoreArchive { end: Box::new(end.clone()) }.because(because)
+        }
+        Source::Survivor(doubt) => {
+            let from = Survivor { may_trail_archive: !doubt.is_empty(), ..choice.clone() };
+            Action::BeginRecovery { from }.because(loss.describe().and(warning(doubt)))
+        }
+    }
+}

@@ -1,0 +1,42 @@
+//! Chooses between a survivor and the archive for an automatic recovery.
+
+use cetcd_core::{
+    observed::archive::ArchiveRead,
+    recorded::recovery::{ArchiveEnd, Survivor},
+    report::reason::{Fact, Reason},
+};
+use jiff::SignedDuration;
+
+/// How long a recovery waits for a read that makes no progress.
+pub const STALLED_AFTER: SignedDuration = SignedDuration::from_secs(120);
+
+/// The data that an automatic recovery continues with. A reason says why the archive may have more, or is empty.
+pub(crate) enum Source<'a> {
+    Undecided(Reason),
+    /// A watched timeline has this later revision. It has no Raft indexes to compare with members that return, so a
+    /// person chooses.
+    Watched(i64),
+    Archive(&'a ArchiveEnd, Reason),
+    Survivor(Reason),
+}
+
+pub(crate) fn choose<'a>(read: Option<&'a ArchiveRead>, survivor: &Survivor) -> Source<'a> {
+    let Some(read) = read.filter(|read| read.after <= survivor.index) else {
+        return Source::Undecided(Reason::default());
+    };
+    if let Some(revision) = read.finding.as_ref().and_then(|found| found.watched).filter(|at| *at > survivor.revision) {
+        return Source::Watched(revision);
+    }
+    let doubt = match &read.finding {
+        Some(finding) => finding.obstacle.as_deref().map(Reason::words).unwrap_or_default(),
+        None => Fact::ArchiveSilent.into(),
+    };
+    if !doubt.is_empty() && read.idle < STALLED_AFTER {
+        return Source::Undecided(doubt);
+    }
+    match read.finding.as_ref().and_then(|finding| finding.end.as_ref()).filter(|end| !survivor.keeps(end.entry)) {
+        Some(_) if read.was_tried => Source::Survivor(Fact::ArchiveNotRestored.into()),
+        Some(end) => Source::Archive(end, doubt),
+        None => Source::Survivor(doubt),
+    }
+}

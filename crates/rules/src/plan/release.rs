@@ -1,0 +1,28 @@
+//! Handing an instance over to its owner.
+
+use super::{Action, Because, Fact, Inputs, Plan, Process, restart};
+
+/// A member that has exited or failed to start this many times in a row is released as it is.
+const MOST_STARTS: u32 = 2;
+
+/// Decides alone once a release is confirmed, so that no later rule stops or replaces a member.
+pub(super) fn hand_over(inputs: &Inputs<'_>) -> Option<Plan> {
+    // Without a request, the store was recovered from a copy that predates the release.
+    if inputs.observed.released {
+        return Some(Action::Release.because(Fact::MembersReleased));
+    }
+    if !inputs.instance.spec.requests.releasing {
+        return None;
+    }
+    // The request may have arrived during a restart, and nothing would start the member afterwards.
+    let stopped = inputs.observed_members().filter(|(record, member)| {
+        matches!(member.process, Process::Exited { .. })
+            && member.data.is_present()
+            && inputs.can_start(record)
+            && restart::may_be_listed(inputs, record)
+            && inputs.last_end(record, member).is_some_and(|end| end.times < MOST_STARTS)
+    });
+    let ordinals: Vec<u32> = stopped.map(|(record, _)| record.ordinal).collect();
+    let action = if ordinals.is_empty() { Action::Release } else { Action::RestartMembers { ordinals } };
+    Some(action.because(Fact::ReleaseRequested))
+}

@@ -1,0 +1,66 @@
+//! What a person asked for: a pause, or an operation that is done once.
+
+use cetcd_core::desired::operation::{Operation, OperationKind};
+
+use super::{Action, Because, Fact, Inputs, Plan, certificates, internet, maintenance, serving_clients};
+use crate::cluster::health::why_paused;
+
+/// Leaves the members alone while a person works on the instance. Only access still changes: the endpoint follows the lease, an
+/// unprotected public address is closed, and revocations take effect.
+pub(super) fn pause(inputs: &Inputs<'_>) -> Option<Plan> {
+    let pause = inputs.pause()?;
+    if let Some(plan) = follow_lease(inputs) {
+        return Some(plan);
+    }
+    let endpoint = &inputs.observed.endpoint;
+    if endpoint.public.is_some() && internet::route(inputs).is_none() {
+        let close = Action::ServeEndpoint { backends: endpoint.backends.clone(), public: None };
+        return Some(close.because(internet::not_public(inputs.instance, inputs.observed)));
+    }
+    certificates::revoke(inputs).or_else(|| Some(Plan::wait(None, why_paused(pause))))
+}
+
+/// Blocks the clients of an expired instance, and admits clients again after a renewal or a finished recovery.
+fn follow_lease(inputs: &Inputs<'_>) -> Option<Plan> {
+    let Inputs { instance, status, observed, .. } = *inputs;
+    let endpoint = &observed.endpoint;
+    if let Some(at) = inputs.isolated() {
+        let is_open = !endpoint.backends.is_empty() || endpoint.public.is_some();
+        let close = Action::ServeEndpoint { backends: Vec::new(), public: None };
+        return is_open.then(|| close.because(Fact::LeaseEnded { at }));
+    }
+    // Apart from isolation, only a recovery leaves an open endpoint without backends.
+    let is_blocked = endpoint.routed && endpoint.backends.is_empty();
+    if !is_blocked || status.quorum.recovery().is_some() || status.restore_under_way(instance).is_some() {
+        return None;
+    }
+    let backends = serving_clients(status, observed, inputs.cluster_id());
+    let public = internet::route(inputs);
+    (!backends.is_empty()).then(|| Action::ServeEndpoint { backends, public }.because(Fact::EndpointOutdated))
+}
+
+/// The next step of an operation. Every member serves when this is asked.
+pub(super) fn operate(inputs: &Inputs<'_>) -> Option<Plan> {
+    let operation = Operation::under_way(inputs.instance, inputs.status)?;
+    let has_begun = operation.progress(inputs.status).is_some();
+    match operation.kind {
+        OperationKind::CompactHistory if !has_begun => Some(Action::Compact.because(Fact::Requested)),
+        OperationKind::MoveLeader if !has_begun => move_leader(inputs, operation),
+        OperationKind::DefragmentMembers => {
+            let is_left = inputs.status.members.iter().any(|record| operation.awaits(inputs.status, record.ordinal));
+            let step = || maintenance::defragment(inputs).or_else(|| maintenance::refuse(inputs));
+            is_left.then(|| step().unwrap_or_else(|| Plan::wait(None, Fact::NoneCanBeSpared)))
+        }
+        // Restarts are a roll.
+        _ => None,
+    }
+}
+
+fn move_leader(inputs: &Inputs<'_>, operation: &Operation) -> Option<Plan> {
+    let Some((leader, _)) = inputs.serving().into_iter().find(|(_, member)| member.leads()) else {
+        return Some(Plan::wait(None, Fact::NoMemberLeads));
+    };
+    let successor = inputs.successor(leader.ordinal, |record| operation.names(record.ordinal))?;
+    // Where the named member leads already, the successor is another.
+    operation.after(inputs.status, &successor).map(|_| successor.because(Fact::Requested))
+}

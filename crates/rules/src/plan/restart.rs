@@ -1,0 +1,108 @@
+//! Bringing back members whose process has ended.
+
+use cetcd_core::{
+    base::{backoff::back_off, clock::is_over},
+    security::certificates::OnDisk,
+};
+
+use super::{Action, Because, Fact, Inputs, MemberRecord, ObservedMember, Plan, Process, Timestamp, serves};
+
+/// The dead members that have their data and whose pause is over. One that the cluster no longer lists must
+/// not come back, and one without data would be another member under the same name: both are
+/// [`super::membership`]'s. One whose data cannot be observed is not started either: it might begin without.
+pub(super) fn dead_members(inputs: &Inputs<'_>) -> Option<Plan> {
+    let may_come_back = inputs.observed_members().filter(|(record, member)| {
+        let has_data = member.data.is_present() && !super::restore::is_left_behind(inputs.status, member);
+        // etcd writes to the database before it fails on the WAL.
+        let is_copied =
+            inputs.observed.jobs.iter().any(|job| job.action == Action::SalvageDatabase { ordinal: record.ordinal });
+        may_be_listed(inputs, record) && has_data && !is_copied && inputs.can_start(record)
+    });
+    let (ordinals, _) = due(inputs, may_come_back);
+    let because = inputs.why_down(&ordinals);
+    (!ordinals.is_empty()).then(|| Action::RestartMembers { ordinals }.because(because))
+}
+
+/// Whether the cluster lists the member. Only where no member serves that could be asked, all may be: one that was
+/// removed is refused by the others. Where one serves, the list can be waited for; so it can where a member runs
+/// that only presents what has ended, and tells once it has other certificates.
+pub(super) fn may_be_listed(inputs: &Inputs<'_>, record: &MemberRecord) -> bool {
+    let will_list = |member: &ObservedMember| member.process == Process::Running && member.presents == OnDisk::Ended;
+    let observed = inputs.observed;
+    let none_lists =
+        observed.membership.is_none() && inputs.serving().is_empty() && !observed.members.iter().any(will_list);
+    inputs.peer(record).is_some() || none_lists
+}
+
+/// Brings what a member that does not run takes to be started. After all that heals without it: what cannot be had
+/// must not keep the others from being served.
+pub(super) fn prepare(inputs: &Inputs<'_>) -> Option<Plan> {
+    let waits = inputs.members().any(|(record, member)| {
+        let runs = member.is_some_and(|member| member.process == Process::Running);
+        !runs && may_be_listed(inputs, record) && !inputs.can_start(record)
+    });
+    waits.then(|| missing(inputs))
+}
+
+/// What to bring first where a member cannot be started.
+pub(super) fn missing(inputs: &Inputs<'_>) -> Plan {
+    if inputs.observed.credentials { install(inputs) } else { Action::IssueCredentials.because(Fact::NoCertificates) }
+}
+
+/// Installs the missing versions of etcd.
+pub(super) fn install(inputs: &Inputs<'_>) -> Plan {
+    let desired = inputs.status.version(&inputs.instance.spec);
+    let version = inputs.observed.missing_versions.first().unwrap_or(desired).clone();
+    Action::InstallVersion.because(Fact::NotInstalled { version })
+}
+
+/// The members without a process whose pause is over, and when the next pause of another ends.
+pub(super) fn due<'a>(
+    inputs: &Inputs<'_>,
+    members: impl Iterator<Item = (&'a MemberRecord, &'a ObservedMember)>,
+) -> (Vec<u32>, Option<Timestamp>) {
+    let (mut ordinals, mut next) = (Vec::new(), None::<Timestamp>);
+    for (record, member) in members.filter(|(_, member)| member.process != Process::Running) {
+        match pause_end(inputs, record, member) {
+            None => ordinals.push(record.ordinal),
+            Some(at) => next = Some(next.map_or(at, |next| next.min(at))),
+        }
+    }
+    (ordinals, next)
+}
+
+/// Whether a member without a process can be started now.
+pub(super) fn is_due(inputs: &Inputs<'_>, record: &MemberRecord, member: &ObservedMember) -> bool {
+    member.process != Process::Running && pause_end(inputs, record, member).is_none()
+}
+
+/// When the pause before the next start ends; `None` where it is over.
+fn pause_end(inputs: &Inputs<'_>, record: &MemberRecord, member: &ObservedMember) -> Option<Timestamp> {
+    let end = inputs.last_end(record, member)?;
+    let pause = back_off(end.times);
+    let until = end.at.saturating_add(pause).unwrap_or(inputs.now);
+    (!is_over(end.at, pause, inputs.now) && until > inputs.now).then_some(until)
+}
+
+/// Nothing is changed while a member does not serve.
+pub(super) fn await_members(inputs: &Inputs<'_>) -> Option<Plan> {
+    let is_down = |member: Option<&ObservedMember>| !member.is_some_and(|m| serves(m, inputs.cluster_id()));
+    let down: Vec<u32> =
+        inputs.members().filter(|(_, member)| is_down(*member)).map(|(record, _)| record.ordinal).collect();
+    let (_, until) = due(inputs, inputs.observed_members());
+    if !down.is_empty() {
+        return Some(Plan::wait(until, inputs.why_down(&down)));
+    }
+    // A member that is stopped now might not come back.
+    let unknown = |(record, member): (&MemberRecord, &ObservedMember)| {
+        Some(Fact::DataUnknown { ordinal: record.ordinal, doubt: member.doubt()?.clone() })
+    };
+    // A voter whose data was removed under its process serves until that ends: nothing may end it.
+    let lost = || {
+        let (record, _) = inputs.serving().into_iter().find(|(_, member)| member.data.is_absent())?;
+        Some(Fact::LostItsData { ordinal: record.ordinal })
+    };
+    let unlisted = || inputs.observed.membership.is_none().then_some(Fact::MembersNotListed);
+    let fact = inputs.observed_members().find_map(unknown).or_else(lost).or_else(unlisted);
+    fact.map(|fact| Plan::wait(until, fact)).or_else(|| super::membership::await_stranger(inputs))
+}

@@ -1,0 +1,163 @@
+//! Rolling a change of what members are started with through the cluster: followers first, the leader last,
+//! each back and serving before the next.
+
+use cetcd_core::{
+    EtcdVersion,
+    desired::{instance::RunConfig, operation::OperationKind},
+    recorded::internet::{advertised_urls, shared_urls},
+};
+
+use super::{Action, Because, Fact, Inputs, MemberRecord, ObservedMember, Plan, downgrade, nodes, restart};
+use crate::cluster::divergence::loses_passwords;
+
+/// A member that ended so many times in a row gets what is desired now.
+const ENDS: u32 = 3;
+
+/// What every member is to run with, and how a process tells that it does.
+pub(super) struct Wanted {
+    run: RunConfig,
+    line: String,
+}
+
+impl Wanted {
+    /// By what is desired now.
+    pub fn of(inputs: &Inputs<'_>) -> Self {
+        let run = inputs.run_config();
+        Self { line: run.line(), run }
+    }
+
+    fn version(&self) -> &EtcdVersion {
+        &self.run.version
+    }
+
+    /// Whether a member is to run, or runs, with something else.
+    pub fn differs(&self, record: &MemberRecord, member: &ObservedMember) -> bool {
+        record.run != self.run || member.started_with.as_deref() != Some(self.line.as_str())
+    }
+}
+
+/// The next step of a roll. Every member serves when this is asked.
+pub(super) fn roll(inputs: &Inputs<'_>) -> Option<Plan> {
+    let wanted = Wanted::of(inputs);
+    let pending: Vec<_> = inputs.serving().into_iter().filter(|(r, m)| is_pending(inputs, r, m, &wanted)).collect();
+    let (record, member) = *pending.first()?;
+    if !inputs.observed.installed {
+        return Some(restart::install(inputs));
+    }
+    if awaits_snapshot(inputs) {
+        return Some(secure(&wanted));
+    }
+    if let Some(plan) = downgrade::prepare(inputs) {
+        return Some(plan);
+    }
+    // Two voters cannot spare one: first their number changes, if it is to.
+    if !inputs.can_spare_one() || nodes::stalled_rollout(inputs).is_some() {
+        return None;
+    }
+    if let Some(next) = next(inputs) {
+        let warning = loses_passwords(inputs.instance, inputs.status).then_some(Fact::PasswordsMustNotChange);
+        let because = super::Reason::from(why(inputs, next, &wanted)).and(warning);
+        return Some(Action::RollMember { ordinal: next.ordinal }.because(because));
+    }
+    // Only the leader is left. It transfers leadership to a member that is done; one that is alone simply pauses.
+    debug_assert!(member.leads(), "a pending member that does not lead is the next");
+    let done = |other: &MemberRecord| pending.iter().all(|(r, _)| r.ordinal != other.ordinal);
+    let action = inputs.successor(record.ordinal, done).unwrap_or(Action::RollMember { ordinal: record.ordinal });
+    Some(action.because(why(inputs, record, &wanted)))
+}
+
+/// Why a member is restarted.
+fn why(inputs: &Inputs<'_>, record: &MemberRecord, wanted: &Wanted) -> Fact {
+    let ordinal = record.ordinal;
+    if record.run.version != *wanted.version() {
+        let (runs, wanted) = (record.run.version.clone(), wanted.version().clone());
+        return Fact::RunsOtherVersion { ordinal, runs, wanted };
+    }
+    let member = inputs.observed.member(ordinal);
+    if member.is_some_and(|member| wanted.differs(record, member) || advertises_other_urls(inputs, record, member)) {
+        Fact::RunsWithOtherSettings { ordinal }
+    } else if inputs.is_requested(OperationKind::RestartMembers, ordinal) {
+        Fact::Requested
+    } else {
+        Fact::StartedByEarlierRelease { ordinals: vec![ordinal] }
+    }
+}
+
+/// Takes the snapshot that a change of the version begins with.
+fn secure(wanted: &Wanted) -> Plan {
+    Action::TakeUpgradeSnapshot.because(Fact::UpgradeNeedsSnapshot { version: wanted.version().clone() })
+}
+
+/// Gives a member that keeps ending what is desired now: what it runs with may be why it ends, and no change would ever
+/// come to it otherwise. It takes no part, so that no client misses it.
+pub(super) fn renew_failing(inputs: &Inputs<'_>) -> Option<Plan> {
+    let wanted = Wanted::of(inputs);
+    let (record, member) = inputs.observed_members().find(|(record, member)| {
+        let keeps_ending = inputs.last_end(record, member).is_some_and(|end| end.times >= ENDS);
+        // Only a member that serves can prepare its data for an earlier minor version.
+        let is_unprepared =
+            inputs.instance.spec.requests.is_downgrade() && record.run.version.minor > wanted.version().minor;
+        let may_change = record.run != wanted.run && !is_unprepared;
+        may_change && member.data.is_present() && keeps_ending && restart::may_be_listed(inputs, record)
+    })?;
+    if record.run.version != *wanted.version() {
+        if !inputs.observed.installed {
+            return Some(restart::install(inputs));
+        }
+        if inputs.status.awaits_snapshot(&inputs.instance.spec, &record.run.version) {
+            // Without a snapshot to go back to, the version stays.
+            return (!inputs.serving().is_empty()).then(|| secure(&wanted));
+        }
+    }
+    let because = inputs.why_down(&[member.ordinal]).and(why(inputs, record, &wanted));
+    Some(Action::RollMember { ordinal: record.ordinal }.because(because))
+}
+
+/// Waits while members differ from what is desired and none can be restarted.
+pub(super) fn unfinished(inputs: &Inputs<'_>) -> Option<Plan> {
+    let wanted = Wanted::of(inputs);
+    let (record, _) = inputs.serving().into_iter().find(|(r, m)| is_pending(inputs, r, m, &wanted))?;
+    let because = [why(inputs, record, &wanted), nodes::stalled_rollout(inputs).unwrap_or(Fact::NoneCanBeSpared)];
+    Some(Plan::wait(None, because.into_iter().collect::<super::Reason>()))
+}
+
+/// The member that is restarted next, once nothing stands in the way: what the endpoint has to drain. None
+/// while only the leader is left.
+pub(super) fn next<'a>(inputs: &Inputs<'a>) -> Option<&'a MemberRecord> {
+    let wanted = Wanted::of(inputs);
+    let serving = inputs.serving();
+    let ready = serving.len() == inputs.status.members.len()
+        && inputs.can_spare_one()
+        && nodes::stalled_rollout(inputs).is_none()
+        && inputs.observed.installed
+        && !awaits_snapshot(inputs)
+        && downgrade::prepare(inputs).is_none();
+    let mut pending = serving.into_iter().filter(|(r, m)| is_pending(inputs, r, m, &wanted));
+    if ready { pending.find(|(_, m)| !m.leads()).map(|(record, _)| record) } else { None }
+}
+
+/// Whether a member is to be restarted now: it runs with something else than is desired, or as an earlier release started it,
+/// or a person asked for it.
+fn is_pending(inputs: &Inputs<'_>, record: &MemberRecord, member: &ObservedMember, wanted: &Wanted) -> bool {
+    wanted.differs(record, member)
+        || advertises_other_urls(inputs, record, member)
+        || (member.outdated && inputs.may_refresh)
+        || inputs.is_requested(OperationKind::RestartMembers, record.ordinal)
+}
+
+/// Whether the public address was opened or closed since the member started. A member that an earlier release started reports
+/// no URLs, and waits for the maintenance window. Gaining a member port is no reason for a restart.
+fn advertises_other_urls(inputs: &Inputs<'_>, record: &MemberRecord, member: &ObservedMember) -> bool {
+    let Inputs { instance, status, .. } = *inputs;
+    // The status records a blocked port only after this decision, which must not finish a task.
+    let is_blocked = inputs.observed.endpoint.member_ports.blocked == Some(true);
+    member.advertised.as_ref().is_some_and(|urls| {
+        (is_blocked || *urls != advertised_urls(instance, status, record))
+            && *urls != shared_urls(instance, status, record)
+    })
+}
+
+/// Whether the roll changes the version, and its snapshot is still missing.
+fn awaits_snapshot(inputs: &Inputs<'_>) -> bool {
+    inputs.status.members.iter().any(|record| inputs.status.awaits_snapshot(&inputs.instance.spec, &record.run.version))
+}

@@ -1,0 +1,136 @@
+//! Trims the history before space runs out. After NOSPACE: compact, defragment member by member, and disarm.
+
+use cetcd_core::{Backoff, base::clock::is_over, recorded::status::Relief};
+
+use super::{
+    Action, Because, Fact, Inputs, MemberRecord, ObservedMember, Plan, Process, SignedDuration, Timestamp, defragment,
+    endpoint, jobs,
+};
+use crate::cluster::trim::{Usage, budget_cut};
+
+/// The least time between two compactions, while an owner deletes keys one after the other; and after a try that failed,
+/// doubled with each that follows it.
+const PAUSE: SignedDuration = SignedDuration::from_secs(5);
+
+/// The longest after tries that failed: more than ten minutes.
+const LONGEST_PAUSE: SignedDuration = SignedDuration::from_secs(640);
+
+/// A member that is being defragmented does not answer, nor does it take its owner's deletions: it is left in peace for
+/// so many times as long.
+const REST: i32 = 4;
+
+/// How long the next defragmentation waits for a member that is starting, such as one whose clients were just moved.
+const STARTING: SignedDuration = SignedDuration::from_secs(30);
+
+/// The alarm goes only when every backend is below this part of its quota, in percent.
+const GOOD_PERCENT: u64 = 90;
+
+/// The next step towards space, where a member has run out of it.
+///
+/// A compaction frees what was deleted before it, so that another helps only once the revision has moved, and what it
+/// freed was given back. After each compaction full members are defragmented once, whatever they report to be in use:
+/// that figure is as old as the last commit, and a cluster without space commits next to nothing ([etcd
+/// 12341](https://github.com/etcd-io/etcd/issues/12341)).
+pub(super) fn relieve(inputs: &Inputs<'_>) -> Option<Plan> {
+    let serving = inputs.serving();
+    if inputs.observed.out_of_space.is_empty() || serving.is_empty() || !inputs.can_spare_one() {
+        return None;
+    }
+    // Waiting is left to a later rule, so that the repairs in between continue.
+    if jobs::await_maintenance(inputs).is_some() {
+        return None;
+    }
+    let full_members = || Fact::QuotaUsedUp { members: inputs.observed.out_of_space.len() };
+    let Some(relief) = &inputs.status.relief else { return Some(Action::Compact.because(full_members())) };
+    if is_paused(relief, inputs.now) {
+        return None;
+    }
+    let full: Vec<_> = serving.iter().filter(|(record, member)| is_full(record, member)).collect();
+    if full.is_empty() {
+        // Of a member that is away, or on its way in, nothing is known: it would raise the alarm again.
+        if inputs.observed.membership.as_ref().is_none_or(|peers| serving.len() < peers.len()) {
+            return None;
+        }
+        return Some(Action::DisarmSpace.because(Fact::SpaceIsBack));
+    }
+    let has_moved = inputs.observed.revision.is_some_and(|revision| revision > relief.revision);
+    // Without disk space for a copy of the live data, only another compaction can make that copy smaller.
+    let is_stuck = full.iter().all(|(_, member)| defragment::shortage(inputs.observed, member).is_some());
+    let is_used = relief.revision == 0 || !relief.defragmented.is_empty() || is_stuck;
+    let rest = SignedDuration::from_secs(relief.longest.into()).saturating_mul(REST);
+    if has_moved && is_used && is_over(relief.at, rest.max(PAUSE), inputs.now) {
+        return Some(Action::Compact.because(full_members()));
+    }
+    // Followers first. A leader transfers leadership, since its members wait while it is defragmented.
+    let (record, member) = next(inputs)?;
+    let transfer = || inputs.successor(record.ordinal, |other| full.iter().all(|(r, _)| r.ordinal != other.ordinal));
+    if let Some(transfer) = member.leads().then(transfer).flatten() {
+        return Some(transfer.because(full_members()));
+    }
+    // It answers no client meanwhile, and its owner is about to read and to delete.
+    endpoint::serve(inputs).or_else(|| Some(defragment::step(inputs, record, member, full_members())))
+}
+
+/// Compacts the oldest history if it exceeds the budget, or before a member runs out of space. It acts only in the states
+/// in which [`relieve`] would.
+pub(super) fn trim(inputs: &Inputs<'_>) -> Option<Plan> {
+    let Inputs { instance, status, observed, now, .. } = *inputs;
+    let because = if budget_cut(instance, status, observed, now).is_some() {
+        Fact::HistoryExceedsBudget
+    } else {
+        let usage = Usage::of(instance, status, observed).filter(|usage| usage.is_due(status.trimmed, now))?;
+        if usage.limit < usage.quota { Fact::HistoryFillsDisk } else { Fact::HistoryFillsQuota }
+    };
+
+    let is_allowed = observed.out_of_space.is_empty() && !observed.corrupt && inputs.can_spare_one();
+    // A member reuses no page while it sends a snapshot, so only another one shows what a compaction has freed.
+    let is_measurable = !observed.snapshot_running || inputs.serving().len() > 1;
+    (is_allowed && is_measurable && jobs::await_maintenance(inputs).is_none())
+        .then(|| Action::TrimHistory.because(because))
+}
+
+/// The member that can be defragmented now.
+pub(super) fn next<'a>(inputs: &Inputs<'a>) -> Option<(&'a MemberRecord, &'a ObservedMember)> {
+    let is_starting = |(record, member): (&MemberRecord, &ObservedMember)| {
+        let is_silent = member.process == Process::Running && member.data.is_present() && member.serving().is_none();
+        is_silent && record.unresponsive_since.is_none_or(|since| !is_over(since, STARTING, inputs.now))
+    };
+    candidate(inputs).filter(|_| !inputs.observed.snapshot_running && !inputs.observed_members().any(is_starting))
+}
+
+/// The next full member that has the disk space for a defragmentation; the leader last. None once a defragmented one holds
+/// as much as would fill that member too: they hold the same keys.
+fn candidate<'a>(inputs: &Inputs<'a>) -> Option<(&'a MemberRecord, &'a ObservedMember)> {
+    let is_possible = !inputs.observed.out_of_space.is_empty() && inputs.can_spare_one();
+    let relief = inputs.status.relief.as_ref().filter(|relief| is_possible && !is_paused(relief, inputs.now))?;
+    let (done, pending): (Vec<_>, Vec<_>) =
+        inputs.serving().into_iter().partition(|(record, _)| relief.defragmented.contains(&record.ordinal));
+    let full = pending.into_iter().filter(|(record, member)| is_full(record, member));
+    let possible = full.filter(|(_, member)| defragment::shortage(inputs.observed, member).is_none());
+    let (record, member) = possible.min_by_key(|(_, member)| member.leads())?;
+    done.iter().all(|(_, done)| !is_full(record, done)).then_some((record, member))
+}
+
+/// Waits for a snapshot to finish or for the next try, once nothing else is to be done.
+pub(super) fn unresolved(inputs: &Inputs<'_>) -> Option<Plan> {
+    if let Some(wait) = candidate(inputs).and_then(|_| defragment::await_snapshot(inputs)) {
+        return Some(wait);
+    }
+    let relief = inputs.status.relief.as_ref().filter(|relief| is_paused(relief, inputs.now))?;
+    let until = relief.at.saturating_add(pause(relief)).ok();
+    Some(Plan::wait(until, Fact::SpaceNotFreed))
+}
+
+/// Whether a try failed so shortly ago that what else is to be done comes first: more storage may be what helps.
+fn is_paused(relief: &Relief, now: Timestamp) -> bool {
+    relief.failures > 0 && !is_over(relief.at, pause(relief), now)
+}
+
+fn pause(relief: &Relief) -> SignedDuration {
+    Backoff::new(PAUSE.unsigned_abs(), LONGEST_PAUSE.unsigned_abs()).signed_pause(relief.failures.saturating_sub(1))
+}
+
+/// Whether what the member holds fills, or nearly, what `record` may hold.
+fn is_full(record: &MemberRecord, member: &ObservedMember) -> bool {
+    member.serving().is_some_and(|s| s.database_bytes * 100 >= record.run.quota_bytes * GOOD_PERCENT)
+}

@@ -1,0 +1,102 @@
+//! The planner over every small state: what it may never do, and that following it always arrives. Here the states
+//! before a cluster's ID is latched and those of a deletion; [`cluster`] has all others.
+//!
+//! States are explored for 1, 3 and 5 members. With 5 they are taken up to the numbering of the members: the
+//! planner treats all alike but for the order in which it names them, which the ordered exploration with 3 shows.
+//! A member that runs unasked is left out there too: it is planned for as one that does not serve.
+#![allow(clippy::unwrap_used, missing_docs)]
+
+mod cancel;
+mod cluster;
+mod cordon;
+mod defragment;
+mod diverged;
+mod doubt;
+mod downgrade;
+mod external;
+mod guarded;
+mod halt;
+mod healing;
+mod hibernation;
+mod internet;
+mod interruption;
+mod jobs;
+mod last;
+mod lease;
+mod leaving;
+mod liveness;
+mod member_ports;
+mod migration;
+mod nodes;
+mod objects;
+mod planned_stop;
+mod put_back;
+mod recovery;
+mod release;
+mod requested;
+mod retirement;
+mod reverted;
+mod rollback;
+mod rules;
+mod safety_backup;
+mod salvage;
+mod space;
+mod state;
+mod trusted_files;
+mod user_ca;
+mod walk;
+
+use cetcd_core::base::backoff::{LONGEST_BACK_OFF, back_off};
+
+use self::state::{Member, State};
+use super::*;
+
+#[test]
+fn every_state_of_one_member_keeps_the_rules_and_arrives() {
+    explore(1, &Member::ALL, true);
+}
+
+#[test]
+#[ignore = "second tier"]
+fn every_state_of_three_members_keeps_the_rules_and_arrives() {
+    explore(3, &Member::ALL, true);
+}
+
+#[test]
+#[ignore = "second tier"]
+fn every_state_of_five_members_keeps_the_rules_and_arrives() {
+    let distinguished: Vec<Member> = Member::ALL.into_iter().filter(|m| *m != Member::Unasked).collect();
+    explore(5, &distinguished, false);
+}
+
+/// Checks every state; `ordered`: also those that differ only in which member is which.
+fn explore(size: u8, members: &[Member], ordered: bool) {
+    let mut walker = walk::Walker::new(size);
+    for combination in combinations(usize::from(size), members, ordered) {
+        for state in State::all_with(&combination) {
+            walker.arrives(state);
+        }
+    }
+    assert!(walker.states() > 500, "{} states are too few to be all", walker.states());
+}
+
+fn combinations(size: usize, members: &[Member], ordered: bool) -> Vec<Vec<Member>> {
+    let mut found = vec![Vec::new()];
+    for _ in 0..size {
+        found = found
+            .iter()
+            .flat_map(|so_far: &Vec<Member>| {
+                let from = so_far.last().filter(|_| !ordered).copied().unwrap_or(members[0]);
+                members.iter().filter(move |m| **m >= from).map(|m| [so_far.as_slice(), &[*m]].concat())
+            })
+            .collect();
+    }
+    found
+}
+
+#[test]
+fn a_member_that_keeps_ending_is_started_after_growing_pauses() {
+    let pauses: Vec<i64> = (0..12).map(|exits| back_off(exits).as_secs()).collect();
+    assert_eq!(pauses, [0, 0, 1, 2, 4, 8, 16, 32, 60, 60, 60, 60]);
+    assert_eq!(back_off(u32::MAX), LONGEST_BACK_OFF);
+}

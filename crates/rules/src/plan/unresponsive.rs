@@ -1,0 +1,189 @@
+//! Members that run and do not serve.
+
+use cetcd_core::{
+    Status,
+    base::clock::is_over,
+    desired::{migration::Migration, operation::OperationKind},
+    effects::migration::MigrationStep,
+    observed::liveness::Liveness,
+    security::certificates::OnDisk,
+};
+
+use super::{
+    Action, Because, Fact, Inputs, MemberRecord, Observed, ObservedMember, Plan, Process, SignedDuration, Timestamp,
+    membership,
+};
+use crate::cluster::unresponsive::{TIMEOUT, doubled, timeout};
+
+/// How long a process may be frozen.
+const FROZEN_TIMEOUT: SignedDuration = SignedDuration::from_secs(7);
+
+/// How long even a frozen member must have failed its health checks. This also applies after a pause of the instance.
+const SHORTEST_TIMEOUT: SignedDuration = SignedDuration::from_secs(5);
+
+/// How long a member may be busy without loading, receiving or defragmenting its database. It may only be spinning.
+pub const BUSY_TIMEOUT: SignedDuration = SignedDuration::from_mins(30);
+
+/// The same where a person asked for its restart: more than one observation, and more than an election.
+const REQUESTED_TIMEOUT: SignedDuration = SignedDuration::from_secs(3);
+
+/// How many times as long a member is waited for while none serves: it may be reading a large database, and ending it
+/// would make all wait for longer.
+const NEEDED: i32 = 3;
+
+/// The timeout as things are.
+fn timeout_with(observed: &Observed, times: u32) -> SignedDuration {
+    let timeout = timeout(times);
+    if observed.membership.is_some() { timeout } else { timeout * NEEDED }
+}
+
+/// When the member's time runs out if it continues as it is, after `restarts` unsuccessful restarts. `None` if it is not
+/// recorded as unresponsive.
+pub(super) fn deadline(
+    inputs: &Inputs<'_>,
+    record: &MemberRecord,
+    member: &ObservedMember,
+    restarts: u32,
+) -> Option<Timestamp> {
+    let since = record.unresponsive_since?;
+    let timeout = timeout_with(inputs.observed, restarts);
+    let Some(liveness) = member.liveness else { return since.checked_add(timeout).ok() };
+    let ago = |seconds: u32| inputs.now.checked_sub(SignedDuration::from_secs(seconds.into())).ok();
+    if liveness.is_frozen() {
+        let frozen = ago(liveness.frozen_seconds)?.checked_add(doubled(FROZEN_TIMEOUT, restarts)).ok()?;
+        return Some(frozen.max(since.checked_add(SHORTEST_TIMEOUT).ok()?));
+    }
+    let stalled = ago(liveness.stalled_seconds)?.max(since).checked_add(BUSY_TIMEOUT.max(timeout)).ok()?;
+    let idle = ago(liveness.idle_seconds)?.max(since).checked_add(timeout).ok()?;
+    Some(if liveness.is_busy() { stalled } else { idle.min(stalled) })
+}
+
+/// Whether and when an unresponsive member will be restarted.
+pub(super) fn outlook(inputs: &Inputs<'_>, record: &MemberRecord, member: &ObservedMember) -> Option<Fact> {
+    if !is_unresponsive(inputs.status, inputs.observed, member) || !can_be_spared(inputs, record, member) {
+        return None;
+    }
+    let ordinal = record.ordinal;
+    // Rounded up, so that the jitter of sampling does not rewrite the status at every observation.
+    let second = deadline(inputs, record, member, record.restarted_unresponsive)?.as_second();
+    let at = Timestamp::from_second((second + 4).div_euclid(5) * 5).ok()?;
+    Some(if member.is_frozen() {
+        Fact::Frozen { ordinal, at }
+    } else if member.liveness.is_some_and(Liveness::is_progressing) {
+        Fact::MakesProgress { ordinal }
+    } else if member.liveness.is_some_and(Liveness::is_busy) {
+        Fact::BusyWithoutProgress { ordinal, at }
+    } else {
+        Fact::RestartDue { ordinal, at }
+    })
+}
+
+/// Whether a member says nothing that it should: it runs with its data, and does not serve while others do, or does not
+/// even answer while none does, though nothing keeps the members from each other's help: all of them run. Where several
+/// do not answer, another has to: it may be this process that they do not hear. Before the cluster has an ID no founder
+/// is asked for more than whether it serves. A frozen member needs none of these cross-checks.
+pub fn is_unresponsive(status: &Status, observed: &Observed, member: &ObservedMember) -> bool {
+    let runs = |member: &ObservedMember| member.process == Process::Running && member.data.is_present();
+    let is_excused = status.is_defragmenting(member.ordinal) && !member.is_frozen();
+    if !runs(member) || member.serving().is_some() || is_excused {
+        return false;
+    }
+    if observed.membership.is_some() || status.cluster_id.is_none() || member.is_frozen() {
+        return true;
+    }
+    let answers = |ordinal: u32| observed.survivor_states.iter().any(|said| said.ordinal == ordinal && said.answers);
+    let records = &status.members;
+    let heard = records.len() == 1 || records.iter().any(|record| answers(record.ordinal));
+    let all_run = records.iter().all(|record| observed.member(record.ordinal).is_some_and(runs));
+    all_run && heard && !answers(member.ordinal)
+}
+
+/// Ends the process of a member that has been unresponsive for long, where the others do without it or it is no use to them
+/// as it is: its restart follows, and its time begins anew.
+pub(super) fn restart(inputs: &Inputs<'_>) -> Option<Plan> {
+    rejoin_learner(inputs).or_else(|| find(inputs, |record, member| can_be_spared(inputs, record, member)))
+}
+
+/// A hosted leader advertises no usable peer URL during a migration. A learner that restarted before it received the member
+/// list cannot reply to that leader, and only joining again gives it the list.
+fn rejoin_learner(inputs: &Inputs<'_>) -> Option<Plan> {
+    let Inputs { instance, status, observed, .. } = *inputs;
+    if instance.spec.requests.migration.is_none() || !observed.members.iter().any(ObservedMember::leads) {
+        return None;
+    }
+    let (ordinal, id) = status
+        .members
+        .iter()
+        .find_map(|record| inputs.peer(record).filter(|peer| peer.learner).map(|peer| (record.ordinal, peer.id)))?;
+    let because = timed_out(inputs, |record, _| record.ordinal == ordinal)?.because;
+    let action = match Migration::with_source(instance, status) {
+        Some(_) => Action::Migrate(MigrationStep::Withdraw { ordinal, id }),
+        None => Action::RemoveFromCluster { ordinal, id },
+    };
+    Some(action.because(because))
+}
+
+/// The same of a founder, before the cluster has an ID or a restore is done: the others wait for it.
+pub(super) fn restart_founder(inputs: &Inputs<'_>) -> Option<Plan> {
+    find(inputs, |_, _| true)
+}
+
+/// A frozen member contributes nothing to the quorum, so stopping it cannot cost one.
+fn can_be_spared(inputs: &Inputs<'_>, record: &MemberRecord, member: &ObservedMember) -> bool {
+    inputs.observed.membership.is_none()
+        || (inputs.peer(record).is_some() && (member.is_frozen() || may_stop_voting(inputs, record, member)))
+}
+
+/// A member that fails its health checks may still vote, so such members are restarted one at a time.
+///
+/// An expired certificate needs new files but no restart. If they cannot be written, the member could not start again.
+fn may_stop_voting(inputs: &Inputs<'_>, record: &MemberRecord, member: &ObservedMember) -> bool {
+    let is_returning = |(other, seen): (&MemberRecord, &ObservedMember)| {
+        other.ordinal != record.ordinal
+            && other.restarted_unresponsive > 0
+            && is_unresponsive(inputs.status, inputs.observed, seen)
+            && other.unresponsive_since.is_none_or(|since| !is_over(since, TIMEOUT, inputs.now))
+    };
+    member.presents != OnDisk::Ended
+        && membership::others_hold_quorum(inputs, record.ordinal)
+        && !inputs.observed_members().any(is_returning)
+}
+
+/// Stops a member whose CA is no longer valid, once the store has a valid one. etcd reads its CAs only at start.
+///
+/// This waits for neither a timeout nor a quorum. Such a member rejects every new connection, including those of restarted
+/// peers, so a rolling restart would never get past its first member. Members that still serve over old connections go last.
+fn reload_authority(inputs: &Inputs<'_>) -> Option<Plan> {
+    if inputs.observed.issued.authority_fails(inputs.now) {
+        return None;
+    }
+    let ordinal = inputs
+        .observed_members()
+        .map(|(_, member)| member)
+        .filter(|member| member.trusts_no_ca && member.process == Process::Running && member.data.is_present())
+        .min_by_key(|member| member.serving().map(|serving| serving.leader))?
+        .ordinal;
+    Some(Action::EndUnresponsive { ordinal }.because(Fact::TrustsInvalidAuthority { ordinal }))
+}
+
+fn find(inputs: &Inputs<'_>, is_spared: impl Fn(&MemberRecord, &ObservedMember) -> bool) -> Option<Plan> {
+    reload_authority(inputs).or_else(|| timed_out(inputs, is_spared))
+}
+
+fn timed_out(inputs: &Inputs<'_>, is_spared: impl Fn(&MemberRecord, &ObservedMember) -> bool) -> Option<Plan> {
+    let Inputs { status, observed, now, .. } = *inputs;
+    let (record, member) = inputs.observed_members().find(|(record, member)| {
+        let due = if inputs.is_requested(OperationKind::RestartMembers, record.ordinal) {
+            record.unresponsive_since.and_then(|since| since.checked_add(REQUESTED_TIMEOUT).ok())
+        } else {
+            deadline(inputs, record, member, record.restarted_unresponsive)
+        };
+        is_unresponsive(status, observed, member) && due.is_some_and(|due| due <= now) && is_spared(record, member)
+    })?;
+    let ordinal = record.ordinal;
+    let because = inputs
+        .why_down(&[ordinal])
+        .and(record.unresponsive_since.map(|since| Fact::Unresponsive { ordinal, since }))
+        .and(member.is_frozen().then_some(Fact::ProcessFrozen { ordinal }));
+    Some(Action::EndUnresponsive { ordinal }.because(because))
+}

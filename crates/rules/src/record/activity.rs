@@ -1,0 +1,14 @@
+//! Records what the controller is doing or waiting for.
+
+use cetcd_core::report::activity::Activity;
+use jiff::Timestamp;
+
+use crate::plan::{Decision, Step};
+
+/// What follows from a decision, where it was `before`. None where all is as desired.
+pub fn of(decision: &Decision, before: Option<&Activity>, now: Timestamp) -> Option<Activity> {
+    let (rule, waits) = (decision.rule?.name, matches!(decision.step, Step::Wait { .. }) && !decision.runs_job);
+    let same = before.filter(|before| before.rule == rule && before.waits == waits);
+    let since = same.map_or(now, |before| before.since);
+    Some(Activity { rule: rule.to_owned(), waits, since, reason: decision.because.clone() })
+}

@@ -1,0 +1,165 @@
+//! What is reported of a change of what is recorded.
+
+use cetcd_core::{
+    Status,
+    observed::{Observed, Process},
+    recorded::{
+        planned_stop::{Cause, HostStop},
+        status::{MemberPhase, MemberRecord, Phase},
+    },
+    report::{
+        condition::{ConditionKind, Severity},
+        event::{Event, EventKind, Level, PLANNED, REBOOT, SHUTDOWN},
+    },
+};
+use jiff::Timestamp;
+
+use crate::{cluster::health::why_down, record::trust};
+
+/// The events of the change from `before` to `after`, which follows from `observed`.
+pub fn of_change(before: &Status, after: &Status, observed: &Observed, now: Timestamp) -> Vec<Event> {
+    let mut events = Vec::new();
+    for record in &after.members {
+        let was = before.member(record.ordinal).map_or(MemberPhase::Pending, |member| member.phase);
+        let served = matches!(was, MemberPhase::Running | MemberPhase::Learner);
+        match record.phase {
+            MemberPhase::Running if was != MemberPhase::Running => {
+                events.push(Event::new(EventKind::MemberServing, now).member(record.ordinal));
+            }
+            MemberPhase::Unhealthy | MemberPhase::Stopped | MemberPhase::Pending if served => {
+                events.extend(went_down(before, after, record, observed, now));
+            }
+            _ => {}
+        }
+    }
+    if before.shown_phase() != after.shown_phase() {
+        let level = if after.phase == Phase::Abnormal { Level::Warning } else { Level::Info };
+        let words = format!("{} → {}", before.shown_phase().as_str(), after.shown_phase().as_str());
+        events.push(Event::new(EventKind::StatusChanged, now).level(level).detail(words));
+    }
+    events
+}
+
+/// A member that is restarted, defragmented or restored is not missed. One that waits for an election is not down.
+fn went_down(
+    before: &Status,
+    status: &Status,
+    record: &MemberRecord,
+    observed: &Observed,
+    now: Timestamp,
+) -> Option<Event> {
+    let event = Event::new(EventKind::MemberDown, now).member(record.ordinal);
+    let Some(member) = observed.member(record.ordinal) else { return Some(event.level(Level::Warning)) };
+    if let Some(stop) = record.planned_stop {
+        return Some(event.detail(match stop.cause {
+            Cause::Host(HostStop::Reboot) => REBOOT,
+            Cause::Host(HostStop::Shutdown) => SHUTDOWN,
+            Cause::Restart | Cause::PodRestart | Cause::Eviction | Cause::Replacement => PLANNED,
+        }));
+    }
+
+    let was_stopped = before.member(record.ordinal).is_some_and(|former| trust::is_recent(former, now));
+    let rolls = member.started_with.as_deref().is_some_and(|line| line != record.run.line());
+    let is_replaced =
+        status.restore.under_way().is_some_and(|begun| begun.committed) || status.quorum.recovery().is_some();
+    let is_defragmented = member.process == Process::Running && status.is_defragmenting(record.ordinal);
+    if was_stopped || is_replaced || is_defragmented || status.hibernation.is_some() {
+        return Some(event.detail(PLANNED));
+    }
+    let responds = observed.survivor_states.iter().any(|state| state.ordinal == record.ordinal && state.answers);
+    if responds && status.is_interrupted(ConditionKind::Quorum) {
+        return None;
+    }
+    let why = status.cluster_id.map(|cluster_id| why_down(status, member, cluster_id)).unwrap_or_default();
+    Some(event.level(if rolls || status.phase == Phase::Restoring { Level::Info } else { Level::Warning }).reason(why))
+}
+
+/// Emits events for the conditions in `status` that were not reported as they are now, and notes that in them. While a change
+/// that was asked for goes on, what it may interrupt is not reported. Neither is an election or a planned stop.
+pub fn report_conditions(status: &mut Status, now: Timestamp) -> Vec<Event> {
+    let is_electing = status.is_interrupted(ConditionKind::Quorum) && !status.is_planned(ConditionKind::Quorum, now);
+    let calm = matches!(status.phase, Phase::Running | Phase::Abnormal) && !is_electing;
+    let mut events = Vec::new();
+    for condition in &mut status.conditions {
+        let severity = condition.severity();
+        let (kind, level) = match condition.reported {
+            Some(_) if condition.holds => (EventKind::ConditionCleared, Level::Info),
+            reported if condition.is_fault() && reported != Some(severity) => {
+                if condition.kind.is_about_serving() && !calm {
+                    continue;
+                }
+                (EventKind::ConditionRaised, level_of(severity))
+            }
+            _ => continue,
+        };
+        condition.reported = (!condition.holds).then_some(severity);
+        events
+            .push(Event::new(kind, now).level(level).detail(condition.kind.as_str()).reason(condition.reason.clone()));
+    }
+    events
+}
+
+fn level_of(severity: Severity) -> Level {
+    match severity {
+        Severity::Info => Level::Info,
+        Severity::Warning => Level::Warning,
+        Severity::Critical => Level::Error,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use cetcd_core::report::condition::{grade, set};
+
+    use super::*;
+    use crate::testing::at;
+
+    fn emitted(status: &mut Status) -> Vec<(EventKind, Level, String)> {
+        report_conditions(status, at(9)).into_iter().map(|event| (event.kind, event.level, event.detail)).collect()
+    }
+
+    fn with(phase: Phase, kind: ConditionKind, holds: bool) -> Status {
+        let mut status = Status { phase, ..Status::default() };
+        set(&mut status.conditions, kind, holds, "why", at(1));
+        status
+    }
+
+    #[test]
+    fn a_condition_is_reported_once_when_it_fails_and_once_when_it_holds_again() {
+        let mut status = with(Phase::Abnormal, ConditionKind::Quorum, false);
+        let raised = (EventKind::ConditionRaised, Level::Error, "Quorum".to_owned());
+        assert_eq!(emitted(&mut status), [raised]);
+        set(&mut status.conditions, ConditionKind::Quorum, false, "another reason", at(2));
+        assert_eq!(emitted(&mut status), []);
+        set(&mut status.conditions, ConditionKind::Quorum, true, "", at(3));
+        let cleared = (EventKind::ConditionCleared, Level::Info, "Quorum".to_owned());
+        assert_eq!(emitted(&mut status), [cleared]);
+        assert_eq!(emitted(&mut status), []);
+    }
+
+    #[test]
+    fn what_a_change_interrupts_is_reported_only_if_it_outlasts_the_change() {
+        let mut status = with(Phase::Upgrading, ConditionKind::MembersHealthy, false);
+        assert_eq!(emitted(&mut status), []);
+        status.phase = Phase::Abnormal;
+        assert_eq!(emitted(&mut status).len(), 1);
+        let mut status = with(Phase::Upgrading, ConditionKind::SpaceLeft, false);
+        assert_eq!(emitted(&mut status).len(), 1, "an upgrade uses no space up");
+    }
+
+    #[test]
+    fn what_gets_worse_is_reported_again() {
+        let mut status = with(Phase::Running, ConditionKind::QuotaLeft, false);
+        for (severity, level) in [(Severity::Info, Level::Info), (Severity::Critical, Level::Error)] {
+            grade(&mut status.conditions, ConditionKind::QuotaLeft, Some(severity));
+            assert_eq!(emitted(&mut status), [(EventKind::ConditionRaised, level, "QuotaLeft".to_owned())]);
+        }
+    }
+
+    #[test]
+    fn a_status_that_stays_reports_nothing() {
+        let status = with(Phase::Running, ConditionKind::Quorum, true);
+        assert_eq!(of_change(&status, &status, &Observed::default(), at(1)), []);
+        assert_eq!(emitted(&mut status.clone()), []);
+    }
+}
