@@ -6,7 +6,7 @@ use bytes::Bytes;
 use cetcd_core::{
     Clock,
     base::epoch::Leadership,
-    report::condition::{Condition, ConditionKind},
+    report::condition::{Condition, Trait},
 };
 use cetcd_driver::{Next, Task};
 use cetcd_monitor::Monitor;
@@ -89,8 +89,7 @@ impl Heartbeat {
 }
 
 fn is_backup_behind(condition: &Condition) -> bool {
-    use ConditionKind::{ArchiveCurrent, BackupStorageUsable, BackupsRecent};
-    !condition.holds && matches!(condition.kind, BackupsRecent | ArchiveCurrent | BackupStorageUsable)
+    !condition.holds && condition.kind.has(Trait::BackupLag)
 }
 
 impl Task for Heartbeat {

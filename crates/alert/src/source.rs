@@ -2,9 +2,9 @@
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
-use cetcd_core::report::condition::{Condition, ConditionKind, follows_planned_stop};
+use cetcd_core::report::condition::{Condition, ConditionKind, Trait};
 use cetcd_monitor::Monitor;
-use cetcd_rules::diagnosis::hibernation;
+use cetcd_rules::diagnosis::{Diagnosis, alerting::is_alert};
 use cetcd_store::view::View;
 use jiff::Timestamp;
 
@@ -52,12 +52,9 @@ impl Source for Instances {
                 continue;
             }
             let all = self.monitor.all_conditions(&instance, now);
-            let wrong = all.iter().filter(|condition| {
-                let lasts = now.duration_since(condition.since);
-                condition.is_alert(now)
-                    && !follows_planned_stop(condition, &all)
-                    && lasts.as_secs_f64() >= self.after.as_secs_f64()
-            });
+            let diagnosis = Diagnosis::of(&all);
+            let has_lasted = |one: &&Condition| now.duration_since(one.since).as_secs_f64() >= self.after.as_secs_f64();
+            let wrong = diagnosis.alerts(now).filter(has_lasted);
             // The monitor has already confirmed the fall, so it does not wait for `after`.
             let drop = drops.get(&id).filter(|drop| drop.is_alarming(now));
             let drop = drop.map(|drop| Condition::new(ConditionKind::KeysKept, false, drop.fact(&id), drop.at));
@@ -78,22 +75,15 @@ impl Source for Instances {
         let all = self.monitor.all_conditions(&instance, now);
         // What is not known yet after a start was wrong when it was last known.
         let Some(condition) = all.iter().find(|condition| condition.kind == alert.kind) else {
-            // These conditions are absent once a certificate or a token is no longer set, or once the instance has woken.
-            let is_optional = matches!(
-                alert.kind,
-                ConditionKind::ApiCertificateValid
-                    | ConditionKind::BackupCredentialsValid
-                    | ConditionKind::StoreCertificatesValid
-                    | ConditionKind::HibernatedDataPresent
-            );
+            let is_gone = alert.kind.has(Trait::Optional) && !all.is_empty();
             let is_dormant = self.view.status(&alert.instance).is_some_and(|status| status.is_dormant());
-            return (is_optional && !all.is_empty()) || (is_dormant && !hibernation::applies(alert.kind));
+            return is_gone || (is_dormant && !alert.kind.has(Trait::Hibernated));
         };
         if condition.holds {
             self.monitor.may_report_that_it_holds(&alert.instance, alert.kind, now)
         } else {
             // A reboot resolves nothing until the members serve again.
-            !condition.is_planned() && (!condition.is_alert(now) || condition.severity() != alert.severity)
+            !condition.is_planned() && (!is_alert(condition, now) || condition.severity() != alert.severity)
         }
     }
 }

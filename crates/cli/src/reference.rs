@@ -2,6 +2,7 @@
 
 use anyhow::Result;
 use cetcd_core::report::{condition::ConditionKind, event::EventKind};
+use cetcd_rules::diagnosis::causes::{CAUSES, Entry};
 use clap::Command;
 use serde_json::{Value, json};
 
@@ -16,10 +17,23 @@ pub fn print() -> Result<()> {
     let event = |kind: &EventKind| json!({ "Name": kind.as_str(), "Meaning": kind.meaning() });
     let all = json!({
         "Conditions": ConditionKind::ALL.map(condition).to_vec(),
+        "Causes": CAUSES.iter().map(cause).collect::<Vec<_>>(),
         "Events": EventKind::ALL.iter().map(event).collect::<Vec<_>>(),
         "Commands": commands(&help::command(), "cetcd", false),
     });
     print_data(Format::Json, &all)
+}
+
+fn cause(entry: &Entry) -> Value {
+    let explained = ConditionKind::ALL.into_iter().filter(|kind| (entry.explains)(*kind));
+    json!({
+        "Name": entry.name,
+        "Summary": entry.summary,
+        "Advice": entry.advice,
+        "Scope": format!("{:?}", entry.scope),
+        "Explains": explained.map(ConditionKind::as_str).collect::<Vec<_>>(),
+        "CanLoseData": !entry.losses.is_empty(),
+    })
 }
 
 /// The help of a command and of all below it. Options that all have are shown with the first only.

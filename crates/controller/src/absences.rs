@@ -115,7 +115,7 @@ fn had_data(member: &ObservedMember, status: &Status, observed: &Observed) -> bo
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::last_served::tests::{member, record};
+    use crate::testing::{member, record};
 
     fn at(millis: i64) -> Timestamp {
         Timestamp::from_millisecond(1_000_000 + millis).expect("small")

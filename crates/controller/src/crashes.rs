@@ -36,7 +36,7 @@ mod tests {
     use jiff::Timestamp;
 
     use super::*;
-    use crate::last_served::tests::record;
+    use crate::testing::record;
 
     fn crash(quick_exits: u32, damaged: bool, panic: &str) -> (bool, bool) {
         let view = MemberView {

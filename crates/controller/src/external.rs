@@ -30,7 +30,7 @@ use cetcd_core::{
 };
 use cetcd_rules::{
     cluster::{inputs::Inputs, starts::FailedStarts},
-    diagnosis::external,
+    diagnosis::checks::attached::{self, Surveyed},
     plan::{Decision, Step, decide},
 };
 use cetcd_store::{records::Record, view::View};
@@ -178,16 +178,16 @@ impl ExternalReconciler {
             self.history.saw_watch(watch, self.world.now());
         }
         status.history.update(&self.history, now);
-        status.report_history(self.history.loss(), now);
-        status.report_unconfirmed(&snapshots, self.world.now());
 
         let lacks_v2 = external.version().is_some_and(|version| version.at_least(3, 6));
-        status.report_v2_data(if lacks_v2 { Some(V2Data::Absent) } else { survey.details.v2_data }, now);
+        status.v2_data = if lacks_v2 { Some(V2Data::Absent) } else { survey.details.v2_data.or(status.v2_data) };
         status.external = Some(external);
         status.defragmenting = status.defragmenting.filter(|running| running.continues(&observed, now));
+
         let no_starts = FailedStarts::default();
+        let surveyed = Surveyed { attachment, survey: &survey, at: now, history: &self.history, snapshots: &snapshots };
         status.conditions =
-            external::conditions(&self.inputs(&instance.value, &status, &observed, &no_starts), attachment, &survey);
+            attached::conditions(&self.inputs(&instance.value, &status, &observed, &no_starts), &surveyed);
         Ok(Seen { status, observed, cluster: Some(cluster) })
     }
 

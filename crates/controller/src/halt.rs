@@ -6,7 +6,7 @@ use cetcd_core::{
     recorded::status::{Halt, Lack},
     report::reason::{Fact, Reason},
 };
-use cetcd_rules::cluster::inputs::Inputs;
+use cetcd_rules::{cluster::inputs::Inputs, record::note::remaining_halt};
 use cetcd_store::{
     Compare,
     records::{self, Record},
@@ -64,16 +64,10 @@ pub(crate) async fn fail_creation(world: &World, subject: &Subject<'_>, error: &
     settled(world.store.txn(txn).await?.succeeded, "the status")
 }
 
-/// The halt that still applies after this observation.
-pub(crate) fn remaining<'a>(inputs: &Inputs<'a>) -> Option<&'a Halt> {
-    let has_binaries = inputs.observed.installed && inputs.observed.unobserved.is_none();
-    inputs.status.halted(inputs.instance).filter(|halt| halt.lacks == Lack::Data || !has_binaries)
-}
-
 /// A new task for a creation whose binaries have arrived. The failed one stays failed.
 pub(crate) fn reopened_creation(world: &World, inputs: &Inputs<'_>) -> Option<Task> {
     let Inputs { instance, status, now, .. } = *inputs;
-    if status.halted(instance).is_none() || remaining(inputs).is_some() {
+    if status.halted(instance).is_none() || remaining_halt(inputs).is_some() {
         return None;
     }
     let is_restore = instance.spec.requests.restore.is_some();

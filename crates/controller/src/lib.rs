@@ -26,7 +26,6 @@ mod halt;
 mod history_budget;
 mod history_size;
 mod jobs;
-mod last_served;
 mod metrics;
 mod observe;
 mod operation;
@@ -41,6 +40,8 @@ mod snapshot_hold;
 mod spawn;
 mod status_overlay;
 mod targets;
+#[cfg(test)]
+mod testing;
 mod transfers;
 mod unrecorded;
 mod world;

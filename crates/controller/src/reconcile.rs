@@ -12,7 +12,7 @@ use cetcd_core::{
 use cetcd_rules::{
     cluster::{health, inputs::Inputs, starts::FailedStarts},
     plan::{Decision, Step, decide},
-    record::migration,
+    record::{Round, last_served::LastServed, migration, note::remaining_halt},
 };
 use cetcd_store::{
     Compare, Txn,
@@ -32,11 +32,10 @@ use crate::{
     halt::{self, FailedInstalls},
     history_budget::{BudgetCheck, Cluster},
     jobs::{Jobs, Planned},
-    last_served::LastServed,
     observe::{Memory, observe},
     operation,
     reading::Reading,
-    record::{Findings, record},
+    record::record,
     refresh::Refresh,
     rollback::{RollbackCheck, Seen},
     status_overlay::StatusOverlay,
@@ -183,14 +182,14 @@ impl Reconciler {
         };
         inputs.may_refresh = self.refresh.is_allowed(&inputs);
         let decision = decide(&inputs);
-        let halted = halt::remaining(&inputs).map(|halt| halt.reason.clone());
+        let halted = remaining_halt(&inputs).map(|halt| halt.reason.clone());
         let failure = halted.unwrap_or_else(|| self.failure(&decision, &status.value, &observed));
         self.jobs.hold_snapshots(&self.world, &instance.value, &status.value, &decision);
         let events = self.unrecorded.waiting();
         let seen = Seen { inputs: &inputs, certificates: self.memory.certificates.as_deref() };
         let history = Box::pin(self.rollback.check(&self.world, &self.reading, seen)).await;
-        let findings = Findings { inputs, decision: &decision, failure, served: &self.served, events, history };
-        let status = match record(&self.world, &self.reading, &instance, &status, &findings).await {
+        let round = Round { inputs, decision: &decision, failure, served: &self.served, history };
+        let status = match record(&self.world, &self.reading, &instance, &status, &round, events).await {
             Ok(status) => {
                 self.unrecorded.recorded();
                 self.overlay.recorded(&self.id, &status.value);

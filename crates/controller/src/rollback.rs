@@ -12,7 +12,10 @@ use cetcd_core::{
         lineage::detection::{Evidence, History},
     },
 };
-use cetcd_rules::cluster::inputs::{Inputs, serves};
+use cetcd_rules::{
+    cluster::inputs::{Inputs, serves},
+    record::Checked,
+};
 use futures::{FutureExt, future::RemoteHandle};
 use jiff::{SignedDuration, Timestamp};
 
@@ -30,13 +33,6 @@ const MOST_FAILURES: u32 = 10;
 pub(crate) struct Seen<'a> {
     pub inputs: &'a Inputs<'a>,
     pub certificates: Option<&'a Certificates>,
-}
-
-/// The history after an observation.
-pub(crate) struct Checked<'a> {
-    pub history: &'a History,
-    /// Whether it must be stored even if the rest of the status is unchanged.
-    pub is_due: bool,
 }
 
 /// A comparison with the fingerprints. It runs in the background, because etcd counts all keys for it.

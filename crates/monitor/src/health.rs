@@ -12,7 +12,10 @@ use cetcd_core::{
 };
 use cetcd_rules::{
     backups::space,
-    diagnosis::{backups, hibernation, prometheus},
+    diagnosis::{
+        checks::{backups, prometheus},
+        current,
+    },
 };
 use jiff::{SignedDuration, Timestamp};
 
@@ -51,9 +54,7 @@ impl Monitor {
         let status = view.status(id);
         let mut conditions = status.as_ref().map_or_else(Vec::new, |status| status.conditions.clone());
         if let Some((since, why)) = staleness {
-            // A problem stays listed until it is seen to be over. A passed check is unknown by now.
-            conditions.retain(|condition| !condition.holds);
-            condition::set(&mut conditions, ConditionKind::MembersObserved, false, why, since);
+            current::mark_stale(&mut conditions, why, since);
         }
         if let Some(trouble) = self.trouble() {
             let reason = Reason::words(&trouble.reason).and(Fact::MembersStillRestart);
@@ -77,7 +78,7 @@ impl Monitor {
             conditions.push(backups::storage(instance, &policies, &view.backup_storage()));
             conditions.push(space::condition(instance, &policies, view.backup_storage().shortage, now));
             conditions.extend(self.archives.get().into_iter().flat_map(|check| check(instance, now)));
-            hibernation::excuse(&mut conditions, &status, now);
+            current::excuse(&mut conditions, &status, now);
         }
         conditions
     }

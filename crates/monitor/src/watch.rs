@@ -16,7 +16,7 @@ use cetcd_core::{
     report::{condition::Condition, disk::LowWatermark, reason::Fact},
 };
 use cetcd_driver::{Driver, Next, Task};
-use cetcd_rules::diagnosis::warnings;
+use cetcd_rules::diagnosis::checks::migration;
 use cetcd_store::{
     sqlite::Trouble,
     view::{Stale, View},
@@ -318,7 +318,7 @@ impl Monitor {
         let Some(instance) = watched.get(id) else { return Vec::new() };
         let mut all = instance.conditions.clone();
         if let Some(source) = &instance.source {
-            warnings::merge(&mut all, &source.conditions);
+            migration::merge(&mut all, &source.conditions);
         }
         all
     }

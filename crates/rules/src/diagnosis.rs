@@ -1,16 +1,162 @@
-//! Decides what is wrong with an instance, and what its owner should do.
+//! Decides what is wrong with an instance, and what its owner should do. See `docs/design/diagnosis.md`.
+//!
+//! ```text
+//!   observation ─► checks ─► findings ─► stored conditions ─► main cause ─► advice ─► Diagnosis
+//!                               ▲                                  ▲
+//!                               └──────────── CAUSES ──────────────┘
+//! ```
 
-pub mod backups;
-pub mod cordon;
-pub mod expiry;
-pub mod external;
-pub mod health;
-pub mod hibernation;
-pub mod interruption;
-pub mod migration;
+pub mod advice;
+pub mod alerting;
+pub mod assess;
+pub mod causes;
+pub mod checks;
+pub mod current;
+pub mod finding;
 pub mod next_step;
-pub mod objects;
-pub mod planned_stop;
-pub mod prometheus;
 pub mod restore_step;
-pub mod warnings;
+pub mod situation;
+
+use std::cmp::Reverse;
+
+use cetcd_core::report::{
+    condition::{Condition, ConditionKind, Severity, Trait, is_passing, is_version_notice},
+    margin,
+    reason::Fact,
+};
+use jiff::Timestamp;
+
+use self::{advice::Advice, alerting::is_alert, next_step::NextStep};
+
+/// The answers that the API, the resources and the alerts give about one instance.
+#[derive(Debug, Clone)]
+pub struct Diagnosis<'a> {
+    conditions: &'a [Condition],
+    advice: Option<Advice>,
+}
+
+impl<'a> Diagnosis<'a> {
+    /// The diagnosis from all conditions of an instance. Each has its general advice.
+    pub fn of(conditions: &'a [Condition]) -> Self {
+        Self { conditions, advice: None }
+    }
+
+    /// Adds the advice for the main cause. It takes more to compute, because it depends on what can be restored.
+    #[must_use]
+    pub fn with_advice(self, advice: Option<Advice>) -> Self {
+        Self { advice, ..self }
+    }
+
+    /// Whether every failing condition is only a notice. An instance is not healthy before its first observation, or during
+    /// a planned stop.
+    pub fn is_healthy(&self) -> bool {
+        let is_notice = |condition: &Condition| condition.severity() == Severity::Info && !condition.is_planned();
+        !self.conditions.is_empty() && self.conditions.iter().all(|condition| condition.holds || is_notice(condition))
+    }
+
+    /// The problem to deal with first: the most urgent one, and a cause before its consequences. The advice for a lost
+    /// quorum would mislead if the disk is full.
+    pub fn main_condition(&self) -> Option<&'a Condition> {
+        let failing = self.conditions.iter().filter(|condition| !condition.holds && !is_version_notice(condition));
+        let causes = failing.filter(|condition| !self.follows_planned_stop(condition));
+
+        // A planned outage needs nobody, but it explains more than a warning about backups does.
+        let rank = |condition: &Condition| {
+            let is_planned_outage = condition.is_planned() && condition.kind.has(Trait::Vital);
+            if is_planned_outage { Severity::Warning } else { condition.severity() }
+        };
+        causes.max_by_key(|condition| (rank(condition), causes_outage(condition), Reverse(condition.kind)))
+    }
+
+    /// The lost quorum or the planned stop that `condition` merely follows from, if any.
+    pub fn cause_of(&self, condition: &Condition) -> Option<&'a Condition> {
+        let lost = margin::raised(self.conditions, ConditionKind::Quorum);
+        let planned = margin::raised(self.conditions, ConditionKind::MembersHealthy).filter(|one| one.is_planned());
+        let cause = lost.or(planned)?;
+
+        let follows = match condition.kind {
+            kind if kind == cause.kind => false,
+            _ if condition.is_planned() => true,
+            // A member's own fault stays visible while the others start.
+            ConditionKind::MembersHealthy => !cause.is_planned(),
+            kind if kind.has(Trait::MayFollowOutage) => lost.is_some() && condition.since >= cause.since,
+            kind => kind.has(Trait::FollowsOutage),
+        };
+        (follows && !condition.holds).then_some(cause)
+    }
+
+    fn follows_planned_stop(&self, condition: &Condition) -> bool {
+        self.cause_of(condition).is_some_and(Condition::is_planned)
+    }
+
+    /// The step that replaces the general advice of a failing condition, if the main cause explains that condition.
+    pub fn step_for(&self, condition: &Condition) -> Option<&NextStep> {
+        if condition.is_planned() {
+            return Some(&NextStep::AwaitMembers);
+        }
+
+        let Advice { entry, step, .. } = self.advice.as_ref()?;
+        // Waiting does not help a member that has a fault of its own.
+        let helps = *step != NextStep::AwaitMembers || is_passing(&condition.reason);
+        (helps && (entry.explains)(condition.kind)).then_some(step)
+    }
+
+    /// The conditions that a person should be notified of.
+    pub fn alerts(&self, now: Timestamp) -> impl Iterator<Item = &'a Condition> {
+        self.conditions.iter().filter(move |one| is_alert(one, now) && !self.follows_planned_stop(one))
+    }
+}
+
+/// Whether a failing condition is the reason for an outage at the same time.
+fn causes_outage(condition: &Condition) -> bool {
+    match condition.kind {
+        ConditionKind::HostDiskLeft => condition.severity() == Severity::Critical,
+        ConditionKind::LeaseRuns => matches!(condition.reason.facts(), [Fact::IsolatedSince { .. }]),
+        kind => kind.has(Trait::CausesOutage),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use cetcd_core::{EtcdVersion, recorded::status::FailedUpgrade, report::reason::Reason};
+
+    use super::*;
+    use crate::testing::at;
+
+    #[test]
+    fn a_cause_is_shown_before_what_follows_from_it_and_nothing_else_hides_a_lost_quorum() {
+        use ConditionKind::{HostDiskLeft, LeaseRuns, Quorum};
+        let at = Timestamp::UNIX_EPOCH;
+        let beside_a_lost_quorum = |kind, grade, reason: Option<Fact>| {
+            let other = Condition { grade: Some(grade), ..Condition::new(kind, false, reason, at) };
+            Diagnosis::of(&[Condition::new(Quorum, false, "", at), other])
+                .main_condition()
+                .expect("two are broken")
+                .kind
+        };
+        assert_eq!(beside_a_lost_quorum(HostDiskLeft, Severity::Critical, None), HostDiskLeft);
+        assert_eq!(beside_a_lost_quorum(HostDiskLeft, Severity::Warning, None), Quorum);
+        assert_eq!(beside_a_lost_quorum(LeaseRuns, Severity::Critical, Some(Fact::IsolatedSince { at })), LeaseRuns);
+        assert_eq!(beside_a_lost_quorum(LeaseRuns, Severity::Critical, Some(Fact::LeaseEnds { at, days: 0 })), Quorum);
+    }
+
+    #[test]
+    fn an_archive_that_stops_with_the_quorum_is_its_symptom() {
+        let failing = |kind, second| Condition::new(kind, false, "", Timestamp::constant(second, 0));
+        let all = [failing(ConditionKind::Quorum, 10)];
+        let follows = |second| Diagnosis::of(&all).cause_of(&failing(ConditionKind::ArchiveCurrent, second)).is_some();
+        assert_eq!([5, 15].map(follows), [false, true]);
+    }
+
+    #[test]
+    fn a_failed_upgrade_is_the_cause_of_an_outage_that_began_with_it_and_of_no_later_one() {
+        let version = EtcdVersion::new(3, 5, 99);
+        let failed = FailedUpgrade { upgrade: 1, version, back_to: None, reason: Reason::default(), at: at(10) };
+        let shown = |since| {
+            let mut all = vec![Condition::new(ConditionKind::Quorum, false, "", at(since))];
+            all.push(failed.condition(&all));
+            Diagnosis::of(&all).main_condition().expect("two are broken").kind
+        };
+        assert_eq!([shown(5), shown(15)], [ConditionKind::UpgradeSucceeded, ConditionKind::Quorum]);
+    }
+}

@@ -157,7 +157,7 @@ pub fn decide(inputs: &Inputs<'_>) -> Decision {
     Decision { rule: None, because: Reason::default(), step: Step::Converged, runs_job: false }
 }
 
-impl<'a> Inputs<'a> {
+impl Inputs<'_> {
     /// Waits while it is not known whether a member on record has its data: for what takes the place of data.
     fn wait_for_unknown_data(&self) -> Option<Plan> {
         let unknown = |(record, member): (&MemberRecord, &ObservedMember)| {

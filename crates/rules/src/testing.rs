@@ -1,12 +1,22 @@
 //! What the tests of this crate start from.
 
 pub use cetcd_core::testing::*;
-use cetcd_core::{Instance, Status, base::window::Window, observed::Observed};
+use cetcd_core::{
+    Instance, Status,
+    base::window::Window,
+    observed::Observed,
+    report::{condition::ConditionKind, reason::Reason},
+};
 use jiff::Timestamp;
 
 use crate::{
     cluster::{inputs::Inputs, policies::Policies, starts::FailedStarts},
-    plan::{Step, decide},
+    diagnosis::{
+        assess::{self, Evidence},
+        finding::{Finding, Verdict},
+    },
+    plan::{Decision, Step, decide},
+    record::{Round, last_served::LastServed, next_status},
 };
 
 /// What a decision depends on beside an instance, its record and an observation.
@@ -51,4 +61,36 @@ pub fn why_waits(instance: &Instance, status: &Status, observed: &Observed, now:
 /// Policies whose maintenance window is always open.
 pub fn always_open() -> Policies {
     Policies { window: Some(Window::parse("00:00-23:59", "UTC").unwrap()), ..Policies::default() }
+}
+
+/// A kind of condition, whether it holds, and why.
+pub type Found = (ConditionKind, bool, Reason);
+
+/// The finding of one check, if no action has failed.
+pub fn finding(inputs: &Inputs<'_>, kind: ConditionKind) -> Finding {
+    let evidence = Evidence { inputs: *inputs, before: inputs.status, failure: &Reason::default(), history: None };
+    assess::findings(&evidence).find(|(other, _)| *other == kind).expect("a kind with a check").1
+}
+
+/// The conditions that the observation lists.
+pub fn conditions(inputs: &Inputs<'_>) -> Vec<Found> {
+    let evidence = Evidence { inputs: *inputs, before: inputs.status, failure: &Reason::default(), history: None };
+    let listed = |(kind, finding): (ConditionKind, Finding)| match finding.verdict {
+        _ if kind == ConditionKind::Reconciled => None,
+        Verdict::Holds(reason) => Some((kind, true, reason)),
+        Verdict::Fails(reason) => Some((kind, false, reason)),
+        _ => None,
+    };
+    assess::findings(&evidence).filter_map(listed).collect()
+}
+
+/// The status that the controller stores while it waits.
+pub fn recorded(inputs: &Inputs<'_>) -> Status {
+    let decision =
+        Decision { rule: None, because: Reason::default(), step: Step::Wait { until: None }, runs_job: false };
+    let served = &LastServed::default();
+    next_status(
+        &Round { inputs: *inputs, decision: &decision, failure: Reason::default(), served, history: None },
+        None,
+    )
 }

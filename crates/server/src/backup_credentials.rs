@@ -5,7 +5,7 @@ use std::path::Path;
 use anyhow::Result;
 use cetcd_backup::{Location, TokenLife, store::CredentialSource};
 use cetcd_monitor::Monitor;
-use cetcd_rules::diagnosis::expiry::{self, BackupToken};
+use cetcd_rules::diagnosis::checks::expiry::{self, BackupToken};
 use jiff::Timestamp;
 
 use crate::{settings::Settings, storage};

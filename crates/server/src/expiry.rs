@@ -8,7 +8,7 @@ use std::{
 use anyhow::{Context, Result};
 use cetcd_core::{report::condition::Condition, security::certificates::Validity};
 use cetcd_monitor::Monitor;
-use cetcd_rules::diagnosis::expiry::{self, CertificateFile};
+use cetcd_rules::diagnosis::checks::expiry::{self, CertificateFile};
 use jiff::{SignedDuration, Timestamp};
 
 use crate::{

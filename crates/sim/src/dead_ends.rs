@@ -13,7 +13,10 @@ use cetcd_core::{
     report::{condition::ConditionKind, suggestion::Data},
 };
 use cetcd_rules::{
-    diagnosis::next_step::{NextStep, Outlook, Situation},
+    diagnosis::{
+        next_step::NextStep,
+        situation::{Outlook, Situation},
+    },
     plan::restore::awaits_backup,
 };
 use futures::executor::block_on;
@@ -311,18 +314,6 @@ impl Scenario {
         let password = Change::Auth { enabled: None, password: Some(BY_HAND) };
         let newest = self.sim.state().restorable(&self.id).last().map(|one| one.name.clone()).unwrap_or_default();
         let (name, outcome) = match step {
-            NextStep::Wait
-            | NextStep::AwaitMembers
-            | NextStep::AwaitSalvage
-            | NextStep::ReadLogs
-            | NextStep::SaveMemberData
-            | NextStep::RaiseMemory
-            | NextStep::CancelForMemory { .. }
-            | NextStep::CheckLoad
-            | NextStep::CheckAccess(_)
-            | NextStep::ReadMigration
-            | NextStep::Uncordon
-            | NextStep::AdmitPod => ("wait", Ok(())),
             NextStep::Renew => ("renew", self.ask(&Change::Renew)),
             NextStep::Resume => ("resume", self.ask(&Change::Pause(false))),
             NextStep::SupplyPassword => ("password", self.ask(&password)),
@@ -345,6 +336,8 @@ impl Scenario {
             }
             NextStep::Unprotect => ("unprotect", self.ask(&Change::Protect(false))),
             NextStep::Delete => ("delete", block_on(self.sim.client().delete(&self.id))),
+            // If waiting does not help, the scenario ends as a dead end.
+            _ => ("wait", Ok(())),
         };
         outcome.map(|()| name)
     }

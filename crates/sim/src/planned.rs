@@ -18,10 +18,11 @@ use cetcd_core::{
         status::Phase,
     },
     report::{
-        condition::{Condition, ConditionKind},
+        condition::{Condition, ConditionKind, Trait},
         event::{EventKind, Level},
     },
 };
+use cetcd_rules::diagnosis::alerting::is_alert;
 use cetcd_store::{Txn, events, records};
 use futures::executor::block_on;
 
@@ -176,7 +177,7 @@ impl Scenario {
 
         self.until("the fault is reported", within, |state, id| {
             let status = &state.audit.status[id];
-            let alerts = |one: &Condition| one.kind == ConditionKind::MembersHealthy && one.is_alert(state.clock());
+            let alerts = |one: &Condition| one.kind == ConditionKind::MembersHealthy && is_alert(one, state.clock());
             Ok(status.phase == Phase::Abnormal && status.conditions.iter().any(alerts))
         })
     }
@@ -234,8 +235,8 @@ impl Scenario {
 /// Fails if the status reports a fault of the members, or if a snapshot found no member.
 fn check_calm(state: &State, id: &InstanceId) -> Result<(), String> {
     let status = &state.audit.status[id];
-    let is_about_members = |kind: ConditionKind| kind.is_about_serving() || kind == ConditionKind::MembersObserved;
-    let alert = status.conditions.iter().find(|one| is_about_members(one.kind) && one.is_alert(state.clock()));
+    let is_about_members = |kind: ConditionKind| kind.has(Trait::Serving) || kind == ConditionKind::MembersObserved;
+    let alert = status.conditions.iter().find(|one| is_about_members(one.kind) && is_alert(one, state.clock()));
     if alert.is_some() || status.phase == Phase::Abnormal {
         return Err(format!("the instance is {}: {alert:?}", status.phase.as_str()));
     }

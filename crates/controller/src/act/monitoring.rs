@@ -7,7 +7,7 @@ use cetcd_core::{
     Instance, PrometheusId, Status,
     recorded::prometheus::{Prometheus, PrometheusStatus, wanted_by},
 };
-use cetcd_rules::diagnosis::prometheus::{Watched, watched};
+use cetcd_rules::diagnosis::checks::prometheus::{Watched, watched};
 use cetcd_store::records::{self, Record};
 use futures::future::try_join_all;
 

@@ -7,7 +7,7 @@ use cetcd_core::{
     recorded::backup::{CopyFailure, Shortage, StorageFailure, StorageHealth, buckets_in_use},
 };
 use cetcd_driver::{Driver, Next, Task};
-use cetcd_rules::{backups::space::Demand, diagnosis::backups::storage_event};
+use cetcd_rules::{backups::space::Demand, diagnosis::checks::backups::storage_event};
 use cetcd_store::{
     Store, Txn, events,
     records::{self, BACKUP_STORAGE},

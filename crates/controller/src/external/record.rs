@@ -3,13 +3,11 @@
 use cetcd_core::{
     Instance, Status, Task,
     observed::Observed,
-    report::{
-        condition::{self, ConditionKind},
-        reason::Reason,
-    },
+    report::{condition::ConditionKind, reason::Reason},
 };
 use cetcd_rules::{
     changes::progress,
+    diagnosis::finding::Finding,
     plan::{Decision, Step},
     record::activity,
 };
@@ -35,7 +33,7 @@ impl ExternalReconciler {
         let task = self.reading.open_tasks().await?.into_iter().find(|task| task.value.kind.changes_instance());
         let failure = self.failure.reason().filter(|_| decision.step != Step::Converged);
         let failure = failure.map(Reason::words).unwrap_or_default();
-        condition::set(&mut next.conditions, ConditionKind::Reconciled, failure.is_empty(), failure.clone(), now);
+        Finding::unless(failure.clone()).record(ConditionKind::Reconciled, &mut next.conditions, now);
         let changing = task.as_ref().filter(|_| decision.step != Step::Converged).map(|task| task.value.kind);
         next.phase = progress::phase(&instance.value, Some(&next), changing, now);
         next.activity = activity::of(decision, stored.value.activity.as_ref(), now);

@@ -30,7 +30,7 @@ use cetcd_store::{
 use tokio::sync::watch;
 
 use super::*;
-use crate::{Facts, PkiIssuer, Request, last_served::tests::record};
+use crate::{Facts, PkiIssuer, Request, testing::record};
 
 const OURS: &str = "prom-abcd1234";
 

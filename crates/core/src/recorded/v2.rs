@@ -1,15 +1,8 @@
 //! Data of etcd's v2 API. It is in no snapshot, hosted members do not serve it, and etcd 3.6 refuses to start with it.
 
-use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use crate::{
-    EtcdVersion, Status,
-    report::{
-        condition::{self, ConditionKind},
-        reason::Fact,
-    },
-};
+use crate::{EtcdVersion, Status};
 
 /// The first release of 3.6 that can start with v2 data. It drops the data at its next Raft snapshot.
 pub const FIRST_TO_DISCARD: EtcdVersion = EtcdVersion::new(3, 6, 13);
@@ -32,14 +25,5 @@ impl Status {
     /// Whether the cluster was last seen with v2 data.
     pub fn has_v2_data(&self) -> bool {
         self.v2_data.is_some_and(|data| data != V2Data::Absent)
-    }
-
-    /// Records a check, unless its result is unknown. `V2DataAbsent` is listed only after its first failure.
-    pub fn report_v2_data(&mut self, seen: Option<V2Data>, now: Timestamp) {
-        self.v2_data = seen.or(self.v2_data);
-        let (kind, is_present) = (ConditionKind::V2DataAbsent, self.has_v2_data());
-        if is_present || self.conditions.iter().any(|condition| condition.kind == kind) {
-            condition::set(&mut self.conditions, kind, !is_present, is_present.then_some(Fact::HasV2Data), now);
-        }
     }
 }

@@ -1,15 +1,12 @@
 //! Conditions: what is true of an instance now, why, and since when.
 
-mod alerting;
 pub mod external;
 mod kind;
-
-use std::cmp::Reverse;
 
 use jiff::Timestamp;
 use serde::{Deserialize, Deserializer, Serialize, de::IgnoredAny};
 
-pub use self::kind::ConditionKind;
+pub use self::kind::{ConditionKind, Trait};
 use crate::{
     InstanceId,
     report::reason::{Fact, Reason},
@@ -81,18 +78,6 @@ impl Condition {
             _ => (exact_title(&self.reason).unwrap_or(self.kind.trouble()).map(str::to_owned), self.reason.clone()),
         }
     }
-
-    /// Whether it is why members or the endpoint do not serve, where they do not.
-    fn stops_serving(&self) -> bool {
-        match self.kind {
-            ConditionKind::HostDiskLeft => self.severity() == Severity::Critical,
-            ConditionKind::LeaseRuns => matches!(self.reason.facts(), [Fact::IsolatedSince { .. }]),
-            kind => matches!(
-                kind,
-                ConditionKind::UpgradeSucceeded | ConditionKind::ClusterAccessible | ConditionKind::HistoryKept
-            ),
-        }
-    }
 }
 
 /// The title of a failing condition whose reason contradicts the usual title of its kind, in English and in Chinese.
@@ -107,47 +92,9 @@ pub fn exact_title(reason: &Reason) -> Option<[&'static str; 2]> {
     }
 }
 
-/// The problem to deal with first: the most urgent one, and a cause before its consequences. The advice for a lost quorum
-/// would mislead if the disk is full.
-pub fn worst(conditions: &[Condition]) -> Option<&Condition> {
-    let broken = conditions.iter().filter(|condition| !condition.holds && !is_version_notice(condition));
-    let causes = broken.filter(|condition| !follows_planned_stop(condition, conditions));
-    // A planned outage needs nobody, but it explains more than a warning about backups does.
-    let rank = |condition: &Condition| {
-        if condition.is_planned() && condition.kind.is_vital() { Severity::Warning } else { condition.severity() }
-    };
-    causes.max_by_key(|condition| (rank(condition), condition.stops_serving(), Reverse(condition.kind)))
-}
-
 /// Whether the condition only informs about the etcd version. Nearly every release has a known issue, so that is no problem.
 pub fn is_version_notice(condition: &Condition) -> bool {
     condition.kind == ConditionKind::VersionSupported && !condition.holds && condition.severity() == Severity::Info
-}
-
-/// The lost quorum or the planned stop that `condition` merely follows from, if any.
-pub fn cause_of<'a>(condition: &Condition, all: &'a [Condition]) -> Option<&'a Condition> {
-    use ConditionKind::{
-        ArchiveCurrent, BackupsRecent, LeaderStable, MembersHealthy, MetricsRead, MonitoringServed, PeersNear, Quorum,
-    };
-    let lost = all.iter().find(|one| one.kind == Quorum && !one.holds);
-    let cause = lost.or_else(|| all.iter().find(|one| one.kind == MembersHealthy && one.is_planned()))?;
-
-    let follows = match condition.kind {
-        kind if kind == cause.kind => false,
-        _ if condition.is_planned() => true,
-        // A member's own fault stays visible while the others start.
-        MembersHealthy => !cause.is_planned(),
-        MetricsRead | MonitoringServed => true,
-        // One that began earlier has a cause of its own.
-        ArchiveCurrent | BackupsRecent | LeaderStable | PeersNear => lost.is_some() && condition.since >= cause.since,
-        _ => false,
-    };
-    (follows && !condition.holds).then_some(cause)
-}
-
-/// Whether `condition` is only a symptom of a planned stop.
-pub fn follows_planned_stop(condition: &Condition, all: &[Condition]) -> bool {
-    cause_of(condition, all).is_some_and(Condition::is_planned)
 }
 
 /// An advice with the instance in its commands, so that they can be pasted.
@@ -249,28 +196,6 @@ mod tests {
         newer["kind"] = "Unheard".into();
         let text = serde_json::json!([newer, old]).to_string();
         assert_eq!(known(&mut serde_json::Deserializer::from_str(&text)).expect("a list"), [old]);
-    }
-
-    #[test]
-    fn a_cause_is_shown_before_what_follows_from_it_and_nothing_else_hides_a_lost_quorum() {
-        use ConditionKind::{HostDiskLeft, LeaseRuns, Quorum};
-        let at = Timestamp::UNIX_EPOCH;
-        let beside_a_lost_quorum = |kind, grade, reason: Option<Fact>| {
-            let other = Condition { grade: Some(grade), ..Condition::new(kind, false, reason, at) };
-            worst(&[Condition::new(Quorum, false, "", at), other]).expect("two are broken").kind
-        };
-        assert_eq!(beside_a_lost_quorum(HostDiskLeft, Severity::Critical, None), HostDiskLeft);
-        assert_eq!(beside_a_lost_quorum(HostDiskLeft, Severity::Warning, None), Quorum);
-        assert_eq!(beside_a_lost_quorum(LeaseRuns, Severity::Critical, Some(Fact::IsolatedSince { at })), LeaseRuns);
-        assert_eq!(beside_a_lost_quorum(LeaseRuns, Severity::Critical, Some(Fact::LeaseEnds { at, days: 0 })), Quorum);
-    }
-
-    #[test]
-    fn an_archive_that_stops_with_the_quorum_is_its_symptom() {
-        let failing = |kind, second| Condition::new(kind, false, "", Timestamp::constant(second, 0));
-        let all = [failing(ConditionKind::Quorum, 10)];
-        let follows = |second| cause_of(&failing(ConditionKind::ArchiveCurrent, second), &all).is_some();
-        assert_eq!([5, 15].map(follows), [false, true]);
     }
 
     #[test]

@@ -6,9 +6,22 @@ use std::fmt::Display;
 
 pub use self::restore::{Data, Destination, RestoreStep};
 
-/// Declares the steps without parameters: the variant, its name in the API, and its command.
+/// A way in which a step can lose data.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Loss {
+    /// A forced recovery drops the writes that its survivor lacks.
+    Recovery,
+    /// A restore drops the writes after its backup.
+    Restore,
+    /// An accepted loss lets retention delete the backups that have the lost writes.
+    Acceptance,
+    /// The instance or a backup is deleted.
+    Deletion,
+}
+
+/// Declares the steps without parameters: the variant, its name in the API, its command, and how it can lose data.
 macro_rules! suggestions {
-    ($($variant:ident $kind:literal $command:literal,)*) => {
+    ($($variant:ident $kind:literal $command:literal $(loses $loss:ident)?,)*) => {
         /// A step that the owner of an instance can take.
         #[derive(Debug, Clone, PartialEq, Eq)]
         pub enum Suggestion {
@@ -29,6 +42,15 @@ macro_rules! suggestions {
                     $(Self::$variant => $kind,)*
                     Self::Cancel(_) => "cancel",
                     Self::Restore(_) => "restore",
+                }
+            }
+
+            /// How the step can lose data, or `None` if it is harmless.
+            pub fn loss(&self) -> Option<Loss> {
+                match self {
+                    $($(Self::$variant => Some(Loss::$loss),)?)*
+                    Self::Restore(_) => Some(Loss::Restore),
+                    _ => None,
                 }
             }
 
@@ -56,8 +78,8 @@ suggestions! {
     Doctor "doctor" "doctor",
     ListMembers "list_members" "ctl ID -- member list",
     MigrationStatus "migration_status" "migrate status ID",
-    Recover "recover" "recover ID",
-    AcceptLoss "accept_loss" "accept-loss ID",
+    Recover "recover" "recover ID" loses Recovery,
+    AcceptLoss "accept_loss" "accept-loss ID" loses Acceptance,
     Resume "resume" "resume ID",
     Wake "wake" "wake ID",
     Renew "renew" "renew ID --months 1",
@@ -66,12 +88,12 @@ suggestions! {
     Defragment "defragment" "defrag ID",
     Downgrade "downgrade" "downgrade ID VERSION",
     Apply "apply" "apply -f FILE",
-    Unprotect "unprotect" "protect ID --off",
-    Delete "delete" "delete ID",
+    Unprotect "unprotect" "protect ID --off" loses Deletion,
+    Delete "delete" "delete ID" loses Deletion,
     Release "release" "release ID --write DIR",
     ArchiveStatus "archive_status" "archive status ID",
     ListSnapshots "list_snapshots" "snapshot list ID",
-    DeleteSnapshot "delete_snapshot" "snapshot delete ID NAME",
+    DeleteSnapshot "delete_snapshot" "snapshot delete ID NAME" loses Deletion,
     Import "import" "import FILE --new NAME",
     SetPassword "set_password" "auth password ID",
     SendPassword "send_password" "auth enable ID --password-stdin",

@@ -22,7 +22,7 @@ use crate::{
         plan::{self, Next, Observation},
         retention,
     },
-    diagnosis::backups,
+    diagnosis::checks::backups,
     testing::{at, instance},
 };
 

@@ -11,7 +11,7 @@ use cetcd_core::{
         hibernation::is_hibernated,
         status::{MemberPhase, Phase},
     },
-    report::condition::{Condition, ConditionKind},
+    report::condition::{Condition, ConditionKind, Trait},
     security::certificates::{Handover, OnDisk},
 };
 use jiff::{SignedDuration, Timestamp};
@@ -139,7 +139,8 @@ pub fn phase(instance: &Instance, status: Option<&Status>, changing: Option<Task
         _ => return phase,
     };
     let is_planned = |kind| status.is_some_and(|status| status.is_planned(kind, now));
-    let lacks = |condition: &&Condition| !condition.holds && condition.kind.is_vital() && !is_planned(condition.kind);
+    let lacks =
+        |condition: &&Condition| !condition.holds && condition.kind.has(Trait::Vital) && !is_planned(condition.kind);
     let since = status.iter().flat_map(|status| &status.conditions).filter(lacks).map(|c| c.since).min();
     if since.is_some_and(|since| now.duration_since(since) >= allowed) { Phase::Abnormal } else { phase }
 }
@@ -150,9 +151,7 @@ fn without_task(instance: &Instance, status: &Status, now: Timestamp) -> Phase {
     let will_hold = |kind| holds(kind) || status.is_planned(kind, now);
     let is_hosted = instance.spec.hosting.is_hosted();
     let reachable = if is_hosted { ConditionKind::EndpointServing } else { ConditionKind::ClusterAccessible };
-    let is_losing_volumes = status.conditions.iter().any(|condition| {
-        !condition.holds && matches!(condition.kind, ConditionKind::ClaimsKept | ConditionKind::NamespaceKept)
-    });
+    let is_losing_volumes = status.conditions.iter().any(|one| !one.holds && one.kind.has(Trait::LosesVolumes));
     if status.halted(instance).is_some() || is_losing_volumes || status.has_lost_history() {
         Phase::Abnormal
     } else if is_hibernated(instance, status) {

@@ -8,7 +8,7 @@ use cetcd_core::{
         status::{MemberPhase, MemberRecord, Phase},
     },
     report::{
-        condition::{ConditionKind, Severity},
+        condition::{ConditionKind, Severity, Trait},
         event::{Event, EventKind, Level, PLANNED, REBOOT, SHUTDOWN},
     },
 };
@@ -85,7 +85,7 @@ pub fn report_conditions(status: &mut Status, now: Timestamp) -> Vec<Event> {
         let (kind, level) = match condition.reported {
             Some(_) if condition.holds => (EventKind::ConditionCleared, Level::Info),
             reported if condition.is_fault() && reported != Some(severity) => {
-                if condition.kind.is_about_serving() && !calm {
+                if condition.kind.has(Trait::Serving) && !calm {
                     continue;
                 }
                 (EventKind::ConditionRaised, level_of(severity))

@@ -8,12 +8,11 @@ use cetcd_core::{
         migration::{Findings, MigrationStatus, Outage, SourceMember, Stage},
         recovery::QuorumState,
     },
-    report::condition::ConditionKind,
 };
 
 use crate::{
     cluster::{census::Census, inputs::Inputs},
-    diagnosis::warnings,
+    diagnosis::checks::migration::of_source,
     plan::Step,
 };
 
@@ -22,7 +21,7 @@ fn note_findings(findings: &mut Findings, inputs: &Inputs<'_>, migration: &Migra
     if let Step::Act(Action::Migrate(MigrationStep::Promote { id, .. })) = step {
         findings.promoting = Some(*id);
     }
-    if let Some(found) = warnings::of_source(inputs, migration) {
+    if let Some(found) = of_source(inputs, migration) {
         findings.warnings = found;
     }
     let census = Census::of(inputs);
@@ -78,9 +77,7 @@ pub fn note(next: &mut Status, inputs: &Inputs<'_>, step: &Step) {
         next.history.update(seen, now);
     }
     let census = Census::of(inputs);
-    let is_restored = census.as_ref().is_some_and(Census::suspects_restore);
-    next.history.diverged |= is_restored;
-    next.report_history(if is_restored { next.history.loss() } else { observed.source.loss(status) }, now);
+    next.history.diverged |= census.as_ref().is_some_and(Census::suspects_restore);
     for identity in next.members.iter_mut().filter_map(|record| record.identity.as_mut()) {
         identity.learner &= !observed.source.voting.contains(&identity.member_id);
     }
@@ -88,9 +85,6 @@ pub fn note(next: &mut Status, inputs: &Inputs<'_>, step: &Step) {
     let is_recoverable = migration.goal == Goal::Finish && observed.source.serving.is_empty();
     if !is_recoverable && next.quorum.recovery().is_none() {
         next.quorum = QuorumState::Held;
-    }
-    if !observed.endpoint.routed {
-        next.conditions.retain(|condition| condition.kind != ConditionKind::EndpointServing);
     }
 
     let Some(progress) = &mut next.migration else { return };

@@ -9,7 +9,7 @@ use cetcd_core::{
         suggestion::{Data, RestoreStep, Suggestion},
     },
 };
-use cetcd_rules::diagnosis::{cordon, next_step::NextStep};
+use cetcd_rules::diagnosis::{causes::has_stranded_member, next_step::NextStep};
 use jiff::{SignedDuration, Timestamp};
 
 use super::{Error, Progress, recovery, requests};
@@ -169,6 +169,6 @@ fn for_task(instance: &Instance, progress: &Progress, now: Timestamp) -> Option<
     }
     let is_about_pods = |kind| matches!(kind, ConditionKind::Reconciled | ConditionKind::MembersObserved);
     let is_failing = progress.status.conditions.iter().any(|one| one.is_fault() && is_about_pods(one.kind));
-    (is_failing && !cordon::has_stranded_member(&progress.status))
+    (is_failing && !has_stranded_member(&progress.status))
         .then(|| "If a pod cannot be created or scheduled, correct `spec.resources` or `spec.pods`.".to_owned())
 }

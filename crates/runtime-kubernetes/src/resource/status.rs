@@ -1,7 +1,11 @@
 //! Computes the conditions of a resource. No I/O.
 
 use cetcd_api::{actions::DescribeEtcdRecoveryResponse, structures::EtcdCondition};
-use cetcd_core::{Status, recorded::status::Phase, report::condition::ConditionKind};
+use cetcd_core::{
+    Status,
+    recorded::status::Phase,
+    report::condition::{ConditionKind, Trait},
+};
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 
@@ -166,8 +170,9 @@ impl Report {
 
     /// Whether data may exist only in backups. `Ready` then reports that first, whatever else happens to the resource.
     fn has_lost_data(&self) -> bool {
-        let kinds = [ConditionKind::HibernatedDataPresent, ConditionKind::HistoryKept].map(ConditionKind::as_str);
-        self.health.iter().any(|one| !one.holds && kinds.contains(&one.kind.as_str()))
+        let kinds = ConditionKind::ALL.into_iter().filter(|kind| kind.has(Trait::LostData));
+        let names: Vec<&str> = kinds.map(ConditionKind::as_str).collect();
+        self.health.iter().any(|one| !one.holds && names.contains(&one.kind.as_str()))
             || (self.recovery.state == recovery::LOST && !self.is_planned_outage)
     }
 

@@ -12,7 +12,7 @@ use cetcd_core::{
     },
     report::reason::Fact,
 };
-use cetcd_rules::{changes::cancel::spec_without, diagnosis::next_step::awaits_password};
+use cetcd_rules::{changes::cancel::spec_without, diagnosis::causes::awaits_password};
 use cetcd_store::{
     Compare, Txn,
     records::{self, Record},

@@ -9,7 +9,7 @@
 use std::net::SocketAddr;
 
 use cetcd_core::recorded::{backup::Origin, status::MemberRecord};
-use cetcd_rules::{backups::retention::KEPT_BEFORE_CHANGES, diagnosis::cordon::has_stranded_member};
+use cetcd_rules::{backups::retention::KEPT_BEFORE_CHANGES, diagnosis::causes::has_stranded_member};
 use cetcd_runtime_kubernetes::model::Model;
 use futures::executor::block_on;
 

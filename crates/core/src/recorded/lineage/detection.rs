@@ -29,9 +29,6 @@ use crate::{
 
 /// How often a rising revision is stored. A busy cluster would otherwise rewrite the status at every observation.
 const STORE_EVERY: SignedDuration = SignedDuration::from_secs(60);
-/// The limit for the snapshots that a condition names.
-const NAMED_SNAPSHOTS: usize = 10;
-
 /// The revisions that a cluster has reached.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(default)]
@@ -310,22 +307,6 @@ impl Status {
     /// Whether the cluster has lost writes, and its owner has not accepted that.
     pub fn has_lost_history(&self) -> bool {
         self.conditions.iter().any(|condition| condition.kind == ConditionKind::HistoryKept && !condition.holds)
-    }
-
-    /// Sets `HistoryConfirmed`, which is listed only after its first failure.
-    pub fn report_unconfirmed(&mut self, snapshots: &[&Snapshot], now: Timestamp) {
-        let kept = snapshots.iter().filter(|one| self.history.warns_about(&one.object, now)).take(NAMED_SNAPSHOTS);
-        let names = kept.map(|one| one.name.as_str()).collect::<Vec<_>>().join(", ");
-        let (kind, holds) = (ConditionKind::HistoryConfirmed, names.is_empty());
-        if !holds || self.conditions.iter().any(|condition| condition.kind == kind) {
-            condition::set(
-                &mut self.conditions,
-                kind,
-                holds,
-                (!holds).then_some(Fact::HistoryUnconfirmed { names }),
-                now,
-            );
-        }
     }
 
     /// Sets `HistoryKept`, which is listed only after its first failure.

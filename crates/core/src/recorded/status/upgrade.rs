@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use crate::{
     EtcdVersion,
     report::{
-        condition::{Condition, ConditionKind},
+        condition::{Condition, ConditionKind, Trait},
         reason::Reason,
     },
 };
@@ -75,7 +75,7 @@ impl FailedUpgrade {
     /// As a condition. It is as urgent as those of `others` that it left behind: what has not served since.
     pub fn condition(&self, others: &[Condition]) -> Condition {
         let left =
-            others.iter().filter(|other| !other.holds && other.kind.is_about_serving() && other.since <= self.at);
+            others.iter().filter(|other| !other.holds && other.kind.has(Trait::Serving) && other.since <= self.at);
         let grade = left.map(Condition::severity).max();
         Condition { grade, ..Condition::new(ConditionKind::UpgradeSucceeded, false, self.reason.clone(), self.at) }
     }
@@ -99,23 +99,4 @@ pub struct UpgradeSnapshot {
     /// The newest version that a member ran then. Only a downgrade records it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub taken_with: Option<EtcdVersion>,
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::report::condition::worst;
-
-    #[test]
-    fn a_failed_upgrade_is_the_cause_of_an_outage_that_began_with_it_and_of_no_later_one() {
-        let at = |second| Timestamp::from_second(second).expect("small");
-        let version = EtcdVersion::new(3, 5, 99);
-        let failed = FailedUpgrade { upgrade: 1, version, back_to: None, reason: Reason::default(), at: at(10) };
-        let shown = |since| {
-            let mut all = vec![Condition::new(ConditionKind::Quorum, false, "", at(since))];
-            all.push(failed.condition(&all));
-            worst(&all).expect("two are broken").kind
-        };
-        assert_eq!([shown(5), shown(15)], [ConditionKind::UpgradeSucceeded, ConditionKind::Quorum]);
-    }
 }

@@ -12,10 +12,7 @@ use cetcd_core::{
 };
 
 use super::*;
-use crate::{
-    diagnosis::health::{Found, quota_grade},
-    testing::{Given, at, instance, status},
-};
+use crate::testing::{Found, Given, at, finding, instance, status};
 
 const CLUSTER: u64 = 0xa;
 
@@ -90,7 +87,11 @@ fn well() -> (Instance, Status, Observed) {
 }
 
 fn conditions(instance: &Instance, status: &Status, observed: &Observed, now: i64) -> Vec<Found> {
-    crate::diagnosis::health::conditions(&Given::default().inputs(instance, status, observed, at(now)))
+    crate::testing::conditions(&Given::default().inputs(instance, status, observed, at(now)))
+}
+
+fn quota_grade(status: &Status, observed: &Observed) -> Option<Severity> {
+    finding(&Given::default().inputs(&instance(3), status, observed, at(0)), ConditionKind::QuotaLeft).grade
 }
 
 fn condition(kind: ConditionKind, seen: &(Instance, Status, Observed)) -> (bool, String) {

@@ -11,13 +11,8 @@ use cetcd_core::{
         backup::{Snapshot, timeline::ArchiveSummary},
         ledger::{Cut, Ledger},
     },
-    report::{
-        condition::{self, ConditionKind},
-        margin,
-        reason::Fact,
-    },
+    report::{margin, reason::Fact},
 };
-use jiff::Timestamp;
 
 /// The overwritten versions and deletions that the budget allows.
 const MAX_OLD_VERSIONS: u64 = 100_000;
@@ -93,18 +88,6 @@ pub fn assess(
         ledger.is_over().then_some(Fact::HistoryIsCostly)
     };
     ObservedBudget { ledger, cut, notice: Some(notice.into()) }
-}
-
-/// Records the ledger and the notice. The condition exists only once it has failed.
-pub fn note(status: &mut Status, observed: &Observed, now: Timestamp) {
-    let Some(budget) = &observed.budget else { return };
-    status.history_budget = Some(Box::new(budget.ledger.clone()));
-
-    let kind = ConditionKind::HistoryBounded;
-    let is_listed = status.conditions.iter().any(|condition| condition.kind == kind);
-    if let Some(notice) = budget.notice.as_ref().filter(|notice| is_listed || !notice.is_empty()) {
-        condition::set(&mut status.conditions, kind, notice.is_empty(), notice.clone(), now);
-    }
 }
 
 /// The snapshots that were taken from the cluster's present history, and so have all of its revisions up to their own.

@@ -511,7 +511,7 @@ fn crashing_version_is_rolled_back_after_the_commit() {
 fn restore_without_its_backup_suggests_skipping_it() {
     use cetcd_core::report::suggestion::{Data, RestoreStep};
 
-    use crate::diagnosis::next_step::{NextStep, Situation};
+    use crate::diagnosis::{next_step::NextStep, situation::Situation};
     let state = State { begun: true, fetched: true, ..State::in_place(3) };
     let (instance, mut status) = (state.instance(), state.status());
     status.quorum = QuorumState::Lost(QuorumLoss {
@@ -531,7 +531,7 @@ fn restore_without_its_backup_suggests_skipping_it() {
             status: &status,
             task: None,
             snapshots,
-            outlook: crate::diagnosis::next_step::Outlook::default(),
+            outlook: crate::diagnosis::situation::Outlook::default(),
             now: at(1000),
         }
         .next_step()

@@ -17,11 +17,11 @@ use crate::{
         slots::{hand_over, slots},
     },
     diagnosis::{
-        cordon, health,
-        next_step::{NextStep, Outlook, Situation},
+        next_step::NextStep,
+        situation::{Outlook, Situation},
     },
     plan::Step,
-    testing::{Given, at},
+    testing::{Given, at, conditions, finding},
 };
 
 type World = (Instance, Status, Observed);
@@ -85,7 +85,8 @@ fn advice_for_moving_a_member_fits_its_owner() {
         let (mut instance, status, observed) = cordoned(1, 1, &[0]);
         instance.spec.meta.owner = owner;
         let given = Given::default();
-        let (_, reason, _) = cordon::exception(&given.inputs(&instance, &status, &observed, at(NOW)), &status.objects);
+        let found = finding(&given.inputs(&instance, &status, &observed, at(NOW)), ConditionKind::NodesSchedulable);
+        let reason = found.failure().unwrap();
         assert!(reason.english().contains(advice), "{reason}");
     }
 }
@@ -101,12 +102,11 @@ fn drained_single_member_needs_an_uncordon_and_no_restore() {
 
     let given = Given::default();
     let inputs = given.inputs(&instance, &status, &observed, at(NOW));
-    let (kind, cause, _) = cordon::exception(&inputs, &status.objects);
-    let mut found = health::conditions(&inputs);
+    let cause = finding(&inputs, ConditionKind::NodesSchedulable).failure().unwrap().clone();
+    let found = conditions(&inputs);
     assert!(cause.english().contains("`kubectl uncordon node1`"), "{cause}");
-    assert!(found.contains(&(ConditionKind::Quorum, false, cause.clone())), "{found:?}");
+    assert!(found.contains(&(ConditionKind::Quorum, false, cause)), "{found:?}");
 
-    found.push((kind, false, cause));
     for (kind, holds, reason) in found {
         condition::set(&mut status.conditions, kind, holds, reason, at(NOW));
     }

@@ -13,9 +13,8 @@ use cetcd_core::{
 
 use super::healing::{NOW, well};
 use crate::{
-    diagnosis::health::conditions,
     plan::{Decision, Step, decide},
-    testing::{Given, always_open, at, client},
+    testing::{Given, always_open, at, client, conditions},
 };
 
 type World = (Instance, Status, Observed);

@@ -13,7 +13,7 @@ use cetcd_core::{
 
 use crate::{
     cluster::policies::Policies,
-    diagnosis::external::tests::{recorded, refused, serving, survey, url},
+    diagnosis::checks::attached::tests::{recorded, refused, serving, survey, url},
     plan::{RULES, Scope, Step},
     testing::{Given, always_open, at},
 };

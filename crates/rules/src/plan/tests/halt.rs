@@ -15,7 +15,7 @@ use cetcd_core::{
 use super::healing::{decided, well};
 use crate::{
     changes::progress::phase,
-    diagnosis::next_step::{NextStep, Situation},
+    diagnosis::{next_step::NextStep, situation::Situation},
     plan::Step,
     testing::at,
 };
@@ -55,7 +55,7 @@ fn next_step_first_removes_the_cause_of_a_refusal() {
                 status: &status,
                 task: None,
                 snapshots,
-                outlook: crate::diagnosis::next_step::Outlook::default(),
+                outlook: crate::diagnosis::situation::Outlook::default(),
                 now: at(0),
             }
             .next_step()

@@ -12,9 +12,8 @@ use cetcd_core::{
 
 use crate::{
     cluster::unresponsive::{LONGEST_TIMEOUT, TIMEOUT},
-    diagnosis::health::conditions,
     plan::{Agreement, Step, corrupt, maintenance},
-    testing::{self, Given, always_open, at, client, plan, why_waits},
+    testing::{self, Given, always_open, at, client, conditions, plan, why_waits},
 };
 
 const CLUSTER: u64 = 0xa;

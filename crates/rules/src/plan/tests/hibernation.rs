@@ -14,7 +14,7 @@ use cetcd_core::{
         usage::Amounts,
     },
     report::{
-        condition::{Condition, ConditionKind},
+        condition::{Condition, ConditionKind, Trait},
         reason::Holder,
     },
     security::certificates::{Leaf, Validity},
@@ -26,9 +26,9 @@ use super::healing::{NOW, decided, well};
 use crate::{
     changes::progress::phase,
     cluster::policies::Policies,
-    diagnosis::hibernation,
+    diagnosis::current,
     plan::Step,
-    testing::{Given, at, client, why_waits},
+    testing::{Given, at, client, recorded, why_waits},
 };
 
 type World = (Instance, Status, Observed);
@@ -64,10 +64,7 @@ fn asleep() -> World {
 }
 
 fn noted((instance, status, observed): &World, now: i64) -> Status {
-    let mut next = status.clone();
-    crate::record::hibernation::note(&mut next, &Given::default().inputs(instance, status, observed, at(now)));
-    hibernation::set_conditions(&mut next, observed, at(now));
-    next
+    recorded(&Given::default().inputs(instance, status, observed, at(now)))
 }
 
 #[test]
@@ -161,8 +158,12 @@ fn cancelled_wake_needs_another_backup_once_the_endpoint_was_open() {
 fn only_missing_data_is_reported_while_asleep() {
     let mut world = asleep();
     world.1.conditions = vec![Condition::new(ConditionKind::Quorum, false, "", at(0))];
-    let kinds = |status: &Status| status.conditions.iter().map(|one| (one.kind, one.holds)).collect::<Vec<_>>();
+    let kinds = |status: &Status| {
+        let shown = status.conditions.iter().filter(|one| !one.holds || one.kind.has(Trait::LostData));
+        shown.map(|one| (one.kind, one.holds)).collect::<Vec<_>>()
+    };
     let next = noted(&world, NOW);
+    assert!(next.conditions.iter().all(|one| one.kind.has(Trait::Hibernated)));
     assert_eq!(kinds(&next), [(ConditionKind::HibernatedDataPresent, true)]);
     assert!(next.members.iter().all(|member| member.phase == MemberPhase::Stopped));
     world.2.members[1].data = Presence::Absent;
@@ -182,7 +183,7 @@ fn wake_reports_problems_after_five_minutes_or_a_loss_of_data() {
 fn overdue_backup_is_excused_until_ten_minutes_after_the_wake() {
     let is_reported = |status: &Status, now| {
         let mut conditions = vec![Condition::new(ConditionKind::BackupsRecent, false, "", at(0))];
-        hibernation::excuse(&mut conditions, status, at(now));
+        current::excuse(&mut conditions, status, at(now));
         !conditions.is_empty()
     };
     assert!(!is_reported(&asleep().1, 2 * NOW));

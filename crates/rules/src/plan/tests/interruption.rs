@@ -11,11 +11,11 @@ use super::healing::{NOW, none_serves};
 use crate::{
     cluster::quorum_loss::assess,
     diagnosis::{
-        health,
-        next_step::{NextStep, Outlook, Situation},
+        next_step::NextStep,
+        situation::{Outlook, Situation},
     },
     record::events::report_conditions,
-    testing::{Given, at},
+    testing::{Given, at, conditions},
 };
 
 type World = (Instance, Status, Observed);
@@ -24,7 +24,7 @@ type World = (Instance, Status, Observed);
 fn shown((instance, status, observed): &mut World, kind: ConditionKind, second: i64) -> (String, Option<NextStep>) {
     let (now, given) = (at(NOW + second), Given::default());
     status.quorum = assess(status, observed, now).into();
-    for (kind, holds, reason) in health::conditions(&given.inputs(instance, status, observed, now)) {
+    for (kind, holds, reason) in conditions(&given.inputs(instance, status, observed, now)) {
         condition::set(&mut status.conditions, kind, holds, reason, now);
     }
     let ([title, _], cause) = status.conditions.iter().find(|one| one.kind == kind).unwrap().title_and_cause();

@@ -5,15 +5,14 @@ use cetcd_core::{
     desired::{instance::Charge, lease::PREPAID, operation::Pause},
     effects::action::Action,
     observed::{Health, Observed, Process},
-    report::condition::Severity,
+    report::condition::{ConditionKind, Severity},
 };
 
 use super::healing::{decided, well};
 use crate::{
     cluster::policies::Policies,
-    diagnosis::health::lease_grade,
     plan::Step,
-    testing::{Given, at, client},
+    testing::{Given, at, client, finding},
 };
 
 const DAY: i64 = 24 * 3600;
@@ -59,7 +58,9 @@ fn it_continues_where_the_service_is_only_to_say_so() {
 fn it_is_more_urgent_a_week_three_days_and_a_day_before_the_end() {
     let (instance, status, observed) = prepaid();
     let given = isolating();
-    let grade = |days: i64| lease_grade(&given.inputs(&instance, &status, &observed, at(END - days * DAY + 1)));
+    let grade = |days: i64| {
+        finding(&given.inputs(&instance, &status, &observed, at(END - days * DAY + 1)), ConditionKind::LeaseRuns).grade
+    };
     let grades = [7, 4, 3, 2, 1, 0].map(grade);
     let [info, warning, critical] = [Severity::Info, Severity::Warning, Severity::Critical].map(Some);
     assert_eq!(grades, [info, info, warning, warning, critical, critical]);

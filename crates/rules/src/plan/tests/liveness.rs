@@ -17,12 +17,9 @@ use cetcd_core::{
 
 use super::healing::{NOW, decided, none_serves, spoilt, unresponsive};
 use crate::{
-    diagnosis::{
-        health::conditions,
-        next_step::{NextStep, Situation},
-    },
+    diagnosis::{next_step::NextStep, situation::Situation},
     plan::{Step, unresponsive::BUSY_TIMEOUT},
-    testing::{Given, at},
+    testing::{Given, at, conditions},
 };
 
 type World = (Instance, Status, Observed);
@@ -135,7 +132,7 @@ fn restore_is_not_suggested_while_the_only_member_is_busy() {
             status: &status,
             task: None,
             snapshots: &[],
-            outlook: crate::diagnosis::next_step::Outlook::default(),
+            outlook: crate::diagnosis::situation::Outlook::default(),
             now: at(NOW),
         }
         .next_step()

@@ -17,9 +17,8 @@ use cetcd_core::{
 use self::model::{Link, Model};
 use crate::{
     cluster::census::was_removed,
-    diagnosis::health,
     plan::Step,
-    testing::{Given, at, plan, why_waits},
+    testing::{Given, at, conditions, plan, why_waits},
 };
 
 /// More steps than any migration takes.
@@ -134,7 +133,7 @@ fn learners_and_source_members_count_as_healthy() {
     let mut model = joined(3, 3);
     let failing = |model: &Model| -> Vec<ConditionKind> {
         let (given, observed) = (Given::default(), model.observed());
-        let found = health::conditions(&given.inputs(&model.instance, &model.status, &observed, at(100)));
+        let found = conditions(&given.inputs(&model.instance, &model.status, &observed, at(100)));
         found.into_iter().filter(|(_, holds, _)| !holds).map(|(kind, ..)| kind).collect()
     };
     assert!(failing(&model).is_empty(), "{:?}", failing(&model));

@@ -10,15 +10,14 @@ use cetcd_core::{
     effects::action::{Action, NewAddress},
     observed::{Drift, Health, Observed, PodDrift, Process, SurvivorState, objects::Expansion},
     recorded::objects::Emergency,
-    report::condition::ConditionKind,
+    report::{condition::ConditionKind, reason::Reason},
 };
 
 use super::healing::{NOW, decided, well};
 use crate::{
     cluster::quorum_loss,
-    diagnosis::objects,
     plan::Step,
-    testing::{Given, at},
+    testing::{Given, at, finding},
 };
 
 type World = (Instance, Status, Observed);
@@ -35,8 +34,8 @@ fn with_deleted_claims(size: u8, ordinals: &[u32]) -> World {
 
 fn reason_of((instance, status, observed): &World, kind: ConditionKind) -> String {
     let given = Given::default();
-    let all = objects::exceptions(&given.inputs(instance, status, observed, at(NOW)), &status.objects);
-    all.into_iter().find(|(other, ..)| *other == kind).unwrap().1.english()
+    let found = finding(&given.inputs(instance, status, observed, at(NOW)), kind);
+    found.failure().map(Reason::english).unwrap_or_default()
 }
 
 #[test]

@@ -24,12 +24,14 @@ use crate::{
     changes::progress::{member_phase, phase},
     cluster::quorum_loss::assess,
     diagnosis::{
-        health,
-        next_step::{NextStep, Outlook, Situation},
+        Diagnosis,
+        alerting::is_alert,
+        next_step::NextStep,
+        situation::{Outlook, Situation},
     },
     plan::Step,
     record::{events::report_conditions, planned_stop},
-    testing::{self, Given, at},
+    testing::{self, Given, at, conditions},
 };
 
 const WAIT: Step = Step::Wait { until: None };
@@ -101,7 +103,7 @@ impl World {
             record.phase = member_phase(member);
         }
         status.quorum = assess(status, observed, now).into();
-        for (kind, holds, reason) in health::conditions(&given.inputs(instance, status, observed, now)) {
+        for (kind, holds, reason) in conditions(&given.inputs(instance, status, observed, now)) {
             condition::set(&mut status.conditions, kind, holds, reason, now);
         }
 
@@ -110,14 +112,14 @@ impl World {
     }
 
     fn main_condition(&self) -> &Condition {
-        condition::worst(&self.status.conditions).unwrap()
+        Diagnosis::of(&self.status.conditions).main_condition().unwrap()
     }
 
     fn advice(&self) -> Option<NextStep> {
         let Self { instance, status, .. } = self;
         let situation =
             Situation { instance, status, task: None, snapshots: &[], outlook: Outlook::default(), now: at(NOW) };
-        NextStep::for_condition(self.main_condition(), situation.next_step().as_ref()).cloned()
+        Diagnosis::of(&status.conditions).with_advice(situation.advice()).step_for(self.main_condition()).cloned()
     }
 
     #[track_caller]
@@ -126,7 +128,7 @@ impl World {
         assert_eq!(self.main_condition().title_and_cause().0[0], title);
         assert_eq!(self.advice(), Some(NextStep::AwaitMembers));
         assert_eq!(report_conditions(&mut self.status, at(NOW + second)), []);
-        assert!(!self.status.conditions.iter().any(|one| one.is_alert(at(NOW + second))));
+        assert!(!self.status.conditions.iter().any(|one| is_alert(one, at(NOW + second))));
     }
 }
 
@@ -203,7 +205,7 @@ fn reboot_hides_no_fault() {
             fault(&mut world);
 
             assert_eq!(world.record(0, &WAIT), Phase::Abnormal, "fault {number}");
-            assert!(world.main_condition().is_alert(at(NOW)), "fault {number}");
+            assert!(is_alert(world.main_condition(), at(NOW)), "fault {number}");
             assert_ne!(world.advice(), Some(NextStep::AwaitMembers), "fault {number}");
             assert_ne!(report_conditions(&mut world.status, at(NOW)), [], "fault {number}");
         }

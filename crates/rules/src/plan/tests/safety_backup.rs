@@ -20,7 +20,7 @@ use cetcd_core::{
 use super::healing::{NOW, decided, well};
 use crate::{
     cluster::quorum_loss::assess,
-    diagnosis::next_step::{NextStep, Situation},
+    diagnosis::{next_step::NextStep, situation::Situation},
     plan::Step,
     testing::at,
 };
@@ -141,7 +141,7 @@ fn recovery_from_damaged_files_is_not_suggested() {
         status: &status,
         task: None,
         snapshots: &["s"],
-        outlook: crate::diagnosis::next_step::Outlook::default(),
+        outlook: crate::diagnosis::situation::Outlook::default(),
         now: at(NOW),
     };
     assert_eq!(situation.next_step(), Some(NextStep::Restore(RestoreStep::in_place(Data::LATEST, true))));

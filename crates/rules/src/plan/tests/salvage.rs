@@ -17,7 +17,10 @@ use cetcd_core::{
 use super::healing::{NOW, decided, none_serves};
 use crate::{
     cluster::{quorum_loss::assess, salvage::noted},
-    diagnosis::next_step::{NextStep, Outlook, Situation},
+    diagnosis::{
+        next_step::NextStep,
+        situation::{Outlook, Situation},
+    },
     plan::{Step, failed_recovery},
     testing::{Given, at},
 };

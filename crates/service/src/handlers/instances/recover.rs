@@ -23,7 +23,7 @@ use cetcd_core::{
 use cetcd_rules::{
     backups::restorable::Choice,
     cluster::salvage::instead_of_recovery,
-    diagnosis::{next_step::awaits_password, restore_step},
+    diagnosis::{causes::awaits_password, restore_step},
 };
 use cetcd_store::{Compare, records};
 

@@ -15,15 +15,18 @@ use cetcd_core::{
     recorded::recovery::QuorumLoss,
     report::{
         activity::Activity,
-        condition::{self, Condition, ConditionKind, Severity},
+        condition::{self, Condition, ConditionKind},
         suggestion::Suggestion,
     },
 };
 use cetcd_rules::{
     backups::restorable::{Choice, State, is_salvaged},
     diagnosis::{
-        next_step::{NextStep, Outlook, Situation},
+        Diagnosis,
+        advice::Advice,
+        next_step::NextStep,
         restore_step,
+        situation::{Outlook, Situation},
     },
     plan::Rule,
 };
@@ -41,23 +44,21 @@ impl Handler<DescribeEtcdHealth> for Service {
     ) -> Result<DescribeEtcdHealthResponse, Error> {
         let instance = self.visible(context, &request.instance_id)?;
         let conditions = self.monitor.all_conditions(&instance, context.now);
-        let step = self.next_step(&instance, context.now);
+        let diagnosis = Diagnosis::of(&conditions).with_advice(self.advice(&instance, context.now));
         let backup = self.final_backup(&instance);
         let version = self.version_report(context, &instance, &conditions);
         Ok(DescribeEtcdHealthResponse {
-            healthy: is_healthy(&conditions) && self.is_awake(&instance),
+            healthy: diagnosis.is_healthy() && self.is_awake(&instance),
             hibernation: self.hibernation_state(&instance),
             owner: ownership::shown(&instance),
             final_backup_complete: backup.as_ref().map(|backup| backup.is_complete),
             final_backup: backup.map(|backup| backup.snapshot.name.clone()),
-            main_condition: condition::worst(&conditions).map(|worst| worst.kind.as_str().to_owned()),
+            main_condition: diagnosis.main_condition().map(|main| main.kind.as_str().to_owned()),
             version_notice: version.notice,
             conditions: Some(
                 conditions
                     .iter()
-                    .map(|condition| {
-                        shown(context, &instance, condition, &conditions, step.as_ref(), version.advice.as_deref())
-                    })
+                    .map(|condition| shown(context, &instance, condition, &diagnosis, version.advice.as_deref()))
                     .collect(),
             ),
             activity: self.view.status(&instance.id).and_then(|status| Some(doing(context, status.activity.as_ref()?))),
@@ -81,12 +82,14 @@ impl Handler<DescribeEtcdHealthSummary> for Service {
         let found = if ids.is_empty() { self.all(context) } else { self.by_ids(context, &ids) };
         let summary = |instance: &Arc<Instance>| {
             let conditions = self.monitor.all_conditions(instance, context.now);
-            let worst = condition::worst(&conditions);
+            let diagnosis = Diagnosis::of(&conditions);
+            let worst = diagnosis.main_condition();
+            let diagnosis = diagnosis.with_advice(worst.and_then(|_| self.advice(instance, context.now)));
             let (title, cause) = worst.map(Condition::title_and_cause).unwrap_or_default();
-            let step = worst.map(|worst| first_step(instance, worst, self.next_step(instance, context.now).as_ref()));
+            let step = worst.map(|worst| first_step(instance, worst, &diagnosis));
             EtcdHealthSummary {
                 instance_id: instance.id.to_string(),
-                healthy: is_healthy(&conditions) && self.is_awake(instance),
+                healthy: diagnosis.is_healthy() && self.is_awake(instance),
                 hibernation: self.hibernation_state(instance),
                 owner: ownership::shown(instance),
                 severity: worst.map_or("", |worst| worst.severity().as_str()).to_owned(),
@@ -140,8 +143,13 @@ impl Service {
                 .is_some_and(|status| status.quorum.loss().is_some_and(QuorumLoss::is_total))
     }
 
-    /// Returns `None` if the status is out of date: a destructive command must not be suggested on old evidence.
+    /// The step for the instance's main cause.
     pub fn next_step(&self, instance: &Instance, now: Timestamp) -> Option<NextStep> {
+        self.advice(instance, now).map(|advice| advice.step)
+    }
+
+    /// Returns `None` if the status is out of date: a destructive command must not be suggested on old evidence.
+    fn advice(&self, instance: &Instance, now: Timestamp) -> Option<Advice> {
         let status = self.view.status(&instance.id).filter(|_| self.stale_since(instance).is_none())?;
         let (task, found) = (self.changing_task(&instance.id), self.recovery(&instance.id));
         let in_place = found.snapshots.iter().filter_map(|choice| match choice {
@@ -161,21 +169,14 @@ impl Service {
             is_salvaged: status.salvage().is_some_and(|salvage| is_salvaged(salvage, &found)),
         };
         let snapshots = &in_place.collect::<Vec<_>>();
-        Situation { instance, status: &status, task: task.as_deref(), snapshots, outlook, now }.next_step()
+        Situation { instance, status: &status, task: task.as_deref(), snapshots, outlook, now }.advice()
     }
 }
 
-/// The step to take first if `condition` fails. `step` is the next step of the whole instance.
-fn first_step(instance: &Instance, condition: &Condition, step: Option<&NextStep>) -> Suggestion {
-    let step = NextStep::for_condition(condition, step);
+/// The step to take first if `condition` fails.
+fn first_step(instance: &Instance, condition: &Condition, diagnosis: &Diagnosis<'_>) -> Suggestion {
+    let step = diagnosis.step_for(condition);
     step.map_or_else(|| condition.kind.first_step_for(!instance.spec.hosting.is_hosted()), NextStep::suggestion)
-}
-
-/// Whether every failing condition is only a notice. An instance is not healthy before its first observation, or during a
-/// planned stop.
-fn is_healthy(conditions: &[Condition]) -> bool {
-    let is_notice = |condition: &Condition| condition.severity() == Severity::Info && !condition.is_planned();
-    !conditions.is_empty() && conditions.iter().all(|condition| condition.holds || is_notice(condition))
 }
 
 /// What is being done. A rule that only another release has is shown by its name.
@@ -195,15 +196,14 @@ fn shown(
     context: &Context,
     instance: &Instance,
     condition: &Condition,
-    all: &[Condition],
-    step: Option<&NextStep>,
+    diagnosis: &Diagnosis<'_>,
     version_advice: Option<&str>,
 ) -> EtcdCondition {
     let is_external = !instance.spec.hosting.is_hosted();
-    let cause = condition::cause_of(condition, all);
+    let cause = diagnosis.cause_of(condition);
     let main = cause.unwrap_or(condition);
     let kind = main.kind;
-    let advice = match (NextStep::for_condition(main, step), version_advice) {
+    let advice = match (diagnosis.step_for(main), version_advice) {
         (Some(step), _) => context.language.of(step.advice(&instance.id)),
         (None, Some(advice)) if kind == ConditionKind::VersionSupported => advice.to_owned(),
         (None, _) => condition::for_instance(context.language.of(kind.advice_for(is_external)), &instance.id),
@@ -217,7 +217,7 @@ fn shown(
         reason_is_pause: Some(condition.reason.is_pause()),
         since: time(condition.since),
         next_step: (!condition.holds)
-            .then(|| steps::shown(&first_step(instance, main, step), &advice, context.language)),
+            .then(|| steps::shown(&first_step(instance, main, diagnosis), &advice, context.language)),
         advice: if condition.holds { String::new() } else { advice },
     }
 }

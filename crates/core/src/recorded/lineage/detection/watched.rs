@@ -89,7 +89,7 @@ impl History {
     }
 
     /// Whether a snapshot is kept, and the watch is no longer expected to release it.
-    pub(super) fn warns_about(&self, object: &str, now: Timestamp) -> bool {
+    pub fn warns_about(&self, object: &str, now: Timestamp) -> bool {
         let awaited = self.doubt.as_ref().filter(|doubt| !is_over(doubt.at, CONFIRM_WITHIN, now));
         let is_kept = self.unconfirmed.iter().any(|kept| kept == object);
         is_kept && awaited.is_none_or(|doubt| !doubt.objects.contains(object))

@@ -11,7 +11,7 @@ use cetcd_core::{
 };
 
 use super::*;
-use crate::record::migration;
+use crate::{record::migration, testing::recorded};
 
 fn stage(model: &Model) -> Stage {
     model.status.migration.as_ref().unwrap().stage
@@ -118,11 +118,11 @@ fn differing_voter_holds_every_goal_but_a_forced_abort() {
     for goal in [Goal::Join, Goal::Abort, Goal::Finish] {
         let mut model = joined(3, 3);
         model.ask(goal);
-        let (given, observed, mut next) =
-            (Given::default(), compared(&model, Some(Ordering::Less)), model.status.clone());
+        let given = Given::default();
+        let observed = compared(&model, Some(Ordering::Less));
         assert!(why_waits(&model.instance, &model.status, &observed, at(100)).contains("same raft index"));
         let inputs = given.inputs(&model.instance, &model.status, &observed, at(100));
-        migration::note(&mut next, &inputs, &Step::Wait { until: None });
+        let next = recorded(&inputs);
         assert!(next.can_undo_finish());
         assert_eq!(next.has_lost_history(), goal != Goal::Finish);
     }

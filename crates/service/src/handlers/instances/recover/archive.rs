@@ -12,7 +12,7 @@ use cetcd_core::{
     recorded::backup::timeline::ArchiveSummary,
     report::suggestion::{Data, Destination, RestoreStep, Suggestion},
 };
-use cetcd_rules::diagnosis::{next_step::awaits_password, restore_step};
+use cetcd_rules::diagnosis::{causes::awaits_password, restore_step};
 
 use super::shown;
 use crate::{

@@ -8,7 +8,7 @@ use cetcd_api::{
 use cetcd_core::{desired::instance::Restore, report::suggestion::Suggestion};
 use cetcd_rules::{
     backups::restorable::{Omission, is_salvaged},
-    diagnosis::next_step::awaits_password,
+    diagnosis::causes::awaits_password,
 };
 
 use super::{shown, story};

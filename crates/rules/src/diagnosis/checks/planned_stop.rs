@@ -1,4 +1,4 @@
-//! Derives conditions from the recorded planned stops. Every other report follows from those conditions.
+//! Decides whether the recorded planned stops explain a failing condition.
 
 use cetcd_core::{
     base::quorum::quorum,
@@ -6,24 +6,20 @@ use cetcd_core::{
     recorded::planned_stop::{Cause, HostStop},
     report::{
         condition::{Condition, ConditionKind},
-        reason::Fact,
+        reason::{Fact, Reason},
     },
 };
 
+use super::members::missing;
 use crate::{
     cluster::{health::why_down, inputs::Inputs},
-    diagnosis::health::Found,
+    diagnosis::assess::Evidence,
 };
 
-/// Replaces the reason of each failing condition that planned stops explain completely. The condition still fails.
-pub(crate) fn explain(inputs: &Inputs<'_>, found: &mut [Found]) {
-    let Some(headline) = headline(inputs) else { return };
-    for (kind, _, reason) in found.iter_mut().filter(|(_, holds, _)| !holds) {
-        let lacks_members = reason.facts().iter().any(|fact| matches!(fact, Fact::MembersMissing { .. }));
-        if !lacks_members && is_explained(inputs, *kind) {
-            *reason = headline.clone().into();
-        }
-    }
+/// The reason for a failing condition that planned stops explain completely. The condition still fails.
+pub fn reason(evidence: &Evidence<'_>, kind: ConditionKind) -> Option<Reason> {
+    let inputs = &evidence.inputs;
+    headline(inputs).filter(|_| is_explained(inputs, kind)).map(Reason::from)
 }
 
 fn headline(inputs: &Inputs<'_>) -> Option<Fact> {
@@ -45,7 +41,7 @@ fn is_explained(inputs: &Inputs<'_>, kind: ConditionKind) -> bool {
     let observed = inputs.observed;
     let mut members = observed.members.iter();
     match kind {
-        ConditionKind::MembersHealthy => members.all(|member| will_serve(inputs, member)),
+        ConditionKind::MembersHealthy => missing(inputs).is_none() && members.all(|member| will_serve(inputs, member)),
         ConditionKind::Quorum => will_have_quorum(inputs),
         ConditionKind::MembersObserved => {
             observed.unobserved.is_none()

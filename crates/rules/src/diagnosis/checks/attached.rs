@@ -1,4 +1,4 @@
-//! The conditions of an external cluster.
+//! The checks of an attached cluster.
 
 #[cfg(test)]
 pub(crate) mod tests;
@@ -7,41 +7,66 @@ use cetcd_core::{
     Status,
     desired::external::Attachment,
     observed::survey::{Contact, Reply, Survey},
-    recorded::{external::ExternalMember, status::MemberPhase},
+    recorded::{backup::Snapshot, external::ExternalMember, lineage::detection::History, status::MemberPhase},
     report::{
         advisory,
-        condition::{self, Condition, ConditionKind, Severity},
+        condition::{Condition, ConditionKind, Severity},
         reason::{Fact, Reason},
     },
     security::{certificates::Validity, expiry::Expiring},
 };
 use jiff::Timestamp;
 
+use super::{
+    data,
+    members::members_down,
+    space::{of_quota_steps, reached_quota_step},
+};
 use crate::{
     cluster::inputs::Inputs,
-    diagnosis::health::{members_down, quota_severity, reached_quota_step},
+    diagnosis::finding::{Finding, Verdict},
     plan::is_worthwhile,
 };
 
-/// The result of one check.
-enum Finding {
-    /// The check could not be made.
-    Unknown,
-    /// The problems found, and their severity if it differs from that of the condition's kind.
-    Known(Reason, Option<Severity>),
+/// The limit for the snapshots that a condition names.
+const NAMED_SNAPSHOTS: usize = 10;
+
+/// One survey of an attached cluster, and the comparison with its backups.
+#[derive(Debug, Clone, Copy)]
+pub struct Surveyed<'a> {
+    /// The cluster.
+    pub attachment: &'a Attachment,
+    /// The replies of its members.
+    pub survey: &'a Survey,
+    /// When the last reply arrived.
+    pub at: Timestamp,
+    /// The cluster's history, which may be ahead of the stored one.
+    pub history: &'a History,
+    /// The instance's snapshots.
+    pub snapshots: &'a [&'a Snapshot],
 }
 
-fn problems(facts: impl IntoIterator<Item = Fact>) -> Finding {
-    Finding::Known(facts.into_iter().collect(), None)
+/// Returns the conditions to store. The survey must already be noted in `inputs.status`.
+pub fn conditions(inputs: &Inputs<'_>, surveyed: &Surveyed<'_>) -> Vec<Condition> {
+    let Inputs { status, now, .. } = *inputs;
+    let findings = [
+        (ConditionKind::HistoryKept, Finding::exception(surveyed.history.loss()).since(surveyed.at)),
+        (ConditionKind::HistoryConfirmed, history_confirmed(inputs, surveyed.snapshots)),
+        (ConditionKind::V2DataAbsent, data::v2_absent(status).since(surveyed.at)),
+    ];
+
+    let mut all = of_survey(inputs, surveyed.attachment, surveyed.survey);
+    for (kind, finding) in findings {
+        finding.record(kind, &mut all, now);
+    }
+    all
 }
 
-/// Returns the conditions that follow from `survey`. `inputs.status` must have the members of that survey.
-///
-/// If a check could not be made, a failing condition stays and a passing one is removed.
-pub fn conditions(inputs: &Inputs<'_>, attachment: &Attachment, survey: &Survey) -> Vec<Condition> {
+/// Returns the conditions that follow from `survey` alone. `inputs.status` must have the members of that survey.
+pub(crate) fn of_survey(inputs: &Inputs<'_>, attachment: &Attachment, survey: &Survey) -> Vec<Condition> {
     let Inputs { status, observed, now, .. } = *inputs;
     let has_quorum = survey.serving_voters().next().is_some();
-    let if_serving = |finding| if has_quorum { finding } else { Finding::Unknown };
+    let if_serving = |finding| if has_quorum { finding } else { unconfirmed() };
     let alarms = survey.alarms.as_ref();
     let full = alarms.map(|alarms| alarms.out_of_space.len());
     let fragmented: Vec<u32> =
@@ -53,11 +78,11 @@ pub fn conditions(inputs: &Inputs<'_>, attachment: &Attachment, survey: &Survey)
         (ConditionKind::MembersObserved, if_serving(unreached(status))),
         (
             ConditionKind::SpaceLeft,
-            full.map_or(Finding::Unknown, |members| problems((members > 0).then_some(Fact::QuotaUsedUp { members }))),
+            full.map_or(unconfirmed(), |members| problems((members > 0).then_some(Fact::QuotaUsedUp { members }))),
         ),
         (
             ConditionKind::DataConsistent,
-            alarms.map_or(Finding::Unknown, |alarms| problems(alarms.corrupt.then_some(Fact::CorruptAlarmRaised))),
+            alarms.map_or(unconfirmed(), |alarms| problems(alarms.corrupt.then_some(Fact::CorruptAlarmRaised))),
         ),
         (ConditionKind::QuotaLeft, if_serving(quota(status, survey))),
         (
@@ -68,17 +93,27 @@ pub fn conditions(inputs: &Inputs<'_>, attachment: &Attachment, survey: &Survey)
         (ConditionKind::CertificatesFresh, server_certificates(attachment, survey, now)),
         (ConditionKind::ClientCertificatesValid, own_certificates(attachment, now)),
     ];
+
     let mut all = status.conditions.clone();
     for (kind, finding) in findings {
-        match finding {
-            Finding::Unknown => all.retain(|condition| condition.kind != kind || !condition.holds),
-            Finding::Known(reason, grade) => {
-                condition::set(&mut all, kind, reason.is_empty(), reason, now);
-                condition::grade(&mut all, kind, grade);
-            }
-        }
+        finding.record(kind, &mut all, now);
     }
     all
+}
+
+fn problems(facts: impl IntoIterator<Item = Fact>) -> Finding {
+    Finding::unless(facts.into_iter().collect::<Reason>())
+}
+
+/// A cluster that cannot be checked must not look healthy, and its problems are not known to be over.
+fn unconfirmed() -> Finding {
+    Verdict::Unconfirmed.into()
+}
+
+fn history_confirmed(inputs: &Inputs<'_>, snapshots: &[&Snapshot]) -> Finding {
+    let kept = snapshots.iter().filter(|one| inputs.status.history.warns_about(&one.object, inputs.now));
+    let names: Vec<&str> = kept.take(NAMED_SNAPSHOTS).map(|one| one.name.as_str()).collect();
+    Finding::exception((!names.is_empty()).then(|| Fact::HistoryUnconfirmed { names: names.join(", ") }))
 }
 
 /// Describes why a URL does not serve, or returns `None` if it does.
@@ -116,13 +151,13 @@ fn quorum(survey: &Survey) -> Finding {
     });
     // Under a CORRUPT alarm, reads fail even with a quorum.
     let is_corrupt = survey.alarms.as_ref().is_some_and(|alarms| alarms.corrupt);
-    failed.filter(|_| !is_corrupt).map_or(Finding::Unknown, |fact| problems([fact]))
+    failed.filter(|_| !is_corrupt).map_or(unconfirmed(), |fact| problems([fact]))
 }
 
 fn members(status: &Status, survey: &Survey) -> Finding {
     let all = status.external_members();
     if all.iter().all(|member| member.phase.is_none()) {
-        return Finding::Unknown;
+        return unconfirmed();
     }
     let down = all.iter().filter(|member| member.phase == Some(MemberPhase::Unhealthy));
     let down: Vec<_> = down.filter_map(|member| Some((member, survey.at(member.url.as_deref()?)?))).collect();
@@ -137,39 +172,36 @@ fn members(status: &Status, survey: &Survey) -> Finding {
             _ => Fact::ExternalMemberGone { ordinal, name, url },
         })
     };
-    Finding::Known(members_down(down.iter().map(cause).collect(), responding, all.len()), None)
+    Finding::unless(members_down(down.iter().map(cause).collect(), responding, all.len()))
 }
 
 /// A member that was never reached may be healthy behind a load balancer or a firewall.
 fn unreached(status: &Status) -> Finding {
     let unknown = status.external_members().iter().filter(|member| member.url.is_none() || member.phase.is_none());
     let facts = unknown.map(|member| Fact::NoDirectUrl { ordinal: member.ordinal, name: member.name.clone() });
-    Finding::Known(facts.collect(), Some(Severity::Info))
+    problems(facts).graded(Severity::Info)
 }
 
 fn quota(status: &Status, survey: &Survey) -> Finding {
-    let Some(quota) = survey.details.quota_bytes else { return Finding::Unknown };
+    let Some(quota) = survey.details.quota_bytes else { return unconfirmed() };
     let step = |member: &ExternalMember| {
         let used = survey.serving(member.id)?.database_bytes;
         let percent = reached_quota_step(status, member.ordinal, used, quota)?;
         Some((member.ordinal, percent))
     };
-    let steps: Vec<_> = status.external_members().iter().filter_map(step).collect();
-    let grade = steps.iter().map(|(_, percent)| quota_severity(*percent)).max();
-    let facts = steps.into_iter().map(|(ordinal, percent)| Fact::QuotaNearlyUsed { ordinal, percent });
-    Finding::Known(facts.collect(), grade)
+    of_quota_steps(status.external_members().iter().filter_map(step).collect())
 }
 
 fn version(inputs: &Inputs<'_>, attachment: &Attachment) -> Finding {
     let version = inputs.status.version(&inputs.instance.spec);
     let (reason, grade) = advisory::against(&inputs.policies.advisories, version, attachment.auth_enabled);
-    Finding::Known(reason, Some(grade))
+    Finding::unless(reason).graded(grade)
 }
 
 fn server_certificates(attachment: &Attachment, survey: &Survey, now: Timestamp) -> Finding {
     let certificates = &survey.details.certificates;
     if certificates.is_empty() && attachment.ca.is_some() {
-        return Finding::Unknown;
+        return unconfirmed();
     }
     let due = certificates.iter().filter(|(_, validity)| Expiring::ATTACHED_SERVER.warning_start(*validity) <= now);
     problems(due.map(|(url, validity)| Fact::ServerCertificateExpiry { url: url.clone(), until: validity.until }))

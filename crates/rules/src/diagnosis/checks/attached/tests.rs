@@ -17,7 +17,7 @@ use cetcd_core::{
 };
 
 use crate::{
-    diagnosis::external,
+    diagnosis::checks::attached,
     testing::{self, Given, at},
 };
 
@@ -73,7 +73,7 @@ pub fn recorded(
     let mut status = Status { external: Some(external), cluster_id: Some(7), ..before.clone() };
     let given = Given::default();
     status.conditions =
-        external::conditions(&given.inputs(&instance, &status, &observed, at(second)), attachment, survey);
+        attached::of_survey(&given.inputs(&instance, &status, &observed, at(second)), attachment, survey);
     (instance, status, observed)
 }
 

@@ -15,7 +15,7 @@ use jiff::Timestamp;
 
 /// When each member was last asked and served, by ordinal.
 #[derive(Debug, Default)]
-pub(crate) struct LastServed(BTreeMap<u32, Timestamp>);
+pub struct LastServed(BTreeMap<u32, Timestamp>);
 
 impl LastServed {
     /// Takes in an observation that began at `began`.
@@ -49,22 +49,16 @@ fn serves(member: &ObservedMember) -> bool {
 }
 
 #[cfg(test)]
-pub mod tests {
+mod tests {
     use cetcd_core::{
-        EtcdVersion,
         base::presence::Presence,
-        desired::instance::{RunConfig, Security},
         observed::{Health, Serving},
-        recorded::status::MemberPhase,
     };
 
     use super::*;
+    use crate::testing::{self, at};
 
-    fn at(second: i64) -> Timestamp {
-        Timestamp::from_second(second).expect("small")
-    }
-
-    pub fn member(data: bool, serves: bool) -> ObservedMember {
+    fn member(data: bool, serves: bool) -> ObservedMember {
         let serving = Serving {
             cluster_id: 1,
             member_id: 1,
@@ -85,25 +79,9 @@ pub mod tests {
         }
     }
 
-    pub fn record(served_at: Option<Timestamp>) -> MemberRecord {
-        let run = RunConfig {
-            version: EtcdVersion::new(3, 5, 30),
-            security: Security::default(),
-            auto_compaction: None,
-            quota_bytes: 0,
-            resources: None,
-            trust: 0,
-            tuning: cetcd_core::desired::tuning::Tuning::default(),
-            options: cetcd_core::desired::options::EtcdOptions::default(),
-        };
-        let at = [2379, 2380].map(|port| ([127, 0, 0, 1], port).into());
-        let placed = MemberRecord::placed(0, String::new(), String::new(), run, at);
-        MemberRecord { phase: MemberPhase::Running, served_at, ..placed }
-    }
-
     /// What is on record after an observation of each of `observations`, a second apart.
     fn recorded(observations: &[ObservedMember]) -> Vec<Option<i64>> {
-        let (mut served, mut on_record) = (LastServed::default(), record(None));
+        let (mut served, mut on_record) = (LastServed::default(), testing::member(0));
         let mut found = Vec::new();
         for (second, observation) in (1..).zip(observations) {
             served.saw(&Observed { members: vec![observation.clone()], ..Observed::default() }, at(second));

@@ -1,22 +1,21 @@
 //! Which failing conditions are worth a notification.
 
+use cetcd_core::report::{
+    condition::{Condition, ConditionKind, is_version_notice},
+    reason::{Fact, Reason},
+};
 use jiff::{SignedDuration, Timestamp};
-
-use super::{Condition, ConditionKind, is_version_notice};
-use crate::report::reason::{Fact, Reason};
 
 /// The maintenance window is daily, so a restart that is still pending after this long has missed two windows.
 const REFRESH_OVERDUE: SignedDuration = SignedDuration::from_hours(48);
 
-impl Condition {
-    /// Whether the condition fails in a way that a person should be notified of. The status shows the other failures too.
-    pub fn is_alert(&self, now: Timestamp) -> bool {
-        match self.kind {
-            _ if !self.is_fault() => false,
-            ConditionKind::VersionSupported => !is_version_notice(self) || needs_upgrade(&self.reason),
-            ConditionKind::MembersRefreshed => now.duration_since(self.since) >= REFRESH_OVERDUE,
-            _ => true,
-        }
+/// Whether the condition fails in a way that a person should be notified of. The status shows the other failures too.
+pub fn is_alert(condition: &Condition, now: Timestamp) -> bool {
+    match condition.kind {
+        _ if !condition.is_fault() => false,
+        ConditionKind::VersionSupported => !is_version_notice(condition) || needs_upgrade(&condition.reason),
+        ConditionKind::MembersRefreshed => now.duration_since(condition.since) >= REFRESH_OVERDUE,
+        _ => true,
     }
 }
 
@@ -30,8 +29,10 @@ fn needs_upgrade(issues: &Reason) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use cetcd_core::{EtcdVersion, report::condition::Severity};
+
     use super::*;
-    use crate::{EtcdVersion, report::condition::Severity, testing::at};
+    use crate::testing::at;
 
     const VERSION: EtcdVersion = EtcdVersion::new(3, 6, 0);
 
@@ -52,13 +53,13 @@ mod tests {
         ] {
             let mut condition = Condition::new(ConditionKind::VersionSupported, false, fact, at(0));
             condition.grade = Some(severity);
-            assert_eq!(condition.is_alert(at(60)), expected, "{condition:?}");
+            assert_eq!(is_alert(&condition, at(60)), expected, "{condition:?}");
         }
     }
 
     #[test]
     fn pending_restart_alerts_only_once_it_is_overdue() {
         let pending = Condition::new(ConditionKind::MembersRefreshed, false, Fact::RestartsInWindow, at(0));
-        assert_eq!([47, 48].map(|hours| pending.is_alert(at(hours * 3600))), [false, true]);
+        assert_eq!([47, 48].map(|hours| is_alert(&pending, at(hours * 3600))), [false, true]);
     }
 }

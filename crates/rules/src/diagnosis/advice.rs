@@ -1,0 +1,142 @@
+//! Chooses the step for a cause, from the data that can be restored.
+
+use cetcd_core::{
+    recorded::{lineage::detection::Fall, status::Lack},
+    report::suggestion::{Data, RestoreStep},
+};
+
+use super::{
+    causes::{Cause, Entry},
+    next_step::NextStep,
+    restore_step,
+    situation::Situation,
+};
+
+/// A cause, and the step that removes it.
+#[derive(Debug, Clone)]
+pub struct Advice {
+    /// The cause's row in the table.
+    pub entry: &'static Entry,
+    /// The cause.
+    pub cause: Cause,
+    /// The step.
+    pub step: NextStep,
+}
+
+impl Advice {
+    /// Returns `None` if the cause does not apply or has no step. A step that can lose data is replaced by a harmless one
+    /// unless the entry names that loss.
+    pub(super) fn of(entry: &'static Entry, situation: &Situation<'_>) -> Option<Self> {
+        let cause = entry.find(situation)?;
+        let step = advise(&cause, situation)?;
+
+        let is_allowed = step.loss().is_none_or(|loss| entry.losses.contains(&loss));
+        Some(Self { entry, cause, step: if is_allowed { step } else { NextStep::ReadLogs } })
+    }
+}
+
+/// Returns the step for `cause`. If there is none, the next cause that applies becomes the main one.
+pub(super) fn advise(cause: &Cause, situation: &Situation<'_>) -> Option<NextStep> {
+    let outlook = situation.outlook;
+    Some(match cause {
+        Cause::Isolated => NextStep::Renew,
+        Cause::Paused => NextStep::Resume,
+        Cause::Migrating => NextStep::ReadMigration,
+        Cause::Halted { lacks: Lack::Data } | Cause::DataLost | Cause::MembersStayDown => {
+            restore_lost_cluster(situation).unwrap_or_else(|| deletion(situation))
+        }
+        Cause::Halted { .. } => deletion(situation),
+        Cause::PasswordUnknown => NextStep::SupplyPassword,
+        Cause::VoterPodRefused { .. } | Cause::PodRefused { .. } => NextStep::AdmitPod,
+        Cause::OutOfMemory { open_task: None, .. } => NextStep::RaiseMemory,
+        Cause::OutOfMemory { open_task: Some(task), .. } => NextStep::CancelForMemory { task: task.clone() },
+        Cause::OnlyMemberEvicted => return None,
+        Cause::OlderCluster => restore_lost_cluster(situation)?,
+        Cause::OtherCluster => NextStep::SaveMemberData,
+        Cause::Interrupted | Cause::MemberRestarting => NextStep::AwaitMembers,
+        Cause::DatabaseIntact { is_saved: false, .. } => NextStep::AwaitSalvage,
+        Cause::DatabaseIntact { .. } => {
+            (outlook.is_salvaged && !outlook.needs_acceptance()).then_some(NextStep::RecoverSalvage)?
+        }
+        Cause::SlowCluster => NextStep::CheckLoad,
+        Cause::Recovering | Cause::Restoring => NextStep::Wait,
+        Cause::MajorityLost if situation.awaits_backup() => NextStep::RecoverBeforeRestore,
+        Cause::MajorityLost => NextStep::Recover,
+        Cause::NodeCordoned { .. } => NextStep::Uncordon,
+        Cause::MembersUnreachable => NextStep::ReadLogs,
+        Cause::TaskFailing { task } => cancellation(task.clone(), situation),
+        Cause::WritesLost { fall } => restore_lost_writes(fall, situation)?,
+        Cause::AttachedWritesLost { fall } => NextStep::CopyLostWrites(copy_lost_writes(fall, situation)?),
+        Cause::Inaccessible => NextStep::CheckAccess(outlook.newest?.clone()),
+    })
+}
+
+fn deletion(situation: &Situation<'_>) -> NextStep {
+    if situation.instance.spec.meta.deletion_protection { NextStep::Unprotect } else { NextStep::Delete }
+}
+
+fn cancellation(task: String, situation: &Situation<'_>) -> NextStep {
+    let Situation { instance, status, .. } = *situation;
+    let wants_final_backup = instance.spec.cluster.hibernate.is_some_and(|request| !request.skip_backup);
+
+    if situation.awaits_backup() {
+        NextStep::CancelRestore { task }
+    } else if wants_final_backup && status.hibernation.is_none() {
+        NextStep::CancelHibernation { task }
+    } else {
+        NextStep::Cancel { task }
+    }
+}
+
+/// Returns `None` if there is no backup.
+fn restore_lost_cluster(situation: &Situation<'_>) -> Option<NextStep> {
+    let Situation { instance, status, snapshots, outlook, .. } = *situation;
+
+    // The owner has already chosen a snapshot, which need not be the newest.
+    let waiting = status.restore_under_way(instance).filter(|_| situation.awaits_backup());
+    if let Some(name) = waiting.map(|restore| &restore.snapshot).filter(|name| snapshots.contains(&name.as_str())) {
+        return Some(NextStep::Restore(RestoreStep::in_place(Data::Snapshot(name.clone()), true)));
+    }
+
+    let has_backup = !snapshots.is_empty() || outlook.has_archive || outlook.newest.is_some();
+    has_backup.then(|| NextStep::Restore(restore_newest(situation)))
+}
+
+fn restore_lost_writes(fall: &Fall, situation: &Situation<'_>) -> Option<NextStep> {
+    let outlook = situation.outlook;
+    let snapshot = restore_snapshot(fall, situation);
+
+    // The archive may have more of the lost writes than that snapshot.
+    let can_compare = outlook.has_archive && snapshot.is_some();
+    if outlook.before_fall.is_some_and(|revision| can_compare || fall.is_undone_by(revision)) {
+        return Some(NextStep::RestoreLostWrites(restore_newest(situation)));
+    }
+
+    let acceptance = (!outlook.needs_acceptance()).then_some(NextStep::AcceptLoss);
+    snapshot.map(NextStep::RestoreLostWrites).or(acceptance)
+}
+
+fn copy_lost_writes(fall: &Fall, situation: &Situation<'_>) -> Option<RestoreStep> {
+    let outlook = situation.outlook;
+
+    // The archive keeps the two histories apart even if their revisions do not.
+    if outlook.before_fall.is_some_and(|revision| outlook.has_archive || fall.is_undone_by(revision)) {
+        return Some(restore_newest(situation));
+    }
+    restore_snapshot(fall, situation)
+}
+
+/// The restore of the last good snapshot from before the fall, if that is still usable.
+fn restore_snapshot(fall: &Fall, situation: &Situation<'_>) -> Option<RestoreStep> {
+    let name = fall.snapshot().filter(|name| situation.snapshots.contains(name))?;
+    Some(restore(Data::Snapshot(name.to_owned()), situation))
+}
+
+/// If the records show no data, the restore may still find some in storage.
+fn restore_newest(situation: &Situation<'_>) -> RestoreStep {
+    situation.outlook.newest.cloned().unwrap_or_else(|| restore(Data::LATEST, situation))
+}
+
+fn restore(data: Data, situation: &Situation<'_>) -> RestoreStep {
+    RestoreStep { data, into: restore_step::destination(Some((situation.instance, situation.status))) }
+}

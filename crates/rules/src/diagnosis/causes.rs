@@ -1,0 +1,297 @@
+//! The table of causes. The first cause that applies and has a step is the main one, so each outranks those below it.
+//!
+//! `docs/next-steps.md` is generated from this table, and `docs/adding-a-cause.md` shows how to extend it.
+
+mod find;
+#[cfg(test)]
+mod tests;
+
+use cetcd_core::{
+    desired::migration::Migration,
+    recorded::{lineage::detection::Fall, status::Lack},
+    report::{
+        condition::{
+            ConditionKind::{
+                self, ClusterAccessible, HistoryKept, MembersHealthy, MembersObserved, Quorum, Reconciled,
+            },
+            Trait,
+        },
+        reason::Reason,
+        suggestion::Loss,
+    },
+};
+
+use self::Scope::{Any, Otherwise, Outage};
+pub use self::find::{awaits_password, has_stranded_member};
+use super::{
+    assess::Evidence,
+    checks::{migration, objects, planned_stop},
+    situation::Situation,
+};
+
+/// Declares [`Cause`] and [`CAUSES`]. Each cause has its evidence, its description, a summary of its advice, and its entry.
+macro_rules! causes {
+    ($($name:ident $({ $($field:ident: $type:ty),+ })?: $summary:literal => $advice:literal, $entry:expr;)+) => {
+        /// Why an instance needs its owner, with the evidence.
+        #[derive(Debug, Clone, PartialEq, Eq)]
+        #[allow(missing_docs, reason = "the description of a cause also covers its fields")]
+        pub enum Cause {
+            $(#[doc = $summary] $name $({ $($field: $type),+ })?,)+
+        }
+
+        /// Every cause, from the highest precedence to the lowest.
+        pub const CAUSES: &[Entry] = &[
+            $(Entry { name: stringify!($name), summary: $summary, advice: $advice, ..$entry },)+
+        ];
+    };
+}
+
+causes! {
+    Isolated:
+        "The prepaid period has expired, and clients are refused."
+        => "`cetcd renew`",
+        Entry::new(Any, quorum)
+            .found_by(|it| it.status.isolated_since.map(|_| Cause::Isolated));
+
+    Paused:
+        "The instance is paused."
+        => "`cetcd resume`",
+        Entry::new(Any, quorum)
+            .found_by(|it| it.instance.spec.meta.pause.as_ref().map(|_| Cause::Paused));
+
+    Migrating:
+        "A migration is open. The source may be serving where cetcd cannot see it."
+        => "`cetcd migrate status`",
+        Entry::new(Any, |kind| cluster(kind) || kind.has(Trait::Vital) || kind.has(Trait::CoversSource))
+            .found_by(|it| Migration::with_source(it.instance, it.status).map(|_| Cause::Migrating))
+            .reported_by(migration::why_failing);
+
+    Halted { lacks: Lack }:
+        "A creation or a restore has failed, and there is no cluster to fall back on."
+        => "`cetcd snapshot restore`, or `cetcd delete` if that cannot help",
+        Entry::new(Any, cluster)
+            .found_by(|it| it.status.halted(it.instance).map(|halt| Cause::Halted { lacks: halt.lacks }))
+            .may_lose(&[Loss::Restore, Loss::Deletion]);
+
+    PasswordUnknown:
+        "The cluster rejects cetcd's login as root. Its members can then look as if they were down."
+        => "`cetcd auth password`",
+        Entry::new(Any, cluster)
+            .found_by(|it| awaits_password(it.status).then_some(Cause::PasswordUnknown));
+
+    VoterPodRefused { ordinal: u32 }:
+        "Quorum is lost, and Kubernetes refuses a member's pod or claim. No recovery or restore could start that member."
+        => "`cetcd events`, with the advice to change the quota or policy",
+        Entry::new(Any, cluster)
+            .found_by(find::refused_voter);
+
+    OutOfMemory { ordinal: u32, open_task: Option<String> }:
+        "A member was killed at its memory limit. A recovery or a restore would keep that limit."
+        => "`cetcd settings`, or first `cetcd cancel` if a change is open",
+        Entry::new(Any, |kind| kind.has(Trait::Serving))
+            .found_by(find::out_of_memory);
+
+    OnlyMemberEvicted:
+        "The only member was evicted from a cordoned node."
+        => "That of the next cause that applies",
+        Entry::new(Any, |kind| matches!(kind, MembersHealthy | MembersObserved | Quorum))
+            .reported_by(|evidence, _| objects::outage(&evidence.inputs));
+
+    OlderCluster:
+        "The members have the data of a cluster that a restore has replaced."
+        => "`cetcd snapshot restore`, if there is a backup",
+        Entry::new(Outage, cluster)
+            .found_by(find::older_cluster)
+            .may_lose(&[Loss::Restore]);
+
+    OtherCluster:
+        "The members have the data of another cluster, and no backup may have that data."
+        => "`cetcd logs`, with the advice to save a snapshot from a member",
+        Entry::new(Outage, quorum)
+            .found_by(find::other_cluster);
+
+    Interrupted:
+        "A leader is being elected, or members are returning from a planned stop."
+        => "None is needed. `cetcd logs` shows the progress.",
+        Entry::new(Outage, |kind| kind.has(Trait::Serving) || kind == MembersObserved)
+            .found_by(find::interrupted)
+            .reported_by(planned_stop::reason);
+
+    DatabaseIntact { ordinal: u32, is_saved: bool }:
+        "A member cannot start, and its intact database has the newest data."
+        => "`cetcd status` until the database is saved, then `cetcd recover`",
+        Entry::new(Outage, quorum)
+            .found_by(find::intact_database)
+            .may_lose(&[Loss::Recovery]);
+
+    SlowCluster:
+        "Health checks fail, but a majority of the voters reports a leader. A recovery would be refused."
+        => "`cetcd logs`",
+        Entry::new(Outage, quorum)
+            .found_by(find::slow_cluster);
+
+    Recovering:
+        "A forced recovery was requested or is running."
+        => "`cetcd tasks`",
+        Entry::new(Outage, quorum)
+            .found_by(find::recovering);
+
+    MajorityLost:
+        "A majority is down, and a member with sound files survives."
+        => "`cetcd recover`",
+        Entry::new(Outage, quorum)
+            .found_by(find::majority_lost)
+            .may_lose(&[Loss::Recovery]);
+
+    DataLost:
+        "No member has data that a cluster can start from, or a forced recovery failed over a minute ago."
+        => "`cetcd snapshot restore`, or `cetcd delete` if there is no backup",
+        Entry::new(Outage, cluster)
+            .found_by(find::data_lost)
+            .may_lose(&[Loss::Restore, Loss::Deletion]);
+
+    MembersStayDown:
+        "No member with sound files has been reachable for a minute. None is busy, and the state of all is known."
+        => "`cetcd snapshot restore`, or `cetcd delete` if there is no backup",
+        Entry::new(Outage, cluster)
+            .found_by(find::members_stay_down)
+            .may_lose(&[Loss::Restore, Loss::Deletion]);
+
+    NodeCordoned { ordinal: u32, node: String }:
+        "No member is reachable, and one waits for its cordoned node."
+        => "`cetcd status`, with the advice to uncordon the node",
+        Entry::new(Outage, |kind| cluster(kind) || kind == MembersObserved)
+            .found_by(find::node_cordoned);
+
+    MembersUnreachable:
+        "No member is reachable, but some may still have their data."
+        => "`cetcd logs`",
+        Entry::new(Outage, quorum)
+            .found_by(find::members_unreachable);
+
+    TaskFailing { task: String }:
+        "A change is failing and can be cancelled."
+        => "`cetcd cancel`. If only a backup fails, the advice also names `--skip-backup`.",
+        Entry::new(Otherwise, |kind| kind == Reconciled)
+            .found_by(find::failing_task);
+
+    PodRefused { ordinal: u32 }:
+        "Kubernetes refuses a member's pod or claim."
+        => "`cetcd events`, with the advice to change the quota or policy",
+        Entry::new(Otherwise, cluster)
+            .found_by(find::refused_pod);
+
+    Restoring:
+        "A restore is running."
+        => "`cetcd tasks`",
+        Entry::new(Otherwise, quorum)
+            .found_by(|it| it.is_restoring().then_some(Cause::Restoring));
+
+    WritesLost { fall: Fall }:
+        "The cluster serves, but has lost writes."
+        => "`cetcd snapshot restore`, or `cetcd accept-loss` if no backup has the writes",
+        Entry::new(Otherwise, |kind| kind == HistoryKept)
+            .found_by(find::writes_lost)
+            .may_lose(&[Loss::Restore, Loss::Acceptance]);
+
+    AttachedWritesLost { fall: Fall }:
+        "An attached cluster has lost writes."
+        => "`cetcd snapshot restore` into a new instance",
+        Entry::new(Otherwise, |kind| kind == HistoryKept)
+            .found_by(find::attached_writes_lost)
+            .may_lose(&[Loss::Restore]);
+
+    Inaccessible:
+        "An attached cluster cannot be reached."
+        => "`cetcd status`. The advice also names the restore for a cluster that is lost for good.",
+        Entry::new(Otherwise, |kind| kind == ClusterAccessible)
+            .found_by(find::inaccessible)
+            .may_lose(&[Loss::Restore]);
+
+    MemberRestarting:
+        "A member is in a planned stop, and the others serve."
+        => "None is needed. `cetcd logs` shows the progress.",
+        Entry::new(Otherwise, |kind| matches!(kind, MembersHealthy | Quorum))
+            .found_by(|it| it.status.is_interrupted(MembersHealthy).then_some(Cause::MemberRestarting));
+}
+
+fn quorum(kind: ConditionKind) -> bool {
+    kind == Quorum
+}
+
+/// The conditions that fail if the cluster as a whole cannot run.
+fn cluster(kind: ConditionKind) -> bool {
+    kind.has(Trait::Serving) || kind == Reconciled
+}
+
+impl Cause {
+    /// Whether the commands for other causes are refused or have no effect until this one is removed.
+    pub(super) fn is_obstacle(&self) -> bool {
+        matches!(self, Self::Isolated | Self::Paused)
+    }
+}
+
+/// The states in which a cause is looked for.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Scope {
+    /// In every state.
+    Any,
+    /// While the quorum is lost, unless a restore no longer needs the old cluster.
+    Outage,
+    /// In all other states.
+    Otherwise,
+}
+
+/// One row of [`CAUSES`].
+#[derive(Debug, Clone, Copy)]
+pub struct Entry {
+    /// The name of the [`Cause`].
+    pub name: &'static str,
+    /// When it applies.
+    pub summary: &'static str,
+    /// A summary of its advice.
+    pub advice: &'static str,
+    /// The states in which it is looked for.
+    pub scope: Scope,
+    /// Whether it explains a failing condition of this kind. Other conditions, such as a full disk, keep their own advice.
+    pub explains: fn(ConditionKind) -> bool,
+    /// The only ways in which its advice may lose data.
+    pub losses: &'static [Loss],
+    find: fn(&Situation<'_>) -> Option<Cause>,
+    reason: fn(&Evidence<'_>, ConditionKind) -> Option<Reason>,
+}
+
+impl Entry {
+    const fn new(scope: Scope, explains: fn(ConditionKind) -> bool) -> Self {
+        Self { name: "", summary: "", advice: "", scope, explains, losses: &[], find: |_| None, reason: |_, _| None }
+    }
+
+    /// Sets the function that recognizes the cause in the stored records.
+    const fn found_by(self, find: fn(&Situation<'_>) -> Option<Cause>) -> Self {
+        Self { find, ..self }
+    }
+
+    /// Sets the function for the reason that the explained conditions store instead of their symptoms.
+    const fn reported_by(self, reason: fn(&Evidence<'_>, ConditionKind) -> Option<Reason>) -> Self {
+        Self { reason, ..self }
+    }
+
+    const fn may_lose(self, losses: &'static [Loss]) -> Self {
+        Self { losses, ..self }
+    }
+
+    /// Returns the cause if it applies.
+    pub(super) fn find(&self, situation: &Situation<'_>) -> Option<Cause> {
+        let is_in_scope = match self.scope {
+            Any => true,
+            Outage => situation.is_outage(),
+            Otherwise => !situation.is_outage(),
+        };
+        if is_in_scope { (self.find)(situation) } else { None }
+    }
+
+    /// Returns the reason to store for a failing condition, if this cause explains it.
+    pub(super) fn reason_for(&self, evidence: &Evidence<'_>, kind: ConditionKind) -> Option<Reason> {
+        if (self.explains)(kind) { (self.reason)(evidence, kind) } else { None }
+    }
+}

@@ -1,0 +1,204 @@
+//! Recognizes the causes in the stored records. No other part of the advice reads the facts in a reason.
+
+use cetcd_core::{
+    Status, Task,
+    base::clock::is_over,
+    recorded::{
+        recovery::{QuorumLoss, QuorumState, Survivor},
+        salvage::IntactDatabase,
+        status::MemberRecord,
+    },
+    report::{
+        condition::{ConditionKind, Trait},
+        margin,
+        reason::Fact,
+    },
+};
+use jiff::SignedDuration;
+
+use super::Cause;
+use crate::{changes::cancel::spec_without, diagnosis::situation::Situation};
+
+/// How long members that may have data are given to come back, before the status suggests giving up on them.
+const MEMBERS_MAY_RETURN: SignedDuration = SignedDuration::from_secs(60);
+
+/// The facts of all failing conditions.
+fn facts(status: &Status) -> impl Iterator<Item = &Fact> {
+    status.conditions.iter().filter(|one| !one.holds).flat_map(|one| one.reason.facts())
+}
+
+/// The facts of the condition of this kind, if it fails.
+fn facts_of(status: &Status, kind: ConditionKind) -> impl Iterator<Item = &Fact> {
+    margin::raised(&status.conditions, kind).into_iter().flat_map(|one| one.reason.facts())
+}
+
+/// Whether any condition has a matching fact. One that holds may still describe a member.
+fn reports(status: &Status, is_match: impl Fn(&Fact) -> bool) -> bool {
+    status.conditions.iter().flat_map(|one| one.reason.facts()).any(is_match)
+}
+
+/// Whether the cluster rejects every root password that cetcd knows.
+pub fn awaits_password(status: &Status) -> bool {
+    facts_of(status, ConditionKind::Reconciled).any(|fact| *fact == Fact::AwaitsRootPassword)
+}
+
+/// The member whose pod or claim Kubernetes refuses to create.
+fn refused_member(status: &Status) -> Option<&MemberRecord> {
+    facts_of(status, ConditionKind::Reconciled).find_map(|fact| match fact {
+        Fact::PodRefused { ordinal } => status.member(*ordinal),
+        _ => None,
+    })
+}
+
+pub(super) fn refused_voter(&Situation { status, .. }: &Situation<'_>) -> Option<Cause> {
+    let member = refused_member(status)?;
+    let is_needed = member.identity.is_some() && status.quorum != QuorumState::Held;
+    is_needed.then_some(Cause::VoterPodRefused { ordinal: member.ordinal })
+}
+
+pub(super) fn refused_pod(situation: &Situation<'_>) -> Option<Cause> {
+    refused_member(situation.status).map(|member| Cause::PodRefused { ordinal: member.ordinal })
+}
+
+pub(super) fn out_of_memory(situation: &Situation<'_>) -> Option<Cause> {
+    let ordinal = facts(situation.status).find_map(|fact| match fact {
+        Fact::OomKilled { ordinal, .. } => Some(*ordinal),
+        _ => None,
+    })?;
+
+    // The limit cannot be raised while a change is open.
+    let open_task = match situation.task {
+        Some(_) => Some(cancellable_task(situation)?.id.clone()),
+        None => None,
+    };
+    Some(Cause::OutOfMemory { ordinal, open_task })
+}
+
+fn cancellable_task<'a>(situation: &Situation<'a>) -> Option<&'a Task> {
+    situation.task.filter(|task| spec_without(task, situation.instance, Some(situation.status)).is_ok())
+}
+
+pub(super) fn failing_task(situation: &Situation<'_>) -> Option<Cause> {
+    let task = cancellable_task(situation).filter(|task| task.is_failing())?;
+    Some(Cause::TaskFailing { task: task.id.clone() })
+}
+
+pub(super) fn older_cluster(&Situation { status, .. }: &Situation<'_>) -> Option<Cause> {
+    status.quorum.loss()?;
+    let is_other = reports(status, |fact| *fact == Fact::DataOfOtherCluster);
+    let is_later = reports(status, |fact| *fact == Fact::DataOfLaterCluster);
+    (is_other && !is_later).then_some(Cause::OlderCluster)
+}
+
+pub(super) fn other_cluster(&Situation { status, .. }: &Situation<'_>) -> Option<Cause> {
+    status.quorum.loss()?;
+    reports(status, |fact| matches!(fact, Fact::DataOfOtherCluster | Fact::DataOfLaterCluster))
+        .then_some(Cause::OtherCluster)
+}
+
+pub(super) fn interrupted(&Situation { status, .. }: &Situation<'_>) -> Option<Cause> {
+    status.quorum.loss()?;
+    status.is_interrupted(ConditionKind::Quorum).then_some(Cause::Interrupted)
+}
+
+/// The database that has more than a forced recovery would keep. An owner who has requested a restore does not want it.
+fn salvage<'a>(situation: &Situation<'a>) -> Option<&'a IntactDatabase> {
+    let status = situation.status;
+    status.salvage().filter(|_| status.quorum.loss().is_none() || !situation.is_restoring())
+}
+
+pub(super) fn intact_database(situation: &Situation<'_>) -> Option<Cause> {
+    let database = salvage(situation)?;
+    Some(Cause::DatabaseIntact { ordinal: database.ordinal, is_saved: database.snapshot.is_some() })
+}
+
+/// The loss of quorum, if a member survives that a forced recovery can start from. It cannot start from damaged files.
+fn with_survivor(status: &Status) -> Option<&QuorumLoss> {
+    let is_damaged = |survivor: &Survivor| {
+        reports(status, |fact| matches!(fact, Fact::EndsOverItsData { ordinal, .. } if *ordinal == survivor.ordinal))
+    };
+    status.quorum.loss().filter(|loss| !loss.survivors.iter().all(is_damaged))
+}
+
+/// Whether the member that was chosen for the forced recovery has lost its data since.
+fn is_recovery_hopeless(status: &Status) -> bool {
+    let mut facts = status.activity.iter().flat_map(|activity| activity.reason.facts());
+    facts.any(|fact| matches!(fact, Fact::SurvivorLostItsData { .. }))
+}
+
+pub(super) fn slow_cluster(situation: &Situation<'_>) -> Option<Cause> {
+    with_survivor(situation.status)?.has_led_majority().then_some(Cause::SlowCluster)
+}
+
+pub(super) fn recovering(&Situation { instance, status, .. }: &Situation<'_>) -> Option<Cause> {
+    let is_recovering = match status.quorum.loss() {
+        Some(_) => with_survivor(status)?.is_recoverable() && status.is_recovery_requested(instance),
+        None => status.salvage().is_none() && status.recovery_failure().is_none() && !is_recovery_hopeless(status),
+    };
+    is_recovering.then_some(Cause::Recovering)
+}
+
+pub(super) fn majority_lost(situation: &Situation<'_>) -> Option<Cause> {
+    with_survivor(situation.status)?.is_recoverable().then_some(Cause::MajorityLost)
+}
+
+pub(super) fn data_lost(situation: &Situation<'_>) -> Option<Cause> {
+    let Situation { status, now, .. } = *situation;
+    let has_salvage = salvage(situation).is_some();
+
+    let is_lost = if let Some(loss) = status.quorum.loss() {
+        let none_can_start = loss.survivors.is_empty() && loss.unresponsive.len() == status.intact_databases.len();
+        loss.is_total() || (has_salvage && none_can_start)
+    } else {
+        // Just after the failure, the check of a large database may still be running.
+        let has_failed = status.recovery_failure().is_some_and(|failed| is_over(failed.at, MEMBERS_MAY_RETURN, now));
+        has_salvage || has_failed || is_recovery_hopeless(status)
+    };
+    is_lost.then_some(Cause::DataLost)
+}
+
+pub(super) fn members_stay_down(&Situation { status, now, .. }: &Situation<'_>) -> Option<Cause> {
+    let loss = status.quorum.loss().filter(|_| with_survivor(status).is_none())?;
+    let is_unknown = status.conditions.iter().any(|one| !one.holds && one.kind.has(Trait::HidesMembers));
+    let is_busy = reports(status, |fact| matches!(fact, Fact::MakesProgress { .. } | Fact::BusyWithoutProgress { .. }));
+
+    (!is_unknown && !is_busy && is_over(loss.since, MEMBERS_MAY_RETURN, now)).then_some(Cause::MembersStayDown)
+}
+
+fn stranded_member(status: &Status) -> Option<Cause> {
+    facts_of(status, ConditionKind::NodesSchedulable).find_map(|fact| match fact {
+        Fact::AwaitsUncordon { ordinal, node } => Some(Cause::NodeCordoned { ordinal: *ordinal, node: node.clone() }),
+        _ => None,
+    })
+}
+
+/// Whether the recorded conditions report an evicted member that waits for its node.
+pub fn has_stranded_member(status: &Status) -> bool {
+    stranded_member(status).is_some()
+}
+
+pub(super) fn node_cordoned(situation: &Situation<'_>) -> Option<Cause> {
+    members_unreachable(situation).and_then(|_| stranded_member(situation.status))
+}
+
+pub(super) fn members_unreachable(situation: &Situation<'_>) -> Option<Cause> {
+    with_survivor(situation.status).is_none().then_some(Cause::MembersUnreachable)
+}
+
+pub(super) fn writes_lost(&Situation { instance, status, .. }: &Situation<'_>) -> Option<Cause> {
+    let fall = status.history.fall.clone()?;
+    let is_hosted = instance.spec.hosting.is_hosted() && status.history.is_hosted();
+
+    // A hibernated instance cannot be restored in place.
+    (is_hosted && instance.spec.cluster.hibernate.is_none()).then_some(Cause::WritesLost { fall })
+}
+
+pub(super) fn attached_writes_lost(&Situation { instance, status, .. }: &Situation<'_>) -> Option<Cause> {
+    let fall = status.history.fall.clone()?;
+    (!instance.spec.hosting.is_hosted()).then_some(Cause::AttachedWritesLost { fall })
+}
+
+pub(super) fn inaccessible(&Situation { instance, status, .. }: &Situation<'_>) -> Option<Cause> {
+    margin::raised(&status.conditions, ConditionKind::ClusterAccessible)?;
+    (!instance.spec.hosting.is_hosted() && status.history.fall.is_none()).then_some(Cause::Inaccessible)
+}

@@ -1,0 +1,17 @@
+//! The checks behind the conditions, by subject.
+//!
+//! [`assess`](super::assess) runs those of a hosted cluster at each observation, and [`attached`] those of an attached
+//! one. The checks of backups, Prometheus and the service's own credentials need no observation, and run on each read.
+
+pub(super) mod access;
+pub mod attached;
+pub mod backups;
+pub(super) mod data;
+pub mod expiry;
+pub(super) mod members;
+pub mod migration;
+pub(super) mod objects;
+pub(super) mod planned_stop;
+pub mod prometheus;
+pub(super) mod space;
+pub(super) mod upkeep;

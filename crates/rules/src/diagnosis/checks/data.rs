@@ -1,0 +1,98 @@
+//! Checks that the members have all their data, and the same data.
+
+use cetcd_core::{
+    Status,
+    base::presence::{Doubt, Presence},
+    desired::migration::Migration,
+    observed::{KeysHash, Observed, ObservedMember},
+    recorded::lineage::detection::History,
+    report::reason::{Fact, Reason},
+};
+
+use super::migration;
+use crate::{
+    cluster::{divergence, inputs::Inputs, membership, quarantine},
+    diagnosis::{
+        assess::Evidence,
+        finding::{Finding, Verdict},
+    },
+    plan::{self, Agreement, agreeing, agreement},
+};
+
+pub fn history_kept(evidence: &Evidence<'_>) -> Finding {
+    let loss = migration::lost_history(evidence).or_else(|| evidence.history.map(History::loss));
+    loss.map_or(Verdict::Unknown.into(), Finding::exception)
+}
+
+pub fn consistent(evidence: &Evidence<'_>, _: u64) -> Finding {
+    let Inputs { instance, status, observed, .. } = evidence.inputs;
+    let hosted = consistency(status, observed);
+    if hosted.failure().is_none() && Migration::with_source(instance, status).is_some() {
+        return Finding::unless(status.difference_from_source());
+    }
+    hosted
+}
+
+/// Whether members hold the same data, as far as is known: the alarm CORRUPT says that they may not, and is wrong where
+/// every hash is the same.
+fn consistency(status: &Status, observed: &Observed) -> Finding {
+    let voters = observed.membership.as_deref().map_or(status.members.len(), membership::holders);
+    let hashes = &observed.hashes;
+    let diverged = divergence::describe(status, observed);
+    let (holds, reason): (bool, Reason) = match agreement(hashes, voters) {
+        _ if !diverged.is_empty() => {
+            (false, diverged.and(if observed.corrupt { Fact::CorruptAlarmRaised } else { Fact::NoCorruptAlarm }))
+        }
+        _ if !observed.corrupt => (true, Reason::default()),
+        _ if plan::is_the_only_one_left(status, observed) => (false, Fact::OnlyMemberMayDiffer.into()),
+        Agreement::Majority(right) => {
+            let odd: Vec<u32> = hashes.iter().filter(|h| h.differs_from(right)).map(|h| h.ordinal).collect();
+            let same = Fact::AllHoldTheSame { ordinals: agreeing(hashes, right), revision: right.at };
+            (odd.is_empty(), if odd.is_empty() { same } else { Fact::DataDiffers { ordinals: odd } }.into())
+        }
+        Agreement::Unknown => (false, Fact::HashesMissing { known: hashes.len(), voters }.into()),
+        Agreement::Impossible => {
+            let hash =
+                |h: &KeysHash| Fact::HoldsHash { ordinal: h.ordinal, hash: format!("{:08x}", h.hash), revision: h.at };
+            (false, Reason::from(Fact::NoMajorityAgrees).and(hashes.iter().map(hash).collect::<Reason>()))
+        }
+    };
+    Finding::new(holds, reason)
+}
+
+/// Checks that the files of every member can be read. Data that a single observation missed is not reported.
+pub fn readable(evidence: &Evidence<'_>, _: u64) -> Finding {
+    let Inputs { status, observed, .. } = evidence.inputs;
+    let recorded = observed.members.iter().filter(|member| status.member(member.ordinal).is_some());
+
+    let doubts = recorded.filter_map(|member| Some((member.ordinal, member.doubt()?)));
+    let unreadable = doubts.filter(|(_, doubt)| matches!(doubt, Doubt::Unreadable { .. } | Doubt::Displaced { .. }));
+    let facts = unreadable.map(|(ordinal, doubt)| Fact::FilesUnreadable { ordinal, doubt: doubt.clone() });
+    Finding::unless(facts.collect::<Reason>())
+}
+
+pub fn quarantine_settled(evidence: &Evidence<'_>, _: u64) -> Finding {
+    let (is_settled, reason) = quarantine::describe(&evidence.inputs);
+    Finding::new(is_settled, reason)
+}
+
+/// Checks that the stopped members of a hibernated instance still have their data.
+pub fn hibernated(evidence: &Evidence<'_>) -> Finding {
+    let Inputs { status, observed, .. } = evidence.inputs;
+    if !status.expects_no_service() {
+        return Verdict::Inapplicable.into();
+    }
+
+    let lost = observed.members.iter().filter(|member| member.data.is_absent());
+    let lost: Reason = lost.map(|member| Fact::HibernatedDataMissing { ordinal: member.ordinal }).collect();
+    let is_unconfirmed = |member: &ObservedMember| member.data == Presence::Unknown(Doubt::Unconfirmed);
+    if lost.is_empty() && observed.members.iter().any(is_unconfirmed) {
+        // The data was not found, so the condition must not hold. It fails once that is confirmed.
+        return Verdict::Unconfirmed.into();
+    }
+    Finding::unless(lost)
+}
+
+pub fn v2_absent(status: &Status) -> Finding {
+    Finding::exception(status.has_v2_data().then_some(Fact::HasV2Data))
+}

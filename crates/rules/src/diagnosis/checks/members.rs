@@ -1,0 +1,202 @@
+//! Checks that the members serve and form a quorum.
+
+use cetcd_core::{
+    Status,
+    base::{clock::is_over, quorum::quorum},
+    desired::migration::Migration,
+    observed::{Observed, ObservedMember, Process, liveness::Liveness},
+    recorded::{recovery::QuorumLoss, status::MemberRecord},
+    report::{
+        condition::ConditionKind,
+        reason::{Fact, Reason},
+    },
+};
+use jiff::SignedDuration;
+
+use super::migration;
+use crate::{
+    cluster::{
+        health::{oom_kill, why_down, why_members_end, why_unobserved},
+        inputs::Inputs,
+        membership::{self, entry},
+        quorum_loss::{assess, other_cluster},
+        salvage,
+    },
+    diagnosis::{
+        assess::Evidence,
+        finding::{Finding, Verdict},
+    },
+    plan::{self, edited},
+};
+
+/// A majority that has elected no leader for this long cannot communicate, and has lost its quorum.
+const ELECTION: SignedDuration = SignedDuration::from_secs(15);
+
+pub fn healthy(evidence: &Evidence<'_>) -> Finding {
+    let inputs = &evidence.inputs;
+    let Inputs { status, observed, .. } = *inputs;
+    let Some(cluster_id) = status.cluster_id else {
+        let has_begun = !observed.issued.leaves.is_empty();
+        return if has_begun { Finding::unless(why_members_end(status, observed)) } else { Verdict::Unknown.into() };
+    };
+    if let Some(down) = migration::why_failing(evidence, ConditionKind::MembersHealthy) {
+        return Finding::unless(down);
+    }
+
+    let cause = |member| why_down(status, member, cluster_id).and(plan::planned_repair(inputs, member));
+    let down = observed.members.iter().map(cause).filter(|reason| !reason.is_empty()).collect();
+    let survivors = observed.survivor_states.iter().filter(|state| state.answers).count();
+
+    Finding::unless(members_down(down, survivors, status.members.len()).and(missing(inputs)))
+}
+
+/// Reports members that were removed and have no successor yet. Members that a pending resize will add are not missing.
+pub fn missing(inputs: &Inputs<'_>) -> Option<Fact> {
+    let (members, wanted) = (inputs.status.members.len(), inputs.instance.spec.slots().count());
+    let is_converged = inputs.status.observed_generation >= inputs.instance.generation;
+    (is_converged && members < wanted).then_some(Fact::MembersMissing { members, wanted })
+}
+
+/// Returns how many members are down, followed by the cause for each. A single-member instance needs no count.
+///
+/// `survivors` of a lost quorum respond but cannot serve. They have a cause, and are not counted as down.
+pub fn members_down(causes: Vec<Reason>, survivors: usize, recorded: usize) -> Reason {
+    let members = recorded.max(causes.len());
+    let count = match causes.len().saturating_sub(survivors) {
+        1 if members > 1 => Some(Fact::OneMemberDown { members }),
+        0 | 1 => None,
+        down => Some(Fact::MembersDown { down, members }),
+    };
+    count.into_iter().chain(causes.into_iter().flat_map(Reason::into_facts)).collect()
+}
+
+pub fn has_quorum(evidence: &Evidence<'_>, cluster_id: u64) -> Finding {
+    let inputs = &evidence.inputs;
+    let Inputs { status, observed, .. } = *inputs;
+    if let Some(lost) = migration::why_failing(evidence, ConditionKind::Quorum) {
+        return Finding::unless(lost);
+    }
+
+    let (serving, voters) = count_voters(status, observed, cluster_id);
+    let reason = other_cluster(status, observed)
+        .or_else(|| interruption(inputs))
+        .or_else(|| Some(why_lost(inputs, status.quorum.loss()?, cluster_id)))
+        .unwrap_or_else(|| Reason::from(Fact::VotersServe { serving, voters }).and(story_of_quorum(status)));
+
+    Finding::new(serving >= quorum(voters), reason)
+}
+
+/// Returns the number of voters that serve and the number of all voters.
+///
+/// A member that is joining or was removed has a record but no vote. Without a member list, every record counts.
+fn count_voters(status: &Status, observed: &Observed, cluster_id: u64) -> (usize, usize) {
+    let is_up = |record: &MemberRecord| {
+        observed.member(record.ordinal).is_some_and(|member| why_down(status, member, cluster_id).is_empty())
+    };
+    let has_vote = |record: &MemberRecord| {
+        observed.membership.is_none() || entry(status, observed, record).is_some_and(|peer| !peer.learner)
+    };
+    let up = status.members.iter().filter(|record| is_up(record)).count();
+    (up, status.members.iter().filter(|record| is_up(record) || has_vote(record)).count())
+}
+
+/// Why no member serves, if a majority of the voters runs with its data. A forced recovery would not help then.
+fn interruption(inputs: &Inputs<'_>) -> Option<Reason> {
+    let Inputs { status, observed, now, .. } = *inputs;
+    // A paused instance has no recorded loss.
+    let loss = assess(status, observed, now).filter(|_| status.quorum.recovery().is_none())?;
+    let failing = status.conditions.iter().find(|one| one.kind == ConditionKind::Quorum && !one.holds);
+    let since = failing.map_or(loss.since, |one| one.since.min(loss.since));
+    // Members that start together respond only after their first election. Otherwise a silent member cannot vote.
+    let responding = || observed.survivor_states.iter().filter(|state| state.answers);
+    let may_vote = |member: &ObservedMember| {
+        responding().any(|state| state.ordinal == member.ordinal)
+            || (responding().next().is_none() && !member.liveness.is_some_and(Liveness::is_frozen))
+    };
+    let is_up = |member: &&ObservedMember| {
+        member.process == Process::Running
+            && loss.survivors.iter().any(|one| one.ordinal == member.ordinal)
+            && may_vote(member)
+    };
+    let (up, away): (Vec<_>, Vec<_>) = observed.members.iter().partition(is_up);
+    let (running, voters) = (up.len(), loss.voters);
+    let fact = if loss.has_led_majority() {
+        Fact::LeaderIsSlow { since, running, voters }
+    } else if running >= quorum(voters)
+        && loss.misplaced.is_empty()
+        && !is_over(loss.joined_at.unwrap_or(since), ELECTION, now)
+    {
+        Fact::Electing { running, voters }
+    } else {
+        return None;
+    };
+    let cluster_id = status.cluster_id?;
+    let causes = away.into_iter().flat_map(|member| why_down(status, member, cluster_id).into_facts());
+    Some([fact].into_iter().chain(causes).collect())
+}
+
+fn why_lost(inputs: &Inputs<'_>, loss: &QuorumLoss, cluster_id: u64) -> Reason {
+    let Inputs { status, observed, .. } = *inputs;
+
+    // The error of a running member only repeats that it does not respond.
+    let silent = observed.members.iter().filter(|member| loss.unresponsive.contains(&member.ordinal));
+    let stopped = silent.filter(|member| member.process != Process::Running);
+    let causes = stopped.flat_map(|member| why_down(status, member, cluster_id).into_facts());
+    let described = salvage::instead_of_recovery(status, loss.describe_with(causes.collect()));
+
+    // A killed member may count as a survivor, or may be starting again.
+    let kills = observed.members.iter().filter_map(oom_kill);
+    let unnamed: Reason = kills.filter(|kill| !described.facts().contains(kill)).collect();
+    described.and(unnamed)
+}
+
+/// What became of a quorum that was lost.
+fn story_of_quorum(status: &Status) -> Reason {
+    if let Some(story) = status.quorum.describe() {
+        salvage::instead_of_recovery(status, story)
+    } else if let Some(recovered) = &status.recovered {
+        Reason::from(Fact::RecoveredAt { at: recovered.at }).and(recovered.from.bound())
+    } else {
+        Reason::default()
+    }
+}
+
+/// Reports manual changes of the member list. During a migration, the list also has the members of the source.
+pub fn known(evidence: &Evidence<'_>, _: u64) -> Finding {
+    let inputs = &evidence.inputs;
+    let is_shared = Migration::with_source(inputs.instance, inputs.status).is_some();
+    Finding::unless(if is_shared { Reason::default() } else { edits(inputs) })
+}
+
+/// What a person changed in the cluster's member list, and what becomes of it.
+fn edits(inputs: &Inputs<'_>) -> Reason {
+    let Inputs { instance, status, observed, .. } = *inputs;
+    let strangers = membership::strangers(status, observed).into_iter().map(|peer| {
+        if peer.started {
+            let (id, urls) = (format!("{:x}", peer.id), peer.urls.join(", "));
+            Fact::StrangerCounts { id, urls, instance: instance.id.to_string() }
+        } else {
+            plan::never_started(peer)
+        }
+    });
+    let edited = status.members.iter().filter_map(|record| {
+        let peer = entry(status, observed, record).filter(|peer| !record.is_only_at(&peer.urls))?;
+        Some(edited(record, peer))
+    });
+    strangers.chain(edited).collect()
+}
+
+pub fn observed(evidence: &Evidence<'_>, _: u64) -> Finding {
+    let observed = evidence.inputs.observed;
+    Finding::unless(match observed.unobserved.clone() {
+        Some(doubt) => Fact::MembersUnobserved { doubt }.into(),
+        None => observed.members.iter().filter_map(why_unobserved).collect::<Reason>(),
+    })
+}
+
+pub fn limited(evidence: &Evidence<'_>, _: u64) -> Finding {
+    let unlimited = evidence.inputs.observed.members.iter().filter_map(|member| {
+        Some(Fact::ResourcesUnlimited { ordinal: member.ordinal, error: member.unlimited.clone()? })
+    });
+    Finding::unless(unlimited.collect::<Reason>())
+}

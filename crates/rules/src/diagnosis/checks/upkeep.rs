@@ -1,0 +1,97 @@
+//! Checks the instance's pause, version and prepaid period, and restarts that a cetcd upgrade left pending.
+
+use cetcd_core::{
+    base::clock::is_over,
+    report::{
+        advisory,
+        condition::{ConditionKind, Severity},
+        reason::{Fact, Reason},
+    },
+};
+use jiff::SignedDuration;
+
+use crate::{
+    cluster::{health::why_paused, inputs::Inputs},
+    diagnosis::{
+        assess::Evidence,
+        finding::{Finding, Verdict},
+    },
+};
+
+/// After so long a pause may have been forgotten.
+const LONG_PAUSE: SignedDuration = SignedDuration::from_hours(1);
+
+pub fn managed(evidence: &Evidence<'_>) -> Finding {
+    let pause = evidence.inputs.pause();
+    let is_long = pause.is_some_and(|pause| is_over(pause.since, LONG_PAUSE, evidence.inputs.now));
+
+    let grade = if is_long { Severity::Warning } else { Severity::Info };
+    Finding::exception(pause.map(why_paused).unwrap_or_default()).graded(grade)
+}
+
+/// The condition is listed only while it fails, because a release that does not know its kind may be installed again.
+pub fn refreshed(evidence: &Evidence<'_>) -> Finding {
+    let reason = outdated(&evidence.inputs);
+    if reason.is_empty() { Verdict::Inapplicable.into() } else { Finding::unless(reason) }
+}
+
+/// What is left of how an earlier release started members; empty where nothing is.
+fn outdated(inputs: &Inputs<'_>) -> Reason {
+    let Inputs { status, observed, .. } = *inputs;
+    let ordinals: Vec<u32> = observed.members.iter().filter(|m| m.outdated).map(|m| m.ordinal).collect();
+    let what = if !ordinals.is_empty() {
+        Fact::StartedByEarlierRelease { ordinals }
+    } else if observed.issued.peers_trust_clients {
+        Fact::PeersShareAuthority
+    } else if status.refreshing {
+        Fact::StillRefreshing
+    } else {
+        return Reason::default();
+    };
+    let when = match (inputs.may_refresh, inputs.in_window()) {
+        (true, _) => Fact::RestartsNow,
+        (false, true) => Fact::RestartsAfterOthers,
+        (false, false) => Fact::RestartsInWindow,
+    };
+    Reason::from(what).and(when)
+}
+
+pub fn version(evidence: &Evidence<'_>) -> Finding {
+    let Inputs { instance, status, policies, .. } = evidence.inputs;
+    let cluster = &instance.spec.cluster;
+    let oldest = status.members.iter().map(|record| &record.run.version).min().unwrap_or(&cluster.version);
+
+    let (reason, grade) = advisory::against(&policies.advisories, oldest, cluster.auth.enabled == Some(true));
+    Finding::exception(reason).graded(grade)
+}
+
+pub fn lease(evidence: &Evidence<'_>) -> Finding {
+    let inputs = &evidence.inputs;
+    let finding = match inputs.status.cluster_id {
+        Some(_) => Finding::unless(why_renew(inputs)),
+        None => Finding::as_listed(&inputs.status.conditions, ConditionKind::LeaseRuns),
+    };
+    finding.graded(lease_grade(inputs))
+}
+
+/// Why a prepaid instance is to be renewed; nothing where it is paid for, or renews itself.
+fn why_renew(inputs: &Inputs<'_>) -> Option<Fact> {
+    if let Some(at) = inputs.isolated() {
+        return Some(Fact::IsolatedSince { at });
+    }
+    let lease = inputs.instance.spec.meta.charge.lease(inputs.instance.created_at, inputs.now)?;
+    let (at, days) = (lease.ends, lease.days_left(inputs.now)?);
+    Some(if at > inputs.now { Fact::LeaseEnds { at, days } } else { Fact::LeaseEnded { at } })
+}
+
+/// How urgent it is that the instance is renewed: more a week, three days and a day before clients are let in no longer.
+fn lease_grade(inputs: &Inputs<'_>) -> Option<Severity> {
+    let lease = inputs.instance.spec.meta.charge.lease(inputs.instance.created_at, inputs.now)?;
+    let isolates = inputs.policies.isolate_expired;
+    match lease.days_left(inputs.now) {
+        _ if inputs.isolated().is_some() => Some(Severity::Critical),
+        Some(0) if isolates => Some(Severity::Critical),
+        Some(..3) => Some(Severity::Warning),
+        _ => Some(Severity::Info),
+    }
+}
