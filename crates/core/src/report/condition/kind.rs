@@ -146,8 +146,8 @@ conditions! {
     ConnectionsLeft {
         Warning, alert: "EtcdEndpointFull", next: Status, traits: [],
         trouble: "the endpoint is running out of connections" / "入口连接数不足",
-        advice: "To count the connections of each client, run `ss -tn dst ENDPOINT | awk '{print $4}' | sort | uniq -c`. Make clients reuse connections, or raise `limits.connections_per_instance`."
-            / "用 `ss -tn dst ENDPOINT | awk '{print $4}' | sort | uniq -c` 可查看各客户端的连接数。请让客户端共用连接，或调高 `limits.connections_per_instance`。",
+        advice: "To count the connections of each client, run `ss -Htn src ADDRESS:PORT | awk '{print $5}' | sed 's/:[0-9]*$//' | sort | uniq -c` on the endpoint's host, with the endpoint's address and port. Make clients reuse connections, or raise `limits.connections_per_instance`."
+            / "在入口所在的主机上执行 `ss -Htn src ADDRESS:PORT | awk '{print $5}' | sed 's/:[0-9]*$//' | sort | uniq -c`（填入入口的地址和端口），可查看各客户端的连接数。请让客户端共用连接，或调高 `limits.connections_per_instance`。",
     }
     /// The namespace of the members has not been deleted.
     NamespaceKept {
