@@ -1,8 +1,15 @@
-//! Decides which backups to take, keep and test, and what can be restored.
+//! Decides which backups to take, keep and test, and what can be restored. The controller moves the bytes, as
+//! [`plan::next`] decides.
+//!
+//! ```text
+//!   policies ─┐
+//!   snapshots ┼► plan::next ─► Delete · Take · Begin · Collect · Restore test · Wait
+//!   now ──────┘        └ retention::surplus, Policy::due
+//! ```
 
 pub mod plan;
 #[cfg(test)]
-pub(crate) mod rebuilt_tests;
+mod rebuilt_tests;
 pub mod restorable;
 pub mod retention;
 pub mod space;

@@ -26,7 +26,7 @@ mod nodes;
 mod objects;
 mod peer_urls;
 mod recovery;
-pub mod recovery_source;
+mod recovery_source;
 mod release;
 mod requested;
 mod restart;

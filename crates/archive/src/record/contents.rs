@@ -112,7 +112,7 @@ impl ArchiveRecord {
         gaps
     }
 
-    /// The input for [`Restorable`](cetcd_rules::backups::restorable::Restorable).
+    /// The input for `Restorable`.
     pub fn summary(&self) -> ArchiveSummary {
         if self.is_discarded {
             return ArchiveSummary::default();

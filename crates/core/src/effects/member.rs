@@ -24,7 +24,7 @@ pub struct MemberSpec {
     pub advertised: Vec<String>,
     /// Whether it founds the cluster or joins it. etcd ignores it where the data directory holds a member.
     pub start: Start,
-    /// Starts without etcd's initial corruption check. This applies to one start, after a [planned stop](cetcd_rules::record::trust).
+    /// Starts without etcd's initial corruption check. This applies to one start, after a planned stop.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub skip_corruption_check: bool,
     /// `initial-cluster`: `name=https://peer` of every member that etcd is to expect.

@@ -49,7 +49,7 @@ pub struct ObservedSource {
     pub history: Option<History>,
     /// The v2 data in a hosted member's files, also after the finish. `None` if that is unknown.
     pub v2_data: Option<crate::recorded::v2::V2Data>,
-    /// The next value of [`MigrationStatus::forgotten`], or `None` if it is unknown.
+    /// The next value of [`forgotten`](crate::recorded::migration::MigrationStatus::forgotten), or `None` if it is unknown.
     pub forgotten: Option<Vec<u32>>,
 }
 

@@ -1,11 +1,4 @@
-//! Backups as the service knows them: when one is due, what is kept, whether all is well. No I/O: what moves bytes
-//! is the controller's, and follows [`plan::next`].
-//!
-//! ```text
-//!   policies ─┐
-//!   snapshots ┼► plan::next ─► Delete · Take · Begin · Collect · Restore test · Wait
-//!   now ──────┘        └ retention::surplus, policy::Policy::last_slot
-//! ```
+//! The records of backups: snapshots, their storage and the summary of an archive.
 
 pub mod location;
 mod outline;

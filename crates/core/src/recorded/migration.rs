@@ -1,7 +1,6 @@
 //! The migration of an attached cluster, the *source*, to members that cetcd hosts. See `docs/design/external-clusters.md#migration`.
 
 mod findings;
-mod split;
 
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::desired::instance::Spec;
 
-/// The part of [`Status`] that concerns the objects.
+/// The part of [`Status`](crate::Status) that concerns the objects.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct ObjectsStatus {

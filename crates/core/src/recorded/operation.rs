@@ -1,4 +1,4 @@
-//! What a person asks to be done once, such as a restart; and the pause, in which nothing is done.
+//! The progress of an operation that a person has requested, such as a restart.
 //!
 //! An operation is desired state like any other, so the planner's care for quorum and clients holds for it.
 //! See `docs/design/reconciler.md#operations-on-request`.

@@ -1,6 +1,6 @@
 //! Records that a member is out of service for routine maintenance, until it serves, shows a fault or runs out of time.
 //!
-//! The record changes what is reported, and never delays a repair. See `docs/design/planned-stops.md`.
+//! The record changes what is reported, and never delays a repair. See `docs/design/diagnosis.md#planned-stops`.
 
 use jiff::{SignedDuration, Timestamp};
 use serde::{Deserialize, Serialize};
@@ -99,7 +99,7 @@ impl Status {
 }
 
 impl Status {
-    /// Whether the condition fails because of such an interruption.
+    /// Whether the condition fails because of an election or a planned stop.
     pub fn is_interrupted(&self, kind: ConditionKind) -> bool {
         self.conditions.iter().any(|one| one.kind == kind && !one.holds && is_passing(&one.reason))
     }

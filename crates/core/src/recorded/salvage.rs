@@ -1,6 +1,6 @@
 //! Saves the database of a member that cannot start, if no other member has that data.
 //!
-//! The database becomes an ordinary snapshot, so every surface finds it among the [restorable](cetcd_rules::backups::restorable) data.
+//! The database becomes an ordinary snapshot, so every surface finds it among the restorable data.
 //! See `docs/design/membership.md#a-member-that-cannot-start`.
 
 use serde::{Deserialize, Serialize};

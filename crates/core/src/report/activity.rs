@@ -8,7 +8,7 @@ use crate::report::reason::Reason;
 /// What is being done for an instance or waited for.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Activity {
-    /// The name of the [rule](cetcd_rules::plan::Rule) that decided.
+    /// The name of the rule that decided.
     pub rule: String,
     /// Whether something is waited for.
     pub waits: bool,

@@ -1,6 +1,6 @@
 //! Conditions: what is true of an instance now, why, and since when.
 
-pub mod external;
+mod external;
 mod kind;
 
 use jiff::Timestamp;
@@ -88,7 +88,7 @@ pub fn exact_title(reason: &Reason) -> Option<[&'static str; 2]> {
         Fact::DataOfOtherCluster | Fact::DataOfLaterCluster => {
             Some(["the members have the data of another cluster", "成员持有的是另一个集群的数据"])
         }
-        _ => title(reason),
+        _ => planned_title(reason),
     }
 }
 
@@ -157,15 +157,15 @@ pub fn grade(conditions: &mut [Condition], kind: ConditionKind, grade: Option<Se
     }
 }
 
-/// Whether the reason of a failing condition is such an interruption.
+/// Whether the reason of a failing condition is an election or a planned stop, which need nobody.
 pub fn is_passing(reason: &Reason) -> bool {
-    matches!(reason.facts().first(), Some(Fact::Electing { .. })) || title(reason).is_some()
+    matches!(reason.facts().first(), Some(Fact::Electing { .. })) || planned_title(reason).is_some()
 }
 
 impl Condition {
     /// Whether it fails only because of a planned stop.
     pub fn is_planned(&self) -> bool {
-        !self.holds && title(&self.reason).is_some()
+        !self.holds && planned_title(&self.reason).is_some()
     }
 
     /// Whether it fails for another reason than a planned stop.
@@ -175,7 +175,7 @@ impl Condition {
 }
 
 /// The title of a planned stop in English and in Chinese, or `None` for any other reason.
-pub fn title(reason: &Reason) -> Option<[&'static str; 2]> {
+fn planned_title(reason: &Reason) -> Option<[&'static str; 2]> {
     Some(match reason.facts().first()? {
         Fact::StartsAfterReboot => ["members are starting after a reboot", "主机重启后，成员正在启动"],
         Fact::StartsAfterShutdown => ["members are starting after a shutdown", "关停之后，成员正在启动"],

@@ -1,4 +1,4 @@
-//! The steps that cetcd suggests, as data. Each client words them. See `docs/design/next-steps.md`.
+//! The steps that cetcd suggests, as data. Each client words them. See `docs/design/diagnosis.md#steps-as-data`.
 
 mod restore;
 

@@ -1,4 +1,4 @@
-//! Warnings about credentials that cetcd cannot renew. [`Expiring`] lists them.
+//! Credentials that cetcd cannot renew. [`Expiring`] lists them.
 
 mod table;
 

@@ -117,7 +117,7 @@ pub(crate) fn why_source_is_down(status: &Status, observed: &Observed) -> Reason
     names.map(|name| Fact::SourceMemberDown { name }).collect()
 }
 
-/// So many times may a member's data be quarantined in [`AGAIN_AFTER`]; then something else is wrong.
+/// So many times may a member's data be quarantined in [`AGAIN_AFTER`](crate::plan::AGAIN_AFTER); then something else is wrong.
 pub const MOST_REPLACEMENTS: u32 = 3;
 
 /// Why the member's process exited, if it did not crash.

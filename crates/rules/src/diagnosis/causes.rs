@@ -1,6 +1,6 @@
 //! The table of causes. The first cause that applies and has a step is the main one, so each outranks those below it.
 //!
-//! `docs/next-steps.md` is generated from this table, and `docs/adding-a-cause.md` shows how to extend it.
+//! `docs/causes.md` is generated from this table, and `docs/adding-a-cause.md` shows how to extend it.
 
 mod find;
 #[cfg(test)]

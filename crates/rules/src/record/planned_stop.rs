@@ -1,4 +1,4 @@
-//! Decides when a planned stop begins and ends. See `docs/design/planned-stops.md`.
+//! Decides when a planned stop begins and ends. See `docs/design/diagnosis.md#planned-stops`.
 
 use cetcd_core::{
     Status,

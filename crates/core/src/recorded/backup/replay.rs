@@ -1,4 +1,4 @@
-//! Point-in-time recovery: a moment in an archive, and the job that replays the log up to it.
+//! Point-in-time recovery: the job that replays an archive's log up to a moment.
 
 use std::ops::RangeInclusive;
 

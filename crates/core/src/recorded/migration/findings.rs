@@ -40,6 +40,14 @@ pub enum Outage {
 }
 
 impl Status {
+    /// Whether a hosted member is known to have a vote, so that a forced finish can be recovered. etcd cannot force a new
+    /// cluster from a learner or from a member that was removed.
+    pub fn can_continue_hosted(&self) -> bool {
+        let Some(progress) = &self.migration else { return false };
+        let mut hosted = self.members.iter().filter_map(|record| record.identity);
+        hosted.any(|own| !own.learner && !progress.withdrawn.contains(&own.member_id))
+    }
+
     /// Names the hosted members that differ from the source. Empty if there are none.
     pub fn difference_from_source(&self) -> Reason {
         let differs = |id: u64| self.migration.as_ref().is_some_and(|known| known.findings.differing.contains(&id));

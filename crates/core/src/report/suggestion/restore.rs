@@ -1,4 +1,4 @@
-//! Turns restorable data into a restore that the instance accepts. Every suggested restore comes from here.
+//! A suggested restore, as data and as a command.
 
 use std::fmt::Display;
 

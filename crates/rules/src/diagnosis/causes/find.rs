@@ -1,4 +1,4 @@
-//! Recognizes the causes in the stored records. No other part of the advice reads the facts in a reason.
+//! Recognizes the causes in the stored records. The advice depends on a reason only through these functions.
 
 use cetcd_core::{
     Status, Task,
