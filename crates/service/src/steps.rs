@@ -1,4 +1,4 @@
-//! Sends suggested steps as data beside their text. See `docs/design/next-steps.md`.
+//! Sends suggested steps as data beside their text. See `docs/design/diagnosis.md#steps-as-data`.
 
 use cetcd_api::{
     Error, Language,

@@ -1,4 +1,4 @@
-// Maps the step that the server suggests to what the console can do about it. See docs/design/next-steps.md.
+// Maps the step that the server suggests to what the console can do about it. See docs/design/diagnosis.md.
 
 import type { EtcdNextStep } from '../../api/types'
 
