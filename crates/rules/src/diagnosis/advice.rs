@@ -31,7 +31,7 @@ impl Advice {
         let step = advise(&cause, situation)?;
 
         let is_allowed = step.loss().is_none_or(|loss| entry.losses.contains(&loss));
-        Some(Self { entry, cause, step: if is_allowed { step } else { NextStep::ReadLogs } })
+        Some(Self { entry, cause, step: if is_allowed { step } else { NextStep::Investigate } })
     }
 }
 

@@ -1,4 +1,4 @@
-//! The table of causes. The first cause that applies and has a step is the main one, so each outranks those below it.
+//! The table of causes. Each outranks those below it. Only the advice to delete also outranks an isolation or a pause.
 //!
 //! `docs/causes.md` is generated from this table, and `docs/adding-a-cause.md` shows how to extend it.
 
@@ -93,7 +93,7 @@ causes! {
 
     OnlyMemberEvicted:
         "The only member was evicted from a cordoned node."
-        => "That of the next cause that applies",
+        => "None of its own. The next cause that applies decides.",
         Entry::new(Any, |kind| matches!(kind, MembersHealthy | MembersObserved | Quorum))
             .reported_by(|evidence, _| objects::outage(&evidence.inputs));
 
@@ -105,7 +105,7 @@ causes! {
             .may_lose(&[Loss::Restore]);
 
     OtherCluster:
-        "The members have the data of another cluster, and no backup may have that data."
+        "The members have the data of another cluster, which may be in no backup."
         => "`cetcd logs`, with the advice to save a snapshot from a member",
         Entry::new(Outage, quorum)
             .found_by(find::other_cluster);
@@ -137,7 +137,7 @@ causes! {
             .found_by(find::recovering);
 
     MajorityLost:
-        "A majority is down, and a member with sound files survives."
+        "A majority is down, and a member with undamaged files survives."
         => "`cetcd recover`",
         Entry::new(Outage, quorum)
             .found_by(find::majority_lost)
@@ -151,7 +151,7 @@ causes! {
             .may_lose(&[Loss::Restore, Loss::Deletion]);
 
     MembersStayDown:
-        "No member with sound files has been reachable for a minute. None is busy, and the state of all is known."
+        "The outage has lasted a minute, and no survivor has undamaged files. No member is busy, and cetcd can inspect all members and their files."
         => "`cetcd snapshot restore`, or `cetcd delete` if there is no backup",
         Entry::new(Outage, cluster)
             .found_by(find::members_stay_down)

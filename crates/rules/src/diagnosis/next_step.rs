@@ -19,6 +19,8 @@ pub enum NextStep {
     AwaitSalvage,
     /// Restore that snapshot, which has the newest data.
     RecoverSalvage,
+    /// Read the logs, because no safe command is known.
+    Investigate,
     /// Find out why members that may still have data are down.
     ReadLogs,
     /// Save the data of members that belong to another cluster, because no backup may have it.
@@ -84,7 +86,9 @@ impl NextStep {
     pub fn suggestion(&self) -> Suggestion {
         match self {
             Self::Wait => Suggestion::Tasks,
-            Self::ReadLogs | Self::SaveMemberData | Self::CheckLoad | Self::AwaitMembers => Suggestion::Logs,
+            Self::Investigate | Self::ReadLogs | Self::SaveMemberData | Self::CheckLoad | Self::AwaitMembers => {
+                Suggestion::Logs
+            }
             Self::AdmitPod => Suggestion::Events,
             Self::CheckAccess(_) | Self::AwaitSalvage | Self::Uncordon => Suggestion::Status,
             Self::ReadMigration => Suggestion::MigrationStatus,
@@ -161,6 +165,10 @@ impl NextStep {
             Self::CancelForMemory { .. } => [
                 "An OOM kill loses no data. If the current change raises the memory limit enough, wait for it. Otherwise cancel it with COMMAND, and then set a higher limit.",
                 "被 OOM killer 终止不会丢失数据。若当前变更已将内存上限提高到足够的值，请等待它完成。否则请用 COMMAND 取消该变更，再设置更高的上限。",
+            ],
+            Self::Investigate => [
+                "cetcd knows no safe remedy for this state. Run COMMAND to investigate it.",
+                "cetcd 无法为此状态给出安全的处理办法。请执行 COMMAND 排查。",
             ],
             Self::ReadLogs => [
                 "No member is reachable, but some may still have their data. Run COMMAND to see why they are down. If they are lost for good, restore a snapshot.",

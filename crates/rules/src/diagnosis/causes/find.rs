@@ -22,9 +22,10 @@ use crate::{changes::cancel::spec_without, diagnosis::situation::Situation};
 /// How long members that may have data are given to come back, before the status suggests giving up on them.
 const MEMBERS_MAY_RETURN: SignedDuration = SignedDuration::from_secs(60);
 
-/// The facts of all failing conditions.
-fn facts(status: &Status) -> impl Iterator<Item = &Fact> {
-    status.conditions.iter().filter(|one| !one.holds).flat_map(|one| one.reason.facts())
+/// Returns the first result of `recognize` for the facts of the failing conditions.
+pub(super) fn in_facts<T>(situation: &Situation<'_>, recognize: impl Fn(&Fact) -> Option<T>) -> Option<T> {
+    let failing = situation.status.conditions.iter().filter(|one| !one.holds);
+    failing.flat_map(|one| one.reason.facts()).find_map(recognize)
 }
 
 /// The facts of the condition of this kind, if it fails.
@@ -61,7 +62,7 @@ pub(super) fn refused_pod(situation: &Situation<'_>) -> Option<Cause> {
 }
 
 pub(super) fn out_of_memory(situation: &Situation<'_>) -> Option<Cause> {
-    let ordinal = facts(situation.status).find_map(|fact| match fact {
+    let ordinal = in_facts(situation, |fact| match fact {
         Fact::OomKilled { ordinal, .. } => Some(*ordinal),
         _ => None,
     })?;

@@ -187,9 +187,19 @@ fn advice_can_lose_data_only_as_its_cause_declares() {
             seen.extend(advise(&cause, situation).and_then(|step| step.loss()));
         });
 
-        assert!(seen.iter().all(|loss| entry.losses.contains(loss)), "{} does not declare {seen:?}", entry.name);
+        let undeclared = seen.iter().find(|loss| !entry.losses.contains(loss));
+        assert_eq!(undeclared, None, "the advice for {} can lose data, which `may_lose` does not declare", entry.name);
         assert!(entry.losses.iter().all(|loss| seen.contains(loss)), "{} declares too much", entry.name);
     }
+}
+
+/// `MajorityLost` and `MembersStayDown` apply to most outages, so they hide any more specific cause below them.
+#[test]
+fn new_causes_of_an_outage_outrank_the_general_ones() {
+    let below = CAUSES.iter().skip_while(|entry| entry.name != "MajorityLost");
+    let names: Vec<&str> = below.filter(|entry| entry.scope != Scope::Otherwise).map(|entry| entry.name).collect();
+
+    assert_eq!(names, ["MajorityLost", "DataLost", "MembersStayDown", "NodeCordoned", "MembersUnreachable"]);
 }
 
 #[test]
@@ -197,12 +207,12 @@ fn undeclared_loss_is_replaced_by_a_harmless_step() {
     static CARELESS: Entry = Entry::new(Scope::Any, |_| true).found_by(|_| Some(Cause::DataLost));
 
     with_every_outlook(&Sample::down(), |situation| {
-        assert_eq!(Advice::of(&CARELESS, situation).map(|advice| advice.step), Some(NextStep::ReadLogs));
+        assert_eq!(Advice::of(&CARELESS, situation).map(|advice| advice.step), Some(NextStep::Investigate));
     });
 }
 
 #[test]
-fn general_advice_of_a_condition_loses_no_data() {
+fn first_step_of_a_condition_loses_no_data() {
     for is_external in [false, true] {
         for kind in ConditionKind::ALL {
             // Without `--yes`, `cetcd recover` is a dry run.
