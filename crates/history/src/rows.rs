@@ -8,12 +8,15 @@
 
 mod bursts;
 mod causes;
+mod crowd;
 mod fold;
 mod frequent;
 mod id;
 mod leases;
 mod merge;
+mod pace;
 mod recent;
+mod recursion;
 mod select;
 mod teardown;
 #[cfg(test)]

@@ -6,13 +6,15 @@
 use std::collections::HashSet;
 
 use super::{
-    Action, MANY, PAUSE, Row, common_folder,
+    Action, Distance, MANY, NEIGHBOURING, PAUSE, Row, Write, common_folder, crowd,
     fold::{Group, grouped_by},
-    parent_folder,
+    pace, parent_folder,
 };
 
 /// A candidate that still falls apart after this many splits is not folded. This bounds the work.
 const MAX_SPLITS: usize = 16;
+/// Steady traffic has no such pause. Without times, another client's script puts many revisions between two of its writes.
+const LONG_PAUSE: Distance = (NEIGHBOURING.0, 1000);
 /// Without times, this many deletions of objects in a row are folded.
 const SEVERAL: usize = 3;
 /// A folder with this many slashes is taken to belong to one program, such as `/vault/logical/ENGINE/`.
@@ -52,16 +54,27 @@ fn is_deletion(row: &Row<'_>) -> bool {
     row.count(Action::Delete) == row.writes.len()
 }
 
+fn operations(row: &Row<'_>) -> [bool; 3] {
+    Action::SHOWN.map(|action| row.count(action) > 0)
+}
+
+/// The first write of each revision, oldest first.
+fn steps<'a>(group: &[&Row<'a>]) -> Vec<&'a Write> {
+    let mut steps: Vec<&Write> = group.iter().flat_map(|row| row.steps()).collect();
+    steps.sort_by_key(|write| write.revision);
+    steps
+}
+
 /// Returns the bursts among the changes of plain keys.
 pub(super) fn of_keys<'r, 'a>(rows: &[&'r Row<'a>]) -> Vec<Group<'r, 'a>> {
     let plain = rows.iter().copied().filter(|row| row.is_plain());
-    let kinds = grouped_by(plain, |row| (Action::SHOWN.map(|action| row.count(action) > 0), row.start().author()));
+    let kinds = grouped_by(plain, |row| (operations(row), row.start().author()));
 
     let mut bursts = Vec::new();
     for kind in kinds {
         refine(without_heartbeats(&kind), MAX_SPLITS, &mut bursts);
     }
-    join_simultaneous(bursts)
+    join_simultaneous(without_bystanders(bursts))
 }
 
 /// A script can also write a key that is updated frequently. That write has the same name as its neighbour.
@@ -78,18 +91,27 @@ fn refine<'r, 'a>(group: Group<'r, 'a>, splits_left: usize, bursts: &mut Vec<Gro
     if size(&group) < MANY || splits_left == 0 {
         return;
     }
-    let rules = [at_pauses, by_folder, by_name, at_repetitions];
+    // Steady traffic has short pauses of its own, so it is recognized before the split at those.
+    let rules = [at_long_pauses, crowd::scripts, at_pauses, by_folder, by_name, at_slow_ends, at_repetitions];
     match rules.into_iter().map(|rule| rule(&group)).find(|parts| parts.len() > 1) {
         Some(parts) => parts.into_iter().for_each(|part| refine(part, splits_left - 1, bursts)),
         None => bursts.push(group),
     }
 }
 
+fn at_long_pauses<'r, 'a>(group: &[&'r Row<'a>]) -> Vec<Group<'r, 'a>> {
+    split_at(LONG_PAUSE, group)
+}
+
 fn at_pauses<'r, 'a>(group: &[&'r Row<'a>]) -> Vec<Group<'r, 'a>> {
+    split_at(PAUSE, group)
+}
+
+fn split_at<'r, 'a>(pause: Distance, group: &[&'r Row<'a>]) -> Vec<Group<'r, 'a>> {
     let mut parts: Vec<Group<'r, 'a>> = Vec::new();
     let mut latest = group[0].latest;
     for &row in group {
-        let is_close = row.id.first < latest.revision || latest.is_within(PAUSE, row.start());
+        let is_close = row.id.first < latest.revision || latest.is_within(pause, row.start());
         match parts.last_mut() {
             Some(part) if is_close => part.push(row),
             _ => parts.push(vec![row]),
@@ -102,10 +124,7 @@ fn at_pauses<'r, 'a>(group: &[&'r Row<'a>]) -> Vec<Group<'r, 'a>> {
 /// Separates a few stray writes from the busy folders, and a folder with steady traffic from the writes amid it.
 fn by_folder<'r, 'a>(group: &[&'r Row<'a>]) -> Vec<Group<'r, 'a>> {
     let shared = folder(group).len();
-    let child = |row: &Row<'a>| {
-        let below = &row.start().key[shared..];
-        &below[..below.iter().position(|byte| *byte == b'/').map_or(0, |slash| slash + 1)]
-    };
+    let child = |row: &Row<'a>| crowd::child(&row.start().key, shared);
     let whole = size(group);
     let mut busy = grouped_by(group.iter().copied(), child);
     busy.retain(|part| size(part) >= MANY || 2 * size(part) > whole);
@@ -118,13 +137,20 @@ fn by_folder<'r, 'a>(group: &[&'r Row<'a>]) -> Vec<Group<'r, 'a>> {
         }
     }
 
-    // If a script writes many folders, some of them are small.
+    // If a script writes many folders, some of them are small. Only its pace tells those from other people's writes.
     let in_busy: usize = busy.iter().map(|part| size(part)).sum();
     let are_strays = is_most(in_busy, whole) || whole - in_busy < MANY;
-    if busy.len() >= MANY || !are_strays {
+    if busy.len() >= MANY || (!are_strays && is_fast(group)) {
         return Vec::new();
     }
     grouped_by(group.iter().copied(), |row| busy.iter().any(|part| child(part[0]) == child(row)))
+}
+
+/// Whether it has no pause, and at least five revisions a second.
+fn is_fast(group: &[&Row<'_>]) -> bool {
+    let steps = steps(group);
+    let seconds = steps[steps.len() - 1].origin.time.duration_since(steps[0].origin.time).as_secs().unsigned_abs();
+    steps.len() as u64 >= 5 * seconds && pace::quick_runs(&steps).count() == 1
 }
 
 /// Whether `steady` was written outside the time of `others` too, and still in their second half.
@@ -140,6 +166,12 @@ fn by_name<'r, 'a>(group: &[&'r Row<'a>]) -> Vec<Group<'r, 'a>> {
     let names = grouped_by(group.iter().copied(), name);
     let Some(usual) = names.iter().find(|part| is_most(part.len(), whole)) else { return Vec::new() };
     grouped_by(group.iter().copied(), |row| name(row) == name(usual[0]))
+}
+
+/// Separates a quick script from single writes shortly before and after it.
+fn at_slow_ends<'r, 'a>(group: &[&'r Row<'a>]) -> Vec<Group<'r, 'a>> {
+    let Some(script) = pace::without_strays(&steps(group)) else { return Vec::new() };
+    grouped_by(group.iter().copied(), |row| (row.id.last < script.start, row.id.first >= script.end))
 }
 
 /// Many keys in a row that were already written begin a second run. A single one is somebody's correction.
@@ -166,7 +198,33 @@ fn at_repetitions<'r, 'a>(group: &[&'r Row<'a>]) -> Vec<Group<'r, 'a>> {
     parts
 }
 
-/// A script that renames keys, or that stores versions, alternates between operations in one folder.
+/// A script with two operations shows its folder in both bursts. If one also has writes elsewhere, and they are few or from
+/// another time, those are somebody else's.
+fn without_bystanders<'r, 'a>(mut bursts: Vec<Group<'r, 'a>>) -> Vec<Group<'r, 'a>> {
+    bursts.sort_by_key(|burst| burst[0].id.first);
+    let mut found = Vec::new();
+    for (place, burst) in bursts.iter().enumerate() {
+        let around = &bursts[place.saturating_sub(1)..bursts.len().min(place + 2)];
+        let split = around.iter().find_map(|other| {
+            let scope = folder(other);
+            let (own, rest): (Group<'r, 'a>, _) = burst.iter().partition(|row| row.start().key.starts_with(scope));
+            let is_split = size(&own) >= MANY && !rest.is_empty() && are_one_script(&own, other);
+            let is_foreign = || is_most(size(&own), size(burst)) || !are_simultaneous(&rest, other);
+            (is_split && is_foreign()).then_some((own, rest))
+        });
+
+        match split {
+            Some((own, rest)) => {
+                found.push(own);
+                refine(rest, MAX_SPLITS, &mut found);
+            }
+            None => found.push(burst.clone()),
+        }
+    }
+    found
+}
+
+/// A script that renames keys, or that stores versions or files, alternates between operations in one folder.
 fn join_simultaneous<'r, 'a>(mut bursts: Vec<Group<'r, 'a>>) -> Vec<Group<'r, 'a>> {
     bursts.sort_by_key(|burst| burst[0].id.first);
     let mut joined: Vec<Group<'r, 'a>> = Vec::new();
@@ -186,12 +244,16 @@ fn are_one_script(one: &[&Row<'_>], other: &[&Row<'_>]) -> bool {
     let shared = common_folder([folder(one), folder(other)]);
     let is_private = shared.split(|byte| *byte == b'/').count() > PRIVATE_DEPTH;
     let [own, others] = [one[0].start(), other[0].start()];
+    let is_nested = shared == folder(one) || shared == folder(other);
 
-    (folder(one) == folder(other) || is_private)
-        && own.action != others.action
+    (is_nested || is_private)
+        && one.iter().all(|row| operations(row) != operations(other[0]))
         && own.author() == others.author()
-        && is_most(size_within(one, ends(other)), size(one))
-        && is_most(size_within(other, ends(one)), size(other))
+        && are_simultaneous(one, other)
+}
+
+fn are_simultaneous(one: &[&Row<'_>], other: &[&Row<'_>]) -> bool {
+    is_most(size_within(one, ends(other)), size(one)) && is_most(size_within(other, ends(one)), size(other))
 }
 
 /// Returns the runs of deletions, and of one tool's puts, in each namespace. A run can be a single change.

@@ -6,7 +6,11 @@ use std::{
     ops::RangeInclusive,
 };
 
-use super::{ChangeId, MANY, Row, Write, bursts, rows, teardown::teardowns};
+use super::{ChangeId, MANY, Row, Write, bursts, recursion, rows, teardown::teardowns};
+
+/// The longest ID of a guessed burst, unless its scope leaves less than [`MIN_EXCEPTIONS_LENGTH`]. A longer one is split.
+const LINE_LENGTH: usize = 72;
+const MIN_EXCEPTIONS_LENGTH: usize = 24;
 
 /// Changes that may share a line, with the one that began first at the front.
 pub(super) type Group<'r, 'a> = Vec<&'r Row<'a>>;
@@ -34,23 +38,26 @@ fn take<'r, 'a>(rest: &mut Group<'r, 'a>, groups: Vec<Group<'r, 'a>>) -> Vec<Gro
 pub fn lines(writes: &[Write], before: u64) -> Vec<Row<'_>> {
     let rows = rows(writes, before);
     let (of_undos, mut rest): (Group<'_, '_>, _) = rows.iter().partition(|row| row.start().undo.is_some());
-    let mut groups = grouped_by(of_undos, |row| row.start().undo);
+    let mut commands = grouped_by(of_undos, |row| row.start().undo);
 
     let found = teardowns(&rest);
-    groups.extend(take(&mut rest, found));
+    commands.extend(take(&mut rest, found));
+    let found = recursion::deletions(&rest);
+    commands.extend(take(&mut rest, found));
     let found = bursts::of_keys(&rest);
-    groups.extend(take(&mut rest, found));
+    let scripts = take(&mut rest, found);
     let found = bursts::of_objects(&rest).into_iter().filter(|group| bursts::is_worth_a_line(group)).collect();
-    groups.extend(take(&mut rest, found));
+    commands.extend(take(&mut rest, found));
 
     let frequent = rest.iter().copied().filter(|row| row.is_frequent);
-    let mut series = grouped_by(frequent, |row| row.start().key.as_slice());
+    let mut series = grouped_by(frequent, |row| (row.start().key.as_slice(), row.start().author(), row.start().tool()));
     series.retain(|group| group.len() >= MANY);
     let series = take(&mut rest, series);
 
     let mut lines: Vec<Row<'_>> = rest.into_iter().cloned().collect();
     lines.extend(series.iter().map(|group| Row { is_running: true, ..joined(group) }));
-    lines.extend(groups.iter().flat_map(|group| as_bursts(group, writes)));
+    lines.extend(commands.iter().flat_map(|group| as_bursts(group, writes, |_| true)));
+    lines.extend(scripts.iter().flat_map(|group| as_bursts(group, writes, fits_on_a_line)));
     lines.sort_by_key(|line| Reverse(line.position));
     lines
 }
@@ -68,26 +75,33 @@ fn joined<'a>(group: &[&Row<'a>]) -> Row<'a> {
     }
 }
 
-/// Returns one line, or several if no single ID can leave out the other writes between these changes.
-fn as_bursts<'a>(group: &[&Row<'a>], writes: &[Write]) -> Vec<Row<'a>> {
+fn fits_on_a_line(id: &ChangeId) -> bool {
+    let text = id.to_string();
+    let exceptions = text.split_once(":except.").map_or(0, |(_, exceptions)| exceptions.len());
+    text.len() <= LINE_LENGTH || exceptions <= MIN_EXCEPTIONS_LENGTH
+}
+
+/// Returns one line, or several if no single ID that `fits` can leave out the other writes between these changes.
+fn as_bursts<'a>(group: &[&Row<'a>], writes: &[Write], fits: fn(&ChangeId) -> bool) -> Vec<Row<'a>> {
     if let [only] = group {
         return vec![(*only).clone()];
     }
-    if let Some(id) = ChangeId::of_burst(group, writes) {
+    if let Some(id) = ChangeId::of_burst(group, writes).filter(fits) {
         return vec![Row { id, ..joined(group) }];
     }
     let (earlier, later) = group.split_at(group.len() / 2);
-    [as_bursts(earlier, writes), as_bursts(later, writes)].concat()
+    [as_bursts(earlier, writes, fits), as_bursts(later, writes, fits)].concat()
 }
 
-/// The deletion that has `revision`, for an undo that names no change. For plain keys, that is one change. kubectl has
-/// no request that deletes several objects, so for those it is a burst of any size.
+/// The deletion that has `revision`, for an undo that names no change. For plain keys, that is one change or one
+/// recursive deletion. kubectl has no request that deletes several objects, so for those it is a burst of any size.
 pub fn deletion_at(writes: &[Write], revision: u64) -> Option<Row<'_>> {
     let rows = rows(writes, u64::MAX);
     let own = rows.iter().find(|row| row.has(revision))?;
     let all: Group<'_, '_> = rows.iter().collect();
-    let group = bursts::of_objects(&all).into_iter().find(|group| group.iter().any(|row| row.has(revision)));
-    as_bursts(&group.unwrap_or_else(|| vec![own]), writes).into_iter().find(|row| row.has(revision))
+    let mut groups = recursion::deletions(&all).into_iter().chain(bursts::of_objects(&all));
+    let group = groups.find(|group| group.iter().any(|row| row.has(revision)));
+    as_bursts(&group.unwrap_or_else(|| vec![own]), writes, |_| true).into_iter().find(|row| row.has(revision))
 }
 
 /// The changes behind a line.

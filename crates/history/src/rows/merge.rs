@@ -1,6 +1,6 @@
 //! Turns revisions into changes. One revision is one change, unless there is evidence that one command made several.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::{BTreeSet, HashMap, HashSet};
 
 use jiff::SignedDuration;
 
@@ -8,7 +8,7 @@ use super::{
     Action, ChangeId, Distance, NEAR, Only, PAUSE, Row, Write, causes,
     frequent::frequent,
     id::{ALL, place_of, scope_of, short_scope_of},
-    revisions,
+    pace, revisions,
 };
 use crate::Cause;
 
@@ -29,7 +29,7 @@ fn lane_of(write: &Write) -> Option<Lane> {
 pub fn rows(writes: &[Write], before: u64) -> Vec<Row<'_>> {
     let causes = causes(writes);
     let frequent = frequent(writes);
-    let mut grouping = Grouping::default();
+    let mut grouping = Grouping { edges: edges(writes, &frequent), ..Grouping::default() };
     let mut row_of = Vec::<Option<usize>>::with_capacity(writes.len());
 
     for revision in revisions(writes) {
@@ -64,11 +64,29 @@ pub fn rows(writes: &[Write], before: u64) -> Vec<Row<'_>> {
     rows
 }
 
+/// The revisions of plain keys at which a quick script begins or has ended, amid slower writes of its lane.
+fn edges(writes: &[Write], frequent: &HashSet<u64>) -> HashSet<u64> {
+    let mut lanes = HashMap::<Lane, Vec<&Write>>::new();
+    for revision in revisions(writes) {
+        if let [write] = revision
+            && write.is_shown()
+            && write.object.is_none()
+            && !frequent.contains(&write.revision)
+            && let Some(lane) = lane_of(write)
+        {
+            lanes.entry(lane).or_default().push(write);
+        }
+    }
+    lanes.values().flat_map(|lane| pace::edges(lane)).collect()
+}
+
 #[derive(Default)]
 struct Grouping<'a> {
     rows: Vec<Row<'a>>,
     /// The row of each lane whose range can still grow.
     growing: HashMap<Lane, usize>,
+    /// The revisions that begin a new row in their lane.
+    edges: HashSet<u64>,
     /// The rows of the Helm commands that are running.
     releases: Vec<usize>,
     /// The revision of each key's last shown write.
@@ -161,7 +179,7 @@ impl<'a> Grouping<'a> {
         let is_single = revision.len() == 1 && write.origin.cause != Cause::Range;
         let number = match lane_of(write).filter(|_| may_merge && is_single) {
             Some(lane) => {
-                let growing = self.growing.get(&lane).copied();
+                let growing = self.growing.get(&lane).copied().filter(|_| !self.edges.contains(&write.revision));
                 let continued = growing.filter(|row| continues(&self.rows[*row], write, replaced));
                 let number = continued.unwrap_or_else(|| self.open(lane.0.clone(), Only::Each(write.action), write));
                 self.growing.insert(lane, number);

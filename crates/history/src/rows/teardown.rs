@@ -18,7 +18,7 @@ use super::{
 
 /// A value that shrinks by this many bytes has probably lost an entry. A counter or a time varies less.
 const ENTRY_BYTES: u64 = 16;
-/// The fewest deletions if the key has lost an entry, and the fewest otherwise.
+/// The fewest deletions if the key has lost an entry, and the fewest otherwise. Without a pause, one is enough for the former.
 const MIN_WITH_ENTRY: usize = 2;
 const MIN_WITHOUT_ENTRY: usize = 4;
 
@@ -109,7 +109,8 @@ impl<'r, 'a> Steps<'r, 'a> {
         };
         let has_lost_entry = self.write(closing).lost_bytes() >= ENTRY_BYTES;
         let is_plausible = if has_lost_entry {
-            inside.len() >= MIN_WITH_ENTRY && !is_recent(later.get(MANY))
+            let is_enough = inside.len() >= MIN_WITH_ENTRY || self.write(closing).follows_quickly(self.write(opening));
+            is_enough && !is_recent(later.get(MANY))
         } else {
             let is_heartbeat = is_recent(later.get(1)) || is_recent(earlier.iter().nth_back(MANY));
             let is_amid_deletions = self.deletions[..start].last().is_some_and(|one| self.are_near(one.0, opening))

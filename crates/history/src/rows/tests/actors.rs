@@ -1,9 +1,9 @@
-//! The three properties of `docs/design/changes.md`, on seeded scenes. `CETCD_TEST_SCENES` sets their number.
+//! The properties of `docs/design/changes.md`, on seeded scenes. `CETCD_TEST_SCENES` sets their number.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{
-    scene::{Actor, Commit, Event, Request, Scene},
+    scene::{Accident, Actor, Commit, Event, Request, Scene},
     *,
 };
 use crate::{Cause, WriteQuery};
@@ -155,13 +155,61 @@ fn violations(scene: &Scene, source: Source, writes: &[Write], ids: &BTreeMap<St
     violations
 }
 
-#[test]
-fn no_undo_is_foreign_unreachable_or_silent() {
-    let count = std::env::var("CETCD_TEST_SCENES").map_or(120, |count| count.parse().unwrap());
+/// Whether a write of the crowd is in the script's folder, and too close to the script to be told from it.
+fn is_inseparable(scene: &Scene, source: Source, commit: &Commit) -> bool {
+    if scene.accident != Accident::FolderScript || commit.actor != Actor::Crowd(0) {
+        return false;
+    }
+
+    let in_folder: Vec<&Commit> =
+        scene.commits.iter().filter(|one| matches!(one.actor, Actor::Crowd(0) | Actor::Culprit)).collect();
+    let is_close = |a: &&Commit, b: &&Commit| match source {
+        Source::Cluster => b.revision - a.revision <= 20,
+        _ => b.milliseconds - a.milliseconds < 3 * OBSERVED_EVERY,
+    };
+    let mut runs = in_folder.chunk_by(is_close);
+    runs.any(|run| {
+        run.iter().any(|one| one.revision == commit.revision) && run.iter().any(|one| one.actor == Actor::Culprit)
+    })
+}
+
+/// The properties of bursts that these lines violate.
+fn burst_violations(scene: &Scene, source: Source, listed: &[Row<'_>]) -> BTreeSet<&'static str> {
+    let commits = |line: &Row<'_>| line.steps().map(|write| scene.commit(write.revision)).collect::<Vec<_>>();
+    let is_own = |commit: &Commit| commit.actor == Actor::Culprit;
+    let is_crowd = |commit: &Commit| matches!(commit.actor, Actor::Crowd(_)) && !is_inseparable(scene, source, commit);
+
+    let mut violations = BTreeSet::new();
+    for line in listed {
+        let has_crowd = commits(line).into_iter().any(is_crowd);
+        violations.extend((has_crowd && line.is_burst()).then_some("steady traffic is no burst"));
+        violations.extend((line.id.to_string().len() > 80).then_some("an ID fits on a line"));
+    }
+
+    let mut own = listed.iter().map(commits).filter(|commits| commits.iter().any(|commit| is_own(commit)));
+    let first = own.next().unwrap_or_default();
+    let is_one_line = own.next().is_none();
+    let is_exact = first.iter().all(|commit| is_own(commit) || is_inseparable(scene, source, commit));
+
+    // Without times, nothing shows how fast the writes followed each other.
+    let property = match scene.accident {
+        _ if source == Source::Cluster => None,
+        Accident::FolderScript => Some("a script stays reachable").filter(|_| !is_one_line || !is_exact),
+        Accident::RecursiveDeletion | Accident::SmallEngine | Accident::DisabledEngine | Accident::TwoTransactions => {
+            Some("one command is one line").filter(|_| !is_one_line)
+        }
+        _ => None,
+    };
+    violations.extend(property);
+    violations
+}
+
+fn check_scenes(scene_of: fn(u64) -> Scene, default_count: u64) {
+    let count = std::env::var("CETCD_TEST_SCENES").map_or(default_count, |count| count.parse().unwrap());
     let mut failures = BTreeMap::<_, Vec<u64>>::new();
     let mut histogram = BTreeMap::<_, BTreeMap<usize, u32>>::new();
     for (seed, limit) in (0..count).zip([3, 7, 50, 12, 50].into_iter().cycle()) {
-        let scene = Scene::of(seed);
+        let scene = scene_of(seed);
         for source in [Source::HostedArchive, Source::WatchedArchive, Source::Cluster] {
             let writes = observed(&scene, source);
             let listed = lines(&writes, u64::MAX);
@@ -169,7 +217,9 @@ fn no_undo_is_foreign_unreachable_or_silent() {
             let needed = listed.iter().filter(|line| line.writes.iter().any(is_of_accident)).count();
             *histogram.entry((scene.accident, source)).or_default().entry(needed).or_default() += 1;
 
-            for property in violations(&scene, source, &writes, &reachable(&writes, listed, limit)) {
+            let mut violated = burst_violations(&scene, source, &listed);
+            violated.extend(violations(&scene, source, &writes, &reachable(&writes, listed, limit)));
+            for property in violated {
                 failures.entry((property, scene.accident, source)).or_default().push(seed);
             }
         }
@@ -182,4 +232,14 @@ fn no_undo_is_foreign_unreachable_or_silent() {
         println!("{failure:?} fails in {} scenes, first with seed {}", seeds.len(), seeds[0]);
     }
     assert!(failures.is_empty());
+}
+
+#[test]
+fn no_undo_is_foreign_unreachable_or_silent() {
+    check_scenes(Scene::of, 120);
+}
+
+#[test]
+fn a_crowd_stays_out_of_the_line_of_an_accident() {
+    check_scenes(Scene::crowded, 70);
 }

@@ -15,6 +15,8 @@ pub enum Actor {
     SyncJob,
     Heartbeat(u64),
     Client(i64),
+    /// One of many slow writers, each with a folder of its own.
+    Crowd(u64),
     /// The author of the accident.
     Culprit,
 }
@@ -29,6 +31,10 @@ pub enum Accident {
     DisabledEngine,
     MixedTransaction,
     LeaseOnSetting,
+    FolderScript,
+    RecursiveDeletion,
+    SmallEngine,
+    TwoTransactions,
 }
 
 impl Accident {
@@ -42,6 +48,16 @@ impl Accident {
         Self::MixedTransaction,
         Self::LeaseOnSetting,
     ];
+
+    const IN_A_CROWD: [Self; 7] = [
+        Self::Script,
+        Self::DeletionLoop,
+        Self::DisabledEngine,
+        Self::FolderScript,
+        Self::RecursiveDeletion,
+        Self::SmallEngine,
+        Self::TwoTransactions,
+    ];
 }
 
 /// A value and a lease.
@@ -51,7 +67,7 @@ pub type Content = (String, i64);
 pub enum Request {
     Put(Vec<(String, Content)>),
     Delete(String),
-    DeletePrefix(&'static str),
+    DeletePrefix(String),
     Expire(i64),
 }
 
@@ -152,6 +168,24 @@ impl Plot {
         }
     }
 
+    /// Slow writers who together update about one key a second, for a minute or two. No key is updated twice.
+    fn crowd(&mut self) {
+        let writers = 10 + self.below(20);
+        let reach = 20_000 + self.below(40_000);
+        let is_regular = self.below(2) == 0;
+
+        let mut keys = Vec::new();
+        let mut time = 2 * MINUTE - reach;
+        while time < 2 * MINUTE + reach {
+            let writer = if is_regular { keys.len() as u64 % writers } else { self.below(writers) };
+            let key = format!("crowd{writer}/{time}");
+            self.edit(time, Actor::Crowd(writer), &key, 0);
+            keys.push(key);
+            time += if is_regular { 800 } else { 1 + self.below(2000) };
+        }
+        self.set_up(&keys);
+    }
+
     fn clients(&mut self) {
         for lease in 1..LEASES {
             let client = Actor::Client(lease);
@@ -198,7 +232,7 @@ impl Plot {
                 if self.below(2) == 0 {
                     self.set_up(&["nodes/settings"]);
                 }
-                self.requests.push((start, Actor::Culprit, Request::DeletePrefix("/app/nodes/")));
+                self.requests.push((start, Actor::Culprit, Request::DeletePrefix("/app/nodes/".to_owned())));
             }
             Accident::DisabledEngine => {
                 let keys = keys(|number| format!("engine/{}/{number}", number / 4));
@@ -217,6 +251,57 @@ impl Plot {
                 self.edit(start, Actor::Culprit, "db/user", LEASES);
                 self.requests.push((start + 10_000, Actor::Culprit, Request::Expire(LEASES)));
             }
+            Accident::FolderScript => {
+                // One writer of the crowd uses this folder too.
+                let keys = keys(|number| format!("crowd0/setting{number}"));
+                self.set_up(&keys);
+                keys.iter().zip(times).for_each(|(key, time)| self.edit(time, Actor::Culprit, key, 0));
+            }
+            Accident::RecursiveDeletion => self.recursive_deletion(start, pause.min(20)),
+            Accident::SmallEngine => {
+                self.set_up(&["engine/only", "core/mounts"]);
+                self.put(start, Actor::Culprit, "core/mounts", "other, engine (being disabled)", 0);
+                self.delete(start + pause, Actor::Culprit, "engine/only");
+                self.put(start + 2 * pause, Actor::Culprit, "core/mounts", "other", 0);
+            }
+            Accident::TwoTransactions => self.two_transactions(start, pause.min(20)),
+        }
+    }
+
+    /// As in SeaweedFS, an entry's key is its directory, a zero byte and its name. The deepest directory goes first.
+    fn recursive_deletion(&mut self, start: u64, pause: u64) {
+        let mut directories = vec!["files/top".to_owned()];
+        let mut keys = vec!["files\0top".to_owned(), "files\0kept".to_owned()];
+        for number in 0..self.below(12) {
+            let parent = usize::try_from(self.below(number + 1)).unwrap();
+            keys.push(format!("{}\0d{number}", directories[parent]));
+            directories.push(format!("{}/d{number}", directories[parent]));
+        }
+        for directory in &directories {
+            keys.extend((0..=self.below(3)).map(|number| format!("{directory}\0file{number}")));
+        }
+        self.set_up(&keys);
+
+        let mut time = start;
+        for directory in directories.iter().rev() {
+            self.requests.push((time, Actor::Culprit, Request::DeletePrefix(format!("/app/{directory}\0"))));
+            time += pause;
+        }
+        self.delete(time, Actor::Culprit, "files\0top");
+    }
+
+    /// As in JuiceFS, one transaction creates a file and another one writes it. Every third also updates the parent.
+    fn two_transactions(&mut self, start: u64, pause: u64) {
+        self.set_up(&["fs/inode/parent"]);
+        for file in 0..30 + self.below(120) {
+            let mut creation = vec![format!("entry/{file}"), format!("inode/{file}")];
+            creation.extend((file % 3 == 0).then(|| "inode/parent".to_owned()));
+            let writing = vec![format!("chunk/{file}"), format!("inode/{file}")];
+
+            for (step, keys) in (2 * file..).zip([creation, writing]) {
+                let puts = keys.iter().map(|key| (format!("/app/fs/{key}"), (step.to_string(), 0)));
+                self.requests.push((start + step * pause, Actor::Culprit, Request::Put(puts.collect())));
+            }
         }
     }
 }
@@ -224,7 +309,18 @@ impl Plot {
 impl Scene {
     pub fn of(seed: u64) -> Self {
         let accident = Accident::ALL[usize::try_from(seed).unwrap() % Accident::ALL.len()];
+        Self::play(Plot { seed, requests: Vec::new() }, accident)
+    }
+
+    /// A scene with steady traffic in many folders.
+    pub fn crowded(seed: u64) -> Self {
+        let accident = Accident::IN_A_CROWD[usize::try_from(seed).unwrap() % Accident::IN_A_CROWD.len()];
         let mut plot = Plot { seed, requests: Vec::new() };
+        plot.crowd();
+        Self::play(plot, accident)
+    }
+
+    fn play(mut plot: Plot, accident: Accident) -> Self {
         plot.people();
         plot.programs();
         plot.clients();
@@ -241,7 +337,7 @@ impl Scene {
             let changes = match &request {
                 Request::Put(puts) => puts.iter().cloned().map(|(key, content)| (key, Some(content))).collect(),
                 Request::Delete(one) => deleting(&|key, _| key == one),
-                Request::DeletePrefix(prefix) => deleting(&|key, _| key.starts_with(prefix)),
+                Request::DeletePrefix(prefix) => deleting(&|key, _| key.starts_with(prefix.as_str())),
                 Request::Expire(expired) => {
                     scene.expired.insert(*expired);
                     deleting(&|_, lease| lease == *expired)

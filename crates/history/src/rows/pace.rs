@@ -1,0 +1,46 @@
+//! Tells the requests of a program that runs without pauses from writes that are merely close in time.
+
+use std::ops::Range;
+
+use jiff::SignedDuration;
+
+use super::{MANY, PAUSE, Write};
+
+/// The archiver observes a cluster every 250 ms, so this allows one observation between two quick writes.
+const QUICK: SignedDuration = SignedDuration::from_millis(400);
+/// More quick writes than this beside a script are taken for its own, from before or after a stall.
+const MAX_STRAYS: usize = 2;
+
+impl Write {
+    /// Whether its time is known closely. After an outage of the archiver, all writes have the same time.
+    pub(super) fn is_timed(&self) -> bool {
+        self.surely_follows_within(PAUSE.0, self)
+    }
+
+    /// Whether the observations show no pause since `earlier`.
+    pub(super) fn follows_quickly(&self, earlier: &Self) -> bool {
+        self.is_timed() && earlier.is_timed() && self.origin.not_before.duration_since(earlier.origin.time) < QUICK
+    }
+}
+
+/// Splits writes, which are oldest first, at every pause.
+pub(super) fn quick_runs<'w, 'a>(writes: &'w [&'a Write]) -> impl Iterator<Item = &'w [&'a Write]> {
+    writes.chunk_by(|earlier, later| later.follows_quickly(earlier))
+}
+
+/// The revisions at which a script begins after a stray write, or a stray write follows a script.
+pub(super) fn edges(writes: &[&Write]) -> Vec<u64> {
+    let runs: Vec<&[&Write]> = quick_runs(writes).collect();
+    let is_edge = |pair: &&[&[&Write]]| {
+        let sizes = [pair[0].len(), pair[1].len()];
+        sizes.iter().any(|size| *size >= MANY) && sizes.iter().any(|size| *size <= MAX_STRAYS)
+    };
+    runs.windows(2).filter(is_edge).map(|pair| pair[1][0].revision).collect()
+}
+
+/// The revisions of a script without the stray writes before and after it. `None` if there is no quick script.
+pub(super) fn without_strays(writes: &[&Write]) -> Option<Range<u64>> {
+    let runs: Vec<&[&Write]> = quick_runs(writes).filter(|run| run.len() > MAX_STRAYS).collect();
+    let (first, last) = (runs.first()?.first()?, runs.last()?.last()?);
+    runs.iter().any(|run| run.len() >= MANY).then_some(first.revision..last.revision + 1)
+}

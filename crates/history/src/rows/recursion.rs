@@ -1,0 +1,81 @@
+//! Finds recursive deletions, which a program sends as several requests.
+//!
+//! SeaweedFS, for example, deletes the entries of each directory as one range, the deepest first. It then deletes the
+//! directory's own entry.
+
+use super::{
+    Action, Row, Write, common_folder,
+    fold::{Group, grouped_by},
+};
+
+/// Returns the recursive deletions among the changes of plain keys. No change is in two.
+pub(super) fn deletions<'r, 'a>(rows: &[&'r Row<'a>]) -> Vec<Group<'r, 'a>> {
+    let is_deletion = |row: &&Row<'_>| row.is_plain() && row.count(Action::Delete) == row.writes.len();
+
+    let mut found = Vec::new();
+    for mut earlier in grouped_by(rows.iter().copied().filter(is_deletion), |row| row.start().author()) {
+        earlier.sort_by_key(|row| row.id.last);
+        while let Some(last) = earlier.pop() {
+            let mut group = take_contents(&mut earlier, last);
+            if !group.is_empty() {
+                group.push(last);
+                group.sort_by_key(|row| row.id.first);
+                found.push(group);
+            }
+        }
+    }
+    found
+}
+
+/// Takes the deletions of contents that led up to any request of `last`.
+fn take_contents<'r, 'a>(earlier: &mut Group<'r, 'a>, last: &Row<'a>) -> Group<'r, 'a> {
+    let requests = last.writes.chunk_by(|one, next| one.revision == next.revision);
+    requests.rev().flat_map(|request| take_before(earlier, request)).collect()
+}
+
+/// Takes the deletions inside the directory of one request that led up to it without a pause.
+fn take_before<'r, 'a>(earlier: &mut Group<'r, 'a>, request: &[&'a Write]) -> Group<'r, 'a> {
+    /// Other clients' deletions may lie in between. This bounds the work.
+    const MAX_SKIPPED: usize = 16;
+
+    let mut next = request[0];
+    let is_range = request.len() > 1;
+    let folder = if is_range { shared_start(request.iter().map(|one| one.key.as_slice())) } else { &next.key };
+
+    let mut contents = Vec::new();
+    let mut skipped = Vec::new();
+    while let Some(row) = earlier.pop_if(|row| skipped.len() < MAX_SKIPPED && next.follows_quickly(row.latest)) {
+        if row.id.last < request[0].revision && row.writes.iter().all(|write| is_inside(&write.key, folder, is_range)) {
+            next = row.start();
+            contents.push(row);
+        } else {
+            skipped.push(row);
+        }
+    }
+
+    earlier.extend(skipped.into_iter().rev());
+    contents
+}
+
+/// SeaweedFS puts a zero byte between a directory and the name of its entry.
+fn is_separator(byte: u8) -> bool {
+    matches!(byte, b'/' | 0)
+}
+
+/// The directory that has all keys, with its final separator.
+fn shared_start<'k>(mut keys: impl Iterator<Item = &'k [u8]> + Clone) -> &'k [u8] {
+    let first = keys.clone().next().unwrap_or_default();
+    match first.iter().rposition(|byte| *byte == 0) {
+        Some(end) if keys.clone().all(|key| key.starts_with(&first[..=end])) => &first[..=end],
+        _ => common_folder(&mut keys),
+    }
+}
+
+/// Whether `key` is below `folder`, which ends with a separator if it is that of a range.
+fn is_inside(key: &[u8], folder: &[u8], is_range: bool) -> bool {
+    let is_same = |(a, b): (&u8, &u8)| a == b || (is_separator(*a) && is_separator(*b));
+    let has_prefix = key.len() > folder.len() && key.iter().zip(folder).all(is_same);
+    let is_folder = is_range || folder.last().is_some_and(|byte| is_separator(*byte));
+
+    has_prefix && !folder.is_empty() && (is_folder || is_separator(key[folder.len()]))
+}
