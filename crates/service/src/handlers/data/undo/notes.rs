@@ -7,7 +7,7 @@ use cetcd_history::{
     rows::{ChangeId, Write},
 };
 use cetcd_kube_storage::undo::{Caution, Hazard};
-use cetcd_undo::{Request, Sample, Skip, Summary, room::Room};
+use cetcd_undo::{Group, Operation, Request, Sample, Skip, Summary, room::Room};
 
 use super::{
     super::{changes::CURRENT, deletion::Grouped, history::precise},
@@ -390,6 +390,8 @@ fn caution(caution: Caution, sample: &Sample) -> Sentence {
 pub(super) fn of_plan(summary: &Summary, request: &Request, room: Room) -> Vec<Sentence> {
     let sentence =
         |applies: bool, english: &str, chinese: &str| applies.then(|| [english.to_owned(), chinese.to_owned()]);
+    let is_recreated =
+        |group: &Group| group.operation == Operation::Create && group.kind.is_none() && group.skip.is_none();
     let general = [
         sentence(
             summary.matched == 0 && request.reverse.is_none(),
@@ -401,6 +403,11 @@ pub(super) fn of_plan(summary: &Summary, request: &Request, room: Room) -> Vec<S
             "The deletion is still under way, and the undo stops it first. Do not remove finalizers to finish it: that may delete volumes. \
              If a namespace was terminating, restart kube-controller-manager afterwards, or its Pods may not be replaced.",
             "删除仍在进行，撤销会先将其中止。请勿通过移除 finalizer 来完成删除，那样可能会删除卷。如果命名空间曾处于 Terminating 状态，请在撤销后重启 kube-controller-manager，否则其中的 Pod 可能不会重建。",
+        ),
+        sentence(
+            summary.groups.iter().any(is_recreated),
+            "Only the keys come back. If their program also deleted data outside etcd, such as the contents of files, restore that too.",
+            "恢复的只有键。如果使用这些键的程序还删除了 etcd 之外的数据（例如文件内容），请一并恢复那些数据。",
         ),
         sentence(
             room.is_assumed && room.needed > 0,
