@@ -10,7 +10,7 @@ use std::{
 
 use cetcd_core::EtcdVersion;
 use cetcd_etcd::Binaries;
-pub use cetcd_host::files::{RESERVE, free_bytes, require_room};
+pub use cetcd_host::files::{RESERVE, archive_reserve, free_bytes, require_room};
 use futures::{FutureExt, StreamExt, TryStreamExt};
 use tempfile::TempDir;
 use tokio::process::Command;

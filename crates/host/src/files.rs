@@ -45,10 +45,19 @@ pub fn require_room_beside(file: &fs::File, bytes: u64) -> io::Result<()> {
     require(&rustix::fs::fstatvfs(file)?, &"its file system", bytes)
 }
 
+fn reserve_of_archive(state: &StatVfs) -> u64 {
+    (state.f_blocks.saturating_mul(state.f_frsize) / 4).clamp(ARCHIVE_RESERVE.0, ARCHIVE_RESERVE.1)
+}
+
+/// The free space below which a WAL archive stops writing to the file system of `dir`, if it is known.
+pub fn archive_reserve(dir: &Path) -> Option<u64> {
+    Some(reserve_of_archive(&rustix::fs::statvfs(dir).ok()?))
+}
+
 /// Like [`require_room`], with the larger reserve that a WAL archive leaves.
 pub fn require_room_for_archive(dir: &Path, bytes: u64) -> io::Result<()> {
     let state = rustix::fs::statvfs(dir)?;
-    let reserve = (state.f_blocks.saturating_mul(state.f_frsize) / 4).clamp(ARCHIVE_RESERVE.0, ARCHIVE_RESERVE.1);
+    let reserve = reserve_of_archive(&state);
     if free(&state).is_none_or(|free| free >= bytes.saturating_add(reserve)) {
         return Ok(());
     }

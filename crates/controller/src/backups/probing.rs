@@ -89,7 +89,7 @@ impl Probing {
         for instance in instances {
             demand.add(&instance.spec, &view.policies_of(&instance.id), &view.snapshots_of(&instance.id));
         }
-        backups.set_largest_restore(demand.largest_restore);
+        backups.set_demand(&demand);
         backups.folder(None).await.map_or(known, |folder| demand.shortage(&folder, known, clock.now()))
     }
 

@@ -127,6 +127,8 @@ pub struct StoredBackups {
     is_suspect: AtomicBool,
     /// The space that a restore of the largest instance needs, as the probe last found it.
     largest_restore: AtomicU64,
+    /// Whether any instance has an archive, as the probe last found it.
+    has_archive: AtomicBool,
 }
 
 impl From<cetcd_backup::Error> for BackupError {
@@ -165,6 +167,7 @@ impl StoredBackups {
             rights: Mutex::default(),
             is_suspect: AtomicBool::default(),
             largest_restore: AtomicU64::default(),
+            has_archive: AtomicBool::default(),
         };
         backups.refresh_rights().await?;
         Ok(backups)

@@ -32,6 +32,17 @@ pub struct Folder {
     pub is_shared: bool,
     /// The largest [`restore_bytes`] of all instances.
     pub largest_restore: u64,
+    /// The free bytes below which archives stop. `None` if no instance has an archive.
+    pub archive_reserve: Option<u64>,
+}
+
+impl Folder {
+    /// The free bytes with which archives keep running after a snapshot of `size`: at all, and with room to grow.
+    fn for_archives(&self, size: u64) -> Option<[u64; 2]> {
+        let least = self.archive_reserve? + size;
+        // An archive's next base is as large as a snapshot.
+        Some([least, least + size + GROWTH_BYTES])
+    }
 }
 
 /// The space that a restore needs on this host: the downloaded snapshot, and the new data of each local member. If the
@@ -106,14 +117,16 @@ impl<'a> Attempt<'a> {
 
         let growth = if self.restore_bytes > 0 { GROWTH_BYTES } else { 0 };
         let uncompressed = self.is_retry.then_some(RESERVE_BYTES + self.database_bytes);
+        let for_archives = self.folder.for_archives(size).into_iter().flatten();
         let goals = [with_safety_backup + growth, with_safety_backup, for_restore, for_snapshot];
+        let goals = goals.into_iter().chain(uncompressed).chain(for_archives);
 
         // A deletion that the storage refuses must not cause further ones.
         let pending: u64 = self.here().filter(|one| one.deleting).map(stored_bytes).sum();
         let mut freed = free + pending;
         let kept = self.kept(&own, now);
         let available: u64 = own.iter().filter(|one| !kept.contains(&*one.name)).map(|one| stored_bytes(one)).sum();
-        let goal = goals.into_iter().chain(uncompressed).filter(|goal| *goal <= freed + available).max();
+        let goal = goals.filter(|goal| *goal <= freed + available).max();
 
         let mut remaining = own;
         let mut surplus = Vec::new();

@@ -3,7 +3,7 @@
 use std::{os::unix::fs::MetadataExt, path::Path, sync::atomic::Ordering, time::Duration};
 
 use cetcd_backup::{Location, restore};
-use cetcd_rules::backups::space::{self, Folder};
+use cetcd_rules::backups::space::{self, Demand, Folder};
 
 use super::StoredBackups;
 
@@ -21,8 +21,9 @@ impl StoredBackups {
         matches!(self.location_for(None), Ok(Location::Folder(_)))
     }
 
-    pub(crate) fn set_largest_restore(&self, bytes: u64) {
-        self.largest_restore.store(bytes, Ordering::Relaxed);
+    pub(crate) fn set_demand(&self, demand: &Demand) {
+        self.largest_restore.store(demand.largest_restore, Ordering::Relaxed);
+        self.has_archive.store(demand.has_archive, Ordering::Relaxed);
     }
 
     pub(super) async fn measure_folder(&self, bucket: Option<&str>) -> Option<Folder> {
@@ -31,11 +32,14 @@ impl StoredBackups {
         let Location::Folder(path) = location else { return None };
         let data_dir = self.dependencies.data_dir.clone();
         let largest_restore = self.largest_restore.load(Ordering::Relaxed);
+        let has_archive = self.has_archive.load(Ordering::Relaxed);
 
         let measure = move || {
             let device = |path: &Path| path.metadata().ok().map(|found| found.dev());
             let is_shared = device(&path)? == device(&data_dir)?;
-            Some(Folder { location: name, free: restore::free_bytes(&path)?, is_shared, largest_restore })
+            let free = restore::free_bytes(&path)?;
+            let archive_reserve = restore::archive_reserve(&path).filter(|_| has_archive);
+            Some(Folder { location: name, free, is_shared, largest_restore, archive_reserve })
         };
         tokio::time::timeout(TIMEOUT, tokio::task::spawn_blocking(measure)).await.ok()?.ok()?
     }

@@ -32,11 +32,14 @@ pub struct Demand {
     largest_snapshot: u64,
     /// The largest [`restore_bytes`].
     pub largest_restore: u64,
+    /// Whether any instance has an archive.
+    pub has_archive: bool,
 }
 
 impl Demand {
     /// Adds an instance. Its future snapshots count with the size of its newest one.
     pub fn add(&mut self, spec: &Spec, policies: &[impl Borrow<Policy>], snapshots: &[impl Borrow<Snapshot>]) {
+        self.has_archive |= spec.meta.archive_days.is_some();
         let stored = || snapshots.iter().map(Borrow::<Snapshot>::borrow).filter(|one| one.is_usable() && !one.rebuilt);
         let Some(newest) = stored().max_by_key(|one| one.order()).and_then(|one| one.contents.as_ref()) else { return };
         self.largest_snapshot = self.largest_snapshot.max(newest.stored_bytes);
@@ -59,7 +62,8 @@ impl Demand {
         let restore = if folder.is_shared { self.largest_restore + GROWTH_BYTES } else { 0 };
         // A snapshot is written before the one that it replaces is deleted, and a restore takes a safety backup.
         let passing = restore + 2 * self.largest_snapshot;
-        let least = self.growth.saturating_add(passing + RESERVE_BYTES);
+        let for_archives = folder.for_archives(self.largest_snapshot).map_or(0, |[_, with_growth]| with_growth);
+        let least = self.growth.saturating_add(for_archives.max(passing + RESERVE_BYTES));
         // Snapshots and restore tests use that space for a while, which must not raise and clear the warning each time.
         let needed = margin::BACKUP_SPACE.lower_limit(least, true).max(least.saturating_add(passing));
 

@@ -25,6 +25,7 @@ struct Disk {
     branch: u64,
     holds_retention: bool,
     spared: Vec<String>,
+    archive_reserve: Option<u64>,
 }
 
 impl Disk {
@@ -38,12 +39,14 @@ impl Disk {
             branch: 1,
             holds_retention: false,
             spared: vec![],
+            archive_reserve: None,
         }
     }
 
     fn folder(&self) -> Folder {
         let free = self.size.saturating_sub(self.snapshots.iter().map(stored_bytes).sum());
-        Folder { location: "here".to_owned(), free, is_shared: true, largest_restore: 0 }
+        let archive_reserve = self.archive_reserve;
+        Folder { location: "here".to_owned(), free, is_shared: true, largest_restore: 0, archive_reserve }
     }
 
     fn can_restore(&self) -> bool {
@@ -102,6 +105,35 @@ fn backups_continue_and_a_restore_always_fits() {
     let ages: Vec<i64> = disk.snapshots.iter().map(|one| disk.hour - one.taken_at().as_second() / HOUR).collect();
     assert_eq!((ages.len(), ages[0]), (10, 999));
     assert!(ages.iter().filter(|age| **age < 24).count() >= 4, "{ages:?}");
+}
+
+#[test]
+fn thinning_keeps_the_archive_running() {
+    let reserve = 600 * MB;
+    let mut disk = Disk { archive_reserve: Some(reserve), ..Disk::new(2400) };
+    for _ in 0..100 {
+        assert!(disk.take(SIZE));
+        assert!(disk.folder().free >= reserve + SIZE + GROWTH_BYTES, "{} in hour {}", disk.folder().free, disk.hour);
+    }
+}
+
+#[test]
+fn nothing_is_deleted_for_an_archive_that_would_still_lack_room() {
+    let mut disk = Disk::new(1000);
+    disk.take_many(8);
+    disk.archive_reserve = Some(900 * MB);
+    assert!(disk.take(SIZE));
+    assert_eq!(disk.snapshots.len(), 9);
+}
+
+#[test]
+fn forecast_includes_the_reserve_of_archives() {
+    let mut disk = Disk::new(1700);
+    disk.take(SIZE);
+    assert_eq!(disk.shortage(None), None);
+
+    disk.archive_reserve = Some(425 * MB);
+    assert!(disk.shortage(None).is_some());
 }
 
 #[test]
@@ -173,9 +205,10 @@ proptest! {
     #[test]
     fn thinning_spares_protected_snapshots_and_always_yields_a_new_one(
         megabytes in 300..2000_u64,
+        archive_reserve in prop::option::of(200 * MB..500 * MB),
         steps in prop::collection::vec((1..150_u64, 0..40), 10..50),
     ) {
-        let mut disk = Disk::new(megabytes);
+        let mut disk = Disk { archive_reserve, ..Disk::new(megabytes) };
         let mut protected = Vec::new();
         for (size, event) in steps {
             let before = disk.snapshots.clone();
