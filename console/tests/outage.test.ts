@@ -22,7 +22,10 @@ test('every next step of the server has a button', () => {
 })
 
 test('every condition has a button, unless its command needs a terminal', () => {
-  expect(withoutButton(kindsIn('core/src/report/condition/kind.rs', /next: (\w+)/g))).toEqual(['doctor', 'list_members'])
+  expect(withoutButton(kindsIn('core/src/report/condition/kind.rs', /next: (\w+)/g))).toEqual([
+    'doctor',
+    'list_members',
+  ])
 })
 
 test('a restore keeps the suggested snapshot and skips the backup only if told to', () => {
