@@ -72,10 +72,19 @@ fn shared_start<'k>(mut keys: impl Iterator<Item = &'k [u8]> + Clone) -> &'k [u8
 }
 
 /// Whether `key` is below `folder`, which ends with a separator if it is that of a range.
+///
+/// A range deletes the entries of its own directory itself, so only those of subdirectories can lead up to it.
 fn is_inside(key: &[u8], folder: &[u8], is_range: bool) -> bool {
     let is_same = |(a, b): (&u8, &u8)| a == b || (is_separator(*a) && is_separator(*b));
     let has_prefix = key.len() > folder.len() && key.iter().zip(folder).all(is_same);
-    let is_folder = is_range || folder.last().is_some_and(|byte| is_separator(*byte));
+    if !has_prefix || folder.is_empty() {
+        return false;
+    }
 
-    has_prefix && !folder.is_empty() && (is_folder || is_separator(key[folder.len()]))
+    let below = &key[folder.len()..];
+    if is_range {
+        below.iter().any(|byte| is_separator(*byte))
+    } else {
+        is_separator(folder[folder.len() - 1]) || is_separator(below[0])
+    }
 }
