@@ -6,6 +6,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
+use cetcd_core::recorded::backup::clone_prefix;
 use percent_encoding::percent_decode_str;
 
 use crate::{Error, Result, provider::Provider, store::azure};
@@ -161,6 +162,18 @@ impl Location {
         }
     }
 
+    /// The location below this one in which the possible clone `id` keeps its backups.
+    #[must_use]
+    pub fn of_clone(&self, id: &str) -> Self {
+        match self {
+            Self::Folder(folder) => Self::Folder(folder.join(clone_prefix::FOLDER).join(id)),
+            Self::Bucket(own) => {
+                let prefix = format!("{}/{}", own.prefix, clone_prefix::of(id));
+                Self::Bucket(Bucket { prefix: prefix.trim_matches('/').to_owned(), ..own.clone() })
+            }
+        }
+    }
+
     /// The same place with the bucket that a request names; a folder keeps it as a folder within.
     pub fn in_bucket(&self, bucket: &str) -> Result<Self> {
         let bad = |reason: &str| Error::Url { url: bucket.to_owned(), reason: reason.to_owned() };
@@ -255,6 +268,15 @@ mod tests {
         assert_eq!(identity("s3://one?region=x"), "s3://one");
         assert_eq!(identity("/mnt//backups/"), "file:///mnt/backups");
         assert_eq!(identity("/data/backups"), "$DATA_DIR/backups");
+    }
+
+    #[test]
+    fn location_of_a_clone_has_the_identity_that_the_store_derives() {
+        let dir = Path::new("/data");
+        for url in ["s3://one?region=x", "s3://one/a%3Fb/?endpoint=https://a/", "/mnt//backups/", "/data/backups"] {
+            let main = Location::parse(url).unwrap();
+            assert_eq!(main.of_clone("7f").identity(dir), clone_prefix::below(&main.identity(dir), "7f"));
+        }
     }
 
     #[test]

@@ -274,6 +274,9 @@ async fn backups(settings: &Settings, dir: &Path) -> Result<Found> {
         if may_probe && let Err(failure) = backups.check_storage(None).await {
             bail!("{}", failure.reason);
         }
+        if let Some(prefix) = backups.tenure().rights().prefix {
+            bail!(cetcd_recovery::tenure::possible_clone(&prefix));
+        }
         let health = records::get::<StorageHealth>(state.store.as_ref(), records::BACKUP_STORAGE).await?;
         let health = health.map(|record| record.value).unwrap_or_default();
         if let Some(failure) = health.failures.first() {
@@ -281,6 +284,7 @@ async fn backups(settings: &Settings, dir: &Path) -> Result<Found> {
         }
         warnings = snapshot_warnings(&backups, state.store.as_ref()).await?;
         warnings.extend(sharing);
+        warnings.extend(sharing::of_clones(settings, dir, &state).await?);
         warnings.extend(copy_warning(settings, dir, &state.store, health).await?);
         warnings.extend(location_warnings(&backups, state.store.as_ref()).await?);
         warnings.extend(archive_warnings(settings, state.store.as_ref()).await?);

@@ -10,19 +10,17 @@ use cetcd_backup::{
     Location, Progress,
     store::{self, Credentials},
 };
-use cetcd_controller::backups::{Moved, StoredBackups};
+use cetcd_controller::backups::{ArchiveSources, Moved, MovedArchive, StoredBackups};
 use cetcd_core::{InstanceId, recorded::backup::Snapshot};
-use cetcd_recovery::tenure::STILL_RUNNING;
-use cetcd_server::{copies::Copies, state};
 use cetcd_service::accounts::ROOT_ACCOUNT;
-use cetcd_store::{Store, ownership::Succession, records};
+use cetcd_store::{Store, records};
 use futures::StreamExt;
 use serde_json::{Value, json};
 
 use super::{
     Global, audit,
     background::stop_signal,
-    names,
+    confirm, names,
     output::{inform, print, text},
     stored::on_the_host,
 };
@@ -46,6 +44,9 @@ pub struct Move {
     /// File with the secret key or token for --from
     #[arg(long, value_name = "FILE", requires = "from_access_key_id")]
     from_secret_file: Option<PathBuf>,
+    /// Give up the parts of archives that are only in a location which is gone
+    #[arg(long)]
+    abandon: bool,
     /// The server's configuration file
     #[arg(long, value_name = "FILE")]
     config: Option<PathBuf>,
@@ -55,16 +56,28 @@ pub struct Move {
 pub fn run(global: &Global, wanted: &Move) -> Result<()> {
     let from = wanted.from.as_deref().map(Location::parse).transpose().context("--from")?;
     let (credentials, dir) = (credentials(wanted)?, global.data_dir());
-    settle_succession(global, wanted)?;
+    if wanted.abandon {
+        confirm::tell(
+            "The moments of an archive that only an unreachable location has can then no longer be restored.",
+        );
+        ensure!(
+            !confirm::is_asked(global.yes) || confirm::agrees("Give them up? [y/N]"),
+            "nothing was changed. Use --yes to skip this prompt"
+        );
+    }
     on_the_host(global, wanted.config.as_deref(), async |backups, store| {
+        // The destination depends on whether another service uses the storage.
+        backups.tenure().settle().await?;
         let (snapshots, archives) = chosen(store.as_ref(), &wanted.ids).await?;
         if let Some(location) = &from {
             backups.add_location(location.clone(), credentials).await.context("cannot use --from")?;
         }
         let stop = stop_signal()?;
+        let sources =
+            ArchiveSources { also: from.as_ref(), abandons_unreachable: wanted.abandon, only_data_dir: false };
         let work = async {
             let mut moved = move_all(&dir, &backups, &snapshots).await;
-            moved.extend(move_archives(&dir, &backups, &archives, from.as_ref()).await);
+            moved.extend(move_archives(&dir, &backups, &archives, sources).await);
             moved
         };
         let moved = tokio::select! {
@@ -74,17 +87,6 @@ pub fn run(global: &Global, wanted: &Move) -> Result<()> {
         store::wait_for_aborts().await;
         let Some(moved) = moved else { bail!("interrupted; nothing was lost. Run the command again to continue") };
         report(global, moved)
-    })
-}
-
-/// A recovered or copied store may change the storage only if no other service uses it.
-fn settle_succession(global: &Global, wanted: &Move) -> Result<()> {
-    let (dir, settings) = (global.data_dir(), global.settings(wanted.config.as_deref())?);
-    tokio::runtime::Builder::new_current_thread().enable_all().build()?.block_on(async {
-        let state = state::open_present(&dir).await?;
-        let succession = Copies::new(&state, &dir, &settings).await?.tenure().settle().await?;
-        ensure!(succession == Succession::Settled, "nothing was moved: {STILL_RUNNING}");
-        state.close().await
     })
 }
 
@@ -154,15 +156,31 @@ async fn move_all(dir: &Path, backups: &StoredBackups, snapshots: &[Snapshot]) -
 }
 
 /// Returns a line for each location that an archive was moved from, and for each failure.
-async fn move_archives(dir: &Path, backups: &StoredBackups, ids: &[InstanceId], also: Option<&Location>) -> Vec<Value> {
+async fn move_archives(
+    dir: &Path,
+    backups: &StoredBackups,
+    ids: &[InstanceId],
+    sources: ArchiveSources<'_>,
+) -> Vec<Value> {
     let move_one = async |id: &InstanceId| {
         let line = |result: &str, from: &str, error: &str| json!({ "InstanceId": id, "Name": ARCHIVE, "Result": result, "From": from, "Error": error, "Archive": true });
-        match backups.relocate_archive(id, also).await {
-            Ok(sources) if sources.is_empty() => Vec::new(),
-            Ok(sources) => {
+        match backups.relocate_archive(id, sources).await {
+            Ok(MovedArchive { copied, dropped, .. }) if copied.is_empty() && dropped.is_empty() => Vec::new(),
+            Ok(MovedArchive { copied, dropped, is_incomplete }) => {
                 audit::record(dir, "snapshot move", ROOT_ACCOUNT, json!({ "InstanceId": id, "Archive": true }));
-                inform!("{id}: copied and verified the WAL archive");
-                sources.iter().map(|source| line("moved", source, "")).collect()
+                if !copied.is_empty() {
+                    inform!("{id}: copied and verified the WAL archive");
+                }
+                let (result, outcome) = if is_incomplete {
+                    ("abandoned", "its part of the WAL archive was given up")
+                } else {
+                    ("unchanged", "`backup.url` has all of the WAL archive")
+                };
+                for location in &dropped {
+                    inform!("{id}: {location} cannot be reached, and {outcome}");
+                }
+                let copied = copied.iter().map(|source| line("moved", source, ""));
+                copied.chain(dropped.iter().map(|source| line(result, source, ""))).collect()
             }
             Err(error) => {
                 let reason = error.reason;

@@ -2,11 +2,13 @@
 
 mod accept_folder;
 mod claim;
+mod discard_clone;
 mod prepare;
 mod recover;
 mod rehearse;
 mod report;
 mod rotate;
+mod source;
 mod wording;
 
 use std::path::{Path, PathBuf};
@@ -53,6 +55,8 @@ pub enum Stores {
     Rehearse(rehearse::Rehearse),
     /// List the backup locations that may belong to another service and are read-only, or make them writable
     Claim(claim::Claim),
+    /// List the backups that clones of this service have stored below `backup.url`, or delete those of one
+    DiscardClone(discard_clone::DiscardClone),
     /// Continue the backups in the folder of `backup.url` after its disk was replaced
     AcceptFolder(accept_folder::AcceptFolder),
     /// Move all records to the etcd that --store names, or back to SQLite (stop every replica first)
@@ -87,7 +91,8 @@ pub fn run(global: &Global, command: Stores) -> Result<()> {
             Stores::Recover(recover) => recover::recover(global, recover).await,
             Stores::Rehearse(rehearse) => rehearse::run(global, rehearse).await,
             Stores::AcceptFolder(accept) => accept_folder::run(global, accept).await,
-            Stores::Claim(claim) => claim::run(global, claim).await,
+            Stores::Claim(claim) => Box::pin(claim::run(global, claim)).await,
+            Stores::DiscardClone(discard) => Box::pin(discard_clone::run(global, discard)).await,
             Stores::Migrate { to_sqlite, to } => {
                 migrate(&dir, (!to_sqlite).then(|| to.or(settings::Store::default()))).await
             }

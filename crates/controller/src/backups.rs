@@ -40,7 +40,10 @@ pub use metrics::BackupMetrics;
 pub use probing::{CopyOutcome, StorageProbe};
 pub use rebuild::{Mismatch, Rebuild, UnusableBases};
 pub use slots::{BackendGuard, Slots};
-pub use stored::{Examined, Fence, Moved, RecoveredFrom, Rehearsed, StorageDependencies, StoredBackups, StoredUpload};
+pub use stored::{
+    ArchiveSources, Examined, Fence, Moved, MovedArchive, RecoveredFrom, Rehearsed, StorageDependencies, StoredBackups,
+    StoredUpload,
+};
 pub(crate) use take::{Cluster, take_now};
 
 /// Object storage as the controller uses it. Every method may be repeated after any failure or crash and ends in the

@@ -69,6 +69,21 @@ pub fn require_room_for_archive(dir: &Path, bytes: u64) -> io::Result<()> {
     Err(io::Error::new(io::ErrorKind::StorageFull, text))
 }
 
+/// Like [`require_room`], for a clone that has `written` bytes of a file in the original's backup folder. The original needs
+/// the reserve of its archive and room for two snapshots, so the clone leaves more than that.
+pub fn require_room_for_clone(dir: &Path, written: u64) -> io::Result<()> {
+    let state = rustix::fs::statvfs(dir)?;
+    let reserve = 2 * reserve_of_archive(&state);
+    if free(&state).is_none_or(|free| free >= reserve.saturating_add(written.saturating_mul(2))) {
+        return Ok(());
+    }
+    let text = format!(
+        "a possible clone leaves at least {} MB of this disk free for the original's backups",
+        reserve / 1_000_000
+    );
+    Err(io::Error::new(io::ErrorKind::StorageFull, text))
+}
+
 /// Replaces a file in one step: a reader sees the old text or the new, never a part. Mode 0600.
 ///
 /// Only one process may write the file. A temporary file that a crash left is removed by the next write.

@@ -37,8 +37,9 @@ pub struct StoredCopy {
 }
 
 impl StoredCopy {
-    fn parse(object: ObjectInfo) -> Option<Self> {
-        let (identity, rest) = object.name.strip_prefix(PREFIX)?.split_once('/')?;
+    /// `within` is the prefix of a clone, or empty.
+    pub(crate) fn parse(object: ObjectInfo, within: &str) -> Option<Self> {
+        let (identity, rest) = object.name.strip_prefix(within)?.strip_prefix(PREFIX)?.split_once('/')?;
         let generation = Generation::parse(rest);
         let is_hour =
             rest.len() == "20060102T15".len() && rest.bytes().all(|byte| byte.is_ascii_digit() || byte == b'T');
@@ -53,7 +54,12 @@ impl StoredCopy {
 
 /// Lists the copies of every store that uses the storage, the newest of each store first.
 pub async fn list_all(storage: &dyn ObjectStore) -> Result<Vec<StoredCopy>> {
-    list(storage, PREFIX).await
+    list_within(storage, "").await
+}
+
+/// The same for the prefix of a clone. The names include that prefix.
+pub async fn list_within(storage: &dyn ObjectStore, within: &str) -> Result<Vec<StoredCopy>> {
+    list(storage, within, PREFIX).await
 }
 
 /// The copy that was written last by any store other than `identity`.
@@ -61,8 +67,9 @@ pub fn newest_of_others<'a>(listed: &'a [StoredCopy], identity: &str) -> Option<
     listed.iter().filter(|copy| copy.identity != identity).max_by_key(|copy| copy.modified_at)
 }
 
-async fn list(storage: &dyn ObjectStore, prefix: &str) -> Result<Vec<StoredCopy>> {
-    let mut copies: Vec<_> = storage.list(prefix).await?.into_iter().filter_map(StoredCopy::parse).collect();
+async fn list(storage: &dyn ObjectStore, within: &str, prefix: &str) -> Result<Vec<StoredCopy>> {
+    let objects = storage.list(&format!("{within}{prefix}")).await?;
+    let mut copies: Vec<_> = objects.into_iter().filter_map(|object| StoredCopy::parse(object, within)).collect();
     copies.sort_by_cached_key(|copy| (copy.identity.clone(), Reverse((copy.generation, copy.name.clone()))));
     Ok(copies)
 }
@@ -83,7 +90,7 @@ impl StoreCopies {
 
     /// Lists them, the newest first.
     pub async fn list(&self) -> Result<Vec<StoredCopy>> {
-        list(self.storage.as_ref(), &self.prefix().await?).await
+        list(self.storage.as_ref(), "", &self.prefix().await?).await
     }
 
     /// Fails with [`Error::Behind`] or [`Error::Superseded`] if the storage has a copy that the store does not account for.
@@ -189,7 +196,7 @@ mod tests {
     #[test]
     fn other_objects_are_not_taken_for_copies() {
         let parse = |name: &str| {
-            StoredCopy::parse(ObjectInfo { name: name.to_owned(), bytes: 1, modified_at: Timestamp::UNIX_EPOCH })
+            StoredCopy::parse(ObjectInfo { name: name.to_owned(), bytes: 1, modified_at: Timestamp::UNIX_EPOCH }, "")
         };
         assert_eq!(parse("control-plane/store-ab/20260102T15").unwrap().generation, None);
         assert_eq!(

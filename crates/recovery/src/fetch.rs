@@ -44,7 +44,13 @@ impl Fetched {
 
 /// Downloads the newest copy of each store that one of the host's keys opens.
 pub async fn copies(storage: &dyn ObjectStore, files: &dyn Files) -> Result<Fetched> {
-    let (listed, sealers) = (copies::list_all(storage).await?, files.sealers());
+    copies_within(storage, "", files).await
+}
+
+/// The same for the prefix of a clone.
+pub async fn copies_within(storage: &dyn ObjectStore, prefix: &str, files: &dyn Files) -> Result<Fetched> {
+    let listed = copies::list_within(storage, prefix).await?;
+    let sealers = files.sealers();
     let (mut opened, mut skipped) = (Vec::new(), Vec::new());
     let mut withheld = Vec::new();
     for of_store in listed.chunk_by(|one, next| one.identity == next.identity) {

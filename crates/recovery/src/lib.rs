@@ -7,9 +7,11 @@
 //!
 //! Both are compressed and encrypted with the master key ([`envelope`]). The names of the copies also decide which service may
 //! change the storage ([`fence`]). A service that may be a copy takes over only if no other one answers ([`tenure`]).
+//! Otherwise it keeps all its backups in a prefix of its own ([`clones`]).
 //! [`recover`] chooses the copy that replaces a lost store.
 
 pub mod audit;
+pub mod clones;
 pub mod copies;
 pub mod envelope;
 pub mod fence;
@@ -55,6 +57,12 @@ pub enum Error {
          service and run `cetcd store recover --keep-current` here"
     )]
     Superseded(String),
+    /// Another service answered in this location.
+    #[error("another service with the same store is running, and uses {0}")]
+    InUse(String),
+    /// The original may have stored changes that a possible clone lacks.
+    #[error("another service may have written newer backups to {0}")]
+    Continued(String),
     /// Another replica made a copy at the same moment.
     #[error(
         "cannot back up the service's metadata store, because another control plane was backing it up at the same \

@@ -6,6 +6,7 @@ pub mod choice;
 mod plan;
 #[cfg(test)]
 mod tests;
+pub mod writers;
 
 use std::{
     collections::BTreeSet,
@@ -13,12 +14,13 @@ use std::{
     sync::Arc,
 };
 
-use cetcd_backup::ObjectStore;
+use cetcd_backup::{ObjectStore, store::within};
+use cetcd_core::recorded::backup::clone_prefix;
 use cetcd_store::{
     Store,
     generation::{self, Ledger, Standing},
     migrate,
-    ownership::{self, Cause, Succession},
+    ownership::{self, Cause},
     state::{
         self,
         recover::{self, Source},
@@ -27,8 +29,8 @@ use cetcd_store::{
 use futures::future::LocalBoxFuture;
 use jiff::Timestamp;
 
-use self::choice::Clues;
 pub use self::plan::{Choice, Plan, Refusal, Warning};
+use self::{choice::Clues, writers::Writer};
 use crate::{
     Error, Result, StoreCopies,
     copies::{self, StoredCopy},
@@ -68,7 +70,7 @@ pub struct Request<'a> {
     pub accepts_empty: bool,
     /// For an unattended recovery: the key that a store has once this request has been handled.
     pub once: Option<&'a str>,
-    /// Decides between several stores. An ID also accepts the stored side of a fork.
+    /// Decides between several stores. An ID or a location also accepts the stored side of a fork.
     pub clues: Clues<'a>,
 }
 
@@ -92,9 +94,15 @@ impl Planner<'_> {
     /// Compares a store that opens with its copies. A store that does not open is [`Present::Lost`].
     pub async fn assess(&self, store: &Arc<dyn Store>) -> Result<Present> {
         let record = ownership::get(store.as_ref()).await?;
-        if record.rights(&self.location).succession == Succession::Yielded {
+        if record.was_answered_in(&self.location) {
             return Ok(Present::Yielded);
         }
+        if let Some(prefix) = record.prefix_in(&self.location) {
+            let own = StoreCopies::new(Arc::clone(store), within(&self.storage, clone_prefix::of(&prefix.id)));
+            let is_behind = matches!(own.check().await, Err(Error::Behind(_) | Error::Superseded(_)));
+            return Ok(if is_behind { Present::Behind } else { Present::Yielded });
+        }
+
         let stored = StoreCopies::new(Arc::clone(store), Arc::clone(&self.storage));
         if let Some(unserved) = record.recovery.filter(|recovery| recovery.must_ask && recovery.asked.is_none())
             && unserved.cause == Cause::Recovered
@@ -120,7 +128,9 @@ impl Planner<'_> {
             copies::list_all(self.storage.as_ref()).await.unwrap_or_default()
         } else {
             let fetched = fetch::copies(self.storage.as_ref(), self.files).await?;
-            if fetched.opened.iter().any(|(_, other)| other.identity != identity && other.is_used) {
+            let of_clones = writers::find(self.storage.as_ref(), self.files).await?.into_iter();
+            let mut others = fetched.ranked().into_iter().chain(of_clones.filter_map(|writer| writer.source));
+            if others.any(|other| other.identity != identity && other.is_used) {
                 return Ok(true);
             }
             fetched.listed
@@ -135,8 +145,8 @@ impl Planner<'_> {
     pub async fn recover(&self, present: Present, backend: Backend<'_>, request: Request<'_>) -> Result<Plan> {
         let (has_named, is_sqlite) = (!request.named.is_empty(), matches!(backend, Backend::Sqlite));
         let own = match present {
-            Present::Yielded if request.clues.id.is_none() => return Ok(Plan::Refuse(self.yielded().await)),
-            Present::Intact if !has_named && !self.is_other_store(request.clues.id) => return Ok(Plan::Intact),
+            Present::Yielded if !request.clues.is_named() => return Ok(Plan::Refuse(self.yielded().await)),
+            Present::Intact if !has_named && !self.is_other_store(request.clues) => return Ok(Plan::Intact),
             Present::Yielded | Present::Outdated => Vec::new(),
             _ if is_sqlite => recover::stores_in(self.dir),
             // Beside a store in etcd, the database in the data directory is a leftover of a migration.
@@ -149,12 +159,13 @@ impl Planner<'_> {
             return Ok(Plan::Refuse(Refusal::EtcdUnreachable(reason)));
         }
         let on_host = self.search(&[own.as_slice(), request.named].concat());
-        let (fetched, has_read_storage) = match fetch::copies(self.storage.as_ref(), self.files).await {
-            Ok(fetched) => (fetched, true),
+        let (prefix, fetched, has_read_storage) = match self.fetch(present, &on_host, request.clues).await {
+            Ok(Ok((prefix, fetched))) => (prefix, fetched, true),
+            Ok(Err(writers)) => return Ok(Plan::Refuse(Refusal::SeveralWriters(writers))),
             // A host with SQLite has its newest copy itself. With etcd, another replica may have uploaded a newer one.
-            Err(error) if (is_sqlite || has_named) && !on_host.is_empty() => {
+            Err(error) if (is_sqlite || has_named) && !on_host.is_empty() && request.clues.prefix.is_none() => {
                 (self.warn)(Warning::StorageUnreadable(error));
-                (Fetched::default(), false)
+                (String::new(), Fetched::default(), false)
             }
             Err(error) => return Ok(Plan::Refuse(Refusal::StorageUnreadable(error))),
         };
@@ -163,8 +174,13 @@ impl Planner<'_> {
         }
         // Stored copies win a tie, because a rolled-back store can reach the same revision with other changes.
         let mut sources: Vec<Source> = fetched.opened.iter().map(|(_, source)| source.clone()).collect();
-        sources.extend(on_host.iter().filter(|source| !self.has_diverged(source, &fetched)).cloned());
+        let is_of_writer = |source: &&Source| !has_read_storage || self.prefix_of(source) == prefix;
+        sources
+            .extend(on_host.iter().filter(is_of_writer).filter(|source| !self.has_diverged(source, &fetched)).cloned());
         recover::rank(&mut sources);
+        if sources.is_empty() && request.clues.prefix.is_some() {
+            return Ok(Plan::Refuse(Refusal::NoCopyThere));
+        }
         if sources.is_empty() {
             return self.without_copy(fetched.listed.len(), request).await;
         }
@@ -180,7 +196,7 @@ impl Planner<'_> {
             return Ok(Plan::AlreadyHandled);
         }
         if present == Present::Behind
-            && request.clues.id.is_none()
+            && !request.clues.is_named()
             && let Some(here) = on_host.iter().find(|copy| own.contains(&copy.store))
             && choice::drops_instance(here, source)
         {
@@ -195,16 +211,47 @@ impl Planner<'_> {
         Ok(Plan::Recover(Box::new(Choice {
             source: source.clone(),
             origin: fetched.origin(source).cloned(),
+            prefix,
             has_read_storage,
             newest_copy: newest_copy(source, &fetched.listed),
             replaced: newest_incarnation(source, &on_host, &fetched.listed),
         })))
     }
 
+    /// Chooses the location to recover from, and downloads its copies.
+    async fn fetch(
+        &self,
+        present: Present,
+        on_host: &[Source],
+        clues: Clues<'_>,
+    ) -> Result<Result<(String, Fetched), Vec<Writer>>> {
+        let storage = self.storage.as_ref();
+        let mut all = if clues.prefix.is_none() { writers::find(storage, self.files).await? } else { Vec::new() };
+        if present == Present::Yielded {
+            // The owner wants to replace this store with another service's.
+            let own = self.present().map(|source| self.prefix_of(&source));
+            all.retain(|writer| writer.prefix.is_empty() || Some(&writer.prefix) != own.as_ref());
+        }
+
+        let own = on_host.iter().find(|source| source.is_used).map(|source| (source, self.prefix_of(source)));
+        let own = own.as_ref().map(|(source, prefix)| (source.identity.as_str(), prefix.as_str()));
+        let prefix = match writers::choose(&all, own, clues) {
+            Ok(prefix) => prefix,
+            Err(writers) => return Ok(Err(writers)),
+        };
+        let fetched = fetch::copies_within(storage, &prefix, self.files).await?;
+        Ok(Ok((prefix, fetched)))
+    }
+
+    fn prefix_of(&self, source: &Source) -> String {
+        writers::prefix_of(self.files, source, &self.location)
+    }
+
     /// Plans `store restore`, which uses `file` however old it is. Returns `None` if that file is unusable.
     pub async fn restore(&self, file: PathBuf, now: Timestamp) -> Option<Choice> {
         let source = self.search(&[file]).pop()?;
-        let listed = copies::list_all(self.storage.as_ref()).await;
+        let prefix = self.prefix_of(&source);
+        let listed = copies::list_within(self.storage.as_ref(), &prefix).await;
         let has_read_storage = listed.is_ok();
         let listed = listed.map_err(|error| (self.warn)(Warning::Unchecked(error))).unwrap_or_default();
         let own = self.files.search(&recover::stores_in(self.dir)).sources;
@@ -214,7 +261,7 @@ impl Planner<'_> {
             // numbered by their start time, so this replaces all of them.
             replaced = replaced.max(now.as_second().try_into().unwrap_or_default());
         }
-        Some(Choice { source, origin: None, has_read_storage, newest_copy, replaced })
+        Some(Choice { source, origin: None, prefix, has_read_storage, newest_copy, replaced })
     }
 
     fn search(&self, files: &[PathBuf]) -> Vec<Source> {
@@ -244,8 +291,10 @@ impl Planner<'_> {
         self.files.search(&recover::stores_in(self.dir)).sources.into_iter().next()
     }
 
-    fn is_other_store(&self, id: Option<&str>) -> bool {
-        id.is_some_and(|id| self.present().is_some_and(|present| present.identity != id))
+    /// Whether the owner has named another store than the present one, or a clone of it.
+    fn is_other_store(&self, clues: Clues<'_>) -> bool {
+        let is_other_id = clues.id.is_some_and(|id| self.present().is_some_and(|present| present.identity != id));
+        is_other_id || clues.prefix.is_some_and(|prefix| !prefix.is_empty())
     }
 
     /// The refusal for a store that has yielded. It shows both sides if they can be read.
@@ -288,10 +337,17 @@ pub async fn newest_stored(store: &Arc<dyn Store>, storage: &Arc<dyn ObjectStore
 
 /// Carries out `store recover --keep-current`. `store` supersedes the incarnations up to `replaced`, which must cover the
 /// [newest stored one](newest_stored) and all that its data directory has seen. With `is_forced`, it does so even if their
-/// services still run.
-pub async fn keep_current(store: &dyn Store, replaced: u64, is_forced: bool, now: Timestamp) -> Result<()> {
+/// services still run. `configured` is the identity of `backup.url`.
+pub async fn keep_current(
+    store: &dyn Store,
+    configured: &str,
+    replaced: u64,
+    is_forced: bool,
+    now: Timestamp,
+) -> Result<()> {
+    let last = Ledger::read(store).await?.known();
     // First, so that an interruption never leaves a store that takes over without asking.
-    ownership::update(store, &|record| record.kept(is_forced)).await?;
+    ownership::update(store, &|record| record.kept(configured, is_forced, last)).await?;
     recover::keep_current(store, replaced, now).await?;
     Ok(())
 }

@@ -3,18 +3,24 @@
 //! [`Ownership`] makes the decisions. This module asks and answers the question, and holds back changes meanwhile.
 
 mod gate;
+mod home;
 #[cfg(test)]
 mod tests;
 
 use std::sync::{
     Arc,
-    atomic::{AtomicBool, Ordering},
+    atomic::{AtomicBool, AtomicU64, Ordering},
 };
 
-use cetcd_backup::{DATA_DIR, ObjectStore};
+use cetcd_backup::{DATA_DIR, ObjectStore, store::within};
+use cetcd_core::{
+    recorded::backup::clone_prefix,
+    report::reason::{Fact, Reason},
+};
 use cetcd_store::{
     Store,
-    ownership::{self, Ownership, Rights, Start, Succession},
+    generation::Ledger,
+    ownership::{self, ClonePrefix, Ownership, Rights, Start},
     state,
 };
 use tokio::{
@@ -22,27 +28,30 @@ use tokio::{
     time::sleep,
 };
 
+use self::home::Home;
 use crate::{
     Error, Result, StoreCopies,
     succession::{Channel, Heard, POLL_EVERY},
 };
 
-/// The problem of a service that has yielded.
-pub const STILL_RUNNING: &str = "another service with a copy of this store was still running, or this data directory \
-    was copied from another machine or path. The other service keeps the backup storage. This one only reads there, and \
-    stores its backups in its data directory. If this is a test or a clone, remove it or give it its own `backup.url`. \
-    If this is production, stop both, run `cetcd store recover --keep-current` here, and start this one. Add --force if \
-    you cannot stop the other service";
+/// The problem of a service that has yielded, with its remedy.
+pub fn possible_clone(prefix: &ClonePrefix) -> String {
+    Reason::from(Fact::PossibleClone { location: prefix.location() }).english()
+}
 
 /// The rights of one run of `serve`, or of one command on the host.
 pub struct Tenure {
     store: Arc<dyn Store>,
+    /// The storage of `backup.url`.
     storage: Arc<dyn ObjectStore>,
     /// The identity of that storage.
     location: String,
+    home: Arc<dyn ObjectStore>,
     copies: Arc<StoreCopies>,
     /// A random number that names this run in its question.
     run: u64,
+    /// Counts on from that number, and names the prefixes of this run.
+    next_prefix: AtomicU64,
     /// The start, until the store has recorded it. A full disk must neither stop the service nor lift its limits. Locked
     /// while the record is read or written, so that older rights never replace newer ones.
     unrecorded: Mutex<Option<Start>>,
@@ -61,15 +70,18 @@ impl Tenure {
         location: String,
         run: u64,
     ) -> Result<Arc<Self>> {
-        let rights = ownership::get(store.as_ref()).await?.rights(&location);
+        let rights = watch::Sender::new(ownership::get(store.as_ref()).await?.rights(&location));
+        let home: Arc<dyn ObjectStore> = Arc::new(Home { storage: Arc::clone(&storage), rights: rights.subscribe() });
         Ok(Arc::new(Self {
-            copies: StoreCopies::new(Arc::clone(&store), Arc::clone(&storage)),
+            copies: StoreCopies::new(Arc::clone(&store), Arc::clone(&home)),
+            home,
+            next_prefix: AtomicU64::new(run),
             store,
             storage,
             location,
             run,
             unrecorded: Mutex::default(),
-            rights: watch::Sender::new(rights),
+            rights,
             asking: Mutex::default(),
             is_refused: AtomicBool::default(),
         }))
@@ -80,11 +92,21 @@ impl Tenure {
         self.rights.borrow().clone()
     }
 
+    /// The storage that the store is copied to: `backup.url`, or this service's prefix in it. It follows the rights.
+    pub fn home(&self) -> Arc<dyn ObjectStore> {
+        Arc::clone(&self.home)
+    }
+
+    /// The identity of that storage at present.
+    pub fn home_location(&self) -> String {
+        self.rights.borrow().prefix.as_ref().map_or_else(|| self.location.clone(), ClonePrefix::location)
+    }
+
     /// Whether changes must wait for the question. An instance's own bucket does not wait for a `backup.url` that refuses
     /// listings, because the default bucket need not exist.
     pub fn is_waiting(&self, in_own_bucket: bool) -> bool {
         let is_exempt = in_own_bucket && self.is_refused.load(Ordering::Relaxed);
-        self.rights().succession == Succession::Unasked && !is_exempt
+        self.rights().must_ask && !is_exempt
     }
 
     /// Applies the limits that follow from `start`. The next change of the record stores them.
@@ -122,18 +144,16 @@ impl Tenure {
         Ok(self.rights())
     }
 
-    /// Asks whether another service uses the storage, unless that is known. Silence takes some seconds.
-    pub async fn settle(&self) -> Result<Succession> {
-        let known = self.rights().succession;
-        if known != Succession::Unasked {
+    /// Asks whether another service uses this one's home, unless that is known, and yields if so. Silence takes some seconds.
+    pub async fn settle(&self) -> Result<Rights> {
+        let known = self.rights();
+        if !known.must_ask {
             return Ok(known);
         }
 
-        if self.rights().must_yield {
-            tracing::warn!(
-                "this data directory was last used on another machine or path; the backup storage is read-only"
-            );
-            return Ok(self.update(&|record| record.yield_in(&self.location)).await?.succession);
+        let home = known.prefix.as_ref().map_or_else(|| self.location.clone(), ClonePrefix::location);
+        if known.must_yield {
+            return self.yield_in(&home).await;
         }
 
         let listed = self.copies.list().await;
@@ -141,56 +161,108 @@ impl Tenure {
         self.is_refused.store(is_refused, Ordering::Relaxed);
         // A service copies its store to a location as soon as it uses it.
         if listed?.is_empty() {
-            return Ok(self.update(&|record| record.asked(&self.location, false)).await?.succession);
+            return Ok(self.update(&|record| record.heard_nobody(&self.location)).await?);
         }
 
         let _asking = self.asking.lock().await;
         // Recording the start keeps the other processes of this store from answering.
-        if self.update(&|_| {}).await?.succession == Succession::Unasked {
+        if self.update(&|_| {}).await?.must_ask {
             tracing::info!("checking whether another service uses the backup storage; backups wait meanwhile");
-            let channel = self.channel(self.storage.as_ref()).await?;
+            let storage = self.storage_of(&home);
+            let channel = self.channel(storage.as_ref()).await?;
             let was_answered = tokio::select! {
                 biased;
                 asked = channel.ask(self.run) => asked?,
                 decided = self.decided_elsewhere() => return decided,
             };
-            self.update(&|record| record.asked(&self.location, was_answered)).await?;
+
+            if was_answered {
+                self.yield_in(&home).await?;
+            } else {
+                self.update(&|record| record.heard_nobody(&self.location)).await?;
+            }
             channel.clear(self.run, was_answered).await;
         }
-        Ok(self.rights().succession)
+        Ok(self.rights())
     }
 
     /// Waits until another process of this store has recorded the result of its question.
-    async fn decided_elsewhere(&self) -> Result<Succession> {
+    async fn decided_elsewhere(&self) -> Result<Rights> {
         loop {
             sleep(POLL_EVERY).await;
-            let succession = self.refresh().await?.succession;
-            if succession != Succession::Unasked {
-                return Ok(succession);
+            let rights = self.refresh().await?;
+            if !rights.must_ask {
+                return Ok(rights);
             }
         }
     }
 
-    /// For a store that is older than its newest copy. Yields if the service that wrote the copy answers, and otherwise
-    /// changes nothing.
-    pub async fn yield_if_answered(&self) -> Result<()> {
+    /// Leaves `home` to another service and continues in a new prefix, unless this service has left it already.
+    pub async fn yield_in(&self, home: &str) -> Result<Rights> {
+        let known = Ledger::read(self.store.as_ref()).await?.known();
+        let id = format!("{:016x}", self.next_prefix.fetch_add(1, Ordering::Relaxed));
+        let change = |record: &mut Ownership| {
+            if record.home_for(&self.location) == home {
+                record.yield_to_prefix(&self.location, id.clone(), known);
+            }
+        };
+
+        let rights = self.update(&change).await?;
+        if let Some(prefix) = rights.prefix.as_ref().filter(|prefix| prefix.id == id) {
+            tracing::warn!("{}", possible_clone(prefix));
+        }
+        Ok(rights)
+    }
+
+    /// For a store that is older than its newest copy in `home`. Yields if the service that wrote the copy has answered
+    /// before, or does so when this one `may_ask`. Otherwise changes nothing.
+    pub async fn yield_if_answered(&self, home: &str, may_ask: bool) -> Result<()> {
         let _asking = self.asking.lock().await;
-        if self.location.starts_with(DATA_DIR) || self.rights().succession == Succession::Yielded {
-            return Ok(());
+        let was_answered = ownership::get(self.store.as_ref()).await?.was_answered_in(&self.location);
+        let may_ask = may_ask && !home.starts_with(DATA_DIR) && self.home_location() == home;
+        if was_answered || (may_ask && self.is_answered_in(home).await?) {
+            self.yield_in(home).await?;
+        }
+        Ok(())
+    }
+
+    /// Makes a possible clone the owner of `backup.url`, on a person's word that the original is gone. Fails if a service
+    /// answers there, or has stored a state that this one does not continue.
+    pub async fn leave_prefix(&self) -> Result<()> {
+        let Some(prefix) = self.settle().await?.prefix else { return Ok(()) };
+        if self.is_answered_in(&self.location).await? {
+            return Err(Error::InUse(self.location.clone()));
         }
 
-        let channel = self.channel(self.storage.as_ref()).await?;
-        let was_answered = channel.ask(self.run).await?;
-        if was_answered {
-            self.update(&|record| record.yield_in(&self.location)).await?;
+        let stored = StoreCopies::new(Arc::clone(&self.store), Arc::clone(&self.storage)).list().await?;
+        let newest = stored.first().and_then(|copy| copy.generation).unwrap_or_default();
+        if prefix.recovered_from.is_some() || newest > prefix.known {
+            return Err(Error::Continued(self.location.clone()));
         }
-        channel.clear(self.run, was_answered).await;
+
+        let last = Ledger::read(self.store.as_ref()).await?.known();
+        self.update(&|record| drop(record.leave_prefix(&self.location, last))).await?;
         Ok(())
+    }
+
+    /// Asks whether a service uses `location`, which is `backup.url` or a clone's prefix in it.
+    pub async fn is_answered_in(&self, location: &str) -> Result<bool> {
+        let storage = self.storage_of(location);
+        let channel = self.channel(storage.as_ref()).await?;
+        let was_answered = channel.ask(self.run).await?;
+        channel.clear(self.run, was_answered).await;
+        Ok(was_answered)
+    }
+
+    fn storage_of(&self, location: &str) -> Arc<dyn ObjectStore> {
+        let id = clone_prefix::id_in(location).filter(|_| location != self.location);
+        within(&self.storage, id.map(clone_prefix::of).unwrap_or_default())
     }
 
     /// Answers the question in `storage`, if this service may change its backups.
     pub async fn listen(&self, storage: &dyn ObjectStore, heard: &mut Heard) -> Result<()> {
-        if self.rights().succession != Succession::Settled {
+        let before = self.rights();
+        if before.must_ask {
             return Ok(());
         }
 
@@ -198,7 +270,8 @@ impl Tenure {
         let Heard { cursor, answered } = heard;
         let is_new = |asker: &u64| *asker != self.run && Some(*asker) != *answered;
         let Some(asker) = channel.asker(cursor).await?.filter(is_new) else { return Ok(()) };
-        if self.refresh().await?.succession != Succession::Settled {
+        let rights = self.refresh().await?;
+        if rights.must_ask || rights.prefix != before.prefix {
             return Ok(());
         }
 

@@ -1,6 +1,7 @@
 //! Keeps copies of the store current while the service runs: one in `runtime/recovery`, with the master key beside it, and
 //! encrypted ones in backup storage, together with the audit log.
 
+mod kept;
 mod listening;
 mod readable;
 mod tasks;
@@ -25,7 +26,7 @@ use cetcd_recovery::{Error, Result, Sealed, StoreCopies, Tenure, audit::AuditLog
 use cetcd_service::AuditOptions;
 use cetcd_store::{
     Selection, Store, generation, guard,
-    ownership::{self, Cause, Start, Succession},
+    ownership::{self, Cause, Start},
     records,
     seal::Sealer,
     sqlite::SqliteStore,
@@ -37,7 +38,7 @@ use tokio::{
     time::{Instant, sleep, timeout},
 };
 
-pub(crate) use self::listening::answer_in_earlier_homes;
+pub(crate) use self::{kept::upload_kept_backups, listening::answer_in_earlier_homes};
 use crate::{
     serve::AUDIT_FILE,
     settings::Settings,
@@ -70,8 +71,9 @@ pub struct Copies {
     embedded: Option<SqliteStore>,
     sealer: Sealer,
     dir: PathBuf,
+    /// The [home](Tenure::home) of the store.
     storage: Arc<dyn ObjectStore>,
-    /// The identity of that storage.
+    /// The identity of `backup.url`.
     location: String,
     /// Its folder, and the ID which that had at the last check.
     folder: Option<(KnownFolder, Mutex<Option<String>>)>,
@@ -87,6 +89,8 @@ pub struct Copies {
     /// The revision of the copy in `runtime/recovery`. Held while that file is written or read.
     local: Mutex<u64>,
     uploaded: Mutex<Option<Uploaded>>,
+    /// The home at the last upload step.
+    last_home: Mutex<String>,
     readable: Mutex<readable::Check>,
     outcome: watch::Sender<CopyOutcome>,
     /// The size and time of the audit log when it was last uploaded.
@@ -140,7 +144,7 @@ impl Copies {
 
     async fn with_tenure(state: &State, dir: &Path, settings: &Settings, tenure: Arc<Tenure>) -> anyhow::Result<Self> {
         let has_remote_members = settings.runtime.agent.is_some() || settings.networks.uses(RuntimeKind::Kubernetes);
-        let storage = storage::storage(settings, dir)?;
+        let storage = tenure.home();
         let stored = StoreCopies::new(Arc::clone(&state.store), Arc::clone(&storage));
         Ok(Self {
             store: Arc::clone(&state.store),
@@ -158,6 +162,7 @@ impl Copies {
             was_current: AtomicBool::default(),
             local: Mutex::default(),
             uploaded: Mutex::default(),
+            last_home: Mutex::default(),
             readable: Mutex::default(),
             outcome: watch::Sender::default(),
             audit_uploaded: Mutex::default(),
@@ -187,33 +192,34 @@ impl Copies {
     /// Fails if the store may have been rolled back. Storage that does not answer must not delay healing, so this returns
     /// `false` if the result is still unknown after a few seconds.
     pub async fn check_at_start(&self) -> Result<bool> {
+        let home = self.tenure.home_location();
         let Ok(checked) = timeout(START_WITHIN, self.stored.check()).await else { return Ok(false) };
-        self.judge(checked).await
+        self.judge(&home, checked).await
     }
 
     /// Repeats [`check_at_start`](Self::check_at_start) until it has a result.
     pub async fn check_until_known(&self) -> Result<()> {
         loop {
             sleep(START_WITHIN).await;
-            if self.judge(self.stored.check().await).await? {
+            let home = self.tenure.home_location();
+            if self.judge(&home, self.stored.check().await).await? {
                 return Ok(());
             }
         }
     }
 
     /// A store that is older than its newest copy may be served only if another service is known to have written that copy.
-    async fn judge(&self, checked: Result<()>) -> Result<bool> {
+    async fn judge(&self, home: &str, checked: Result<()>) -> Result<bool> {
         match checked {
             Ok(()) => self.was_current.store(true, Ordering::Relaxed),
             Err(behind @ Error::Behind(_)) => {
-                if self.is_self_contained
-                    && let Err(error) = Box::pin(self.tenure.yield_if_answered()).await
-                {
+                if let Err(error) = Box::pin(self.tenure.yield_if_answered(home, self.is_self_contained)).await {
                     tracing::warn!(%error, "cannot ask whether another service uses the backup storage");
                 }
-                if self.tenure.rights().succession != Succession::Yielded {
+                if self.tenure.home_location() == home {
                     return Err(behind);
                 }
+                self.was_current.store(true, Ordering::Relaxed);
             }
             Err(Error::Superseded(_)) => {}
             Err(_) => return Ok(false),
@@ -230,10 +236,10 @@ impl Copies {
         Ok(())
     }
 
-    /// Yields if a clone has used the storage while this run could not answer. The next start is then not refused.
-    async fn note_fork(&self) -> Result<()> {
+    /// Yields if a clone has used `home` while this run could not answer. The next start is then not refused.
+    async fn note_fork(&self, home: &str) -> Result<()> {
         if self.was_current.load(Ordering::Relaxed) {
-            self.tenure.update(&|record| record.yield_in(&self.location)).await?;
+            self.tenure.yield_in(home).await?;
         }
         Ok(())
     }
@@ -242,9 +248,11 @@ impl Copies {
     pub async fn finish(&self) {
         let last = async {
             self.refresh_local(&mut *self.local.lock().await).await?;
+            let home = self.tenure.home_location();
             let uploaded = self.upload_all().await;
             if matches!(uploaded, Err(Error::Behind(_))) {
-                self.note_fork().await?;
+                self.note_fork(&home).await?;
+                return self.upload_all().await;
             }
             uploaded
         };
@@ -292,12 +300,17 @@ impl Copies {
         {
             *uploaded = None;
         }
-        if Box::pin(self.tenure.settle()).await? != Succession::Settled {
+        if Box::pin(self.tenure.settle()).await?.must_ask {
             return Ok(Duration::ZERO);
+        }
+        let home = self.tenure.home_location();
+        if std::mem::replace(&mut *self.last_home.lock().await, home.clone()) != home {
+            *uploaded = None;
+            *self.audit_uploaded.lock().await = None;
         }
         if uploaded.is_none() {
             // Each copy names its own location, so that a recovery can tell the storage from a copy of it.
-            self.tenure.update(&|record| record.home = Some(self.location.clone())).await?;
+            self.tenure.update(&|record| record.home = Some(record.home_for(&self.location))).await?;
         }
         let (began, revision) = (Instant::now(), self.store.known_revision());
         let is_overdue = uploaded.is_none_or(|last| last.at.elapsed() >= minor_within);
@@ -329,6 +342,11 @@ impl Copies {
             spent += began.elapsed();
             content
         };
+        // A command may have changed the home. The next step then starts over.
+        let rights = self.tenure.refresh().await?;
+        if rights.must_ask || self.tenure.home_location() != home {
+            return Ok(Duration::ZERO);
+        }
         self.stored.upload(dump).await?;
         if uploaded.is_none() {
             self.tenure.update(&|record| record.copied_to(&self.location)).await?;
@@ -343,7 +361,7 @@ impl Copies {
             return Ok(());
         };
         let mut uploaded = self.audit_uploaded.lock().await;
-        if *uploaded != Some(now) && self.tenure.refresh().await?.succession == Succession::Settled {
+        if *uploaded != Some(now) && !self.tenure.refresh().await?.must_ask {
             let files: Vec<_> = (0..log.files as usize).map(|age| audit_file(&self.dir, age)).collect();
             self.audit.upload(&self.sealer, &self.audit_origin()?, &files, files.len()).await?;
             *uploaded = Some(now);

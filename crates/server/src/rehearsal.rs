@@ -17,8 +17,11 @@ use cetcd_host::files::{private_dir, require_room};
 use cetcd_recovery::{
     copies::{self, StoredCopy},
     fetch,
-    files::OnDisk,
-    recover::choice::{self, Clues},
+    files::{Files, OnDisk},
+    recover::{
+        choice::{self, Clues},
+        writers,
+    },
 };
 use cetcd_store::{Store, records, seal::Sealer, state::recover};
 
@@ -28,6 +31,14 @@ use crate::{
     settings::Settings,
     state, storage,
 };
+
+/// The prefix that the service in `dir` writes to, if it is a possible clone. The store's copy on the host tells.
+pub fn own_prefix(settings: &Settings, dir: &Path, keys: &[PathBuf]) -> Result<String> {
+    let files = OnDisk { keys, work: dir };
+    let configured = storage::identity(settings, dir)?;
+    let own = files.search(&[recover::kept_copy(dir)]).sources.pop();
+    Ok(own.map(|source| writers::prefix_of(&files, &source, &configured)).unwrap_or_default())
+}
 
 /// A store that was recovered into a scratch folder.
 pub struct Rehearsal {
@@ -66,7 +77,8 @@ impl Rehearsal {
         let fetched = fetch::copies(storage.as_ref(), &OnDisk { keys, work: folder }).await;
         let fetched = fetched.with_context(|| format!("cannot read the copies of the store in {location}"))?;
         let ranked = fetched.ranked();
-        let chosen = choice::store(&ranked, &[], Clues { id, volumes: &state::members::instances_in(dir) }).ok();
+        let chosen =
+            choice::store(&ranked, &[], Clues { id, prefix: None, volumes: &state::members::instances_in(dir) }).ok();
         if let Some(id) = id.filter(|_| chosen.is_none() && !ranked.is_empty()) {
             let known: Vec<&str> = ranked.iter().map(|source| source.identity.as_str()).collect();
             bail!("{location} has no store {id} that the master key decrypts. It has {}", known.join(", "));

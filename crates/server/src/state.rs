@@ -21,6 +21,7 @@ use cetcd_host::files::private_dir;
 use cetcd_recovery::{
     fetch,
     files::{self, OnDisk},
+    recover::writers,
 };
 use cetcd_store::{
     Error, Store, Trouble, migrate,
@@ -261,13 +262,15 @@ async fn require_no_earlier_store(dir: &Path, settings: &Settings) -> Result<()>
         tracing::warn!("cannot check backup storage for copies of an earlier store: {error:#}");
         fetch::Fetched::default()
     });
-    for (copy, source) in fetched.opened {
+    let of_clones = tokio::time::timeout(SEARCH_WITHIN, writers::find(storage.as_ref(), &files)).await;
+    let of_clones = of_clones.ok().and_then(Result::ok).unwrap_or_default().into_iter();
+    let of_clones = of_clones.filter_map(|writer| Some((format!("in {}", writer.prefix), writer.source?)));
+    for (name, source) in fetched.opened.into_iter().map(|(copy, source)| (copy.name, source)).chain(of_clones) {
         ensure!(
             !source.is_used,
-            "the store is empty, but backup storage has its copy {}, which contains instances. Nothing was changed, \
+            "the store is empty, but backup storage has its copy {name}, which contains instances. Nothing was changed, \
              and clusters keep serving. Run `cetcd store recover` to restore that copy. To start a new service \
-             instead, use another master key or `backup.url`",
-            copy.name
+             instead, use another master key or `backup.url`"
         );
     }
     Ok(())

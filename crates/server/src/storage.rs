@@ -77,7 +77,7 @@ pub(crate) fn dependencies(
 ) -> Result<StorageDependencies> {
     let dir = &std::path::absolute(dir)?;
     let (location, credentials) = place(settings, dir)?;
-    let copies = StoreCopies::new(Arc::clone(store), storage(settings, dir)?);
+    let copies = StoreCopies::new(Arc::clone(store), tenure.home());
     Ok(StorageDependencies {
         store: Arc::clone(store),
         sealer: sealer.clone(),

@@ -73,6 +73,11 @@ impl Ledger {
         })
     }
 
+    /// The newest copy that the store accounts for.
+    pub fn known(&self) -> Generation {
+        self.known
+    }
+
     /// Compares the store with the newest copy in storage.
     pub fn standing(&self, newest: Generation) -> Standing {
         if newest <= self.known {

@@ -1,8 +1,12 @@
 //! Which backup locations a store may change. A store that was recovered, or copied with its host, names the locations of
 //! another service, and that service may still need them. See `docs/design/ownership.md`.
 
-use std::collections::BTreeSet;
+#[cfg(test)]
+mod tests;
 
+use std::collections::{BTreeMap, BTreeSet};
+
+use cetcd_core::recorded::backup::clone_prefix;
 use serde::{Deserialize, Serialize};
 
 use crate::{
@@ -29,9 +33,36 @@ pub struct Ownership {
     pub site: Option<String>,
     /// The machine of the last start. A recovery clears it, because the owner has then chosen the next one.
     pub machine: Option<Machine>,
+    /// Present once the service has yielded, until a person says that the original is gone.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub prefix: Option<ClonePrefix>,
+    /// The IDs of the prefixes that it used until then, each with its last copy of the store there.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub left: BTreeMap<String, Generation>,
 }
 
 impl Decode for Ownership {}
+
+/// The prefix in which a possible clone keeps its backups.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct ClonePrefix {
+    /// A random name.
+    pub id: String,
+    /// The `backup.url` that it left to the original.
+    pub below: String,
+    /// The newest of the original's copies that the store accounts for.
+    pub known: Generation,
+    /// The location that the store was recovered from, if it yielded at its first start. It restores from there.
+    pub recovered_from: Option<String>,
+}
+
+impl ClonePrefix {
+    /// The identity of its location.
+    pub fn location(&self) -> String {
+        clone_prefix::below(&self.below, &self.id)
+    }
+}
 
 /// The facts about an embedded store's surroundings that a reboot keeps.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -43,6 +74,10 @@ pub struct Machine {
     pub adapters: BTreeSet<String>,
     /// The path of the data directory.
     pub directory: String,
+    /// The creation time of that directory in nanoseconds, if its file system keeps it. A copy of the files has another.
+    pub created: Option<u64>,
+    /// The host name. It decides nothing, and helps a person to tell the services apart.
+    pub host: String,
 }
 
 /// The circumstances in which a process starts to use the store.
@@ -96,7 +131,7 @@ pub struct Recovery {
     pub must_ask: bool,
     /// Whether the store is a known copy. It then yields in `from`, even if the original is silent.
     pub is_copy: bool,
-    /// The location in which it was asked, and whether it answered.
+    /// The location in which it was asked, and whether it answered. Only releases without prefixes recorded an answer.
     pub asked: Option<(String, bool)>,
 }
 
@@ -110,48 +145,71 @@ impl Recovery {
     }
 }
 
-/// The service's relation to another one that has a copy of its store.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub enum Succession {
-    /// There is no such service, or this one may replace it.
-    #[default]
-    Settled,
-    /// It is unknown whether that service still runs. Nothing may be changed yet.
-    Unasked,
-    /// That service still runs or is the original, and keeps the storage.
-    Yielded,
-}
-
 /// The limits on a service with a given `backup.url`.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Rights {
-    /// The locations that it must not change.
+    /// The locations that stayed with another service.
     pub read_only: BTreeSet<String>,
-    /// Unless this is settled, it must not change any other location either.
-    pub succession: Succession,
-    /// Whether it is a known copy, and this `backup.url` is the original's.
+    /// Whether it is unknown if another service uses its home. Nothing may be changed yet.
+    pub must_ask: bool,
+    /// Whether it must yield without asking, because it is a known copy or was answered before.
     pub must_yield: bool,
+    /// Its own prefix, while it is a possible clone.
+    pub prefix: Option<ClonePrefix>,
+    /// The IDs of the prefixes that it may change.
+    pub own_prefixes: BTreeSet<String>,
+}
+
+impl Rights {
+    /// Whether a location outside the data directory is this service's, once the question is settled.
+    pub fn owns(&self, location: &str) -> bool {
+        let is_own = clone_prefix::id_in(location).map_or(self.prefix.is_none(), |id| self.own_prefixes.contains(id));
+        is_own && !self.read_only.contains(location)
+    }
 }
 
 impl Ownership {
+    /// The prefix that a service with the `backup.url` `configured` uses, if it is a possible clone there.
+    pub fn prefix_in(&self, configured: &str) -> Option<&ClonePrefix> {
+        self.prefix.as_ref().filter(|prefix| prefix.below == configured)
+    }
+
+    /// The location that such a service writes to.
+    pub fn home_for(&self, configured: &str) -> String {
+        self.prefix_in(configured).map_or_else(|| configured.to_owned(), ClonePrefix::location)
+    }
+
+    /// Whether a release without prefixes has yielded in `configured`.
+    pub fn was_answered_in(&self, configured: &str) -> bool {
+        let pending = self.recovery.as_ref().filter(|pending| pending.must_ask);
+        pending.is_some_and(|pending| pending.asked == Some((self.home_for(configured), true)))
+    }
+
     /// The limits on a service whose `backup.url` is `configured`.
     pub fn rights(&self, configured: &str) -> Rights {
+        let home = self.home_for(configured);
+        let pending = self.recovery.as_ref();
+
         let mut read_only = self.inherited.clone();
-        let mut succession = Succession::Settled;
-        if let Some(recovery) = &self.recovery {
-            if recovery.from != configured {
-                read_only.extend(recovery.locations.iter().cloned());
-            }
-            succession = match &recovery.asked {
-                _ if !recovery.must_ask => Succession::Settled,
-                Some((at, true)) if at == configured => Succession::Yielded,
-                Some((at, false)) if at == configured => Succession::Settled,
-                _ => Succession::Unasked,
-            };
+        read_only.extend(self.prefix.iter().map(|prefix| prefix.below.clone()));
+        if let Some(pending) = pending.filter(|pending| pending.from != home) {
+            read_only.extend(pending.locations.iter().cloned());
         }
-        read_only.remove(configured);
-        let must_yield = self.recovery.as_ref().is_some_and(|pending| pending.is_copy && pending.from == configured);
-        Rights { read_only, succession, must_yield }
+        read_only.remove(&home);
+
+        let prefix = self.prefix_in(configured).cloned();
+        let earlier = self.left.keys().map(String::as_str).filter(|_| prefix.is_none());
+        let own_prefixes = earlier.chain(clone_prefix::id_in(&home)).map(str::to_owned).collect();
+
+        let is_known_copy = pending.is_some_and(|pending| pending.is_copy && pending.from == home);
+        let silence = Some((home, false));
+        Rights {
+            read_only,
+            must_ask: pending.is_some_and(|pending| pending.must_ask && pending.asked != silence),
+            must_yield: is_known_copy || self.was_answered_in(configured),
+            prefix,
+            own_prefixes,
+        }
     }
 
     /// Records a start with the `backup.url` `configured`.
@@ -163,6 +221,13 @@ impl Ownership {
         let is_copy = start.is_copy && !is_same_site && self.machine.is_some();
         self.machine.clone_from(&start.machine);
 
+        // A possible clone that gets a `backup.url` of its own takes none of the original's locations along.
+        let had_yielded = self.prefix.as_ref().is_some_and(|prefix| self.home == Some(prefix.location()));
+        if had_yielded && self.prefix_in(configured).is_none() {
+            self.inherited.extend(start.locations.iter().cloned());
+        }
+        let here = self.home_for(configured);
+
         let has_nothing_to_share = start.locations.is_empty() && (start.is_private || self.home.is_none());
         if has_nothing_to_share && self.recovery.is_none() {
             return;
@@ -171,7 +236,7 @@ impl Ownership {
         let home = self.home.as_ref().unwrap_or(&start.home);
         let mut pending = self.recovery.take().unwrap_or_else(|| Recovery::new(Cause::Moved, home.clone()));
         let inherits = match pending.cause {
-            Cause::Moved if is_same_site && pending.from == configured => return,
+            Cause::Moved if is_same_site && pending.from == here => return,
             Cause::Moved => !is_continuous,
             Cause::Restarted => !is_same_site || pending.was_answered(),
             Cause::Recovered => false,
@@ -183,7 +248,7 @@ impl Ownership {
 
         pending.is_copy |= is_copy && !start.is_private;
         if start.is_private {
-            pending.asked = Some((configured.to_owned(), false));
+            pending.asked = Some((here, false));
             self.inherited.extend(start.locations.iter().filter(|_| inherits).cloned());
         } else if !is_same_site && !pending.was_answered() {
             pending.asked = None;
@@ -193,53 +258,83 @@ impl Ownership {
 
     /// Starts a recovery. An earlier one may be unfinished, because the first copy of a recovered store has its record.
     pub fn recovered(&mut self, recovery: Recovery) {
-        self.copied_to(&recovery.from);
+        let prefix = self.prefix.as_mut().filter(|prefix| prefix.location() == recovery.from);
+        let configured = prefix.map_or(recovery.from.clone(), |prefix| {
+            prefix.recovered_from = None;
+            prefix.below.clone()
+        });
+        self.copied_to(&configured);
         self.recovery = Some(recovery);
         self.machine = None;
     }
 
-    /// Records whether the earlier service answered in `configured`. The first result stands.
-    pub fn asked(&mut self, configured: &str, has_answered: bool) {
-        if self.rights(configured).succession == Succession::Unasked
-            && let Some(recovery) = &mut self.recovery
-        {
-            recovery.asked = Some((configured.to_owned(), has_answered));
+    /// Records that no other service answered in this one's home.
+    pub fn heard_nobody(&mut self, configured: &str) {
+        let home = self.home_for(configured);
+        let rights = self.rights(configured);
+        if let Some(pending) = self.recovery.as_mut().filter(|_| rights.must_ask && !rights.must_yield) {
+            pending.asked = Some((home, false));
         }
     }
 
-    /// Records that another service has continued this store in `configured`.
-    pub fn yield_in(&mut self, configured: &str) {
-        let pending = self.recovery.get_or_insert_with(|| Recovery::new(Cause::Restarted, configured.to_owned()));
-        pending.must_ask = true;
-        pending.asked = Some((configured.to_owned(), true));
+    /// Leaves this service's home to another one, and continues in the new prefix `id`. `known` is the newest copy that the
+    /// store accounts for.
+    pub fn yield_to_prefix(&mut self, configured: &str, id: String, known: Generation) {
+        let is_recovered = self.recovery.as_ref().is_some_and(|pending| pending.cause == Cause::Recovered);
+        let recovered_from = is_recovered.then(|| self.home_for(configured));
+        let known = self.prefix_in(configured).map_or(known, |earlier| earlier.known);
+
+        self.copied_to(configured);
+        self.prefix = Some(ClonePrefix { id, below: configured.to_owned(), known, recovered_from });
+        self.home = Some(self.home_for(configured));
+    }
+
+    /// Returns from the prefix to `configured`. `last` is the newest copy that the store accounts for.
+    pub fn leave_prefix(&mut self, configured: &str, last: Generation) -> Option<ClonePrefix> {
+        self.prefix_in(configured)?;
+        self.copied_to(configured);
+
+        let prefix = self.prefix.take()?;
+        self.left.insert(prefix.id.clone(), last);
+        self.inherited.remove(configured);
+        self.home = Some(configured.to_owned());
+        Some(prefix)
     }
 
     /// Records `store recover --keep-current`. The service asks again, unless the owner overrides a running one: with
     /// `is_forced`, or by confirming a recovery that has yielded.
-    pub fn kept(&mut self, is_forced: bool) {
-        let restarted = self.home.clone().map(|home| Recovery::new(Cause::Restarted, home));
+    pub fn kept(&mut self, configured: &str, is_forced: bool, last: Generation) {
+        let left = self.leave_prefix(configured, last);
+        let had_recovered = left.is_some_and(|prefix| prefix.recovered_from.as_deref() == Some(configured));
+        let cause = if had_recovered { Cause::Recovered } else { Cause::Restarted };
+        let restarted = self.home.clone().map(|home| Recovery::new(cause, home));
         self.recovery = self.recovery.take().or(restarted);
         self.machine = None;
+
         if let Some(pending) = &mut self.recovery {
-            let is_confirmed = pending.cause == Cause::Recovered && (pending.was_answered() || !pending.must_ask);
-            pending.must_ask = !is_forced && !is_confirmed;
+            let was_confirmed = pending.cause == Cause::Recovered && (pending.was_answered() || !pending.must_ask);
+            pending.must_ask = !is_forced && !had_recovered && !was_confirmed;
             pending.is_copy = false;
             pending.asked = None;
         }
     }
 
-    /// Records an upload of the store, which has fenced every earlier service in `configured`.
+    /// Records an upload of the store, which has fenced every earlier service in this one's home.
     pub fn copied_to(&mut self, configured: &str) {
         self.inherited = self.rights(configured).read_only;
-        self.home = Some(configured.to_owned());
+        self.home = Some(self.home_for(configured));
         self.recovery = None;
     }
 
-    /// Makes a read-only location writable.
+    /// Makes a read-only location writable. A possible clone must [leave its prefix](Self::leave_prefix) first.
     pub fn claim(&mut self, location: &str) {
         self.inherited.remove(location);
+        self.prefix.take_if(|prefix| prefix.below == location);
         if let Some(recovery) = &mut self.recovery {
             recovery.locations.remove(location);
+        }
+        if let Some(id) = clone_prefix::id_in(location) {
+            self.left.entry(id.to_owned()).or_default();
         }
     }
 }
@@ -262,83 +357,4 @@ pub async fn update(store: &dyn Store, change: &(dyn Fn(&mut Ownership) + Send +
         }
     }
     Err(Error::Backend { doing: "record the owner of the backups", source: "the record keeps changing".into() })
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    const SITES: [&str; 3] = ["a", "b", "c"];
-
-    /// A store, and the facts that it must respect.
-    #[derive(Clone)]
-    struct Model {
-        record: Ownership,
-        /// The locations that the store's records name.
-        used: BTreeSet<String>,
-        /// Those in which this service has fenced the earlier ones, or that it used first.
-        own: BTreeSet<String>,
-        /// Those that the service before the last recovery could change.
-        before: BTreeSet<String>,
-        /// That service's `backup.url`.
-        earlier_home: Option<String>,
-    }
-
-    impl Model {
-        fn recover(&mut self) {
-            let Some(from) = self.record.home.clone() else { return };
-            self.before = std::mem::take(&mut self.own).union(&self.before).cloned().collect();
-            self.earlier_home = Some(from.clone());
-            let locations = self.used.clone();
-            self.record.recovered(Recovery { from, locations, must_ask: true, ..Recovery::default() });
-        }
-
-        fn serve(&mut self, site: &str, is_answered: bool) {
-            self.record.asked(site, is_answered);
-            let rights = self.record.rights(site);
-            if rights.succession != Succession::Settled {
-                return;
-            }
-            if self.earlier_home.take().as_deref() == Some(site) {
-                self.own.append(&mut self.before);
-            }
-            self.before.clear();
-            self.own.insert(site.to_owned());
-            self.used.insert(site.to_owned());
-            let writable: BTreeSet<String> = self.used.difference(&rights.read_only).cloned().collect();
-            assert_eq!(writable, self.own, "{:?}", self.record);
-            self.record.copied_to(site);
-        }
-
-        fn walk(&self, depth: u32) -> u32 {
-            let Some(depth) = depth.checked_sub(1) else { return 1 };
-            let mut recovered = self.clone();
-            recovered.recover();
-            let served = SITES.iter().flat_map(|site| [(site, false), (site, true)]).map(|(site, is_answered)| {
-                let mut next = self.clone();
-                next.serve(site, is_answered);
-                next.walk(depth)
-            });
-            served.sum::<u32>() + recovered.walk(depth)
-        }
-    }
-
-    #[test]
-    fn service_changes_exactly_the_locations_that_it_took_over() {
-        let (record, none) = (Ownership::default(), BTreeSet::new);
-        let start = Model { record, used: none(), own: none(), before: none(), earlier_home: None };
-        assert_eq!(start.walk(5), 7u32.pow(5));
-    }
-
-    #[test]
-    fn answer_stands_until_a_person_insists() {
-        let mut record = Ownership::default();
-        record.recovered(Recovery { from: "a".to_owned(), must_ask: true, ..Recovery::default() });
-        assert_eq!(record.rights("a").succession, Succession::Unasked);
-        record.asked("a", true);
-        record.asked("a", false);
-        assert_eq!(record.rights("a").succession, Succession::Yielded);
-        record.kept(false);
-        assert_eq!(record.rights("a").succession, Succession::Settled);
-    }
 }

@@ -120,7 +120,7 @@ store:
   migrateFrom: ""
   # Start with an empty store although members or copies of an earlier one exist. The log of the refused start gives the code.
   startEmpty: ""
-  # With `recover`: the ID of the store, if several installations share backup.url and the master key. The refusal lists the IDs.
+  # With `recover`: the store ID or the location, if other installations or clones share backup.url. The refusal lists them.
   recoverFrom: ""
 
 # Stop the service but keep one pod, in which you can run commands such as `cetcd store rotate-key` with `kubectl exec`.

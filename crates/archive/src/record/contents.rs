@@ -10,7 +10,7 @@ use cetcd_core::{
 use jiff::{SignedDuration, Timestamp};
 
 use super::ArchiveRecord;
-use crate::{Lineage, Point, Span, is_watched};
+use crate::{Catalog, Lineage, Point, Span, is_watched};
 
 /// An upper bound for how far the report of a working archiver is behind the clock.
 const USUAL_LAG: SignedDuration = SignedDuration::from_secs(10);
@@ -110,6 +110,26 @@ impl ArchiveRecord {
             }
         }
         gaps
+    }
+
+    /// The first timeline of which `catalog` lacks a moment that was stored and has not expired. The current one is left
+    /// out, because it is still growing.
+    pub fn first_incomplete(&self, catalog: &Catalog) -> Option<String> {
+        let is_complete = |known: &TimelineSummary| {
+            let Some(listed) = catalog.timeline(&known.id) else { return false };
+            let horizon = self.window.horizon(&known.id, self.retention());
+            let floor = self.floors.get(&known.id).copied();
+            let needed_from = known.start.index.max(horizon.max(floor).unwrap_or_default());
+
+            // The log may start before the first base.
+            let has_start = listed.points().any(|point| point.index <= needed_from);
+            let spans = listed.spans();
+            let needed = spans.iter().find(|span| span.to.index >= needed_from);
+            has_start && needed.is_some_and(|span| span.to.index >= known.reached.index)
+        };
+        let mut ended =
+            self.timelines_now().into_iter().filter(|one| !self.is_current(&one.id) && !self.has_expired(one));
+        ended.find(|timeline| !is_complete(timeline)).map(|timeline| timeline.id)
     }
 
     /// The input for `Restorable`.

@@ -10,7 +10,8 @@ use std::{
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use cetcd_host::files::{require_room, require_room_for_archive};
+use cetcd_core::recorded::backup::clone_prefix;
+use cetcd_host::files::{require_room, require_room_for_archive, require_room_for_clone};
 use futures::{StreamExt, stream::BoxStream};
 use jiff::Timestamp;
 use tempfile::NamedTempFile;
@@ -70,6 +71,7 @@ impl ObjectStore for LocalStore {
         let Self { root, known } = self.clone();
         // A base whose data is stored must not be lost for want of its manifest.
         let is_archive = name.starts_with(ARCHIVES) && !name.contains("/manifests/");
+        let is_of_clone = clone_prefix::id_in(&path.to_string_lossy()).is_some();
         let begin = move || {
             let folder = path.parent().unwrap_or(&path);
             // 0600.
@@ -80,7 +82,7 @@ impl ObjectStore for LocalStore {
             // The last object of the folder may be removed in between, and the folder with it.
             let file =
                 begin().or_else(|error| if error.kind() == io::ErrorKind::NotFound { begin() } else { Err(error) })?;
-            Ok(Writer { file: Some(file), path, written: 0, is_archive, known })
+            Ok(Writer { file: Some(file), path, written: 0, is_archive, is_of_clone, known })
         };
         Ok(Box::new(blocking(doing, begin).await?))
     }
@@ -198,6 +200,7 @@ struct Writer {
     /// Bytes so far.
     written: u64,
     is_archive: bool,
+    is_of_clone: bool,
     known: Option<KnownFolder>,
 }
 
@@ -207,12 +210,16 @@ impl ObjectWriter for Writer {
         let doing = format!("write {}", self.path.display());
         let lost = || Error::io(doing.clone())(io::Error::other("an earlier part of the upload could not be written"));
         let mut file = self.file.take().ok_or_else(lost)?;
-        let (from, length, is_archive) = (self.written, bytes.len() as u64, self.is_archive);
+        let Self { written: from, is_archive, is_of_clone, .. } = *self;
+        let length = bytes.len() as u64;
         let write = move || {
             let folder = file.path().parent().unwrap_or(file.path());
-            if is_archive {
+            let is_large = from + length > SMALL;
+            if is_of_clone && (is_archive || is_large) {
+                require_room_for_clone(folder, from + length)?;
+            } else if is_archive {
                 require_room_for_archive(folder, length)?;
-            } else if from + length > SMALL {
+            } else if is_large {
                 require_room(folder, length)?;
             }
             file.write_all(&bytes)?;
@@ -226,7 +233,7 @@ impl ObjectWriter for Writer {
 
     async fn finish(self: Box<Self>) -> Result<()> {
         let doing = format!("write {}", self.path.display());
-        let Self { file, path, known, .. } = *self;
+        let Self { file, path, known, is_of_clone, .. } = *self;
         let file = file.ok_or_else(|| {
             Error::io(doing.clone())(io::Error::other("an earlier part of the upload could not be written"))
         })?;
@@ -241,8 +248,11 @@ impl ObjectWriter for Writer {
         known.check().await?;
         blocking(doing, move || {
             fs::metadata(path)?;
-            // The object is stored either way, and the next write is counted.
-            let _ = known.count_write();
+            // The marker belongs to the original.
+            if !is_of_clone {
+                // The object is stored either way, and the next write is counted.
+                let _ = known.count_write();
+            }
             Ok(())
         })
         .await

@@ -26,6 +26,7 @@ use std::{fmt, sync::Arc};
 
 use async_trait::async_trait;
 use bytes::Bytes;
+use cetcd_core::recorded::backup::clone_prefix;
 use futures::{TryStreamExt, stream::BoxStream};
 use jiff::Timestamp;
 
@@ -151,24 +152,34 @@ pub fn open_as(
     })
 }
 
+/// The objects whose names start with `prefix`, as a storage of their own. `prefix` is empty or ends in a slash.
+pub fn within(objects: &Arc<dyn ObjectStore>, prefix: String) -> Arc<dyn ObjectStore> {
+    let objects = Arc::clone(objects);
+    if prefix.is_empty() { objects } else { Arc::new(Prefixed { objects, prefix }) }
+}
+
 /// Reads the last byte of an object that has `bytes`. A listing or a HEAD request also succeeds for a cold object.
 pub async fn check_readable(objects: &dyn ObjectStore, name: &str, bytes: u64) -> Result<()> {
     let mut rest = objects.read(name, bytes.saturating_sub(1)).await?;
     rest.try_next().await.map(drop)
 }
 
-/// The prefix of all WAL archives. A listing of the whole storage leaves them out.
+/// The prefix of all WAL archives. A listing of the whole storage leaves them out, and the backups of clones too.
 pub const ARCHIVES: &str = "archive/";
 
 /// The most objects in a listing. An instance keeps at most some thousand snapshots, but an archive gains about 115,000
 /// segments a day while no service merges them.
 pub(crate) fn most_listed(prefix: &str) -> usize {
-    if prefix.starts_with(ARCHIVES) { 10_000_000 } else { 100_000 }
+    if is_listed_apart(prefix) { 10_000_000 } else { 100_000 }
+}
+
+fn is_listed_apart(name: &str) -> bool {
+    name.starts_with(ARCHIVES) || name.split_once('/').is_some_and(|(first, _)| first == clone_prefix::FOLDER)
 }
 
 /// Whether a listing of `prefix` includes an object under it.
 pub(crate) fn is_listed(prefix: &str, name: &str) -> bool {
-    checked(name).is_ok() && !(prefix.is_empty() && name.starts_with(ARCHIVES))
+    checked(name).is_ok() && !(prefix.is_empty() && is_listed_apart(name))
 }
 
 /// Whether text may name an object: no implementation has to think about what else it could mean.

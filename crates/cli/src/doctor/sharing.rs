@@ -1,10 +1,10 @@
-//! Finds other installations that use the same prefix and the same master key.
+//! Finds the other services that use `backup.url`: clones, and installations with the same master key.
 
 use std::path::Path;
 
 use anyhow::{Result, bail};
 use cetcd_recovery::{
-    copies, fetch,
+    clones, copies, fetch,
     files::OnDisk,
     recover::choice::{self, Clues},
 };
@@ -13,10 +13,26 @@ use cetcd_server::{
     state::{self, State},
     storage,
 };
-use cetcd_store::state::{identity, recover};
+use cetcd_store::{
+    ownership,
+    state::{identity, recover},
+};
 use tokio::time::{Duration, timeout};
 
 const LISTING_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// Warns of the clones of this service that a recovery would ask about.
+pub(super) async fn of_clones(settings: &Settings, dir: &Path, state: &State) -> Result<Option<String>> {
+    let storage = storage::storage(settings, dir)?;
+    let Ok(Ok(found)) = timeout(LISTING_TIMEOUT, clones::list(storage.as_ref())).await else { return Ok(None) };
+
+    let own = identity(state.store.as_ref()).await?;
+    let record = ownership::get(state.store.as_ref()).await?;
+    let mut of_store = found.iter().filter(|one| one.newest_copy.as_ref().is_some_and(|copy| copy.identity == own));
+    let advice = "a clone of this service has stored backups below `backup.url`, so a recovery will ask which service to \
+                  bring back. `cetcd store discard-clone` lists them, and deletes those of a clone that is gone";
+    Ok(of_store.any(|one| !one.was_left_by(&record)).then(|| advice.to_owned()))
+}
 
 /// Warns of another used store that a recovery could take for this one. Fails if that has already happened.
 pub(super) async fn warning(settings: &Settings, dir: &Path, state: &State) -> Result<Option<String>> {
@@ -35,7 +51,7 @@ pub(super) async fn warning(settings: &Settings, dir: &Path, state: &State) -> R
     let Some(other) = ranked.iter().find(|source| source.is_used && source.identity != own) else { return Ok(None) };
 
     let volumes = state::instances_with_volumes(dir, settings).await.unwrap_or_default();
-    if let Ok(fitting) = choice::store(&ranked, &[], Clues { id: None, volumes: &volumes })
+    if let Ok(fitting) = choice::store(&ranked, &[], Clues { volumes: &volumes, ..Clues::default() })
         && fitting.identity != own
         && volumes.iter().any(|id| fitting.instances.contains_key(id))
     {

@@ -4,9 +4,10 @@ use std::path::PathBuf;
 
 use anyhow::{Context, Result, bail, ensure};
 use cetcd_backup::Location;
+use cetcd_recovery::{Error, Tenure};
 use cetcd_server::{state, tenure};
 use cetcd_service::accounts::ROOT_ACCOUNT;
-use cetcd_store::ownership::Succession;
+use cetcd_store::ownership::Rights;
 use serde_json::json;
 
 use crate::{
@@ -32,7 +33,7 @@ pub(super) async fn run(global: &Global, options: Claim) -> Result<()> {
     let (dir, settings) = (global.data_dir(), global.settings(options.config.as_deref())?);
     let state = state::open_present(&dir).await?;
     let tenure = Box::pin(tenure::of_command(&settings, &dir, &state.store, &state.sealer)).await?;
-    let read_only = tenure.rights().read_only;
+    let Rights { read_only, prefix, .. } = tenure.rights();
     let mut chosen = Vec::new();
     for text in &options.locations {
         let identity =
@@ -45,6 +46,10 @@ pub(super) async fn run(global: &Global, options: Claim) -> Result<()> {
         chosen.push(identity);
     }
     chosen.extend(read_only.iter().filter(|_| options.all).cloned());
+    let returns = prefix.as_ref().is_some_and(|prefix| chosen.contains(&prefix.below));
+    if let Some(prefix) = prefix.as_ref().filter(|_| !returns && !chosen.is_empty()) {
+        bail!("this service may be a clone, so it must claim {} first. Nothing was changed", prefix.below);
+    }
     if !chosen.is_empty() {
         let warning = format!(
             "Retention and deletions will remove backups in {}. No other service may still need them.",
@@ -55,6 +60,9 @@ pub(super) async fn run(global: &Global, options: Claim) -> Result<()> {
             !confirm::is_asked(global.yes) || confirm::agrees("Claim them? [y/N]"),
             "nothing was changed. Use --yes to skip this prompt"
         );
+        if returns {
+            leave_prefix(&tenure).await?;
+        }
         tenure.update(&|record| chosen.iter().for_each(|one| record.claim(one))).await?;
         audit::record(&dir, "store claim", ROOT_ACCOUNT, json!({ "Locations": chosen }));
     }
@@ -62,8 +70,14 @@ pub(super) async fn run(global: &Global, options: Claim) -> Result<()> {
     let data = read_only.iter().map(|location| json!({ "Location": location, "Access": access(location) })).collect();
     let rows = read_only.iter().map(|location| vec![location.clone(), access(location).to_owned()]).collect();
     print(global.output, &data, &["location", "access"], rows)?;
-    if tenure.rights().succession == Succession::Yielded {
-        inform!("This service only reads the backup storage, and a claim does not change that. See: cetcd doctor");
+    if returns {
+        inform!("New backups go to `backup.url` again. To bring the others there too: cetcd snapshot move");
+    } else if let Some(prefix) = &prefix {
+        inform!(
+            "This service may be a clone. It backs up to {}, and only reads the backup storage elsewhere. Never claim it on a \
+             clone. If the original is gone for good: cetcd store claim --all",
+            prefix.location()
+        );
     } else if read_only.is_empty() {
         inform!("No backup location is read-only for this service.");
     } else if chosen.is_empty() {
@@ -73,4 +87,19 @@ pub(super) async fn run(global: &Global, options: Claim) -> Result<()> {
         );
     }
     state.close().await
+}
+
+async fn leave_prefix(tenure: &Tenure) -> Result<()> {
+    inform!("Checking that no other service uses the storage. This takes about ten seconds.");
+    match tenure.leave_prefix().await {
+        Err(error @ Error::InUse(_)) => bail!(
+            "{error}. Nothing was changed. If this host is production, shut the other service down and repeat the command. \
+             If you cannot, stop this service and run `cetcd store recover --keep-current --force`"
+        ),
+        Err(error @ Error::Continued(_)) => bail!(
+            "{error}. Nothing was changed. To continue from this host's state anyway, stop the service and run \
+             `cetcd store recover --keep-current`"
+        ),
+        outcome => outcome.context("nothing was changed"),
+    }
 }

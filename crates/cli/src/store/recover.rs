@@ -8,7 +8,7 @@ use std::{
 };
 
 use anyhow::{Context, Result, anyhow, bail};
-use cetcd_backup::ObjectStore;
+use cetcd_backup::{ObjectStore, store::within};
 use cetcd_cluster::ClusterClient;
 use cetcd_controller::backups::RecoveredFrom;
 use cetcd_core::{Clock, base::clock::SystemClock};
@@ -24,14 +24,14 @@ use cetcd_store::{
     state::recover,
 };
 
-use super::{key_file_of, report::report, wording};
+use super::{key_file_of, report::report, source::Named, wording};
 use crate::{Global, audit, output::inform};
 use cetcd_server::{
     copies,
     serve::AUDIT_FILE,
     settings::Settings,
     state::{self, DataDir, shared},
-    storage,
+    storage, tenure,
 };
 
 /// Restores a named copy.
@@ -59,7 +59,7 @@ pub struct Recover {
     /// File with the master key [default: the one in the data directory]
     #[arg(long, value_name = "KEYFILE")]
     key: Option<PathBuf>,
-    /// ID of the store to recover from backup storage, as a refusal of this command lists it
+    /// Store ID or location to recover from, as a refusal of this command lists it
     #[arg(long, value_name = "STORE_ID", conflicts_with_all = ["keep_current", "empty"])]
     from: Option<String>,
     /// Continue from the store as it is, although it was rolled back or superseded; newer changes are lost
@@ -149,11 +149,13 @@ async fn recover_once(global: &Global, options: Recover, request: Option<&str>) 
         return recovery.keep_current(options.force).await.map(|()| true);
     }
     let named: Vec<_> = options.files.iter().map(|file| recovery.decrypted(file)).collect::<Result<_>>()?;
-    let clues = Clues { id: options.from.as_deref(), volumes: &state::members::instances_in(&dir.path) };
+    let from = Named::of(options.from.as_deref(), &recovery.settings, &dir.path)?;
+    let volumes = state::members::instances_in(&dir.path);
+    let clues = from.clues(&volumes);
     let wanted = planning::Request { named: &named, accepts_empty: options.empty, once: request, clues };
     let mut plan = recovery.plan(wanted).await?;
     // Kubernetes is asked only now, so that no other recovery depends on its API server.
-    if matches!(plan, Plan::Refuse(Refusal::SeveralStores(_))) {
+    if matches!(plan, Plan::Refuse(Refusal::SeveralStores(_) | Refusal::SeveralWriters(_))) {
         match state::instances_with_volumes(&dir.path, &recovery.settings).await {
             Ok(volumes) if volumes == clues.volumes => {}
             Ok(volumes) => {
@@ -240,10 +242,16 @@ impl Recovery {
         let name = wording::copy_name(&choice.source.store, choice.origin.as_ref());
         inform!("Recovering from {name}, the newest copy of the store that can be decrypted.");
         if choice.has_read_storage && !std::fs::metadata(self.dir.join(AUDIT_FILE)).is_ok_and(|log| log.len() > 0) {
-            let logs = AuditLogs::new(Arc::clone(&self.storage), &choice.source.identity);
+            let logs = AuditLogs::new(within(&self.storage, choice.prefix.clone()), &choice.source.identity);
             let logs = logs.download(&self.files().sealers(), self.work.path()).await;
             let logs = logs.context("cannot read the audit log in backup storage, and nothing was changed")?;
             copies::put_audit_logs(&self.dir, &logs)?;
+        }
+        if !choice.prefix.is_empty() {
+            inform!(
+                "This is the store of a possible clone, and it stays one. If the original is gone for good, start the \
+                 service and run `cetcd store claim --all`."
+            );
         }
         self.put_in_place(Some(choice)).await
     }
@@ -257,8 +265,16 @@ impl Recovery {
             }
             newest => newest?,
         };
+        // The prefix that it leaves stays its own, so no other service may be using that.
+        let tenure = Box::pin(tenure::of_command(&self.settings, &self.dir, &state.store, &state.sealer)).await?;
+        if tenure.rights().prefix.is_some() && !is_forced {
+            Box::pin(tenure.settle()).await.context("nothing was changed")?;
+        }
+
+        let configured = storage::identity(&self.settings, &self.dir)?;
         cetcd_controller::backups::ancestry::keep_clusters(state.store.as_ref(), newest).await?;
-        planning::keep_current(state.store.as_ref(), newest.max(seen), is_forced, SystemClock.now()).await?;
+        planning::keep_current(state.store.as_ref(), &configured, newest.max(seen), is_forced, SystemClock.now())
+            .await?;
         audit::record(
             &self.dir,
             self.command,
@@ -300,8 +316,11 @@ impl Recovery {
     /// Replaces the store with `choice`, or with an empty one, and reports the result.
     async fn put_in_place(&self, choice: Option<&Choice>) -> Result<()> {
         let (source, key) = (choice.map(|choice| &choice.source), self.first_key());
-        let from =
-            choice.map(|choice| RecoveredFrom { is_storage: choice.origin.is_some(), newest_copy: choice.newest_copy });
+        let from = choice.map(|choice| RecoveredFrom {
+            is_storage: choice.origin.is_some(),
+            is_clone: !choice.prefix.is_empty(),
+            newest_copy: choice.newest_copy,
+        });
         let now = SystemClock.now();
         let stamp = format!("{}-{:03}", now.strftime("%Y%m%dT%H%M%SZ"), now.subsec_millisecond());
         let quarantined = self.dir.join("lost-stores").join(stamp);
@@ -336,7 +355,8 @@ impl Recovery {
         if !moved.is_empty() {
             inform!("The replaced files are kept in {}.", quarantined.display());
         }
-        let storage = choice.is_none_or(|choice| choice.has_read_storage).then_some(self.storage.as_ref());
+        let home = within(&self.storage, choice.map(|choice| choice.prefix.clone()).unwrap_or_default());
+        let storage = choice.is_none_or(|choice| choice.has_read_storage).then_some(home.as_ref());
         report(&self.dir, storage, self.advises).await
     }
 }

@@ -10,16 +10,23 @@ use std::{
 use anyhow::{Context, Result, bail, ensure};
 use cetcd_backup::jobs::{self, Place};
 use cetcd_controller::backups::Examined;
-use cetcd_core::{Instance, Status};
-use cetcd_recovery::files;
+use cetcd_core::{Instance, Status, recorded::backup::clone_prefix};
+use cetcd_recovery::{clones, files};
 use cetcd_rules::backups::restorable::Choice;
-use cetcd_server::{rehearsal::Rehearsal, settings::Settings, storage};
+use cetcd_server::{
+    rehearsal::{Rehearsal, own_prefix},
+    settings::Settings,
+    storage,
+};
 use cetcd_store::{seal::MasterKey, state::recover};
 use jiff::Timestamp;
 use serde::Serialize;
 
 use self::saved::Saved;
-use super::wording::stored_name;
+use super::{
+    source::Named,
+    wording::{stored_name, utc},
+};
 use crate::{
     Global,
     background::stop_signal,
@@ -44,7 +51,7 @@ pub struct Rehearse {
     /// File with the master key [default: the one in the data directory]
     #[arg(long, value_name = "KEYFILE")]
     key: Option<PathBuf>,
-    /// ID of the store to test, if several installations share the storage and the master key
+    /// Store ID or location to test, if several installations or clones share the storage and the master key
     #[arg(long, value_name = "STORE_ID")]
     from: Option<String>,
     /// Fail if an instance's newest data is older than this, such as 2h. Hibernated instances are exempt
@@ -138,7 +145,16 @@ async fn rehearse(
     saved: Option<&Saved>,
 ) -> Result<()> {
     let (began, dir) = (Instant::now(), global.data_dir());
-    let rehearsal = Rehearsal::begin(settings, &dir, keys, folder, options.from.as_deref()).await?;
+    let named = Named::of(options.from.as_deref(), settings, &dir)?;
+    let prefix = named.prefix.map_or_else(|| own_prefix(settings, &dir, keys), Ok)?;
+    warn_of_clones(settings, &dir, &prefix).await?;
+
+    let mut settings = settings.clone();
+    if let Some(id) = clone_prefix::id_in(&prefix) {
+        settings.backup.url = Some(storage::location(&settings, &std::path::absolute(&dir)?)?.of_clone(id).to_string());
+    }
+    let settings = &settings;
+    let rehearsal = Rehearsal::begin(settings, &dir, keys, folder, named.id.as_deref()).await?;
     let stored_at = rehearsal.copy.modified_at.strftime("%Y-%m-%d %H:%M:%S UTC");
     inform!("Recovered the store from {}, as stored at {stored_at}.", storage::location(settings, &dir)?);
     if let Some(other) = &rehearsal.other_store {
@@ -265,6 +281,22 @@ fn report(global: &Global, lines: &[Line]) -> Result<()> {
             let caveat = if line.result == Outcome::Failed { " and was not tested" } else { "" };
             inform!("{}: Saved {}, which is not encrypted{caveat}.", one_line(&line.name), one_line(file));
         }
+    }
+    Ok(())
+}
+
+/// Names the clones' locations other than the one with `tested`.
+async fn warn_of_clones(settings: &Settings, dir: &Path, tested: &str) -> Result<()> {
+    // The rehearsal itself reports a storage that cannot be read.
+    let found = clones::list(storage::storage(settings, dir)?.as_ref()).await.unwrap_or_default();
+    let main = storage::identity(settings, dir)?;
+    for other in found.iter().filter(|one| one.newest_copy.is_some() && clone_prefix::of(&one.id) != tested) {
+        inform!(
+            "warning: a possible clone stored backups in {} until {}. They are not tested, unless you pass that location to \
+             --from",
+            clone_prefix::below(&main, &other.id),
+            utc(other.written.1)
+        );
     }
     Ok(())
 }

@@ -9,10 +9,9 @@ use std::{
 use anyhow::{Context, Result, ensure};
 use cetcd_cluster::ClusterClient;
 use cetcd_core::{Clock, base::clock::SystemClock};
-use cetcd_recovery::tenure::STILL_RUNNING;
+use cetcd_recovery::tenure::possible_clone;
 use cetcd_service::accounts::ROOT_ACCOUNT;
 use cetcd_store::{
-    ownership::Succession,
     seal::{MasterKey, Sealer},
     state::{
         KEY_FILE, has_canary_of,
@@ -102,10 +101,9 @@ async fn prepare(dir: &Path, settings: &Settings, new: Option<&MasterKey>) -> Re
         "backup storage must be usable for a rotation; nothing was changed",
     );
     copies.stored().check().await.context(unusable)?;
-    ensure!(
-        copies.tenure().settle().await.context(unusable)? == Succession::Settled,
-        "nothing was changed: {STILL_RUNNING}"
-    );
+    if let Some(prefix) = copies.tenure().settle().await.context(unusable)?.prefix {
+        anyhow::bail!("nothing was changed: {}", possible_clone(&prefix));
+    }
     match new {
         Some(new) => {
             let is_current = has_canary_of(state.store.as_ref(), &Sealer::new(new)).await?;

@@ -3,34 +3,78 @@
 use std::path::Path;
 
 use cetcd_backup::Location;
+use cetcd_core::base::shell::quote;
 use cetcd_recovery::{
     copies::StoredCopy,
-    recover::{Refusal, Warning},
-    tenure::STILL_RUNNING,
+    recover::{Refusal, Warning, writers::Writer},
 };
 use cetcd_store::state::recover::Source;
 use jiff::Timestamp;
 
-use crate::output::inform;
+use super::source::location_of;
+use crate::output::{inform, one_line};
 
 /// How many instances the description of a store names.
 const MOST_NAMED: usize = 10;
 
-/// The time and the instances of a copy. Those that `other` lacks come first.
-fn summary(source: &Source, other: Option<&Source>) -> String {
+pub(super) fn utc(time: Timestamp) -> String {
+    time.strftime("%Y-%m-%d %H:%M:%S UTC").to_string()
+}
+
+/// The instances of a copy. Those that `other` lacks come first.
+fn instances(source: &Source, other: Option<&Source>) -> String {
     let mut instances: Vec<_> = source.instances.iter().collect();
     instances.sort_by_key(|(id, _)| other.is_some_and(|other| other.instances.contains_key(*id)));
     let names: Vec<String> = instances.iter().take(MOST_NAMED).map(|(id, name)| format!("{name} ({id})")).collect();
-    let names = match instances.len() {
+    match instances.len() {
         0 => "no instances".to_owned(),
         1..=MOST_NAMED => names.join(", "),
         count => format!("{} and {} more", names.join(", "), count - MOST_NAMED),
-    };
+    }
+}
 
+/// The time and the instances of a copy.
+fn summary(source: &Source, other: Option<&Source>) -> String {
+    let names = instances(source, other);
     match source.modified.and_then(|time| Timestamp::try_from(time).ok()) {
-        Some(time) => format!("written {}, with {names}", time.strftime("%Y-%m-%d %H:%M:%S UTC")),
+        Some(time) => format!("written {}, with {names}", utc(time)),
         None => format!("with {names}"),
     }
+}
+
+/// Describes one of `all`, beginning with the option that chooses it. `main` is the identity of `backup.url`.
+fn writer(one: &Writer, all: &[Writer], main: &str) -> String {
+    let location = location_of(&one.prefix, main);
+    let is_shared = all.iter().any(|other| other.prefix == one.prefix && other.identity != one.identity);
+    let from = if is_shared { format!("{}@{location}", one.identity) } else { location };
+
+    let role = if one.prefix.is_empty() { "the original" } else { "a clone, or the original after a move" };
+    let machine = one.machine.iter().flat_map(|machine| {
+        [&machine.name, &machine.host, machine.adapters.first().unwrap_or(&machine.name), &machine.directory]
+    });
+    let mut facts: Vec<String> = Vec::new();
+    for fact in machine.map(|fact| one_line(fact).to_string()) {
+        facts.extend((!fact.is_empty() && !facts.contains(&fact)).then_some(fact));
+    }
+    let machine = if facts.is_empty() { "not recorded".to_owned() } else { facts.join(", ") };
+
+    let names = one.source.as_ref().map(|source| instances(source, None));
+    format!(
+        "  --from {}\n      service:    {role}\n      machine:    {machine}\n      backups:    {} to {}\n      instances:  {}",
+        quote(&from),
+        utc(one.written.0),
+        utc(one.written.1),
+        names.as_deref().unwrap_or("unknown, because its store is damaged, cold or needs another master key")
+    )
+}
+
+fn several_writers(all: &[Writer], main: &str) -> String {
+    let lines: Vec<String> = all.iter().map(|one| writer(one, all, main)).collect();
+    format!(
+        "several services have stored backups in {main}, and only you can tell which one was production:\n{}\n\
+         Nothing was changed. Run the command again with one of these options, or set store.recoverFrom in the Helm chart",
+        lines.join("\n")
+    )
 }
 
 fn choose_from(stores: &[Source]) -> String {
@@ -66,7 +110,7 @@ pub(super) fn copy_name(file: &Path, origin: Option<&StoredCopy>) -> String {
 }
 
 pub(super) fn stored_name(copy: &StoredCopy) -> String {
-    format!("{} of {}", copy.name, copy.modified_at.strftime("%Y-%m-%d %H:%M:%S UTC"))
+    format!("{} of {}", copy.name, utc(copy.modified_at))
 }
 
 pub(super) fn warn(warning: Warning) {
@@ -101,6 +145,7 @@ pub(super) fn warn(warning: Warning) {
 pub(super) fn refusal(refusal: Refusal, dir: &Path, location: &Location, key: Option<&Path>) -> String {
     const EMPTY: &str = "Nothing was changed. To start an empty store anyway, add --empty";
     let key = key.map(|key| key.display().to_string()).unwrap_or_default();
+    let absolute = std::path::absolute(dir).unwrap_or_else(|_| dir.to_owned());
     match refusal {
         Refusal::Forked { present, stored, has_yielded } => forked(&present, &stored, has_yielded),
         Refusal::SeveralStores(stores) => format!(
@@ -110,9 +155,18 @@ pub(super) fn refusal(refusal: Refusal, dir: &Path, location: &Location, key: Op
         Refusal::NoSuchStore(stores) => {
             format!("no store with that ID was found. The master key decrypts these:\n{}", choose_from(&stores))
         }
-        Refusal::Yielded => format!(
-            "nothing was changed: {STILL_RUNNING}. To recover the newest state instead, use an empty data directory"
-        ),
+        Refusal::SeveralWriters(all) => several_writers(&all, &location.identity(&absolute)),
+        Refusal::NoCopyThere => {
+            "the location in --from has no copy of a store that the master key decrypts. Nothing was \
+                                 changed. Without --from, the command lists the choices"
+                .to_owned()
+        }
+        Refusal::Yielded => {
+            "this service may be a clone, and the original's store cannot be read. Nothing was changed. If \
+                             the original is gone for good, run `cetcd store recover --keep-current`. To recover the \
+                             newest state instead, use an empty data directory"
+                .to_owned()
+        }
         Refusal::EtcdUnreachable(reason) => format!(
             "cannot tell whether the store is lost, so nothing was changed. If it is lost, restore a copy with \
              `cetcd store restore FILE`, or recover in a new --data-dir: {reason}"

@@ -4,7 +4,7 @@ use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use cetcd_core::{
     Clock,
-    recorded::backup::{CopyFailure, Shortage, StorageFailure, StorageHealth, buckets_in_use},
+    recorded::backup::{CopyFailure, PossibleClone, Shortage, StorageFailure, StorageHealth, buckets_in_use},
 };
 use cetcd_driver::{Driver, Next, Task};
 use cetcd_rules::{backups::space::Demand, diagnosis::checks::backups::storage_event};
@@ -93,6 +93,13 @@ impl Probing {
         backups.folder(None).await.map_or(known, |folder| demand.shortage(&folder, known, clock.now()))
     }
 
+    fn possible_clone(&self) -> Option<PossibleClone> {
+        let location = self.probe.backups.tenure().rights().prefix?.location();
+        let reported = self.probe.view.backup_storage().possible_clone.clone();
+        let since = reported.map_or_else(|| self.probe.clock.now(), |reported| reported.since);
+        Some(PossibleClone { since, location })
+    }
+
     /// Returns the failed upload of the metadata store to report. An unwritable storage is reported by its probe instead.
     fn copy_failure(&mut self, health: &StorageHealth) -> Option<CopyFailure> {
         let ticks = std::mem::take(&mut self.ticks_without_copy);
@@ -133,6 +140,7 @@ impl Task for Probing {
         let mut health = self.probe.probe(&mut self.working, &routine).await;
         health.store_copy = self.copy_failure(&health);
         health.shortage = self.shortage(&health).await;
+        health.possible_clone = self.possible_clone();
         self.probe.record(&health).await;
         if !self.probed.is_cancelled() {
             self.probed.cancel();

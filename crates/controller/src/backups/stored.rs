@@ -3,6 +3,7 @@
 mod ancestry;
 mod archive;
 mod archive_move;
+mod clones;
 mod import;
 mod inheritance;
 mod keys;
@@ -48,6 +49,7 @@ use cetcd_store::{Store, ownership::Rights, seal::Sealer};
 use jiff::{SignedDuration, Timestamp};
 
 pub use self::{
+    archive_move::{ArchiveSources, MovedArchive},
     import::StoredUpload,
     inheritance::RecoveredFrom,
     rehearsal::{Examined, Rehearsed},

@@ -1,5 +1,6 @@
 //! The records of backups: snapshots, their storage and the summary of an archive.
 
+pub mod clone_prefix;
 pub mod location;
 mod outline;
 mod position;
@@ -20,7 +21,8 @@ pub use self::{
     restore_test::{RestoreFindings, RestoreTest},
     snapshot::{Contents, Origin, RestoreTestReport, Snapshot, SnapshotState},
     storage::{
-        CopyFailure, Shortage, StorageFailure, StorageHealth, bucket_for_requests, buckets_in_use, is_bucket_name,
+        CopyFailure, PossibleClone, Shortage, StorageFailure, StorageHealth, bucket_for_requests, buckets_in_use,
+        is_bucket_name,
     },
 };
 use crate::desired::{instance::Moment, policy::Policy};

@@ -10,8 +10,17 @@ use cetcd_store::state::recover::Source;
 pub struct Clues<'a> {
     /// The ID that the owner has given.
     pub id: Option<&'a str>,
+    /// The location that the owner has given: the prefix of a clone, or empty for `backup.url` itself.
+    pub prefix: Option<&'a str>,
     /// The instances whose members have data here: folders in the data directory, or volume claims.
     pub volumes: &'a [InstanceId],
+}
+
+impl Clues<'_> {
+    /// Whether the owner has named a store or a location.
+    pub fn is_named(&self) -> bool {
+        self.id.is_some() || self.prefix.is_some()
+    }
 }
 
 /// Returns the newest copy of the store to recover, from [ranked](cetcd_store::state::recover::rank) sources. `on_host` are
@@ -40,16 +49,16 @@ pub(super) fn drops_instance(present: &Source, stored: &Source) -> bool {
 }
 
 #[cfg(test)]
-mod tests {
+pub(super) mod tests {
     use cetcd_store::{guard::Reached, state::recover::Position};
 
     use super::*;
 
-    fn id(number: u8) -> InstanceId {
+    pub fn id(number: u8) -> InstanceId {
         InstanceId::parse(&format!("etcd-{number:08}")).unwrap()
     }
 
-    fn source(identity: &str, instances: &[u8]) -> Source {
+    pub fn source(identity: &str, instances: &[u8]) -> Source {
         Source {
             store: identity.into(),
             key: "key".into(),
@@ -65,7 +74,7 @@ mod tests {
     fn newer_store_wins_only_with_evidence() {
         let ranked = [source("staging", &[1]), source("production", &[2, 3]), source("empty", &[])];
         let chosen = |on_host: &[Source], id: Option<&str>, volumes: &[InstanceId]| {
-            store(&ranked, on_host, Clues { id, volumes }).ok().map(|source| source.identity.as_str())
+            store(&ranked, on_host, Clues { id, prefix: None, volumes }).ok().map(|source| source.identity.as_str())
         };
 
         assert_eq!(chosen(&[], None, &[]), None);

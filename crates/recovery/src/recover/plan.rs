@@ -4,6 +4,7 @@ use std::path::PathBuf;
 
 use cetcd_store::{generation::Generation, state::recover::Source};
 
+use super::writers::Writer;
 use crate::{Error, copies::StoredCopy};
 
 /// The outcome that `store recover` must bring about.
@@ -28,6 +29,8 @@ pub struct Choice {
     pub source: Source,
     /// Its object, if it comes from backup storage.
     pub origin: Option<StoredCopy>,
+    /// The prefix of the clone that it belongs to, or empty.
+    pub prefix: String,
     /// Whether backup storage could be read.
     pub has_read_storage: bool,
     /// The newest copy of this store in backup storage, even if it is damaged.
@@ -52,6 +55,10 @@ pub enum Refusal {
     Yielded,
     /// The keys decrypt these stores, and nothing shows which one belongs here.
     SeveralStores(Vec<Source>),
+    /// These services have written to different locations, and only a person can tell which one was production.
+    SeveralWriters(Vec<Writer>),
+    /// The requested location has no copy that the keys decrypt.
+    NoCopyThere,
     /// None of these stores has the requested ID.
     NoSuchStore(Vec<Source>),
     /// The store's etcd is unreachable for this reason, so the store may be intact.

@@ -182,7 +182,7 @@ async fn superseded_host_gets_the_successors_state_and_must_ask() {
     let store: Arc<dyn Store> = Arc::new(state.store.clone());
     let newest = newest_stored(&store, &old.storage).await.unwrap();
     // A clock that is far behind must not matter.
-    keep_current(store.as_ref(), newest, false, Timestamp::UNIX_EPOCH).await.unwrap();
+    keep_current(store.as_ref(), "bucket", newest, false, Timestamp::UNIX_EPOCH).await.unwrap();
     state.store.close().await.unwrap();
     old.upload().await;
     assert_eq!(label(&chosen(new.plan().await)), "first");

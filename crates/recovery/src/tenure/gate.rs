@@ -8,11 +8,10 @@ use cetcd_backup::{
     Error, ObjectStore, Result,
     store::{BucketRules, ObjectInfo, ObjectWriter},
 };
-use cetcd_store::ownership::Succession;
 use futures::stream::BoxStream;
 use jiff::Timestamp;
 
-use super::{STILL_RUNNING, Tenure};
+use super::Tenure;
 
 impl Tenure {
     /// Wraps the `objects` of `location`. Reading never waits. See [`is_waiting`](Self::is_waiting) for `is_own_bucket`.
@@ -46,11 +45,7 @@ impl Gate {
             });
         }
 
-        let rights = self.tenure.rights();
-        if rights.succession == Succession::Yielded {
-            return Err(Error::Fenced(STILL_RUNNING.to_owned()));
-        }
-        if rights.read_only.contains(&self.location) {
+        if !self.tenure.rights().owns(&self.location) {
             let location = &self.location;
             return Err(Error::Fenced(format!("{location} may belong to another service; see `cetcd store claim`")));
         }

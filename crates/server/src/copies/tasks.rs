@@ -70,12 +70,13 @@ impl Target {
                 Ok(began.elapsed() * 50)
             }
             Self::Store => {
+                let home = copies.tenure.home_location();
                 let uploaded = match copies.upload_store(MINOR_WITHIN).await {
                     Ok(spent) => copies.keep_readable().await.map(|()| spent),
                     failed => failed,
                 };
                 if matches!(uploaded, Err(Error::Behind(_))) {
-                    copies.note_fork().await?;
+                    copies.note_fork(&home).await?;
                 }
                 copies.outcome.send_replace(match &uploaded {
                     Ok(_) => CopyOutcome::Succeeded,

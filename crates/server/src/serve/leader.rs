@@ -17,7 +17,6 @@ use cetcd_service::{
 };
 use cetcd_store::{
     Store,
-    ownership::Succession,
     view::{Backlog, View},
 };
 use tokio::{sync::oneshot, time::timeout};
@@ -69,6 +68,7 @@ impl Leader {
         work.spawn(self.probe.clone().run(probed.clone(), end.clone()));
         work.spawn(Arc::clone(&self.archives).lead(end.clone()));
         work.spawn(copies::answer_in_earlier_homes(Arc::clone(&self.probe.backups), end.clone()));
+        work.spawn(copies::upload_kept_backups(Arc::clone(&self.probe.backups), end.clone()));
         work.spawn(self.meter.clone().run(end.clone()));
         work.spawn(self.prometheus.clone().run(end.clone()));
         #[cfg(feature = "kubernetes")]
@@ -117,7 +117,7 @@ impl Leader {
             Arc::clone(&service.monitor),
             Arc::clone(&self.world.leadership),
             Arc::clone(&self.world.clock),
-            Arc::new(move || !tenure.is_waiting(true) && tenure.rights().succession != Succession::Yielded),
+            Arc::new(move || !tenure.is_waiting(true) && tenure.rights().prefix.is_none()),
         ))
     }
 

@@ -1,7 +1,7 @@
 //! Tells a copy of the data directory from a reboot, by facts that are not on the disk.
 //! See `docs/design/ownership.md#known-copies`.
 
-use std::{collections::BTreeSet, fs, io::ErrorKind, os::unix::fs::MetadataExt, path::Path};
+use std::{collections::BTreeSet, fs, io::ErrorKind, os::unix::fs::MetadataExt, path::Path, time::UNIX_EPOCH};
 
 use cetcd_store::{ownership::Machine, state::STORE_FILE};
 
@@ -11,6 +11,8 @@ use crate::settings::Settings;
 const PERMANENT_ADDRESS: &str = "0";
 /// Bounds the size of the record.
 const MAX_ADAPTERS: usize = 32;
+/// The file systems that keep a directory's creation time across reboots, by their magic numbers: ext4, XFS, Btrfs and ZFS.
+const KEEP_CREATION_TIMES: [u32; 4] = [0xef53, 0x5846_5342, 0x9123_683e, 0x2fc1_2fc1];
 
 /// Describes this machine. Returns `None` if the store is in etcd.
 pub(super) fn of(settings: &Settings, dir: &Path) -> Option<Machine> {
@@ -22,7 +24,19 @@ pub(super) fn of(settings: &Settings, dir: &Path) -> Option<Machine> {
         name: settings.backup.machine.clone(),
         adapters: if has_lasting_adapters() { adapters(Path::new("/sys/class/net")) } else { BTreeSet::new() },
         directory: dir.canonicalize().ok()?.to_string_lossy().into_owned(),
+        created: created(dir).filter(|_| keeps_creation_times(dir)),
+        host: fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default().trim().to_owned(),
     })
+}
+
+fn created(dir: &Path) -> Option<u64> {
+    let since_epoch = fs::metadata(dir).ok()?.created().ok()?.duration_since(UNIX_EPOCH).ok()?;
+    u64::try_from(since_epoch.as_nanos()).ok().filter(|nanos| *nanos > 0)
+}
+
+fn keeps_creation_times(dir: &Path) -> bool {
+    let kind = rustix::fs::statfs(dir).ok().and_then(|found| u32::try_from(found.f_type).ok());
+    kind.is_some_and(|kind| KEEP_CREATION_TIMES.contains(&kind))
 }
 
 /// Whether a store that was last used on `recorded` has been copied to `own`.
@@ -33,7 +47,10 @@ pub(super) fn is_copy(recorded: &Machine, own: &Machine) -> bool {
 
     let are_known = !recorded.adapters.is_empty() && !own.adapters.is_empty();
     let is_other_hardware = are_known && recorded.adapters.is_disjoint(&own.adapters);
-    is_other_hardware || may_have_other_store(&recorded.directory, &own.directory)
+    // The files may have been copied to any file system.
+    let times = recorded.created.zip(created(Path::new(&own.directory)));
+    let is_other_directory = times.is_some_and(|(before, now)| before != now);
+    is_other_hardware || is_other_directory || may_have_other_store(&recorded.directory, &own.directory)
 }
 
 /// Whether the original may remain at the `recorded` path. A move leaves nothing there, or a link to the `own` path.
@@ -79,6 +96,7 @@ mod tests {
             name: name.to_owned(),
             adapters: adapters.split_whitespace().map(str::to_owned).collect(),
             directory: directory.display().to_string(),
+            ..Machine::default()
         }
     }
 
@@ -107,6 +125,16 @@ mod tests {
 
         std::os::unix::fs::symlink(&new, &old).unwrap();
         assert!(!is_copy(&recorded, &own));
+    }
+
+    #[test]
+    fn directory_with_another_creation_time_is_a_copy() {
+        let dir = tempfile::tempdir().unwrap();
+        let own = machine("", "", dir.path());
+        let time = created(dir.path());
+        assert!(!is_copy(&Machine { created: time, ..own.clone() }, &own));
+        assert!(!is_copy(&Machine { created: None, ..own.clone() }, &own));
+        assert_eq!(is_copy(&Machine { created: Some(1), ..own.clone() }, &own), time.is_some());
     }
 
     #[test]

@@ -108,7 +108,7 @@ impl Host {
         let store: Arc<dyn Store> = Arc::new(self.disk.clone());
         let storage: Arc<dyn ObjectStore> = Arc::new(bucket.view(number));
         let newest = recover::newest_stored(&store, &storage).await.ok()?;
-        recover::keep_current(store.as_ref(), newest.max(self.seen_incarnation()), true, now).await.ok()?;
+        recover::keep_current(store.as_ref(), LOCATION, newest.max(self.seen_incarnation()), true, now).await.ok()?;
         self.took_over(bucket, number, true).await;
         Some(())
     }

@@ -23,10 +23,10 @@ use cetcd_recovery::{
     fetch,
     files::OnDisk,
     recover::{
-        Refusal,
-        choice::{self, Clues},
+        Refusal, choice,
+        writers::{self, Writer},
     },
-    tenure::STILL_RUNNING,
+    tenure::possible_clone,
 };
 use cetcd_server::{
     serve::{ADDRESS_FILE, CREDENTIALS_OWED_FILE},
@@ -35,7 +35,7 @@ use cetcd_server::{
     storage,
 };
 use cetcd_store::{
-    ownership::{self, Succession},
+    ownership::{self, ClonePrefix},
     seal::MasterKey,
     state::{
         KEY_FILE, STORE_FILE,
@@ -47,7 +47,14 @@ use tokio::runtime::{Builder, Runtime};
 
 use self::{package::Package, user::User};
 use super::Recover;
-use crate::{Global, INSTALLED_CONFIG, output::inform, store::wording};
+use crate::{
+    Global, INSTALLED_CONFIG,
+    output::inform,
+    store::{
+        source::{Named, location_of},
+        wording,
+    },
+};
 
 /// Records that this command has cleared the data directory, so that a store there is the recovered one.
 const MARKER_FILE: &str = "new-host";
@@ -76,20 +83,20 @@ pub(in crate::store) fn run(global: &Global, options: Recover) -> Result<()> {
 
     // It owns the pooled connections to the storage, which the recovery may use again.
     let runtime = runtime()?;
-    let stores = runtime.block_on(host.stores_in_storage(&settings))?;
-    let wanted = options.from.as_deref();
-    if host.has_recovered(&stores, wanted) {
+    let named = Named::of(options.from.as_deref(), &settings, &host.dir)?;
+    let (stores, writers) = runtime.block_on(host.stores_in_storage(&settings))?;
+    if host.has_recovered(&settings, &stores, &named)? {
         inform!("The store in {} is already recovered. It and its settings were not changed.", host.dir.display());
     } else {
         host.require_unused()?;
-        host.require_one_store(&settings, &stores, wanted)?;
+        host.require_one_store(&settings, &stores, &writers, &named)?;
         host.stop()?;
         host.replace(options).map_err(|error| anyhow!("{error:#}\n{UNFINISHED}"))?;
     }
 
     host.start()?;
-    if runtime.block_on(host.has_yielded(&settings))? {
-        inform!("warning: {STILL_RUNNING}.");
+    if let Some(prefix) = runtime.block_on(host.own_prefix(&settings))? {
+        inform!("warning: {}.", possible_clone(&prefix));
     }
     Ok(())
 }
@@ -144,8 +151,9 @@ impl NewHost {
         Ok(Self { global, dir, config, key, package })
     }
 
-    /// Returns the stores that the saved key opens. Fails if there is none.
-    async fn stores_in_storage(&self, settings: &Settings) -> Result<Vec<Source>> {
+    /// Returns the stores in `backup.url` that the saved key opens, and the writers if clones have used it. Fails if there
+    /// is no such store.
+    async fn stores_in_storage(&self, settings: &Settings) -> Result<(Vec<Source>, Vec<Writer>)> {
         let location = storage::location(settings, &self.dir)?;
         let objects = storage::storage(settings, &self.dir)?;
         let parent = std::env::temp_dir();
@@ -154,9 +162,15 @@ impl NewHost {
         let work = Place::named(&parent, WORK_PREFIX)?;
         let files = OnDisk { keys: std::slice::from_ref(&self.key), work: work.path() };
         let fetched = fetch::copies(objects.as_ref(), &files).await;
+        let writers = writers::find(objects.as_ref(), &files).await;
         work.remove().await;
 
-        let fetched = fetched.with_context(|| format!("cannot read {location}, and nothing was changed"))?;
+        let unreadable = || format!("cannot read {location}, and nothing was changed");
+        let fetched = fetched.with_context(unreadable)?;
+        let writers = writers.with_context(unreadable)?;
+        if !writers.is_empty() {
+            return Ok((writers.iter().filter_map(|writer| writer.source.clone()).collect(), writers));
+        }
         ensure!(
             !fetched.listed.is_empty(),
             "{location} has no copy of a store. {UNCHANGED}. Check `backup.url` in {}, or finish copying the storage",
@@ -168,35 +182,57 @@ impl NewHost {
              was rotated, pass the newest one",
             self.key.display()
         );
-        Ok(fetched.ranked())
+        Ok((fetched.ranked(), writers))
     }
 
     /// The recovery makes the same choice, but only after the service was stopped.
-    fn require_one_store(&self, settings: &Settings, stores: &[Source], id: Option<&str>) -> Result<()> {
-        let Err(all) = choice::store(stores, &[], Clues { id, volumes: &[] }) else { return Ok(()) };
-        let refusal = if id.is_some() { Refusal::NoSuchStore(all) } else { Refusal::SeveralStores(all) };
+    fn require_one_store(&self, settings: &Settings, stores: &[Source], all: &[Writer], named: &Named) -> Result<()> {
+        let clues = named.clues(&[]);
+        let refusal = match writers::choose(all, None, clues) {
+            Err(writers) => Refusal::SeveralWriters(writers),
+            Ok(prefix) => {
+                let there = all.iter().filter(|one| one.prefix == prefix).filter_map(|one| one.source.clone());
+                let mut stores = if all.is_empty() && prefix.is_empty() { stores.to_vec() } else { there.collect() };
+                recover::rank(&mut stores);
+                match choice::store(&stores, &[], clues) {
+                    Ok(_) => return Ok(()),
+                    Err(stores) if stores.is_empty() => Refusal::NoCopyThere,
+                    Err(stores) if clues.id.is_some() => Refusal::NoSuchStore(stores),
+                    Err(stores) => Refusal::SeveralStores(stores),
+                }
+            }
+        };
         bail!(wording::refusal(refusal, &self.dir, &storage::location(settings, &self.dir)?, Some(&self.key)))
     }
 
-    /// Whether the service runs, and has left the storage to the old host.
-    async fn has_yielded(&self, settings: &Settings) -> Result<bool> {
+    /// The service's prefix, if it runs and has left the storage to the old host.
+    async fn own_prefix(&self, settings: &Settings) -> Result<Option<ClonePrefix>> {
         if Host::find(&self.dir)?.services.is_empty() {
-            return Ok(false);
+            return Ok(None);
         }
 
         let state = open_present(&self.dir).await?;
         let record = ownership::get(state.store.as_ref()).await?;
         state.close().await?;
-        Ok(record.rights(&storage::identity(settings, &self.dir)?).succession == Succession::Yielded)
+        Ok(record.prefix_in(&storage::identity(settings, &self.dir)?).cloned())
     }
 
-    /// Whether an earlier run has put one of `stores` in place.
-    fn has_recovered(&self, stores: &[Source], wanted: Option<&str>) -> bool {
-        let present = || recover::search(&[self.dir.join(STORE_FILE)], std::slice::from_ref(&self.key)).sources;
-        let is_meant = |own: &Source| {
-            stores.iter().any(|stored| stored.identity == own.identity) && wanted.is_none_or(|id| id == own.identity)
+    /// Whether an earlier run has put one of `stores` in place, and that is the one which is `named`.
+    fn has_recovered(&self, settings: &Settings, stores: &[Source], named: &Named) -> Result<bool> {
+        let configured = storage::identity(settings, &self.dir)?;
+        let files = OnDisk { keys: std::slice::from_ref(&self.key), work: &self.dir };
+        let present = || recover::search(&[self.dir.join(STORE_FILE)], files.keys).sources;
+        let is_from = |own: &Source, prefix: &str| {
+            let record = writers::record_of(&files, own).unwrap_or_default();
+            let yielded_in = record.prefix_in(&configured).and_then(|prefix| prefix.recovered_from.clone());
+            yielded_in.unwrap_or_else(|| record.home_for(&configured)) == location_of(prefix, &configured)
         };
-        self.dir.join(MARKER_FILE).exists() && present().iter().any(is_meant)
+        let is_meant = |own: &Source| {
+            stores.iter().any(|stored| stored.identity == own.identity)
+                && named.id.as_ref().is_none_or(|id| *id == own.identity)
+                && named.prefix.as_ref().is_none_or(|prefix| is_from(own, prefix))
+        };
+        Ok(self.dir.join(MARKER_FILE).exists() && present().iter().any(is_meant))
     }
 
     fn require_unused(&self) -> Result<()> {

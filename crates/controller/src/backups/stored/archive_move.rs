@@ -6,7 +6,7 @@ use cetcd_archive::{
     plan::is_archived,
     record::{self, ArchiveRecord},
 };
-use cetcd_backup::{Location, store};
+use cetcd_backup::{DATA_DIR, Location, store};
 use cetcd_core::{Instance, InstanceId, Status};
 use cetcd_store::records;
 use futures::{StreamExt, TryStreamExt};
@@ -23,35 +23,84 @@ const COPIES_AT_ONCE: usize = 16;
 const PAUSE: Duration = Duration::from_secs(3);
 const MOST_PASSES: usize = 10;
 
+/// The earlier locations that a move covers.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct ArchiveSources<'a> {
+    /// A further location to copy from.
+    pub also: Option<&'a Location>,
+    /// Whether to leave out all locations but those in the data directory.
+    pub only_data_dir: bool,
+    /// Whether to drop a location that cannot be listed, even if it may have more than the others.
+    pub abandons_unreachable: bool,
+}
+
+/// The result of a move.
+#[derive(Debug, Default)]
+pub struct MovedArchive {
+    /// The locations whose objects were copied.
+    pub copied: Vec<String>,
+    /// Those that could not be listed, and were dropped from the record.
+    pub dropped: Vec<String>,
+    /// Whether moments that were once stored are in none of the remaining locations.
+    pub is_incomplete: bool,
+}
+
 impl StoredBackups {
     /// Copies an archive to the configured location, compares every copy, and only then drops the earlier locations from
-    /// its record. `also` is a further location to copy from. Returns the locations that had objects. Nothing is deleted.
-    pub async fn relocate_archive(&self, id: &InstanceId, also: Option<&Location>) -> Result<Vec<String>, BackupError> {
+    /// its record. A location that cannot be listed is dropped if the others have all that was stored. Nothing is deleted.
+    pub async fn relocate_archive(
+        &self,
+        id: &InstanceId,
+        sources: ArchiveSources<'_>,
+    ) -> Result<MovedArchive, BackupError> {
         let archive = self.archive_record(id).await?;
         let Some(bucket) =
             archive.locations.first().filter(|_| !archive.is_discarded).map(|place| place.bucket.clone())
         else {
-            return Ok(Vec::new());
+            return Ok(MovedArchive::default());
         };
         let target = self.place(bucket.as_deref())?;
         let mut earlier = archive.locations.clone();
-        if let Some(also) = also {
+        if let Some(also) = sources.also {
             let name = self.name_of(&in_bucket(also, bucket.as_deref())?);
             if earlier.iter().all(|place| place.name != name) {
                 earlier.push(record::Place { name, bucket: bucket.clone() });
             }
         }
-        earlier.retain(|place| place.name != target.name);
+        earlier
+            .retain(|place| place.name != target.name && (!sources.only_data_dir || place.name.starts_with(DATA_DIR)));
         if earlier.is_empty() {
-            return Ok(Vec::new());
+            return Ok(MovedArchive::default());
         }
         self.remember_configured().await?;
-        let mut sources = Vec::new();
+
+        let mut moved = MovedArchive::default();
+        let mut unreachable = None;
         for place in &earlier {
-            if self.copy_archive(id, place, &target).await? {
-                sources.push(place.name.clone());
+            match self.readable_place(place, &cetcd_archive::prefix(id)).await {
+                Ok(source) if self.copy_archive(id, &source, &target).await? => moved.copied.push(source.name),
+                Ok(_) => {}
+                Err(error) if !archive.locations.contains(place) => return Err(error),
+                Err(error) => {
+                    self.require_left(id, &place.name).await?;
+                    moved.dropped.push(place.name.clone());
+                    unreachable = Some(error);
+                }
             }
         }
+
+        if let Some(error) = unreachable
+            && let Some(timeline) = self.first_incomplete(id).await?
+        {
+            if !sources.abandons_unreachable {
+                return Err(refused(format!(
+                    "{error}. The other locations lack a part of timeline {timeline}. Finish copying the storage, or pass \
+                     its new address to --from. If it is gone for good, add --abandon"
+                )));
+            }
+            moved.is_incomplete = true;
+        }
+
         let current = record::Place { name: target.name, bucket };
         let switch = |archive: &mut ArchiveRecord| {
             archive.locations.retain(|place| !earlier.contains(place));
@@ -61,16 +110,33 @@ impl StoredBackups {
             archive.scan.unlisted = None;
         };
         record::update(self.dependencies.store.as_ref(), id, switch).await?;
-        Ok(sources)
+        Ok(moved)
     }
 
-    /// Returns whether `from` had any object.
-    async fn copy_archive(&self, id: &InstanceId, from: &record::Place, target: &Place) -> Result<bool, BackupError> {
+    /// Lists the locations that can be reached, and compares them with the record.
+    async fn first_incomplete(&self, id: &InstanceId) -> Result<Option<String>, BackupError> {
+        let record = self.archive_record(id).await?;
+        let archive = self.archive(id).await?.ok_or_else(|| refused(format!("cannot open the archive of {id}")))?;
+        let catalog = archive.catalog().await?;
+
+        // A hibernated instance has not started a timeline in the new location.
+        let mut ended = record.clone();
+        if record.locations.first().is_some_and(|place| catalog.unlisted.iter().any(|(name, _)| *name == place.name)) {
+            ended.end_timeline();
+        }
+        Ok(ended.first_incomplete(&catalog))
+    }
+
+    async fn require_left(&self, id: &InstanceId, location: &str) -> Result<(), BackupError> {
+        if self.has_left(id, location).await? { Ok(()) } else { Err(still_written(id, location)) }
+    }
+
+    /// Returns whether `source` had any object.
+    async fn copy_archive(&self, id: &InstanceId, source: &Place, target: &Place) -> Result<bool, BackupError> {
         let prefix = cetcd_archive::prefix(id);
-        let source = self.readable_place(from, &prefix).await?;
         let (mut copied, mut was_left) = (BTreeSet::new(), false);
         for _ in 0..MOST_PASSES {
-            let has_left = self.has_left(id, &source).await?;
+            let has_left = self.has_left(id, &source.name).await?;
             let mut names: Vec<String> =
                 source.objects.list(&prefix).await?.into_iter().map(|info| info.name).collect();
             // Only running archivers read the object `head`, and they write it again.
@@ -79,22 +145,18 @@ impl StoredBackups {
                 return Ok(!copied.is_empty());
             }
             if copied.is_empty() && !names.is_empty() {
-                self.keep_key_beside(id, &self.known_key(id, &source).await?, target).await?;
+                self.keep_key_beside(id, &self.known_key(id, source).await?, target).await?;
             }
             // A base is listed only once its data is there.
             let (manifests, others): (Vec<_>, Vec<_>) =
                 names.into_iter().partition(|name| name.contains("/manifests/"));
             for names in [others, manifests] {
-                copied.extend(copy_all(&source, target, names).await?);
+                copied.extend(copy_all(source, target, names).await?);
             }
             was_left = has_left;
             tokio::time::sleep(PAUSE).await;
         }
-        Err(refused(format!(
-            "the archiver still writes to {}. Start the service with the new `backup.url`, and wait until \
-             `cetcd archive status {id}` shows a new timeline",
-            source.name
-        )))
+        Err(still_written(id, &source.name))
     }
 
     /// Opens a location with the first credentials that it accepts.
@@ -112,18 +174,26 @@ impl StoredBackups {
     }
 
     /// Whether no archiver of this service is meant to write to `source` any more.
-    async fn has_left(&self, id: &InstanceId, source: &Place) -> Result<bool, BackupError> {
+    async fn has_left(&self, id: &InstanceId, source: &str) -> Result<bool, BackupError> {
+        let is_foreign = self.is_foreign(&self.location_of(source)?);
         let (store, archive) = (self.dependencies.store.as_ref(), self.archive_record(id).await?);
-        let Some(current) = archive.current.as_ref().filter(|_| !source.is_foreign) else { return Ok(true) };
+        let Some(current) = archive.current.as_ref().filter(|_| !is_foreign) else { return Ok(true) };
         let instance = records::get::<Instance>(store, &records::instance_key(id)).await?;
         let status = records::get::<Status>(store, &records::status_key(id)).await?;
         let is_asleep = instance.is_some_and(|found| is_archived(&found.value))
             && status.is_some_and(|found| found.value.is_asleep());
         // An archiver gets its new destination once the new timeline has a base.
         let has_moved_on =
-            current.start.is_some() && archive.locations.first().is_some_and(|place| place.name != source.name);
+            current.start.is_some() && archive.locations.first().is_some_and(|place| place.name != source);
         Ok(has_moved_on || (is_asleep && archive.shipped.spool_bytes == 0))
     }
+}
+
+fn still_written(id: &InstanceId, location: &str) -> BackupError {
+    refused(format!(
+        "the archiver still writes to {location}. Start the service with the new `backup.url`, and wait until \
+         `cetcd archive status {id}` shows a new timeline"
+    ))
 }
 
 /// Returns the names that were copied. An object that a merge or retention has removed meanwhile is left to the next pass.

@@ -7,12 +7,16 @@ use std::{
 
 use cetcd_archive::record::{self, ArchiveRecord};
 use cetcd_backup::{DATA_DIR, Location, ObjectStore};
-use cetcd_core::{Instance, InstanceId, desired::policy::Policy, recorded::backup::Snapshot};
+use cetcd_core::{
+    Instance, InstanceId,
+    desired::policy::Policy,
+    recorded::backup::{Snapshot, clone_prefix},
+};
 use cetcd_recovery::Tenure;
 use cetcd_store::{
     Txn,
     generation::Generation,
-    ownership::{self, Recovery, Rights, Succession},
+    ownership::{self, ClonePrefix, Recovery, Rights},
     records::{self, Decode},
 };
 
@@ -27,6 +31,8 @@ use crate::backups::BackupError;
 pub struct RecoveredFrom {
     /// Whether the copy was read from `backup.url`.
     pub is_storage: bool,
+    /// Whether it was read from the prefix of a clone there.
+    pub is_clone: bool,
     /// The newest copy at `backup.url`.
     pub newest_copy: Option<Generation>,
 }
@@ -57,18 +63,16 @@ impl StoredBackups {
         location.identity(&self.dependencies.data_dir)
     }
 
-    /// Whether a location belongs to another service.
-    pub(super) fn is_foreign(&self, location: &Location) -> bool {
-        let (rights, identity) = (self.rights(), self.identity_of(location));
-        rights.read_only.contains(&identity)
-            || (rights.succession == Succession::Yielded && !identity.starts_with(DATA_DIR))
+    /// Where backups go that name no bucket: `backup.url`, or this service's prefix in it while it is a possible clone.
+    pub(super) fn home(&self) -> Location {
+        let main = &self.dependencies.location;
+        self.rights().prefix.map_or_else(|| main.clone(), |prefix| main.of_clone(&prefix.id))
     }
 
-    /// Adds the fence. A service that has yielded needs none: it changes only its data directory.
-    pub(super) fn fenced(&self, location: &Location, objects: Arc<dyn ObjectStore>) -> Arc<dyn ObjectStore> {
-        let is_private = self.identity_of(location).starts_with(DATA_DIR);
-        let has_yielded = self.rights().succession == Succession::Yielded;
-        if is_private && has_yielded { objects } else { (self.dependencies.fence)(objects) }
+    /// Whether a location belongs to another service.
+    pub(super) fn is_foreign(&self, location: &Location) -> bool {
+        let identity = self.identity_of(location);
+        !identity.starts_with(DATA_DIR) && !self.rights().owns(&identity)
     }
 
     /// Makes changes outside the data directory depend on this service's rights.
@@ -87,8 +91,8 @@ impl StoredBackups {
 
     /// The earlier values of `backup.url` that are still this service's, by name. An older image of the host would use one.
     pub async fn earlier_homes(&self) -> Result<Vec<(String, Arc<dyn ObjectStore>)>, BackupError> {
-        let here = self.identity_of(&self.dependencies.location);
         let (known, _) = self.known().await?;
+        let here = self.identity_of(&self.home());
         let earlier = known.iter().filter(|one| self.identity_of(&one.location) != here);
         let places = earlier.filter_map(|one| self.open(&one.location, one.credentials.as_ref(), &one.uploads).ok());
         Ok(places.filter(|place| !place.is_foreign).map(|place| (place.name, place.unfenced)).collect())
@@ -96,19 +100,28 @@ impl StoredBackups {
 
     /// Where new backups for `bucket` go. They avoid the locations of another service.
     pub(super) fn location_for(&self, bucket: Option<&str>) -> Result<Location, BackupError> {
-        let choices = [in_bucket(&self.dependencies.location, bucket)?, self.dependencies.location.clone()];
-        let own = choices.into_iter().find(|location| !self.is_foreign(location));
-        Ok(own.unwrap_or_else(|| Location::in_data_dir(&self.dependencies.data_dir)))
+        let home = self.home();
+        let named = in_bucket(&home, bucket)?;
+        Ok(if self.is_foreign(&named) { home } else { named })
     }
 
     /// Whether an instance's own bucket belongs to another service.
     pub fn is_inherited(&self, bucket: &str) -> bool {
-        self.dependencies.location.in_bucket(bucket).is_ok_and(|named| self.is_foreign(&named))
+        self.home().in_bucket(bucket).is_ok_and(|named| self.is_foreign(&named))
     }
 
-    /// The location that the settings name for `bucket`, if it belongs to another service.
+    /// The location of another service whose backups for `bucket` count as this one's: an inherited bucket, or the location
+    /// that a possible clone was recovered from.
     pub(super) fn inherited_place(&self, bucket: Option<&str>) -> Result<Option<Place>, BackupError> {
-        let named = in_bucket(&self.dependencies.location, bucket)?;
+        let main = &self.dependencies.location;
+        let base = match self.rights().prefix {
+            Some(ClonePrefix { recovered_from: Some(from), below, .. }) => {
+                let id = clone_prefix::id_in(&from).filter(|_| from != below);
+                id.map_or_else(|| main.clone(), |id| main.of_clone(id))
+            }
+            _ => self.home(),
+        };
+        let named = in_bucket(&base, bucket)?;
         self.is_foreign(&named).then(|| self.open_current(&named)).transpose()
     }
 
@@ -132,11 +145,7 @@ impl StoredBackups {
 
         let snapshots = self.readable::<Snapshot>(records::SNAPSHOTS).await?;
         let archives = self.readable::<ArchiveRecord>(record::PREFIX).await?;
-        let mut buckets = BTreeSet::from([None]);
-        let instances = self.readable::<Instance>(records::INSTANCES).await?;
-        buckets.extend(instances.into_iter().map(|(_, instance)| instance.spec.cluster.backup.cos_bucket_name));
-        let policies = self.readable::<Policy>(records::POLICIES).await?;
-        buckets.extend(policies.into_iter().map(|(_, policy)| policy.settings.cos_bucket_name));
+        let buckets = self.buckets().await?;
         let of_snapshots = snapshots.iter().filter_map(|(_, snapshot)| snapshot.location.as_ref());
         let of_archives = archives.iter().flat_map(|(_, archive)| &archive.locations).map(|place| &place.name);
         let recorded = of_snapshots.chain(of_archives).filter_map(|name| self.location_of(name).ok());
@@ -147,34 +156,51 @@ impl StoredBackups {
         Ok((from, locations))
     }
 
+    /// The buckets that instances and policies name. `None` stands for that of `backup.url`.
+    pub(super) async fn buckets(&self) -> Result<BTreeSet<Option<String>>, BackupError> {
+        let mut buckets = BTreeSet::from([None]);
+        let instances = self.readable::<Instance>(records::INSTANCES).await?;
+        buckets.extend(instances.into_iter().map(|(_, instance)| instance.spec.cluster.backup.cos_bucket_name));
+        let policies = self.readable::<Policy>(records::POLICIES).await?;
+        buckets.extend(policies.into_iter().map(|(_, policy)| policy.settings.cos_bucket_name));
+        Ok(buckets)
+    }
+
     /// Marks a store as recovered, before it is put in place. If it was read from a copy of its storage, its records then
     /// point to that copy, and the name of the original is returned.
     pub async fn note_recovery(&self, source: RecoveredFrom) -> Result<Option<String>, BackupError> {
         let store = self.dependencies.store.as_ref();
-        let here = self.identity_of(&self.dependencies.location);
+        let main = &self.dependencies.location;
         let (from, locations) = self.recorded_locations().await?;
 
         let newest_copy = source.newest_copy;
         let recovery = Recovery { from: from.clone(), locations, newest_copy, must_ask: true, ..Recovery::default() };
-        ownership::update(store, &|record| record.recovered(recovery.clone())).await?;
-        if !source.is_storage || from == here {
+        let record = ownership::update(store, &|record| record.recovered(recovery.clone())).await?;
+        if !source.is_storage || from == record.home_for(&self.identity_of(main)) {
             return Ok(None);
         }
-        if let Some(original) = self.bases().await.iter().find(|base| self.identity_of(base) == from) {
-            let snapshots = self.readable::<Snapshot>(records::SNAPSHOTS).await?;
-            let archives = self.readable::<ArchiveRecord>(record::PREFIX).await?;
-            self.point_to_copy(original, snapshots, &archives).await?;
+
+        // A copy of the storage has the prefixes of clones too.
+        let mut copied = vec![(from.clone(), main.clone())];
+        if let Some(prefix) = record.prefix.filter(|prefix| prefix.location() == from && source.is_clone) {
+            copied = vec![(from.clone(), main.of_clone(&prefix.id)), (prefix.below.clone(), main.clone())];
+            let moved = ClonePrefix { below: self.identity_of(main), ..prefix };
+            ownership::update(store, &|record| record.prefix = Some(moved.clone())).await?;
+        }
+
+        let bases = self.bases().await;
+        for (original, copy) in &copied {
+            if let Some(original) = bases.iter().find(|base| self.identity_of(base) == *original) {
+                self.point_to_copy(original, copy).await?;
+            }
         }
         Ok(Some(from))
     }
 
-    async fn point_to_copy(
-        &self,
-        original: &Location,
-        snapshots: Vec<(String, Snapshot)>,
-        archives: &[(String, ArchiveRecord)],
-    ) -> Result<(), BackupError> {
+    async fn point_to_copy(&self, original: &Location, copy: &Location) -> Result<(), BackupError> {
         let store = self.dependencies.store.as_ref();
+        let snapshots = self.readable::<Snapshot>(records::SNAPSHOTS).await?;
+        let archives = self.readable::<ArchiveRecord>(record::PREFIX).await?;
         let was_copied = |name: &str, bucket: Option<&str>| match (self.location_of(name), in_bucket(original, bucket))
         {
             (Ok(recorded), Ok(copied)) => self.identity_of(&recorded) == self.identity_of(&copied),
@@ -192,7 +218,7 @@ impl StoredBackups {
         }
         let change = |archive: &mut ArchiveRecord| {
             for place in archive.locations.iter_mut().filter(|place| was_copied(&place.name, place.bucket.as_deref())) {
-                if let Ok(copy) = in_bucket(&self.dependencies.location, place.bucket.as_deref()) {
+                if let Ok(copy) = in_bucket(copy, place.bucket.as_deref()) {
                     place.name = self.name_of(&copy);
                 }
             }
@@ -204,7 +230,7 @@ impl StoredBackups {
     }
 
     /// The records under `prefix`, with their keys. A damaged one must not keep the others from being recovered.
-    async fn readable<T: Decode>(&self, prefix: &str) -> Result<Vec<(String, T)>, BackupError> {
+    pub(super) async fn readable<T: Decode>(&self, prefix: &str) -> Result<Vec<(String, T)>, BackupError> {
         let entries = self.dependencies.store.range(prefix).await?.entries;
         Ok(entries.iter().filter_map(|entry| Some((entry.key.clone(), records::decode(entry).ok()?.value))).collect())
     }

@@ -11,10 +11,8 @@ use cetcd_backup::{
     store::{self, Credentials, KnownFolder, UploadOptions},
 };
 use cetcd_core::recorded::backup::{Snapshot, StorageFailure};
-use cetcd_recovery::tenure::STILL_RUNNING;
 use cetcd_store::{
     Compare, Txn,
-    ownership::Succession,
     records::{self, BACKUP_LOCATIONS, SNAPSHOTS},
 };
 use serde::{Deserialize, Serialize};
@@ -75,6 +73,7 @@ impl StoredBackups {
         let mut opened = self.opened.lock().unwrap_or_else(PoisonError::into_inner);
         if self.take_change_of_rights() {
             opened.clear();
+            self.suspect();
         }
         if let Some((_, place)) = opened.iter().find(|(known, _)| *known == wanted) {
             return Ok(place.clone());
@@ -84,7 +83,7 @@ impl StoredBackups {
             opened.retain(|(known, _)| known.location != *location);
         }
         let plain = store::open_as(location, credentials, uploads, self.known_folder().as_ref())?;
-        let objects = self.gated(&wanted, self.fenced(location, Arc::clone(&plain)));
+        let objects = self.gated(&wanted, (self.dependencies.fence)(Arc::clone(&plain)));
         let unfenced = self.gated(&wanted, plain);
         let (clock, entropy) = (Arc::clone(&self.dependencies.clock), Arc::clone(&self.dependencies.entropy));
         let repository = Repository::new(Arc::clone(&objects), clock, entropy);
@@ -165,8 +164,8 @@ impl StoredBackups {
     }
 
     pub(super) fn current(&self) -> Known {
-        let StorageDependencies { location, credentials, uploads, .. } = &self.dependencies;
-        Known { location: location.clone(), credentials: credentials.current(), uploads: uploads.clone() }
+        let StorageDependencies { credentials, uploads, .. } = &self.dependencies;
+        Known { location: self.home(), credentials: credentials.current(), uploads: uploads.clone() }
     }
 
     /// The locations that were used, the latest first, and the revision of that list.
@@ -270,8 +269,8 @@ impl StoredBackups {
     /// snapshot has not been found.
     pub(in crate::backups) async fn forget_unused_locations(&self) -> Result<(), BackupError> {
         let (known, _) = self.known().await?;
-        let mut unused: Vec<Known> =
-            known.into_iter().filter(|known| known.location != self.dependencies.location).collect();
+        let in_use = [self.dependencies.location.clone(), self.home()];
+        let mut unused: Vec<Known> = known.into_iter().filter(|known| !in_use.contains(&known.location)).collect();
         if unused.is_empty() {
             return Ok(());
         }
@@ -299,20 +298,20 @@ impl StoredBackups {
         let failure =
             |reason, writable| StorageFailure { bucket: bucket.map(str::to_owned), since: now, reason, writable };
         self.refresh_rights().await.map_err(|error| failure(error.reason, false))?;
+        // A known copy must not write even a probe to the original's location.
+        if self.rights().must_yield {
+            self.tenure().settle().await.map_err(|error| failure(error.to_string(), false))?;
+        }
         let mut place = self.place(bucket).map_err(|error| failure(error.reason, false))?;
-        match self.rights().succession {
-            Succession::Settled => {}
-            Succession::Yielded => return Err(failure(STILL_RUNNING.to_owned(), false)),
-            // The question to the earlier service fails for the same causes as a probe.
-            Succession::Unasked => {
-                // This probe bypasses the fence, so it must be repeated.
-                self.suspect();
-                let Known { credentials, uploads, .. } = self.current();
-                let known = self.known_folder();
-                let open = |location| Ok(store::open_as(&location, credentials.as_ref(), &uploads, known.as_ref())?);
-                let opened = self.location_for(bucket).and_then(open);
-                place.objects = opened.map_err(|error| failure(error.reason, false))?;
-            }
+        // The question to the earlier service fails for the same causes as a probe.
+        if self.rights().must_ask {
+            // This probe bypasses the fence, so it must be repeated.
+            self.suspect();
+            let Known { credentials, uploads, .. } = self.current();
+            let known = self.known_folder();
+            let open = |location| Ok(store::open_as(&location, credentials.as_ref(), &uploads, known.as_ref())?);
+            let opened = self.location_for(bucket).and_then(open);
+            place.objects = opened.map_err(|error| failure(error.reason, false))?;
         }
         let probed = store::probe(place.objects.as_ref(), &self.probe_token, now).await;
         probed.map_err(|failed| {
@@ -335,7 +334,7 @@ impl StoredBackups {
     }
 
     async fn still_works(&self, bucket: Option<&str>) -> bool {
-        if self.refresh_rights().await.is_err() || self.rights().succession != Succession::Settled {
+        if self.refresh_rights().await.is_err() || self.rights().must_ask {
             return false;
         }
         let Ok(place) = self.place(bucket) else { return false };
@@ -354,7 +353,7 @@ impl StoredBackups {
         let Some(folder) = self.known_folder() else { return };
         let checked = limited(async {
             self.refresh_rights().await?;
-            if self.rights().succession == Succession::Settled {
+            if !self.rights().must_ask {
                 folder.adopt(self.dependencies.entropy.as_ref()).await?;
             }
             Ok::<_, BackupError>(folder.check().await?)
@@ -364,9 +363,9 @@ impl StoredBackups {
         }
     }
 
-    /// Whether a request to the storage has failed since the last call, or would fail.
+    /// Whether a request to the storage has failed since the last call.
     pub(in crate::backups) fn take_suspicion(&self) -> bool {
-        self.is_suspect.swap(false, Ordering::Relaxed) || self.rights().succession == Succession::Yielded
+        self.is_suspect.swap(false, Ordering::Relaxed)
     }
 
     pub(super) fn suspect(&self) {

@@ -19,6 +19,18 @@ pub struct StorageHealth {
     /// Set while the backup folder is too small for the snapshots that the policies keep.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub shortage: Option<crate::recorded::backup::storage::Shortage>,
+    /// Set while the service keeps its backups apart from those of the service that it may be a clone of.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub possible_clone: Option<PossibleClone>,
+}
+
+/// A service that has left `backup.url` to another one.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PossibleClone {
+    /// When this was first reported.
+    pub since: Timestamp,
+    /// The location of its own backups.
+    pub location: String,
 }
 
 /// A lasting failure to copy the metadata store to backup storage.

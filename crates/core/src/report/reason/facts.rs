@@ -621,7 +621,9 @@ with_external_facts! {
         / "历史索引已达到 `limits.history_mib`（{limit}），因此历史记录从 {earliest} 开始",
     ArchiveLimitTooSmall { limit: u64 as Mebibytes, base: u64 as Bytes }
         "the archive cannot stay within its size limit of {limit}, because one base takes {base}" / "一个基础快照就占用 {base}，归档无法保持在 {limit} 的大小上限内",
-    ArchiveUnlisted { error: String } "an earlier location cannot be listed: {error}" / "无法列出先前的存储位置：{error}",
+    ArchiveUnlisted { error: String }
+        "an earlier location cannot be listed: {error}. If the storage has a new address or is gone, run `cetcd snapshot move` on the server"
+        / "无法列出先前的存储位置：{error}。如果该存储已更换地址或已不存在，请在服务器上运行 `cetcd snapshot move`",
     ArchiveUpkeepFailed { error: String } "the archive's maintenance failed: {error}" / "归档维护失败：{error}",
     ArchiveTestFailed { error: String } "the archive failed its restore test: {error}" / "归档未通过恢复测试：{error}",
 
@@ -638,6 +640,9 @@ with_external_facts! {
         "the storage refuses to delete snapshots ({count} in total, most recently {name}): {error}"
         / "存储拒绝删除 {count} 个快照，最近一个是 {name}：{error}",
     StorageProbeFailed { error: String } "the storage probe failed: {error}" / "存储探测失败：{error}",
+    PossibleClone { location: String }
+        "this service may be a clone: another one with the same store was still running, or the data directory was copied or moved. It backs up to {location}, only reads the other backups, and sends no heartbeat. If the original is gone for good, run `cetcd store claim --all` on this host. If this is a test or a clone, never do that"
+        / "此服务可能是克隆：使用同一元数据存储的另一个服务当时仍在运行，或者数据目录被复制或迁移过。它会备份到 {location}，对其他备份只读，并且不发送心跳。如果原服务已永久停用，请在此主机上运行 `cetcd store claim --all`。如果这是测试环境或克隆，切勿运行该命令",
     StoreNotCopied { error: String }
         "the metadata store cannot be copied to backup storage, so the recovery of a lost host would miss recent changes: {error}"
         / "无法将元数据存储复制到备份存储，主机丢失后的恢复将缺少最近的变更：{error}",

@@ -40,7 +40,8 @@ pub fn conditions(
     ]
 }
 
-/// Whether the storage that the instance's new backups go to passed its last probe, and the metadata store is copied.
+/// Whether the storage that the instance's new backups go to passed its last probe and is this service's own, and the
+/// metadata store is copied.
 pub fn storage(instance: &Instance, policies: &[impl Borrow<Policy>], health: &StorageHealth) -> Condition {
     let kind = ConditionKind::BackupStorageUsable;
     let (probe, copy) = (health.failure_for(instance, policies), health.store_copy.as_ref());
@@ -48,14 +49,16 @@ pub fn storage(instance: &Instance, policies: &[impl Borrow<Policy>], health: &S
     let unwritable = health.failure(None).filter(|failure| !failure.writable && probe != Some(failure));
     let copy = copy.map(|failure| (failure.since, &failure.reason));
     let copy = copy.or(unwritable.map(|failure| (failure.since, &failure.reason)));
-    match probe.map(|failure| failure.since).into_iter().chain(copy.map(|(since, _)| since)).min() {
-        Some(since) => {
-            let probe = probe.map(|failure| Fact::StorageProbeFailed { error: failure.reason.clone() });
-            let copy = copy.map(|(_, error)| Fact::StoreNotCopied { error: error.clone() });
-            Condition::new(kind, false, Reason::from(probe).and(copy), since)
-        }
-        None => Condition::new(kind, true, Reason::default(), instance.created_at),
-    }
+    let clone = health.possible_clone.as_ref();
+    let starts = [probe.map(|failure| failure.since), copy.map(|(since, _)| since), clone.map(|clone| clone.since)];
+    let Some(since) = starts.into_iter().flatten().min() else {
+        return Condition::new(kind, true, Reason::default(), instance.created_at);
+    };
+
+    let probe = probe.map(|failure| Fact::StorageProbeFailed { error: failure.reason.clone() });
+    let copy = copy.map(|(_, error)| Fact::StoreNotCopied { error: error.clone() });
+    let clone = clone.map(|clone| Fact::PossibleClone { location: clone.location.clone() });
+    Condition::new(kind, false, Reason::from(probe).and(copy).and(clone), since)
 }
 
 /// Returns an event if the instance's [`storage`] condition differs between two results of the probe.

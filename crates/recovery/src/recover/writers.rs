@@ -1,0 +1,166 @@
+//! Chooses between the services that have written to one `backup.url`: the original, and possible clones in their prefixes.
+//!
+//! They have the same store ID, and their positions cannot be compared. So only evidence or a person chooses.
+
+use std::collections::BTreeSet;
+
+use cetcd_backup::ObjectStore;
+use cetcd_core::recorded::backup::clone_prefix;
+use cetcd_store::{
+    ownership::{self, Machine, Ownership},
+    state::recover::Source,
+};
+use jiff::Timestamp;
+
+use super::choice::Clues;
+use crate::{Error, Result, clones, fetch, files::Files};
+
+/// One store in one location.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Writer {
+    /// The prefix of a clone, or empty for `backup.url` itself.
+    pub prefix: String,
+    /// The ID of the store.
+    pub identity: String,
+    /// Its newest copy there, unless none can be read.
+    pub source: Option<Source>,
+    /// The machine that wrote that copy, if it was recorded.
+    pub machine: Option<Machine>,
+    /// When the oldest and the newest backup were written.
+    pub written: (Timestamp, Timestamp),
+}
+
+impl Writer {
+    /// An unreadable store may have instances.
+    fn may_be_used(&self) -> bool {
+        self.source.as_ref().is_none_or(|source| source.is_used)
+    }
+}
+
+/// The ownership record of a copy.
+pub fn record_of(files: &dyn Files, source: &Source) -> Option<Ownership> {
+    let entry = files.read(source, ownership::KEY).ok()??;
+    Some(cetcd_store::records::decode(&entry).ok()?.value)
+}
+
+/// The prefix that the service with this copy writes to, if its `backup.url` is `configured`.
+pub fn prefix_of(files: &dyn Files, source: &Source, configured: &str) -> String {
+    let record = record_of(files, source).unwrap_or_default();
+    record.prefix_in(configured).map(|prefix| clone_prefix::of(&prefix.id)).unwrap_or_default()
+}
+
+/// Finds the writers whose stores the keys decrypt. Returns none if no clone has written, and then downloads nothing.
+pub async fn find(storage: &dyn ObjectStore, files: &dyn Files) -> Result<Vec<Writer>> {
+    let prefixes = clones::list(storage).await?;
+    if prefixes.is_empty() {
+        return Ok(Vec::new());
+    }
+
+    let main = fetch::copies(storage, files).await?;
+    // A bucket with very many snapshots cannot be listed. The copies of the store then give the times.
+    let objects = storage.list("").await.unwrap_or_default();
+    let backups = objects.iter().filter(|object| !object.name.starts_with("probe/"));
+    let times: BTreeSet<Timestamp> = backups.map(|object| object.modified_at).collect();
+
+    let mut writers = Vec::new();
+    let mut records = Vec::new();
+    for (copy, source) in main.opened {
+        let record = record_of(files, &source).unwrap_or_default();
+        let or_copy = |time: Option<&Timestamp>| time.copied().unwrap_or(copy.modified_at);
+        writers.push(Writer {
+            prefix: String::new(),
+            written: (or_copy(times.first()), or_copy(times.last())),
+            identity: copy.identity,
+            source: Some(source),
+            machine: record.machine.clone(),
+        });
+        records.push(record);
+    }
+
+    for contents in prefixes.iter().filter(|contents| !records.iter().any(|record| contents.was_left_by(record))) {
+        let Some(copy) = &contents.newest_copy else { continue };
+        let prefix = clone_prefix::of(&contents.id);
+        let source = match fetch::copies_within(storage, &prefix, files).await {
+            Err(Error::Storage(error)) if error.is_unreadable_object() => None,
+            fetched => fetched?.ranked().into_iter().next(),
+        };
+
+        // The clones of an installation with another master key do not matter.
+        if source.is_some() || writers.iter().any(|writer| writer.identity == copy.identity) {
+            let machine = source.as_ref().and_then(|source| record_of(files, source)?.machine);
+            let identity = copy.identity.clone();
+            writers.push(Writer { prefix, identity, source, machine, written: contents.written });
+        }
+    }
+    Ok(writers)
+}
+
+/// Returns the prefix to recover from, or else the writers that a person must choose from. `own` is the store ID and the
+/// prefix that a used copy on this host has recorded.
+pub fn choose(writers: &[Writer], own: Option<(&str, &str)>, clues: Clues<'_>) -> Result<String, Vec<Writer>> {
+    if let Some(prefix) = clues.prefix {
+        return Ok(prefix.to_owned());
+    }
+    let is_wanted = |identity: &str| clues.id.is_none_or(|id| id == identity);
+    if let Some((_, prefix)) = own.filter(|(identity, _)| is_wanted(identity)) {
+        return Ok(prefix.to_owned());
+    }
+
+    let mut candidates: Vec<&Writer> = writers.iter().filter(|writer| is_wanted(&writer.identity)).collect();
+    // The members' data can show the store, but not the location: a clone may have the same instances.
+    let has_volumes = |source: &&Source| clues.volumes.iter().any(|id| source.instances.contains_key(id));
+    let sources = candidates.iter().filter_map(|writer| writer.source.as_ref());
+    let stores: BTreeSet<&String> = sources.filter(has_volumes).map(|source| &source.identity).collect();
+    if !stores.is_empty() {
+        candidates.retain(|writer| stores.contains(&writer.identity));
+    }
+    if candidates.iter().any(|writer| writer.may_be_used()) {
+        candidates.retain(|writer| writer.may_be_used());
+    }
+
+    let prefix = candidates.first().map(|writer| writer.prefix.clone()).unwrap_or_default();
+    if candidates.iter().all(|writer| writer.prefix == prefix) {
+        return Ok(prefix);
+    }
+    Err(candidates.into_iter().cloned().collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::recover::choice::tests::{id, source};
+
+    fn writer(prefix: &str, identity: &str, instances: Option<&[u8]>) -> Writer {
+        Writer {
+            prefix: prefix.to_owned(),
+            identity: identity.to_owned(),
+            source: instances.map(|instances| source(identity, instances)),
+            machine: None,
+            written: Default::default(),
+        }
+    }
+
+    #[test]
+    fn store_id_and_volumes_do_not_choose_a_location() {
+        for of_clone in [Some(&[1, 2][..]), None] {
+            let writers = [writer("", "a", Some(&[1])), writer("clone/", "a", of_clone)];
+            for clues in [Clues::default(), Clues { id: Some("a"), prefix: None, volumes: &[id(2)] }] {
+                assert_eq!(choose(&writers, None, clues).map_err(|all| all.len()), Err(2));
+            }
+            assert_eq!(choose(&writers, Some(("a", "clone/")), Clues::default()).unwrap(), "clone/");
+            let named = Clues { prefix: Some(""), ..Clues::default() };
+            assert_eq!(choose(&writers, Some(("a", "clone/")), named).unwrap(), "");
+        }
+    }
+
+    #[test]
+    fn unused_stores_and_other_installations_need_no_choice() {
+        let moved_early = [writer("", "a", Some(&[])), writer("clone/", "a", Some(&[1]))];
+        assert_eq!(choose(&moved_early, None, Clues::default()).unwrap(), "clone/");
+
+        let shared = [writer("", "a", Some(&[1])), writer("", "b", Some(&[2])), writer("clone/", "b", Some(&[2]))];
+        assert!(choose(&shared, None, Clues::default()).is_err());
+        assert_eq!(choose(&shared, None, Clues { volumes: &[id(1)], ..Clues::default() }).unwrap(), "");
+        assert_eq!(choose(&shared, None, Clues { id: Some("a"), ..Clues::default() }).unwrap(), "");
+    }
+}

@@ -1,0 +1,55 @@
+//! The storage that a service's store is copied to. It changes when the service yields or returns.
+
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use bytes::Bytes;
+use cetcd_backup::{
+    ObjectStore, Result,
+    store::{ObjectInfo, ObjectWriter, within},
+};
+use cetcd_core::recorded::backup::clone_prefix;
+use cetcd_store::ownership::Rights;
+use futures::stream::BoxStream;
+use jiff::Timestamp;
+use tokio::sync::watch;
+
+pub(super) struct Home {
+    /// The storage of `backup.url`.
+    pub storage: Arc<dyn ObjectStore>,
+    pub rights: watch::Receiver<Rights>,
+}
+
+impl Home {
+    fn current(&self) -> Arc<dyn ObjectStore> {
+        let prefix = self.rights.borrow().prefix.as_ref().map(|prefix| clone_prefix::of(&prefix.id));
+        within(&self.storage, prefix.unwrap_or_default())
+    }
+}
+
+#[async_trait]
+impl ObjectStore for Home {
+    async fn create(&self, name: &str) -> Result<Box<dyn ObjectWriter>> {
+        self.current().create(name).await
+    }
+
+    async fn read(&self, name: &str, offset: u64) -> Result<BoxStream<'static, Result<Bytes>>> {
+        self.current().read(name, offset).await
+    }
+
+    async fn stat(&self, name: &str) -> Result<ObjectInfo> {
+        self.current().stat(name).await
+    }
+
+    async fn list(&self, prefix: &str) -> Result<Vec<ObjectInfo>> {
+        self.current().list(prefix).await
+    }
+
+    async fn delete(&self, name: &str) -> Result<()> {
+        self.current().delete(name).await
+    }
+
+    async fn sweep(&self, prefix: &str, before: Timestamp) -> Result<usize> {
+        self.current().sweep(prefix, before).await
+    }
+}

@@ -1,0 +1,32 @@
+//! Uploads the backups that a possible clone kept in its data directory under an earlier release.
+
+use std::{sync::Arc, time::Duration};
+
+use cetcd_controller::backups::StoredBackups;
+use cetcd_core::Backoff;
+use cetcd_driver::{Driver, Next, Task};
+use tokio_util::sync::CancellationToken;
+
+/// Runs until all are uploaded, or until `stop`.
+pub async fn upload_kept_backups(backups: Arc<StoredBackups>, stop: CancellationToken) {
+    Driver::new("upload of kept backups", move || Uploading(Arc::clone(&backups))).run(stop).await;
+}
+
+struct Uploading(Arc<StoredBackups>);
+
+impl Task for Uploading {
+    async fn step(&mut self) -> Next {
+        let rights = self.0.tenure().rights();
+        if rights.must_ask {
+            return Next::After(Duration::from_secs(1));
+        }
+
+        if rights.prefix.is_some()
+            && let Err(error) = Box::pin(self.0.upload_kept()).await
+        {
+            tracing::warn!(%error, "cannot upload the backups in the data directory; retrying");
+            return Next::Retry(Backoff::seconds(5, 600));
+        }
+        Next::Done
+    }
+}
