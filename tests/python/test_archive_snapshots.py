@@ -40,7 +40,7 @@ def test_downloaded_moment_restores_with_etcdutl(own_server, version, tmp_path):
         environment = {"PATH": f"{VERSIONS / version}:{os.environ['PATH']}"}
         subprocess.run(line, shell=True, cwd=tmp_path, env=environment, check=True, capture_output=True)
 
-    steps = commands("docs/reference/restore-attached.md")
+    steps = commands("docs/guides/attach.md", "Restore the cluster itself")
     for line in (line for line in steps if "scratch" in line):
         shell(line)
     # kubeadm's steps pass the two flags. k3s restores without them.

@@ -260,7 +260,7 @@ def test_rebuilt_cluster_must_be_accepted_explicitly(elsewhere, tmp_path, versio
 @pytest.mark.variant
 def test_commands_of_the_guide_work(elsewhere, tmp_path, version):
     with Source(tmp_path, version, HOSTS, prefix=elsewhere) as source, served() as server:
-        for line in commands("docs/guides/attach.md"):
+        for line in commands("docs/guides/attach.md", without=["Recipes", "Restore the cluster itself"]):
             program, *arguments = shlex.split(line.replace("/etc/kubernetes/pki/etcd", str(source.pki.folder)))
             assert program == "cetcd"
             cetcd(server, *arguments)

@@ -18,9 +18,9 @@ DEPLOYMENTS = ["kubeadm", "k3s", "bitnami", "patroni"]
 @pytest.mark.parametrize("deployment", DEPLOYMENTS)
 @pytest.mark.variant
 def test_recipe_attaches_and_starts_a_migration(deployment, tmp_path, version):
-    attaches = [line for line in commands("docs/guides/existing-clusters.md") if line.startswith("cetcd attach ")]
-    page, name = ("migrate", "prod") if deployment == "kubeadm" else ("migrate-deployments", deployment)
-    *_, start = (line for line in commands(f"docs/guides/{page}.md") if line.startswith(f"cetcd migrate start {name} "))
+    attaches = [line for line in commands("docs/guides/attach.md", "Recipes") if line.startswith("cetcd attach ")]
+    heading, name = ("Start", "prod") if deployment == "kubeadm" else ("Recipes for other deployments", deployment)
+    *_, start = (line for line in commands("docs/guides/migrate.md", heading) if line.startswith(f"cetcd migrate start {name} "))
     recipe = [dict(zip(DEPLOYMENTS, attaches, strict=True))[deployment], start.replace(f" {name} ", " prod ")]
     with another_machine(prepared("ip")) as prefix:
         if deployment == "k3s":

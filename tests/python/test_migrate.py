@@ -280,7 +280,7 @@ def test_store_from_before_the_migration_reports_the_hosted_members(tmp_path, ve
 def test_commands_of_the_guide_work(elsewhere, tmp_path, version, e2e):
     with Source(tmp_path, version, HOSTS if e2e else HOSTS[:1], prefix=elsewhere) as source, served() as server:
         instance = attach(server, source)
-        for command in commands("docs/guides/migrate.md"):
+        for command in commands("docs/guides/migrate.md", without=["Recipes for other deployments"]):
             program, *arguments = shlex.split(command.replace("/etc/kubernetes/pki/etcd", str(source.pki.folder)))
             assert program == "cetcd"
             cetcd(server, *arguments, code=3 if "abort" in arguments else 0)  # The guide's abort comes after its finish.

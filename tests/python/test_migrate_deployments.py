@@ -49,7 +49,8 @@ def attached(source, **environment):
 
 def recipe(name, folder=""):
     """The flags with which the guide migrates the instance `name`."""
-    (line,) = (line for line in commands("docs/guides/migrate-deployments.md") if line.startswith(f"cetcd migrate start {name} "))
+    recipes = commands("docs/guides/migrate.md", "Recipes for other deployments")
+    (line,) = (line for line in recipes if line.startswith(f"cetcd migrate start {name} "))
     return shlex.split(line.replace("$TLS", str(folder)))[4:]
 
 

@@ -29,21 +29,33 @@ ENVIRONMENT = ". .cetcd/env.sh"
 EXAMPLES = ("orders", "sessions")  # the names of instances in the guides
 SDKS = "docs/guides/sdks.md"
 MIRROR = "etcdctl --endpoints OLD"  # it never ends, and has a test of its own
-TESTED_ELSEWHERE = ("disaster-recovery", "connect", "existing-clusters", "attach", "migrate", "migrate-deployments", "release", "second-site",
-                    "kubernetes-undo", "clones")
+TESTED_ELSEWHERE = ("disaster-recovery", "connect", "attach", "migrate", "release", "second-site", "kubernetes-undo", "clones")
 WITH_ARCHIVE = ("point-in-time", "history", "load")
 PAGES = ["README.md", *sorted(str(page.relative_to(ROOT)) for page in ROOT.glob("docs/guides/*.md") if ".zh-CN" not in page.name)]
 REFERENCE = sorted(str(page.relative_to(ROOT)) for page in ROOT.glob("docs/reference/*.md") if ".zh-CN" not in page.name)
 
 
-def blocks(page):
-    """The language and the text of every fenced block."""
-    return re.findall(r"^```(\w+)\n(.*?)^```$", (ROOT / page).read_text(), re.M | re.S)
+def section(text: str, heading: str) -> str:
+    """The part of a page under a heading, with its subsections."""
+    # Fenced blocks are matched too, so that their comments do not count as headings.
+    headings = [found for found in re.finditer(r"^```(?s:.*?)^```$|^(#+) (.*)", text, re.M) if found[1]]
+    (first,) = (found for found in headings if found[2] == heading)
+    end = next((found.start() for found in headings if found.start() > first.start() and len(found[1]) <= len(first[1])), None)
+    return text[first.start() : end]
 
 
-def commands(page):
-    """The lines of its shell blocks without their comments."""
-    lines = [line for language, text in blocks(page) if language == "sh" for line in text.splitlines()]
+def blocks(page, heading=None, without=()):
+    """The language and the text of every fenced block under the heading, or in the page. `without` names sections to skip."""
+    text = (ROOT / page).read_text()
+    text = section(text, heading) if heading else text
+    for other in without:
+        text = text.replace(section(text, other), "")
+    return re.findall(r"^```(\w+)\n(.*?)^```$", text, re.M | re.S)
+
+
+def commands(page, heading=None, without=()):
+    """The lines of those shell blocks without their comments."""
+    lines = [line for language, text in blocks(page, heading, without) if language == "sh" for line in text.splitlines()]
     return [re.sub(r"\s+#.*", "", line).strip() for line in lines if line.strip()]
 
 

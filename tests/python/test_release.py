@@ -70,7 +70,7 @@ def test_released_members_keep_serving_and_restart_from_the_files(own_server, ve
     members, reserved = member_processes(server, instance), {etcd["Endpoint"], *addresses(server, instance)}
     # Only then does a snapshot record its etcd version, which the import at the end relies on.
     until("the cluster has decided its version", lambda: all(knows_version(url, certificates) for url in reserved))
-    dry_run, release = (shlex.split(line)[1:] for line in commands("docs/guides/release.md"))
+    dry_run, release = (shlex.split(line)[1:] for line in commands("docs/guides/release.md", "Release"))
 
     # Each of these leaves the instance managed.
     cetcd(server, *dry_run)
