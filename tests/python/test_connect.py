@@ -103,7 +103,7 @@ def running_vault(client, storage):
 @pytest.mark.waits(90)
 @pytest.mark.variant
 def test_remote_etcdctl_and_vault_survive_every_change(guide_server, client, versions, tmp_path):
-    create, variables, use, changes, narrow, close = (text for language, text in blocks(GUIDE) if language == "sh")
+    create, variables, use, changes, narrow, close = (text for language, text in blocks(GUIDE, "Reach an instance") if language == "sh")
     programs = guide_server.home / "bin"
     programs.mkdir()
     (programs / "cetcd").symlink_to(BINARY.resolve())
@@ -122,7 +122,7 @@ def test_remote_etcdctl_and_vault_survive_every_change(guide_server, client, ver
     client.run(variables + use)
 
     (tmp_path / "versions" / versions[1]).symlink_to(VERSIONS / versions[1])
-    with running_vault(client, dict(blocks(GUIDE))["hcl"]):
+    with running_vault(client, dict(blocks(GUIDE, "Reach an instance"))["hcl"]):
         for number, change in enumerate(changes.splitlines()):
             server.run(change)
             client.run(variables + use)

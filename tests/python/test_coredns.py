@@ -30,7 +30,7 @@ def test_coredns_answers_with_a_record_in_an_instance(server, version, tmp_path)
     (instance, etcd, _), port = made(server, version, tmp_path, 1), free_port()
     cetcd(server, "credentials", "issue", instance, "--user", "coredns", "--write", str(tmp_path / "coredns-etcd"))
     cetcd(server, "ctl", instance, "--", "put", "/skydns/internal/db", '{"host": "192.0.2.7"}')
-    corefile = dict(blocks("docs/guides/clients.md"))["corefile"].replace("ENDPOINT", etcd["Endpoint"])
+    corefile = dict(blocks("docs/guides/connect.md", "CoreDNS"))["corefile"].replace("ENDPOINT", etcd["Endpoint"])
     (tmp_path / "Corefile").write_text(corefile.replace("internal {", f"internal:{port} {{\nbind 127.0.0.1"))
     with subprocess.Popen([f"{PROGRAMS}/coredns"], cwd=tmp_path) as coredns:
         try:

@@ -1,4 +1,4 @@
-"""Behind a proxy and at a path: each configuration of docs/behind-a-proxy.md as it stands there, but for places."""
+"""Behind a proxy and at a path: each configuration of docs/guides/connect.md as it stands there, but for places."""
 
 import contextlib
 import os
@@ -13,8 +13,8 @@ from support.server import CONFIG, ROOT, Server, free_port
 from support.waiting import until
 from test_logins import provider
 from test_other_sdks import prepared, run
+from test_readme import blocks
 
-DOC = (ROOT / "docs/behind-a-proxy.md").read_text()
 SIGN_IN = """
 [identity.sign_in.company]
 title = "Company"
@@ -25,7 +25,7 @@ role = "qcs::cam::uin/100000000001:roleName/people"
 
 
 def configuration(language):
-    return re.search(rf"```{language}\n(.*?)```", DOC, re.DOTALL)[1]
+    return dict(blocks("docs/guides/connect.md", "Behind a reverse proxy"))[language]
 
 
 @pytest.fixture(scope="module")

@@ -5,6 +5,7 @@ import re
 import shlex
 import subprocess
 import sys
+from itertools import takewhile
 from pathlib import Path
 
 import pytest
@@ -29,7 +30,9 @@ ENVIRONMENT = ". .cetcd/env.sh"
 EXAMPLES = ("orders", "sessions")  # the names of instances in the guides
 SDKS = "docs/guides/sdks.md"
 MIRROR = "etcdctl --endpoints OLD"  # it never ends, and has a test of its own
-TESTED_ELSEWHERE = ("disaster-recovery", "connect", "attach", "migrate", "release", "second-site", "kubernetes-undo", "clones")
+TESTED_ELSEWHERE = ("disaster-recovery", "attach", "migrate", "release", "second-site", "kubernetes-undo", "clones")
+# Sections of the other guides that have a test of their own.
+SECTIONS_TESTED_ELSEWHERE = {"connect": ["Reach an instance"]}
 WITH_ARCHIVE = ("point-in-time", "history", "load")
 PAGES = ["README.md", *sorted(str(page.relative_to(ROOT)) for page in ROOT.glob("docs/guides/*.md") if ".zh-CN" not in page.name)]
 REFERENCE = sorted(str(page.relative_to(ROOT)) for page in ROOT.glob("docs/reference/*.md") if ".zh-CN" not in page.name)
@@ -168,12 +171,13 @@ def shell():
 @pytest.mark.parametrize("page", [page for page in PAGES if Path(page).stem not in (*TESTED_ELSEWHERE, *WITH_ARCHIVE)])
 @pytest.mark.variant
 def test_every_command_works_as_it_stands(shell, page):
-    if ENVIRONMENT not in commands(page):
+    lines = commands(page, without=SECTIONS_TESTED_ELSEWHERE.get(Path(page).stem, ()))
+    if ENVIRONMENT not in takewhile(lambda line: not line.startswith("cetcd "), lines):
         shell.type(ENVIRONMENT)
     for language, text in blocks(page):
         if language == "yaml":  # its first line names the file
             (shell.home / text.split()[1]).write_text(text)
-    for line in commands(page):
+    for line in lines:
         if line in NOT_HERE or line.startswith((*ON_KUBERNETES, *WITH_PROVIDER, MIRROR, *shell.impossible)):
             continue
         shell.prepare(line)
@@ -244,7 +248,7 @@ def test_keys_move_in_from_another_etcd(own_server, version, tmp_path):
     ctl = lambda cluster, *words: etcdctl(version, cluster[1]["Endpoint"], cluster[2], *words).stdout
     cetcd(own_server, "credentials", old[0], "--write", "old")
     cetcd(own_server, "credentials", new[0], "--write", "new")
-    line, = (line for line in commands("docs/guides/clients.md") if line.startswith(MIRROR))
+    line, = (line for line in commands("docs/guides/import.md", "Copy only the keys") if line.startswith(MIRROR))
     line = line.replace("OLD", f"{old[1]['Endpoint']} --cacert old/ca.crt --cert old/client.crt --key old/client.key")
     ctl(old, "put", "before", "1")
     with subprocess.Popen(line.replace("ENDPOINT", new[1]["Endpoint"]).split(), executable=VERSIONS / version / "etcdctl", cwd=own_server.home) as mirror:
@@ -270,7 +274,7 @@ def test_both_languages_have_the_same_commands_and_programs():
         assert files(chinese) == files(page)
 
 
-@pytest.mark.parametrize("page", [page for page in [*PAGES, *REFERENCE, "docs/behind-a-proxy.md"] if "toml" in dict(blocks(page))])
+@pytest.mark.parametrize("page", [page for page in [*PAGES, *REFERENCE] if "toml" in dict(blocks(page))])
 def test_the_settings_in_a_guide_are_valid(page, tmp_path):
     for language, text in blocks(page):
         if language == "toml":
