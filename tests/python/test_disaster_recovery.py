@@ -24,12 +24,13 @@ GUIDE = ROOT / "docs/guides/disaster-recovery.md"
 # test_store_new_host.py follows these sections.
 LONG_WAY = "Recover a lost host step by step"
 ONLY_DATA = "Get the data without a service"
+SECOND_SITE = "Keep a second site"  # test_second_site.py follows it.
 PASSWORD = "correct-horse"
 
 
-def blocks(heading, language, guide=GUIDE):
+def blocks(heading, language):
     """The fenced blocks in one section of the guide."""
-    (section,) = (part for part in guide.read_text().split("\n## ") if part.startswith(f"{heading}\n"))
+    (section,) = (part for part in GUIDE.read_text().split("\n## ") if part.startswith(f"{heading}\n"))
     return re.findall(rf"^```{language}\n(.*?)^```$", section, re.MULTILINE | re.DOTALL)
 
 
@@ -189,7 +190,7 @@ def follow_the_guide(server, settings, version, tmp_path):
     assert (server.home / "safe/master.key").read_bytes() == (server.data_dir / "master.key").read_bytes() != key
     cetcd(server, "snapshot", "verify", "orders", "good")
     sections = [part.partition("\n")[0] for part in GUIDE.read_text().split("\n## ") if "```sh" in part]
-    assert operator.followed == [section for section in sections if section not in (LONG_WAY, ONLY_DATA)]
+    assert operator.followed == [section for section in sections if section not in (LONG_WAY, ONLY_DATA, SECOND_SITE)]
 
 
 def restore_all(server, *options, code=0, **environment):

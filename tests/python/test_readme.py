@@ -30,10 +30,15 @@ ENVIRONMENT = ". .cetcd/env.sh"
 EXAMPLES = ("orders", "sessions")  # the names of instances in the guides
 SDKS = "docs/guides/sdks.md"
 MIRROR = "etcdctl --endpoints OLD"  # it never ends, and has a test of its own
-TESTED_ELSEWHERE = ("disaster-recovery", "attach", "migrate", "release", "second-site", "kubernetes-undo", "clones")
+TESTED_ELSEWHERE = ("disaster-recovery", "attach", "migrate", "release", "kubernetes-undo", "clones")
 # Sections of the other guides that have a test of their own.
-SECTIONS_TESTED_ELSEWHERE = {"connect": ["Reach an instance"]}
-WITH_ARCHIVE = ("point-in-time", "history", "load")
+SECTIONS_TESTED_ELSEWHERE = {"connect": ["Reach an instance"], "backups": ["Restore to a point in time"]}
+# These need a service that can archive. Each has a guide, its heading, and the sections to skip.
+WITH_ARCHIVE = {
+    "point-in-time": ("docs/guides/backups.md", "Restore to a point in time"),
+    "history": ("docs/guides/history.md",),
+    "load": ("docs/guides/load.md",),
+}
 PAGES = ["README.md", *sorted(str(page.relative_to(ROOT)) for page in ROOT.glob("docs/guides/*.md") if ".zh-CN" not in page.name)]
 REFERENCE = sorted(str(page.relative_to(ROOT)) for page in ROOT.glob("docs/reference/*.md") if ".zh-CN" not in page.name)
 
@@ -209,7 +214,7 @@ def test_the_readme_example_prints_what_it_shows(fresh_shell):
 def test_guides_that_use_the_archive_work(fresh_shell, guide):
     if guide == "load":
         fresh_shell.type("cetcd create orders --size 1")
-    page, output = blocks(f"docs/guides/{guide}.md"), set()
+    page, output = blocks(*WITH_ARCHIVE[guide]), set()
     for line in "".join(text for language, text in page if language == "sh").splitlines():
         printed = fresh_shell.type(f"{line} 2>&1" if line.startswith("cetcd undo") else line)
         output |= timeless_lines(printed)

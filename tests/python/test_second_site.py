@@ -13,14 +13,15 @@ from support.life import described
 from support.members import health, made
 from support.minio import ACCESS_KEY, BUCKET, PREFIX, Minio
 from support.moments import Archived
-from support.server import ROOT, needs_own_members
+from support.server import needs_own_members
 from support.sites import contents, host, lose, rclone_environment, wait_for_loss
 from support.store import edit, never_due
 from support.waiting import until
-from test_disaster_recovery import Operator, blocks, restore_all, writing
+from test_disaster_recovery import Operator, restore_all, writing
+from test_readme import blocks
 
 pytestmark = [needs_own_members, pytest.mark.timeout(600)]
-GUIDE = ROOT / "docs/guides/second-site.md"
+GUIDE = "docs/guides/disaster-recovery.md"
 
 
 @pytest.fixture
@@ -62,7 +63,8 @@ class Sites:
 
     def type(self, operator, heading, block=0):
         """Returns the output of the block's last command."""
-        lines = blocks(heading, "sh", GUIDE)[block].replace(":backups/", f":{BUCKET}/").replace("&&\n", "&&").splitlines()
+        scripts = [text for language, text in blocks(GUIDE, heading) if language == "sh"]
+        lines = scripts[block].replace(":backups/", f":{BUCKET}/").replace("&&\n", "&&").splitlines()
         return [operator.type(line) for line in lines][-1]
 
     def recover(self):
@@ -82,7 +84,7 @@ def test_failover_leaves_the_first_site_unchanged(ends, version, tmp_path):
 
     sites.type(sites.operator, "Copy the backups")
     copied = contents(sites.second)
-    assert sites.type(sites.operator, "Rehearse").splitlines()[1].split()[:5] == ["orders", subject.id, "passed", "1", str(revision)]
+    assert sites.type(sites.operator, "Rehearse at the second site").splitlines()[1].split()[:5] == ["orders", subject.id, "passed", "1", str(revision)]
     assert (contents(sites.first), contents(sites.second)) == (before, copied)
 
     new = sites.recover()
