@@ -27,7 +27,8 @@ HOSTS = ["127.0.0.1", "127.0.0.2", "127.0.0.3"]
 @pytest.mark.alone
 def test_a_namespace_comes_back_on_an_attached_cluster(version, tmp_path):
     settings = {"CETCD_EXTERNAL_ALLOWED_NETWORKS": "127.0.0.0/8", "CETCD_LIMITS_REQUESTS_PER_SECOND": "0"}
-    attach, status, history, difference, change, undo, one_object, earlier = commands("docs/guides/kubernetes-undo.md")
+    steps = commands("docs/guides/undo.md", "Undo for your Kubernetes cluster")
+    attach, status, history, difference, change, undo, one_object, earlier = steps
     with Source(tmp_path / "etcd", version, HOSTS, ports=(free_port(), free_port())) as source, Server(settings, remote=False) as server:
         pki = source.pki.folder
         source.pki.issue("apiserver-etcd-client")

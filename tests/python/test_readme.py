@@ -30,14 +30,18 @@ ENVIRONMENT = ". .cetcd/env.sh"
 EXAMPLES = ("orders", "sessions")  # the names of instances in the guides
 SDKS = "docs/guides/sdks.md"
 MIRROR = "etcdctl --endpoints OLD"  # it never ends, and has a test of its own
-TESTED_ELSEWHERE = ("disaster-recovery", "attach", "migrate", "release", "kubernetes-undo", "clones")
+TESTED_ELSEWHERE = ("disaster-recovery", "attach", "migrate", "release", "undo", "clones")
 # Sections of the other guides that have a test of their own.
-SECTIONS_TESTED_ELSEWHERE = {"connect": ["Reach an instance"], "backups": ["Restore to a point in time"]}
+SECTIONS_TESTED_ELSEWHERE = {
+    "backups": ["Restore to a point in time"],
+    "connect": ["Reach an instance"],
+    "troubleshoot": ["Find out who loads a cluster"],
+}
 # These need a service that can archive. Each has a guide, its heading, and the sections to skip.
 WITH_ARCHIVE = {
     "point-in-time": ("docs/guides/backups.md", "Restore to a point in time"),
-    "history": ("docs/guides/history.md",),
-    "load": ("docs/guides/load.md",),
+    "history": ("docs/guides/undo.md", None, ["Undo for your Kubernetes cluster"]),
+    "load": ("docs/guides/troubleshoot.md", "Find out who loads a cluster"),
 }
 PAGES = ["README.md", *sorted(str(page.relative_to(ROOT)) for page in ROOT.glob("docs/guides/*.md") if ".zh-CN" not in page.name)]
 REFERENCE = sorted(str(page.relative_to(ROOT)) for page in ROOT.glob("docs/reference/*.md") if ".zh-CN" not in page.name)
@@ -173,7 +177,7 @@ def shell():
 
 
 @pytest.mark.timeout(600)
-@pytest.mark.parametrize("page", [page for page in PAGES if Path(page).stem not in (*TESTED_ELSEWHERE, *WITH_ARCHIVE)])
+@pytest.mark.parametrize("page", [page for page in PAGES if Path(page).stem not in TESTED_ELSEWHERE])
 @pytest.mark.variant
 def test_every_command_works_as_it_stands(shell, page):
     lines = commands(page, without=SECTIONS_TESTED_ELSEWHERE.get(Path(page).stem, ()))
