@@ -13,6 +13,7 @@ from support.members import health, made
 from support.processes import holding
 from support.server import ROOT, Server
 from support.waiting import until
+from test_readme import section
 
 
 def copy(source: Path, target: Path) -> None:
@@ -112,9 +113,9 @@ def test_database_of_a_deleted_directory_is_saved_with_every_write(version: str,
         assert cetcd(server, "kv", "get", "rescued", "after-the-copy").split()[-1] == "value"
 
 
-@pytest.mark.parametrize("guide", ["move-data.md", "move-data.zh-CN.md"])
-def test_guide_leaves_no_old_data_under_the_mount_point(guide: str, tmp_path: Path) -> None:
-    steps = re.findall(r"^ +sudo (.*/var/lib/cetcd.*)", (ROOT / "docs/guides" / guide).read_text(), re.MULTILINE)
+@pytest.mark.parametrize(("guide", "heading"), [("install.md", "Move the data directory"), ("install.zh-CN.md", "迁移数据目录")])
+def test_guide_leaves_no_old_data_under_the_mount_point(guide: str, heading: str, tmp_path: Path) -> None:
+    steps = re.findall(r"^ +sudo (.*/var/lib/cetcd.*)", section((ROOT / "docs/guides" / guide).read_text(), heading), re.MULTILINE)
     with Server(remote=False) as server:
         cetcd(server.start(), "access", "user", "create", "alice")
         assert server.stop() == 0

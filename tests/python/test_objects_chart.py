@@ -158,7 +158,7 @@ def test_quickstart_values_name_an_official_image_for_every_version(kube):
     store, service = (pods(kube, rendered)[kind]["spec"]["containers"][0]["image"] for kind in ("StatefulSet", "Deployment"))
     assert store in images.values()
     # The recipes build the image under the name that the chart expects.
-    for page in ("README.md", "README.zh-CN.md", "docs/guides/kubernetes.md", "docs/guides/install.md"):
+    for page in ("README.md", "README.zh-CN.md", "docs/guides/containers.md"):
         assert set(re.findall(r"localhost/cetcd:[\w.]+", (ROOT / page).read_text())) == {service}, page
 
 

@@ -118,7 +118,7 @@ class Orders:
     def check_connections(self):
         assert self.watch.refused_by_policy() == []
         assert {port for _, port in self.watch.incoming()} >= {2379, 2380, 2382}
-        # The egress that docs/reference/kubernetes.md lists.
+        # The egress that docs/guides/kubernetes.md lists.
         assert self.watch.outgoing() == {("member", "member", 2380), ("member", CONTROL, self.storage.port)}
 
 

@@ -43,8 +43,9 @@ WITH_ARCHIVE = {
     "history": ("docs/guides/undo.md", None, ["Undo for your Kubernetes cluster"]),
     "load": ("docs/guides/troubleshoot.md", "Find out who loads a cluster"),
 }
+MOVED = ("host.md", "kubernetes.md")  # each has only links, in both languages
 PAGES = ["README.md", *sorted(str(page.relative_to(ROOT)) for page in ROOT.glob("docs/guides/*.md") if ".zh-CN" not in page.name)]
-REFERENCE = sorted(str(page.relative_to(ROOT)) for page in ROOT.glob("docs/reference/*.md") if ".zh-CN" not in page.name)
+REFERENCE = sorted(str(page.relative_to(ROOT)) for page in ROOT.glob("docs/reference/*.md") if ".zh-CN" not in page.name and page.name not in MOVED)
 
 
 def section(text: str, heading: str) -> str:

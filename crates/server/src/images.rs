@@ -1,5 +1,5 @@
 //! The store's record of etcd images, which lets an instance outlive the removal of its version from the settings.
-//! See `docs/reference/kubernetes.md#changing-the-etcd-versions`.
+//! See `docs/guides/containers.md#changing-the-etcd-versions`.
 
 #[cfg(feature = "kubernetes")]
 pub(crate) mod retain;

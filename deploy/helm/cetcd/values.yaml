@@ -8,7 +8,7 @@ image: ""
 etcd:
   # The etcd versions that instances can use. Each needs the image REPOSITORY:VERSION.
   # If null, a new installation gets [v3.5.37, v3.6.18], and an existing one keeps the default that it was installed with.
-  # Set it if you render the chart without access to the cluster, as Argo CD does: see docs/reference/kubernetes.md.
+  # Set it if you render the chart without access to the cluster, as Argo CD does: see docs/guides/containers.md.
   # If you remove a version, the instances that run it keep their image.
   versions: null
   # If empty, it is REGISTRY/etcd.
