@@ -28,7 +28,7 @@ ON_KUBERNETES = ("helm ", "kubectl ")  # test_chart.py types these
 WITH_PROVIDER = ("cetcd access role write", "cetcd access user sign-out", "cetcd login https://")
 ENVIRONMENT = ". .cetcd/env.sh"
 EXAMPLES = ("orders", "sessions")  # the names of instances in the guides
-SDKS = "docs/guides/sdks.md"
+SDKS = ("docs/guides/automate.md", "Use the SDKs")
 MIRROR = "etcdctl --endpoints OLD"  # it never ends, and has a test of its own
 TESTED_ELSEWHERE = ("disaster-recovery", "attach", "migrate", "release", "undo", "clones")
 # Sections of the other guides that have a test of their own.
@@ -230,7 +230,7 @@ def test_guides_that_use_the_archive_work(fresh_shell, guide):
 
 
 def test_the_python_program_writes_backs_up_and_resizes(fresh_shell):
-    server, program = fresh_shell.server, "".join(text for language, text in blocks(SDKS) if language == "python")
+    server, program = fresh_shell.server, "".join(text for language, text in blocks(*SDKS) if language == "python")
     (server.home / "program.py").write_text(program.replace("127.0.0.1:8379", server.host))
     created, *others = fresh_shell.type("python program.py").splitlines()
     assert re.match(r"etcd-\w{8} https://127\.", created)
@@ -243,7 +243,7 @@ def test_the_python_program_writes_backs_up_and_resizes(fresh_shell):
 @pytest.mark.variant
 def test_the_go_program_lists_instances(shell):
     prepared("go")
-    program, = (text for language, text in blocks(SDKS) if language == "go")
+    program, = (text for language, text in blocks(*SDKS) if language == "go")
     shell.type(ENVIRONMENT)
     (shell.home / "main.go").write_text(program.replace("127.0.0.1:8379", shell.server.host))
     # With the caches of whoever runs the tests.
