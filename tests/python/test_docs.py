@@ -53,6 +53,26 @@ def test_every_link_leads_somewhere():
     assert not wrong, "\n".join(wrong)
 
 
+def unresolved(reference: str) -> str | None:
+    """The problem with a reference of the form `docs/PAGE.md#ANCHOR` or `"HEADING" in docs/PAGE.md`, if it has one."""
+    heading, _, target = reference.rpartition('" in ')
+    anchor = "#" + heading.strip('"\\').lower().replace(" ", "-") if heading else ""
+    return broken(ROOT / "README.md", "", target + anchor)
+
+
+def test_pages_named_in_code_charts_and_packages_exist() -> None:
+    pattern = r'("[A-Z][^"]*" in )?docs/[[:alnum:]/.-]+\.md(#[[:alnum:]-]+)?'
+    search = ["git", "grep", "-IohE", pattern, "--", ".", ":!docs", ":!tests/python/test_docs.py", ":!tests/released-links.txt"]
+    references = set(subprocess.run(search, cwd=ROOT, check=True, capture_output=True, text=True).stdout.splitlines())
+    assert len(references) > 100, f"only {len(references)} references were found"
+    assert {reference: why for reference in references if (why := unresolved(reference))} == {}
+
+
+def test_pages_named_by_released_versions_exist() -> None:
+    references = [line for line in (ROOT / "tests/released-links.txt").read_text().splitlines() if not line.startswith("#")]
+    assert references and {reference: why for reference in references if (why := unresolved(reference))} == {}
+
+
 def dead_links(folder):
     """The broken links and images of a copy of the manual."""
     links = [(page, target) for page in folder.rglob("*.md") for target in re.findall(r"\]\(([^():\s]+)\)", page.read_text())]
