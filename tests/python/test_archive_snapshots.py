@@ -6,12 +6,12 @@ import subprocess
 
 import pytest
 from support.command import cetcd
+from support.guides import commands
 from support.members import problems
 from support.moments import Archived
 from support.server import VERSIONS, free_port, needs_own_members
 from support.source import Source
 from support.waiting import until
-from test_readme import commands
 
 pytestmark = needs_own_members
 BUMP = 1_000_000_000

@@ -10,6 +10,7 @@ import subprocess
 import pytest
 from support.clients import Sdk
 from support.command import cetcd, output_of
+from support.guides import commands
 from support.life import described, refused
 from support.members import health, problems
 from support.receiver import Receiver
@@ -18,7 +19,6 @@ from support.source import HOSTS, IPV6_HOST, Pki, Source, another_machine, load_
 from support.waiting import RESTORE_TEST_TIMEOUT, until
 from test_backups import one, taken
 from test_other_sdks import prepared
-from test_readme import commands
 
 LABEL = "external, not self-healing"
 PASSWORD = "attached secret 1"

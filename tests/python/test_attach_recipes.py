@@ -5,11 +5,11 @@ import shlex
 
 import pytest
 from support.command import cetcd
+from support.guides import commands
 from support.source import HOSTS, Source, another_machine
 from test_attach import served
 from test_migrate_deployments import K3s, jwt_flag
 from test_other_sdks import prepared
-from test_readme import commands
 
 DEPLOYMENTS = ["kubeadm", "k3s", "bitnami", "patroni"]
 

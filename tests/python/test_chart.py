@@ -12,12 +12,13 @@ import pytest
 from support.admission import add_sidecar, mutating_webhook
 from support.bed import CONTROL, needs_bed
 from support.etcd import Client, write_credentials
+from support.guides import commands
 from support.kubectl import CHART, Kubectl
 from support.raw import Raw
 from support.server import BINARY, VERSIONS
 from support.storage import Storage
 from support.waiting import until
-from test_readme import ON_KUBERNETES, commands
+from test_readme import ON_KUBERNETES
 
 pytestmark = needs_bed
 instances = Kubectl("etcd")

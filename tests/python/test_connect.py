@@ -8,11 +8,11 @@ import subprocess
 
 import pytest
 from support.command import cetcd, environment_of
+from support.guides import blocks
 from support.machines import two_machines
 from support.server import BINARY, VERSIONS, Server, installed_versions
 from support.waiting import until
 from test_other_sdks import prepared
-from test_readme import blocks
 
 GUIDE = "docs/guides/connect.md"
 PUBLIC = "https://10.0.0.5:23790"

@@ -8,10 +8,10 @@ import subprocess
 import pytest
 from support.apiserver import PROGRAMS
 from support.command import cetcd
+from support.guides import blocks
 from support.members import made
 from support.server import free_port
 from support.waiting import until
-from test_readme import blocks
 
 # RFC 1035: one question, for the address of db.internal.
 QUESTION = struct.pack("!6H", 1, 0, 1, 0, 0, 0) + b"\x02db\x08internal\x00" + struct.pack("!2H", 1, 1)

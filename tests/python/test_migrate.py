@@ -12,6 +12,7 @@ import pytest
 from support import processes
 from support.clients import Sdk
 from support.command import cetcd, output_of
+from support.guides import commands
 from support.life import credentials_of, described, nothing_left
 from support.members import listed, member_processes, problems
 from support.migration import Writer, client_ca_flags, migration, peer_flags, roles, watch
@@ -20,7 +21,6 @@ from support.source import HOSTS, Pki, Source, another_machine
 from support.waiting import until
 from test_attach import restore_tested, served
 from test_other_sdks import prepared
-from test_readme import commands
 
 pytestmark = pytest.mark.timeout(600)
 WITH_LEARNERS = [version for version in newest_of_each_line() if not version.startswith("v3.3.")]

@@ -12,6 +12,7 @@ import urllib.request
 import pytest
 from support.clients import Sdk
 from support.command import cetcd, output_of
+from support.guides import commands
 from support.life import credentials_of, described
 from support.members import member_processes
 from support.migration import Writer, client_ca_flags, migration, peer_flags, roles, words_of
@@ -21,7 +22,6 @@ from support.waiting import until
 from test_attach import served
 from test_migrate import attach, keys_in
 from test_other_sdks import prepared
-from test_readme import commands
 
 pytestmark = pytest.mark.timeout(600)
 PLAIN = ["--plain-peers", "--peer-address=10.0.0.5", "--default-limits"]

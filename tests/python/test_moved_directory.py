@@ -9,11 +9,11 @@ import pytest
 from support.clients import Sdk
 from support.command import cetcd, output_of
 from support.etcd import Client
+from support.guides import section
 from support.members import health, made
 from support.processes import holding
 from support.server import ROOT, Server
 from support.waiting import until
-from test_readme import section
 
 
 def copy(source: Path, target: Path) -> None:

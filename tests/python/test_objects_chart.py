@@ -7,13 +7,13 @@ import subprocess
 import tomllib
 
 import pytest
+from support.guides import commands
 from support.kubectl import CHART
 from support.light_bed import needs_light_bed
 from support.lines import CHART_VERSIONS
 from support.prometheus import programs
 from support.schema_rows import fields_without_a_row
 from support.server import ROOT
-from test_readme import commands
 
 pytestmark = [*needs_light_bed, pytest.mark.variant]
 OWN_SECRETS = {"masterKeySecret": "key", "tlsSecret": "api"}

@@ -8,6 +8,7 @@ import pytest
 from support.apiserver import apiserver
 from support.clients import Sdk
 from support.command import cetcd, output_of
+from support.guides import commands
 from support.kubectl import Kubectl
 from support.light_bed import needs_light_bed
 from support.moments import now
@@ -16,7 +17,6 @@ from support.server import Server, free_port
 from support.shop import CONTROLLERS, CRD, collect_garbage, create, definition, encryption, pods, populate, thing, uids
 from support.source import Source
 from support.waiting import until
-from test_readme import commands
 
 pytestmark = [*needs_light_bed, pytest.mark.variant, pytest.mark.timeout(900)]
 

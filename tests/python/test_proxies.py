@@ -9,11 +9,11 @@ import pytest
 import requests
 from requests.adapters import HTTPAdapter
 from support.command import cetcd
+from support.guides import blocks
 from support.server import CONFIG, ROOT, Server, free_port
 from support.waiting import until
 from test_logins import provider
 from test_other_sdks import prepared, run
-from test_readme import blocks
 
 SIGN_IN = """
 [identity.sign_in.company]

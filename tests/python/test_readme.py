@@ -13,6 +13,7 @@ from support.alertmanager import alertmanager
 from support.clients import Sdk
 from support.command import cetcd
 from support.etcd import etcdctl
+from support.guides import blocks, commands
 from support.imports import Source
 from support.life import described
 from support.members import made
@@ -46,30 +47,6 @@ WITH_ARCHIVE = {
 MOVED = ("host.md", "kubernetes.md")  # each has only links, in both languages
 PAGES = ["README.md", *sorted(str(page.relative_to(ROOT)) for page in ROOT.glob("docs/guides/*.md") if ".zh-CN" not in page.name)]
 REFERENCE = sorted(str(page.relative_to(ROOT)) for page in ROOT.glob("docs/reference/*.md") if ".zh-CN" not in page.name and page.name not in MOVED)
-
-
-def section(text: str, heading: str) -> str:
-    """The part of a page under a heading, with its subsections."""
-    # Fenced blocks are matched too, so that their comments do not count as headings.
-    headings = [found for found in re.finditer(r"^```(?s:.*?)^```$|^(#+) (.*)", text, re.M) if found[1]]
-    (first,) = (found for found in headings if found[2] == heading)
-    end = next((found.start() for found in headings if found.start() > first.start() and len(found[1]) <= len(first[1])), None)
-    return text[first.start() : end]
-
-
-def blocks(page, heading=None, without=()):
-    """The language and the text of every fenced block under the heading, or in the page. `without` names sections to skip."""
-    text = (ROOT / page).read_text()
-    text = section(text, heading) if heading else text
-    for other in without:
-        text = text.replace(section(text, other), "")
-    return re.findall(r"^```(\w+)\n(.*?)^```$", text, re.M | re.S)
-
-
-def commands(page, heading=None, without=()):
-    """The lines of those shell blocks without their comments."""
-    lines = [line for language, text in blocks(page, heading, without) if language == "sh" for line in text.splitlines()]
-    return [re.sub(r"\s+#.*", "", line).strip() for line in lines if line.strip()]
 
 
 class Shell:

@@ -14,10 +14,10 @@ from support.changes import SteadyWriter
 from support.clients import Sdk
 from support.command import cetcd, output_of
 from support.etcd import Client, etcdctl
+from support.guides import commands
 from support.life import creation, described, refused, wait_until_running
 from support.members import made, member_processes
 from support.waiting import until
-from test_readme import commands
 
 
 def settings_of(unit):

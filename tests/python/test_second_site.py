@@ -9,6 +9,7 @@ from support import archive
 from support.clients import Sdk
 from support.command import cetcd, output_of
 from support.etcd import Client
+from support.guides import blocks
 from support.life import described
 from support.members import health, made
 from support.minio import ACCESS_KEY, BUCKET, PREFIX, Minio
@@ -18,7 +19,6 @@ from support.sites import contents, host, lose, rclone_environment, wait_for_los
 from support.store import edit, never_due
 from support.waiting import until
 from test_disaster_recovery import Operator, restore_all, writing
-from test_readme import blocks
 
 pytestmark = [needs_own_members, pytest.mark.timeout(600)]
 GUIDE = "docs/guides/disaster-recovery.md"
@@ -84,7 +84,8 @@ def test_failover_leaves_the_first_site_unchanged(ends, version, tmp_path):
 
     sites.type(sites.operator, "Copy the backups")
     copied = contents(sites.second)
-    assert sites.type(sites.operator, "Rehearse at the second site").splitlines()[1].split()[:5] == ["orders", subject.id, "passed", "1", str(revision)]
+    report = sites.type(sites.operator, "Rehearse at the second site")
+    assert report.splitlines()[1].split()[:5] == ["orders", subject.id, "passed", "1", str(revision)]
     assert (contents(sites.first), contents(sites.second)) == (before, copied)
 
     new = sites.recover()
