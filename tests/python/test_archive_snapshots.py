@@ -6,12 +6,12 @@ import subprocess
 
 import pytest
 from support.command import cetcd
+from support.guides import commands
 from support.members import problems
 from support.moments import Archived
 from support.server import VERSIONS, free_port, needs_own_members
 from support.source import Source
 from support.waiting import until
-from test_readme import commands
 
 pytestmark = needs_own_members
 BUMP = 1_000_000_000
@@ -40,7 +40,7 @@ def test_downloaded_moment_restores_with_etcdutl(own_server, version, tmp_path):
         environment = {"PATH": f"{VERSIONS / version}:{os.environ['PATH']}"}
         subprocess.run(line, shell=True, cwd=tmp_path, env=environment, check=True, capture_output=True)
 
-    steps = commands("docs/reference/restore-attached.md")
+    steps = commands("docs/guides/attach.md", "Restore the cluster itself")
     for line in (line for line in steps if "scratch" in line):
         shell(line)
     # kubeadm's steps pass the two flags. k3s restores without them.

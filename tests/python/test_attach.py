@@ -10,6 +10,7 @@ import subprocess
 import pytest
 from support.clients import Sdk
 from support.command import cetcd, output_of
+from support.guides import commands
 from support.life import described, refused
 from support.members import health, problems
 from support.receiver import Receiver
@@ -18,7 +19,6 @@ from support.source import HOSTS, IPV6_HOST, Pki, Source, another_machine, load_
 from support.waiting import RESTORE_TEST_TIMEOUT, until
 from test_backups import one, taken
 from test_other_sdks import prepared
-from test_readme import commands
 
 LABEL = "external, not self-healing"
 PASSWORD = "attached secret 1"
@@ -260,7 +260,7 @@ def test_rebuilt_cluster_must_be_accepted_explicitly(elsewhere, tmp_path, versio
 @pytest.mark.variant
 def test_commands_of_the_guide_work(elsewhere, tmp_path, version):
     with Source(tmp_path, version, HOSTS, prefix=elsewhere) as source, served() as server:
-        for line in commands("docs/guides/attach.md"):
+        for line in commands("docs/guides/attach.md", without=["Recipes", "Restore the cluster itself"]):
             program, *arguments = shlex.split(line.replace("/etc/kubernetes/pki/etcd", str(source.pki.folder)))
             assert program == "cetcd"
             cetcd(server, *arguments)

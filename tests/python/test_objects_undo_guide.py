@@ -8,6 +8,7 @@ import pytest
 from support.apiserver import apiserver
 from support.clients import Sdk
 from support.command import cetcd, output_of
+from support.guides import commands
 from support.kubectl import Kubectl
 from support.light_bed import needs_light_bed
 from support.moments import now
@@ -16,7 +17,6 @@ from support.server import Server, free_port
 from support.shop import CONTROLLERS, CRD, collect_garbage, create, definition, encryption, pods, populate, thing, uids
 from support.source import Source
 from support.waiting import until
-from test_readme import commands
 
 pytestmark = [*needs_light_bed, pytest.mark.variant, pytest.mark.timeout(900)]
 
@@ -27,7 +27,8 @@ HOSTS = ["127.0.0.1", "127.0.0.2", "127.0.0.3"]
 @pytest.mark.alone
 def test_a_namespace_comes_back_on_an_attached_cluster(version, tmp_path):
     settings = {"CETCD_EXTERNAL_ALLOWED_NETWORKS": "127.0.0.0/8", "CETCD_LIMITS_REQUESTS_PER_SECOND": "0"}
-    attach, status, history, difference, change, undo, one_object, earlier = commands("docs/guides/kubernetes-undo.md")
+    steps = commands("docs/guides/undo.md", "Undo for your Kubernetes cluster")
+    attach, status, history, difference, change, undo, one_object, earlier = steps
     with Source(tmp_path / "etcd", version, HOSTS, ports=(free_port(), free_port())) as source, Server(settings, remote=False) as server:
         pki = source.pki.folder
         source.pki.issue("apiserver-etcd-client")

@@ -5,6 +5,7 @@ import re
 import shlex
 import subprocess
 import sys
+from itertools import takewhile
 from pathlib import Path
 
 import pytest
@@ -12,6 +13,7 @@ from support.alertmanager import alertmanager
 from support.clients import Sdk
 from support.command import cetcd
 from support.etcd import etcdctl
+from support.guides import blocks, commands
 from support.imports import Source
 from support.life import described
 from support.members import made
@@ -27,24 +29,24 @@ ON_KUBERNETES = ("helm ", "kubectl ")  # test_chart.py types these
 WITH_PROVIDER = ("cetcd access role write", "cetcd access user sign-out", "cetcd login https://")
 ENVIRONMENT = ". .cetcd/env.sh"
 EXAMPLES = ("orders", "sessions")  # the names of instances in the guides
-SDKS = "docs/guides/sdks.md"
+SDKS = ("docs/guides/automate.md", "Use the SDKs")
 MIRROR = "etcdctl --endpoints OLD"  # it never ends, and has a test of its own
-TESTED_ELSEWHERE = ("disaster-recovery", "connect", "existing-clusters", "attach", "migrate", "migrate-deployments", "release", "second-site",
-                    "kubernetes-undo", "clones")
-WITH_ARCHIVE = ("point-in-time", "history", "load")
+TESTED_ELSEWHERE = ("disaster-recovery", "attach", "migrate", "release", "undo", "clones")
+# Sections of the other guides that have a test of their own.
+SECTIONS_TESTED_ELSEWHERE = {
+    "backups": ["Restore to a point in time"],
+    "connect": ["Reach an instance"],
+    "troubleshoot": ["Find out who loads a cluster"],
+}
+# These need a service that can archive. Each has a guide, its heading, and the sections to skip.
+WITH_ARCHIVE = {
+    "point-in-time": ("docs/guides/backups.md", "Restore to a point in time"),
+    "history": ("docs/guides/undo.md", None, ["Undo for your Kubernetes cluster"]),
+    "load": ("docs/guides/troubleshoot.md", "Find out who loads a cluster"),
+}
+MOVED = ("host.md", "kubernetes.md")  # each has only links, in both languages
 PAGES = ["README.md", *sorted(str(page.relative_to(ROOT)) for page in ROOT.glob("docs/guides/*.md") if ".zh-CN" not in page.name)]
-REFERENCE = sorted(str(page.relative_to(ROOT)) for page in ROOT.glob("docs/reference/*.md") if ".zh-CN" not in page.name)
-
-
-def blocks(page):
-    """The language and the text of every fenced block."""
-    return re.findall(r"^```(\w+)\n(.*?)^```$", (ROOT / page).read_text(), re.M | re.S)
-
-
-def commands(page):
-    """The lines of its shell blocks without their comments."""
-    lines = [line for language, text in blocks(page) if language == "sh" for line in text.splitlines()]
-    return [re.sub(r"\s+#.*", "", line).strip() for line in lines if line.strip()]
+REFERENCE = sorted(str(page.relative_to(ROOT)) for page in ROOT.glob("docs/reference/*.md") if ".zh-CN" not in page.name and page.name not in MOVED)
 
 
 class Shell:
@@ -153,15 +155,16 @@ def shell():
 
 
 @pytest.mark.timeout(600)
-@pytest.mark.parametrize("page", [page for page in PAGES if Path(page).stem not in (*TESTED_ELSEWHERE, *WITH_ARCHIVE)])
+@pytest.mark.parametrize("page", [page for page in PAGES if Path(page).stem not in TESTED_ELSEWHERE])
 @pytest.mark.variant
 def test_every_command_works_as_it_stands(shell, page):
-    if ENVIRONMENT not in commands(page):
+    lines = commands(page, without=SECTIONS_TESTED_ELSEWHERE.get(Path(page).stem, ()))
+    if ENVIRONMENT not in takewhile(lambda line: not line.startswith("cetcd "), lines):
         shell.type(ENVIRONMENT)
     for language, text in blocks(page):
         if language == "yaml":  # its first line names the file
             (shell.home / text.split()[1]).write_text(text)
-    for line in commands(page):
+    for line in lines:
         if line in NOT_HERE or line.startswith((*ON_KUBERNETES, *WITH_PROVIDER, MIRROR, *shell.impossible)):
             continue
         shell.prepare(line)
@@ -193,7 +196,7 @@ def test_the_readme_example_prints_what_it_shows(fresh_shell):
 def test_guides_that_use_the_archive_work(fresh_shell, guide):
     if guide == "load":
         fresh_shell.type("cetcd create orders --size 1")
-    page, output = blocks(f"docs/guides/{guide}.md"), set()
+    page, output = blocks(*WITH_ARCHIVE[guide]), set()
     for line in "".join(text for language, text in page if language == "sh").splitlines():
         printed = fresh_shell.type(f"{line} 2>&1" if line.startswith("cetcd undo") else line)
         output |= timeless_lines(printed)
@@ -204,7 +207,7 @@ def test_guides_that_use_the_archive_work(fresh_shell, guide):
 
 
 def test_the_python_program_writes_backs_up_and_resizes(fresh_shell):
-    server, program = fresh_shell.server, "".join(text for language, text in blocks(SDKS) if language == "python")
+    server, program = fresh_shell.server, "".join(text for language, text in blocks(*SDKS) if language == "python")
     (server.home / "program.py").write_text(program.replace("127.0.0.1:8379", server.host))
     created, *others = fresh_shell.type("python program.py").splitlines()
     assert re.match(r"etcd-\w{8} https://127\.", created)
@@ -217,7 +220,7 @@ def test_the_python_program_writes_backs_up_and_resizes(fresh_shell):
 @pytest.mark.variant
 def test_the_go_program_lists_instances(shell):
     prepared("go")
-    program, = (text for language, text in blocks(SDKS) if language == "go")
+    program, = (text for language, text in blocks(*SDKS) if language == "go")
     shell.type(ENVIRONMENT)
     (shell.home / "main.go").write_text(program.replace("127.0.0.1:8379", shell.server.host))
     # With the caches of whoever runs the tests.
@@ -232,7 +235,7 @@ def test_keys_move_in_from_another_etcd(own_server, version, tmp_path):
     ctl = lambda cluster, *words: etcdctl(version, cluster[1]["Endpoint"], cluster[2], *words).stdout
     cetcd(own_server, "credentials", old[0], "--write", "old")
     cetcd(own_server, "credentials", new[0], "--write", "new")
-    line, = (line for line in commands("docs/guides/clients.md") if line.startswith(MIRROR))
+    line, = (line for line in commands("docs/guides/import.md", "Copy only the keys") if line.startswith(MIRROR))
     line = line.replace("OLD", f"{old[1]['Endpoint']} --cacert old/ca.crt --cert old/client.crt --key old/client.key")
     ctl(old, "put", "before", "1")
     with subprocess.Popen(line.replace("ENDPOINT", new[1]["Endpoint"]).split(), executable=VERSIONS / version / "etcdctl", cwd=own_server.home) as mirror:
@@ -258,7 +261,7 @@ def test_both_languages_have_the_same_commands_and_programs():
         assert files(chinese) == files(page)
 
 
-@pytest.mark.parametrize("page", [page for page in [*PAGES, *REFERENCE, "docs/behind-a-proxy.md"] if "toml" in dict(blocks(page))])
+@pytest.mark.parametrize("page", [page for page in [*PAGES, *REFERENCE] if "toml" in dict(blocks(page))])
 def test_the_settings_in_a_guide_are_valid(page, tmp_path):
     for language, text in blocks(page):
         if language == "toml":

@@ -14,10 +14,10 @@ from support.changes import SteadyWriter
 from support.clients import Sdk
 from support.command import cetcd, output_of
 from support.etcd import Client, etcdctl
+from support.guides import commands
 from support.life import creation, described, refused, wait_until_running
 from support.members import made, member_processes
 from support.waiting import until
-from test_readme import commands
 
 
 def settings_of(unit):
@@ -70,7 +70,7 @@ def test_released_members_keep_serving_and_restart_from_the_files(own_server, ve
     members, reserved = member_processes(server, instance), {etcd["Endpoint"], *addresses(server, instance)}
     # Only then does a snapshot record its etcd version, which the import at the end relies on.
     until("the cluster has decided its version", lambda: all(knows_version(url, certificates) for url in reserved))
-    dry_run, release = (shlex.split(line)[1:] for line in commands("docs/guides/release.md"))
+    dry_run, release = (shlex.split(line)[1:] for line in commands("docs/guides/release.md", "Release"))
 
     # Each of these leaves the instance managed.
     cetcd(server, *dry_run)
