@@ -2,6 +2,7 @@
 
 import contextlib
 import json
+import re
 import sqlite3
 import subprocess
 
@@ -64,6 +65,31 @@ def test_old_history_is_compacted_and_stays_in_the_named_snapshot(server, versio
     assert "--from-snapshot kept --to 2" in shop.run("undo", "/config", "--to", "2", "--yes", code=3)
     shop.run("undo", "/config", "--from-snapshot", "kept", "--to", "2", "--yes")
     assert shop.client.get("/config") == "first"
+
+
+@pytest.mark.variant
+def test_undo_of_a_compacted_deletion_leads_to_its_snapshot(server, version):
+    shop = Instance(server, version, "shop")
+    shop.run("backup-policy delete", DEFAULT_POLICY)
+    shop.client.put("/app/unwanted", "")
+    shop.client.delete("/app/unwanted")
+    wanted = {f"/app/{number}": "value" for number in range(3)}
+    for key, value in wanted.items():
+        shop.client.put(key, value)
+    shop.run("kv del", "/app/", "--prefix", "--yes")
+    shop.overwrite(400, 200_000, keys=2, batch=1)
+    shop.observed()
+    let_pass(shop, 2 * HOUR)
+    shop.run("snapshot create", "kept")
+    until("the compaction is reported", lambda: "The snapshot kept has them" in shop.run("events"), 180)
+    shop.run("snapshot create", "newer")
+
+    assert "No such deletion" in shop.run("undo", "/never", "--deleted", "--yes", code=3)
+    for selection in (("/app/0",), ("--prefix", "/app/")):
+        refusal = shop.run("undo", *selection, "--deleted", "--yes", code=3)
+        said = shop.run("undo", *selection, "--deleted", "--yes", *re.search(r"`(--from-snapshot [^`]+)`", refusal)[1].split())
+        assert "nothing to change" not in said.lower()
+    assert shop.client.prefix("/app/") == wanted
 
 
 @pytest.mark.variant

@@ -229,6 +229,8 @@ def test_recovery_beside_a_running_service_leaves_it_its_backups(ends, version, 
     assert "--keep-current" in cetcd(rehearsal, "store", "recover", code=1, **settings)
     lose(rehearsal)
     cetcd(production.start(), "snapshot", "create", "orders", "after")
+    (left_behind,) = cetcd(production, "store", "discard-clone", "-o", "json")
+    cetcd(production, "store", "discard-clone", left_behind["Location"])
     cetcd(production, "snapshot", "verify", "orders", "during")
     subject.put("key", "after the rehearsal")
     lose(production)

@@ -38,7 +38,7 @@ class Production:
         cetcd(self.server, "snapshot", "create", "orders", name)
 
     def objects(self):
-        return {path for path in self.bucket.rglob("*") if path.is_file() and "probe" not in path.parts}
+        return {path for path in self.bucket.rglob("*") if path.is_file() and not {"probe", "_clones"} & set(path.parts)}
 
     def snapshots(self):
         return set(self.bucket.glob(f"{self.orders.id}/data/*"))
@@ -70,13 +70,13 @@ def guide(heading):
     """The commands under a heading of the guide, as lists of words. The Chinese guide must have the same."""
     english, chinese = ((ROOT / "docs/guides" / page).read_text() for page in ("clones.md", "clones.zh-CN.md"))
     block = re.compile(r"^```sh\n(.*?)^```", re.MULTILINE | re.DOTALL)
-    assert block.findall(english) == block.findall(chinese) and len(block.findall(english)) == 2
+    assert block.findall(english) == block.findall(chinese) and len(block.findall(english)) == 4
     lines = block.search(english.split(f"## {heading}\n")[1])[1].splitlines()
     return [re.sub(r"^sudo (-u cetcd )?|--data-dir /var/lib/cetcd ", "", line).split() for line in lines]
 
 
-def take_the_storage(server):
-    for program, *words in guide("Give the storage to production"):
+def follow(server, heading):
+    for program, *words in guide(heading):
         if program == "systemctl":
             {"stop cetcd": server.stop, "start cetcd": server.start}[" ".join(words)]()
         else:
@@ -142,11 +142,11 @@ def test_production_on_another_machine_gets_its_storage_by_the_guide(production)
     server.settings["CETCD_BACKUP_MACHINE"] = "replacement"
     server.start()
     production.await_cluster()
-    until("the status has the remedy", lambda: "--keep-current" in cetcd(server, "status", "orders"), PATIENCE, 1)
+    until("the status has the remedy", lambda: "store claim --all" in cetcd(server, "status", "orders"), PATIENCE, 1)
     production.back_up("meanwhile")
     assert production.snapshots() == before
 
-    take_the_storage(server)
+    follow(server, "Give the storage to production")
     assert production.snapshots() > before
     production.check_backups()
 
@@ -160,6 +160,10 @@ def test_clone_yields_and_production_reboots_beside_it(production):
     write_on(clone)
     await_yield(clone)
     assert "only reads the backup storage" in clone.run("store", "claim").stdout
+    assert "is running" in clone.run("store", "claim", "--all", check=False).stdout
+    (location,) = (one["Location"] for one in cetcd(production.server, "store", "discard-clone", "-o", "json"))
+    assert "a running service uses" in cetcd(production.server, "store", "discard-clone", location, code=1)
+    assert "only the original" in clone.run("store", "discard-clone", location, check=False).stdout
     before = production.snapshots()
     clone.run("snapshot", "create", "orders", "of-the-clone")
     delete_with_backups(clone)
@@ -222,13 +226,17 @@ def test_production_takes_its_storage_back_after_an_outage(production, clone_run
     if clone_runs:
         server.start()
         production.await_cluster()
-        until("it alerts", lambda: "--keep-current" in health(Sdk(server), production.orders.id)["BackupStorageUsable"]["Reason"], 60)
+        until("it alerts", lambda: "may be a clone" in health(Sdk(server), production.orders.id)["BackupStorageUsable"]["Reason"], 60)
+        assert "is running" in cetcd(server, "store", "claim", "--all", code=1)
+        clone.server.stop()
+        assert "store recover --keep-current" in cetcd(server, "store", "claim", "--all", code=1)
         server.stop()
-    clone.server.stop()
+    else:
+        clone.server.stop()
     refusal = cetcd(server, "store", "recover", code=1)
     assert re.search(r"this host: .*orders.*\n.*backup storage: .*no instances", refusal), refusal
 
-    take_the_storage(server)
+    follow(server, "If another service has written to the storage")
     production.await_cluster()
     until("the clone's write counts as lost", lambda: "accept-loss" in cetcd(server, "status", "orders"), PATIENCE, 1)
     cetcd(server, "accept-loss", "orders")

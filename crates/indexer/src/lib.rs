@@ -1,6 +1,7 @@
 //! Keeps a history index for each archived instance. Every replica has its own. See `docs/design/history.md`.
 
 mod bases;
+mod deletions;
 mod earlier;
 mod error;
 mod indexing;

@@ -14,7 +14,7 @@ use cetcd_cluster::undo::Revisions;
 use cetcd_driver::{Driver, Next, Task};
 use cetcd_etcd::keyspace::Control;
 use cetcd_history::Past;
-use cetcd_service::{PastKeys, ReadProgress, ReadStep, UndoJob};
+use cetcd_service::{DeletionSearch, PastKeys, ReadProgress, ReadStep, StoredDeletion, UndoJob};
 use cetcd_undo::{Builder, Earlier, Error as UndoError, Page, Request, Scope, Shelf, Source, Summary};
 use tokio::{
     runtime::Handle,
@@ -25,17 +25,18 @@ use tokio::{
 
 use crate::{
     Histories, Result,
+    deletions::Searches,
     earlier::Reading,
     folders, lock,
     meter::{CancelOnDrop, Meter},
 };
 
-const WAIT: Duration = Duration::from_secs(5);
+pub(crate) const WAIT: Duration = Duration::from_secs(5);
 /// A job is cancelled if nobody asks for it for this long.
-const ABANDONED_AFTER: Duration = Duration::from_secs(30);
+pub(crate) const ABANDONED_AFTER: Duration = Duration::from_secs(30);
 /// Its result waits this long for the next request. A later preview must compare with the keys of its own time.
-const KEPT_FOR: Duration = Duration::from_secs(10);
-const MAX_JOBS: usize = 4;
+pub(crate) const KEPT_FOR: Duration = Duration::from_secs(10);
+pub(crate) const MAX_JOBS: usize = 4;
 const SWEEP_EVERY: Duration = Duration::from_secs(5);
 
 type Built = Result<Summary, Arc<UndoError>>;
@@ -60,13 +61,14 @@ pub struct Pasts {
     histories: Histories,
     shelf: Arc<Shelf>,
     jobs: Arc<Mutex<Vec<Arc<Job>>>>,
+    searches: Searches,
 }
 
 impl Pasts {
     /// Keeps the plans in `dir`, and shares the replays of `histories`.
     pub fn new(histories: Histories, dir: PathBuf) -> Self {
         let shelf = Arc::new(Shelf::new(dir, histories.sources.sealer.clone()));
-        Self { histories, shelf, jobs: Arc::default() }
+        Self { histories, shelf, jobs: Arc::default(), searches: Searches::default() }
     }
 
     /// Removes expired plans, and the plans and indexes of deleted instances, until the service stops.
@@ -244,6 +246,10 @@ impl PastKeys for Pasts {
         let _ = timeout(WAIT, job.result.subscribe().wait_for(Option::is_some)).await;
         let built = job.result.borrow().clone();
         built.inspect(|_| self.forget(&job)).transpose()
+    }
+
+    async fn stored_deletion(&self, search: &DeletionSearch) -> Result<Option<StoredDeletion>, ReadProgress> {
+        self.searches.poll(&self.histories, search).await
     }
 
     async fn is_planned(&self, undo: &UndoJob) -> bool {

@@ -55,7 +55,7 @@ pub use handlers::{
     data::index::{Indexing, KeyHistory, Reach, ReadProgress, ReadStep},
     data::keyspace::{AnalysisRequest, AnalysisState, keyspace_of, keyspace_options},
     data::polls::Polls,
-    data::undo::{PastKeys, UndoJob},
+    data::undo::{DeletionSearch, PastKeys, StoredDeletion, UndoJob},
     instances::recover::automatic::NotStarted,
     instances::release::{
         MemberSites, SiteError,

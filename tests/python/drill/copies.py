@@ -1,8 +1,11 @@
 """Boots a copy of the host beside the original, and checks that the original keeps its backups."""
 
+import shutil
 import time
 
 from support.clones import cloned
+
+from .site import copy
 
 # Long enough for the copy to ask for the storage, and then to use it.
 RUN_SECONDS = 12
@@ -16,6 +19,7 @@ def run_copy(owner, image, has_own_url):
     if has_own_url:
         settings["CETCD_BACKUP_URL"] = f"file://{site.folder}/staging-{next(owner.numbers)}"
     before = site.bucket.names(f"{owner.id}/data")
+    site.has_other_writers |= not has_own_url
 
     with cloned(image.path(site.server.data_dir), settings) as clone:
 
@@ -35,3 +39,31 @@ def run_copy(owner, image, has_own_url):
 
     deleted = before - site.bucket.names(f"{owner.id}/data")
     assert not deleted, f"the copy deleted the original's backups: {sorted(deleted)}"
+
+
+def run_in_place(owner):
+    """The copy has production's path and no `backup.machine`. Its user writes, backs up, and deletes production's snapshots."""
+    site, server = owner.site, owner.site.server
+    before = site.bucket.names(owner.id) | site.bucket.names("archive") | site.bucket.names("control-plane")
+    settings = server.settings
+    original = server.data_dir.rename(site.folder / "production")
+    copy(original, server.data_dir)
+    server.settings = {name: value for name, value in settings.items() if name != "CETCD_BACKUP_MACHINE"}
+
+    site.note("On the copy:")
+    site.power_on()
+    with owner.client() as client:
+        client.put("key/stray", "written on the copy")
+    site.run("snapshot", "create", owner.id, "of-the-copy", PATIENCE)
+    for snapshot in site.ask("DescribeEtcdSnapshots", InstanceId=owner.id)["Snapshots"]:
+        if snapshot["Name"] != "of-the-copy":
+            site.run("snapshot", "delete", owner.id, snapshot["Name"], PATIENCE, check=False)
+    server.stop()
+    site.power_off()
+
+    after = site.bucket.names(owner.id) | site.bucket.names("archive") | site.bucket.names("control-plane")
+    assert after == before, f"the copy changed the original's backups: {sorted(after ^ before)}"
+    shutil.rmtree(server.data_dir)
+    original.rename(server.data_dir)
+    server.settings = settings
+    site.has_other_writers = True

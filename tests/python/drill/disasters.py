@@ -2,6 +2,7 @@
 
 import contextlib
 import os
+import re
 import shutil
 import time
 from pathlib import Path
@@ -10,7 +11,7 @@ from support.archive import segment_with
 from support.members import member_processes
 from support.waiting import until
 
-from .copies import run_copy
+from .copies import run_copy, run_in_place
 from .model import ARCHIVE
 from .owner import PREFIX, TIMEOUT
 from .site import PATIENCE, copy
@@ -67,8 +68,49 @@ class Disasters:
         shutil.move(self._server.data_dir, self.site.folder / "old-host")
         self._server.data_dir.mkdir(0o700)
         shutil.copy(self.site.key, self._server.data_dir)
-        self.site.run("store", "recover")
+        attempt = self.site.run("store", "recover", check=not self.site.has_other_writers)
+        if attempt.returncode:
+            choices = re.findall(r"--from '?([^'\s]+)'?\n.*\n +machine: +([\w-]+)", attempt.text)
+            own = [location for location, machine in choices if machine == self._machine]
+            assert own, f"dead end: no choice names the machine {self._machine}"
+            # A copy with production's name has a prefix of its own. So has production after a move, under a new name.
+            self.site.run("store", "recover", f"--from={own[0]}")
         self.site.power_on()
+
+    @property
+    def _machine(self):
+        return self._server.settings["CETCD_BACKUP_MACHINE"]
+
+    def move_host(self, how=None):
+        """The disk moves to another machine. With `files`, only its files are copied there."""
+        self.site.power_off()
+        self._server.settings["CETCD_BACKUP_MACHINE"] = f"machine-{next(self.owner.numbers)}"
+        if how == "files":
+            original = self._server.data_dir.rename(self.site.folder / self._machine)
+            copy(original, self._server.data_dir)
+        self.site.has_other_writers = True
+        self.site.power_on()
+        self._await_restart()
+
+    def claim_storage(self):
+        """The owner says that the machine before the move is gone."""
+        self.site.run("store", "claim", "--all")
+        self.changes.write()
+        self.site.run("snapshot", "move")
+        self.changes.back_up()
+
+    def copy_files(self):
+        """Runs a copy of the data directory at the same path while production is off, as with a container's volume."""
+        self.site.power_off()
+        run_in_place(self.owner)
+        self.site.power_on()
+        self._await_restart()
+
+    def discard_copies(self):
+        for location in re.findall(r"\S*_clones\S*", self.site.run("store", "discard-clone").stdout):
+            refusal = self.site.run("store", "discard-clone", location, check=False)
+            assert not refusal.returncode or "snapshot move" in refusal.text
+        self.site.has_other_writers = "_clones" in self.site.run("store", "discard-clone").stdout
 
     def _lose_data(self):
         self.model.members_have(None)

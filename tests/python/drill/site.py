@@ -62,6 +62,8 @@ class Site:
         self.server = ends.enter_context(host({**SETTINGS, **self.bucket.settings}))
         self.source = None
         self.images = []
+        # Whether a recovery may have to ask which service was production.
+        self.has_other_writers = False
         self.power_on()
         self.key = shutil.copy(self.server.data_dir / "master.key", folder)
 

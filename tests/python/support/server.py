@@ -133,6 +133,7 @@ class Server:
 
     def __init__(self, settings=None, remote=REMOTE):
         self.remote = remote
+        self.binary = BINARY
         self.home = Path(tempfile.mkdtemp(prefix="cetcd-test-")).resolve()
         self.data_dir = self.home / "data"
         self.log = self.home / "serve.log"
@@ -192,7 +193,7 @@ class Server:
             "start_new_session": True, "preexec_fn": lambda: fcntl.ioctl(0, termios.TIOCSCTTY, 0)}
         with open(self.log, "ab") as log:
             self.process = subprocess.Popen(
-                [str(BINARY), "serve", "--data-dir", str(self.data_dir), "--listen", self.host, "--config", str(self.config)],
+                [str(self.binary), "serve", "--data-dir", str(self.data_dir), "--listen", self.host, "--config", str(self.config)],
                 stdin=self.terminal or subprocess.DEVNULL, stdout=log, stderr=log, env=environment, cwd=self.home, **session)
 
     def _run_agent(self, environment):

@@ -136,6 +136,11 @@ impl Ledger {
         is_reported
     }
 
+    /// The compactions that relied on snapshots, oldest first.
+    pub fn cuts(&self) -> &[Cut] {
+        &self.cuts
+    }
+
     /// The compaction that left `revision` in a snapshot, or the last such one if no revision is given.
     pub fn cut_of(&self, revision: Option<i64>) -> Option<&Cut> {
         self.cuts.iter().rfind(|cut| revision.is_none_or(|revision| (cut.from..cut.to).contains(&revision)))

@@ -1,5 +1,7 @@
 //! A seeded simulation, in virtual time, of a service beside clones from any of its earlier images.
 
+mod moves;
+
 use std::{
     collections::{BTreeMap, BTreeSet},
     time::Duration,
@@ -10,6 +12,7 @@ use bytes::Bytes;
 use cetcd_backup::store::{ObjectInfo, ObjectWriter};
 use cetcd_store::{
     memory::MemoryStore,
+    records,
     seal::{MasterKey, Sealer},
 };
 use futures::{StreamExt, future::join_all, stream::BoxStream};
@@ -61,7 +64,10 @@ impl World {
     }
 
     fn at(&self, location: &str) -> Arc<dyn ObjectStore> {
-        Arc::new(Bucket(self.clone(), location.to_owned()))
+        let (main, prefix) =
+            location.split_once('/').map_or((location, String::new()), |(main, rest)| (main, format!("{rest}/")));
+        let bucket: Arc<dyn ObjectStore> = Arc::new(Bucket(self.clone(), main.to_owned()));
+        within(&bucket, prefix)
     }
 }
 
@@ -168,12 +174,18 @@ impl Host {
                 break;
             }
         }
-        if tenure.settle().await.unwrap() == Succession::Settled {
-            tenure.copies.upload(async { Ok(Sealed::new(&sealer(), b"")) }).await.unwrap();
-            tenure.update(&|record| record.copied_to(&self.url)).await.unwrap();
-            self.start.locations.insert(self.url.clone());
-        }
+        assert!(!tenure.settle().await.unwrap().must_ask);
+        tenure.update(&|record| record.home = Some(record.home_for(&self.url))).await.unwrap();
+        self.upload(&tenure).await;
+        self.start.locations.insert(tenure.home_location());
         tenure
+    }
+
+    /// Uploads the store. Its ownership record stands for all of it.
+    async fn upload(&self, tenure: &Tenure) {
+        let record = ownership::get(&self.store).await.unwrap();
+        tenure.copies.upload(async { Ok(Sealed::new(&sealer(), &records::encode(&record))) }).await.unwrap();
+        tenure.update(&|record| record.copied_to(&self.url)).await.unwrap();
     }
 
     /// The known locations in which a deletion succeeds. The fence is left out, so that it hides no fault.
@@ -189,7 +201,9 @@ impl Host {
 
     /// Answers questions for as long as `work` takes.
     async fn beside<T>(&self, tenure: &Tenure, work: impl Future<Output = T>) -> T {
-        let listeners = self.start.locations.iter().map(|location| async move {
+        let rights = tenure.rights();
+        let own = self.start.locations.iter().filter(|location| rights.owns(location));
+        let listeners = own.map(|location| async move {
             let mut heard = Heard::default();
             while tenure.listen(self.world.at(location).as_ref(), &mut heard).await.is_ok() {
                 sleep(LISTEN_EVERY).await;
@@ -203,7 +217,7 @@ impl Host {
     }
 
     async fn keep_current(&self, is_forced: bool) {
-        recover::keep_current(&self.store, 0, is_forced, Timestamp::UNIX_EPOCH).await.unwrap();
+        recover::keep_current(&self.store, &self.url, 0, is_forced, Timestamp::UNIX_EPOCH).await.unwrap();
     }
 
     /// Runs a clone through restarts, crashes and changes of its settings. Returns every location that it could change.
@@ -299,7 +313,8 @@ async fn known_copy_yields_to_a_silent_original_until_it_is_kept() {
         clone.start.is_copy = is_copy;
         clone.reboot();
         let tenure = clone.serve().await;
-        assert!(clone.writable(&tenure).await.is_empty());
+        assert_eq!(clone.writable(&tenure).await, BTreeSet::from([tenure.home_location()]));
+        assert_ne!(tenure.home_location(), production.url);
     }
 
     let mut staging = clone.image();
@@ -308,7 +323,7 @@ async fn known_copy_yields_to_a_silent_original_until_it_is_kept() {
     assert_eq!(staging.writable(&tenure).await, BTreeSet::from([staging.url.clone()]));
 
     clone.keep_current(false).await;
-    assert_eq!(clone.serve().await.rights(), Rights::default());
+    assert!(clone.serve().await.rights().owns(&production.url));
 }
 
 #[tokio::test(start_paused = true)]
@@ -319,7 +334,7 @@ async fn clone_yields_until_a_person_forces_it() {
     production.beside(&tenure, clone.serve()).await;
 
     clone.reboot();
-    assert_eq!(clone.serve().await.rights().succession, Succession::Yielded);
+    assert!(clone.serve().await.rights().prefix.is_some());
     clone.keep_current(true).await;
-    assert_eq!(production.beside(&tenure, clone.serve()).await.rights(), Rights::default());
+    assert!(production.beside(&tenure, clone.serve()).await.rights().owns(&production.url));
 }

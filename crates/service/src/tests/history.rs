@@ -80,6 +80,10 @@ impl PastKeys for FakeHistory {
         Ok(Some(Summary { matched: 1, ..Summary::default() }))
     }
 
+    async fn stored_deletion(&self, _: &crate::DeletionSearch) -> Result<Option<crate::StoredDeletion>, ReadProgress> {
+        Ok(None)
+    }
+
     async fn is_planned(&self, _: &UndoJob) -> bool {
         false
     }

@@ -167,7 +167,10 @@ impl StoredBackups {
         let mut new_gaps = summary.gaps.iter().filter(|gap| {
             let is_known =
                 known_gaps.iter().any(|known| known.timeline == gap.timeline && known.contains(gap.from.index));
-            !is_known && (!is_split || catalog.timeline(&gap.timeline).is_some())
+            // An archiver uploads the end of its last timeline to the new location.
+            let has_base = catalog.timeline(&gap.timeline).is_some_and(|timeline| !timeline.bases.is_empty());
+            let is_here = has_base || archive.current.as_ref().is_some_and(|current| current.timeline == gap.timeline);
+            !is_known && (!is_split || is_here)
         });
         if let Some(gap) = new_gaps.next() {
             let unreadable = opened.find_unreadable().await?;

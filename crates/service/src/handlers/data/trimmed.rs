@@ -1,10 +1,24 @@
 //! Names the snapshot that has the revisions which the history budget compacted.
 
-use cetcd_core::{InstanceId, base::shell::quote};
+use std::sync::Arc;
+
+use cetcd_core::{InstanceId, base::shell::quote, recorded::backup::Snapshot};
 
 use crate::Service;
 
+/// Each snapshot that is searched must be downloaded, even if a key was only mistyped.
+const MAX_SEARCHED: usize = 7;
+
 impl Service {
+    /// The usable snapshots that the last compactions relied on, newest first.
+    pub(super) fn trimmed_snapshots(&self, id: &InstanceId) -> Vec<Arc<Snapshot>> {
+        let status = self.view.status(id).unwrap_or_default();
+        let snapshots = self.view.snapshots_of(id);
+        let cuts = status.history_budget.iter().flat_map(|ledger| ledger.cuts().iter().rev());
+        let of_cuts = cuts.filter_map(|cut| snapshots.iter().find(|one| Some(&one.object) == cut.object.as_ref()));
+        of_cuts.filter(|snapshot| snapshot.is_usable()).take(MAX_SEARCHED).cloned().collect()
+    }
+
     /// Returns the advice in English and in Chinese. Without a `revision`, it is about the last compaction.
     pub(super) fn trimmed_advice(&self, id: &InstanceId, revision: Option<u64>) -> Option<[String; 2]> {
         let status = self.view.status(id)?;

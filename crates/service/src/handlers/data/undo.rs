@@ -27,7 +27,11 @@ use cetcd_api::{
 use cetcd_cluster::{Target, undo::Revisions};
 use cetcd_core::{Instance, InstanceId, recorded::backup::Snapshot};
 use cetcd_etcd::keyspace::escape;
-use cetcd_kube_storage::undo::{Goal, STOP_STAGE};
+use cetcd_history::Keys;
+use cetcd_kube_storage::{
+    layout::Roots,
+    undo::{Goal, STOP_STAGE},
+};
 use cetcd_undo::{Group, Page, Request, Selection, Skip, State, Step, Summary, room::Room};
 
 use self::target::Resolved;
@@ -80,6 +84,26 @@ pub struct UndoJob {
     pub other_timelines: Vec<String>,
 }
 
+/// A search for the most recent deletion of some keys in the revisions that snapshots have.
+#[derive(Clone, PartialEq)]
+pub struct DeletionSearch {
+    /// The snapshots, newest first.
+    pub snapshots: Vec<Arc<Snapshot>>,
+    /// The keys.
+    pub keys: Keys,
+    /// The roots of the Kubernetes objects among them.
+    pub roots: Roots,
+}
+
+/// A deletion that only a snapshot has.
+#[derive(Clone)]
+pub struct StoredDeletion {
+    /// The snapshot's name.
+    pub snapshot: String,
+    /// The deletion's first revision.
+    pub revision: u64,
+}
+
 /// Plans undos, and keeps the plans.
 #[async_trait]
 pub trait PastKeys: Send + Sync + 'static {
@@ -88,6 +112,9 @@ pub trait PastKeys: Send + Sync + 'static {
 
     /// Starts the plan unless it exists, and waits briefly. Returns `None` while it is being built.
     async fn plan(&self, job: &UndoJob) -> Result<Option<Summary>, Arc<cetcd_undo::Error>>;
+
+    /// Starts the search unless it runs, and waits briefly. Returns its progress until it has finished.
+    async fn stored_deletion(&self, search: &DeletionSearch) -> Result<Option<StoredDeletion>, ReadProgress>;
 
     /// Whether this replica has the plan, or that of the undo which is reversed.
     async fn is_planned(&self, job: &UndoJob) -> bool;

@@ -16,7 +16,7 @@ use jiff::Timestamp;
 
 use super::{
     super::{changes::CURRENT, clusters::unresponsive, etcd_users::invalid},
-    Sentence, UndoJob,
+    Sentence, StoredDeletion, UndoJob,
     source::newest_snapshot,
 };
 use crate::{Service, handlers::lookup::time};
@@ -55,6 +55,19 @@ pub(super) fn deletion_dropped(earliest: Timestamp) -> Error {
         ),
         format!(
             "{earliest} 之后没有相应的删除记录。索引已达到 `limits.history_mib`，更早的历史已被丢弃。请用 --to 指定删除之前的时间，或调高该上限。"
+        ),
+    ])
+}
+
+pub(super) fn deletion_trimmed(StoredDeletion { snapshot, revision }: &StoredDeletion) -> Error {
+    let flags = format!("--from-snapshot {} --to {}", quote(snapshot), revision - 1);
+    denied([
+        format!(
+            "The history budget has compacted the deletion at revision {revision}, but a snapshot still has the keys. Repeat the \
+             command with `{flags}`."
+        ),
+        format!(
+            "历史预算已压缩修订版本 {revision} 的删除记录，但快照中仍有这些键。请加上 `{flags}` 后重新执行该命令。"
         ),
     ])
 }
@@ -205,7 +218,13 @@ impl Service {
                 "在 etcd 尚存的修订版本中未找到相应的删除记录，且该实例没有 WAL 归档。".to_owned(),
             ]
         };
-        with_advice(sentence, self.snapshot_advice(id, None))
+        let advice = self.snapshot_advice(id, None).map(|[english, chinese]| {
+            [
+                format!("{english} If the keys were deleted before that, choose an earlier one from `cetcd snapshot list {id}`."),
+                format!("{chinese}如果键在此之前就已被删除，请从 `cetcd snapshot list {id}` 中选择更早的快照。"),
+            ]
+        });
+        with_advice(sentence, advice)
     }
 
     pub(super) fn deletion_in_gap(&self, id: &InstanceId, gap: &Cursor) -> Error {

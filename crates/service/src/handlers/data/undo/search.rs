@@ -24,7 +24,7 @@ use super::{
         index::{Indexing, KeyHistory, Reach, ReadStep, WAIT},
         polls::Known,
     },
-    Ready, Sentence, errors, notes,
+    DeletionSearch, Ready, Sentence, StoredDeletion, errors, notes,
     target::Moment,
     volumes::Deletion,
 };
@@ -81,7 +81,20 @@ impl<'a> Finder<'a> {
                     Search { cluster, keys: objects(&roots, root, Some(namespace), None), roots: &roots, named: None };
             }
         }
-        let (log, found) = match Box::pin(self.look_up(&search, MAX_DEPTH, known)).await? {
+        let lookup = Box::pin(self.look_up(&search, MAX_DEPTH, known)).await?;
+        let is_unseen = match &lookup {
+            Lookup::Found(Log::Live(_), found) => found.is_routine,
+            other => matches!(other, Lookup::Absent),
+        };
+        if is_unseen {
+            match self.in_snapshots(&search).await {
+                Ok(Some(stored)) => return Err(errors::deletion_trimmed(&stored)),
+                Ok(None) => {}
+                Err(progress) => return Ok(Err(progress)),
+            }
+        }
+
+        let (log, found) = match lookup {
             Lookup::Found(log, found) => (log, *found),
             Lookup::Indexing(progress) => return Ok(Err(progress)),
             Lookup::Dropped(time) => return Err(errors::deletion_dropped(time)),
@@ -119,6 +132,14 @@ impl<'a> Finder<'a> {
         }
         notes.extend(row.as_ref().filter(|row| !row.neighbours.is_empty()).map(notes::earlier_rows));
         Ok(Ok((Some(deletion.timeline), revision - 1)))
+    }
+
+    /// Searches the snapshots that the history budget relied on.
+    async fn in_snapshots(&self, search: &Search<'_>) -> Ready<Option<StoredDeletion>> {
+        let snapshots = self.service.trimmed_snapshots(&self.instance.id);
+        let Some(past) = self.service.past.as_deref().filter(|_| !snapshots.is_empty()) else { return Ok(None) };
+        past.stored_deletion(&DeletionSearch { snapshots, keys: search.keys.clone(), roots: search.roots.clone() })
+            .await
     }
 
     /// Moves a given revision that lies within the subject's deletion to before its start.

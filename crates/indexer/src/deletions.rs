@@ -1,0 +1,180 @@
+//! Searches the revisions in snapshots for a deletion that the cluster has compacted.
+
+use std::{
+    collections::HashMap,
+    fs::File,
+    sync::{Arc, Mutex},
+};
+
+use cetcd_backup::Progress;
+use cetcd_etcd::keyspace::Control;
+use cetcd_history::{
+    Effect, KeyValue, Traits,
+    rows::{Write, deletion_at},
+    scan,
+};
+use cetcd_service::{DeletionSearch, ReadProgress, ReadStep, StoredDeletion};
+use tokio::{
+    sync::{Notify, watch},
+    task::spawn_blocking,
+    time::{sleep, timeout},
+};
+
+use crate::{
+    Histories, Result, lock,
+    meter::Meter,
+    past::{ABANDONED_AFTER, KEPT_FOR, MAX_JOBS, WAIT},
+};
+
+/// Only this many of the newest deletions in a snapshot are examined.
+const MAX_DELETIONS: usize = 100_000;
+
+#[derive(Clone)]
+enum Outcome {
+    Running,
+    Done(Option<StoredDeletion>),
+}
+
+struct Job {
+    search: DeletionSearch,
+    outcome: watch::Sender<Outcome>,
+    asked: Notify,
+    meter: Meter,
+}
+
+/// The searches that clients are waiting for. Clones share them.
+#[derive(Clone, Default)]
+pub(crate) struct Searches(Arc<Mutex<Vec<Arc<Job>>>>);
+
+impl Searches {
+    /// Starts the search unless it runs, and waits briefly.
+    pub async fn poll(
+        &self,
+        histories: &Histories,
+        search: &DeletionSearch,
+    ) -> Result<Option<StoredDeletion>, ReadProgress> {
+        let Some(job) = self.find_or_start(histories, search) else {
+            sleep(WAIT).await;
+            return Err(ReadProgress::default());
+        };
+
+        job.asked.notify_one();
+        let _ = timeout(WAIT, job.outcome.subscribe().wait_for(|outcome| matches!(outcome, Outcome::Done(_)))).await;
+        let outcome = job.outcome.borrow().clone();
+        match outcome {
+            Outcome::Running => Err(job.meter.read()),
+            Outcome::Done(found) => {
+                self.forget(&job);
+                Ok(found)
+            }
+        }
+    }
+
+    fn find_or_start(&self, histories: &Histories, search: &DeletionSearch) -> Option<Arc<Job>> {
+        let mut jobs = lock(&self.0);
+        if let Some(job) = jobs.iter().find(|job| job.search == *search) {
+            return Some(Arc::clone(job));
+        }
+        if jobs.len() >= MAX_JOBS {
+            return None;
+        }
+
+        let outcome = watch::Sender::new(Outcome::Running);
+        let job = Arc::new(Job { search: search.clone(), outcome, asked: Notify::new(), meter: Meter::default() });
+        jobs.push(Arc::clone(&job));
+        tokio::spawn(self.clone().run(histories.clone(), Arc::clone(&job)));
+        Some(job)
+    }
+
+    fn forget(&self, job: &Arc<Job>) {
+        lock(&self.0).retain(|other| !Arc::ptr_eq(other, job));
+    }
+
+    async fn run(self, histories: Histories, job: Arc<Job>) {
+        let abandoned = async { while timeout(ABANDONED_AFTER, job.asked.notified()).await.is_ok() {} };
+        tokio::select! {
+            found = Box::pin(job.find(&histories)) => {
+                // An older snapshot's deletion may not be the most recent one, so an error ends the search.
+                let found = found.inspect_err(|error| tracing::warn!("cannot search a snapshot for a deletion: {error}"));
+                job.outcome.send_replace(Outcome::Done(found.ok().flatten()));
+                sleep(KEPT_FOR).await;
+            }
+            () = abandoned => {}
+            () = histories.sources.stop.cancelled() => {}
+        }
+        self.forget(&job);
+    }
+}
+
+impl Job {
+    async fn find(&self, histories: &Histories) -> Result<Option<StoredDeletion>> {
+        for snapshot in &self.search.snapshots {
+            let progress = Progress::default();
+            self.meter.download(&progress, ReadStep::Scan);
+            let file = histories.sources.backups.open_plain(snapshot, &progress).await?;
+
+            let (control, _cancel) = self.meter.scan(&file);
+            let search = self.search.clone();
+            if let Some(revision) = spawn_blocking(move || last_deletion(&file, &search, &control)).await?? {
+                return Ok(Some(StoredDeletion { snapshot: snapshot.name.clone(), revision }));
+            }
+        }
+        Ok(None)
+    }
+}
+
+/// The first revision of the most recent deletion that a person may have made, as the search in a cluster defines it.
+fn last_deletion(file: &File, search: &DeletionSearch, control: &Control) -> Result<Option<u64>> {
+    let mut deletions = Deletions::default();
+    scan(file, &|key| search.keys.contains(key), control, &mut |pair| {
+        deletions.add(&pair);
+        Ok(())
+    })?;
+
+    let origin = Arc::default();
+    let complete = deletions.effects.iter().rev().filter(|effect| effect.previous_size.is_some() && effect.lease == 0);
+    let writes: Vec<Write> = complete.filter_map(|effect| Write::of(&search.roots, effect, &origin)).collect();
+    let Some(last) = writes.iter().rfind(|write| write.may_begin_deletion()) else { return Ok(None) };
+    Ok(Some(deletion_at(&writes, last.revision).map_or(last.revision, |row| row.id_of_deletions().first)))
+}
+
+/// The deletions and deletion marks among writes that arrive newest first.
+#[derive(Default)]
+struct Deletions {
+    effects: Vec<Effect>,
+    /// For each key, the effect whose previous state is the key's next write.
+    awaiting: HashMap<Vec<u8>, usize>,
+}
+
+impl Deletions {
+    fn add(&mut self, pair: &KeyValue<'_>) {
+        let is_put = pair.create_revision > 0;
+        let size = is_put.then_some(pair.value.len() as u64);
+        let traits = Traits::of(pair.key, pair.value);
+
+        if let Some(position) = self.awaiting.remove(pair.key).filter(|_| is_put) {
+            let later = &mut self.effects[position];
+            later.previous_size = size;
+            later.previous_revision = pair.mod_revision;
+            later.traits[1] = traits.clone();
+            later.was_permanent = pair.lease == 0;
+            later.lease = pair.lease;
+        }
+
+        // Expiring keys would use up the limit.
+        if self.effects.last().is_some_and(|last| last.previous_size.is_some() && last.lease != 0) {
+            self.effects.pop();
+        }
+        if (!is_put || traits.is_marked() == Some(true)) && self.effects.len() < MAX_DELETIONS {
+            self.awaiting.insert(pair.key.to_vec(), self.effects.len());
+            self.effects.push(Effect {
+                revision: pair.mod_revision,
+                key: pair.key.to_vec(),
+                created: pair.create_revision,
+                size,
+                traits: [traits, Traits::default()],
+                ..Effect::default()
+            });
+        }
+    }
+}

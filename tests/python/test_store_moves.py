@@ -1,0 +1,332 @@
+"""A service that cannot tell a move from a copy, and a storage that gets a new address."""
+
+import contextlib
+import os
+import re
+import shutil
+import subprocess
+
+import pytest
+from support import archive
+from support.clients import Sdk
+from support.clones import PATIENCE, reboot, take_image
+from support.command import cetcd, output_of
+from support.disk import leave_free, mount
+from support.members import health
+from support.minio import Minio
+from support.moments import Archived
+from support.server import BINARY, free_port, needs_own_members
+from support.sites import host, rehearse, wait_for_loss
+from support.waiting import until
+
+pytestmark = [needs_own_members, pytest.mark.timeout(600)]
+MEGABYTE = 1_000_000
+
+
+class Site:
+    """A service with an archived instance, in which `key` is `shared`, and the snapshot `kept`."""
+
+    def __init__(self, ends, version, folder, storage=None, binary=BINARY):
+        self.ends, self.folder, self.bucket = ends, folder, folder / "bucket"
+        self.storage = storage or {"CETCD_BACKUP_URL": str(self.bucket)}
+        self.server = ends.enter_context(host({**self.storage, "CETCD_BACKUP_MACHINE": "first"}))
+        self.server.binary = binary
+        self.orders = Archived(self.server.start(), version, folder, name="orders")
+        self.orders.put("key", "shared")
+        self.run("snapshot", "create", "orders", "kept")
+
+    def run(self, *words, **options):
+        return cetcd(self.server, *words, **options)
+
+    def power_off(self):
+        self.server.stop()
+        reboot(self.server)
+
+    def boot(self, machine):
+        self.server.settings["CETCD_BACKUP_MACHINE"] = machine
+        self.server.start()
+        with self.orders.client() as client:
+            until("the cluster serves", client.answers, PATIENCE)
+
+    def move(self):
+        self.power_off()
+        self.boot("second")
+        self.await_own_location()
+
+    def await_own_location(self):
+        until("it reports the doubt", lambda: "may be a clone" in self.storage_problem(), PATIENCE, 0.5)
+        until("its archive has a base there", self.timelines_of_clones, PATIENCE, 0.5)
+
+    def timelines_of_clones(self):
+        return sorted({path.relative_to(self.bucket).parts[4] for path in self.bucket.glob("_clones/*/archive/*/*/bases/*/manifests/*")})
+
+    @contextlib.contextmanager
+    def copy_in_place(self):
+        """Runs a copy of the files at the same path, as a container does with a copied volume."""
+        self.power_off()
+        original = self.server.data_dir.rename(self.folder / "original")
+        subprocess.run(["cp", "-a", "--sparse=always", original, self.server.data_dir], check=True)
+        self.boot("")
+        yield
+        self.power_off()
+        shutil.rmtree(self.server.data_dir)
+        original.rename(self.server.data_dir)
+
+    def storage_problem(self):
+        return health(Sdk(self.server), self.orders.id)["BackupStorageUsable"]["Reason"]
+
+    def originals(self):
+        """The content of every file outside the clones' prefixes."""
+        return {path: path.read_bytes() for path in self.bucket.rglob("*") if path.is_file() and "_clones" not in path.parts}
+
+    def new_host(self, **storage):
+        return self.ends.enter_context(host(storage or self.storage, key_of=self.server))
+
+    def recovered_value(self, *flags, **storage):
+        """Follows the guide for a lost host, and returns that host and its value of `key`."""
+        new = self.new_host(**storage)
+        cetcd(new, "store", "recover", *flags, **new.settings)
+        wait_for_loss(new.start(), self.orders.id)
+        cetcd(new, "snapshot", "restore", "--all", "--latest", "--yes")
+        return new, cetcd(new, "kv", "get", "orders", "key").strip()
+
+    def choices(self):
+        """The locations that a recovery offers, by machine."""
+        refusal = cetcd(self.new_host(), "store", "recover", code=1, **self.storage)
+        found = re.findall(r"--from '?([^'\s]+)'?\n.*\n +machine: +([\w-]+).*\n +backups: .* to .*\n +instances: +orders", refusal)
+        return {machine: location for location, machine in found}
+
+
+@pytest.fixture
+def ends():
+    with contextlib.ExitStack() as stack:
+        yield stack
+
+
+@pytest.fixture
+def site(ends, version, tmp_path):
+    return Site(ends, version, tmp_path)
+
+
+def test_moved_production_is_backed_up_and_survives_its_host(site):
+    site.move()
+    site.orders.put("key", "after the move")
+    site.power_off()
+
+    choices = site.choices()
+    assert set(choices) == {"first", "second"}
+    (identity,) = (path.name for path in site.bucket.glob("control-plane/store-*"))
+    assert "several services" in cetcd(site.new_host(), "store", "recover", f"--from={identity}", code=1, **site.storage)
+    assert site.recovered_value(f"--from={choices['second']}")[1] == "after the move"
+
+
+@pytest.mark.variant
+def test_claim_after_a_move_ends_the_alarm_and_the_choice(site):
+    site.move()
+    site.orders.put("key", "after the move")
+    site.run("snapshot", "create", "orders", "meanwhile")
+    site.power_off()
+    site.boot("second")
+    assert "read-only" in site.run("store", "claim")
+    assert len(list(site.bucket.glob("_clones/*"))) == 1, "a reboot adds no location"
+
+    site.run("store", "claim", "--all")
+    until("the alarm ends", lambda: not site.storage_problem(), PATIENCE, 0.5)
+    site.run("snapshot", "delete", "orders", "kept")
+    until("retention covers the old location", lambda: not list(site.bucket.glob("etcd-*/data/*")), PATIENCE, 0.5)
+
+    (own,) = (one["Location"] for one in site.run("store", "discard-clone", "-o", "json"))
+    assert "snapshot move" in site.run("store", "discard-clone", own, code=1)
+    site.orders.put("key", "after the claim")
+    site.power_off()
+    assert site.recovered_value()[1] == "after the claim"
+
+
+@pytest.mark.variant
+def test_copied_files_change_nothing_while_production_is_stopped(site):
+    site.server.stop()
+    site.server.settings["CETCD_BACKUP_MACHINE"] = ""
+    site.server.start()
+    with site.copy_in_place():
+        site.await_own_location()
+        before = site.originals()
+        site.orders.put("key", "test")
+        site.run("snapshot", "create", "orders", "of-the-test")
+        site.run("snapshot", "delete", "orders", "kept")
+    assert site.originals() == before
+
+    site.boot("")
+    site.run("snapshot", "verify", "orders", "kept")
+    site.orders.put("key", "production")
+    assert "of-the-test" not in site.run("snapshot", "list", "orders")
+    assert "discard-clone" in " ".join(output_of(site.server, "doctor").split())
+    report, said = rehearse(site.server, site.storage, site.folder / "work")
+    assert "orders" in report and "_clones" in said
+
+    (test,) = site.run("store", "discard-clone", "-o", "json")
+    site.run("store", "discard-clone", test["Location"])
+    assert not list(site.bucket.glob("_clones/*"))
+    site.power_off()
+    assert site.recovered_value()[1] == "production"
+
+
+@pytest.mark.variant
+@pytest.mark.parametrize("wanted", ["original", "copy"])
+def test_recovery_gives_the_chosen_services_data(site, wanted):
+    with site.copy_in_place():
+        site.await_own_location()
+        site.orders.put("key", "copy")
+    site.boot("first")
+    site.orders.put("key", "older")
+    site.orders.put("key", "original")
+    site.run("snapshot", "create", "orders", "newest")
+    site.power_off()
+
+    (of_copy,) = site.bucket.glob("_clones/*")
+    assert site.recovered_value(f"--from={of_copy if wanted == 'copy' else site.bucket}")[1] == wanted
+
+
+@pytest.mark.variant
+def test_moved_production_is_recovered_from_a_second_site(site):
+    site.move()
+    site.orders.put("key", "after the move")
+    site.power_off()
+    second = site.bucket.rename(site.folder / "second-site")
+    (own,) = second.glob("_clones/*")
+
+    storage = {"CETCD_BACKUP_URL": str(second)}
+    assert "orders" in rehearse(site.server, storage, site.folder / "work", f"--from={own}")[0]
+    new, value = site.recovered_value(f"--from={own}", **storage)
+    assert value == "after the move"
+    cetcd(new, "snapshot", "verify", "orders", "kept")
+
+
+@pytest.mark.variant
+def test_possible_clone_takes_no_empty_mount_point_for_storage(site):
+    site.power_off()
+    disk = site.bucket.rename(site.folder / "unmounted")
+    site.bucket.mkdir()
+    site.boot("second")
+    until("it reports the folder", lambda: "is not the one that was in use" in site.storage_problem(), PATIENCE, 0.5)
+    assert not list(site.bucket.iterdir())
+
+    site.bucket.rmdir()
+    disk.rename(site.bucket)
+    until("the store is copied", lambda: list(site.bucket.glob("_clones/*/control-plane/store-*/0*")), PATIENCE, 0.5)
+
+
+@pytest.mark.variant
+def test_possible_clone_leaves_room_for_the_original(ends, version, tmp_path):
+    bucket = tmp_path / "bucket"
+    bucket.mkdir()
+    if not mount(bucket, "1g"):
+        pytest.skip("mounting a disk that can be filled takes root")
+    ends.callback(subprocess.run, ["umount", "--lazy", bucket], check=True)
+    site = Site(ends, version, tmp_path)
+    site.move()
+    site.orders.put("key", "fits")
+
+    # An archive of the original would still have 100 MB.
+    leave_free(bucket, 300 * MEGABYTE)
+    with site.orders.client() as client:
+        client.put("key", "does not fit")
+    until("its archive stops", lambda: "for the original's backups" in site.run("archive", "status", "orders"), PATIENCE, 1)
+
+
+@pytest.fixture
+def former_binary():
+    return os.environ.get("CETCD_TEST_FORMER_BIN") or pytest.skip("CETCD_TEST_FORMER_BIN names no binary of the last release")
+
+
+@pytest.mark.variant
+def test_upgrade_uploads_what_a_yielded_service_kept(ends, version, tmp_path, former_binary):
+    site = Site(ends, version, tmp_path, binary=former_binary)
+    site.power_off()
+    site.boot("second")
+    until("it yields", lambda: "still running" in site.storage_problem(), PATIENCE, 0.5)
+    site.orders.put("key", "kept on the host")
+    site.run("snapshot", "create", "orders", "on-the-host")
+    until("its archive has a base", lambda: list(site.server.data_dir.glob("backups/archive/*/*/bases/*/manifests/*")), PATIENCE, 0.5)
+    revision = site.orders.put("key", "archived on the host")
+    site.server.stop()
+
+    site.server.binary = BINARY
+    site.server.start()
+    until("its archive is uploaded", lambda: len(site.timelines_of_clones()) == 2, PATIENCE, 0.5)
+    kept_timeline = site.timelines_of_clones()[0]
+    site.orders.put("key", "after the upgrade")
+    site.power_off()
+    shutil.rmtree(site.server.data_dir / "backups")
+
+    new, value = site.recovered_value(f"--from={site.choices()['second']}")
+    assert value == "after the upgrade"
+    for name in ("kept", "on-the-host"):
+        cetcd(new, "snapshot", "verify", "orders", name)
+    cetcd(new, "snapshot", "restore", "orders", f"--timeline={kept_timeline}", f"--revision={revision}", "--new", "earlier")
+    assert cetcd(new, "kv", "get", "earlier", "key").strip() == "archived on the host"
+
+
+@pytest.mark.variant
+def test_last_release_keeps_working_beside_a_new_copy(ends, version, tmp_path, former_binary):
+    site = Site(ends, version, tmp_path, binary=former_binary)
+    site.power_off()
+    original = take_image(site.server, tmp_path / "original")
+    site.server.binary = BINARY
+    site.boot("second")
+    site.orders.put("key", "copy")
+    site.run("snapshot", "create", "orders", "of-the-copy")
+    site.power_off()
+    of_copy = {path for path in site.bucket.glob("_clones/**/*") if path.is_file()}
+
+    shutil.rmtree(site.server.data_dir)
+    original.rename(site.server.data_dir)
+    site.server.binary = former_binary
+    site.boot("first")
+    site.orders.put("key", "production")
+    site.run("snapshot", "create", "orders", "later")
+    assert not site.storage_problem() and "of-the-copy" not in site.run("snapshot", "list", "orders")
+    site.run("settings", "orders", "--delete-backups", "on")
+    site.run("delete", "orders", "--discard-data")
+    assert of_copy and all(path.exists() for path in of_copy)
+
+
+def readdress(site, minio):
+    """Restarts the storage on another port, and the service with that address."""
+    site.server.stop()
+    minio.stop()
+    minio.port = free_port()
+    minio.endpoint = f"http://127.0.0.1:{minio.port}"
+    minio.start()
+    site.server.settings |= minio.settings()
+    site.server.start()
+    until("the alarm names the command", lambda: "snapshot move" in site.run("status", "orders"), PATIENCE, 1)
+    site.orders.put("key", "at the new address")
+
+
+@pytest.mark.variant
+@pytest.mark.parametrize("is_complete", [True, False])
+def test_snapshot_move_ends_the_alarm_about_an_old_address(ends, version, tmp_path, is_complete):
+    minio = ends.enter_context(Minio())
+    site = Site(ends, version, tmp_path, minio.settings())
+    revision = site.orders.put("key", "at the old address")
+    if not is_complete:
+        for name in minio.list():
+            if "/archive/" in name and "/bases/" in name:
+                minio.delete(name)
+    readdress(site, minio)
+
+    if is_complete:
+        site.run("snapshot", "move")
+        site.run("snapshot", "restore", "orders", "--revision", str(revision), "--new", "earlier")
+        assert site.run("kv", "get", "earlier", "key").strip() == "at the old address"
+    else:
+        assert "--abandon" in site.run("snapshot", "move", code=1)
+        assert "abandoned" in site.run("snapshot", "move", "--abandon")
+
+    def problems():
+        conditions = health(Sdk(site.server), site.orders.id)
+        return [one["Reason"] for name, one in conditions.items() if name.startswith(("Archive", "Backup")) and not one["Holds"]]
+
+    until("the alarm ends", lambda: not any("cannot be listed" in reason for reason in problems()), PATIENCE, 1)
+    until("only the abandoned moments are reported", lambda: ["gap" in reason for reason in problems()] == [True] * (not is_complete), 60, 1)
+    assert archive.describe(site.server, site.orders.id)["State"] == "archiving"
