@@ -18,7 +18,10 @@ use cetcd_api::{
 use cetcd_core::{
     Event, InstanceId, Task,
     desired::task::TaskState,
-    report::event::{EventKind, Level},
+    report::{
+        event::{EventKind, Level},
+        reason::Fact,
+    },
 };
 use cetcd_store::events;
 use jiff::{RoundMode, TimestampRound, Unit};
@@ -123,6 +126,20 @@ fn of_task(task: &Task) -> Vec<(String, Event)> {
     derived
 }
 
+/// Whether the reason only says that the event's step had not been taken yet. Beside the message, it would contradict it.
+fn is_outdated(event: &Event) -> bool {
+    matches!(
+        (event.kind, event.reason.facts()),
+        (EventKind::VersionInstalled, [Fact::NotInstalled { .. }])
+            | (EventKind::CertificatesIssued, [Fact::NoCertificates])
+            | (EventKind::ClusterStarted, [Fact::NoProcess { .. }])
+            | (EventKind::MemberAdded, [Fact::NotInCluster { .. }])
+            | (EventKind::MemberJoined, [Fact::AddedAndNotStarted { .. }])
+            | (EventKind::EndpointChanged, [Fact::EndpointClosed | Fact::EndpointOutdated])
+            | (EventKind::MonitoringStarted, [Fact::NotMonitored])
+    )
+}
+
 fn shown(context: &Context, id: &InstanceId, name: String, event: Event) -> EtcdEvent {
     let member = member(id, &event);
     let whole = TimestampRound::new().smallest(Unit::Millisecond).mode(RoundMode::Trunc);
@@ -132,7 +149,7 @@ fn shown(context: &Context, id: &InstanceId, name: String, event: Event) -> Etcd
         kind: event.kind.as_str().to_owned(),
         level: event.level.as_str().to_owned(),
         message: text::message(context.language, &event, &member),
-        reason: context.text(&event.reason),
+        reason: if is_outdated(&event) { String::new() } else { context.text(&event.reason) },
         reason_is_pause: Some(event.reason.is_pause()),
         member,
         task_id: event.task.unwrap_or_default(),
