@@ -76,7 +76,7 @@ def test_all_disks_lost_under_writes_gives_an_exact_prefix(own_server, line, tmp
 
     own_server.start()
     until("the loss is confirmed", lambda: subject.api.extension("DescribeEtcdHealth", {"InstanceId": subject.id})["DataLost"], 60)
-    assert "--latest --replace" in str(subject.api.extension("DescribeEtcdHealthSummary", {"InstanceIds": [subject.id]}))
+    assert "--at latest --replace" in str(subject.api.extension("DescribeEtcdHealthSummary", {"InstanceIds": [subject.id]}))
     subject.restore("--latest", "--replace")
     restored = subject.state()
     kept = max(revision for _, revision, *_ in restored["keys"].values()) - 1

@@ -170,7 +170,7 @@ def test_minor_version_sizes_and_the_state_of_authentication(server, version):
     assert cetcd(server, "settings", "minor", "-o", "json")["DiskSize"] == 30
     cetcd(server, "upgrade", "minor", "--version", minor)
     cetcd(server, "diff", "-f", "-", stdin=f"Name: minor\nEtcdVersion: {minor}\n")
-    assert "Authentication is off" in on_screen(server, "status", "minor").text
+    assert "authentication off" in on_screen(server, "status", "minor").text
     cetcd(server, "auth", "enable", "minor", CETCD_ROOT_PASSWORD="correct-horse")
     assert "Authentication is on" in on_screen(server, "auth", "status", "minor").text
     assert cetcd(server, "status", "minor", "-o", "json")["AuthEnabled"] is True

@@ -63,7 +63,7 @@ def test_restore_ends_a_rotation_that_lost_all_data(patient_server, version, tmp
     wipe(member)
     member.kill(signal.SIGKILL)
 
-    until_suggested(api, instance, f"cetcd snapshot restore {instance} --latest --replace")
+    until_suggested(api, instance, f"cetcd snapshot restore {instance} --at latest --replace")
     assert "cetcd recover" not in cetcd(server, "status", instance)
     cetcd(server, "snapshot", "restore", instance, "good", "--replace")
     until_idle(api, instance)

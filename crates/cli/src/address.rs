@@ -158,11 +158,11 @@ impl Addresses {
         match (is_loopback(private), self.is_on_server) {
             (false, _) => format!("Endpoint: {private}\n{save}"),
             (true, false) => {
-                format!("Endpoint: {private} (reachable only from the server itself)\nNext: {open}   ({example})")
+                format!("Endpoint: {private} (reachable only from the server itself)\nNext: {open}\n  ({example})")
             }
             (true, true) => format!(
                 "Endpoint: {private} (reachable only from the server itself)\n\
-                 To open it to other machines: {open}   ({example})\n\
+                 To open it to other machines: {open}\n  ({example})\n\
                  Next: {program} kv put {id} hello world"
             ),
         }

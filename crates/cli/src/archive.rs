@@ -177,7 +177,7 @@ fn status(client: &Client, id: &str, format: Format) -> Result<()> {
         if client.instance(id).is_err_and(|error| crate::client::is_refusal(&error, cetcd_api::Code::ResourceNotFound))
         {
             return say!(
-                "No archive of this deleted instance is recorded. `cetcd snapshot restore {} --latest --new NAME` also \
+                "No archive of this deleted instance is recorded. `cetcd snapshot restore {} --at latest --new NAME` also \
                  searches backup storage for one.",
                 quote(id)
             );

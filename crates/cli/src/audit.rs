@@ -22,7 +22,7 @@ use serde_json::{Value, json};
 use super::{
     Global,
     client::Client,
-    output::{Format, cells, inform, print_all, print_data, say},
+    output::{Format, cells, inform, print_data, print_wide, say, terminal},
 };
 use cetcd_server::{serve::AUDIT_FILE, system::SystemEntropy};
 
@@ -105,9 +105,11 @@ fn list(
         let [time, user, from, action] = cells!(one; time, user, source_ip, action);
         let instance = one.instance_id.clone().unwrap_or_else(|| "-".to_owned());
         let name = one.instance_name.clone().unwrap_or_else(|| "-".to_owned());
-        [time, user, from, action, outcome(one), user_name(one), instance, name]
+        [terminal::time(&time, format), user, from, action, outcome(one), user_name(one), instance, name]
     };
-    print_all(format, &records, headings, row)?;
+    let chosen = ["time", "user name", "action", "outcome", "instance name", "from"];
+    let rows = records.iter().map(|record| row(record).into()).collect();
+    print_wide(format, &serde_json::to_value(&records)?, &headings, rows, &chosen)?;
     for dropped in last.dropped.iter().flatten() {
         inform!("{} records from {} to {} were dropped. {}", dropped.count, dropped.from, dropped.to, dropped.message);
     }

@@ -8,7 +8,7 @@ use cetcd_pki::MAX_CA_BYTES;
 use cetcd_text::read_pem;
 
 /// A CA to issue an instance's client and server certificates.
-#[derive(Debug, clap::Args)]
+#[derive(Debug, Clone, clap::Args)]
 #[group(id = "client_ca", multiple = true)]
 pub struct CaFiles {
     /// Use your own CA from this directory: tls.crt, tls.key and optionally ca.crt, as in a cert-manager Secret. Every

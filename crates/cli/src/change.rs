@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use anyhow::{Result, bail};
+use anyhow::{Result, bail, ensure};
 use cetcd_api::{
     Action, RequestOf,
     actions::{
@@ -22,6 +22,7 @@ use serde_json::json;
 
 use super::{
     client::{Client, filter},
+    confirm,
     output::{Format, inform, say, set_outcome},
     progress::{self, Progress},
     titles, version,
@@ -44,7 +45,7 @@ pub struct Upgrade {
     /// Name or ID of the instance
     id: String,
     /// Version to upgrade to, such as v3.5.30 or 3.5. Must be in the same or the next minor version [default: the newest such
-    /// version that is installed]
+    /// version that is installed. A person is asked before a new minor version]
     version: Option<String>,
     /// The same as VERSION, as `create` takes it
     #[arg(long = "version", value_name = "VERSION", conflicts_with = "version", hide = true)]
@@ -69,7 +70,7 @@ pub struct Downgrade {
 }
 
 /// Whether and how long the end is waited for.
-#[derive(Debug, clap::Args)]
+#[derive(Debug, Clone, clap::Args)]
 pub struct Wait {
     /// Return as soon as the request is accepted
     #[arg(long)]
@@ -100,14 +101,16 @@ pub fn upgrade(client: &Client, upgrade: &Upgrade) -> Result<()> {
     // A caller may be allowed to upgrade an instance that it cannot list.
     let instance = client.instance(&upgrade.id).ok();
     let is_external = instance.as_deref().is_some_and(super::external::is_external);
-    let version = match upgrade.version.as_ref().or(upgrade.version_flag.as_ref()) {
+    let typed = upgrade.version.as_ref().or(upgrade.version_flag.as_ref());
+    let version = match typed {
         Some(text) => Some(version::complete(client, text)?),
         // The service refuses this, so no upgrade is announced.
         None if is_external => instance.as_ref().map(|instance| instance.version.clone()),
         None => successor(client, &upgrade.id)?,
     };
     let Some(version) = version else { return Ok(()) };
-    if let Some(instance) = instance.filter(|_| !is_external) {
+    let hosted = instance.filter(|_| !is_external);
+    if let Some(instance) = &hosted {
         warn_about_upgrade(&upgrade.id, &instance.version, &version);
     }
     let request = UpgradeEtcdInstanceRequest {
@@ -115,7 +118,28 @@ pub fn upgrade(client: &Client, upgrade: &Upgrade) -> Result<()> {
         etcd_version: version,
         discard_v2_data: upgrade.discard_v2_data.then_some(true),
     };
+    if let Some(instance) = hosted.filter(|_| typed.is_none() && confirm::is_interactive(client)) {
+        confirm_new_minor(client, &instance.version, &request)?;
+    }
     change(client, &upgrade.id, &request, &upgrade.wait)
+}
+
+/// Asks before an upgrade to another minor version that the person did not name.
+fn confirm_new_minor(client: &Client, from: &str, request: &UpgradeEtcdInstanceRequest) -> Result<()> {
+    let from: EtcdVersion = from.parse().map_err(anyhow::Error::msg)?;
+    let to: EtcdVersion = request.etcd_version.parse().map_err(anyhow::Error::msg)?;
+    if from.minor == to.minor {
+        return Ok(());
+    }
+
+    client.check(request)?;
+    confirm::tell(&format!(
+        "This is a new minor version of etcd, so check that your clients support it. To stay on 3.{}, name a \
+         patch release from `cetcd versions` instead.",
+        from.minor
+    ));
+    ensure!(confirm::agrees_in_account(client, &format!("Upgrade to {to}? [y/N]")), "nothing was changed");
+    Ok(())
 }
 
 /// Downgrades and waits.
@@ -139,10 +163,10 @@ pub fn warn_about_upgrade(name: &str, from: &str, to: &str) {
         inform!("warning: {}.", cetcd_core::report::reason::Fact::PasswordsMustNotChange.english());
     }
     if let Some(patch) = recommended_first(&from, &to) {
-        inform!(
+        confirm::tell(&format!(
             "warning: {name} runs {from}, and etcd recommends {patch} or later before an upgrade to {to}. cetcd does \
              not require it."
-        );
+        ));
     }
 }
 
@@ -157,7 +181,9 @@ fn successor(client: &Client, id: &str) -> Result<Option<String>> {
     };
     let successor = newest(true);
     match (&successor, newest(false)) {
-        (Some(version), _) => inform!("Upgrading {id} from {present} to {version}."),
+        (Some(version), _) => {
+            inform!("{id} runs {present}, and can be upgraded to {version}.")
+        }
         (None, Some(version)) => inform!(
             "No installed version is a valid upgrade from {present}. To download and use {version}, run `cetcd \
              upgrade {id} {version}`."

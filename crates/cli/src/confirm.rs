@@ -1,5 +1,6 @@
 //! A person at a terminal types the name of what a command destroys. [`is_asked`] decides for every prompt.
 
+pub mod choice;
 mod losses;
 mod person;
 

@@ -184,7 +184,10 @@ pub fn run(client: &Client, show: &Credentials, format: Format) -> Result<()> {
     if let Some(info) =
         files.files.as_ref().and_then(|[_, cert, _]| cetcd_pki::first_to_expire(&std::fs::read(cert).ok()?))
     {
-        inform!("The client certificate expires at {:.0}. Run this command again before then.", info.not_after);
+        let expiry = info.not_after;
+        super::confirm::tell(&format!(
+            "The client certificate expires at {expiry:.0}. Run this command again before then."
+        ));
     }
     place.finish(&files)
 }
@@ -387,10 +390,9 @@ impl Place {
         };
         inform!("If you copy the directory elsewhere, run this inside the copy:\n  {}", copy.etcdctl_command());
         if self.addresses.public().is_none() && is_loopback(&self.elsewhere) {
-            inform!(
-                "For other machines, first run `{}`, which prints the address to use.",
-                self.addresses.command_to_open()
-            );
+            let command = self.addresses.command_to_open();
+            let advice = format!("For other machines, first run `{command}`, which prints the address to use.");
+            super::confirm::tell(&super::wording::with_names(&advice));
         }
         Ok(())
     }

@@ -4,6 +4,7 @@ mod bucket;
 mod defaults;
 mod member_limits;
 mod production;
+mod screen;
 mod sharing;
 mod test_alert;
 mod versions;
@@ -39,7 +40,7 @@ use serde_json::{Value, json};
 use super::{
     Exit, Global,
     client::Client,
-    output::{print, size, text},
+    output::{print, size, terminal, text},
     permissions,
 };
 use cetcd_server::{backup_credentials, disks, policies, serve, settings::Settings, state, storage};
@@ -50,6 +51,11 @@ const SYNC: Duration = Duration::from_millis(10);
 const MEASURING: Duration = Duration::from_secs(3);
 /// How long a service that has just started may take for its first copy of the store.
 const FIRST_COPY_WITHIN: Duration = Duration::from_secs(5);
+
+/// The end of the finding of each check that needs the store.
+const NO_STORE: &str = "not checked, because there is no readable store";
+const IN_DATA_DIR: &str =
+    "backups are in the data directory and would be lost with it. Set `backup.url`, then run `cetcd snapshot move`";
 
 /// Names the settings.
 #[derive(Debug, clap::Args)]
@@ -88,8 +94,12 @@ impl Found {
 pub fn run(global: &Global, command: &Command) -> Result<ExitCode> {
     let doctor = &command.doctor;
     let all = if command.test_alert { test_alert::send(global, doctor)? } else { checks(global, doctor)? };
-    let rows = all.iter().map(|check| ["Name", "State", "Finding"].map(|field| text(&check[field])).to_vec());
-    print(global.output, &json!(all), &["check", "state", "finding"], rows.collect())?;
+    if terminal::is_used(global.output) && !command.test_alert {
+        screen::print_checks(&all)?;
+    } else {
+        let rows = all.iter().map(|check| ["Name", "State", "Finding"].map(|field| text(&check[field])).to_vec());
+        print(global.output, &json!(all), &["check", "state", "finding"], rows.collect())?;
+    }
     Ok(if all.iter().any(|check| check["State"] == "failed") { Exit::Differs.into() } else { ExitCode::SUCCESS })
 }
 
@@ -240,7 +250,7 @@ async fn store(dir: &Path) -> Result<Found> {
 async fn access_policies(settings: &Settings, dir: &Path) -> Result<Found> {
     // The `store` check reports why a store does not open.
     let Ok(state) = state::open_present(dir).await else {
-        return Ok(Found::Warning("access policies were not checked, because there is no readable store".to_owned()));
+        return Ok(Found::Warning(format!("access policies were {NO_STORE}")));
     };
     let problems = policies::problems(settings, state.store.as_ref()).await?;
     Ok(match problems.first() {
@@ -298,8 +308,7 @@ async fn backups(settings: &Settings, dir: &Path) -> Result<Found> {
     warnings.append(&mut of_buckets.warnings);
     warnings.extend(backup_credentials::warnings(settings, dir, jiff::Timestamp::now())?);
     if is_default {
-        let advice = "backups are in the data directory and would be lost with it. Set `backup.url`, then run `cetcd snapshot move`";
-        warnings.push(advice.to_owned());
+        warnings.push(IN_DATA_DIR.to_owned());
     } else if !may_probe {
         warnings.push("the folder of `backup.url` does not exist; the service creates it when it starts".to_owned());
     }

@@ -58,6 +58,22 @@ pub fn ago(time: &str) -> String {
     }
 }
 
+/// A time from the API as `3 hours ago` or `in 20 minutes`. Other text is unchanged.
+pub fn relative(time: &str) -> String {
+    let Ok(then) = time.parse::<Timestamp>() else { return time.to_owned() };
+    match Timestamp::now().duration_since(then).as_secs() {
+        ahead @ ..0 => format!("in {}", rounded(ahead.unsigned_abs())),
+        age => format!("{} ago", rounded(age.unsigned_abs())),
+    }
+}
+
+/// A number of seconds in the largest unit that divides it: `90 seconds`, `1 hour`.
+pub fn exact(seconds: u64) -> String {
+    let units = [(DAY_SECONDS, "day"), (3600, "hour"), (60, "minute")];
+    let (length, unit) = units.into_iter().find(|(length, _)| seconds.is_multiple_of(*length)).unwrap_or((1, "second"));
+    super::output::terminal::counted(seconds / length, unit)
+}
+
 #[cfg(test)]
 mod tests {
     use clap::{Arg, Command};
@@ -76,6 +92,11 @@ mod tests {
         for text in ["", "-1", "-5m", "5m ago", "500ms", "1mo", "soon", "99999999999999999999d"] {
             assert!(seconds(text).is_err() && days(text).is_err(), "{text}");
         }
+    }
+
+    #[test]
+    fn exact_durations_are_not_rounded() {
+        assert_eq!([90, 3600, 5400, 604_800].map(exact), ["90 seconds", "1 hour", "90 minutes", "7 days"]);
     }
 
     #[test]

@@ -11,7 +11,7 @@ use jiff::Timestamp;
 use super::{
     client::{Client, filter},
     follow::repeat,
-    output::{Format, cells, inform, print_all, print_streamed},
+    output::{Format, cells, inform, print_all, print_streamed, terminal},
 };
 
 /// Lists what was seen of an instance, what was done about it, and why: the newest first.
@@ -66,6 +66,9 @@ pub fn run(client: &Client, events: &Events, format: Format) -> Result<()> {
         inform!("Showing the newest {most} of {} events. Omit --limit to see all.", all.len());
     }
     all.truncate(most);
+    if terminal::is_used(format) {
+        return print_all(format, &all, ["time", "level", "event"], |event| readable(event));
+    }
     print_all(format, &all, ["time", "level", "message", "reason"], row)
 }
 
@@ -91,6 +94,15 @@ fn row(event: &Reply<EtcdEvent>) -> [String; 4] {
     cells!(event; time, level, message, reason)
 }
 
+/// Two columns of sentences do not fit a terminal.
+fn readable(event: &EtcdEvent) -> [String; 3] {
+    let text = match event.reason.as_str() {
+        "" => event.message.clone(),
+        reason => format!("{} Reason: {reason}", event.message),
+    };
+    [terminal::time(&event.time, Format::Table), event.level.clone(), text]
+}
+
 /// An event may be recorded after later ones, so what is new is found by its ID and not by its time.
 fn follow(
     client: &Client,
@@ -103,7 +115,8 @@ fn follow(
     repeat(true, || {
         let newest = read(client, request, since)?;
         for event in newest.iter().take(most).rev().filter(|event| !known.contains(&event.event_id)) {
-            print_streamed(format, event.json(), row(event).join("  ").trim_end())?;
+            let line = if terminal::is_used(format) { readable(event).join("  ") } else { row(event).join("  ") };
+            print_streamed(format, event.json(), line.trim_end())?;
         }
         (known, most) = (newest.iter().map(|event| event.event_id.clone()).collect(), usize::MAX);
         Ok(())

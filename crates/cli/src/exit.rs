@@ -18,16 +18,9 @@ pub enum Exit {
 }
 
 /// An invalid command line that clap cannot recognise.
-#[derive(Debug)]
-pub struct Misuse(pub &'static str);
-
-impl std::fmt::Display for Misuse {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str(self.0)
-    }
-}
-
-impl std::error::Error for Misuse {}
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
+pub struct Misuse(pub String);
 
 impl Exit {
     /// Every code with its meaning, for the help.

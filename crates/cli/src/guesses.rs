@@ -1,12 +1,11 @@
 //! Command lines that people guess: verbs after `cetcd backup`, and misspelled commands.
 
+mod unknown;
+
 use std::ffi::OsString;
 
 use anyhow::Result;
-use clap::{
-    Arg, ArgMatches, Command, FromArgMatches,
-    error::{ContextKind, ContextValue, ErrorKind},
-};
+use clap::{Arg, ArgMatches, Command, FromArgMatches};
 
 use super::{
     Global,
@@ -18,16 +17,17 @@ use super::{
 /// The commands of `cetcd snapshot` that `cetcd backup` also runs.
 const VERBS: [&str; 5] = ["create", "delete", "list", "ls", "restore"];
 
-/// Words of other tools, and the commands that do their job.
-const SYNONYMS: [(&str, &str); 3] = [("stop", "hibernate"), ("suspend", "hibernate"), ("start", "wake")];
-
 /// Parses a command line. `backup VERB` stands for `snapshot VERB`, unless an instance is named VERB.
 pub fn parse(command: &Command, words: Vec<OsString>) -> Result<ArgMatches, clap::Error> {
     let options: Vec<&Arg> = command.get_arguments().collect();
-    let first = next_positional(&options, &words, 1);
-    let synonym = first.and_then(|at| SYNONYMS.into_iter().find(|(word, _)| words[at].eq_ignore_ascii_case(word)));
-    let corrected = |error| public_only(command, error, synonym.map(|(_, meant)| meant));
-    let parse = |words| command.clone().try_get_matches_from(words).map_err(corrected);
+    let parse = |words: Vec<OsString>| {
+        command.clone().try_get_matches_from(&words).map_err(|error| {
+            let first = next_positional(&options, &words, 1);
+            let places = std::iter::successors(first, |at| next_positional(&options, &words, at + 1));
+            let positional: Vec<&str> = places.filter_map(|at| words[at].to_str()).collect();
+            unknown::explain(command, &positional, error)
+        })
+    };
     let Some((verb, rewritten)) = as_snapshot_command(command, &words) else {
         return parse(words).inspect(warn_about_late_verb);
     };
@@ -84,29 +84,6 @@ fn next_positional(options: &[&Arg], words: &[OsString], mut at: usize) -> Optio
     }
 }
 
-/// Corrects clap's suggestions: none is a command that only cetcd runs, and a verb of another command names that command.
-fn public_only(root: &Command, mut error: clap::Error, meant: Option<&str>) -> clap::Error {
-    if error.kind() != ErrorKind::InvalidSubcommand {
-        return error;
-    }
-    let is_alias = |command: &Command| command.get_about().is_some_and(|text| text.to_string().starts_with("Same as"));
-    let is_internal = |name: &str| root.find_subcommand(name).is_some_and(|one| one.is_hide_set() && !is_alias(one));
-    let typed = error.get(ContextKind::InvalidSubcommand).map(ContextValue::to_string).unwrap_or_default();
-    let owners = root.get_subcommands().filter(|one| !one.is_hide_set() && one.find_subcommand(&typed).is_some());
-    let mut names: Vec<String> = owners.map(|one| format!("{} {typed}", one.get_name())).collect();
-    let similar = error.remove(ContextKind::SuggestedSubcommand);
-    names.splice(..0, meant.map(str::to_owned));
-    // A common verb, such as `list`, says nothing about the command.
-    if meant.is_none() && (names.is_empty() || names.len() > 2 || root.find_subcommand(&typed).is_some()) {
-        names = if let Some(ContextValue::Strings(similar)) = similar { similar } else { Vec::new() };
-        names.retain(|name| !is_internal(name));
-    }
-    if !names.is_empty() {
-        error.insert(ContextKind::SuggestedSubcommand, ContextValue::Strings(names));
-    }
-    error
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -128,22 +105,6 @@ mod tests {
         }
         for line in ["cetcd backup a list", "cetcd backup --user list a", "cetcd backup -- ls", "cetcd get backup ls"] {
             assert_eq!(rewritten(line), None, "{line}");
-        }
-    }
-
-    #[test]
-    fn internal_commands_are_never_suggested() {
-        let refusal = |line| parse(&help::command(), words(line)).unwrap_err().to_string();
-        for (line, internal) in [("cetcd endpoints", "'endpoint'"), ("cetcd archives", "'archiver'")] {
-            assert!(!refusal(line).contains(internal), "{line}");
-        }
-        assert!(refusal("cetcd archives").contains("'archive'"));
-    }
-
-    #[test]
-    fn a_verb_alone_suggests_its_command() {
-        for (line, meant) in [("cetcd grant", "'auth grant'"), ("cetcd export", "'kv export'")] {
-            assert!(parse(&help::command(), words(line)).unwrap_err().to_string().contains(meant), "{line}");
         }
     }
 }

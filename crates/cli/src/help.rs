@@ -1,9 +1,12 @@
 //! What the command line says of itself: help in groups, completions and manual pages.
 
+mod examples;
+mod pages;
+
 use std::path::Path;
 
 use anyhow::{Context, Result};
-use clap::{ArgMatches, Command, CommandFactory, FromArgMatches, Parser};
+use clap::{ArgMatches, Command, CommandFactory, FromArgMatches, Parser, parser::ValueSource};
 use clap_complete::{ArgValueCandidates, CompleteEnv, CompletionCandidate, Shell, env::Shells};
 
 use super::{
@@ -79,7 +82,7 @@ const COMMON: [&str; 16] = [
 
 /// The command line with its full help.
 pub fn command() -> Command {
-    let command = super::arguments::tolerant(Arguments::command());
+    let command = pages::laid_out(super::arguments::tolerant(Arguments::command()));
     let bold = *command.get_styles().get_header();
     let section = |title: &str, lines: Vec<String>| format!("{bold}{title}:{bold:#}\n{}\n", lines.concat());
     let line = |name: &&str| summary(&command, name);
@@ -121,9 +124,12 @@ pub fn parse() -> (Arguments, ArgMatches) {
     let matches = if std::env::args_os().skip(1).eq(["help", "--all"]) {
         command().try_get_matches_from(["cetcd", "--help"])
     } else {
-        guesses::parse(&with_short_help(command()), std::env::args_os().collect())
+        guesses::parse(&pages::without_global_options(with_short_help(command())), std::env::args_os().collect())
     };
     let matches = matches.unwrap_or_else(|error| values::explain(error).exit());
+    if matches.value_source("output") == Some(ValueSource::CommandLine) {
+        output::terminal::note_chosen_format();
+    }
     (Arguments::from_arg_matches(&matches).unwrap_or_else(|error| error.exit()), matches)
 }
 
@@ -208,7 +214,7 @@ mod tests {
             let help = parse(&format!("{restore} -h")).unwrap_err().to_string();
             assert!(help.contains(&format!("Usage: {restore} [OPTIONS] [ID] [NAME]")), "{help}");
             for (rest, is_valid) in
-                [("a b", true), ("a --latest", true), ("--all", true), ("a", false), ("--latest", false)]
+                [("a b", true), ("a --latest", true), ("--all", true), ("a", true), ("--latest", false)]
             {
                 assert_eq!(parse(&format!("{restore} {rest}")).is_ok(), is_valid, "{restore} {rest}");
             }

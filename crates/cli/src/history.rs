@@ -1,6 +1,6 @@
 //! `cetcd history`: the list of changes, and who changed a key.
 
-mod list;
+pub mod list;
 
 use std::time::Duration;
 
@@ -16,7 +16,7 @@ use jiff::Timestamp;
 use super::{
     client::Client,
     exit::Misuse,
-    output::{Format, inform, one_line, print, say, size},
+    output::{Format, inform, one_line, print, say, size, terminal},
     progress::Progress,
     value_display::{ValueDisplay, without_objects},
 };
@@ -77,8 +77,8 @@ pub fn key_or_prefix(
     match (key.cloned(), prefix.cloned()) {
         (key, None) => Ok((key, None)),
         (None, Some(Some(prefix))) | (Some(prefix), Some(None)) => Ok((None, Some(prefix))),
-        (None, Some(None)) => Err(Misuse("--prefix needs a prefix, such as --prefix /config/").into()),
-        (Some(_), Some(Some(_))) => Err(Misuse("give either a key or --prefix PREFIX").into()),
+        (None, Some(None)) => Err(Misuse("--prefix needs a prefix, such as --prefix /config/".to_owned()).into()),
+        (Some(_), Some(Some(_))) => Err(Misuse("give either a key or --prefix PREFIX".to_owned()).into()),
     }
 }
 
@@ -127,12 +127,13 @@ pub fn run(client: &Client, history: &History, format: Format) -> Result<()> {
     } else if format == Format::Table && with_values {
         for change in &reply.changes {
             let by = caller(change).map(|name| format!("  by {name}")).unwrap_or_default();
-            say!("{}{by}", one_line(&row(change).join("  ")))?;
+            say!("{}{by}", one_line(&row(change, format).join("  ")))?;
             history.display.print(change.previous.as_ref(), change.value.as_ref())?;
         }
     } else {
         let headings = ["time", "revision", "operation", "cause", "user", "size", "key", "caller"];
-        let with_caller = |change| [row(change), vec![caller(change).unwrap_or_else(|| "-".to_owned())]].concat();
+        let with_caller =
+            |change| [row(change, format), vec![caller(change).unwrap_or_else(|| "-".to_owned())]].concat();
         let rows = reply.changes.iter().map(with_caller).collect();
         print(format, &without_objects(reply.json().clone()), &headings, rows)?;
     }
@@ -194,8 +195,9 @@ fn caller(change: &EtcdKeyChange) -> Option<String> {
     change.caller.as_ref().map(|name| crate::key_text::printed_word(name.as_bytes()))
 }
 
-fn row(change: &EtcdKeyChange) -> Vec<String> {
+fn row(change: &EtcdKeyChange, format: Format) -> Vec<String> {
     let second = |time: &str| time.parse::<Timestamp>().unwrap_or_default().as_second();
+    let shown = |time: &str| terminal::time(time, format);
     let is_vague = second(&change.time) - second(&change.not_before) > 2;
     let users: Vec<&str> = change
         .user
@@ -206,8 +208,8 @@ fn row(change: &EtcdKeyChange) -> Vec<String> {
     vec![
         match change.time.as_str() {
             "" => "-".to_owned(),
-            time if is_vague => format!("{} to {time}", change.not_before),
-            time => time.to_owned(),
+            time if is_vague => format!("{} to {}", shown(&change.not_before), shown(time)),
+            time => shown(time),
         },
         change.revision.to_string(),
         change.operation.clone(),

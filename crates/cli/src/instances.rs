@@ -19,7 +19,7 @@ use super::{
     client::{Client, filter},
     external::{is_external, marked},
     follow::repeat,
-    output::{Format, cell, cells, inform, pick, print, print_all, print_streamed, say, text},
+    output::{Format, cell, cells, inform, pick, print, print_all, print_streamed, say, terminal, text},
     status::print_health,
     steps,
 };
@@ -141,6 +141,9 @@ fn print_list(all: &[Reply<Etcd>], summaries: &SummaryCells, format: Format) -> 
             "This list may exceed the limits of a file for `cetcd apply`. To apply it, split it into several files."
         );
     }
+    if all.is_empty() && terminal::is_used(format) {
+        return say!("No instances were found. Create one with `{} create NAME`.", address::program());
+    }
     let headings = ["id", "name", "status", "version", "members", "health", "endpoint", "public endpoint"];
     print_all(format, all, headings, |instance| {
         let [id, name, status, version] = cells!(instance; instance_id, name, status, version);
@@ -206,6 +209,9 @@ pub fn get(client: &Client, get: &Get, format: Format) -> Result<()> {
             if internet.address_detected {
                 say!("{:20}{}", "", address::DETECTED)?;
             }
+        }
+        if let Some(notice) = health.version_notice.as_ref().filter(|_| terminal::is_used(format)) {
+            say!("{}", terminal::labelled("Notice", 20, &[super::wording::with_names(notice)]))?;
         }
         say!("")?;
     }

@@ -34,6 +34,7 @@ mod env;
 mod events;
 mod exit;
 mod external;
+mod failure;
 mod follow;
 mod guesses;
 mod help;
@@ -77,6 +78,7 @@ mod serving;
 mod settings;
 mod shutdown;
 mod silence;
+mod similar;
 mod slow;
 mod snapshot;
 mod status;
@@ -322,7 +324,7 @@ enum Command {
             unless an instance has that name. For more, see `cetcd snapshot --help`."
     )]
     Backup(snapshot::Create),
-    /// Restore a snapshot in place or into a new instance (same as `snapshot restore`)
+    /// Restore a backup in place or into a new instance (same as `snapshot restore`)
     Restore(restore::Restore),
     /// Manage backup schedules and retention
     #[command(subcommand)]
@@ -474,7 +476,7 @@ pub fn main(commit: Option<&str>) -> ExitCode {
         Err(error) if error.is::<output::NoReader>() => ExitCode::SUCCESS,
         Err(mut error) => {
             refusal::name_flags(&mut error, &matches);
-            output::note(format_args!("cetcd: {error:#}"));
+            output::note(format_args!("cetcd: {}", failure::message(&error, &matches)));
             permissions::suggest_sudo(&error, &data_dir);
             Exit::of(&error).into()
         }
@@ -548,7 +550,7 @@ fn run(arguments: Arguments, commit: Option<&str>) -> Result<ExitCode> {
         Command::Archive(command) => archive::run(&Client::open(&global)?, &command, global.output)?,
         Command::History(wanted) => history::run(&Client::open(&global)?, &wanted, global.output)?,
         Command::Undo(wanted) => {
-            wanted.check()?;
+            let wanted = undo::completed(&global, &wanted)?;
             undo::run(&Client::open(&global)?, &wanted, global.output)?;
         }
         Command::Analyze(wanted) => analyze::run(&global, &wanted)?,

@@ -1,9 +1,12 @@
 //! Prints the members of an instance, their resource usage and their alarms.
 
-use std::io::IsTerminal;
+use std::{collections::BTreeSet, io::IsTerminal};
 
 use anyhow::Result;
-use cetcd_api::actions::{DescribeEtcdHealthRequest, DescribeEtcdMembersResponse, DescribeEtcdMetricsRequest};
+use cetcd_api::{
+    actions::{DescribeEtcdHealthRequest, DescribeEtcdMembersResponse, DescribeEtcdMetricsRequest},
+    structures::EtcdMemberState,
+};
 use cetcd_client::Reply;
 use cetcd_core::report::reason::Fact;
 use serde_json::{Value, json};
@@ -11,7 +14,7 @@ use serde_json::{Value, json};
 use super::{
     client::Client,
     names,
-    output::{self, Format, cells, items, print, print_items, print_streamed, say, size, text},
+    output::{self, Format, cells, items, print, print_streamed, say, size, text},
 };
 
 /// What `top` shows: the metric, its heading, and what its values are multiplied by for that.
@@ -43,31 +46,39 @@ impl Unit {
 
 /// Prints what DescribeEtcdMembers answered.
 pub fn print_members(answer: &Reply<DescribeEtcdMembersResponse>, format: Format) -> Result<()> {
-    let is_terminal = std::io::stdout().is_terminal();
+    let (headings, rows) = member_table(answer, format);
+    print(format, answer.json_of(|f| f.members), &headings, rows)
+}
+
+/// Prints the members without their zones, and with their versions only if those differ.
+pub fn print_briefly(answer: &Reply<DescribeEtcdMembersResponse>) -> Result<()> {
+    let (headings, rows) = member_table(answer, Format::Table);
+    let versions: BTreeSet<_> = answer.members.iter().flatten().filter_map(|one| one.version.as_ref()).collect();
+    let mut chosen = vec!["member", "status", "role", "behind", "database", "etcd name"];
+    chosen.extend((versions.len() > 1).then_some("version"));
+    output::print_wide(Format::Table, &Value::Null, &headings, rows, &chosen)
+}
+
+fn member_table(answer: &Reply<DescribeEtcdMembersResponse>, format: Format) -> ([&'static str; 7], Vec<Vec<String>>) {
+    let is_terminal = output::terminal::is_used(format);
     let none_serves =
         answer.members.iter().flatten().all(|one| one.status != "Running" && one.role.as_deref() != Some("Leader"));
     let is_external = answer.members.iter().flatten().any(|member| member.etcd_name.is_some());
     let headings =
         ["member", "status", "role", "behind", "database", "version", if is_external { "etcd name" } else { "zone" }];
-    print_items(
-        format,
-        answer,
-        |f| f.members,
-        headings,
-        |member| {
-            let [name, status, role, lag, version, zone] = cells!(member; name, status, role, lag, version, zone);
-            // Scripts get the API's words.
-            let status = match member.data_lost {
-                Some(true) if is_terminal => "Data lost".to_owned(),
-                _ if is_terminal && none_serves && status == "Unhealthy" && member.role.is_some() => {
-                    "No quorum".to_owned()
-                }
-                _ => status,
-            };
-            let zone = member.etcd_name.clone().unwrap_or(zone);
-            [name, status, role, lag, member.database_size.map_or_else(|| "unknown".to_owned(), size), version, zone]
-        },
-    )
+
+    let row = |member: &Reply<EtcdMemberState>| {
+        let [name, status, role, lag, version, zone] = cells!(member; name, status, role, lag, version, zone);
+        // Scripts get the API's words.
+        let status = match member.data_lost {
+            Some(true) if is_terminal => "Data lost".to_owned(),
+            _ if is_terminal && none_serves && status == "Unhealthy" && member.role.is_some() => "No quorum".to_owned(),
+            _ => status,
+        };
+        let zone = member.etcd_name.clone().unwrap_or(zone);
+        vec![name, status, role, lag, member.database_size.map_or_else(|| "unknown".to_owned(), size), version, zone]
+    };
+    (headings, answer.items(|f| f.members).iter().map(row).collect())
 }
 
 pub fn top(client: &Client, id: Option<&str>, is_watching: bool, format: Format) -> Result<()> {
@@ -107,7 +118,9 @@ pub fn top(client: &Client, id: Option<&str>, is_watching: bool, format: Format)
         [text(&used["InstanceName"]), text(&used["Name"])].into_iter().chain(USAGE.map(figure)).collect()
     };
     let headings: Vec<&str> = ["instance", "member"].into_iter().chain(USAGE.map(|(_, heading, _)| heading)).collect();
-    print(format, &json!(all), &headings, all.iter().map(row).collect())
+    // The members of one instance need no column for it.
+    let chosen = &headings[usize::from(id.is_some())..];
+    output::print_wide(format, &json!(all), &headings, all.iter().map(row).collect(), chosen)
 }
 
 pub fn alarms(client: &Client, id: &str, format: Format) -> Result<()> {

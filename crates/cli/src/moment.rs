@@ -21,10 +21,10 @@ const LATEST: &str = "latest";
 const NOW: &str = "now";
 
 /// The flags that choose a moment.
-#[derive(Debug, clap::Args)]
+#[derive(Debug, Clone, Default, clap::Args)]
 #[group(id = "moment", multiple = false)]
 pub struct Moment {
-    /// Restore the archive up to this time: 2026-11-29T20:15:00Z, 10m (ago), now or latest
+    /// `latest` for the newest restorable data. With the archive, also a time: 2026-11-29T20:15:00Z, 10m (ago) or now
     #[arg(long, value_name = "TIME")]
     at: Option<String>,
     /// Restore the archive up to this revision
@@ -39,6 +39,21 @@ pub struct Moment {
 }
 
 impl Moment {
+    /// The same as `--at latest`.
+    pub fn latest() -> Self {
+        Self { at: Some(LATEST.to_owned()), ..Self::default() }
+    }
+
+    /// The same as `--index`.
+    pub fn at_index(index: u64) -> Self {
+        Self { index: Some(index), ..Self::default() }
+    }
+
+    /// Whether this is `--at latest`.
+    pub fn is_latest(&self) -> bool {
+        self.at.as_deref().is_some_and(|text| keyword(text) == LATEST)
+    }
+
     /// The requested moment, if any flag is given.
     pub fn request(&self, timeline: Option<String>) -> Option<EtcdPointInTime> {
         let is_latest = self.at.as_deref().is_some_and(|text| [LATEST, NOW].contains(&keyword(text).as_str()));
@@ -71,7 +86,7 @@ impl Moment {
             }
             ensure!(
                 ["starting", "archiving"].contains(&archive.state.as_str()) && began.elapsed() < PATIENCE,
-                "the archive of {id} is {} and lacks the newest writes. Use `--at latest` for the data that it has, \
+                "the archive of {id} is {} and lacks the newest writes. Use `--at latest` for the newest stored data, \
                  or take a snapshot",
                 archive.state
             );

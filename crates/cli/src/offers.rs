@@ -1,6 +1,6 @@
 //! `cetcd versions`, `subnets` and `quota`: what a new instance can have.
 
-use std::path::PathBuf;
+use std::{collections::HashSet, path::PathBuf};
 
 use anyhow::{Context, Result};
 use cetcd_api::{
@@ -18,7 +18,7 @@ use serde_json::json;
 use super::{
     Global,
     client::Client,
-    output::{Format, cells, inform, print, print_items},
+    output::{Format, cells, inform, print, print_items, terminal},
     version::Wanted,
 };
 use cetcd_server::{bundle, serve, settings::Settings};
@@ -66,6 +66,9 @@ pub fn versions(global: &Global, command: &Versions) -> Result<()> {
     let Some(on_host) = &command.on_host else {
         let answer = Client::open(global)?.call(&DescribeEtcdAvailableVersionsRequest {})?;
         let row = |one: &Reply<VersionInstance>| cells!(one; version, remark);
+        if terminal::is_used(global.output) {
+            return print_newest(&answer.items(|f| f.versions), row);
+        }
         return print_items(global.output, &answer, |f| f.versions, ["Version", "Remark"], row);
     };
     global.require_own_files()?;
@@ -137,6 +140,23 @@ fn add(settings: &Settings, version: &EtcdVersion) -> Result<()> {
             line.0,
             line.1
         );
+    }
+    Ok(())
+}
+
+/// Prints the installed versions, and the newest of each minor version. `all` has the newest first.
+fn print_newest(all: &[Reply<VersionInstance>], row: impl Fn(&Reply<VersionInstance>) -> [String; 2]) -> Result<()> {
+    let mut minors = HashSet::new();
+    let mut rows: Vec<Vec<String>> = all.iter().map(|one| row(one).into()).collect();
+    rows.retain(|row| {
+        let is_newest = minors.insert(row[0].rsplit_once('.').map(|(minor, _)| minor.to_owned()));
+        is_newest || row[1] != "downloadable"
+    });
+
+    let hidden = all.len() - rows.len();
+    print(Format::Table, &serde_json::Value::Null, &["version", "remark"], rows)?;
+    if hidden > 0 {
+        inform!("Earlier patch releases that can be downloaded: {hidden}. `-o table` lists them.");
     }
     Ok(())
 }

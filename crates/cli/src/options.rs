@@ -8,7 +8,7 @@ use serde_json::Value;
 use super::output::inform;
 
 /// Options of etcd.
-#[derive(Debug, clap::Args)]
+#[derive(Debug, Clone, clap::Args)]
 pub struct OptionFlags {
     #[arg(id = "options", long = "option", value_name = "NAME=VALUE", value_parser = pair, help = help())]
     all: Vec<EtcdOption>,

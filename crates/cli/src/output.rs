@@ -2,6 +2,7 @@
 
 pub mod last_line;
 mod narrow;
+pub mod terminal;
 
 use std::{
     fmt,
@@ -164,10 +165,35 @@ pub enum Format {
 /// Prints `data` as it is for programs, or `rows` under `headings` for people.
 pub fn print(format: Format, data: &Value, headings: &[&str], rows: Vec<Vec<String>>) -> Result<()> {
     match format {
-        Format::Table => say!("{}", table(headings, rows))?,
+        Format::Table if terminal::is_used(format) && rows.is_empty() => say!("There is nothing to list.")?,
+        Format::Table if terminal::is_used(format) && headings.is_empty() => {
+            say!("{}", one_line(&rows.concat().join(" ")))?
+        }
+        Format::Table if terminal::is_used(format) => {
+            let (headings, rows) = terminal::simplified(headings, &rows);
+            say!("{}", table(&headings, rows, &Term::stdout()))?;
+        }
+        Format::Table => say!("{}", table(headings, rows, &Term::stdout()))?,
         Format::Json | Format::Yaml | Format::Name => print_data(format, data)?,
     }
     Ok(())
+}
+
+/// Like [`print()`], for a table that is too wide for a terminal. That gets only the `chosen` columns, in their order.
+pub fn print_wide(
+    format: Format,
+    data: &Value,
+    headings: &[&str],
+    rows: Vec<Vec<String>>,
+    chosen: &[&str],
+) -> Result<()> {
+    if !terminal::is_used(format) {
+        return print(format, data, headings, rows);
+    }
+    let places: Vec<usize> = chosen.iter().filter_map(|name| headings.iter().position(|one| one == name)).collect();
+    let headings: Vec<&str> = places.iter().map(|at| headings[*at]).collect();
+    let rows = rows.iter().map(|row| places.iter().map(|at| row[*at].clone()).collect());
+    print(format, data, &headings, rows.collect())
 }
 
 /// Prints a list of a response as it is for programs, or one `row` for each item for people.
@@ -201,8 +227,8 @@ pub fn print_data(format: Format, data: &Value) -> Result<()> {
     }
 }
 
-/// A table without lines, as wide as the terminal.
-fn table(headings: &[&str], rows: Vec<Vec<String>>) -> String {
+/// A table without lines. If `stream` is a terminal, the table fits its width.
+pub fn table(headings: &[&str], rows: Vec<Vec<String>>, stream: &Term) -> String {
     let mut table = Table::new();
     table.load_preset(NOTHING).set_header(headings.iter().map(|heading| heading.to_uppercase()));
     let rows: Vec<Vec<String>> = rows.into_iter().map(|row| row.iter().map(|cell| one_line(cell)).collect()).collect();
@@ -211,7 +237,7 @@ fn table(headings: &[&str], rows: Vec<Vec<String>>) -> String {
         column.set_padding((0, 2));
     }
     let text = table.to_string().lines().map(str::trim_end).collect::<Vec<_>>().join("\n");
-    match width(&Term::stdout()) {
+    match width(stream) {
         Some(width) if text.lines().any(|line| measure_text_width(line) > width) => {
             narrow::table(headings, &rows, width)
         }
@@ -317,7 +343,7 @@ mod tests {
 
     #[test]
     fn table_cells_cannot_steer_the_terminal_or_add_rows() {
-        let table = table(&["a"], vec![vec!["\u{1b}[2J\n\t\u{202e}订单".to_owned()]]);
+        let table = table(&["a"], vec![vec!["\u{1b}[2J\n\t\u{202e}订单".to_owned()]], &Term::stdout());
         assert_eq!(table.lines().collect::<Vec<_>>(), ["A", r"\u001b[2J\n\t\u202e订单"]);
     }
 

@@ -14,7 +14,8 @@ use clap::Subcommand;
 use super::{
     backups::backup_overview,
     client::Client,
-    output::{Format, cells, inform, print_items},
+    duration,
+    output::{Format, cells, inform, print_items, terminal},
 };
 
 /// Policies that take backups.
@@ -158,6 +159,10 @@ fn retention(client: &Client, settings: &Settings) -> Result<()> {
 
 fn list(client: &Client, id: &str, format: Format) -> Result<()> {
     let answer = backup_overview(client, id)?;
+    if terminal::is_used(format) {
+        let headings = ["name", "every", "keeps", "restore tests", "last", "next"];
+        return print_items(format, &answer, |f| f.policies, headings, |policy| readable(policy));
+    }
     let headings = ["name", "every s", "kept", "hourly", "daily", "weekly", "prove every", "last", "next"];
     print_items(
         format,
@@ -169,4 +174,24 @@ fn list(client: &Client, id: &str, format: Format) -> Result<()> {
             last_slot, next_slot)
         },
     )
+}
+
+fn readable(policy: &EtcdBackupPolicy) -> [String; 6] {
+    let extra = [(policy.keep_hourly, "hourly"), (policy.keep_daily, "daily"), (policy.keep_weekly, "weekly")];
+    let extra = extra.into_iter().filter(|(count, _)| *count > 0).map(|(count, kind)| format!("{count} {kind}"));
+    let kept: Vec<String> = std::iter::once(format!("last {}", policy.max_backup_count)).chain(extra).collect();
+    let tests = match policy.prove_every {
+        0 => "off".to_owned(),
+        1 => "every backup".to_owned(),
+        count => format!("1 in {count}"),
+    };
+    let last = policy.last_slot.clone().unwrap_or_default();
+    [
+        policy.name.clone(),
+        duration::exact(policy.backup_interval),
+        kept.join(", "),
+        tests,
+        last,
+        policy.next_slot.clone(),
+    ]
 }

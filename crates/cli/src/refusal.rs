@@ -77,7 +77,7 @@ pub fn name_flags(error: &mut anyhow::Error, matches: &ArgMatches) {
 }
 
 /// The instance as the user wrote it, if the command is about one.
-fn instance(matches: &ArgMatches) -> Option<&str> {
+pub fn instance(matches: &ArgMatches) -> Option<&str> {
     let (name, below) = matches.subcommand()?;
     // The ID of these commands is not that of an etcd instance.
     if name == "prometheus" {

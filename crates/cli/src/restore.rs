@@ -1,6 +1,7 @@
 //! `cetcd snapshot restore`: one instance from a snapshot or from its archive, or all lost instances.
 
 mod all;
+mod source;
 
 use anyhow::{Result, bail};
 use cetcd_api::{
@@ -28,20 +29,19 @@ use super::{
 };
 
 /// Restores a snapshot.
-#[derive(Debug, clap::Args)]
+#[derive(Debug, Clone, clap::Args)]
 #[expect(clippy::struct_excessive_bools, reason = "each is a flag")]
 pub struct Restore {
     /// Name or ID of the instance that the snapshot was taken from
     #[arg(required_unless_present = "all")]
     id: Option<String>,
-    /// Name of the snapshot. Use --latest instead for the newest one
-    #[arg(required_unless_present_any = ["latest", "all", "moment"], conflicts_with = "moment")]
+    /// Name of the snapshot. Without it or --at, the choices are listed
+    #[arg(conflicts_with = "moment")]
     name: Option<String>,
-    /// Use the newest good snapshot, or the next older one if it turns out to be damaged. If the instance is down or
-    /// deleted, use its newest data, which may be in the archive
+    /// Like `--at latest`, but while the instance serves, use its newest good snapshot even if the archive is newer
     #[arg(long, conflicts_with_all = ["name", "moment"])]
     latest: bool,
-    /// With --latest, --all or `--at latest`: restore although newer data may exist that cannot be used
+    /// With `--at latest`, --latest or --all: restore although newer data may exist that cannot be used
     #[arg(long, conflicts_with_all = ["name", "revision", "index", "before_delete_of"])]
     accept_loss: bool,
     #[command(flatten)]
@@ -49,7 +49,7 @@ pub struct Restore {
     /// Timeline of the archive, from `cetcd archive status` [default: the one that served at the time, or the newest]
     #[arg(long, requires = "moment", conflicts_with_all = ["name", "latest", "all"])]
     timeline: Option<String>,
-    /// Restore every instance whose members have all lost their data, in all regions. Implies --latest
+    /// Restore every instance whose members have all lost their data, in all regions, with its newest data
     #[arg(long, conflicts_with_all = ["id", "name", "new", "moment"])]
     all: bool,
     /// Restore into a new instance with this name
@@ -101,6 +101,7 @@ pub fn run(global: &Global, wanted: &Restore) -> Result<()> {
         bail!("a CA can be chosen only with --new. To change the CA of an instance, use `cetcd credentials rotate`");
     }
     let Some(id) = &wanted.id else { return all::run(global, &wanted.wait, wanted.accept_loss) };
+    let wanted = &source::completed(global, wanted, id)?;
     if wanted.new.is_none() && !wanted.replace {
         bail!(
             "an in-place restore replaces all data of {id}. Add --replace to confirm, or restore into a new instance \
@@ -113,6 +114,7 @@ pub fn run(global: &Global, wanted: &Restore) -> Result<()> {
     if wanted.new.is_none() {
         require_unchanged(&here, id, wanted)?;
     }
+    let wanted = &source::newest_resolved(&here, wanted, id)?;
     let there = wanted.into_region.as_deref().map(|region| here.in_region(region));
     let there = there.as_ref().unwrap_or(&here);
     let mut request = request(wanted, id, client_ca, root_password);

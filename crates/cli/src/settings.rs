@@ -1,5 +1,7 @@
 //! `cetcd settings`: what members run with, and changing it.
 
+mod table;
+
 use anyhow::Result;
 use cetcd_api::{
     Record,
@@ -19,7 +21,7 @@ use super::{
     confirm, duration,
     key_access::{self, Access},
     options::OptionFlags,
-    output::{Format, print, text},
+    output::{Format, print, terminal, text},
 };
 
 /// Shows what the members of an instance run with; with options, changes that first.
@@ -255,6 +257,9 @@ pub fn run(client: &Client, settings: &Settings, format: Format) -> Result<()> {
     let lacks_limits = answer.limits_enforced == Some(false);
     if settings.options.given().is_none() || lacks_limits {
         super::recovery::warn(answer.warnings.as_deref().unwrap_or_default());
+    }
+    if terminal::is_used(format) {
+        return print(format, answer.json(), &table::HEADINGS, table::rows(&answer, answer.json()));
     }
     let hidden = [cetcd_api::REQUEST_ID.name, DescribeEtcdConfigurationResponse::FIELD.warnings.name];
     // The table also shows settings that only a newer server knows.

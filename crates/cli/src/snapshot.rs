@@ -25,7 +25,7 @@ use super::{
     backups::{backup_overview, one},
     client::{Client, filter, is_refusal, unless_refused},
     import, moment, names,
-    output::{Format, cell, cells, inform, print, print_all, size},
+    output::{Format, cell, cells, inform, print, print_wide, size},
     progress::Progress,
     relocate, restore, stored,
 };
@@ -261,7 +261,13 @@ fn list(client: &Client, id: Option<&str>, format: Format) -> Result<()> {
     let backups = |id: &str| client.list(&DescribeEtcdBackupsRequest { instance_id: id.into(), ..Default::default() });
     if let Some(id) = id {
         names::include_deleted(client, id)?;
-        return print_all(format, &backups(id)?, HEADINGS, row);
+        let all = backups(id)?;
+        let mut chosen = vec!["name", "state", "taken", "revision", "size", "restore test", ""];
+        let mut locations: Vec<_> = all.iter().filter_map(|backup| backup.location.as_ref()).collect();
+        locations.dedup();
+        chosen.extend((locations.len() > 1).then_some("location"));
+        let rows = all.iter().map(|backup| row(backup).into()).collect();
+        return print_wide(format, &serde_json::to_value(&all)?, &HEADINGS, rows, &chosen);
     }
     let mut owners: Vec<_> =
         names::instances(client)?.iter().map(|one| (one.instance_id.clone(), one.name.clone())).collect();
@@ -278,7 +284,8 @@ fn list(client: &Client, id: Option<&str>, format: Format) -> Result<()> {
         }
     }
     let headings: Vec<&str> = ["id", "instance"].into_iter().chain(HEADINGS).collect();
-    print(format, &serde_json::Value::Array(data), &headings, rows)
+    let chosen = ["id", "instance", "name", "state", "taken", "restore test", ""];
+    print_wide(format, &serde_json::Value::Array(data), &headings, rows, &chosen)
 }
 
 /// The service deletes the objects in the background, so this waits briefly for the outcome.

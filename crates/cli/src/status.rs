@@ -1,5 +1,8 @@
 //! `cetcd status`: how all instances are, the worst first; or all that matters of one. `cetcd wait`: until one is as it should be.
 
+mod facts;
+mod screen;
+
 use std::{
     collections::HashMap,
     time::{Duration, Instant},
@@ -8,10 +11,11 @@ use std::{
 use anyhow::{Result, bail};
 use cetcd_api::{
     actions::{
-        DescribeEtcdBackupsRequest, DescribeEtcdHealthRequest, DescribeEtcdHealthResponse,
-        DescribeEtcdHealthSummaryRequest, DescribeEtcdMembersRequest, DescribeEtcdRecoveryResponse,
+        DescribeEtcdBackupsRequest, DescribeEtcdBackupsResponse, DescribeEtcdHealthRequest, DescribeEtcdHealthResponse,
+        DescribeEtcdHealthSummaryRequest, DescribeEtcdMembersRequest, DescribeEtcdMembersResponse,
+        DescribeEtcdRecoveryResponse,
     },
-    structures::{EtcdActivity, EtcdBackup, EtcdCondition, EtcdHealthSummary, EtcdTaskInfo},
+    structures::{Etcd, EtcdActivity, EtcdBackup, EtcdCondition, EtcdHealthSummary, EtcdTaskInfo},
 };
 use cetcd_client::Reply;
 use cetcd_core::base::shell::quote;
@@ -25,7 +29,7 @@ use super::{
     external::marked,
     members::print_members,
     names::instances,
-    output::{Format, cells, inform, print, print_data, say, wrapped},
+    output::{Format, cells, inform, print, print_data, say, terminal, wrapped},
     progress::Progress,
     recovery,
     serving::Probe,
@@ -152,6 +156,28 @@ struct Details<'a> {
     auth_enabled: Option<bool>,
 }
 
+/// The responses that the status of one instance is made of.
+struct Findings {
+    instance: Reply<Etcd>,
+    health: Reply<DescribeEtcdHealthResponse>,
+    members: Reply<DescribeEtcdMembersResponse>,
+    backups: Reply<DescribeEtcdBackupsResponse>,
+    recovery: Option<Reply<DescribeEtcdRecoveryResponse>>,
+    /// Whether the cluster has quorum.
+    serves: bool,
+    auth_enabled: Option<bool>,
+}
+
+impl Findings {
+    /// An election or a restart loses no data, so the writes that a restore would lack are then left out.
+    fn relevant_recovery(&self) -> Option<DescribeEtcdRecoveryResponse> {
+        let is_data_safe = problems(&self.health).iter().any(|one| one.kind == QUORUM && one.title.is_some());
+        let mut recovery = self.recovery.as_deref()?.clone();
+        recovery.omissions.retain(|omission| !(is_data_safe && omission.kind == "later_writes"));
+        Some(recovery)
+    }
+}
+
 fn one(client: &Client, id: &str, format: Format) -> Result<()> {
     let instance = client.instance(id)?;
     let health = client.call(&DescribeEtcdHealthRequest { instance_id: id.into() })?;
@@ -167,41 +193,43 @@ fn one(client: &Client, id: &str, format: Format) -> Result<()> {
         let all = Details { instance, health, members, backups, recovery, auth_enabled };
         return print_data(format, &serde_json::to_value(all)?);
     }
+    let found = Findings { instance, health, members, backups, recovery, serves, auth_enabled };
+    if terminal::is_used(format) { screen::print(client, &found) } else { print_in_full(client, &found) }
+}
+
+/// The status for a pipe or a log, with every caveat as a sentence.
+fn print_in_full(client: &Client, found: &Findings) -> Result<()> {
+    let Findings { instance, health, members, .. } = found;
     let [name, id, state, version] = cells!(instance; name, instance_id, status, version);
-    say!("{name} ({id}) is {state}, {}", marked(&instance, &version))?;
-    let is_outage = print_outage(&health)?;
+    say!("{name} ({id}) is {state}, {}", marked(instance, &version))?;
+    let is_outage = print_outage(health)?;
     if let Some(notice) = health.version_notice.as_ref().filter(|_| !is_outage) {
         say!("Notice: {}", with_names(notice))?;
     }
     say!("")?;
-    print_members(&members, format)?;
-    // An election or a restart loses no data, so the writes that a restore would lack are beside the point.
-    let is_data_safe = problems(&health).iter().any(|one| one.kind == QUORUM && one.title.is_some());
-    let relevant = recovery.as_deref().cloned().map(|mut recovery| {
-        recovery.omissions.retain(|omission| !(is_data_safe && omission.kind == "later_writes"));
-        recovery
-    });
-    paragraph(&restorable(relevant.as_ref(), &backups.backups))?;
-    if serves {
-        paragraph(auth::status::sentence(auth_enabled))?;
+    print_members(members, Format::Table)?;
+    paragraph(&restorable(found.relevant_recovery().as_ref(), &found.backups.backups))?;
+    if found.serves {
+        paragraph(auth::status::sentence(found.auth_enabled))?;
     }
     if let Some(migration) = super::migrate::summary(client, &id) {
         say!("\n{}", with_names(&migration))?;
     }
     if is_outage {
-        return print_other_problems(&health);
+        return print_other_problems(health);
     }
-    let failed = last_change(client, &id)?.filter(|task| task.life_state == "failed");
-    if let Some(task) = &failed {
-        let (kind, at) = (titles::of_task(task), &task.updated_at);
-        let why = trouble(client, task)?;
-        say!(
-            "\nThe last change ({kind}) failed at {at}\n  {}",
-            with_names(&format!("{why}\n  Next: cetcd events {id}"))
-        )?;
-    }
+    let failure = failed_change(client, &id)?;
+    failure.iter().try_for_each(|text| paragraph(text))?;
     let statuses: Vec<&str> = members.members.iter().flatten().map(|member| member.status.as_str()).collect();
-    if print_health(&id, &health, &statuses)? && failed.is_none() { say!("\nNo problems found.") } else { Ok(()) }
+    if print_health(&id, health, &statuses)? && failure.is_none() { say!("\nNo problems found.") } else { Ok(()) }
+}
+
+/// Describes the last change if it failed.
+fn failed_change(client: &Client, id: &str) -> Result<Option<String>> {
+    let Some(task) = last_change(client, id)?.filter(|task| task.life_state == "failed") else { return Ok(None) };
+    let (kind, why) = (titles::of_task(&task), trouble(client, &task)?);
+    let at = terminal::time(&task.updated_at, Format::Table);
+    Ok(Some(format!("The last change ({kind}) failed at {at}\n  {why}\n  Next: cetcd events {id}")))
 }
 
 /// The newest task that changes the instance.
@@ -220,15 +248,18 @@ pub fn print_health(id: &str, health: &DescribeEtcdHealthResponse, statuses: &[&
     for host in health.shared_hosts.iter().flatten() {
         paragraph(&host.summary)?;
     }
-    if let Some(EtcdActivity { purpose, reason, since, waiting, .. }) = &health.activity {
-        let state = if *waiting { "Waiting" } else { "In progress" };
-        paragraph(&format!("{state} since {since}: {purpose}\n  Reason: {reason}"))?;
-    }
+    print_activity(health)?;
     let broken = problems(health);
     for condition in &broken {
         print_problem(condition, statuses)?;
     }
     Ok(broken.is_empty() && health.healthy)
+}
+
+fn print_activity(health: &DescribeEtcdHealthResponse) -> Result<()> {
+    let Some(EtcdActivity { purpose, reason, since, waiting, .. }) = &health.activity else { return Ok(()) };
+    let state = if *waiting { "Waiting" } else { "In progress" };
+    paragraph(&format!("{state} since {}: {purpose}\n  Reason: {reason}", terminal::time(since, Format::Table)))
 }
 
 /// The failing conditions that have a cause of their own, the main one first.
@@ -252,7 +283,8 @@ fn print_outage(health: &DescribeEtcdHealthResponse) -> Result<bool> {
 
 fn print_problem(condition: &EtcdCondition, statuses: &[&str]) -> Result<()> {
     let title = titles::of_problem(condition, statuses);
-    paragraph(&format!("{title} (since {})\n{}", condition.since, cause_and_advice(condition)))
+    let since = terminal::time(&condition.since, Format::Table);
+    paragraph(&format!("{title} (since {since})\n{}", cause_and_advice(condition)))
 }
 
 /// Lists the problems beside an outage. Their advice would compete with its next step.
@@ -280,12 +312,14 @@ fn restorable(recovery: Option<&DescribeEtcdRecoveryResponse>, backups: &[EtcdBa
         let proof = if is_tested { "it passed its restore test" } else { "its restore test has not run yet" };
         text = format!("{text}\nLast backup: {}, taken at {}; {proof}.", last.snapshot_name, last.time);
     }
-    // The service lists an archive every hour.
+    stale_archive(recovery).iter().fold(text, |text, sentence| format!("{text}\n{sentence}"))
+}
+
+/// A sentence if the service has not listed the archive lately. It normally does so every hour.
+fn stale_archive(recovery: &DescribeEtcdRecoveryResponse) -> Option<String> {
     let is_old = |at: jiff::Timestamp| jiff::Timestamp::now().duration_since(at).as_hours() >= 2;
-    if recovery.checked_at.parse().is_ok_and(is_old) {
-        text = format!("{text}\nThe archive was last found in storage at {}.", recovery.checked_at);
-    }
-    text
+    let at = &recovery.checked_at;
+    at.parse().is_ok_and(is_old).then(|| format!("The archive was last found in storage at {at}."))
 }
 
 /// Waits, and says what it is waiting for.

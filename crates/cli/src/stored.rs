@@ -116,7 +116,7 @@ pub fn adopt(global: &Global, adopt: &Adopt) -> Result<()> {
             }
             match backups.ancestry(&id, adopt.bucket.as_deref()).await {
                 Ok(found) => cetcd_store::ancestry::merge(store.as_ref(), &id, &found).await?,
-                Err(error) => inform!("warning: {id}: {error}. Choose a snapshot by its name, not with --latest"),
+                Err(error) => inform!("warning: {id}: {error}. Choose a snapshot by its name, not with `--at latest`"),
             }
             inform!("{id}: registered {new} snapshots; {known} were already registered");
             if new > 0 {

@@ -3,12 +3,16 @@
 use std::collections::HashMap;
 
 use anyhow::Result;
-use cetcd_api::actions::{CancelEtcdTaskRequest, DescribeEtcdTasksRequest};
+use cetcd_api::{
+    actions::{CancelEtcdTaskRequest, DescribeEtcdTasksRequest},
+    structures::EtcdTaskInfo,
+};
+use cetcd_client::Reply;
 
 use super::{
     client::{Client, filter},
     names,
-    output::{Format, cells, inform, print_items},
+    output::{Format, cells, inform, print_wide},
     titles,
 };
 
@@ -42,15 +46,16 @@ pub fn run(client: &Client, tasks: &Tasks, format: Format) -> Result<()> {
     let filters = tasks.instance.as_ref().and_then(|instance| filter("resourceId", &[instance]));
     let answer = client.call(&DescribeEtcdTasksRequest { task_id: tasks.task.clone(), filters })?;
     let known = if format == Format::Table { names::by_id(client) } else { HashMap::new() };
-    print_items(
-        format,
-        &answer,
-        |f| f.tasks,
-        ["task", "type", "instance", "state", "created", "updated", "instance name"],
-        |task| {
-            let [id, instance, created, updated] = cells!(task; task_id, resource_id, created_at, updated_at);
-            let name = known.get(&instance).cloned().unwrap_or_else(|| "-".to_owned());
-            [id, titles::of_task(task), instance, titles::of_state(&task.life_state), created, updated, name]
-        },
-    )
+    let row = |task: &Reply<EtcdTaskInfo>| {
+        let [id, instance, created, updated] = cells!(task; task_id, resource_id, created_at, updated_at);
+        let name = known.get(&instance).cloned().unwrap_or_else(|| "-".to_owned());
+        vec![id, titles::of_task(task), instance, titles::of_state(&task.life_state), created, updated, name]
+    };
+    let headings = ["task", "type", "instance", "state", "created", "updated", "instance name"];
+    let chosen: &[&str] = match tasks.instance {
+        Some(_) => &["task", "type", "state", "created"],
+        None => &["instance", "instance name", "type", "state", "created", "task"],
+    };
+    let rows = answer.items(|f| f.tasks).iter().map(row).collect();
+    print_wide(format, answer.json_of(|f| f.tasks), &headings, rows, chosen)
 }

@@ -1,6 +1,8 @@
 //! `cetcd undo`: puts keys back as they were.
 
 mod arguments;
+mod choose;
+pub mod offer;
 mod preview;
 
 use std::{
@@ -15,7 +17,7 @@ use cetcd_api::{
 };
 use serde::Serialize;
 
-pub use self::arguments::Undo;
+pub use self::{arguments::Undo, choose::completed};
 use self::{
     arguments::command,
     preview::{Preview, is_routine, line, print_commands},

@@ -15,7 +15,7 @@ const MOST_PAIRS: usize = 4_000_000;
 const CBOR: &str = "a Kubernetes object in CBOR, which cetcd does not decode";
 
 /// How values are shown.
-#[derive(Debug, Default, clap::Args)]
+#[derive(Debug, Clone, Default, clap::Args)]
 pub struct ValueDisplay {
     /// Do not hide the data of Kubernetes Secrets
     #[arg(long)]

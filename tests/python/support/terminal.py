@@ -13,15 +13,16 @@ import termios
 from support.command import environment_of
 from support.server import BINARY
 
-PROMPT = re.compile(rb"(to continue:|\[Y/n\]|\[y/N\])\s+$")
+PROMPT = re.compile(rb"(to continue:|its number:|new instance:|\[Y/n\]|\[y/N\])\s+$")
 
 
 class Screen:
-    """`lines` remain after the command. `updates` were overwritten. `text` has the lines without their wrapping."""
+    """`rows` remain after the command, and `lines` are those with text. `updates` were overwritten. `text` is not wrapped."""
 
     def __init__(self, output, columns):
         rows = [row.split("\r") for row in output.replace("\x1b[K", "").split("\r\n")]
-        self.lines = [row[-1] for row in rows if row[-1]]
+        self.rows = [row[-1] for row in rows]
+        self.lines = [row for row in self.rows if row]
         self.updates = [part for row in rows for part in row[:-1] if part]
         self.text = " ".join(" ".join(self.lines).split())
         self.too_wide = [line for line in self.lines + self.updates if len(line) > columns and not line.startswith("cetcd: ")]

@@ -156,6 +156,9 @@ pub fn describe(
                 "If the cluster still has data, that is backed up first."
             };
             let source = match parameters.get("PointInTime").and_then(Value::as_object) {
+                Some(point) if point.get("Latest") == Some(&Value::Bool(true)) && !point.contains_key("Timeline") => {
+                    "the newest data in its archive".to_owned()
+                }
                 Some(point) => {
                     let parts: Vec<_> = point.iter().map(|(name, value)| format!("{name}: {}", text(value))).collect();
                     format!("a moment of its archive ({})", one_line(&parts.join(", ")))

@@ -6,7 +6,7 @@ use anyhow::Result;
 use cetcd_core::desired::defaults::Defaults;
 use cetcd_server::state;
 
-use super::Found;
+use super::{Found, NO_STORE};
 
 const EARLIER: &str = "this installation keeps the defaults of an earlier release, so history and snapshots can fill the \
     disk. To give new instances a history budget and a backup policy that makes room, set `upgrade.adopt_defaults = true` \
@@ -17,7 +17,7 @@ const EARLIER: &str = "this installation keeps the defaults of an earlier releas
 pub(super) async fn check(dir: &Path) -> Result<Found> {
     // The `store` check reports why a store does not open.
     let Ok(state) = state::open_present(dir).await else {
-        return Ok(Found::Warning("the defaults were not checked, because there is no readable store".to_owned()));
+        return Ok(Found::Warning(format!("the defaults were {NO_STORE}")));
     };
     if cetcd_store::defaults::get(state.store.as_ref()).await? < Defaults::CURRENT {
         return Ok(Found::Warning(EARLIER.to_owned()));

@@ -10,7 +10,7 @@ use cetcd_server::{
 };
 use cetcd_store::records;
 
-use super::{Found, kernel_line};
+use super::{Found, NO_STORE, kernel_line};
 use crate::output::size;
 
 /// How many instances a finding names.
@@ -19,8 +19,7 @@ const MOST_NAMED: usize = 5;
 pub(super) async fn check(settings: &Settings, dir: &Path) -> Result<Found> {
     // The `store` check reports why a store does not open.
     let Ok(state) = state::open_present(dir).await else {
-        let seen = "CPU and memory limits were not checked, because there is no readable store";
-        return Ok(Found::Warning(seen.to_owned()));
+        return Ok(Found::Warning(format!("CPU and memory limits were {NO_STORE}")));
     };
 
     let mut limited = 0;

@@ -12,6 +12,7 @@ use cetcd_store::records;
 
 use super::Found;
 
+pub(super) const REMOTE_CHECK: &str = "remote backups";
 const REMOTE_BACKUPS: &str = "store backups on another machine: set `backup.url` to a remote bucket or a network mount, then run `cetcd snapshot move`";
 const ALERT_RECEIVER: &str =
     "give alerts a receiver: set `alerts.webhooks` or `alerts.alertmanager`, then run `cetcd doctor --test-alert`";
@@ -28,7 +29,7 @@ pub(super) async fn checks(settings: &Settings, dir: &Path) -> Vec<(&'static str
 
     let notice = |gap| {
         let (name, advice) = match gap {
-            Gap::RemoteBackups => ("remote backups", REMOTE_BACKUPS.to_owned()),
+            Gap::RemoteBackups => (REMOTE_CHECK, REMOTE_BACKUPS.to_owned()),
             Gap::Archive => ("archive", archive_advice(settings, &instances)),
             Gap::AlertReceiver => ("alerts", ALERT_RECEIVER.to_owned()),
         };

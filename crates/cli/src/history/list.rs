@@ -1,7 +1,11 @@
 //! `cetcd history` without a key: the list of changes.
 
 use anyhow::Result;
-use cetcd_api::{actions::DescribeEtcdChangesRequest, structures::EtcdChange};
+use cetcd_api::{
+    actions::{DescribeEtcdChangesRequest, DescribeEtcdChangesResponse},
+    structures::EtcdChange,
+};
+use cetcd_client::Reply;
 use cetcd_core::base::shell::quote;
 
 use super::{History, print_coverage, when_ready};
@@ -9,12 +13,12 @@ use crate::{
     client::Client,
     exit::Misuse,
     key_text::printed_word,
-    output::{Format, inform, print, say},
+    output::{Format, inform, print, say, terminal},
 };
 
 pub fn run(client: &Client, history: &History, format: Format) -> Result<()> {
     if history.values {
-        return Err(Misuse("--values needs a key, --prefix, --namespace or --change ID").into());
+        return Err(Misuse("--values needs a key, --prefix, --namespace or --change ID".to_owned()).into());
     }
     let mut request = DescribeEtcdChangesRequest {
         instance_id: history.id.clone(),
@@ -26,18 +30,12 @@ pub fn run(client: &Client, history: &History, format: Format) -> Result<()> {
         limit: history.limit.map(u64::from),
         after: history.after.clone(),
     };
-    let reply = loop {
-        let reply =
-            when_ready(|| client.call(&request), |reply| (reply.coverage.indexing, reply.coverage.progress.clone()))?;
-        if !reply.changes.is_empty() || reply.next.is_none() {
-            break reply;
-        }
-        request.after.clone_from(&reply.next);
-    };
+    let reply = first_page(client, &mut request)?;
     if format == Format::Table && reply.changes.is_empty() {
         say!("No changes were found.")?;
     } else {
-        print(format, reply.json(), &["id", "time", "by", "change"], reply.changes.iter().map(row).collect())?;
+        let rows = reply.changes.iter().map(|change| row(change, format)).collect();
+        print(format, reply.json(), &["id", "time", "by", "change"], rows)?;
     }
     if reply.hidden_count > 0 {
         inform!("Routine writes hidden: {}. --prefix '' lists every write.", reply.hidden_count);
@@ -65,10 +63,30 @@ pub fn run(client: &Client, history: &History, format: Format) -> Result<()> {
     Ok(())
 }
 
+/// The first page that has changes, or the last page.
+pub fn first_page(
+    client: &Client,
+    request: &mut DescribeEtcdChangesRequest,
+) -> Result<Reply<DescribeEtcdChangesResponse>> {
+    loop {
+        let reply =
+            when_ready(|| client.call(&*request), |reply| (reply.coverage.indexing, reply.coverage.progress.clone()))?;
+        if !reply.changes.is_empty() || reply.next.is_none() {
+            return Ok(reply);
+        }
+        request.after.clone_from(&reply.next);
+    }
+}
+
 /// Behind cetcd or Kubernetes, the etcd user is always the same, so the person or the tool says more.
-fn row(change: &EtcdChange) -> Vec<String> {
+pub fn author(change: &EtcdChange) -> String {
     let callers: Vec<String> = change.callers.iter().flatten().map(|name| printed_word(name.as_bytes())).collect();
     let authors = [&callers, &change.tools].into_iter().find(|names| !names.is_empty()).unwrap_or(&change.users);
-    let cells = [change.id.clone(), change.time.clone().unwrap_or_default(), authors.join(","), change.summary.clone()];
+    if authors.is_empty() { "-".to_owned() } else { authors.join(",") }
+}
+
+fn row(change: &EtcdChange, format: Format) -> Vec<String> {
+    let time = terminal::time(change.time.as_deref().unwrap_or_default(), format);
+    let cells = [change.id.clone(), time, author(change), change.summary.clone()];
     cells.map(|cell| if cell.is_empty() { "-".to_owned() } else { cell }).into()
 }

@@ -241,12 +241,14 @@ fn delete(client: &Client, id: &str, key: &[u8], is_prefix: bool) -> Result<()> 
     };
     request.mod_revision = Some(revision(client, id, key, || client.check(&request))?);
     let exists = request.mod_revision > Some(0);
+    let mut deleted_at = None;
     if exists {
-        client.call(&request)?;
+        deleted_at = client.call(&request)?.revision;
     } else if key.contains(&b'*') {
         inform!("`*` is not a wildcard. To delete keys with --prefix, run etcdctl with your own credentials.");
     }
     inform!("Deleted {}.", if exists { "1 key" } else { "0 keys" });
+    crate::undo::offer::after_deletion(client, id, key, deleted_at, exists.into());
     set_outcome(serde_json::to_value(Deletion { deleted: exists.into() })?);
     Ok(())
 }

@@ -134,6 +134,7 @@ pub fn delete(client: &Client, keys: &Keys) -> Result<()> {
     };
     let deleted = changed.deleted.unwrap_or(0);
     inform!("Deleted {}{}.", counted(deleted), hint(deleted));
+    crate::undo::offer::after_deletion(client, &target.id, key, changed.revision, deleted);
     changed.report()
 }
 

@@ -1,18 +1,21 @@
 //! The arguments of `cetcd undo`, and the command that repeats a request.
 
-use anyhow::{Context, Result};
-use cetcd_api::actions::{DescribeEtcdKeysRequest, DescribeEtcdUndoRequest, UndoEtcdKeysRequest};
+use anyhow::Result;
+use cetcd_api::{
+    actions::{DescribeEtcdKeysRequest, DescribeEtcdUndoRequest, UndoEtcdKeysRequest},
+    structures::EtcdChange,
+};
 use cetcd_core::base::shell::quote;
 use clap::builder::{NonEmptyStringValueParser, PossibleValuesParser};
 
 use crate::{client::Client, exit::Misuse, history::key_or_prefix, moment, value_display::ValueDisplay};
 
 /// Puts keys back.
-#[derive(Debug, clap::Args)]
+#[derive(Debug, Clone, clap::Args)]
 #[expect(clippy::struct_excessive_bools, reason = "they are independent flags")]
 pub struct Undo {
     /// Name or ID of the instance
-    id: String,
+    pub(super) id: String,
     /// The key. Write any byte as \xNN, and a backslash as \\
     #[arg(value_parser = NonEmptyStringValueParser::new())]
     key: Option<String>,
@@ -97,7 +100,7 @@ fn looks_like_id(word: &str) -> bool {
 
 impl Undo {
     /// Fails unless the arguments say what to undo. clap would name only one of the alternatives.
-    pub fn check(&self) -> Result<()> {
+    pub(super) fn check(&self) -> Result<()> {
         let has_keys = self.key.is_some() || self.prefix.is_some();
         let has_target = self.to.is_some() || self.deleted || self.from_snapshot.is_some();
         if !self.change.is_empty() || self.namespace.is_some() || self.object.is_some() || (has_keys && has_target) {
@@ -105,16 +108,27 @@ impl Undo {
         }
 
         let instance = quote(&self.id);
-        let advice = match self.key.as_deref().filter(|key| looks_like_id(key)) {
-            Some(id) => format!("to revert that change, run `cetcd undo {instance} --change {}`", quote(id)),
-            None => format!(
-                "find the change with `cetcd history {instance}`, and revert it with `cetcd undo {instance} --change ID`"
-            ),
+        let (needed, example) = match self.key.as_deref().filter(|key| looks_like_id(key)) {
+            Some(id) => ("a change's ID needs --change", format!("--change {}", quote(id))),
+            None if has_keys => ("keys need --deleted, --to or --from-snapshot", "KEY --deleted".to_owned()),
+            None if has_target => ("the undo needs a key or --prefix", "KEY --deleted".to_owned()),
+            None => ("the undo needs a change from `cetcd history`", "--change ID".to_owned()),
         };
-        let other_forms = Misuse(
-            "a key or --prefix together with --to, --deleted or --from-snapshot, or else --namespace or --object",
-        );
-        Err(other_forms).context(format!("{advice}. Without --change, an undo needs"))
+        Err(Misuse(format!("{needed}, as in `cetcd undo {instance} {example}`")).into())
+    }
+
+    /// Whether the arguments name neither keys nor a time.
+    pub(super) fn is_bare(&self) -> bool {
+        self.key.is_none()
+            && self.prefix.is_none()
+            && self.to.is_none()
+            && !self.deleted
+            && self.from_snapshot.is_none()
+    }
+
+    /// The same arguments for a change of the list.
+    pub(super) fn with_change(&self, change: &EtcdChange) -> Self {
+        Self { change: vec![change.id.clone()], timeline: Some(change.timeline.clone()), ..self.clone() }
     }
 
     /// The request for the first page of the preview.

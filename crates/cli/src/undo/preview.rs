@@ -37,6 +37,11 @@ pub(super) fn describing(request: &UndoEtcdKeysRequest) -> Result<DescribeEtcdUn
     converted(request)
 }
 
+/// The request that applies a preview.
+pub(super) fn applying(request: &DescribeEtcdUndoRequest) -> Result<UndoEtcdKeysRequest> {
+    converted(request)
+}
+
 impl Preview {
     /// Reads the totals, and the first `show` keys.
     pub fn read(client: &Client, mut request: DescribeEtcdUndoRequest, show: usize) -> Result<Self> {
@@ -52,7 +57,7 @@ impl Preview {
             request.snapshot_name = totals.snapshot_name.clone().or(request.snapshot_name);
             if page.next.is_none() || shown.len() == show {
                 request.after = None;
-                return Ok(Self { request: converted(&request)?, shown, summary: totals });
+                return Ok(Self { request: applying(&request)?, shown, summary: totals });
             }
             (request.after, summary) = (page.next.clone(), Some(totals));
         }

@@ -112,7 +112,7 @@ async fn recovery_does_not_interrupt_a_restore_that_replaces_data() {
     bench.set_status(&id, &Status { cluster_id: Some(7), restore: committed, ..running(3) }).await;
     let request = RecoverEtcdInstanceRequest { instance_id: id.to_string(), dry_run: Some(false), skip_archive: None };
     let text = refusal(bench.ask::<RecoverEtcdInstance>(request).await, Code::OperationDenied);
-    assert!(text.contains(&format!("cetcd snapshot restore {id} --latest --replace")), "{text}");
+    assert!(text.contains(&format!("cetcd snapshot restore {id} --at latest --replace")), "{text}");
 }
 
 #[tokio::test]
@@ -171,7 +171,7 @@ async fn without_survivor_status_suggests_restore_or_delete() {
 
     let (bench, id, _) = backed_up().await;
     bench.set_status(&id, &lost).await;
-    let command = format!("cetcd snapshot restore {id} --latest --replace");
+    let command = format!("cetcd snapshot restore {id} --at latest --replace");
     assert_eq!(next_command(&bench, &id).await, command);
     let health = bench.ask::<DescribeEtcdHealth>(DescribeEtcdHealthRequest { instance_id: id.to_string() }).await;
     let quorum = health.unwrap().conditions.unwrap().into_iter().find(|one| one.kind == "Quorum").unwrap();
@@ -213,6 +213,6 @@ async fn halted_instance_accepts_a_restore_but_no_change() {
     let reason = Fact::RestoreLeftNoData { error: "it is damaged".to_owned(), id: id.to_string() }.into();
     let halt = Some(Halt { generation: 1, lacks: Lack::Data, reason });
     bench.set_status(&id, &Status { halt, ..running(3) }).await;
-    assert!(refusal(resize(&bench, &id).await, Code::OperationDenied).contains("--latest --replace"));
+    assert!(refusal(resize(&bench, &id).await, Code::OperationDenied).contains("--at latest --replace"));
     restore(&bench, &id).await.unwrap();
 }

@@ -25,8 +25,8 @@ impl ConditionKind {
                 "cetcd 不会重启外部集群的成员。请在该成员所在的主机上排查，并检查该主机与 cetcd 服务器之间的网络。",
             ],
             Self::Quorum => [
-                "cetcd does not repair an external cluster. Bring back a majority of the members on their own hosts. If they are lost for good, save a survivor's data with `cetcd snapshot create ID survivor`. Then run `cetcd snapshot restore ID --latest --new NAME` to restore the newest good snapshot into a hosted instance.",
-                "cetcd 不会修复外部集群。请在各自的主机上恢复过半成员。若它们已彻底丢失，请先用 `cetcd snapshot create ID survivor` 保存幸存成员的数据，再执行 `cetcd snapshot restore ID --latest --new NAME`，将最新的可用快照恢复到新的托管实例。",
+                "cetcd does not repair an external cluster. Bring back a majority of the members on their own hosts. If they are lost for good, save a survivor's data with `cetcd snapshot create ID survivor`. Then run `cetcd snapshot restore ID --at latest --new NAME` to restore the newest data into a hosted instance.",
+                "cetcd 不会修复外部集群。请在各自的主机上恢复过半成员。若它们已彻底丢失，请先用 `cetcd snapshot create ID survivor` 保存幸存成员的数据，再执行 `cetcd snapshot restore ID --at latest --new NAME`，将最新的数据恢复到新的托管实例。",
             ],
             Self::MembersObserved => [
                 "cetcd cannot tell whether a member is healthy unless it can connect to that member. To check every member, run `cetcd attach ID --update` with all credentials, and with one URL for each member in `--endpoints`. Backups need only one reachable member.",

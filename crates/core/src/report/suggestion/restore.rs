@@ -90,7 +90,7 @@ impl RestoreStep {
     /// The part of the command line after the instance.
     pub fn arguments(&self) -> String {
         let data = match &self.data {
-            Data::Latest { .. } => "--latest".to_owned(),
+            Data::Latest { .. } => "--at latest".to_owned(),
             Data::Snapshot(name) => quote(name),
             Data::Moment { timeline, index } => format!("--timeline {} --index {index}", quote(timeline)),
         };
@@ -133,10 +133,10 @@ mod tests {
         let (copy, new) = (Destination::New(Some("my copy".to_owned())), Destination::New(None));
         let [plain, skipping] = [false, true].map(|skip_backup| Destination::InPlace { skip_backup });
         for (into, requested, expected) in [
-            (&skipping, &copy, "--latest --new 'my copy'"),
-            (&plain, &skipping, "--latest --replace --skip-backup"),
-            (&skipping, &plain, "--latest --replace --skip-backup"),
-            (&new, &skipping, "--latest --new NAME"),
+            (&skipping, &copy, "--at latest --new 'my copy'"),
+            (&plain, &skipping, "--at latest --replace --skip-backup"),
+            (&skipping, &plain, "--at latest --replace --skip-backup"),
+            (&new, &skipping, "--at latest --new NAME"),
         ] {
             let step = RestoreStep { data: Data::LATEST, into: into.clone() };
             assert_eq!(step.keeping(Some(requested)).arguments(), expected);

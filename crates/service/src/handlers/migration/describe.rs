@@ -310,8 +310,8 @@ fn rescue(
         }
         // The earlier backups may be ahead of the hosted members, or behind them.
         steps.push([
-            format!("To copy the newest data to a new instance, run `cetcd snapshot create {id} rescued`, then `cetcd snapshot restore {id} --latest --new rescued`. If no member can provide a snapshot, that restore has only the earlier backups. Then also use `cetcd import` with {place}, and keep the copy with the newer data."),
-            format!("如需将最新的数据复制到新实例，请执行 `cetcd snapshot create {id} rescued`，再执行 `cetcd snapshot restore {id} --latest --new rescued`。若没有成员能提供快照，该恢复只能使用此前的备份。此时请再用 `cetcd import` 导入：{place_zh}，并保留数据较新的那一份。"),
+            format!("To copy the newest data to a new instance, run `cetcd snapshot create {id} rescued`, then `cetcd snapshot restore {id} --at latest --new rescued`. If no member can provide a snapshot, that restore has only the earlier backups. Then also use `cetcd import` with {place}, and keep the copy with the newer data."),
+            format!("如需将最新的数据复制到新实例，请执行 `cetcd snapshot create {id} rescued`，再执行 `cetcd snapshot restore {id} --at latest --new rescued`。若没有成员能提供快照，该恢复只能使用此前的备份。此时请再用 `cetcd import` 导入：{place_zh}，并保留数据较新的那一份。"),
         ]);
     } else {
         let nothing = || ["No backup is usable.", "没有可用的备份。"].map(str::to_owned);

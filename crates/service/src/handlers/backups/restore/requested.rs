@@ -119,10 +119,10 @@ impl Service {
         let [en, zh] = newest.text();
         [
             format!(
-                "Newer data exists: {en}. To restore it, run `{command}`. Unless an instance has lost data, `--latest` means its newest snapshot, and `--at latest` means the end of its archive."
+                "Newer data exists: {en}. To restore it, run `{command}`. Unless an instance has lost data, `--latest` means its newest snapshot. `--at latest` always means the newest data."
             ),
             format!(
-                "存在更新的数据：{zh}。如需恢复该数据，请执行 `{command}`。实例未丢失数据时，`--latest` 指最新的快照，`--at latest` 指归档的末尾。"
+                "存在更新的数据：{zh}。如需恢复该数据，请执行 `{command}`。实例未丢失数据时，`--latest` 指最新的快照，`--at latest` 则始终指最新的数据。"
             ),
         ]
     }

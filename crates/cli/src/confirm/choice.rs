@@ -1,0 +1,46 @@
+//! Lists the choices for a missing argument, and lets a person pick one.
+
+use anyhow::{Context, Result};
+use console::Term;
+
+use super::{is_asked, person, read};
+use crate::{
+    Global,
+    output::{self, for_people, inform},
+};
+
+/// Whether to ask. With `--yes`, a choice would be carried out without its confirmation.
+pub fn is_offered(global: &Global) -> bool {
+    is_asked(global.yes)
+}
+
+/// Prints the choices for a caller who cannot be asked.
+pub fn list(headings: &[&str], rows: Vec<Vec<String>>) {
+    inform!("{}\n", output::table(headings, rows, &Term::stderr()));
+}
+
+/// Prints the choices with numbers, and returns the index of the one that the person typed. None is preselected.
+pub fn ask(question: &str, headings: &[&str], rows: Vec<Vec<String>>) -> Result<usize> {
+    let count = rows.len();
+    let numbered = rows.into_iter().zip(1_usize..).map(|(row, number)| [vec![number.to_string()], row].concat());
+    let table = output::table(&[&["#"], headings].concat(), numbered.collect(), &Term::stderr());
+    person::show(&format!("{}\n", for_people(&table)))?;
+
+    let typed = read(&format!("{question} Type its number:"))?;
+    index(&typed, count).with_context(|| format!("nothing was changed. The answer must be a number from 1 to {count}"))
+}
+
+fn index(typed: &str, count: usize) -> Option<usize> {
+    typed.parse::<usize>().ok()?.checked_sub(1).filter(|index| *index < count)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_listed_number_chooses() {
+        assert_eq!(["1", "3"].map(|typed| index(typed, 3)), [Some(0), Some(2)]);
+        assert_eq!(["", "0", "4", "y", "-1"].map(|typed| index(typed, 3)), [None; 5]);
+    }
+}

@@ -1,0 +1,79 @@
+//! The checks at a terminal: the worst first, each problem once, and the passed ones by name.
+
+use anyhow::Result;
+use console::Term;
+use serde_json::Value;
+
+use super::{IN_DATA_DIR, NO_STORE, production::REMOTE_CHECK};
+use crate::output::{Format, print, say, terminal::counted, text, wrapped};
+
+const STATES: [&str; 3] = ["failed", "warning", "notice"];
+
+/// The name, state and finding of a check.
+type Row = [String; 3];
+
+#[derive(Default)]
+struct Sorted {
+    problems: Vec<Row>,
+    /// The names of the checks that lacked the store. The check of the store says why.
+    skipped: Vec<String>,
+    passed: Vec<String>,
+}
+
+pub(super) fn print_checks(all: &[Value]) -> Result<()> {
+    let rows = all.iter().map(|check| ["Name", "State", "Finding"].map(|field| text(&check[field])));
+    let Sorted { problems, skipped, passed } = sorted(rows.collect());
+
+    if !problems.is_empty() {
+        print(
+            Format::Table,
+            &Value::Null,
+            &["check", "state", "finding"],
+            problems.into_iter().map(Vec::from).collect(),
+        )?;
+        say!("")?;
+    }
+    if !skipped.is_empty() {
+        say!("Not checked without a readable store: {}", skipped.join(", "))?;
+    }
+    let summary = format!("{} passed: {}", counted(passed.len() as u64, "check"), passed.join(", "));
+    say!("{}", wrapped(summary.trim_end_matches([':', ' ']), &Term::stdout()))
+}
+
+fn sorted(rows: Vec<Row>) -> Sorted {
+    let is_local = rows.iter().any(|[_, _, finding]| finding.contains(IN_DATA_DIR));
+    let mut sorted = Sorted::default();
+    for [name, state, finding] in rows {
+        if state == "ok" {
+            sorted.passed.push(name);
+        } else if finding.ends_with(NO_STORE) {
+            sorted.skipped.push(name);
+        } else if !(is_local && name == REMOTE_CHECK) {
+            sorted.problems.push([name, state, finding]);
+        }
+    }
+    sorted.problems.sort_by_key(|[_, state, _]| STATES.iter().position(|known| known == state));
+    sorted
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn problems(backups: &str) -> Vec<String> {
+        let rows = [
+            ["host", "ok", ""],
+            [REMOTE_CHECK, "notice", ""],
+            ["defaults", "warning", NO_STORE],
+            ["backups", "warning", backups],
+            ["store", "failed", ""],
+        ];
+        sorted(rows.map(|row| row.map(str::to_owned)).into()).problems.into_iter().map(|[name, ..]| name).collect()
+    }
+
+    #[test]
+    fn notice_is_dropped_only_if_a_warning_says_the_same() {
+        assert_eq!(problems(IN_DATA_DIR), ["store", "backups"]);
+        assert_eq!(problems("another problem"), ["store", "backups", REMOTE_CHECK]);
+    }
+}

@@ -1,0 +1,78 @@
+//! Words the error with which a command fails.
+
+use std::io::{self, IsTerminal};
+
+use cetcd_api::Code;
+use cetcd_text::keyword;
+use clap::{ArgMatches, FromArgMatches};
+
+use super::{
+    Exit, Global,
+    client::{Client, Error},
+    names,
+    output::one_line,
+    refusal, similar,
+};
+
+/// The refusals that the user can correct, so that nobody has to find the request in the server's log.
+const USERS_OWN: [Code; 8] = [
+    Code::InvalidParameter,
+    Code::MissingParameter,
+    Code::ResourceNotFound,
+    Code::ResourceInUse,
+    Code::FailedOperationResourceExistAlready,
+    Code::OperationDenied,
+    Code::UnsupportedOperation,
+    Code::LimitExceeded,
+];
+
+/// A log, and a user of `cetcd api`, always get the API's error code and the request's ID.
+pub fn message(error: &anyhow::Error, matches: &ArgMatches) -> String {
+    if !io::stderr().is_terminal() || matches.subcommand_name() == Some("api") {
+        return format!("{error:#}");
+    }
+    let message = without_code(error);
+    match misspelled(error, matches).filter(|(typed, _)| message.contains(typed)) {
+        Some((typed, meant)) => format!("there is no instance named {}. Did you mean {meant}?", one_line(typed)),
+        None => message,
+    }
+}
+
+fn without_code(error: &anyhow::Error) -> String {
+    let causes = error.chain().map(|cause| match cause.downcast_ref() {
+        Some(Error::Refused { code, message, .. }) if USERS_OWN.iter().any(|own| code.starts_with(own.as_str())) => {
+            // The user typed an argument, not a parameter of the API.
+            message.replacen("` specified in the parameter `", "` for `", 1)
+        }
+        _ => cause.to_string(),
+    });
+    causes.collect::<Vec<_>>().join(": ")
+}
+
+/// The name that was typed and the one that is likely meant, if no existing or deleted instance has the first.
+fn misspelled<'a>(error: &anyhow::Error, matches: &'a ArgMatches) -> Option<(&'a str, String)> {
+    let typed = refusal::instance(matches).filter(|_| Exit::of(error) == Exit::NotFound)?;
+    let known = names::by_id(&Client::open(&Global::from_arg_matches(matches).ok()?).ok()?);
+    // A name that differs only in letter case or spaces has had a warning already.
+    if known.iter().any(|(id, name)| keyword(name) == keyword(typed) || *id == keyword(typed)) {
+        return None;
+    }
+    similar::likely(typed, known.values().map(String::as_str)).map(|meant| (typed, one_line(meant)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_faults_of_the_server_keep_their_code_and_request() {
+        let shown = |code: &str| {
+            let (message, request_id) = ("No.".to_owned(), "1".to_owned());
+            let refusal = Error::Refused { code: code.to_owned(), message, steps: Vec::new(), request_id };
+            without_code(&anyhow::Error::from(refusal).context("failed"))
+        };
+        assert_eq!(shown("InvalidParameterValue"), "failed: No.");
+        assert_eq!(shown("InternalError"), "failed: InternalError: No. (request 1)");
+        assert_eq!(shown("OfALaterRelease"), "failed: OfALaterRelease: No. (request 1)");
+    }
+}

@@ -1,0 +1,165 @@
+//! The error for an unknown command. It suggests at most one command, and never runs it.
+
+use clap::{
+    Command,
+    error::{ContextKind, ContextValue, ErrorKind},
+};
+
+use crate::{output::one_line, similar};
+
+/// Words of other tools, and the commands that do their job. The first command that exists at that level is meant.
+const SYNONYMS: &[(&[&str], &[&str])] = &[
+    (&["new", "add", "init", "launch", "provision", "make"], &["create", "add"]),
+    (&["rm", "remove", "destroy", "drop", "terminate", "del"], &["delete"]),
+    (&["ps", "ls", "instances", "clusters"], &["list"]),
+    (&["health", "info", "state", "stat", "ping"], &["status", "list"]),
+    (&["show", "inspect", "describe", "endpoint", "endpoints", "url"], &["status", "get", "list"]),
+    (&["set", "write"], &["put", "kv put"]),
+    (&["read", "cat"], &["kv get", "get"]),
+    (&["keys", "range", "scan"], &["kv ls", "ls"]),
+    (&["edit", "config", "configure", "update", "patch"], &["settings", "modify"]),
+    (&["connect", "cert", "certs", "certificate", "certificates", "tls", "creds"], &["credentials"]),
+    (&["save", "dump", "take", "snap"], &["backup", "create", "export"]),
+    (&["backups", "snapshots"], &["snapshot list"]),
+    (&["clone", "copy", "fork", "pitr"], &["restore"]),
+    (&["revert", "rollback", "undelete"], &["undo"]),
+    (&["changes", "blame"], &["history"]),
+    (&["stop", "suspend", "sleep"], &["hibernate"]),
+    (&["start"], &["wake"]),
+    (&["run", "server", "up", "daemon"], &["serve"]),
+    (&["down"], &["shutdown"]),
+    (&["reboot", "reload"], &["restart"]),
+    (&["failover", "switchover", "promote"], &["move-leader"]),
+    (&["defragment"], &["defrag"]),
+    (&["compaction"], &["compact"]),
+    (&["member", "nodes"], &["members"]),
+    (&["metrics", "stats"], &["top"]),
+    (&["check", "diagnose"], &["doctor"]),
+    (&["dashboard", "ui", "web", "open"], &["console"]),
+    (&["etcdctl", "exec", "shell", "txn", "lease", "lock", "elect"], &["ctl"]),
+    (&["user", "users"], &["auth user"]),
+    (&["role", "roles"], &["auth role"]),
+    (&["logout"], &["context delete"]),
+    (&["detach"], &["delete"]),
+];
+
+/// Replaces clap's suggestions. `words` are the positional words of the command line.
+pub fn explain(root: &Command, words: &[&str], mut error: clap::Error) -> clap::Error {
+    let (mut parent, mut path) = (root, vec!["cetcd"]);
+    for word in words {
+        let Some(below) = parent.find_subcommand(word) else { break };
+        // A person who types the name of an internal command means something else.
+        if is_internal(below) && error.use_stderr() && synonym(parent, word).is_some() {
+            return unknown(parent, &path, word);
+        }
+        parent = below;
+        path.push(word);
+    }
+
+    let context = |kind| error.get(kind).map(ContextValue::to_string).unwrap_or_default();
+    match (error.kind(), &path[1..]) {
+        (ErrorKind::InvalidSubcommand, _) => unknown(parent, &path, &context(ContextKind::InvalidSubcommand)),
+        // As in `etcdctl get KEY`.
+        (ErrorKind::UnknownArgument, [verb @ ("get" | "delete" | "ls" | "list")])
+            if !context(ContextKind::InvalidArg).starts_with('-') =>
+        {
+            let tip = format!("`cetcd {verb}` is for instances. For keys, use `cetcd kv {verb}`");
+            error.insert(ContextKind::Suggested, ContextValue::StyledStrs(vec![tip.into()]));
+            error
+        }
+        _ => error,
+    }
+}
+
+fn unknown(parent: &Command, path: &[&str], typed: &str) -> clap::Error {
+    let path = path.join(" ");
+    let advice = match meant(parent, typed) {
+        Some(command) => format!("Did you mean `{path} {command}`?"),
+        None => format!("`{path} --help` lists the commands."),
+    };
+    clap::Error::raw(ErrorKind::InvalidSubcommand, format!("unknown command '{}'. {advice}\n", one_line(typed)))
+}
+
+/// The command below `parent` that an unknown word stands for.
+fn meant(parent: &Command, typed: &str) -> Option<String> {
+    let typed = typed.to_lowercase();
+    let public = || parent.get_subcommands().filter(|one| !one.is_hide_set());
+
+    // A verb that several commands have says nothing about the command.
+    let owners: Vec<_> = public().filter(|one| one.find_subcommand(&typed).is_some()).collect();
+    let owned = if let [owner] = owners[..] { Some(format!("{} {typed}", owner.get_name())) } else { None };
+    let of_keys = parent.find_subcommand("kv").and_then(|kv| kv.find_subcommand(&typed));
+    let of_keys = of_keys.filter(|_| parent.find_subcommand(&typed).is_none()).map(|_| format!("kv {typed}"));
+    let misspelled = || similar::likely(&typed, public().flat_map(Command::get_name_and_visible_aliases));
+
+    of_keys.or_else(|| synonym(parent, &typed).map(str::to_owned)).or(owned).or_else(|| misspelled().map(str::to_owned))
+}
+
+fn synonym(parent: &Command, typed: &str) -> Option<&'static str> {
+    let (_, commands) = SYNONYMS.iter().find(|(words, _)| words.contains(&typed))?;
+    let exists =
+        |path: &&str| path.split(' ').try_fold(parent, |command, name| command.find_subcommand(name)).is_some();
+    commands.iter().copied().find(exists)
+}
+
+fn is_internal(command: &Command) -> bool {
+    command.is_hide_set() && !command.get_about().is_some_and(|text| text.to_string().starts_with("Same as"))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::ffi::OsString;
+
+    use super::*;
+    use crate::{guesses::parse, help};
+
+    fn refusal(line: &str) -> String {
+        let words = format!("cetcd {line}").split(' ').map(OsString::from).collect();
+        parse(&help::command(), words).unwrap_err().to_string()
+    }
+
+    #[test]
+    fn typing_errors_and_other_tools_words_get_one_suggestion() {
+        for (line, command) in [
+            ("sattus", "status"),
+            ("-o json sattus a", "status"),
+            ("log a", "logs"),
+            ("archives", "archive"),
+            ("grant", "auth grant"),
+            ("export", "kv export"),
+            ("del a b", "kv del"),
+            ("rm a", "delete"),
+            ("stop a", "hibernate"),
+            ("logout", "context delete"),
+            ("endpoint health", "status"),
+            ("kv set a b c", "kv put"),
+            ("kv rm a b", "kv delete"),
+            ("snapshot save a", "snapshot create"),
+            ("auth user lisst a", "auth user list"),
+        ] {
+            let refusal = refusal(line);
+            assert!(refusal.ends_with(&format!(". Did you mean `cetcd {command}`?\n")), "{line}: {refusal}");
+        }
+    }
+
+    #[test]
+    fn unlikely_and_internal_commands_are_not_suggested() {
+        for line in ["frobnicate", "enable", "agen", "sql", "kv frobnicate"] {
+            assert!(refusal(line).ends_with("--help` lists the commands.\n"), "{line}: {}", refusal(line));
+        }
+    }
+
+    #[test]
+    fn key_after_an_instance_command_points_to_kv() {
+        assert!(refusal("get shop /config/mode").contains("use `cetcd kv get`"));
+        assert!(!refusal("get shop --wide").contains("cetcd kv"));
+    }
+
+    #[test]
+    fn every_synonym_leads_to_a_command() {
+        let root = help::command();
+        for word in SYNONYMS.iter().flat_map(|(words, _)| *words) {
+            assert!(synonym(&root, word).is_some(), "{word}");
+        }
+    }
+}

@@ -1,0 +1,244 @@
+"""What a person sees at 80 columns: the ten everyday jobs, the status in four states, choices and typing errors.
+
+`fixtures/screens` has the expected output. To record it again, set CETCD_TEST_RECORD_SCREENS=1 and review the difference.
+"""
+
+import os
+import re
+import shlex
+from pathlib import Path
+
+import pytest
+from support.command import cetcd, output_of
+from support.imports import Source
+from support.members import member_processes
+from support.server import NO_RATE_LIMIT, VERSIONS, Server, installed, needs_own_members
+from support.terminal import on_screen
+from support.waiting import until
+
+pytestmark = needs_own_members
+
+SCREENS = Path(__file__).parent / "fixtures/screens"
+OLD, NEW = "v3.5.30", "v3.6.18"
+# The parts that differ from run to run. Their lengths do too, so the places of line breaks are not compared.
+VARYING = {
+    r"etcd-[a-z0-9]{8}\b": "ID",
+    r"127\.\d+\.\d+\.\d+:\d+": "ADDRESS",
+    r"\d{4}-\d\d-\d\dT[\d:.]+Z|(\d{4}-\d\d-\d\d )?\d\d:\d\d:\d\d|\d{8}-\d{6}": "TIME",
+    r"\d+ (second|minute)s?|[\d.]+ s\b": "DURATION",
+    r"[\d.]+ ([KM]i)?B": "SIZE",
+    r"before-hibernation-\d+": "FINAL",
+    r"not tested yet": "tested",
+    r"(Leader|Voter) \d+": "ROLE",
+}
+# On a busy machine, a step of these commands may be retried, which they report on an indented line.
+WAITING = ("create", "backup", "restore", "resize", "upgrade")
+RETRY = re.compile(r"  \w")
+IS_RECORDING = bool(os.environ.get("CETCD_TEST_RECORD_SCREENS"))
+
+
+def comparable(text):
+    words = " ".join(text.replace("·", "").split())
+    for pattern, name in VARYING.items():
+        words = re.sub(pattern, name, words)
+    return words
+
+
+class Session:
+    """Types commands, and compares their output with a recorded screen."""
+
+    def __init__(self, server):
+        self.server, self.rows = server, []
+
+    def type(self, line, *answers, code=0):
+        screen = on_screen(self.server, *shlex.split(line), answers=answers, code=code)
+        rows = [row for row in screen.rows if not (line.startswith(WAITING) and RETRY.match(row))]
+        # A command that a person has to copy stays on one line.
+        assert [row for row in rows if row in screen.too_wide and not re.search(r"(: |^ *)(cetcd|etcdctl) ", row)] == []
+        self.rows += [f"$ cetcd {line}", *(row.replace(str(self.server.home), "/home/ann") for row in rows)]
+        return screen
+
+    def shows(self, name):
+        file, shown, self.rows = SCREENS / f"{name}.txt", "\n".join(self.rows), []
+        if IS_RECORDING:
+            file.write_text(shown)
+        assert comparable(shown) == comparable(file.read_text()), f"{file.name} differs from:\n{shown}"
+
+    def shows_status(self, instance, name, *parts):
+        """The status follows the cluster with a delay. A recording waits for `parts`, and a test for the recorded screen."""
+
+        def has_settled():
+            self.rows = []
+            screen = self.type(f"status {instance}")
+            is_expected = IS_RECORDING or comparable("\n".join(self.rows)) == comparable((SCREENS / f"{name}.txt").read_text())
+            return is_expected and all(part in screen.text for part in parts) and screen
+
+        screen = until(f"the status is that of {name}.txt", has_settled, 60, 0.5)
+        self.shows(name)
+        return screen
+
+
+@pytest.fixture(scope="module")
+def server(tmp_path_factory):
+    versions = tmp_path_factory.mktemp("versions")
+    for version in (OLD, NEW):
+        (versions / version).symlink_to(VERSIONS / installed(version))
+    only_these = {"CETCD_ETCD_VERSIONS_DIR": str(versions), "CETCD_ETCD_SEARCH_PATH": "false", "CETCD_ETCD_DOWNLOAD": "false"}
+    with Server({**NO_RATE_LIMIT, **only_these, "CETCD_MONITOR_INTERVAL_SECONDS": "1"}) as started:
+        yield started.start()
+
+
+@pytest.fixture
+def session(server):
+    return Session(server)
+
+
+def without_schedule(server, name):
+    """A scheduled snapshot could appear on any screen."""
+    for policy in cetcd(server, "backup-policy", "list", name, "-o", "name").split():
+        cetcd(server, "backup-policy", "delete", name, policy)
+
+
+def test_ten_everyday_jobs(server, session):
+    session.type("create shop --size 1 --version 3.5")
+    session.shows("create")
+    without_schedule(server, "shop")
+
+    session.type("credentials shop --write tls")
+    session.shows("connect")
+
+    session.type("kv put shop /config/mode fast")
+    session.type("kv put shop /config/limit 100")
+    session.type("kv get shop /config/mode")
+    session.shows("put-and-get")
+
+    session.shows_status("shop", "health", "2 keys")
+
+    session.type("kv del shop /config/ --prefix", "shop")
+    session.type("undo shop", "1", "y")
+    session.shows("undo")
+    assert cetcd(server, "kv", "get", "shop", "/config/limit") == "100"
+
+    session.type("backup shop first")
+    session.shows("back-up")
+
+    session.type("restore shop", "1", "copy")
+    session.shows("restore")
+    assert cetcd(server, "kv", "get", "copy", "/config/mode") == "fast"
+
+    session.type("upgrade shop", "", code=1)
+    assert cetcd(server, "get", "shop", "-o", "json")["Version"] == OLD
+    session.type("upgrade shop", "y")
+    session.shows("upgrade")
+    assert cetcd(server, "get", "shop", "-o", "json")["Version"] == NEW
+
+    cetcd(server, "upgrade", "copy")  # A script is not asked.
+    assert cetcd(server, "get", "copy", "-o", "json")["Version"] == NEW
+    session.type("resize copy 3")
+    session.shows("resize")
+    cetcd(server, "delete", "copy")
+
+    cetcd(server, "backup", "shop", "last")
+    session.type("delete shop", "", "shop")
+    session.shows("delete")
+
+
+def test_status_when_healthy_degraded_and_hibernated(server, session):
+    instance = cetcd(server, "create", "orders", "--version", NEW, "--archive").strip()
+    without_schedule(server, "orders")
+    cetcd(server, "kv", "put", "orders", "key", "value")
+    cetcd(server, "backup", "orders", "first")
+    healthy = session.shows_status("orders", "status-healthy", "1 key", "any moment", "is healthy")
+    assert healthy.lines[0].startswith("orders is healthy · ")
+
+    # Without the pause, the member would be back at once.
+    cetcd(server, "move-leader", "orders", f"{instance}-etcd-0")
+    cetcd(server, "pause", "orders")
+    member_processes(server, instance)[f"{instance}-etcd-2"].kill(9)
+    degraded = session.shows_status("orders", "status-degraded", "is degraded", "Stopped", "any moment")
+    assert degraded.lines[1].startswith("1 of 3 members is down")
+
+    cetcd(server, "resume", "orders")
+    cetcd(server, "wait", "orders")
+    cetcd(server, "hibernate", "orders")
+    session.shows_status("orders", "status-hibernated", "archive idle")
+
+
+def test_status_of_an_attached_cluster(server, session, tmp_path):
+    with Source(tmp_path, NEW) as source:
+        cetcd(server, "attach", "legacy", "--endpoints", source.url)
+        session.shows_status("legacy", "status-attached", "0 keys", "is healthy", "stored only")
+        cetcd(server, "delete", "legacy")
+
+
+@pytest.fixture(scope="module")
+def small(server):
+    cetcd(server, "create", "small", "--size", "1", "--version", NEW)
+
+
+@pytest.mark.usefixtures("small")
+def test_typing_errors_have_no_code_at_a_terminal(server, session):
+    session.type("sattus small", code=2)
+    session.type("status smlal", code=4)
+    session.type("resize small 2", code=3)
+    session.shows("typing-errors")
+    assert re.search(r"InvalidParameterValue: .* \(request ", cetcd(server, "resize", "small", "2", code=3))
+
+
+@pytest.mark.usefixtures("small")
+def test_tables_have_units_unless_the_format_is_chosen(server, session):
+    session.type("settings small")
+    session.shows("settings")
+    assert "default-backup-policy 1 hour last 24" in on_screen(server, "backup-policy", "list", "small").text
+    for command in (["settings", "small"], ["backup-policy", "list", "small"], ["subnets"]):
+        assert on_screen(server, *command, "-o", "table", columns=500).text.split() == cetcd(server, *command).split()
+
+    assert "are now collected" in on_screen(server, "events", "small").text
+    assert "not being collected" not in cetcd(server, "events", "small")
+    checks = on_screen(server, "doctor").text
+    assert checks.count("cetcd snapshot move") == 1 and re.search(r"\d+ checks passed: .*store", checks)
+
+
+@pytest.mark.usefixtures("small")
+def test_offered_undo_works_and_scripts_are_never_asked(server):
+    cetcd(server, "kv", "put", "small", "top", "value")
+    offer = on_screen(server, "kv", "del", "small", "top").lines[-1]
+    for bare in (["undo", "small"], ["undo", "small", "--yes"]):
+        assert "deleted top" in cetcd(server, *bare, code=2)
+    on_screen(server, "undo", "small", "--yes", code=2)
+    on_screen(server, "undo", "small", answers=[""], code=1)
+    cetcd(server, "kv", "get", "small", "top", code=4)
+    cetcd(server, *offer.removeprefix("To put it back: cetcd ").split())
+    assert cetcd(server, "kv", "get", "small", "top") == "value"
+
+    assert on_screen(server, "kv", "del", "small", "absent").lines == ["Deleted 0 keys."]
+
+
+def test_at_latest_is_the_newest_data_wherever_it_is(server):
+    def restored():
+        cetcd(server, "restore", "moving", "--at", "latest", "--new", "target", "--size", "1")
+        value = cetcd(server, "kv", "get", "target", "key")
+        cetcd(server, "delete", "target")
+        return value
+
+    def put(value):
+        cetcd(server, "kv", "put", "moving", "key", value)
+
+    cetcd(server, "create", "moving", "--size", "1", "--version", NEW)
+    without_schedule(server, "moving")
+    put("in the first snapshot")
+    cetcd(server, "backup", "moving", "first")
+    assert restored() == "in the first snapshot"
+    assert "first" in cetcd(server, "restore", "moving", code=2)
+
+    cetcd(server, "archive", "enable", "moving")
+    put("in the archive")
+    until("the write is archived", lambda: cetcd(server, "archive", "status", "moving", "-o", "json")["LatestRevision"] == 3)
+    assert "the snapshot first" in output_of(server, "restore", "moving", "--latest", "--new", "target", "--dry-run")
+    assert restored() == "in the archive"
+
+    cetcd(server, "archive", "disable", "moving")
+    put("in the second snapshot")
+    cetcd(server, "backup", "moving", "second")
+    assert restored() == "in the second snapshot"
+    cetcd(server, "delete", "moving")
