@@ -17,6 +17,7 @@ from support.life import described
 from support.members import made
 from support.prometheus import found
 from support.server import BINARY, ROOT, VERSIONS, Server, free_port, version_to_test
+from support.terminal import on_screen
 from support.waiting import until
 from test_other_sdks import prepared
 
@@ -177,14 +178,16 @@ def fresh_shell():
 
 
 def timeless_lines(text):
-    return {" ".join(line.split()) for line in re.sub(r"\d{4}-\S+Z", "TIME", text).splitlines()}
+    return {" ".join(line.split()) for line in re.sub(r"\d{4}-\S+Z|\d+ seconds? ago", "TIME", text).splitlines()}
 
 
 def test_the_readme_example_prints_what_it_shows(fresh_shell):
     fresh_shell.type("cetcd create demo --size 1 --archive && cetcd kv put demo hello world")  # as after `make up`
     for step in dict(blocks("README.md"))["console"].split("$ ")[1:]:
         command, _, shown = step.partition("\n")
-        assert timeless_lines(shown) <= timeless_lines(fresh_shell.type(f"{command} 2>&1"))
+        answers = re.findall(r"(?:its number:|\[y/N\]) (\w+)$", shown, re.M)
+        screen = on_screen(fresh_shell.server, *shlex.split(command)[1:], answers=answers)
+        assert timeless_lines(shown) <= timeless_lines("\n".join(screen.lines))
     assert fresh_shell.type("cetcd kv get demo /config/mode") == "fast"
 
 
