@@ -36,6 +36,8 @@ pub struct Storage {
     pub repository: Repository,
     /// Whether it belongs to another service, which merges the segments there.
     pub is_foreign: bool,
+    /// Objects that were written later are that service's own, and are not listed.
+    pub until: Option<Timestamp>,
 }
 
 /// One instance's archive.
@@ -140,7 +142,9 @@ impl Archive {
                 Ok(listed) => {
                     Pulse::beat(1);
                     locations.extend((!listed.is_empty()).then(|| place.name.clone()));
-                    for info in listed {
+                    for info in
+                        listed.into_iter().filter(|info| place.until.is_none_or(|until| info.modified_at <= until))
+                    {
                         objects.push(Object {
                             storage,
                             name: info.name,

@@ -42,6 +42,10 @@ pub struct ArchiveRecord {
     pub floors: BTreeMap<String, u64>,
     /// The locations that may have objects, the current one first.
     pub locations: Vec<Place>,
+    /// For each location that was left to another service, the time of its newest object then, by the storage's clock.
+    /// Later objects continue the same timelines with that service's writes, and are ignored.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub left_at: BTreeMap<String, Timestamp>,
     /// The timeline that is being written. It is cleared only after every archiver has stopped.
     pub current: Option<Current>,
     /// Recent timelines that ended before a listing of backup storage found them. In storage, only a base snapshot has

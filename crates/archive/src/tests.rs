@@ -47,8 +47,14 @@ impl Fixture {
         let dir = tempfile::tempdir().unwrap();
         let objects: Arc<dyn ObjectStore> = Arc::new(LocalStore::new(dir.path()));
         let repository = Repository::new(Arc::clone(&objects), Arc::new(SystemClock), Arc::new(Zeros));
-        let storage =
-            Storage { name: "test".to_owned(), unfenced: Arc::clone(&objects), objects, repository, is_foreign: false };
+        let storage = Storage {
+            name: "test".to_owned(),
+            unfenced: Arc::clone(&objects),
+            objects,
+            repository,
+            is_foreign: false,
+            until: None,
+        };
         let id = InstanceId::parse("etcd-abcd1234").unwrap();
         let fixture = Self { dir, archive: Archive::new(id, BackupKey::draw(&Zeros), storage, Vec::new()) };
         for range in ranges {

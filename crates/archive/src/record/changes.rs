@@ -5,7 +5,7 @@ use jiff::{SignedDuration, Timestamp};
 
 use super::{ArchiveRecord, Current, Place, Scan, Shipped};
 use crate::{
-    Catalog, Findings, Point,
+    Catalog, Findings, Point, Timeline,
     lineage::{HANDOVER, summarize},
 };
 
@@ -71,6 +71,17 @@ impl ArchiveRecord {
         self.locations.retain(|known| known.name != place.name);
         self.locations.insert(0, place);
         self.current = Some(current);
+    }
+
+    /// Records which locations belong to another service, before this one starts a timeline elsewhere. `catalog` is a
+    /// listing from just before.
+    pub fn leave_to_others(&mut self, catalog: &Catalog, foreign: &[String]) {
+        self.left_at.retain(|name, _| foreign.contains(name));
+        let objects = catalog.timelines.iter().flat_map(Timeline::objects);
+        let Some(newest) = objects.map(|object| object.modified_at).max() else { return };
+        for name in foreign.iter().filter(|name| catalog.locations.contains(name)) {
+            self.left_at.entry(name.clone()).or_insert(newest);
+        }
     }
 
     /// Keeps the last timeline from the size limit if `recovered` may lack its writes. Call this before the next one

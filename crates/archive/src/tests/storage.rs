@@ -66,9 +66,15 @@ fn watch(fixture: &mut Fixture) -> Arc<Watched> {
     let watched = Arc::new(Watched { objects, reads: AtomicUsize::new(0), denies: AtomicBool::new(false) });
     let objects: Arc<dyn ObjectStore> = watched.clone();
     let repository = Repository::new(Arc::clone(&objects), Arc::new(SystemClock), Arc::new(Zeros));
-    fixture.archive.storages =
-        [Storage { name: "test".to_owned(), unfenced: Arc::clone(&objects), objects, repository, is_foreign: false }]
-            .into();
+    fixture.archive.storages = [Storage {
+        name: "test".to_owned(),
+        unfenced: Arc::clone(&objects),
+        objects,
+        repository,
+        is_foreign: false,
+        until: None,
+    }]
+    .into();
     watched
 }
 

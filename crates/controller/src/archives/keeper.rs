@@ -288,8 +288,14 @@ impl Keeper {
         };
         tracing::info!(instance = %id, timeline = current.timeline, "starting a timeline of the WAL archive");
         let start = Start { current, place: place.clone(), incarnation: seen.incarnation, forked, catalog: &catalog };
+        let names = seen.record.locations.iter().map(|place| place.name.clone());
+        let foreign: Vec<String> = names.filter(|name| backups.is_read_only(name)).collect();
         let change = |record: &mut ArchiveRecord| {
             self.archives.add_reports(id, record);
+            // A recovered store starts a branch of its own, and reports the old host's later writes as a conflict.
+            if record.incarnation == seen.incarnation {
+                record.leave_to_others(&catalog, &foreign);
+            }
             if let Some(recovered) = &seen.status.recovered {
                 record.spare_after(recovered);
             }

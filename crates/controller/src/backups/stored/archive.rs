@@ -36,7 +36,7 @@ fn storage(Place { name, mut objects, mut unfenced, repository, is_foreign }: Pl
         objects = ReadOnly::skipping_deletions(objects, format!("{name} belongs to another service"));
         unfenced = objects.clone();
     }
-    Storage { name, objects, unfenced, repository, is_foreign }
+    Storage { name, objects, unfenced, repository, is_foreign, until: None }
 }
 
 impl StoredBackups {
@@ -60,7 +60,7 @@ impl StoredBackups {
     /// Opens an archive without its key, which may be gone. Its objects can only be listed and deleted.
     pub async fn keyless_archive(&self, id: &InstanceId) -> Result<Archive, BackupError> {
         let mut record = self.archive_record(id).await?;
-        record.locations.retain(|place| !self.location_of(&place.name).is_ok_and(|at| self.is_foreign(&at)));
+        record.locations.retain(|place| !self.is_read_only(&place.name));
         self.archives.forget(id);
         self.open_archive(id, BackupKey::draw(self.dependencies.entropy.as_ref()), record).await
     }
@@ -79,7 +79,11 @@ impl StoredBackups {
         let (known, _) = self.known().await?;
         let mut earlier = Vec::new();
         for place in record.locations.iter().filter(|place| place.name != current.name) {
-            earlier.extend(self.ways_to(&place.name, place.bucket.as_deref(), &known)?.into_iter().next().map(storage));
+            let Some(way) = self.ways_to(&place.name, place.bucket.as_deref(), &known)?.into_iter().next() else {
+                continue;
+            };
+            let until = record.left_at.get(&place.name).copied().filter(|_| way.is_foreign);
+            earlier.push(Storage { until, ..storage(way) });
         }
         let archive = Archive::new(id.clone(), key, storage(current), earlier);
         Ok(archive.without(record.damaged).unable_to_read(record.unreadable.names).broken_after(record.breaks))

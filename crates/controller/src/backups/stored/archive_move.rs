@@ -134,11 +134,13 @@ impl StoredBackups {
     /// Returns whether `source` had any object.
     async fn copy_archive(&self, id: &InstanceId, source: &Place, target: &Place) -> Result<bool, BackupError> {
         let prefix = cetcd_archive::prefix(id);
+        let left_at = self.archive_record(id).await?.left_at.remove(&source.name).filter(|_| source.is_foreign);
         let (mut copied, mut was_left) = (BTreeSet::new(), false);
         for _ in 0..MOST_PASSES {
             let has_left = self.has_left(id, &source.name).await?;
-            let mut names: Vec<String> =
-                source.objects.list(&prefix).await?.into_iter().map(|info| info.name).collect();
+            let listed = source.objects.list(&prefix).await?.into_iter();
+            let own = listed.filter(|info| left_at.is_none_or(|until| info.modified_at <= until));
+            let mut names: Vec<String> = own.map(|info| info.name).collect();
             // Only running archivers read the object `head`, and they write it again.
             names.retain(|name| !copied.contains(name) && !name.ends_with("/head"));
             if names.is_empty() && has_left && was_left {
@@ -175,7 +177,7 @@ impl StoredBackups {
 
     /// Whether no archiver of this service is meant to write to `source` any more.
     async fn has_left(&self, id: &InstanceId, source: &str) -> Result<bool, BackupError> {
-        let is_foreign = self.is_foreign(&self.location_of(source)?);
+        let is_foreign = self.is_read_only(source);
         let (store, archive) = (self.dependencies.store.as_ref(), self.archive_record(id).await?);
         let Some(current) = archive.current.as_ref().filter(|_| !is_foreign) else { return Ok(true) };
         let instance = records::get::<Instance>(store, &records::instance_key(id)).await?;

@@ -75,6 +75,11 @@ impl StoredBackups {
         !identity.starts_with(DATA_DIR) && !self.rights().owns(&identity)
     }
 
+    /// The same for a location as records name it.
+    pub fn is_read_only(&self, name: &str) -> bool {
+        self.location_of(name).is_ok_and(|location| self.is_foreign(&location))
+    }
+
     /// Makes changes outside the data directory depend on this service's rights.
     pub(super) fn gated(&self, way: &Known, objects: Arc<dyn ObjectStore>) -> Arc<dyn ObjectStore> {
         let identity = self.identity_of(&way.location);
@@ -219,7 +224,9 @@ impl StoredBackups {
         let change = |archive: &mut ArchiveRecord| {
             for place in archive.locations.iter_mut().filter(|place| was_copied(&place.name, place.bucket.as_deref())) {
                 if let Ok(copy) = in_bucket(copy, place.bucket.as_deref()) {
+                    let left_at = archive.left_at.remove(&place.name);
                     place.name = self.name_of(&copy);
+                    archive.left_at.extend(left_at.map(|time| (place.name.clone(), time)));
                 }
             }
         };

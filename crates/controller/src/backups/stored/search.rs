@@ -267,7 +267,7 @@ impl StoredBackups {
         let is_lost = snapshot.contents.is_some() && (snapshot.location.is_none() || snapshot.is_missing());
         // There is no candidate if the bucket's name is invalid. Nothing can have been written there.
         for (index, name) in self.candidates(snapshot, &known).into_iter().enumerate() {
-            let is_foreign = self.location_of(&name).is_ok_and(|location| self.is_foreign(&location));
+            let is_foreign = self.is_read_only(&name);
             if is_foreign || (index > 0 && !is_lost && Some(&name) != configured.as_ref()) {
                 continue;
             }
