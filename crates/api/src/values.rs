@@ -67,6 +67,18 @@ enumeration! {
 }
 
 enumeration! {
+    /// The credentials that the clients of a new instance need.
+    ClientAuth {
+        /// A certificate of the instance's CA.
+        Certificate = "certificate",
+        /// The name and password of an etcd user.
+        Password = "password",
+        /// None. Every client that reaches the instance has full access.
+        None = "none",
+    }
+}
+
+enumeration! {
     /// Access to the keys and leases of an attached cluster through cetcd.
     AllowKeys {
         /// No access.

@@ -144,27 +144,34 @@ impl Addresses {
         Ok(endpoint)
     }
 
+    /// The endpoint, and who can reach it.
+    pub fn summary(&self) -> String {
+        let private = self.private.as_deref().unwrap_or_default();
+        match &self.public {
+            Some(public) => {
+                let origin = if self.is_detected { format!("\n{DETECTED}") } else { String::new() };
+                format!("Endpoint: {public} (public address, open to {}){origin}", self.allowed.join(", "))
+            }
+            None if is_loopback(private) => format!("Endpoint: {private} (reachable only from the server itself)"),
+            None => format!("Endpoint: {private}"),
+        }
+    }
+
     /// The last lines of `create`: the endpoint, who can reach it, and the next command.
     pub fn after_creation(&self) -> String {
-        let (id, program, private) = (&self.id, program(), self.private.as_deref().unwrap_or_default());
-        let save = format!("Next: {program} credentials {id} --write tls");
-        if let Some(public) = &self.public {
-            let allowed = self.allowed.join(", ");
-            let origin = if self.is_detected { format!("{DETECTED}\n") } else { String::new() };
-            return format!("Endpoint: {public} (public address, open to {allowed})\n{origin}{save}");
+        let (id, program, summary) = (&self.id, program(), self.summary());
+        if self.public.is_some() || !self.private.as_deref().is_some_and(is_loopback) {
+            return format!("{summary}\nNext: {program} credentials {id} --write tls");
         }
+
         let open = self.command_to_open();
         let example = "replace CIDR with the clients' network, such as 10.0.0.0/8";
-        match (is_loopback(private), self.is_on_server) {
-            (false, _) => format!("Endpoint: {private}\n{save}"),
-            (true, false) => {
-                format!("Endpoint: {private} (reachable only from the server itself)\nNext: {open}\n  ({example})")
-            }
-            (true, true) => format!(
-                "Endpoint: {private} (reachable only from the server itself)\n\
-                 To open it to other machines: {open}\n  ({example})\n\
-                 Next: {program} kv put {id} hello world"
-            ),
+        if self.is_on_server {
+            format!(
+                "{summary}\nTo open it to other machines: {open}\n  ({example})\nNext: {program} kv put {id} hello world"
+            )
+        } else {
+            format!("{summary}\nNext: {open}\n  ({example})")
         }
     }
 

@@ -1,5 +1,7 @@
 //! `cetcd create`: one request, then the five steps as they happen.
 
+mod client_auth;
+
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail};
@@ -10,6 +12,7 @@ use cetcd_api::{
 };
 use cetcd_client::{Document, Reply};
 use ipnet::IpNet;
+use secrecy::{ExposeSecret, SecretString};
 use serde_json::Map;
 
 use super::{
@@ -47,6 +50,8 @@ pub struct Create {
     /// Network that may connect from other machines, such as 10.0.0.0/8 (repeatable) [default: the server only]
     #[arg(long, value_name = "CIDR", value_delimiter = ',')]
     allow: Vec<IpNet>,
+    #[command(flatten)]
+    clients: client_auth::Flags,
     /// Description of the instance
     #[arg(long)]
     description: Option<String>,
@@ -88,13 +93,18 @@ const POLL_EVERY: Duration = Duration::from_millis(150);
 
 /// Makes the instance and waits.
 pub fn run(client: &Client, create: Create, format: Format) -> Result<()> {
-    let parameters = parameters(client, &create)?;
+    let (parameters, generated) = parameters(client, &create)?;
     let name = parameters.get(|f| f.name).as_str().unwrap_or_default();
     super::confirm::name_reuse(client, name, None, || client.check(&parameters))?;
     let began = Instant::now();
     let answer = client.call(&parameters)?;
     let id = &answer.instance_id;
     super::names::adopt(client, id, &create.name);
+    // Before the wait, which can fail although the instance exists.
+    if let Some(password) = generated {
+        inform!("The etcd user root has this password. Save it, because cetcd does not show it again:");
+        inform!("  {}", password.expose_secret());
+    }
     if !create.no_wait {
         watch(client, id, Duration::from_secs(create.timeout))?;
         inform!("{id} is running after {:.1} s", began.elapsed().as_secs_f64());
@@ -115,13 +125,20 @@ pub fn run(client: &Client, create: Create, format: Format) -> Result<()> {
     }
     // The instance exists, so a failed lookup must not make a script create it again.
     match client.instance(id).and_then(|instance| Addresses::of(client, &instance)) {
-        Ok(addresses) => inform!("\n{}", addresses.after_creation()),
+        Ok(addresses) => {
+            create.clients.warn_of_closed_keys(client, id);
+            inform!(
+                "\n{}",
+                create.clients.how_to_connect(id, &addresses).unwrap_or_else(|| addresses.after_creation())
+            );
+        }
         Err(error) => inform!("warning: cannot look up the endpoint of {id}: {error:#}"),
     }
     Ok(())
 }
 
-fn parameters(client: &Client, create: &Create) -> Result<Document<CreateEtcdInstance>> {
+/// Also returns root's password, if it was generated.
+fn parameters(client: &Client, create: &Create) -> Result<(Document<CreateEtcdInstance>, Option<SecretString>)> {
     let given = create.json.as_deref().map(super::parameters::read).transpose().context("cannot use --json")?;
     let mut parameters = Document::<CreateEtcdInstance>::new(Map::new());
     parameters.set_default(|f| f.name, create.name.clone());
@@ -157,6 +174,7 @@ fn parameters(client: &Client, create: &Create) -> Result<Document<CreateEtcdIns
     if let Some(options) = create.options.given() {
         parameters.set(|f| f.options, serde_json::to_value(options)?);
     }
+    let generated = create.clients.apply(&mut parameters)?;
     let mut all = cetcd_client::parameters(&parameters)?;
     for (name, value) in given.into_iter().flatten().filter(|(_, value)| !value.is_null()) {
         if all.get(&name).is_some_and(|typed| *typed != value) {
@@ -164,8 +182,9 @@ fn parameters(client: &Client, create: &Create) -> Result<Document<CreateEtcdIns
         }
         all.insert(name, value);
     }
+    create.clients.apply_transport(&mut all)?;
     super::options::warn(&all.clone().into(), true);
-    completed(client, Document::new(all))
+    Ok((completed(client, Document::new(all))?, generated))
 }
 
 /// Parameters of CreateEtcdInstance, with what the service has in the place of what is required and left out.

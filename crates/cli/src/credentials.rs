@@ -1,5 +1,7 @@
 //! `cetcd credentials`: how to be let in, and replacing that.
 
+mod owner;
+
 use std::{
     io::IsTerminal,
     path::{Path, PathBuf},
@@ -18,6 +20,7 @@ use cetcd_client::Reply;
 use cetcd_core::base::shell::quote;
 use cetcd_host::files::{private_dir, write_private};
 
+pub use self::owner::Owner;
 use super::{
     address::{Addresses, Choice, is_loopback},
     ca_files::CaFiles,
@@ -52,6 +55,9 @@ struct Shown {
     /// Address of the instance to use in the etcdctl command [default: the one that this machine can reach]
     #[arg(long, value_enum, requires = "write")]
     address: Option<Choice>,
+    /// Give the files to the user that a container runs as, which needs root. With :GID alone, that group can read them
+    #[arg(long, value_name = "UID[:GID]", requires = "write", value_parser = Owner::parse)]
+    owner: Option<Owner>,
 }
 
 impl Shown {
@@ -178,7 +184,7 @@ pub fn run(client: &Client, show: &Credentials, format: Format) -> Result<()> {
         }
         return print_data(format, answer.json_of(|f| f.credentials));
     };
-    let place = Place::prepare(client, id, show.shown.address, dir)?;
+    let place = Place::prepare(client, id, show.shown.address, dir)?.owned_by(show.shown.owner)?;
     confirm_replacing(client, id, Some("root"), dir)?;
     let files = write(client, id, place.here.clone(), dir, false)?;
     if let Some(info) =
@@ -239,6 +245,7 @@ fn issue(client: &Client, issue: &Issue, format: Format) -> Result<()> {
     );
     let place =
         issue.write.as_deref().map(|dir| Place::prepare(client, &issue.id, issue.shown.address, dir)).transpose()?;
+    let place = place.map(|place| place.owned_by(issue.shown.owner)).transpose()?;
     if let Some(dir) = issue.write.as_deref().filter(|_| !client.is_dry_run()) {
         confirm_replacing(client, &issue.id, issue.user.as_deref().filter(|user| !user.is_empty()), dir)?;
     }
@@ -350,6 +357,7 @@ pub struct Place {
     /// The address for a copy of the directory.
     elsewhere: String,
     addresses: Addresses,
+    owner: Option<Owner>,
 }
 
 impl Place {
@@ -365,7 +373,26 @@ impl Place {
         for path in FILES.iter().chain(&[ADDRESS_FILE]).map(|name| dir.join(name)) {
             ensure!(!path.is_dir(), "nothing was changed: {} is a directory", path.display());
         }
-        Ok(Self { dir, here, elsewhere, addresses })
+        Ok(Self { dir, here, elsewhere, addresses, owner: None })
+    }
+
+    /// Checks that the directory and its files can be given to `owner` once they are written.
+    pub fn owned_by(self, owner: Option<Owner>) -> Result<Self> {
+        let Some(wanted) = owner else { return Ok(self) };
+        for entry in std::fs::read_dir(&self.dir)? {
+            let name = entry?.file_name();
+            ensure!(
+                FILES.iter().chain(&[ADDRESS_FILE]).any(|own| name == *own),
+                "nothing was changed: --owner also changes {}, which has other files. Use a directory of its own",
+                self.dir.display()
+            );
+        }
+
+        let trial = tempfile::NamedTempFile::new_in(&self.dir)?;
+        let advice =
+            "nothing was changed: cannot use --owner. Run the command as root, or name one of your groups as :GID";
+        wanted.give(trial.path()).context(advice)?;
+        Ok(Self { owner, ..self })
     }
 
     /// Writes the three files of a credential.
@@ -373,11 +400,18 @@ impl Place {
         Ok(ClientFiles { endpoint: self.here.clone(), files: Some(put(credential, &self.dir)?) })
     }
 
-    /// Writes the file `endpoint`.
+    /// Writes the file `endpoint`, which is the last one, and gives all to their owner.
     pub fn save_address(&self) -> Result<()> {
         let path = self.dir.join(ADDRESS_FILE);
         write_private(&path, format!("{}\n", self.elsewhere).as_bytes())
-            .with_context(|| format!("cannot write {}", path.display()))
+            .with_context(|| format!("cannot write {}", path.display()))?;
+
+        let Some(owner) = self.owner else { return Ok(()) };
+        let files = FILES.iter().map(|name| self.dir.join(name)).filter(|file| file.exists());
+        for path in files.chain([path, self.dir.clone()]) {
+            owner.give(&path).with_context(|| format!("cannot change the owner of {}", path.display()))?;
+        }
+        Ok(())
     }
 
     /// Saves the address. Prints the command for this machine on stdout, and the one for a copy on stderr.

@@ -12,8 +12,8 @@ use anyhow::{Result, bail};
 use cetcd_api::{
     actions::{
         DescribeEtcdBackupsRequest, DescribeEtcdBackupsResponse, DescribeEtcdHealthRequest, DescribeEtcdHealthResponse,
-        DescribeEtcdHealthSummaryRequest, DescribeEtcdMembersRequest, DescribeEtcdMembersResponse,
-        DescribeEtcdRecoveryResponse,
+        DescribeEtcdHealthSummaryRequest, DescribeEtcdInternetRequest, DescribeEtcdMembersRequest,
+        DescribeEtcdMembersResponse, DescribeEtcdRecoveryResponse,
     },
     structures::{Etcd, EtcdActivity, EtcdBackup, EtcdCondition, EtcdHealthSummary, EtcdTaskInfo},
 };
@@ -211,6 +211,14 @@ fn print_in_full(client: &Client, found: &Findings) -> Result<()> {
     paragraph(&restorable(found.relevant_recovery().as_ref(), &found.backups.backups))?;
     if found.serves {
         paragraph(auth::status::sentence(found.auth_enabled))?;
+    }
+    if !super::external::is_external(instance) {
+        let internet =
+            unless_refused(client.call(&DescribeEtcdInternetRequest { instance_id: instance.instance_id.clone() }))?;
+        if let Some(open) = internet.filter(|internet| internet.open && internet.anonymous == Some(true)) {
+            let networks = open.allowed_networks.as_deref().unwrap_or_default().join(", ");
+            paragraph(&format!("It is open to every client in {networks}, without credentials."))?;
+        }
     }
     if let Some(migration) = super::migrate::summary(client, &id) {
         say!("\n{}", with_names(&migration))?;

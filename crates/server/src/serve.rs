@@ -452,6 +452,7 @@ async fn world(
         task_metrics,
         networks: Arc::clone(&base.networks),
         policies: Policies {
+            admits_anonymous: settings.internet.anonymous,
             automatic_recovery: settings.recovery.policy == RecoveryPolicy::Automatic,
             window: settings.maintenance.window()?,
             quarantine_retention: settings.recovery.quarantine_retention(),
@@ -529,6 +530,7 @@ fn service(
             instances_per_region: settings.limits.instances_per_region,
             public_ports: settings.internet.range()?.map_or(0, |range| range.capacity()),
             public_ports_per_account: settings.limits.public_ports_per_account,
+            admits_anonymous: settings.internet.anonymous,
         },
         routes: options::host_routes(settings)?,
         charging: settings.charging.charges()?,

@@ -27,11 +27,13 @@ pub struct Limits {
     /// The public ports that one account may use, or 0 for no limit. `None` means half of the ports if the server has
     /// several accounts.
     pub public_ports_per_account: Option<usize>,
+    /// Whether an instance that was created for clients without credentials may be open to private networks.
+    pub admits_anonymous: bool,
 }
 
 impl Default for Limits {
     fn default() -> Self {
-        Self { instances_per_region: 5, public_ports: 0, public_ports_per_account: None }
+        Self { instances_per_region: 5, public_ports: 0, public_ports_per_account: None, admits_anonymous: false }
     }
 }
 

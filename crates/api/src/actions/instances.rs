@@ -4,7 +4,7 @@ use crate::structures::{
     ChargePrepaidConfig, Etcd, EtcdActivity, EtcdAdvancedSettings, EtcdCaInput, EtcdCondition, EtcdHealthSummary,
     EtcdOption, EtcdOwner, EtcdSharedHost, EtcdSurvivor, Filter,
 };
-use crate::values::ChargeType;
+use crate::values::{ChargeType, ClientAuth};
 
 action! {
     /// Creates an etcd instance and returns its ID immediately. Call DescribeEtcdCreatingProgress to follow the
@@ -13,6 +13,7 @@ action! {
         access: Write on NewInstance,
         effects: [
             CHOOSES_CA by ["ClientCa"],
+            SETS_ROOT_PASSWORD by ["RootPassword"],
             OPENS_PUBLIC_ADDRESS by ["AllowedNetworks"],
             STARTS_ARCHIVE by ["Archive"],
             OMITS_ARCHIVE by ["Archive"],
@@ -50,8 +51,8 @@ action! {
             /// Whether deletion protection is on.
             "DeletionProtection" deletion_protection: Option<bool> => example("true");
             /// Opens a public endpoint to these networks, as EnableEtcdInternet does: at most 32 CIDR blocks or single
-            /// addresses. Needs `Https`, `ClientCertAuth` and permission for EnableEtcdInternet on all instances. This
-            /// parameter is a cetcd extension.
+            /// addresses. Needs permission for EnableEtcdInternet on all instances, and client certificates or `ClientAuth`.
+            /// This parameter is a cetcd extension.
             "AllowedNetworks" allowed_networks: Option<Vec<String>> => items(0, 32), length(1, 64),
                 example("[\"10.0.0.0/8\"]");
             /// Your own CA, to issue the client and server certificates. By default, cetcd generates one. Needs `Https`
@@ -68,6 +69,13 @@ action! {
             "Archive" archive: Option<bool> => example("true");
             /// Options of etcd, at most 32, as in ModifyEtcdSettings. This parameter is a cetcd extension.
             "Options" options: Option<Vec<EtcdOption>> => items(0, 32);
+            /// The credentials that clients need. With `password`, no client is served before authentication is on. With
+            /// `none`, a public endpoint needs the server's setting `internet.anonymous`, and admits only private
+            /// networks. By default, `SecuritySettings` decides. This parameter is a cetcd extension.
+            "ClientAuth" client_auth: Option<ClientAuth> => example("password");
+            /// With `ClientAuth` set to `password`: the password of the etcd user root, at most 72 bytes. Needs permission
+            /// for DescribeEtcdCredentials on all instances. This parameter is a cetcd extension.
+            "RootPassword" root_password: Option<String> => length(1, 72), sensitive(), example("123");
         }
         response: CreateEtcdInstanceResponse {
             /// ID of the instance.

@@ -68,8 +68,11 @@ action! {
             "AllowedNetworks" allowed_networks: Option<Vec<String>> => example("[\"203.0.113.0/24\"]");
             /// Why the endpoint is not open although public access is enabled. Empty otherwise.
             "Reason" reason: String => example("");
+            /// Whether the instance was created for clients without credentials. Every client in the allowed networks
+            /// then has full access.
+            "Anonymous" anonymous: Option<bool> => example("false");
         }
         example_request: r#"{"InstanceId":"etcd-abcd1234"}"#,
-        example_response: r#"{"Response":{"Enabled":true,"Open":true,"Endpoint":"https://etcd.example.com:32000","AddressDetected":false,"AllowedNetworks":["203.0.113.0/24"],"Reason":"","RequestId":"51abd77d-f503-41e7-ab28-010083e02a78"}}"#,
+        example_response: r#"{"Response":{"Enabled":true,"Open":true,"Endpoint":"https://etcd.example.com:32000","AddressDetected":false,"AllowedNetworks":["203.0.113.0/24"],"Reason":"","Anonymous":false,"RequestId":"51abd77d-f503-41e7-ab28-010083e02a78"}}"#,
     }
 }

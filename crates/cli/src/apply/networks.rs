@@ -66,6 +66,12 @@ pub fn compare(client: &Client, id: &str, name: &str, desired: &Desired, updates
         plan.requests
             .insert(0, (Update::Close, cetcd_client::parameters(&DisableEtcdInternetRequest { instance_id })?));
     } else {
+        let is_new = |one: &IpNet| !open.iter().any(|network| network.contains(one));
+        anyhow::ensure!(
+            found.anonymous != Some(true) || !allowed.iter().any(is_new),
+            "the clients of {name} need no credentials, so `apply` opens it to no further network. To do that, run \
+             `cetcd internet enable {name} --allow CIDR`"
+        );
         let request = EnableEtcdInternetRequest { instance_id, allowed_networks: wanted.to_vec() };
         plan.requests.insert(0, (Update::Open, cetcd_client::parameters(&request)?));
     }

@@ -117,8 +117,14 @@ impl Comparison<'_> {
         if let Some(count) = desired.members.filter(|count| count % 2 == 1 && desired.document["Size"].is_null()) {
             self.found.compare("Members", in_force["Size"].clone(), count, &format!("resize {} {count}", self.name));
         }
-        let CreateEtcdInstanceRequest { archive, client_ca, advanced_settings, .. } =
+        let CreateEtcdInstanceRequest { archive, client_ca, client_auth, root_password, advanced_settings, .. } =
             manifest::creation(&desired.document)?;
+        if client_auth.is_some() {
+            self.found.unknown("ClientAuth", "it applies only to a new instance");
+        }
+        if root_password.is_some() {
+            self.found.unknown("RootPassword", UNREADABLE);
+        }
         let advanced = advanced_settings.unwrap_or_default();
         archive.map_or(Ok(()), |wanted| self.archive(wanted))?;
         advanced.backup_settings.map_or(Ok(()), |wanted| self.backups(wanted))?;

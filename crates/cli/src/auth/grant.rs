@@ -70,6 +70,9 @@ pub struct Grant {
     /// Address of the instance to use in the etcdctl command [default: the one that this machine can reach]
     #[arg(long, value_enum)]
     address: Option<Choice>,
+    /// Give the files to the user that a container runs as, which needs root. With :GID alone, that group can read them
+    #[arg(long, value_name = "UID[:GID]", value_parser = crate::credentials::Owner::parse)]
+    owner: Option<crate::credentials::Owner>,
     /// How long to wait until authentication is on
     #[arg(long, default_value = "10m", value_name = "DURATION", value_parser = crate::duration::seconds)]
     timeout: u64,
@@ -143,7 +146,9 @@ pub fn run(client: &Client, grant: &Grant, format: Format) -> Result<()> {
     roles.push(name.clone());
     let user = SetEtcdUserRequest { instance_id: id.into(), name: name.clone(), password: None, roles: None };
     client.check(&user)?;
-    let place = (!client.is_dry_run()).then(|| Place::prepare(client, id, grant.address, &grant.out)).transpose()?;
+    let place = (!client.is_dry_run())
+        .then(|| Place::prepare(client, id, grant.address, &grant.out)?.owned_by(grant.owner))
+        .transpose()?;
     let enabling = if listed.auth_enabled { None } else { enabling(client, grant, users)? };
     let allowed = role.permissions.iter().map(|one| one_line(&Shown(one).to_string())).collect::<Vec<_>>().join(", ");
     let Some(place) = place else {

@@ -22,9 +22,11 @@ pub(super) async fn checks(settings: &Settings, dir: &Path) -> Vec<(&'static str
     // The `store` check reports a store that does not open.
     let instances = instances(dir).await.unwrap_or_default();
     let gaps = setup(settings).gaps(&instances);
+    let mut checks =
+        Vec::from_iter(anonymous(settings, &instances).map(|text| ("open instances", Ok(Found::Notice(text)))));
     if gaps.is_empty() {
         let seen = "remote backups, the archive and a receiver for alerts are configured";
-        return vec![("production", Ok(Found::Well(seen.to_owned())))];
+        checks.push(("production", Ok(Found::Well(seen.to_owned()))));
     }
 
     let notice = |gap| {
@@ -35,7 +37,24 @@ pub(super) async fn checks(settings: &Settings, dir: &Path) -> Vec<(&'static str
         };
         (name, Ok(Found::Notice(format!("for production, {advice}"))))
     };
-    gaps.into_iter().map(notice).collect()
+    checks.extend(gaps.into_iter().map(notice));
+    checks
+}
+
+/// Names an instance that other machines can use without credentials.
+fn anonymous(settings: &Settings, instances: &[Instance]) -> Option<String> {
+    let is_open = |one: &&Instance| one.spec.cluster.auth.is_anonymous && one.spec.cluster.internet.is_some();
+    let open: Vec<&Instance> = instances.iter().filter(is_open).collect();
+    let first = open.first().filter(|_| settings.internet.anonymous)?;
+
+    let networks: Vec<String> = first.spec.cluster.internet.as_ref()?.allowed.iter().map(ToString::to_string).collect();
+    Some(format!(
+        "{0} is open to every client in {1}, without credentials (instances like it: {2}). To require a password, run \
+         `cetcd auth enable {0}`",
+        first.id,
+        networks.join(", "),
+        open.len()
+    ))
 }
 
 async fn instances(dir: &Path) -> Result<Vec<Instance>> {

@@ -40,7 +40,8 @@ pub(super) fn lines(client: &Client, found: &Findings) -> Result<Vec<(&'static s
     }
     let public = internet.filter(|internet| internet.open).map(|open| {
         let networks = open.allowed_networks.as_deref().unwrap_or_default().join(", ");
-        vec![open.endpoint.clone().unwrap_or_default(), format!("open to {networks}")]
+        let clients = if open.anonymous == Some(true) { "every client in " } else { "" };
+        vec![open.endpoint.clone().unwrap_or_default(), format!("open to {clients}{networks}")]
     });
 
     let security = settings.as_ref().and_then(|settings| settings.security_settings.as_ref());

@@ -12,10 +12,13 @@ pub struct Defaults {
 
 impl Defaults {
     /// The defaults of a new installation.
-    pub const CURRENT: Self = Self::BOUNDED;
+    pub const CURRENT: Self = Self::CONTAINERS;
 
     /// The first generation that bounds the space of history and snapshots.
     const BOUNDED: Self = Self { generation: 1 };
+
+    /// The first generation for instances that replace an etcd container.
+    const CONTAINERS: Self = Self { generation: 2 };
 
     /// The history of a new, empty instance that names no compaction.
     pub fn kept_history(self) -> KeptHistory {
@@ -31,6 +34,11 @@ impl Defaults {
     /// the root user.
     pub fn opens_keys_by_policy(self) -> bool {
         self >= Self::BOUNDED
+    }
+
+    /// Whether an account's root user can reach the keys of an instance that only a password protects.
+    pub fn opens_password_instances_to_root(self) -> bool {
+        self >= Self::CONTAINERS
     }
 
     /// Whether the packaged service enforces CPU and memory limits on cgroup v2 while `runtime.enforce_limits` is unset.

@@ -176,6 +176,9 @@ pub struct Auth {
     /// Which of the passwords given for the user root is the last one, counted from 1; 0 where none was given. The
     /// passwords themselves are sealed in the store, not here.
     pub password_generation: u64,
+    /// Whether the instance was created for clients without any credentials. Turning authentication on clears it for good.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_anonymous: bool,
 }
 
 impl Auth {

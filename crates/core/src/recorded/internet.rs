@@ -122,6 +122,13 @@ pub fn is_guarded(security: Security, auth: Auth) -> bool {
     has_certificates(security) || auth.enabled == Some(true)
 }
 
+/// Whether the internet cannot route to any address of `network`.
+pub fn is_private(network: &IpNet) -> bool {
+    const PRIVATE: [&str; 7] =
+        ["10.0.0.0/8", "172.16.0.0/12", "192.168.0.0/16", "100.64.0.0/10", "127.0.0.0/8", "fc00::/7", "::1/128"];
+    PRIVATE.iter().filter_map(|text| text.parse::<IpNet>().ok()).any(|private| private.contains(network))
+}
+
 /// Whether clients have to show a certificate.
 pub fn has_certificates(security: Security) -> bool {
     security.https && security.client_cert_auth

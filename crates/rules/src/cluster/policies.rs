@@ -25,6 +25,8 @@ pub struct Policies {
     pub cluster_domain: Option<String>,
     /// Whether a prepaid instance lets no client in once its lease has ended; else it continues.
     pub isolate_expired: bool,
+    /// Whether an instance that was created for clients without credentials may be open to private networks.
+    pub admits_anonymous: bool,
     /// When a disk is nearly full, so that what is kept in quarantine goes earlier.
     pub low_disk: LowWatermark,
     /// What is known against versions of etcd.

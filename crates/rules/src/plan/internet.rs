@@ -3,7 +3,7 @@
 use cetcd_core::{
     Instance,
     observed::Observed,
-    recorded::internet::{PublicRoute, has_certificates},
+    recorded::internet::{PublicRoute, has_certificates, is_private},
     security::certificates::OnDisk,
 };
 
@@ -17,8 +17,7 @@ pub(super) fn route(inputs: &Inputs<'_>) -> Option<PublicRoute> {
     let seen = inputs.observed.endpoint.public.as_ref();
     let is_open = seen.is_some_and(|public| public.route.listen == listen);
     let ready = is_open || presents_its_name(inputs.instance, inputs.observed);
-    (ready && is_guarded(inputs.instance, inputs.observed, is_open))
-        .then(|| PublicRoute { listen, allowed: wanted.allowed.clone() })
+    (ready && may_admit(inputs, is_open)).then(|| PublicRoute { listen, allowed: wanted.allowed.clone() })
 }
 
 /// Reserves the public address of a new instance first, so that its members advertise it from their first start. A load
@@ -36,21 +35,21 @@ pub(super) fn settle(inputs: &Inputs<'_>) -> Option<Plan> {
         (Some(_), None) => Some(Action::ReservePublicAddress.because(Fact::PublicAddressMissing)),
         // The endpoint has closed it by now, or there would be something else to do.
         (None, Some(_)) => Some(Action::FreePublicAddress.because(Fact::PublicAddressNotNeeded)),
-        (Some(_), Some(public)) if !public.opened => {
-            Some(Plan::wait(None, not_public(inputs.instance, inputs.observed)))
-        }
+        (Some(_), Some(public)) if !public.opened => Some(Plan::wait(None, not_public(inputs))),
         _ => None,
     }
 }
 
 /// Why no client is let in at the public address that is desired.
-pub fn not_public(instance: &Instance, observed: &Observed) -> Reason {
+pub fn not_public(inputs: &Inputs<'_>) -> Reason {
+    let Inputs { instance, observed, .. } = *inputs;
     let seen = observed.endpoint.public.as_ref();
     if let Some(error) = seen.and_then(|public| public.error.as_ref()) {
         return Reason::words(error);
     }
-    if !is_guarded(instance, observed, seen.is_some()) {
-        return Fact::PublicAddressUnguarded.into();
+    if !may_admit(inputs, seen.is_some()) {
+        let is_anonymous = instance.spec.cluster.auth.is_anonymous;
+        return if is_anonymous { Fact::AnonymousClientsRefused } else { Fact::PublicAddressUnguarded }.into();
     }
     if !presents_its_name(instance, observed) {
         return Fact::PublicAddressNotCertified.into();
@@ -58,10 +57,15 @@ pub fn not_public(instance: &Instance, observed: &Observed) -> Reason {
     Fact::PublicAddressClosed.into()
 }
 
-/// Whether every client needs credentials now. A restored snapshot may bring back a time without passwords.
-/// What cannot be asked does not close what is open.
-fn is_guarded(instance: &Instance, observed: &Observed, is_open: bool) -> bool {
-    has_certificates(instance.spec.cluster.security) || observed.auth.unwrap_or(is_open)
+/// Whether every client needs credentials now, or both the owner and the administrator have chosen otherwise. A restored
+/// snapshot may be from before authentication was on. An unknown state does not close an open address.
+fn may_admit(inputs: &Inputs<'_>, is_open: bool) -> bool {
+    let cluster = &inputs.instance.spec.cluster;
+    if cluster.auth.is_anonymous {
+        let mut networks = cluster.internet.iter().flat_map(|wanted| &wanted.allowed);
+        return inputs.policies.admits_anonymous && networks.all(is_private);
+    }
+    has_certificates(cluster.security) || inputs.observed.auth.unwrap_or(is_open)
 }
 
 /// Whether clients that verify the server would accept it, as far as members that run can tell.

@@ -15,7 +15,7 @@ pub(super) fn pause(inputs: &Inputs<'_>) -> Option<Plan> {
     let endpoint = &inputs.observed.endpoint;
     if endpoint.public.is_some() && internet::route(inputs).is_none() {
         let close = Action::ServeEndpoint { backends: endpoint.backends.clone(), public: None };
-        return Some(close.because(internet::not_public(inputs.instance, inputs.observed)));
+        return Some(close.because(internet::not_public(inputs)));
     }
     certificates::revoke(inputs).or_else(|| Some(Plan::wait(None, why_paused(pause))))
 }

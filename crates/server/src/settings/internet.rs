@@ -18,6 +18,8 @@ const MOST_MEMBER_PORTS: u8 = 18;
 pub struct Internet {
     /// Whether instances on this host may get a public address.
     pub enabled: bool,
+    /// Whether an instance that was created for clients without credentials may be open to private networks.
+    pub anonymous: bool,
     /// The address that the endpoint listens on. See [`PublicRange::address`].
     pub address: Option<IpAddr>,
     /// The ports that are given to instances, such as `32000-32999`.
@@ -30,7 +32,7 @@ pub struct Internet {
 
 impl Default for Internet {
     fn default() -> Self {
-        Self { enabled: true, address: None, ports: None, name: None, member_ports: 0 }
+        Self { enabled: true, anonymous: false, address: None, ports: None, name: None, member_ports: 0 }
     }
 }
 

@@ -2,6 +2,7 @@
 
 mod assign;
 pub(crate) mod attributes;
+pub(crate) mod client_auth;
 pub(crate) mod configuration;
 pub(crate) mod create;
 mod data_loss;

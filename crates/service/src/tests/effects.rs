@@ -202,6 +202,7 @@ async fn scenario(action: &str, effect: &Effect, parameter: &str) -> (World, Val
     let request = match parameter {
         "" | "TaskID" | "InstanceId" | "PrometheusId" | "AccountIds" => json!({}),
         "Password" => json!({ "Password": "mine" }),
+        "RootPassword" => json!({ "ClientAuth": "password", "RootPassword": "mine" }),
         "EnableDeleteCos" => json!({ "EnableDeleteCos": true }),
         "ChargeType" | "PrepaidConfig" => prepaid("NOTIFY_AND_MANUAL_RENEW"),
         "AutoCompactionSettings" => history("5m"),

@@ -71,7 +71,12 @@ pub(crate) fn service(sim: &Sim, world: &World) -> (Service, BoxFuture<'static, 
         audit: None,
         alertmanager: None,
         tickets: Arc::default(),
-        limits: Limits { instances_per_region: 8, public_ports: 8, public_ports_per_account: Some(0) },
+        limits: Limits {
+            instances_per_region: 8,
+            public_ports: 8,
+            public_ports_per_account: Some(0),
+            ..Limits::default()
+        },
         charging: Charging { keep: KEPT_AFTER_EXPIRY, ..Charging::default() },
         routes: None,
         overlap_seconds: 3600,

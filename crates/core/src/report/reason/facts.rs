@@ -510,6 +510,9 @@ with_external_facts! {
     PublicAddressUnguarded
         "the public address stays closed until etcd authentication is on, because clients need no certificate"
         / "客户端不需要证书，因此 etcd 认证开启之前公网地址保持关闭",
+    AnonymousClientsRefused
+        "the public address stays closed, because clients need no credentials and the server's setting `internet.anonymous` is off"
+        / "客户端不需要凭证，而服务配置 `internet.anonymous` 未开启，因此公网地址保持关闭",
     PublicAddressNotCertified "the members' certificates do not include the public address yet" / "成员的证书尚未包含公网地址",
 
     // Certificates and authentication.

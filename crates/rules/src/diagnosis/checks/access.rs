@@ -43,7 +43,7 @@ pub fn public_address(evidence: &Evidence<'_>, _: u64) -> Finding {
     let serving = observed.endpoint.public.as_ref().is_some_and(|public| public.serving);
     let is_missing = instance.spec.cluster.internet.is_some() && !serving && evidence.inputs.isolated().is_none();
 
-    let reason = if is_missing { plan::not_public(instance, observed) } else { Reason::default() };
+    let reason = if is_missing { plan::not_public(&evidence.inputs) } else { Reason::default() };
     Finding::new(!is_missing, reason)
 }
 

@@ -85,6 +85,22 @@ fn route_of(world: &World) -> Option<PublicRoute> {
 }
 
 #[test]
+fn anonymous_address_is_open_only_by_the_setting_and_to_private_networks() {
+    for (admits_anonymous, network, is_open) in
+        [(true, "172.18.0.0/16", true), (false, "172.18.0.0/16", false), (true, "172.0.0.0/8", false)]
+    {
+        let (mut instance, status, observed) = open();
+        instance.spec.cluster.security = Security { https: false, client_cert_auth: false };
+        instance.spec.cluster.auth.is_anonymous = true;
+        instance.spec.cluster.internet = Some(Internet { allowed: vec![network.parse().unwrap()] });
+        let policies = crate::cluster::policies::Policies { admits_anonymous, ..Default::default() };
+        let given = crate::testing::Given { policies, ..Default::default() };
+        let route = crate::plan::internet::route(&given.inputs(&instance, &status, &observed, at(0)));
+        assert_eq!(route.is_some(), is_open, "{admits_anonymous} {network}");
+    }
+}
+
+#[test]
 fn an_address_is_reserved_before_anything_else_is_done_about_it() {
     assert_eq!(decided(&wished()), Step::Act(Action::ReservePublicAddress));
 }

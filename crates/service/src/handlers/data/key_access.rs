@@ -58,7 +58,13 @@ impl Service {
         KeyAccess::combined(self.key_access, chosen).unwrap_or_else(|| {
             let is_eligible = context.user == context.account || self.defaults_at_start.opens_keys_by_policy();
             let may_download = context.may_call(DescribeEtcdCredentials::INFO, &context.instance(id));
-            if is_eligible && may_download && instance.is_some_and(|instance| credentials_suffice(&instance)) {
+            // The root user could set root's password.
+            let needs_no_password =
+                context.user == context.account && self.defaults_at_start.opens_password_instances_to_root();
+            let is_open = |instance: &Instance| {
+                credentials_suffice(instance) || (needs_no_password && instance.spec.hosting.is_hosted())
+            };
+            if is_eligible && may_download && instance.is_some_and(|instance| is_open(&instance)) {
                 KeyAccess::Write
             } else {
                 KeyAccess::Off

@@ -12,7 +12,7 @@ use cetcd_core::{
 };
 use cetcd_store::{Compare, records};
 
-use super::{internet::needs_auth, parameters};
+use super::{client_auth::check_password, internet::needs_auth, parameters};
 use crate::{
     Context, Handler, Service,
     changes::{
@@ -22,9 +22,6 @@ use crate::{
     },
     steps::Suggests,
 };
-
-/// The longest password in bytes: etcd hashes it with bcrypt, which reads no more.
-const LONGEST_PASSWORD: usize = 72;
 
 impl Handler<ModifyEtcdAttribute> for Service {
     /// A request either takes effect whole or changes nothing. What already is so is no change.
@@ -38,12 +35,7 @@ impl Handler<ModifyEtcdAttribute> for Service {
             context.require_effect(Effect::SETS_ROOT_PASSWORD, &context.instance(&request.instance_id))?;
         }
         let instance = self.visible(context, &request.instance_id)?;
-        if request.password.as_ref().is_some_and(|password| password.len() > LONGEST_PASSWORD) {
-            return Err(Error::wrong_value("[redacted]", "Password").expected(
-                format!("at most {LONGEST_PASSWORD} bytes in UTF-8"),
-                format!("UTF-8 编码后最多 {LONGEST_PASSWORD} 字节"),
-            ));
-        }
+        request.password.as_deref().map_or(Ok(()), |password| check_password(password, "Password"))?;
         if request.enable_auth == Some(false) && self.auth_is_on(&instance).await == Some(true) {
             return Err(stays_on(&instance.id));
         }
@@ -83,7 +75,8 @@ impl Handler<DisableEtcdAuth> for Service {
                 let spec = &mut instance.spec;
                 spec.requests.expects_auth = false;
                 (spec.cluster.auth.enabled, spec.cluster.auth.off_asked) = (None, instance.generation + 1);
-                if spec.cluster.internet.is_some() && !is_guarded(spec.cluster.security, spec.cluster.auth) {
+                let is_protected = is_guarded(spec.cluster.security, spec.cluster.auth);
+                if spec.cluster.internet.is_some() && !is_protected && !spec.cluster.auth.is_anonymous {
                     return Err(needs_auth(&instance.id));
                 }
                 Ok(())
@@ -131,6 +124,7 @@ impl Service {
                 return Err(no_password(&instance.id));
             }
             spec.cluster.auth.enabled = Some(true);
+            spec.cluster.auth.is_anonymous = false;
         }
         Ok(())
     }

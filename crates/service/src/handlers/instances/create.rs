@@ -17,7 +17,7 @@ use cetcd_core::{
 use cetcd_store::{Compare, Op, Store, Txn, passwords::RootPasswords, records, retry, user_ca};
 use zeroize::Zeroizing;
 
-use super::{internet, options, parameters, pods};
+use super::{client_auth::Clients, internet, options, parameters, pods};
 use crate::{
     Context, Handler, Service,
     changes::{
@@ -64,7 +64,9 @@ impl Wanted {
         parameters::check_subnet(vpc, &request.service_subnet_id)?;
         let version = parameters::version(&request.etcd_version, offered)?;
         let advanced = request.advanced_settings.unwrap_or_default();
-        let security = parameters::security(advanced.security_settings)?;
+        let Clients { security, auth, root_passwords } =
+            Clients::read(request.client_auth, request.root_password.as_deref(), advanced.security_settings)?;
+        let allowed = request.allowed_networks.as_deref().unwrap_or_default();
         let kept_history = advanced.auto_compaction_settings.as_ref().and_then(parameters::kept_history);
         let auto_compaction = advanced.auto_compaction_settings.map(parameters::auto_compaction).transpose()?.flatten();
         let watch = advanced.monitor_settings.map(|wanted| selection::watch(wanted, Some(vpc))).transpose()?;
@@ -86,7 +88,8 @@ impl Wanted {
                 subnet_ids: request.subnet_ids,
                 size: parameters::size(request.size, "Size")?,
                 security,
-                internet: internet::of_creation(request.allowed_networks.as_deref().unwrap_or_default(), security)?,
+                auth,
+                internet: internet::of_creation(allowed, security, auth)?,
                 auto_compaction,
                 backup,
                 // Chosen with the transaction that makes the instance.
@@ -110,7 +113,7 @@ impl Wanted {
             backup_password,
             watch: watch.flatten().unwrap_or_default(),
             client_ca: None,
-            root_passwords: None,
+            root_passwords,
             archive: request.archive,
         })
     }
@@ -122,6 +125,9 @@ impl Handler<CreateEtcdInstance> for Service {
         context: &Context,
         request: CreateEtcdInstanceRequest,
     ) -> Result<CreateEtcdInstanceResponse, Error> {
+        if request.root_password.is_some() {
+            context.require_effect(Effect::SETS_ROOT_PASSWORD, &context.instance("*"))?;
+        }
         let client_ca = self.ca_of_new_instance(context, request.client_ca.as_ref(), "ClientCa")?;
         let mut wanted =
             Wanted { client_ca, ..Wanted::read(request, &context.region, &self.networks, &self.offered())? };
@@ -222,6 +228,7 @@ impl Service {
         self.require_runtime(None, &instance.spec)?;
         self.require_pod_parameters(None, &instance)?;
         if let Some(internet) = &instance.spec.cluster.internet {
+            self.require_credentials(&instance, internet)?;
             self.require_public_address(&instance, internet)?;
         }
         if wanted.archive == Some(true) {

@@ -13,10 +13,10 @@ use cetcd_api::{
 use cetcd_core::{
     Instance, InstanceId,
     desired::{
-        instance::{Internet, Security},
+        instance::{Auth, Internet, Security},
         task::TaskKind,
     },
-    recorded::internet::{has_certificates, is_guarded, network},
+    recorded::internet::{is_guarded, is_private, network},
     report::{condition::ConditionKind, reason::Fact, suggestion::Suggestion},
 };
 use ipnet::IpNet;
@@ -45,9 +45,7 @@ impl Handler<EnableEtcdInternet> for Service {
             if instance.spec.cluster.internet.is_none() {
                 self.require_public_address(instance, &wanted)?;
             }
-            if !is_guarded(instance.spec.cluster.security, instance.spec.cluster.auth) {
-                return Err(unguarded(&instance.id));
-            }
+            self.require_credentials(instance, &wanted)?;
             instance.spec.cluster.internet = Some(wanted.clone());
             Ok(())
         })
@@ -101,11 +99,29 @@ impl Handler<DescribeEtcdInternet> for Service {
             address_detected: address.is_some_and(|address| address.detected),
             allowed_networks: wanted.map(|wanted| wanted.allowed.iter().map(ToString::to_string).collect()),
             reason: reason.filter(|_| wanted.is_some() && !open).unwrap_or_default(),
+            anonymous: Some(instance.spec.cluster.auth.is_anonymous),
         })
     }
 }
 
 impl Service {
+    /// Checks that the clients of the wanted networks need credentials, unless the owner and the administrator have chosen
+    /// otherwise.
+    pub(super) fn require_credentials(&self, instance: &Instance, wanted: &Internet) -> Result<(), Error> {
+        let cluster = &instance.spec.cluster;
+        if is_guarded(cluster.security, cluster.auth) {
+            return Ok(());
+        }
+        // A load balancer may not enforce the allowed networks.
+        if !cluster.auth.is_anonymous || !instance.spec.hosting.is_process() {
+            return Err(unguarded(&instance.id));
+        }
+        if !self.limits.admits_anonymous {
+            return Err(anonymous_turned_off());
+        }
+        wanted.allowed.iter().find(|network| !is_private(network)).map_or(Ok(()), |network| Err(not_private(network)))
+    }
+
     /// Checks that the instance can get a public address for the wanted networks.
     pub(super) fn require_public_address(&self, instance: &Instance, wanted: &Internet) -> Result<(), Error> {
         // On Kubernetes a load balancer gives the address.
@@ -195,20 +211,40 @@ fn networks(texts: &[String]) -> Result<Vec<IpNet>, Error> {
     Ok(all)
 }
 
-/// Reads `AllowedNetworks` of a new instance, which has no password yet.
-pub(super) fn of_creation(allowed: &[String], security: Security) -> Result<Option<Internet>, Error> {
+/// Reads `AllowedNetworks` of a new instance.
+pub(crate) fn of_creation(allowed: &[String], security: Security, auth: Auth) -> Result<Option<Internet>, Error> {
     if allowed.is_empty() {
         return Ok(None);
     }
     let allowed = networks(allowed)?;
-    if !has_certificates(security) {
+    if !is_guarded(security, auth) && !auth.is_anonymous {
         return Err(Error::new(
             Code::OperationDenied,
-            "`AllowedNetworks` needs `Https` and `ClientCertAuth`, because the new instance would otherwise accept anonymous clients. To rely on passwords, create the instance, turn on authentication, and then use EnableEtcdInternet.",
-            "指定 `AllowedNetworks` 时必须开启 `Https` 和 `ClientCertAuth`，否则新实例会接受匿名客户端。如需只用密码保护，请先创建实例并开启认证，再使用 EnableEtcdInternet。",
+            "`AllowedNetworks` needs `Https` and `ClientCertAuth`, because the new instance would otherwise accept anonymous clients. To rely on passwords, set `ClientAuth` to `password`, or turn on authentication later and then use EnableEtcdInternet.",
+            "指定 `AllowedNetworks` 时必须开启 `Https` 和 `ClientCertAuth`，否则新实例会接受匿名客户端。如需只用密码保护，请将 `ClientAuth` 设为 `password`，或在之后开启认证再使用 EnableEtcdInternet。",
         ).suggests_action(Suggestion::EnableInternet, "EnableEtcdInternet"));
     }
     Ok(Some(Internet { allowed }))
+}
+
+fn anonymous_turned_off() -> Error {
+    Error::new(
+        Code::OperationDenied,
+        "This server opens no instance to clients without credentials. Use a password or client certificates, or ask its operator to set `internet.anonymous` to true.",
+        "此服务器不向没有凭证的客户端开放实例。请使用密码或客户端证书，或联系服务运维人员将 `internet.anonymous` 设为 true。",
+    )
+}
+
+fn not_private(network: &IpNet) -> Error {
+    Error::new(
+        Code::OperationDenied,
+        format!(
+            "An instance without credentials can be open only to private networks, and {network} is not one. Use a network within 10.0.0.0/8, 172.16.0.0/12, 192.168.0.0/16, 100.64.0.0/10 or fc00::/7."
+        ),
+        format!(
+            "不需要凭证的实例只能向私有网络开放，而 {network} 不是私有网络。请使用 10.0.0.0/8、172.16.0.0/12、192.168.0.0/16、100.64.0.0/10 或 fc00::/7 之内的网段。"
+        ),
+    )
 }
 
 fn turned_off() -> Error {

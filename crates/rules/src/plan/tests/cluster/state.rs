@@ -418,6 +418,7 @@ impl State {
             enabled: enabled.filter(|on| *on),
             off_asked: if enabled == Some(false) { instance.generation } else { 0 },
             password_generation: if given { generation } else { 0 },
+            is_anonymous: false,
         };
         let applied = if applied { generation } else { generation - 1 };
         status.root_password = given.then_some(AppliedPassword { cluster_id: CLUSTER, generation: applied });

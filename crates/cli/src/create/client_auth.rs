@@ -1,0 +1,126 @@
+//! The flags of `cetcd create` that say how clients authenticate.
+
+use anyhow::{Result, ensure};
+use cetcd_api::{
+    Code,
+    actions::{CreateEtcdInstance, DescribeEtcdKeysRequest},
+    values::ClientAuth,
+};
+use cetcd_client::Document;
+use cetcd_core::{Entropy, base::shell::quote};
+use cetcd_server::system::SystemEntropy;
+use secrecy::{ExposeSecret, SecretString};
+use serde_json::{Map, Value, json};
+
+use crate::{
+    address::{self, Addresses},
+    client::{Client, Error},
+    output::inform,
+    password,
+};
+
+/// 32 letters and digits are about 190 bits, and need no quoting anywhere.
+const PASSWORD_LENGTH: usize = 32;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
+enum Choice {
+    /// A client certificate
+    Certificate,
+    /// A user name and a password
+    Password,
+    /// Nothing: every client that can connect has full access
+    None,
+}
+
+#[derive(Debug, clap::Args)]
+pub(super) struct Flags {
+    /// What clients need to connect [default: certificate]
+    #[arg(long, value_enum, value_name = "KIND")]
+    client_auth: Option<Choice>,
+    /// Serve plain HTTP. Data and passwords then cross the network unencrypted
+    #[arg(long, requires = "client_auth")]
+    no_tls: bool,
+    /// With --client-auth password: read root's password from standard input [default: generate one and print it]
+    #[arg(long, requires = "client_auth")]
+    password_stdin: bool,
+}
+
+impl Flags {
+    /// Adds the choice to a request. Returns root's password if it was generated.
+    pub fn apply(&self, parameters: &mut Document<CreateEtcdInstance>) -> Result<Option<SecretString>> {
+        let Some(choice) = self.client_auth else { return Ok(None) };
+        ensure!(
+            !self.no_tls || choice != Choice::Certificate,
+            "client certificates need TLS. Use --no-tls with --client-auth password or none"
+        );
+        ensure!(!self.password_stdin || choice == Choice::Password, "--password-stdin needs --client-auth password");
+
+        let on_wire = match choice {
+            Choice::Certificate => ClientAuth::Certificate,
+            Choice::Password => ClientAuth::Password,
+            Choice::None => ClientAuth::None,
+        };
+        parameters.set(|f| f.client_auth, on_wire.as_str());
+        if choice != Choice::Password {
+            return Ok(None);
+        }
+
+        let generated = || SystemEntropy.alphanumeric(PASSWORD_LENGTH).into();
+        let password = if self.password_stdin { password::new_from_stdin()? } else { generated() };
+        parameters.set(|f| f.root_password, password.expose_secret());
+        Ok((!self.password_stdin).then_some(password))
+    }
+
+    /// Adds `--no-tls` to the complete parameters, whose `AdvancedSettings` may come from `--json`.
+    pub fn apply_transport(&self, parameters: &mut Map<String, Value>) -> Result<()> {
+        if !self.no_tls {
+            return Ok(());
+        }
+
+        let conflict = "--json and --no-tls give `AdvancedSettings` different values. Remove one of them";
+        let mut settings = parameters;
+        for name in ["AdvancedSettings", "SecuritySettings"] {
+            let inner = settings.entry(name).or_insert_with(|| json!({})).as_object_mut();
+            settings = inner.ok_or_else(|| anyhow::anyhow!(conflict))?;
+        }
+        ensure!(settings.insert("Https".to_owned(), false.into()) != Some(true.into()), conflict);
+        Ok(())
+    }
+
+    /// The last lines of `create`, for an instance whose clients have no certificate.
+    pub fn how_to_connect(&self, id: &str, addresses: &Addresses) -> Option<String> {
+        let choice = self.client_auth.filter(|choice| *choice != Choice::Certificate)?;
+        let endpoint = addresses.public().or(addresses.reachable())?;
+        let mut lines = vec![addresses.summary()];
+
+        let mut command = format!("etcdctl {}", quote(&format!("--endpoints={endpoint}")));
+        if !self.no_tls {
+            lines.push(format!("Clients need the CA certificate: {} credentials {id} --write tls", address::program()));
+            command.push_str(" --cacert=tls/ca.crt");
+        }
+        if choice == Choice::Password {
+            command.push_str(" --user=root");
+        } else {
+            lines.push("Every client that can connect has full access.".to_owned());
+        }
+        lines.push(format!("Next: {command} put hello world"));
+        Some(lines.join("\n"))
+    }
+
+    /// Names the setting, if the caller gets no keys, history and undo for an instance that needs a password.
+    pub fn warn_of_closed_keys(&self, client: &Client, id: &str) {
+        if self.client_auth != Some(Choice::Password) {
+            return;
+        }
+
+        let request = DescribeEtcdKeysRequest { instance_id: id.into(), limit: Some(1), ..Default::default() };
+        let Err(error) = client.call(&request) else { return };
+        if matches!(error.downcast_ref(), Some(Error::Refused { code, .. }) if code == Code::UnauthorizedOperation.as_str())
+        {
+            inform!(
+                "warning: you cannot use history, undo or the key browser for {id}. The server's operator can allow that with \
+                 `console.keys = \"write\"`."
+            );
+        }
+    }
+}

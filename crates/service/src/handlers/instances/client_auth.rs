@@ -1,0 +1,108 @@
+//! The credentials that the clients of a new instance need.
+
+use cetcd_api::{Code, Error, structures::EtcdSecuritySettings, values::ClientAuth};
+use cetcd_core::desired::instance::{Auth, Security};
+use cetcd_store::passwords::RootPasswords;
+
+use super::parameters;
+
+/// etcd hashes a password with bcrypt, which reads no more bytes.
+const LONGEST_PASSWORD: usize = 72;
+
+/// The checked choice of a request.
+pub(crate) struct Clients {
+    pub security: Security,
+    pub auth: Auth,
+    pub root_passwords: Option<RootPasswords>,
+}
+
+impl Clients {
+    pub fn read(
+        choice: Option<ClientAuth>,
+        root_password: Option<&str>,
+        settings: Option<EtcdSecuritySettings>,
+    ) -> Result<Self, Error> {
+        let mut settings = settings.unwrap_or_default();
+        if let Some(choice) = choice {
+            let needs_certificate = choice == ClientAuth::Certificate;
+            if settings.client_cert_auth.replace(needs_certificate) == Some(!needs_certificate) {
+                return Err(refused(
+                    "`ClientAuth` and `ClientCertAuth` contradict each other. Leave out `ClientCertAuth`.",
+                    "`ClientAuth` 与 `ClientCertAuth` 相互矛盾。请省略 `ClientCertAuth`。",
+                ));
+            }
+        }
+        let security = parameters::security(Some(settings))?;
+
+        if (choice == Some(ClientAuth::Password)) != root_password.is_some() {
+            return Err(refused(
+                "`RootPassword` must be given if `ClientAuth` is `password`, and only then.",
+                "当且仅当 `ClientAuth` 为 `password` 时，才必须提供 `RootPassword`。",
+            ));
+        }
+        let Some(password) = root_password else {
+            let auth = Auth { is_anonymous: choice == Some(ClientAuth::None), ..Auth::default() };
+            return Ok(Self { security, auth, root_passwords: None });
+        };
+
+        check_password(password, "RootPassword")?;
+        let mut passwords = RootPasswords::default();
+        let password_generation = passwords.add(password, None);
+        let auth = Auth { enabled: Some(true), password_generation, ..Auth::default() };
+        Ok(Self { security, auth, root_passwords: Some(passwords) })
+    }
+}
+
+pub(super) fn check_password(password: &str, parameter: &str) -> Result<(), Error> {
+    if password.len() <= LONGEST_PASSWORD {
+        return Ok(());
+    }
+    Err(Error::wrong_value("[redacted]", parameter).expected(
+        format!("at most {LONGEST_PASSWORD} bytes in UTF-8"),
+        format!("UTF-8 编码后最多 {LONGEST_PASSWORD} 字节"),
+    ))
+}
+
+fn refused(english: &'static str, chinese: &'static str) -> Error {
+    Error::new(Code::InvalidParameterParam, english, chinese)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn read(choice: Option<ClientAuth>, password: Option<&str>, settings: [Option<bool>; 2]) -> Option<Clients> {
+        let [https, client_cert_auth] = settings;
+        Clients::read(choice, password, Some(EtcdSecuritySettings { https, client_cert_auth })).ok()
+    }
+
+    #[test]
+    fn only_an_explicit_choice_makes_an_instance_anonymous() {
+        let plain = [Some(false), None];
+        assert!(!read(None, None, plain).unwrap().auth.is_anonymous);
+        assert!(read(Some(ClientAuth::None), None, plain).unwrap().auth.is_anonymous);
+    }
+
+    #[test]
+    fn password_keeps_tls_and_turns_authentication_on() {
+        let clients = read(Some(ClientAuth::Password), Some("secret"), [None; 2]).unwrap();
+        assert_eq!(clients.security, Security { https: true, client_cert_auth: false });
+        assert_eq!(clients.auth.enabled, Some(true));
+        assert_eq!(clients.root_passwords.unwrap().of_generation(clients.auth.password_generation), Some("secret"));
+    }
+
+    #[test]
+    fn contradictions_are_refused() {
+        let long = "密".repeat(25);
+        for (choice, password, settings) in [
+            (Some(ClientAuth::Password), None, [None; 2]),
+            (Some(ClientAuth::Password), Some(long.as_str()), [None; 2]),
+            (Some(ClientAuth::None), Some("secret"), [None; 2]),
+            (None, Some("secret"), [None; 2]),
+            (Some(ClientAuth::None), None, [None, Some(true)]),
+            (Some(ClientAuth::Certificate), None, [Some(false), None]),
+        ] {
+            assert!(read(choice, password, settings).is_none(), "{choice:?} {settings:?}");
+        }
+    }
+}
