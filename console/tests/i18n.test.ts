@@ -33,6 +33,10 @@ describe('the two tables', () => {
     }
   })
 
+  test('follow the Chinese glossary: 你 for the reader, 访问地址 for an endpoint', () => {
+    expect(keys.filter((key) => /您|入口/.test(zh[key]))).toEqual([])
+  })
+
   test('differ wherever there are words', () => {
     const same = keys.filter((key) => en[key] === zh[key])
     expect(same).toEqual(['column.vpc'])

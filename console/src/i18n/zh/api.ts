@@ -23,7 +23,7 @@ export const api: Record<keyof typeof en, string> = {
   'audit.userId': '用户 ID',
   'audit.when': '时间',
   'audit.who': '用户',
-  'audit.withheld': '您没有权限查看此请求的参数。',
+  'audit.withheld': '你没有权限查看此请求的参数。',
 
   'explorer.actions': 'API 接口',
   'explorer.answer': '响应',
@@ -49,7 +49,7 @@ export const api: Record<keyof typeof en, string> = {
   'explorer.send': '发送',
   'explorer.sign': '查看签名',
   'explorer.signed': '签名后的请求',
-  'explorer.signedHint': '此请求已用您的密钥签名，五分钟内有效。完整请求见下方的 curl 标签页。',
+  'explorer.signedHint': '此请求已用你的密钥签名，五分钟内有效。完整请求见下方的 curl 标签页。',
   'explorer.title': 'API 浏览器',
   'explorer.toSign': '待签名字符串',
   'explorer.took': '响应时间：{took} 毫秒',

@@ -41,7 +41,7 @@ export const backups: Record<keyof typeof en, string> = {
   'timeline.later': '更晚',
   'timeline.help': '点击时间轴选择时间点。可用方向键移动，按 Enter 键打开恢复对话框。',
   'timeline.nothingChosen': '未选择时间点',
-  'timeline.beforeGap': '您点击的位置是缺口，已改选缺口之前的最后一个时间点。',
+  'timeline.beforeGap': '你点击的位置是缺口，已改选缺口之前的最后一个时间点。',
   'timeline.restore': '恢复到此时间点',
   'zoom.week': '7 天',
   'zoom.day': '24 小时',

@@ -8,7 +8,7 @@ export const connect: Record<keyof typeof en, string> = {
   'address.private': '内网地址',
   'address.public': '公网地址',
   'address.inSnippets': '使用的地址',
-  'address.outOfReach': '此地址只能在服务器本机使用。如需从当前机器连接，请向您所在的网段开放此实例。',
+  'address.outOfReach': '此地址只能在服务器本机使用。如需从当前机器连接，请向你所在的网段开放此实例。',
 
   'networks.title': '允许的网段',
   'networks.none': '此实例没有公网地址。向某个网段（也可以是内网网段）开放后，即可获得公网地址。',
@@ -41,7 +41,7 @@ export const connect: Record<keyof typeof en, string> = {
   'certificates.revoke': '吊销',
   'certificates.revokeOf': '吊销证书 {name}',
   'certificates.revokeHint':
-    '成员将拒绝此证书，且无法撤销此操作。入口上的所有客户端连接会断开一次，其他客户端会自动重连。',
+    '成员将拒绝此证书，且无法撤销此操作。经由访问地址的所有客户端连接会断开一次，其他客户端会自动重连。',
   'certificate.valid': '有效',
   'certificate.revoking': '吊销中',
   'certificate.revoked': '已吊销',
@@ -59,7 +59,7 @@ export const connect: Record<keyof typeof en, string> = {
     '身份认证未开启，任何证书都拥有全部权限。开启后，客户端只能使用其角色的权限，以下客户端可能无法访问：',
   'grant.certificates': '使用以下证书的客户端，这些证书不对应任何拥有角色的用户：{certificates}',
   'grant.certificatesUnknown': '使用已签发证书的客户端（无法列出这些证书）',
-  'grant.ownCa': '使用您通过自有 CA 签发的证书的客户端（cetcd 无法列出这些证书）',
+  'grant.ownCa': '使用你通过自有 CA 签发的证书的客户端（cetcd 无法列出这些证书）',
   'grant.gateway': 'Patroni 等使用 JSON 网关的客户端，除非它们使用密码和不带用户名的证书',
   'grant.connected': '当前已连接但所用证书未知的客户端：{addresses}',
   'grant.connectedUnknown': '当前已连接的客户端（无法列出）',

@@ -48,7 +48,7 @@ export const instance: Record<keyof typeof en, string> = {
   'health.unknown': 'cetcd 尚未检查此集群。',
   'recover.action': '强制恢复',
   'recover.kept': '将保留 {member}。集群会从它的数据重新启动。',
-  'recover.others': '其他所有成员将被停止，并由新成员替换。它们尚存的数据会被隔离保存，直到您将其删除。',
+  'recover.others': '其他所有成员将被停止，并由新成员替换。它们尚存的数据会被隔离保存，直到你将其删除。',
   'recover.chosen': '将被保留',
   'recover.replaced': '将被替换',
   'recover.complete': '写入完整截至',

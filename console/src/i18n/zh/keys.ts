@@ -57,7 +57,7 @@ export const keys: Record<keyof typeof en, string> = {
   'keys.noMatchHint': '前缀区分大小写。',
   'keys.none': '暂无键',
   'keys.noneHint': '写入的键会显示在这里。连接客户端的方法见“连接”页。',
-  'keys.off': '您无法浏览这些键',
+  'keys.off': '你无法浏览这些键',
   'keys.prefix': '按键前缀筛选',
   'keys.refresh': '刷新',
   'keys.brokenJson': '尚未保存：原值是有效的 JSON，修改后的值不是。{reason}',

@@ -6,7 +6,7 @@ export const migration: Record<keyof typeof en, string> = {
   'migration.abort': '中止迁移',
   'migration.abortForce':
     '强制中止：即使源集群丢失了数据或无法连接，也删除托管成员。无法连接时，它们会留在源集群的成员列表中。',
-  'migration.abortHint': '托管成员及其入口和证书将被删除，源集群保留全部写入。请先把所有客户端切回源集群。',
+  'migration.abortHint': '托管成员及其访问地址和证书将被删除，源集群保留全部写入。请先把所有客户端切回源集群。',
   'migration.abortValue': '移除托管成员，源集群保持原样',
   'migration.aborted': '已中止',
   'migration.aborting': '正在中止',

@@ -45,7 +45,7 @@ export const operations: Record<keyof typeof en, string> = {
   'operate.title': '运维操作',
   'pause.end': '恢复',
   'pause.endHint': 'cetcd 将重新开始修复此实例，并应用尚未完成的变更。',
-  'pause.hint': '实例暂停托管期间，cetcd 不会修复或变更它，便于您手动操作。集群照常服务，备份照常进行。',
+  'pause.hint': '实例暂停托管期间，cetcd 不会修复或变更它，便于你手动操作。集群照常服务，备份照常进行。',
   'pause.note': '原因（供他人查看）',
   'pause.paused': '已暂停',
   'pause.resume': '恢复自动修复',

@@ -18,7 +18,7 @@ export const outage: Record<keyof typeof en, string> = {
   'fix.action.auth': '开启认证',
   'fix.hint.auth': '没有用户身份的客户端将无法访问。请设置 root 的密码。',
   'fix.action.wake': '唤醒',
-  'fix.hint.wake': 'cetcd 将重新启动所有成员，入口地址、凭证和数据保持不变。',
+  'fix.hint.wake': 'cetcd 将重新启动所有成员，访问地址、凭证和数据保持不变。',
   'fix.view.overview': '查看健康检查',
   'fix.view.connect': '查看连接地址',
   'fix.view.logs': '查看日志',
