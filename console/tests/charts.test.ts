@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest'
-import { chartOf, CHIEF, GROUPS, perSecond, seconds } from '../src/charts/list'
+import { CHARTS, CHIEF, perSecond, seconds } from '../src/charts/list'
 import { beginning, staleSince, summarize, tabulate } from '../src/charts/series'
 import { rangeOf } from '../src/pages/instance/ranges'
 import { digest, takenAt } from '../src/pages/snapshots/backups'
@@ -68,9 +68,9 @@ test('numbers are written so that they can be read', () => {
 })
 
 test('every chart is there once, and the overview shows some of them', () => {
-  const metrics = GROUPS.flatMap((group) => group.charts.map((chart) => chart.metric))
+  const metrics = CHARTS.map((chart) => chart.metric)
   expect(new Set(metrics).size).toBe(metrics.length)
-  for (const metric of CHIEF) expect(chartOf(metric)).toBeDefined()
+  expect(CHIEF.map((chart) => chart.metric)).toEqual(['Requests', 'FsyncLatency', 'DatabaseSize'])
   expect(rangeOf('1h').seconds).toBe(3600)
   expect(rangeOf('nonsense').seconds).toBe(900)
 })

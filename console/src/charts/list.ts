@@ -18,59 +18,30 @@ export interface ChartInfo {
   least?: number
 }
 
-export interface Group {
-  name: 'traffic' | 'latency' | 'storage' | 'cluster' | 'process'
-  charts: ChartInfo[]
-}
-
-export const GROUPS: Group[] = [
-  {
-    name: 'traffic',
-    charts: [
-      { metric: 'Requests', summary: 'sum', format: perSecond, least: 1 },
-      { metric: 'Commits', summary: 'max', format: perSecond, least: 1 },
-      { metric: 'Keys', summary: 'max', format: count, least: 10, stepped: true },
-    ],
-  },
-  {
-    name: 'latency',
-    charts: [
-      { metric: 'FsyncLatency', summary: 'max', format: seconds, sparse: true, least: 0.01 },
-      { metric: 'CommitLatency', summary: 'max', format: seconds, sparse: true, least: 0.01 },
-      { metric: 'PeerRoundTrip', summary: 'max', format: seconds, sparse: true, least: 0.001 },
-    ],
-  },
-  {
-    name: 'storage',
-    charts: [
-      { metric: 'DatabaseSize', summary: 'max', format: bytes, binary: true, least: 2 ** 16 },
-      { metric: 'DatabaseInUse', summary: 'max', format: bytes, binary: true, least: 2 ** 16 },
-      { metric: 'SlowApplies', summary: 'total', format: count, least: 4, stepped: true },
-    ],
-  },
-  {
-    name: 'cluster',
-    charts: [
-      { metric: 'Leads', summary: 'leader', format: count, least: 1, stepped: true },
-      { metric: 'LeaderChanges', summary: 'total', format: count, least: 4, stepped: true },
-      { metric: 'PendingProposals', summary: 'max', format: count, least: 4, stepped: true },
-    ],
-  },
-  {
-    name: 'process',
-    charts: [
-      { metric: 'Memory', summary: 'sum', format: bytes, binary: true, least: 2 ** 20 },
-      { metric: 'Processor', summary: 'sum', format: cores, least: 0.1 },
-      { metric: 'OpenFiles', summary: 'max', format: count, least: 10, stepped: true },
-    ],
-  },
+/** The most useful come first: load, disk, size and leadership, then the details that explain them. */
+export const CHARTS: ChartInfo[] = [
+  { metric: 'Requests', summary: 'sum', format: perSecond, least: 1 },
+  { metric: 'FsyncLatency', summary: 'max', format: seconds, sparse: true, least: 0.01 },
+  { metric: 'DatabaseSize', summary: 'max', format: bytes, binary: true, least: 2 ** 16 },
+  { metric: 'Keys', summary: 'max', format: count, least: 10, stepped: true },
+  { metric: 'LeaderChanges', summary: 'total', format: count, least: 4, stepped: true },
+  { metric: 'Memory', summary: 'sum', format: bytes, binary: true, least: 2 ** 20 },
+  { metric: 'Processor', summary: 'sum', format: cores, least: 0.1 },
+  { metric: 'CommitLatency', summary: 'max', format: seconds, sparse: true, least: 0.01 },
+  { metric: 'PeerRoundTrip', summary: 'max', format: seconds, sparse: true, least: 0.001 },
+  { metric: 'Commits', summary: 'max', format: perSecond, least: 1 },
+  { metric: 'PendingProposals', summary: 'max', format: count, least: 4, stepped: true },
+  { metric: 'SlowApplies', summary: 'total', format: count, least: 4, stepped: true },
+  { metric: 'DatabaseInUse', summary: 'max', format: bytes, binary: true, least: 2 ** 16 },
+  { metric: 'Leads', summary: 'leader', format: count, least: 1, stepped: true },
+  { metric: 'OpenFiles', summary: 'max', format: count, least: 10, stepped: true },
 ]
 
-/** What the overview shows of them. */
-export const CHIEF = ['Requests', 'FsyncLatency', 'DatabaseSize']
+/** The charts on the overview. */
+export const CHIEF = CHARTS.slice(0, 3)
 
 export function chartOf(metric: string): ChartInfo | undefined {
-  return GROUPS.flatMap((group) => group.charts).find((chart) => chart.metric === metric)
+  return CHARTS.find((chart) => chart.metric === metric)
 }
 
 /** At most three digits that matter: 0.42, 12.3, 1,234. */

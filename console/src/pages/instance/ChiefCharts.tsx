@@ -2,13 +2,13 @@
 
 import { Link } from '@tanstack/react-router'
 import { Chart } from '../../charts/Chart'
-import { chartOf, CHIEF } from '../../charts/list'
+import { CHIEF } from '../../charts/list'
 import { useMetrics } from '../../charts/useMetrics'
 import { useT } from '../../i18n'
 
 export function ChiefCharts({ id }: { id: string }) {
   const t = useT()
-  const { history } = useMetrics(id, 900, CHIEF)
+  const { history } = useMetrics(id, 900, CHIEF.map(({ metric }) => metric))
   if (!history) return null
   return (
     <section className="card" aria-labelledby="chief">
@@ -19,11 +19,11 @@ export function ChiefCharts({ id }: { id: string }) {
         </Link>
       </div>
       <div className="charts charts-few">
-        {CHIEF.map((metric) => (
+        {CHIEF.map((info) => (
           <Chart
-            key={metric}
-            info={chartOf(metric)!}
-            table={history.table(metric)}
+            key={info.metric}
+            info={info}
+            table={history.table(info.metric)}
             from={history.from}
             to={history.to}
             period={history.period}

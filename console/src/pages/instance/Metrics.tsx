@@ -2,7 +2,7 @@
 
 import { useNavigate, useSearch } from '@tanstack/react-router'
 import { Chart } from '../../charts/Chart'
-import { GROUPS } from '../../charts/list'
+import { CHARTS } from '../../charts/list'
 import { useMetrics } from '../../charts/useMetrics'
 import { useT } from '../../i18n'
 import { Empty, Failure, Waiting } from '../../ui/States'
@@ -37,29 +37,23 @@ export function Metrics() {
       </div>
       {isPending && <Waiting />}
       {error && !history && <Failure error={error} retry={() => void refetch()} />}
-      {history && GROUPS.every((group) => group.charts.every(({ metric }) => history.table(metric).members.length === 0)) ? (
+      {history && CHARTS.every(({ metric }) => history.table(metric).members.length === 0) ? (
         <Empty title={t('metrics.none')}>{t('metrics.noneHint')}</Empty>
       ) : (
-        history &&
-        GROUPS.map((group) => (
-          <section key={group.name} aria-labelledby={`charts-${group.name}`}>
-            <h2 id={`charts-${group.name}`} className="group">
-              {t(`metrics.${group.name}`)}
-            </h2>
-            <div className="charts">
-              {group.charts.map((info) => (
-                <Chart
-                  key={info.metric}
-                  info={info}
-                  table={history.table(info.metric)}
-                  from={history.from}
-                  to={history.to}
-                  period={history.period}
-                />
-              ))}
-            </div>
-          </section>
-        ))
+        history && (
+          <div className="charts">
+            {CHARTS.map((info) => (
+              <Chart
+                key={info.metric}
+                info={info}
+                table={history.table(info.metric)}
+                from={history.from}
+                to={history.to}
+                period={history.period}
+              />
+            ))}
+          </div>
+        )
       )}
     </div>
   )
