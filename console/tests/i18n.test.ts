@@ -34,7 +34,7 @@ describe('the two tables', () => {
   })
 
   test('follow the Chinese glossary: 你 for the reader, 访问地址 for an endpoint', () => {
-    expect(keys.filter((key) => /您|入口/.test(zh[key]))).toEqual([])
+    expect(keys.filter((key) => /您|入口|连接地址/.test(zh[key]))).toEqual([])
   })
 
   test('differ wherever there are words', () => {

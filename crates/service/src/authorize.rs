@@ -114,7 +114,7 @@ impl Lacking {
                 self.because.english()
             ),
             format!(
-                "此 `{service}:{name}` 请求{chinese}。您没有权限执行 `{service}:{permission}`，资源 `{resource}`：{}。",
+                "此 `{service}:{name}` 请求{chinese}。你没有权限执行 `{service}:{permission}`，资源 `{resource}`：{}。",
                 self.because.chinese()
             ),
         )
@@ -349,6 +349,6 @@ fn refusal(action: &ActionInfo, resource: Option<&Resource>, because: &Because) 
     Error::new(
         code,
         format!("You are not authorized to perform `{service}:{name}`{}: {}.", on(" on "), because.english()),
-        format!("您没有权限执行 `{service}:{name}`{}：{}。", on("，资源 "), because.chinese()),
+        format!("你没有权限执行 `{service}:{name}`{}：{}。", on("，资源 "), because.chinese()),
     )
 }

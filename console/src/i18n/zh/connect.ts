@@ -1,9 +1,9 @@
-// “连接”页：连接地址、允许的网段和已签发的证书。
+// “连接”页：访问地址、允许的网段和已签发的证书。
 
 import type { connect as en } from '../en/connect'
 
 export const connect: Record<keyof typeof en, string> = {
-  'address.title': '连接地址',
+  'address.title': '访问地址',
   'address.local': '仅限服务器本机',
   'address.private': '内网地址',
   'address.public': '公网地址',

@@ -20,7 +20,7 @@ export const outage: Record<keyof typeof en, string> = {
   'fix.action.wake': '唤醒',
   'fix.hint.wake': 'cetcd 将重新启动所有成员，访问地址、凭证和数据保持不变。',
   'fix.view.overview': '查看健康检查',
-  'fix.view.connect': '查看连接地址',
+  'fix.view.connect': '查看访问地址',
   'fix.view.logs': '查看日志',
   'fix.view.events': '查看事件',
   'fix.view.tasks': '查看任务',

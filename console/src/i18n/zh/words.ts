@@ -113,7 +113,7 @@ export const words: Record<keyof typeof en, string> = {
   'event.ClusterFormed': '集群形成',
   'event.LeaderMoved': 'Leader 已转移',
   'event.LeaderChanged': 'Leader 变更',
-  'event.EndpointChanged': '访问地址变更',
+  'event.EndpointChanged': '访问地址的转发变更',
   'event.ConnectionsEnded': '连接已关闭',
   'event.VersionInstalled': '版本已安装',
   'event.MonitoringStarted': '开始监控',

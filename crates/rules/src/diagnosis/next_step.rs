@@ -249,7 +249,7 @@ impl NextStep {
             ],
             Self::RestoreLostWrites(_) => [
                 "To get the lost writes back, run COMMAND. It backs up the present data, and replaces it with the newest data from before the loss.{caution} To continue without those writes, run ACCEPT. Retention deletes no backup until you decide.",
-                "若要找回丢失的写入，请执行 COMMAND。它会先备份当前数据，再用丢失之前的最新数据替换。{caution}若要放弃这些写入，请执行 ACCEPT。在您做出选择之前，保留规则不会删除任何备份。",
+                "若要找回丢失的写入，请执行 COMMAND。它会先备份当前数据，再用丢失之前的最新数据替换。{caution}若要放弃这些写入，请执行 ACCEPT。在你做出选择之前，保留规则不会删除任何备份。",
             ],
             Self::AcceptLoss => [
                 "No known backup has the lost writes. If you have a newer copy of the members' disks, bring it back first. Then run COMMAND to continue with the present data. Retention deletes no backup until then.",

@@ -97,7 +97,7 @@ pub const RULES: &[Rule] = &[
         "release",
         Hosted,
         "Releasing the instance: deleting its records. The members and the endpoint keep running.",
-        "移交实例：删除其记录。成员和入口继续运行。",
+        "移交实例：删除其记录。成员和访问地址继续运行。",
         release::hand_over,
     ),
     // A dead member of an instance that is deleted stays dead.
@@ -105,7 +105,7 @@ pub const RULES: &[Rule] = &[
         "delete",
         Hosted,
         "Deleting the instance: closing the endpoint, stopping the members, then removing data and records.",
-        "删除实例：先关闭入口，再停止成员，最后删除数据和记录。",
+        "删除实例：先关闭访问地址，再停止成员，最后删除数据和记录。",
         creation::delete,
     ),
     rule(
@@ -147,7 +147,7 @@ pub const RULES: &[Rule] = &[
         "hibernate",
         Hosted,
         "Closing the endpoint and stopping the members, then keeping them stopped until the instance is woken.",
-        "关闭入口并停止所有成员，在实例被唤醒之前保持停止。",
+        "关闭访问地址并停止所有成员，在实例被唤醒之前保持停止。",
         hibernation::hold,
     ),
     rule(
@@ -298,7 +298,7 @@ pub const RULES: &[Rule] = &[
         "reopen-endpoint",
         Hosted,
         "Pointing the endpoint at healthy members, because none of its current members is healthy.",
-        "入口没有可用成员时，将其指向正在服务的成员。",
+        "访问地址没有可用成员时，将其指向正在服务的成员。",
         endpoint::reopen,
     ),
     rule(
@@ -340,7 +340,7 @@ pub const RULES: &[Rule] = &[
         "serve",
         Hosted,
         "Opening the endpoint and routing connections to the healthy members.",
-        "打开入口，并将连接转发给正在服务的成员。",
+        "打开访问地址，并将连接转发给正在服务的成员。",
         endpoint::serve,
     ),
     rule(

@@ -200,7 +200,7 @@ fn would_stay_closed(id: &InstanceId) -> Error {
             "The instance `{id}` cannot be paused while a restore replaces its data, because its endpoint would stay closed. Pause it after the restore. See `cetcd tasks {id}`."
         ),
         format!(
-            "实例 `{id}` 的数据正被快照替换，此时暂停托管会使入口一直关闭。请在恢复结束后再暂停，可用 `cetcd tasks {id}` 查看进度。"
+            "实例 `{id}` 的数据正被快照替换，此时暂停托管会使访问地址一直关闭。请在恢复结束后再暂停，可用 `cetcd tasks {id}` 查看进度。"
         ),
     ).suggests(Suggestion::Tasks)
 }

@@ -18,7 +18,7 @@ impl ConditionKind {
         let advice = match self {
             Self::HistoryKept => [
                 "Retention deletes no snapshot until you accept the loss. The latest snapshots may lack the data. If an earlier snapshot or the archive has it, `cetcd status ID` shows the command that restores it into a new instance. To accept the cluster as it is now, run `cetcd attach ID --update --accept-new-cluster` with its credentials.",
-                "在您接受这次丢失之前，保留规则不会删除任何快照。最新的快照可能缺少这些数据。若更早的快照或归档中有这些数据，`cetcd status ID` 会给出将其恢复到新实例的命令。若要接受集群的现状，请带上凭证执行 `cetcd attach ID --update --accept-new-cluster`。",
+                "在你接受这次丢失之前，保留规则不会删除任何快照。最新的快照可能缺少这些数据。若更早的快照或归档中有这些数据，`cetcd status ID` 会给出将其恢复到新实例的命令。若要接受集群的现状，请带上凭证执行 `cetcd attach ID --update --accept-new-cluster`。",
             ],
             Self::MembersHealthy => [
                 "cetcd does not restart the members of an external cluster. Check the member on its own host, and the network between that host and the cetcd server.",

@@ -105,7 +105,7 @@ conditions! {
         Critical, alert: "EtcdHistoryLost", next: ListSnapshots, traits: [CausesOutage, LostData, CoversSource],
         trouble: "the cluster has lost data" / "集群丢失了数据",
         advice: "Retention deletes no backup until you decide. Run `cetcd status ID`. It shows the restore that gets the lost data back, if a backup has that data. To continue without it, run `cetcd accept-loss ID`. For an attached cluster or during a migration, use the commands in the status instead."
-            / "在您做出选择之前，保留规则不会删除任何备份。请执行 `cetcd status ID`：若备份中有丢失的数据，它会给出找回这些数据的恢复命令。若要放弃这些数据，请执行 `cetcd accept-loss ID`。对于已接入的集群或迁移期间，请改用状态中给出的命令。",
+            / "在你做出选择之前，保留规则不会删除任何备份。请执行 `cetcd status ID`：若备份中有丢失的数据，它会给出找回这些数据的恢复命令。若要放弃这些数据，请执行 `cetcd accept-loss ID`。对于已接入的集群或迁移期间，请改用状态中给出的命令。",
     }
     /// The number of keys has not fallen sharply. This is only an alert, and no part of an instance's health.
     KeysKept {
@@ -131,9 +131,9 @@ conditions! {
     /// The endpoint accepts connections.
     EndpointServing {
         Critical, alert: "EtcdEndpointDown", next: Doctor, traits: [Vital, Serving],
-        trouble: "the endpoint is down" / "入口不可用",
+        trouble: "the endpoint is down" / "访问地址不可用",
         advice: "The endpoint process is restarted automatically. If it stays down, read log/endpoint.log."
-            / "入口进程会自动重启；若没有恢复，请查看 log/endpoint.log。",
+            / "访问地址的进程会自动重启；若没有恢复，请查看 log/endpoint.log。",
     }
     /// The endpoint accepts connections at the public address, where there is to be one.
     PublicAddressServing {
@@ -145,9 +145,9 @@ conditions! {
     /// More clients can connect.
     ConnectionsLeft {
         Warning, alert: "EtcdEndpointFull", next: Status, traits: [],
-        trouble: "the endpoint is running out of connections" / "入口连接数不足",
+        trouble: "the endpoint is running out of connections" / "访问地址连接数不足",
         advice: "To count the connections of each client, run `ss -Htn src ADDRESS:PORT | awk '{print $5}' | sed 's/:[0-9]*$//' | sort | uniq -c` on the endpoint's host, with the endpoint's address and port. Make clients reuse connections, or raise `limits.connections_per_instance`."
-            / "在入口所在的主机上执行 `ss -Htn src ADDRESS:PORT | awk '{print $5}' | sed 's/:[0-9]*$//' | sort | uniq -c`（填入入口的地址和端口），可查看各客户端的连接数。请让客户端共用连接，或调高 `limits.connections_per_instance`。",
+            / "在访问地址所在的主机上执行 `ss -Htn src ADDRESS:PORT | awk '{print $5}' | sed 's/:[0-9]*$//' | sort | uniq -c`（填入访问地址的 IP 和端口），可查看各客户端的连接数。请让客户端共用连接，或调高 `limits.connections_per_instance`。",
     }
     /// The namespace of the members has not been deleted.
     NamespaceKept {

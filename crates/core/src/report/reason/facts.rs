@@ -104,7 +104,7 @@ with_external_facts! {
     IsLearner { ordinal: u32 } "member {ordinal} is a learner" / "成员 {ordinal} 是 learner",
     DataOfOtherCluster
         "the members' disks or the metadata store were reverted to a state from before a restore. The endpoint sends no clients to these members, and a restore quarantines their data"
-        / "成员的磁盘或元数据存储被回退到了某次恢复之前的状态。访问入口不会把客户端转发给这些成员，恢复操作会隔离它们的数据",
+        / "成员的磁盘或元数据存储被回退到了某次恢复之前的状态。访问地址不会把客户端转发给这些成员，恢复操作会隔离它们的数据",
     DataOfLaterCluster
         "the metadata store is from before a restore, and the members may have newer data than any backup. Do not restore a backup over it. Recover a newer copy of the store, or save a member's data with `etcdctl snapshot save` and import that file"
         / "元数据存储来自某次恢复之前，成员的数据可能比任何备份都新，请勿用备份覆盖。请恢复较新的元数据副本，或用 `etcdctl snapshot save` 保存成员的数据后导入该文件",
@@ -162,7 +162,7 @@ with_external_facts! {
     MemberHasNewAddress { ordinal: u32, address: String }
         "the Service of member {ordinal} was recreated with the address {address}" / "成员 {ordinal} 的 Service 已重建，新地址为 {address}",
     EndpointHasNewAddress { address: String }
-        "the Service of the endpoint was recreated with the address {address}" / "入口的 Service 已重建，新地址为 {address}",
+        "the Service of the endpoint was recreated with the address {address}" / "访问地址的 Service 已重建，新地址为 {address}",
     ExpansionPending { gb: u32 } "the volume claims have not been expanded to {gb} GB yet" / "存储卷声明尚未扩容到 {gb} GB",
     ExpansionRefused { gb: u32, error: String }
         "Kubernetes refused to expand the volumes to {gb} GB: {error}" / "Kubernetes 拒绝将存储卷扩容到 {gb} GB：{error}",
@@ -494,19 +494,19 @@ with_external_facts! {
         / "恢复出的数据已损坏，将重试恢复，间隔逐次加长。请检查机器的磁盘和内存",
 
     // The endpoint.
-    EndpointClosed "the endpoint is not accepting connections" / "入口不接受连接",
-    EndpointOutdated "the endpoint's list of members is out of date" / "入口的成员列表需要更新",
+    EndpointClosed "the endpoint is not accepting connections" / "访问地址不接受连接",
+    EndpointOutdated "the endpoint's list of members is out of date" / "访问地址的成员列表需要更新",
     ConnectionsNearlyUsed { limit: u64 }
-        "the endpoint is close to its limit of {limit} connections" / "入口允许的 {limit} 个连接即将用尽",
+        "the endpoint is close to its limit of {limit} connections" / "访问地址允许的 {limit} 个连接即将用尽",
     ConnectionsRefused { limit: u64 }
         "connections were refused in the last minute, because one client address used up its share of the {limit} allowed connections"
         / "最近一分钟有连接被拒绝：连接总数上限为 {limit}，某个客户端地址已用完其份额",
     EndpointOutOfFiles { limit: u64 }
         "connections were refused in the last minute, because the endpoint process is out of file descriptors (limit {limit}, two for each connection). Raise the limit with `prlimit --nofile`, and for later starts with LimitNOFILE or `ulimit -n`"
-        / "最近一分钟有连接被拒绝：入口进程的文件描述符已用尽（上限 {limit}，每个连接占用两个）。请用 `prlimit --nofile` 调高上限，并通过 LimitNOFILE 或 `ulimit -n` 使其在重启后仍然生效",
+        / "最近一分钟有连接被拒绝：访问地址的进程的文件描述符已用尽（上限 {limit}，每个连接占用两个）。请用 `prlimit --nofile` 调高上限，并通过 LimitNOFILE 或 `ulimit -n` 使其在重启后仍然生效",
     PublicAddressMissing "the instance has no public address yet" / "实例尚无公网地址",
     PublicAddressNotNeeded "the public address is no longer needed" / "不再需要公网地址",
-    PublicAddressClosed "the endpoint is not listening on the public address yet" / "入口尚未监听公网地址",
+    PublicAddressClosed "the endpoint is not listening on the public address yet" / "访问地址尚未监听公网地址",
     PublicAddressUnguarded
         "the public address stays closed until etcd authentication is on, because clients need no certificate"
         / "客户端不需要证书，因此 etcd 认证开启之前公网地址保持关闭",
@@ -701,7 +701,7 @@ with_external_facts! {
         / "集群在重启或监控中断期间被压缩过，因此无法排除它被清空或恢复过。以下快照会被保留：{names}",
     RestoredOpenToAll
         "the restored data has authentication off, so anyone who can reach the endpoint can read and write every key"
-        / "恢复的数据未开启认证，任何能访问入口的人都可以读写所有键",
+        / "恢复的数据未开启认证，任何能连接访问地址的人都可以读写所有键",
     RestoredWithoutAuth
         "the restored data has authentication off, so every client certificate gives access to every key"
         / "恢复的数据未开启认证，任何客户端证书都可以访问所有键",

@@ -43,7 +43,7 @@ fn warning(name: &str, streams: Option<(u64, u64)>) -> Option<[String; 2]> {
                 "Clients are still connected to the source's member {name} (watch streams: {watches}, lease streams: {leases}). The finish disconnects them. Their leases and locks expire unless they also know the hosted endpoint."
             ),
             format!(
-                "仍有客户端连接着源集群的成员 {name}（watch 流：{watches}，租约流：{leases}）。完成迁移会断开这些连接。若客户端未配置托管入口，其租约和锁将会过期。"
+                "仍有客户端连接着源集群的成员 {name}（watch 流：{watches}，租约流：{leases}）。完成迁移会断开这些连接。若客户端未配置托管实例的访问地址，其租约和锁将会过期。"
             ),
         ]),
         None => Some([

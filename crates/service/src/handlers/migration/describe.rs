@@ -152,7 +152,7 @@ fn next_steps(
         if is_local {
             steps.push([
                 format!("The hosted endpoint is reachable only from the cetcd server. For clients on other machines, first run `cetcd internet enable {id} --allow NETWORK`, and use the address that it prints."),
-                format!("托管入口目前只能从 cetcd 服务器本机访问。若客户端在其他机器上，请先执行 `cetcd internet enable {id} --allow NETWORK`，并使用它输出的地址。"),
+                format!("托管实例的访问地址目前只能从 cetcd 服务器本机访问。若客户端在其他机器上，请先执行 `cetcd internet enable {id} --allow NETWORK`，并使用它输出的地址。"),
             ]);
         }
         let (clients, clients_zh) = if is_local {

@@ -96,9 +96,9 @@ fn sentences(event: &Event) -> (&'static str, &'static str) {
         EventKind::LeaderMoved => ("Leadership was transferred: {}.", "已移交 Leader：{}。"),
         EventKind::LeaderChanged => ("{member} is the new leader ({}).", "Leader 变更为 {member}：{}。"),
         EventKind::EndpointChanged if detail.is_empty() => {
-            ("The endpoint stopped routing connections to members.", "入口不再转发连接。")
+            ("The endpoint stopped routing connections to members.", "访问地址不再转发连接。")
         }
-        EventKind::EndpointChanged => ("The endpoint now routes connections to {}.", "入口将连接转发到 {}。"),
+        EventKind::EndpointChanged => ("The endpoint now routes connections to {}.", "访问地址将连接转发到 {}。"),
         EventKind::ConnectionsEnded => (
             "Existing connections were closed because a certificate was revoked. Clients will reconnect.",
             "已吊销证书，并断开此前建立的连接，客户端会重新连接。",
@@ -170,7 +170,7 @@ fn sentences(event: &Event) -> (&'static str, &'static str) {
         },
         EventKind::Restore => match RestoreStep::named(detail) {
             Some(RestoreStep::Begun) => {
-                ("The restore started. Clients cannot connect until it finishes.", "恢复开始，入口已关闭。")
+                ("The restore started. Clients cannot connect until it finishes.", "恢复开始，访问地址已关闭。")
             }
             Some(RestoreStep::ReplacedKept) => (
                 "The data to be replaced was backed up, if a backup was possible.",
