@@ -41,6 +41,7 @@ chapter('one screen creates a healthy instance', async ({ page }) => {
   await page.locator('main .heading [data-status=running]').waitFor();
   await page.locator('[data-healthy=true]').waitFor();
   await page.locator('[data-address=public]').waitFor();
+  await page.getByRole('meter', { name: /^< 1% of the quota of \d+ GiB$/ }).waitFor();
   await showsNoCloud();
   await inspect(page, 'first-created');
 });
@@ -50,7 +51,11 @@ chapter('a key is created in the tree and edited', async ({ page }) => {
   await tab('Keys').click();
   await button('New key').click();
   await dialog().getByLabel('Key').fill(KEY);
-  await dialog().getByLabel('Value').fill('red');
+  await dialog().getByLabel('Value').fill('{"red": 1}');
+  // The editor's styles apply only if the content security policy accepts them.
+  const colour = (token) => getComputedStyle(token).color;
+  const token = (text) => dialog().locator('.cm-line span', { hasText: text }).last();
+  assert.notEqual(await token('red').evaluate(colour), await token('1').evaluate(colour));
   await button('Save').click();
   await page.getByRole('link', { name: '<b>colour', exact: true }).waitFor();
   await button('Edit').click();

@@ -22,6 +22,11 @@ export const instance = {
   'facts.assigned': 'None yet. Assigned to the namespace {namespace}.',
   'facts.protection': 'Deletion protection',
   'facts.title': 'Details',
+  'data.title': 'Data',
+  'data.space': 'Analyze space',
+  'data.unknown': 'Unknown',
+  'data.keysHint': "From etcd's metrics, which lag by some seconds and can count one key too many after a restore.",
+  'data.share': '{percent} of the quota of {quota}',
   'topology.noQuorum':
     'No quorum, so writes fail. Voting members up: {running} of {voters}. Needed for quorum: {quorum}.',
   'topology.unknown': 'The current state of the members is unknown. The cluster may still be serving.',

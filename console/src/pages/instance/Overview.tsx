@@ -15,6 +15,7 @@ import { Reason } from '../Reason'
 import { Steps } from '../Steps'
 import { ChiefCharts } from './ChiefCharts'
 import { useShownInstance } from './context'
+import { DataCard } from './DataCard'
 import { Silences } from './Silences'
 import { Topology } from './Topology'
 import { UnderWay } from './UnderWay'
@@ -66,6 +67,7 @@ export function Overview() {
       </div>
       <div className="stack">
         <Progress instance={instance} />
+        <DataCard instance={instance} />
         <section className="card" aria-labelledby="topology">
           <h2 id="topology">{t(hasNetworks ? 'topology.title' : 'column.members')}</h2>
           <Topology instance={instance} />
@@ -112,7 +114,7 @@ function Progress({ instance }: { instance: Etcd }) {
   // A creation stays in sight until something else has been done: its steps say how the cluster came to be.
   if (isCreation && creation.data && (underWay || newest?.LifeState === 'failed' || tasks.data?.length === 1)) {
     return (
-      <section className="card" aria-labelledby="progress">
+      <section className={underWay || newest?.LifeState === 'failed' ? 'card' : 'card last'} aria-labelledby="progress">
         <h2 id="progress">{t('progress.creation')}</h2>
         <Steps steps={creation.data} />
       </section>

@@ -1,8 +1,7 @@
 // Members by zone: what would be lost if a zone were, which leads, and which is behind.
 
 import { useFeature } from '../../api/features'
-import { useHealth, useRead } from '../../api/queries'
-import { useHasAction } from '../../api/schema'
+import { useHealth, useMemberStates } from '../../api/queries'
 import type { Etcd, EtcdMember, EtcdMemberState } from '../../api/types'
 import { useT } from '../../i18n'
 import { Status } from '../../ui/Status'
@@ -11,18 +10,10 @@ import { isUnobserved } from '../health'
 import { bytes } from '../snapshots/backups'
 import { byZone, quorum, responding, role, shownStatus } from './quorum'
 
-/** Milliseconds between two looks at what members say of themselves. */
-const EVERY = 3000
-
 export function Topology({ instance }: { instance: Etcd }) {
   const t = useT()
   const hasZones = useFeature('CustomNetworks')
-  const hasDetails = useHasAction('DescribeEtcdMembers')
-  const { data } = useRead(
-    'DescribeEtcdMembers',
-    { InstanceId: instance.InstanceId },
-    { enabled: hasDetails && (instance.Members?.length ?? 0) > 0, interval: EVERY },
-  )
+  const { data } = useMemberStates(instance)
   const health = useHealth(instance.InstanceId).data
   // The source's members vote too, so the quorum cannot be derived from the hosted ones.
   const isMigrating = useOpenMigration(instance) !== undefined
