@@ -44,6 +44,12 @@ describe("the wizard's request", () => {
     expect(request.DiskSize).toBe(50)
   })
 
+  test('completes a backup schedule of which only one field is filled in', () => {
+    const settings = (fields: object) => toRequest({ ...draft, ...fields }).AdvancedSettings!.BackupSettings
+    expect(settings({ backupInterval: '600' })).toEqual({ BackupInterval: 600, MaxBackupCount: 24 })
+    expect(settings({ backupCount: '7' })).toEqual({ BackupInterval: 3600, MaxBackupCount: 7 })
+  })
+
   test('asks for no client certificate where there is no TLS', () => {
     const { SecuritySettings } = toRequest({ ...draft, https: false }).AdvancedSettings!
     expect(SecuritySettings).toEqual({ Https: false, ClientCertAuth: false })

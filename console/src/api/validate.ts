@@ -8,6 +8,8 @@ export type Rule =
   | 'tooShort'
   | 'tooLong'
   | 'range'
+  | 'number'
+  | 'duration'
   | 'choice'
   | 'tooFew'
   | 'tooMany'

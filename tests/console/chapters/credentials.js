@@ -43,7 +43,7 @@ chapter('credentials are replaced through the dialog: first both let a client in
   for (const name of FILES) fs.copyFileSync(path.join(folder, name), path.join(former, name));
   await page.getByRole('button', { name: 'Rotate credentials' }).click();
   assert.ok(await page.getByTestId('confirm').isDisabled(), 'other credentials need the name');
-  await dialog().getByLabel('Overlap period (seconds)').fill('3600');
+  await dialog().getByLabel('Overlap period').fill('1');
   await isSound(page, 'the rotation');
   await confirmByName();
   // However quick it was: what came of it stays on the page.

@@ -61,7 +61,8 @@ chapter('a snapshot is analyzed, and a prefix opens its own keys', async ({ page
 chapter('policies are made, changed and deleted', async ({ page }) => {
   await page.getByRole('button', { name: 'Create policy' }).click();
   await dialog().getByLabel('Policy').fill('nightly');
-  await dialog().getByLabel('Snapshot interval (seconds)').fill('86400');
+  await dialog().getByLabel('Snapshot interval').fill('1');
+  await dialog().getByLabel('Unit').selectOption('days');
   await dialog().getByLabel('Snapshots to keep').fill('7');
   await dialog().getByRole('button', { name: 'Create policy' }).click();
   const row = page.locator('[data-policy=nightly]');

@@ -94,6 +94,8 @@ export const common = {
   'rule.control': 'Must not contain control characters',
   'rule.domains': 'Enter domain names separated by commas',
   'rule.range': 'Enter a whole number from {min} to {max}',
+  'rule.number': 'Enter a number, such as 6 or 1.5',
+  'rule.duration': 'Enter a duration from {min} to {max}',
   'rule.required': 'This field is required',
   'rule.retention': 'Enter a number above 0, or a duration such as 5m or 1h30m',
   'rule.tooFew': 'Too few items (minimum: {min})',
@@ -102,6 +104,11 @@ export const common = {
   'rule.tooShort': 'Enter at least {min} characters',
   'rule.type': 'The value has the wrong type',
   'rule.unknown': 'Unknown parameter',
+  'unit.label': 'Unit',
+  'unit.seconds': 'seconds',
+  'unit.minutes': 'minutes',
+  'unit.hours': 'hours',
+  'unit.days': 'days',
 
   // Columns
   'column.actions': 'Actions',

@@ -24,7 +24,7 @@ export const configuration = {
   'outcome.failed': 'The change failed: {reason}',
   'form.apply': 'Apply',
   'form.backupCount': 'Snapshots to keep',
-  'form.backupInterval': 'Snapshot interval (seconds)',
+  'form.backupInterval': 'Snapshot interval',
   'form.clientCertAuth': 'Require client certificates',
   'form.current': '{value} (current)',
   'form.description': 'Description',
@@ -192,7 +192,7 @@ export const configuration = {
     'A rotation creates a new CA and new certificates, and updates one member at a time while the cluster keeps serving. The old credentials stay valid for an overlap period.',
   'rotation.lost':
     'Give every client the new credentials before the overlap period ends. After that, the old credentials are rejected.',
-  'rotation.overlap': 'Overlap period (seconds)',
+  'rotation.overlap': 'Overlap period',
   'rotation.overlapHint': "How long the old credentials stay valid. Leave empty to use the server's default.",
   'rotation.title': 'Credential rotation',
 }

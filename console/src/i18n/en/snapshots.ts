@@ -37,6 +37,7 @@ export const snapshots = {
   'snapshots.rootPasswordHint': 'The password at the time of the backup. Needed only if clients signed in without certificates and cetcd no longer has it, such as after a deletion.',
   'policies.create': 'Create policy',
   'policies.edit': 'Edit',
+  'policies.editTitle': 'Edit {name}',
   'policies.lost': 'This policy will stop taking snapshots. Its existing snapshots are kept.',
   'policies.none': 'No backup policies',
   'policies.noneHint':

@@ -24,7 +24,7 @@ export const configuration: Record<keyof typeof en, string> = {
   'outcome.failed': '变更失败：{reason}',
   'form.apply': '应用',
   'form.backupCount': '快照保留份数',
-  'form.backupInterval': '快照间隔（秒）',
+  'form.backupInterval': '快照间隔',
   'form.clientCertAuth': '要求客户端证书',
   'form.current': '{value}（当前）',
   'form.description': '描述',
@@ -179,7 +179,7 @@ export const configuration: Record<keyof typeof en, string> = {
   'rotation.endLost': '仍在使用旧证书的客户端将被拒绝。',
   'rotation.hint': '轮换会创建新的 CA 和证书，并逐个更新成员，期间集群照常服务。旧凭证在重叠期内仍然有效。',
   'rotation.lost': '请在重叠期结束前为所有客户端换上新凭证。此后旧凭证将被拒绝。',
-  'rotation.overlap': '重叠期（秒）',
+  'rotation.overlap': '重叠期',
   'rotation.overlapHint': '旧凭证继续有效的时长。留空则使用服务器的默认值。',
   'rotation.title': '凭证轮换',
 }

@@ -36,6 +36,7 @@ export const snapshots: Record<keyof typeof en, string> = {
   'snapshots.rootPasswordHint': '备份时的密码。仅当客户端不使用证书登录，且 cetcd 已不再保存该密码（例如实例已删除）时才需要填写。',
   'policies.create': '新建策略',
   'policies.edit': '编辑',
+  'policies.editTitle': '编辑 {name}',
   'policies.lost': '此策略将不再创建快照。已有的快照会保留。',
   'policies.none': '没有备份策略',
   'policies.noneHint': '此实例没有定时快照。请创建策略来定时创建快照，例如每小时一次。',

@@ -4,6 +4,7 @@ import { useFeature } from '../../api/features'
 import type { EtcdSubnet } from '../../api/types'
 import type { Problem } from '../../api/validate'
 import { useT } from '../../i18n'
+import { DurationField } from '../../ui/DurationField'
 import { Field } from '../../ui/Field'
 import { Input, Textarea } from '../../ui/Input'
 import { Alert } from '../../ui/Notice'
@@ -256,20 +257,13 @@ export function OptionFields({ draft, set, problem }: Props) {
         </Field>
       </div>
       <div className="row">
-        <Field
+        <DurationField
           label={t('form.backupInterval')}
           hint={t('create.backupHint')}
           problem={problem(`${backup}.BackupInterval`)}
-        >
-          {(control) => (
-            <Input
-              {...control}
-              value={draft.backupInterval}
-              onChange={(backupInterval) => set({ backupInterval })}
-              placeholder="3600"
-            />
-          )}
-        </Field>
+          seconds={draft.backupInterval}
+          onChange={(backupInterval) => set({ backupInterval })}
+        />
         <Field label={t('form.backupCount')} problem={problem(`${backup}.MaxBackupCount`)}>
           {(control) => (
             <Input

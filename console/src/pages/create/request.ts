@@ -69,7 +69,8 @@ export function toRequest(draft: Draft): CreateEtcdInstanceRequest {
     AutoCompactionSettings: retention
       ? { AutoCompactionMode: draft.compactionMode, AutoCompactionRetention: retention }
       : undefined,
-    BackupSettings: backup ? { BackupInterval: interval, MaxBackupCount: count } : undefined,
+    // The API needs both or neither, so an empty field gets the default that the form names.
+    BackupSettings: backup ? { BackupInterval: interval ?? 3600, MaxBackupCount: count ?? 24 } : undefined,
     MonitorSettings: draft.watch.by === NONE ? undefined : toMonitorSettings(draft.watch, draft.serviceSubnet.trim()),
     CustomDomains: draft.domains.trim(),
     CustomIPs: draft.ips.trim(),

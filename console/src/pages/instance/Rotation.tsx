@@ -5,8 +5,7 @@ import { CALM, useBegin, useRead, type Accepted } from '../../api/queries'
 import type { EtcdCa } from '../../api/types'
 import { useT } from '../../i18n'
 import { Confirm } from '../../ui/Confirm'
-import { Field } from '../../ui/Field'
-import { Input } from '../../ui/Input'
+import { DurationField } from '../../ui/DurationField'
 import { Alert } from '../../ui/Notice'
 import { Outcome } from '../../ui/Outcome'
 import { Button } from '../../ui/td'
@@ -68,9 +67,7 @@ export function Rotation() {
           <Alert theme="warning" message={t('rotation.lost')} />
           {asking === 'own' && isOwn && <p className="quiet">{t('ca.renewal')}</p>}
           {asking === 'own' && <CaFields value={files} onChange={setFiles} />}
-          <Field label={t('rotation.overlap')} hint={t('rotation.overlapHint')}>
-            {(control) => <Input {...control} value={overlap} onChange={setOverlap} inputMode="numeric" />}
-          </Field>
+          <DurationField label={t('rotation.overlap')} hint={t('rotation.overlapHint')} seconds={overlap} onChange={setOverlap} />
         </Confirm>
       )}
       {asking === 'end' && (

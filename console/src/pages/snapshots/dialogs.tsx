@@ -2,6 +2,7 @@ import { useState } from 'react'
 import { useArchive, useChange } from '../../api/queries'
 import { useT } from '../../i18n'
 import { Confirm } from '../../ui/Confirm'
+import { DurationField } from '../../ui/DurationField'
 import { Field } from '../../ui/Field'
 import { FormDialog } from '../../ui/FormDialog'
 import { Alert } from '../../ui/Notice'
@@ -86,20 +87,21 @@ export function EditPolicy({ id, policy, onClose }: Props & { policy?: Policy })
     SnapshotPolicyName: name.trim(),
     BackupSettings: { BackupInterval: numberOf(every), MaxBackupCount: numberOf(count) },
   })
-  const title = t(policy ? 'policies.edit' : 'policies.create')
+  const title = policy ? t('policies.editTitle', { name: policy.Name }) : t('policies.create')
   return (
     <FormDialog title={title} form={form} submit={t(policy ? 'form.apply' : 'policies.create')} onClose={onClose}>
-      {policy ? (
-        <p className="strong">{policy.Name}</p>
-      ) : (
+      {!policy && (
         <Field label={t('column.policy')} problem={form.problem('SnapshotPolicyName')} required>
           {(control) => <Input {...control} value={name} onChange={setName} autoFocus />}
         </Field>
       )}
       <div className="row">
-        <Field label={t('form.backupInterval')} problem={form.problem('BackupSettings.BackupInterval')}>
-          {(control) => <Input {...control} value={every} onChange={setEvery} />}
-        </Field>
+        <DurationField
+          label={t('form.backupInterval')}
+          problem={form.problem('BackupSettings.BackupInterval')}
+          seconds={every}
+          onChange={setEvery}
+        />
         <Field label={t('form.backupCount')} problem={form.problem('BackupSettings.MaxBackupCount')}>
           {(control) => <Input {...control} value={count} onChange={setCount} />}
         </Field>
