@@ -45,7 +45,7 @@ chapter('an undo skips the key that changed after its preview', async ({ page })
   await dialog().getByText('All keys with this prefix').click();
   assert.ok(await button('Put keys back').isDisabled());
   await button('Preview').click();
-  await dialog().getByText('Keys to change: 2').waitFor();
+  await dialog().getByText('This undo will bring back 2 deleted keys.').waitFor();
   await inspect(page, 'undo');
   kv('put', '/config/b', 'newer');
   await button('Put keys back').click();
@@ -68,13 +68,13 @@ chapter('a change is compared, previewed, undone and reversed', async ({ page })
   assert.ok(await undo.evaluate((one) => one.getBoundingClientRect().bottom + window.scrollY < window.innerHeight), 'no scrolling');
   await inspect(page, 'changes');
   await undo.click();
-  await dialog().getByText('Keys to change: 2, of which 0 will be deleted.').waitFor();
+  await dialog().getByText('This undo will bring back 2 deleted keys.').waitFor();
   await inspect(page, 'undo-change');
   await button('Put keys back').click();
   await dialog().getByText('Keys put back: 2.').waitFor();
   assert.match(kv('get', '/orders/', '--prefix'), /one[\s\S]*two[\s\S]*later/);
   await button('Reverse this undo').click();
-  await dialog().getByText('Keys to change: 2, of which 2 will be deleted.').waitFor();
+  await dialog().getByText('This undo will delete 2 keys.').waitFor();
   await button('Close').click();
 });
 

@@ -25,6 +25,7 @@ import { MomentFields } from '../archive/MomentFields'
 import { type Moment, parametersOf } from '../archive/moment'
 import { type Applied, apply, type Preview, preview } from './batches'
 import { Difference } from './Difference'
+import { describePlan } from './plan'
 import { ReadProgress } from './ReadProgress'
 
 export interface UndoTarget {
@@ -162,11 +163,11 @@ export function UndoChange({ id, change, writable, onClose }: ChangeProps) {
       title={t('changes.undo', { id: change.Id })}
       undo={undo}
       request={request}
+      note={t('changes.hint')}
       writable={writable}
       onClose={onClose}
     >
-      <p className="strong wrap">{change.Summary}</p>
-      <p className="quiet">{t('changes.hint')}</p>
+      <p className="wrap">{t('changes.original', { summary: change.Summary })}</p>
     </Frame>
   )
 }
@@ -176,17 +177,21 @@ interface FrameProps {
   undo: State
   /** Absent while the form is incomplete. */
   request: DescribeEtcdUndoRequest | undefined
+  /** Shown below the plan of a preview. */
+  note?: string
   writable: boolean
   onClose: () => void
   children: ReactNode
 }
 
-function Frame({ title, undo, request, writable, onClose, children }: FrameProps) {
+function Frame({ title, undo, request, note, writable, onClose, children }: FrameProps) {
   const t = useT()
   const { previewed, applied, busy, error } = undo
   const canApply = !busy && !!previewed?.count && !previewed.summary.LacksRoom && !applied?.isComplete
   const totals = applied ?? previewed
-  const figures = totals && { count: totals.count, deleted: totals.deleted, skipped: totals.skipped }
+  const outcome = applied
+    ? t('undo.applied', { count: applied.count, skipped: applied.skipped })
+    : previewed && describePlan(t, previewed.summary.Groups)
   const summary = applied?.last ?? previewed?.summary
   const isUnfinished = !!summary?.RemainingCount || !!applied?.removed
   const reverse = () => {
@@ -226,12 +231,16 @@ function Frame({ title, undo, request, writable, onClose, children }: FrameProps
         {undo.progress && <ReadProgress progress={undo.progress} />}
         {error !== undefined && <Failure error={error} />}
         {error !== undefined && canApply && <p>{t('undo.interrupted')}</p>}
-        {!busy && previewed?.count === 0 && <p className="strong">{t('undo.nothing')}</p>}
         {totals && (
           <Alert
             role="status"
             theme={totals.skipped > 0 || isUnfinished ? 'warning' : applied?.isComplete ? 'success' : 'info'}
-            message={t(applied ? 'undo.applied' : 'undo.previewed', figures)}
+            message={
+              <>
+                <div className="strong">{outcome}</div>
+                {!applied && totals.count > 0 && note}
+              </>
+            }
           />
         )}
         {applied?.removed === 0 && <p>{t('undo.stayed')}</p>}

@@ -23,8 +23,6 @@ const settle = () => new Promise((resolve) => setTimeout(resolve, SETTLE))
 export interface Totals {
   /** Keys that are put back. */
   count: number
-  /** Of a preview: how many of them are deleted. */
-  deleted: number
   skipped: number
   /** The first keys of a preview, or the first keys that an undo skipped. */
   rows: EtcdKeyUndo[]
@@ -61,7 +59,6 @@ export async function* preview(
         summary.Groups.filter(isCounted).reduce((total, group) => total + group.Count, 0)
       yield {
         count: sum((group) => !group.SkipReason),
-        deleted: sum((group) => !group.SkipReason && group.Operation === 'delete'),
         skipped: sum((group) => !!group.SkipReason),
         rows: page.Changes.slice(0, MOST_ROWS),
         isComplete: true,
@@ -119,7 +116,7 @@ async function removedBy(request: UndoEtcdKeysRequest): Promise<EtcdKeyUndo[]> {
 
 /** Writes the keys, puts back what a stopped deletion still removed, and checks that Kubernetes keeps its objects. */
 export async function* apply({ request, summary }: Preview): AsyncGenerator<Applied> {
-  let totals: Applied = yield* write(request, { count: 0, deleted: 0, skipped: 0, rows: [], isComplete: false })
+  let totals: Applied = yield* write(request, { count: 0, skipped: 0, rows: [], isComplete: false })
   yield totals
   if (summary.StopsDeletion || (summary.NeedsCheck && totals.count > 0)) {
     const applied = [request]
