@@ -80,7 +80,10 @@ chapter('the newest backup brings a deleted instance back', async ({ page }) => 
   // Both have the last write.
   const newest = /Snapshot final-|Archive, revision/;
   await dialog().locator('[data-newest]').getByText(newest).waitFor();
-  await dialog().getByLabel('Password of the etcd user root').waitFor();
+  const password = dialog().getByLabel('Password of the etcd user root');
+  assert.ok(await password.isHidden());
+  await dialog().getByText('If clients use passwords').click();
+  await password.waitFor();
   await inspect(page, 'first-restore');
   await page.getByTestId('confirm').click();
   await page.locator('main .heading [data-status=running]').waitFor();

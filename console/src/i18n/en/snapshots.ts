@@ -33,6 +33,7 @@ export const snapshots = {
   'snapshots.whereNew': 'A new instance',
   'snapshots.wherePlace': '{name} (replaces its current data)',
   'snapshots.withAuth': 'etcd credentials (if authentication is on)',
+  'snapshots.credentials': 'If clients use passwords or your own CA',
   'snapshots.rootPassword': 'Password of the etcd user root',
   'snapshots.rootPasswordHint': 'The password at the time of the backup. Needed only if clients signed in without certificates and cetcd no longer has it, such as after a deletion.',
   'policies.create': 'Create policy',

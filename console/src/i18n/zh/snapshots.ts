@@ -32,6 +32,7 @@ export const snapshots: Record<keyof typeof en, string> = {
   'snapshots.whereNew': '新实例',
   'snapshots.wherePlace': '{name}（替换其当前数据）',
   'snapshots.withAuth': 'etcd 用户名和密码（已开启身份认证时）',
+  'snapshots.credentials': '如果客户端使用密码或自有 CA',
   'snapshots.rootPassword': 'etcd 用户 root 的密码',
   'snapshots.rootPasswordHint': '备份时的密码。仅当客户端不使用证书登录，且 cetcd 已不再保存该密码（例如实例已删除）时才需要填写。',
   'policies.create': '新建策略',

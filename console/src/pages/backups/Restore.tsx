@@ -86,12 +86,23 @@ export function Restore({ instance, preset, into, skipBackup = false, onClose }:
           <Field label={t('snapshots.newName')}>
             {(control) => <Input {...control} value={name} onChange={setName} />}
           </Field>
-          <Field label={t('snapshots.rootPassword')} hint={t('snapshots.rootPasswordHint')}>
-            {(control) => (
-              <Input {...control} type="password" autoComplete="new-password" value={password} onChange={setPassword} />
-            )}
-          </Field>
-          <OwnCa value={ca} onChange={setCa} />
+          <details>
+            <summary>{t('snapshots.credentials')}</summary>
+            <div className="stack">
+              <Field label={t('snapshots.rootPassword')} hint={t('snapshots.rootPasswordHint')}>
+                {(control) => (
+                  <Input
+                    {...control}
+                    type="password"
+                    autoComplete="new-password"
+                    value={password}
+                    onChange={setPassword}
+                  />
+                )}
+              </Field>
+              <OwnCa value={ca} onChange={setCa} />
+            </div>
+          </details>
         </>
       )}
     </Confirm>
