@@ -206,7 +206,8 @@ const audit = createRoute({
   validateSearch: (search): { instance?: string; user?: string; changes?: boolean } => ({
     instance: textOf(search['instance']),
     user: textOf(search['user']),
-    changes: String(search['changes']) === 'true' || undefined,
+    // Only changes are listed unless this is false.
+    changes: String(search['changes']) === 'false' ? false : undefined,
   }),
 })
 

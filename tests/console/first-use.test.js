@@ -91,6 +91,14 @@ chapter('the newest backup brings a deleted instance back', async ({ page }) => 
   nothingWentWrong();
 });
 
+chapter('the audit log opens with the changes, and has the reads on request', async ({ page }) => {
+  await page.getByRole('link', { name: 'Audit log' }).click();
+  await page.locator('[data-action=SetEtcdKey]').first().waitFor();
+  assert.equal(await page.locator('[data-action=DescribeEtcdKeys]').count(), 0);
+  await page.getByText('Include reads', { exact: true }).click();
+  await page.locator('[data-action=DescribeEtcdKeys]').first().waitFor();
+});
+
 chapter('a known issue of the version is one quiet line', async ({ page }) => {
   const id = cetcd('create', 'older', '--size', '1', '--version', process.env.CETCD_TEST_ETCD_VERSION);
   const { VersionNotice } = JSON.parse(cetcd('status', id, '-o', 'json')).Health;

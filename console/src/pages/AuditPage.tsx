@@ -21,11 +21,11 @@ const PAGE = 50
 export function AuditPage() {
   const t = useT()
   const session = useSession()
-  const { instance, user, changes } = useSearch({ from: '/shell/audit' })
+  const { instance, user, changes = true } = useSearch({ from: '/shell/audit' })
   const navigate = useNavigate({ from: '/audit' })
   const narrow = (change: { instance?: string; user?: string; changes?: boolean }) =>
     void navigate({ search: (before) => ({ ...before, ...change }), replace: true })
-  const filters = given({ InstanceId: instance, User: user, OnlyChanges: changes })
+  const filters = given({ InstanceId: instance, User: user, OnlyChanges: changes || undefined })
   const log = useInfiniteQuery({
     queryKey: [session?.region, 'audit', filters],
     queryFn: ({ pageParam, signal }) =>
@@ -53,13 +53,13 @@ export function AuditPage() {
         />
         <Input
           aria-label={t('audit.user')}
-          placeholder={t('audit.user')}
+          placeholder={t('audit.who')}
           value={user ?? ''}
           onChange={(text) => narrow({ user: text || undefined })}
           spellCheck={false}
         />
-        <Checkbox checked={changes === true} onChange={(only) => narrow({ changes: only || undefined })}>
-          {t('audit.onlyChanges')}
+        <Checkbox checked={!changes} onChange={(withReads) => narrow({ changes: withReads ? false : undefined })}>
+          {t('audit.withReads')}
         </Checkbox>
       </div>
       {log.isPending && <Waiting />}
