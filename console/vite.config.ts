@@ -1,6 +1,9 @@
 import react from '@vitejs/plugin-react'
 import { defineConfig } from 'vitest/config'
 
+/** CodeMirror and its dependencies, which stay in the editor's own file. */
+const EDITOR = /node_modules\/(@codemirror|@lezer|@marijn|crelt|style-mod|w3c-keyname)\//
+
 export default defineConfig({
   plugins: [react()],
   // Files find each other wherever they are served; only the page names them from the beginning (scripts/pack.mjs).
@@ -15,11 +18,12 @@ export default defineConfig({
     rolldownOptions: {
       output: {
         entryFileNames: 'assets/[name].js',
-        chunkFileNames: 'assets/[name].js',
+        // The editor loads on demand. With a hash in its name, an open page never gets the editor of another version.
+        chunkFileNames: ({ isDynamicEntry }) => (isDynamicEntry ? 'assets/[name]-[hash].js' : 'assets/[name].js'),
         assetFileNames: 'assets/[name][extname]',
         codeSplitting: {
           groups: [
-            { name: 'libraries', test: /node_modules.*\.[cm]?js$/ },
+            { name: 'libraries', test: (id) => /node_modules.*\.[cm]?js$/.test(id) && !EDITOR.test(id) },
             { name: 'texts', test: /src\/i18n\/(en|zh)\// },
           ],
         },

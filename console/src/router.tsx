@@ -154,7 +154,8 @@ const keys = createRoute({
   component: Keys,
   validateSearch: (search): { prefix?: string; contains?: string; key?: string } => {
     const text = (name: string) => (typeof search[name] === 'string' && search[name] ? { [name]: search[name] } : {})
-    return { ...text('prefix'), ...text('contains'), ...text('key') }
+    const contains = typeof search['contains'] === 'string' ? { contains: search['contains'] } : {}
+    return { ...text('prefix'), ...contains, ...text('key') }
   },
 })
 

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { brokenJson, indented, withEscapes } from '../src/pages/keys/text'
+import { brokenJson, indented, piecesOf } from '../src/pages/keys/text'
 
 test('formatting JSON changes only white space', () => {
   const members = ['"id": 7587869753155676417', '"id": 1.10', '"2": 1e400', '"1": -0', '"\\u00e9\\"": "a\\\\, {b}:  c"']
@@ -12,9 +12,14 @@ test('broken and very deep JSON is not formatted', () => {
   for (const text of ['{"a":1,}', '12', '['.repeat(100) + ']'.repeat(100)]) expect(indented(text)).toBeUndefined()
 })
 
+const marked = (value: string) =>
+  piecesOf(value)
+    .map(({ text, kind }) => (kind === 'escape' ? `|${text}|` : text))
+    .join('')
+
 test('invisible characters become escapes that stand apart from the text', () => {
-  expect(withEscapes('值 a\\r\n\tb')).toEqual(['值 a\\r\n\tb'])
-  expect(withEscapes('\ufeffa\r\nb \nc\u00a0d\n').join('|')).toBe('|\\u{feff}|a|\\r|\nb|\\x20|\nc|\\u{a0}|d|\\n|')
+  expect(marked('值 a\\r\n\tb')).toBe('值 a\\r\n\tb')
+  expect(marked('\ufeffa\r\nb \nc\u00a0d\n')).toBe('|\\u{feff}|a|\\r|\nb|\\x20|\nc|\\u{a0}|d|\\n|')
 })
 
 test.each([

@@ -49,6 +49,8 @@ chapter('one screen creates a healthy instance', async ({ page }) => {
 chapter('a key is created in the tree and edited', async ({ page }) => {
   cetcd('kv', 'put', NAME, '/services/web', 'up');
   await tab('Keys').click();
+  const loaded = await page.evaluate(() => performance.getEntriesByType('resource').map(({ name }) => name));
+  assert.doesNotMatch(loaded.join(), /codemirror/, 'the editor loads on demand');
   await button('New key').click();
   await dialog().getByLabel('Key').fill(KEY);
   await dialog().getByLabel('Value').fill('{"red": 1}');
@@ -58,6 +60,7 @@ chapter('a key is created in the tree and edited', async ({ page }) => {
   assert.notEqual(await token('red').evaluate(colour), await token('1').evaluate(colour));
   await button('Save').click();
   await page.getByRole('link', { name: '<b>colour', exact: true }).waitFor();
+  await page.getByRole('tabpanel').locator('.syntax-name', { hasText: 'red' }).waitFor();
   await button('Edit').click();
   await dialog().getByLabel('Value').fill('green');
   await button('Save').click();

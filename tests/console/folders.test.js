@@ -64,6 +64,8 @@ chapter('the tree keeps its place', async ({ page }) => {
 
 chapter('a folder is exported, deleted and imported again', async ({ page }) => {
   const before = exported();
+  assert.equal(await page.getByRole('button', { name: /^Delete \// }).count(), 0);
+  await button('Actions for /app/').click();
   await button('Export /app/').click();
   await dialog().getByText('Number of keys: 122').waitFor();
   const [download] = await Promise.all([page.waitForEvent('download'), button('Download').click()]);

@@ -4,7 +4,7 @@ const assert = require('node:assert/strict');
 const fs = require('node:fs');
 const path = require('node:path');
 const { isSound, nothingWentWrong, picture, signIn, visit } = require('./browser.js');
-const { cetcd, inspect } = require('./newcomer.js');
+const { cetcd, editedText, inspect } = require('./newcomer.js');
 const { NAME, chapter, dialog, setting, story, tab } = require('./story.js');
 
 const VALUES = {
@@ -24,7 +24,7 @@ function stored(key) {
 
 async function edit(key) {
   await story.page.getByRole('searchbox').fill(key);
-  await story.page.waitForURL((url) => url.searchParams.get('contains') === key);
+  await story.page.waitForURL((url) => url.searchParams.get('prefix') === key);
   await row(key).click();
   await heading(key).waitFor();
   await button('Edit').click();
@@ -48,14 +48,22 @@ chapter('keys are found by part of their name', async () => {
   await signIn(page, `/instances/${id}/keys`);
   await page.getByRole('searchbox').fill('setting');
   await page.getByText('Searched 74 of 74 keys. Matches: 2.').waitFor();
-  await page.getByLabel('Filter by key prefix').fill('/teams/');
+  await page.getByRole('searchbox').fill('/teams/*setting');
   await page.getByText('Searched 1 of 1 keys. Matches: 1.').waitFor();
   await page.reload();
   await row('/teams/web/settings').waitFor();
-  await page.getByRole('searchbox').fill('169');
+  await page.getByRole('searchbox').fill('/teams/*169');
   await page.getByText('No key name contains this text').waitFor();
-  await page.getByLabel('Filter by key prefix').fill('');
+  await page.getByRole('searchbox').fill('169');
   await row('/users/169').waitFor();
+});
+
+chapter('a prefix shows its keys, and offers the search in whole names', async ({ page }) => {
+  await page.getByRole('searchbox').fill('/t');
+  await page.getByText(/^1 keys at revision/).waitFor();
+  await page.getByRole('link', { name: 'Search anywhere in the name' }).click();
+  await page.getByText('Searched 74 of 74 keys. Matches: 1.').waitFor();
+  assert.equal(await page.getByRole('searchbox').inputValue(), '*/t');
 });
 
 chapter('only the user continues or repeats a long search', async ({ page }) => {
@@ -108,9 +116,10 @@ chapter('a click on a key keeps the scroll position and shows the value', async 
 chapter('CRLF text is edited in a large field, beside its difference', async ({ page }) => {
   const key = '/config/web/Settings.ini';
   await edit(key);
-  const { width, height } = await field().boundingBox();
+  const { width, height } = await dialog().locator('.code-field').boundingBox();
   assert.ok(width > 640 && height > 400, `the field is ${width} by ${height}`);
-  await field().fill((await field().inputValue()).replace('80', '443\ntls=on'));
+  for (const name of ['ArrowDown', 'End', 'Backspace', 'Backspace']) await page.keyboard.press(name);
+  await page.keyboard.type('443\ntls=on');
   await dialog().locator('[data-sign="+"]').first().waitFor();
   const changed = await dialog().locator('[data-sign="-"], [data-sign="+"]').allInnerTexts();
   assert.deepEqual(changed, ['- port=80\\r', '+ port=443\\r', '+ tls=on\\r']);
@@ -134,7 +143,7 @@ chapter('a refused save shows its error and keeps the text', async () => {
   await button('Save').click();
   const { y, height } = await dialog().getByText('modified after you read it').boundingBox();
   assert.ok(y + height < (await button('Save').boundingBox()).y);
-  assert.equal(await field().inputValue(), 'mine');
+  assert.equal(await editedText(story.page), 'mine');
   await button('Cancel').click();
   await button('Discard').click();
 });
@@ -159,6 +168,30 @@ chapter('a value can be emptied, and a key created without one', async ({ page }
   await dialog().getByLabel('Key').fill('/flags/web');
   await save();
   assert.deepEqual(['/teams/web/settings', '/flags/web'].map(stored), ['', '']);
+});
+
+chapter('YAML is highlighted, and the editor does not trap the keyboard', async ({ page }) => {
+  cetcd('kv', 'put', NAME, '/config/app.yaml', '# <b>note</b>\nport: 80');
+  await edit('/config/app.yaml');
+  await page.getByRole('tabpanel').locator('.syntax-comment', { hasText: '# <b>note</b>' }).waitFor();
+  await inspect(page, 'keys-yaml');
+  await field().press('Tab');
+  assert.ok(
+    await dialog()
+      .getByRole('region', { name: 'Changes to save' })
+      .evaluate((one) => one === document.activeElement),
+  );
+  await field().press('Escape');
+  await dialog().waitFor({ state: 'detached' });
+});
+
+chapter('a value can be edited if the editor does not load', async ({ page }) => {
+  await page.route('**/assets/codemirror-*', (route) => route.fulfill({ status: 404 }));
+  await page.reload();
+  await button('Edit').click();
+  await dialog().locator('textarea').fill('port: 443');
+  await save();
+  assert.equal(stored('/config/app.yaml'), 'port: 443');
 });
 
 chapter('times show their zone', async ({ page }) => {

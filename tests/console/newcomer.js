@@ -30,4 +30,11 @@ async function inspect(page, name) {
   }
 }
 
-module.exports = { cetcd, inspect, switchLanguage };
+/** The text in the editor of a value. Its lines are elements, and only those in view exist. */
+async function editedText(page) {
+  const lines = page.getByRole('dialog').locator('.cm-line');
+  await lines.first().waitFor();
+  return (await lines.allTextContents()).join('\n');
+}
+
+module.exports = { cetcd, editedText, inspect, switchLanguage };

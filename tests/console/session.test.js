@@ -3,7 +3,7 @@
 const assert = require('node:assert/strict');
 const { after, before, test } = require('node:test');
 const { ORIGIN, isSound, nothingWentWrong, picture, start, stop, visit } = require('./browser.js');
-const { cetcd, inspect } = require('./newcomer.js');
+const { cetcd, editedText, inspect } = require('./newcomer.js');
 
 const ID = process.env.CETCD_TEST_INSTANCE;
 const PHONE = { viewport: { width: 390, height: 664 } };
@@ -71,7 +71,7 @@ test('signing in again returns to the same page with the draft', async (context)
   await inspect(page, 'session-ended');
   await signInAs(page, user);
 
-  assert.equal(await field(page).inputValue(), 'green');
+  assert.equal(await editedText(page), 'green');
   assert.equal(page.url(), ORIGIN + pathname + search);
   await page.locator('header').getByText('returns').waitFor();
   await button(page, 'Save').click();
@@ -123,7 +123,7 @@ test('the editor asks before it discards a draft', async (context) => {
     assert.equal(await page.locator('dialog[open]').count(), 2);
     await page.keyboard.press('Escape');
     assert.equal(await page.locator('dialog[open]').count(), 1);
-    assert.equal(await field(page).inputValue(), 'new');
+    assert.equal(await editedText(page), 'new');
   }
 
   await button(page, 'Cancel').click();
@@ -132,13 +132,13 @@ test('the editor asks before it discards a draft', async (context) => {
   await page.getByRole('link', { name: 'Overview' }).click();
   await page.getByRole('link', { name: 'Keys' }).click();
   await button(page, 'Edit').click();
-  assert.equal(await field(page).inputValue(), 'old');
+  assert.equal(await editedText(page), 'old');
 
   await field(page).fill('newer');
   await page.evaluate(() => history.back());
   await button(page, 'Keep editing').click();
   await page.waitForURL(/\/keys/);
-  assert.equal(await field(page).inputValue(), 'newer');
+  assert.equal(await editedText(page), 'newer');
 });
 
 test('the editor asks before it saves JSON that became invalid', async (context) => {

@@ -6,7 +6,7 @@ const fs = require('node:fs');
 const path = require('node:path');
 const { after } = require('node:test');
 const { ORIGIN, isSound, picture, visit } = require('./browser.js');
-const { cetcd, inspect } = require('./newcomer.js');
+const { cetcd, editedText, inspect } = require('./newcomer.js');
 const { NAME, chapter, dialog, story, tab, until } = require('./story.js');
 
 const { CETCD_BIN, CETCD_TEST_CLOCK, CETCD_TEST_INSTANCE, CETCD_TEST_ISSUER, CETCD_TEST_PASSWORD } = process.env;
@@ -134,7 +134,6 @@ chapter("the key's history and the audit log name the people", async ({ page }) 
   await page.getByRole('link', { name: 'Audit log' }).click();
   await page.getByLabel('User name or email address').fill(ALICE);
   await page.waitForURL(/user=/);
-  await page.getByText('Only changes').click();
   const actions = () => page.locator('[data-action]').evaluateAll((rows) => rows.map((row) => row.dataset.action));
   await until('only her deletion is listed', async () => (await actions()).join() === 'DeleteEtcdKey');
   await page.locator('[data-action]').getByText(ALICE).waitFor();
@@ -173,7 +172,7 @@ chapter('a session expires during an edit, and the draft is saved after signing 
   await goToProvider(page);
   await chooseRole(page, 'admins');
 
-  assert.equal(await dialog().getByLabel('Value').inputValue(), '{"paid": true}');
+  assert.equal(await editedText(page), '{"paid": true}');
   assert.equal(page.url(), address);
   await button(page, 'Save').click();
   await page.getByRole('tabpanel').getByText('"paid": true').waitFor();

@@ -52,7 +52,7 @@ chapter('the charts move by what is written', async ({ page, etcdctl }) => {
 chapter('keys are found by their prefix, and a value is shown as what it is', async ({ page }) => {
   await tab('Keys').click();
   await page.getByText(/^4\d keys at revision \d+$/).waitFor();
-  await page.getByLabel('Filter by key prefix').fill('orders/1');
+  await page.getByRole('searchbox').fill('orders/1');
   await page.locator('[data-key="orders/19"]').waitFor();
   await page.locator('[data-key="orders/2"]').waitFor({ state: 'detached' });
   await page.locator('[data-key="orders/1"]').click();
@@ -69,7 +69,7 @@ chapter('keys are found by their prefix, and a value is shown as what it is', as
 chapter('a value is shown exactly, and a Secret only on request', async ({ page, etcdctl }) => {
   const open = async (key, value) => {
     etcdctl(`put ${key} '${value}'`);
-    await page.getByLabel('Filter by key prefix').fill(key);
+    await page.getByRole('searchbox').fill(key);
     await page.locator(`[data-key="${key}"]`).click();
     await page.getByRole('heading', { name: key, exact: true }).waitFor();
   };
@@ -83,7 +83,7 @@ chapter('a value is shown exactly, and a Secret only on request', async ({ page,
   await page.getByText('password: aHVudGVyMg==').waitFor();
   await isSound(page, 'secret');
   for (const key of ['exact', 'secret']) etcdctl(`del ${key}`);
-  await page.getByLabel('Filter by key prefix').fill('orders/1');
+  await page.getByRole('searchbox').fill('orders/1');
   await page.locator('[data-key="orders/1"]').click();
   await page.getByRole('heading', { name: 'orders/1', exact: true }).waitFor();
 });

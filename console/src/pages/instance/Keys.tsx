@@ -1,7 +1,7 @@
 // Keys and leases. Whether they can be read, and whether changed, is the server's setting.
 
 import { useQueryClient } from '@tanstack/react-query'
-import { useNavigate, useSearch } from '@tanstack/react-router'
+import { Link, useNavigate, useSearch } from '@tanstack/react-router'
 import { useEffect, useLayoutEffect, useState } from 'react'
 import { ApiError } from '../../api/client'
 import { useRead } from '../../api/queries'
@@ -17,13 +17,13 @@ import { given } from '../../ui/useForm'
 import { History } from '../history/History'
 import { DeleteKey } from '../keys/DeleteKey'
 import { EditKey } from '../keys/EditKey'
-import { Filter } from '../keys/Filter'
 import { DeleteFolder, ExportFolder, ImportKeys } from '../keys/folders'
 import { KeyTree, useLevel } from '../keys/KeyTree'
 import { Leases } from '../keys/Leases'
 import { Matches } from '../keys/Matches'
 import { printedKey } from '../keys/names'
 import { savePlace } from '../keys/place'
+import { SearchBox } from '../keys/SearchBox'
 import { showValue } from '../keys/showValue'
 import { StoredValue } from '../keys/StoredValue'
 import { shown } from '../keys/value'
@@ -62,6 +62,9 @@ function Browser({ onEdit }: { onEdit: OnEdit }) {
   }
   const found = useLevel(id, prefix)
   const first = found.data?.pages[0]
+  // A text that starts no key is looked for anywhere in the names.
+  const isPart = !contains && prefix !== '' && first?.Count === 0
+  const showsTree = first !== undefined && first.Count > 0 && !contains
   if (found.error instanceof ApiError && found.error.isUnauthorized)
     return <Empty title={t('keys.off')}><Prose text={found.error.message} /></Empty>
   if (found.error instanceof ApiError && found.error.isUnsupported)
@@ -72,7 +75,7 @@ function Browser({ onEdit }: { onEdit: OnEdit }) {
         <div className="bar">
           <h2 id="keys">{t('keys.title')}</h2>
           <span className="quiet small">
-            {first && t('keys.count', { count: first.Count, revision: first.Revision })}
+            {first && !isPart && !contains && t('keys.count', { count: first.Count, revision: first.Revision })}
           </span>
           <div className="inline">
             {first?.Writable && (
@@ -85,27 +88,35 @@ function Browser({ onEdit }: { onEdit: OnEdit }) {
                 </Button>
               </>
             )}
-            {first && first.Count > 0 && !contains && (
+            {showsTree && (
               <Button size="small" variant="outline" onClick={() => setExporting(prefix)}>
                 {t('folder.export')}
               </Button>
             )}
           </div>
         </div>
-        <Filter name="contains" label={t('keys.search')} />
         <div className="search">
-          <Filter name="prefix" label={t('keys.prefix')} />
+          <SearchBox />
           <Button variant="outline" loading={found.isRefetching} onClick={refresh}>
             {t('keys.refresh')}
           </Button>
         </div>
         {found.isPending && <Waiting />}
         {!first && found.error && <Failure error={found.error} retry={() => void found.refetch()} />}
-        {first?.Count === 0 && (
+        {showsTree && prefix && (
+          <p className="quiet small">
+            {t('keys.byPrefix')}{' '}
+            <Link from="/instances/$id/keys" to="." search={{ contains: prefix }} className="underlined" resetScroll={false}>
+              {t('keys.anywhere')}
+            </Link>
+          </p>
+        )}
+        {isPart && <Matches id={id} prefix="" text={prefix} selected={key} />}
+        {first?.Count === 0 && !isPart && (
           <Empty title={t(prefix ? 'keys.noMatch' : 'keys.none')}>{t(prefix ? 'keys.noMatchHint' : 'keys.noneHint')}</Empty>
         )}
         {first && first.Count > 0 && contains && <Matches id={id} prefix={prefix} text={contains} selected={key} />}
-        {first && !contains && (
+        {showsTree && (
           <KeyTree
             key={`${id} ${prefix}`}
             id={id}

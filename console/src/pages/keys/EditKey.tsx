@@ -3,10 +3,11 @@
 import { type FormEvent, useDeferredValue, useId, useMemo, useState } from 'react'
 import type { EtcdKey } from '../../api/types'
 import { useDraft } from '../../drafts'
+import { CodeField } from '../../editor/CodeField'
 import { useT } from '../../i18n'
 import { Field } from '../../ui/Field'
 import { FormDialog } from '../../ui/FormDialog'
-import { Input, Textarea } from '../../ui/Input'
+import { Input } from '../../ui/Input'
 import { Alert } from '../../ui/Notice'
 import { Button } from '../../ui/td'
 import { useForm } from '../../ui/useForm'
@@ -59,6 +60,8 @@ export function EditKey({ id, seen, onCreated, onClose }: Props) {
     if (await form.submit()) onClose()
   }
 
+  const label = t(isBase64 ? 'keys.base64' : 'keys.value')
+  const hint = original.includes('\r') ? t('keys.endings', { ending: endingName(original) }) : undefined
   return (
     <FormDialog
       title={seen ? printedKey(seen.Encoded) : t('keys.new')}
@@ -81,12 +84,17 @@ export function EditKey({ id, seen, onCreated, onClose }: Props) {
         </Field>
       )}
       <div className="key-editor">
-        <Field
-          label={t(isBase64 ? 'keys.base64' : 'keys.value')}
-          hint={original.includes('\r') && t('keys.endings', { ending: endingName(original) })}
-          problem={form.problem('Content')}
-        >
-          {(control) => <Textarea {...control} className="mono" value={typed} onChange={setTyped} spellCheck={false} />}
+        <Field label={label} hint={hint} problem={form.problem('Content')}>
+          {(control) => (
+            <CodeField
+              control={control}
+              label={label}
+              hint={hint}
+              value={typed}
+              onChange={setTyped}
+              takesFocus={!!seen}
+            />
+          )}
         </Field>
         {seen && <Preview original={original} edited={previewed} encoding={encoding} />}
       </div>

@@ -81,23 +81,7 @@ export function KeyTree(props: Props) {
               >
                 {label(folder)}
               </button>
-              {isOpen(folder) && (
-                <span className="folder-actions">
-                  <RowButton aria-label={`${t('folder.export')} ${printed(folder)}`} onClick={() => onExport(folder)}>
-                    {t('folder.export')}
-                  </RowButton>
-                  {onDelete && (
-                    <RowButton
-                      needs="DeleteEtcdKey"
-                      danger
-                      aria-label={`${t('folder.delete')} ${printed(folder)}`}
-                      onClick={() => onDelete(folder)}
-                    >
-                      {t('folder.delete')}
-                    </RowButton>
-                  )}
-                </span>
-              )}
+              {isOpen(folder) && <FolderActions folder={folder} onExport={onExport} onDelete={onDelete} />}
             </div>
             {isOpen(folder) && <KeyTree {...props} prefix={folder} depth={depth + 1} />}
           </li>
@@ -119,5 +103,34 @@ export function KeyTree(props: Props) {
         </div>
       )}
     </div>
+  )
+}
+
+/** The actions appear on request, so that a tree of open folders is not a column of Delete buttons. */
+function FolderActions({ folder, onExport, onDelete }: { folder: string } & Pick<Props, 'onExport' | 'onDelete'>) {
+  const t = useT()
+  const [isShown, setShown] = useState(false)
+  const name = printed(folder)
+  return (
+    <span className="folder-actions">
+      <RowButton aria-label={t('folder.actions', { name })} aria-expanded={isShown} onClick={() => setShown(!isShown)}>
+        …
+      </RowButton>
+      {isShown && (
+        <RowButton aria-label={`${t('folder.export')} ${name}`} onClick={() => onExport(folder)}>
+          {t('folder.export')}
+        </RowButton>
+      )}
+      {isShown && onDelete && (
+        <RowButton
+          needs="DeleteEtcdKey"
+          danger
+          aria-label={`${t('folder.delete')} ${name}`}
+          onClick={() => onDelete(folder)}
+        >
+          {t('folder.delete')}
+        </RowButton>
+      )}
+    </span>
   )
 }

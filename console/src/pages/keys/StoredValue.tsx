@@ -1,13 +1,18 @@
 // The value of a key: as a Kubernetes object, as JSON, as text and as bytes.
 
-import { useState } from 'react'
+import { useMemo, useState } from 'react'
 import type { EtcdKubernetesObject } from '../../api/types'
+import { syntaxOf, type Token } from '../../editor/syntax'
+import { useCodeMirror } from '../../editor/useCodeMirror'
 import { useT } from '../../i18n'
 import { Code } from '../../ui/Copy'
 import { Tabs } from '../../ui/Tabs'
 import { Button } from '../../ui/td'
-import { withEscapes } from './text'
+import { piecesOf } from './text'
 import { shown } from './value'
+
+/** In characters. A longer text would take too many elements. */
+const MOST_HIGHLIGHTED = 100_000
 
 type MaybeObject = EtcdKubernetesObject | null | undefined
 
@@ -28,7 +33,7 @@ export function StoredValue({ content, encoding, object }: { content: string; en
             name: t(`keys.view.${name}`),
             content: (
               <Code code={name === 'json' ? content : text} label={t('keys.value')}>
-                <Faithful text={text} />
+                <Highlighted text={text} />
               </Code>
             ),
           }))}
@@ -68,10 +73,22 @@ export function ObjectNotes({ objects, isRevealed, onReveal }: NotesProps) {
 }
 
 /** A text whose invisible characters are highlighted escapes, so that they cannot be taken for the text's own. */
-export function Faithful({ text }: { text: string }) {
-  let offset = 0
-  return withEscapes(text).map((part, at) => {
-    offset += part.length
-    return at % 2 ? <mark key={offset}>{part}</mark> : part
+export function Faithful({ text, tokens }: { text: string; tokens?: Token[] | undefined }) {
+  return piecesOf(text, tokens).map(({ at, text: piece, kind }) => {
+    if (kind === 'escape') return <mark key={at}>{piece}</mark>
+    if (!kind) return piece
+    return (
+      <span key={at} className={`syntax-${kind}`}>
+        {piece}
+      </span>
+    )
   })
+}
+
+/** The text is shown at once, and gets its colours when the highlighter has loaded. */
+function Highlighted({ text }: { text: string }) {
+  const syntax = text.length <= MOST_HIGHLIGHTED ? syntaxOf(text) : undefined
+  const codeMirror = useCodeMirror(syntax !== undefined)
+  const tokens = useMemo(() => syntax && codeMirror?.tokensOf(text, syntax), [codeMirror, syntax, text])
+  return <Faithful text={text} tokens={tokens} />
 }

@@ -1,5 +1,7 @@
 // Lays out a text value without changing what it says.
 
+import type { Token } from '../../editor/syntax'
+
 /** Deeper JSON stays as it is, because its indentation would grow with the square of its size. */
 const MOST_LEVELS = 64
 const TOKEN = /"(?:[^"\\]|\\.)*"|[[\]{}:,]|[^\s"[\]{}:,]+/g
@@ -35,10 +37,34 @@ export function indented(text: string): string | undefined {
   return result
 }
 
-/** Splits a text into the parts that can be read, at even positions, and an escape for each invisible character. */
-export function withEscapes(text: string): string[] {
-  const escapeOf = (letter: string) => ESCAPES[letter] ?? `\\u{${letter.codePointAt(0)?.toString(16)}}`
-  return text.split(INVISIBLE).map((part, at) => (at % 2 ? escapeOf(part) : part))
+export interface Piece {
+  /** The position in the text. */
+  at: number
+  text: string
+  /** A token's kind, or `escape` for the escape of an invisible character. */
+  kind?: string | undefined
+}
+
+/** Splits a text at its invisible characters, which become escapes, and at the ends of `tokens`, which are in order. */
+export function piecesOf(text: string, tokens: Token[] = []): Piece[] {
+  const pieces: Piece[] = []
+  let [at, next] = [0, 0]
+  for (const [index, part] of text.split(INVISIBLE).entries()) {
+    const end = at + part.length
+    if (index % 2) {
+      pieces.push({ at, text: ESCAPES[part] ?? `\\u{${part.codePointAt(0)?.toString(16)}}`, kind: 'escape' })
+      at = end
+    }
+    while (at < end) {
+      while ((tokens[next]?.to ?? Infinity) <= at) next++
+      const token = tokens[next]
+      const isInside = token !== undefined && token.from <= at
+      const to = Math.min(end, isInside ? token.to : (token?.from ?? end))
+      pieces.push({ at, text: text.slice(at, to), kind: isInside ? token.kind : undefined })
+      at = to
+    }
+  }
+  return pieces
 }
 
 /** The parser's message if an edit makes a JSON object, list or string invalid. A number may be plain text. */
