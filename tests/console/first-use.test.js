@@ -53,7 +53,7 @@ chapter('a key is created in the tree and edited', async ({ page }) => {
   assert.doesNotMatch(loaded.join(), /codemirror/, 'the editor loads on demand');
   await button('New key').click();
   await dialog().getByLabel('Key').fill(KEY);
-  await dialog().getByLabel('Value').fill('{"red": 1}');
+  await dialog().getByLabel('Value').fill('red: "1"');
   // The editor's styles apply only if the content security policy accepts them.
   const colour = (token) => getComputedStyle(token).color;
   const token = (text) => dialog().locator('.cm-line span', { hasText: text }).last();

@@ -174,6 +174,10 @@ chapter('YAML is highlighted, and the editor does not trap the keyboard', async 
   cetcd('kv', 'put', NAME, '/config/app.yaml', '# <b>note</b>\nport: 80');
   await edit('/config/app.yaml');
   await page.getByRole('tabpanel').locator('.syntax-comment', { hasText: '# <b>note</b>' }).waitFor();
+  for (const name of ['ArrowRight', 'ArrowRight', 'Shift+ArrowDown', 'x']) await page.keyboard.press(name);
+  assert.equal(await editedText(page), '# xrt: 80');
+  await page.keyboard.press('Control+z');
+  assert.equal(await editedText(page), '# <b>note</b>\nport: 80');
   await inspect(page, 'keys-yaml');
   await field().press('Tab');
   assert.ok(

@@ -3,7 +3,7 @@
 // The file is built on its own and loaded on demand. It must import nothing else of the console: see vite.config.ts.
 
 import { history, historyKeymap, standardKeymap } from '@codemirror/commands'
-import { bracketMatching, HighlightStyle, LRLanguage, syntaxHighlighting } from '@codemirror/language'
+import { HighlightStyle, LRLanguage, syntaxHighlighting } from '@codemirror/language'
 import { Compartment } from '@codemirror/state'
 import { EditorView, highlightSpecialChars, keymap, lineNumbers } from '@codemirror/view'
 import { highlightTree, tagHighlighter, tags } from '@lezer/highlight'
@@ -23,6 +23,7 @@ const KINDS = [
 const CLASSES = tagHighlighter(KINDS.map(({ kind, tag }) => ({ tag, class: kind })))
 const COLOURS = HighlightStyle.define(KINDS.map(({ kind, tag }) => ({ tag, color: `var(--syntax-${kind})` })))
 
+/** Give no text a background. A browser keeps it for replaced text as an inline style, which the policy refuses. */
 const THEME = EditorView.theme({
   '&': { height: '100%' },
   '&.cm-focused': { outline: 'none' },
@@ -30,6 +31,16 @@ const THEME = EditorView.theme({
   '.cm-content': { caretColor: 'currentColor' },
   '.cm-gutters': { color: 'var(--quiet)', background: 'none', borderColor: 'var(--line)' },
   '.cm-specialChar': { color: 'var(--bad)' },
+})
+
+/** Takes over typing across lines. A browser would join the lines with inline styles, which the policy refuses. */
+const REPLACE_LINES = EditorView.domEventHandlers({
+  beforeinput: ({ inputType, data }, view) => {
+    const { from, to } = view.state.selection.main
+    if (inputType !== 'insertText' || data === null || to <= view.state.doc.lineAt(from).to) return false
+    view.dispatch(view.state.replaceSelection(data), { userEvent: 'input.type', scrollIntoView: true })
+    return true
+  },
 })
 
 export function tokensOf(text: string, syntax: Syntax): Token[] {
@@ -64,9 +75,9 @@ export function createEditor(host: HTMLElement, text: string, onChange: (text: s
     extensions: [
       settings.of([]),
       THEME,
+      REPLACE_LINES,
       syntaxHighlighting(COLOURS),
       lineNumbers(),
-      bracketMatching(),
       highlightSpecialChars(),
       history(),
       // Tab and Escape are not bound, so that they leave the field and the dialog.
