@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { downgradeTargets } from '../src/api/versions'
+import { downgradeTargets, versionRanges } from '../src/api/versions'
 import { optionChanges } from '../src/pages/configuration/optionLines'
 
 test('a downgrade goes to an earlier patch or one minor version back', () => {
@@ -19,4 +19,9 @@ test('only changed options are sent, and a deleted line removes its option', () 
     { Name: 'tls-min-version', Value: 'TLS1.3' },
   ])
   expect(optionChanges(current, 'metrics')).toBeUndefined()
+})
+
+test('only consecutive patches become a range', () => {
+  expect(versionRanges(['v3.6.10', 'v3.6.9', 'v3.6.8', 'v3.6.2', 'v3.5.1'])).toBe('v3.6.8 – v3.6.10, v3.6.2, v3.5.1')
+  expect(versionRanges([])).toBe('')
 })

@@ -42,3 +42,15 @@ export function downgradeTargets(current: string, offered: string[]): string[] {
     })
     .sort((a, b) => compareVersions(b, a))
 }
+
+/** Writes versions, newest first, with a range for each run of consecutive patches: `v3.6.2, v3.5.26 – v3.5.33`. */
+export function versionRanges(versions: string[]): string {
+  const runs: { oldest: string; newest: string }[] = []
+  for (const version of versions) {
+    const run = runs.at(-1)
+    const next = version.replace(/\d+$/, (patch) => String(Number(patch) + 1))
+    if (run?.oldest === next) run.oldest = version
+    else runs.push({ oldest: version, newest: version })
+  }
+  return runs.map(({ oldest, newest }) => (oldest === newest ? oldest : `${oldest} – ${newest}`)).join(', ')
+}

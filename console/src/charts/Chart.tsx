@@ -28,6 +28,10 @@ const DARK = ['#6f9ff5', '#f0a04b', '#3fc7a1', '#e07bbd', '#cfc84a', '#5cc4ea', 
 
 /** Steps of an axis of bytes. */
 const BINARY = Array.from({ length: 45 }, (_, power) => 2 ** power)
+/** Steps of an axis of counts. */
+const WHOLE = Array.from({ length: 12 }, (_, power) => [1, 2, 5].map((digit) => digit * 10 ** power)).flat()
+/** Steps of the time axis, in seconds. Its labels have no seconds, so a smaller step would repeat them. */
+const MINUTES = [1, 2, 5, 10, 15, 30, 60, 120].map((minutes) => minutes * 60)
 
 export function colour(number: number, dark: boolean): string {
   const colours = dark ? DARK : LIGHT
@@ -61,7 +65,7 @@ export function Chart({ info, table, from, to, period, height = 150, plain = fal
       made.destroy()
       plot.current = undefined
     }
-  }, [info, members, dark, height, plain])
+  }, [info, members, dark, height, plain, t.language])
 
   useEffect(() => {
     plot.current?.setData(data(table))
@@ -119,13 +123,13 @@ function options({ info, table, dark, height, plain, range }: Look): uPlot.Optio
       y: { range: (_plot, _low, high) => [0, Math.max(info.least ?? 0, (high ?? 0) * 1.08)] },
     },
     axes: [
-      { ...axis, grid: { show: false }, space: 46, size: 24, values: (_plot, moments) => moments.map((moment) => clock(moment)) },
+      { ...axis, grid: { show: false }, space: 46, size: 24, incrs: MINUTES, values: (_plot, moments) => moments.map((moment) => clock(moment)) },
       {
         ...axis,
         size: 58,
         gap: 6,
         space: 26,
-        ...(info.binary ? { incrs: BINARY } : {}),
+        ...(info.binary ? { incrs: BINARY } : info.stepped ? { incrs: WHOLE } : {}),
         values: (_plot, values) => values.map((value) => (value === 0 ? '0' : info.format(value))),
       },
     ],

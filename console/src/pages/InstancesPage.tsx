@@ -60,18 +60,15 @@ export function InstancesPage() {
             {quota === undefined ? all.length : t('instances.quota', { count: all.length, limit: quota })}
           </span>
         )}
-        <Button
-          needs="ImportEtcdSnapshot"
-          variant="outline"
-          className="heading-action"
-          onClick={() => setImporting(true)}
-        >
-          {t('import.title')}
-        </Button>
-        <Button needs="AttachEtcdCluster" variant="outline" onClick={() => setAttaching(true)}>
-          {t('external.attach')}
-        </Button>
-        <CreateLink />
+        <div className="heading-actions">
+          <Button needs="ImportEtcdSnapshot" variant="outline" onClick={() => setImporting(true)}>
+            {t('import.title')}
+          </Button>
+          <Button needs="AttachEtcdCluster" variant="outline" onClick={() => setAttaching(true)}>
+            {t('external.attach')}
+          </Button>
+          <CreateLink />
+        </div>
       </div>
       {importing && <ImportSnapshot onClose={() => setImporting(false)} />}
       {attaching && <AttachCluster onClose={() => setAttaching(false)} />}

@@ -23,15 +23,14 @@ interface Props<Row> {
   below?: (row: Row) => ReactNode
   /** Marks a row for tests. */
   marks?: (row: Row) => Record<`data-${string}`, string | null | undefined>
-  className?: string
 }
 
-export function Table<Row>({ rows, id, columns, actions, below, marks, className = 'table cards' }: Props<Row>) {
+export function Table<Row>({ rows, id, columns, actions, below, marks }: Props<Row>) {
   const t = useT()
   const [name, ...others] = columns.filter((column) => column.shown !== false)
   if (!name) return null
   return (
-    <table className={className}>
+    <table className="table cards">
       <thead>
         <tr>
           {[name, ...others].map((column) => (

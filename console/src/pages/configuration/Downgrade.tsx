@@ -1,7 +1,7 @@
 // Going back to an earlier etcd version.
 
 import { useRead } from '../../api/queries'
-import { downgradeTargets } from '../../api/versions'
+import { downgradeTargets, versionRanges } from '../../api/versions'
 import { useDraft } from '../../drafts'
 import { useT } from '../../i18n'
 import { Field } from '../../ui/Field'
@@ -19,7 +19,7 @@ export function Downgrade({ instance: { Version: version }, config }: State) {
     <Setting
       needs="DowngradeEtcdInstance"
       title={t('downgrade.title')}
-      value={offered && (targets.join(', ') || t('downgrade.none'))}
+      value={offered && (versionRanges(targets) || t('downgrade.none'))}
       note={config?.SkippedPatch && t('downgrade.skipped', { version: config.SkippedPatch })}
       action={t('downgrade.submit')}
       editor={targets.length > 0 && <DowngradeEditor version={version} targets={targets} />}

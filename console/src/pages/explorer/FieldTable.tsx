@@ -49,13 +49,12 @@ export function FieldTable({ schema, node, label }: { schema: Schema; node: Node
   return (
     <Scrolling label={label}>
       <Table
-        className="table"
         rows={found}
         id={(row) => row.path}
         columns={[
           {
             title: t('column.field'),
-            className: 'mono small',
+            className: 'mono small field-path',
             cell: (row) => (
               <>
                 {row.path}

@@ -4,7 +4,7 @@ export function Writer({ callers, client }: { callers: string[]; client: string 
   return (
     <div>
       <bdi>{callers.join(', ')}</bdi>
-      {client && <div className="quiet small">{client}</div>}
+      {client && client !== callers.join(', ') && <div className="quiet small">{client}</div>}
     </div>
   )
 }
