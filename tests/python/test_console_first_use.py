@@ -1,7 +1,7 @@
 """Short visits to the console of a server with default settings, signed in by `cetcd console`."""
 
 import pytest
-from support.server import BINARY, Server, free_port, needs_own_members
+from support.server import BINARY, Server, free_port, installed, needs_own_members
 from test_console import visit
 
 
@@ -37,3 +37,11 @@ def test_tabs_folders_and_an_outage(server, version):
 @needs_own_members
 def test_searching_and_editing_keys(server: Server, version: str) -> None:
     visit(server, version, "keys.test.js", CETCD_BIN=str(BINARY))
+
+
+@pytest.mark.timeout(1200)
+@pytest.mark.variant
+@needs_own_members
+def test_ten_everyday_jobs_wide_and_on_a_phone(server: Server) -> None:
+    older, newer = installed("v3.5"), installed("v3.6")
+    visit(server, newer, "everyday.test.js", CETCD_BIN=str(BINARY), CETCD_TEST_FROM=older, CETCD_TEST_TO=newer)
