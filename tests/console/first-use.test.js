@@ -62,7 +62,8 @@ chapter('a key is created in the tree and edited', async ({ page }) => {
   await page.getByRole('link', { name: '<b>colour', exact: true }).waitFor();
   await page.getByRole('tabpanel').locator('.syntax-name', { hasText: 'red' }).waitFor();
   await button('Edit').click();
-  await dialog().getByLabel('Value').fill('green');
+  await dialog().getByLabel('Value').press('Control+a');
+  await page.keyboard.type('green');
   await button('Save').click();
   await page.getByRole('tabpanel').getByText('green').waitFor();
   assert.match(cetcd('kv', 'get', NAME, KEY), /green$/);

@@ -23,7 +23,6 @@ const KINDS = [
 const CLASSES = tagHighlighter(KINDS.map(({ kind, tag }) => ({ tag, class: kind })))
 const COLOURS = HighlightStyle.define(KINDS.map(({ kind, tag }) => ({ tag, color: `var(--syntax-${kind})` })))
 
-/** Give no text a background. A browser keeps it for replaced text as an inline style, which the policy refuses. */
 const THEME = EditorView.theme({
   '&': { height: '100%' },
   '&.cm-focused': { outline: 'none' },
@@ -33,11 +32,10 @@ const THEME = EditorView.theme({
   '.cm-specialChar': { color: 'var(--bad)' },
 })
 
-/** Takes over typing across lines. A browser would join the lines with inline styles, which the policy refuses. */
-const REPLACE_LINES = EditorView.domEventHandlers({
+/** Takes over typing over a selection. A browser would keep its colours as inline styles, which the policy refuses. */
+const REPLACE_SELECTION = EditorView.domEventHandlers({
   beforeinput: ({ inputType, data }, view) => {
-    const { from, to } = view.state.selection.main
-    if (inputType !== 'insertText' || data === null || to <= view.state.doc.lineAt(from).to) return false
+    if (inputType !== 'insertText' || data === null || view.state.selection.main.empty) return false
     view.dispatch(view.state.replaceSelection(data), { userEvent: 'input.type', scrollIntoView: true })
     return true
   },
@@ -75,7 +73,7 @@ export function createEditor(host: HTMLElement, text: string, onChange: (text: s
     extensions: [
       settings.of([]),
       THEME,
-      REPLACE_LINES,
+      REPLACE_SELECTION,
       syntaxHighlighting(COLOURS),
       lineNumbers(),
       highlightSpecialChars(),
