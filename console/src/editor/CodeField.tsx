@@ -1,6 +1,7 @@
 // A field for a value, with highlighting. It is a plain text field if the editor cannot be loaded.
 
 import { useEffect, useEffectEvent, useLayoutEffect, useRef } from 'react'
+import { flushSync } from 'react-dom'
 import type { Control } from '../ui/Field'
 import { Textarea } from '../ui/Input'
 import { Waiting } from '../ui/States'
@@ -23,7 +24,8 @@ export function CodeField({ control, label, hint = '', value, onChange, takesFoc
   const codeMirror = useCodeMirror()
   const host = useRef<HTMLDivElement>(null)
   const editor = useRef<Editor>(undefined)
-  const report = useEffectEvent(onChange)
+  // An edit is not a React event. Without the flush, a Save or Back right after it could see the previous text.
+  const report = useEffectEvent((text: string) => flushSync(() => onChange(text)))
   const create = useEffectEvent(() => host.current && codeMirror?.createEditor(host.current, value, report))
   useLayoutEffect(() => {
     if (!codeMirror) return
