@@ -66,10 +66,10 @@ export function FieldTable({ schema, node, label }: { schema: Schema; node: Node
           {
             title: t('column.meaning'),
             cell: (row) => (
-              <>
+              <div className="wrap">
                 <Prose text={row.description} />
                 {row.limits && <div className="quiet small mono">{row.limits}</div>}
-              </>
+              </div>
             ),
           },
         ]}
