@@ -4,16 +4,23 @@ use super::File;
 
 pub(super) static FILES: &[File] = &[
     File {
+        path: "/assets/codemirror-esTUcFqL.js",
+        content_type: "text/javascript; charset=utf-8",
+        etag: r#"W/"3c832b2c9ac0c98764a98efa29a10cf7""#,
+        brotli: include_bytes!("assets/codemirror-esTUcFqL.js.br"),
+        gzip: include_bytes!("assets/codemirror-esTUcFqL.js.gz"),
+    },
+    File {
         path: "/assets/index.css",
         content_type: "text/css; charset=utf-8",
-        etag: r#"W/"2a0348eb72abfd62747b60d0e3c55885""#,
+        etag: r#"W/"123797b5c9f6afc4541be7d0b49befd0""#,
         brotli: include_bytes!("assets/index.css.br"),
         gzip: include_bytes!("assets/index.css.gz"),
     },
     File {
         path: "/assets/index.js",
         content_type: "text/javascript; charset=utf-8",
-        etag: r#"W/"baf15b3ba69852568bdb95700e484539""#,
+        etag: r#"W/"b055a7cec1b772e19ea5321962040f19""#,
         brotli: include_bytes!("assets/index.js.br"),
         gzip: include_bytes!("assets/index.js.gz"),
     },
@@ -27,7 +34,7 @@ pub(super) static FILES: &[File] = &[
     File {
         path: "/assets/libraries.js",
         content_type: "text/javascript; charset=utf-8",
-        etag: r#"W/"8893d2eab224a91b364a37b2e5d4d1d1""#,
+        etag: r#"W/"04639a4a3feab7a4a94da942ed73a4a2""#,
         brotli: include_bytes!("assets/libraries.js.br"),
         gzip: include_bytes!("assets/libraries.js.gz"),
     },
@@ -41,7 +48,7 @@ pub(super) static FILES: &[File] = &[
     File {
         path: "/assets/texts.js",
         content_type: "text/javascript; charset=utf-8",
-        etag: r#"W/"539a7eb3b2ff394b67df22217cb53b0f""#,
+        etag: r#"W/"0437d53abafc05e1781c104341a08f5d""#,
         brotli: include_bytes!("assets/texts.js.br"),
         gzip: include_bytes!("assets/texts.js.gz"),
     },
