@@ -41,6 +41,7 @@ chapter('one screen creates a healthy instance', async ({ page }) => {
   await page.locator('main .heading [data-status=running]').waitFor();
   await page.locator('[data-healthy=true]').waitFor();
   await page.locator('[data-address=public]').waitFor();
+  await page.getByRole('meter', { name: /^< 1% of the quota of \d+ GiB$/ }).waitFor();
   await showsNoCloud();
   await inspect(page, 'first-created');
 });
@@ -48,13 +49,21 @@ chapter('one screen creates a healthy instance', async ({ page }) => {
 chapter('a key is created in the tree and edited', async ({ page }) => {
   cetcd('kv', 'put', NAME, '/services/web', 'up');
   await tab('Keys').click();
+  const loaded = await page.evaluate(() => performance.getEntriesByType('resource').map(({ name }) => name));
+  assert.doesNotMatch(loaded.join(), /codemirror/, 'the editor loads on demand');
   await button('New key').click();
   await dialog().getByLabel('Key').fill(KEY);
-  await dialog().getByLabel('Value').fill('red');
+  await dialog().getByLabel('Value').fill('red: "1"');
+  // The editor's styles apply only if the content security policy accepts them.
+  const colour = (token) => getComputedStyle(token).color;
+  const token = (text) => dialog().locator('.cm-line span', { hasText: text }).last();
+  assert.notEqual(await token('red').evaluate(colour), await token('1').evaluate(colour));
   await button('Save').click();
   await page.getByRole('link', { name: '<b>colour', exact: true }).waitFor();
+  await page.getByRole('tabpanel').locator('.syntax-name', { hasText: 'red' }).waitFor();
   await button('Edit').click();
-  await dialog().getByLabel('Value').fill('green');
+  await dialog().getByLabel('Value').press('Control+a');
+  await page.keyboard.type('green');
   await button('Save').click();
   await page.getByRole('tabpanel').getByText('green').waitFor();
   assert.match(cetcd('kv', 'get', NAME, KEY), /green$/);
@@ -75,12 +84,23 @@ chapter('the newest backup brings a deleted instance back', async ({ page }) => 
   // Both have the last write.
   const newest = /Snapshot final-|Archive, revision/;
   await dialog().locator('[data-newest]').getByText(newest).waitFor();
-  await dialog().getByLabel('Password of the etcd user root').waitFor();
+  const password = dialog().getByLabel('Password of the etcd user root');
+  assert.ok(await password.isHidden());
+  await dialog().getByText('If clients use passwords').click();
+  await password.waitFor();
   await inspect(page, 'first-restore');
   await page.getByTestId('confirm').click();
   await page.locator('main .heading [data-status=running]').waitFor();
   assert.match(cetcd('kv', 'get', `${NAME}-restored`, KEY), /green$/);
   nothingWentWrong();
+});
+
+chapter('the audit log opens with the changes, and has the reads on request', async ({ page }) => {
+  await page.getByRole('link', { name: 'Audit log' }).click();
+  await page.locator('[data-action=SetEtcdKey]').first().waitFor();
+  assert.equal(await page.locator('[data-action=DescribeEtcdKeys]').count(), 0);
+  await page.getByText('Include reads', { exact: true }).click();
+  await page.locator('[data-action=DescribeEtcdKeys]').first().waitFor();
 });
 
 chapter('a known issue of the version is one quiet line', async ({ page }) => {

@@ -49,13 +49,12 @@ export function FieldTable({ schema, node, label }: { schema: Schema; node: Node
   return (
     <Scrolling label={label}>
       <Table
-        className="table"
         rows={found}
         id={(row) => row.path}
         columns={[
           {
             title: t('column.field'),
-            className: 'mono small',
+            className: 'mono small field-path',
             cell: (row) => (
               <>
                 {row.path}
@@ -67,10 +66,10 @@ export function FieldTable({ schema, node, label }: { schema: Schema; node: Node
           {
             title: t('column.meaning'),
             cell: (row) => (
-              <>
+              <div className="wrap">
                 <Prose text={row.description} />
                 {row.limits && <div className="quiet small mono">{row.limits}</div>}
-              </>
+              </div>
             ),
           },
         ]}
