@@ -47,6 +47,7 @@ def test_undo_previews_and_spares_keys_that_changed_afterwards(cluster):
     cluster.ctl("del", "/a/raced-delete")
     output = output_of(cluster.server, *words, "--preview-revision", str(preview["PreviewRevision"]), code=1)
     assert output.count("it changed after the preview") == 3
+    assert " ".join(output.split()).count("deleted data outside etcd") == 1
     assert client.prefix("/a") == {"/a/changed": "old", "/a/deleted": "old", "/a0": "bad", **later}
 
 

@@ -25,7 +25,6 @@ export const configuration = {
   'form.apply': 'Apply',
   'form.backupCount': 'Snapshots to keep',
   'form.backupInterval': 'Snapshot interval',
-  'form.clientCertAuth': 'Require client certificates',
   'form.current': '{value} (current)',
   'form.description': 'Description',
   'form.diskSize': 'Disk size per member (GB)',

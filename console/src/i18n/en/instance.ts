@@ -16,6 +16,7 @@ export const instance = {
   'instance.backups': 'Backups',
   'instance.tasks': 'Tasks',
   'instance.views': 'Instance tabs',
+  'facts.anonymous': 'This instance is open to every client in {networks}, without credentials.',
   'facts.noEndpoint': 'Not assigned yet',
   'facts.owner': 'Kubernetes resource',
   'facts.retained': 'Retained after the deletion of {resource}',

@@ -25,7 +25,6 @@ export const configuration: Record<keyof typeof en, string> = {
   'form.apply': '应用',
   'form.backupCount': '快照保留份数',
   'form.backupInterval': '快照间隔',
-  'form.clientCertAuth': '要求客户端证书',
   'form.current': '{value}（当前）',
   'form.description': '描述',
   'form.diskSize': '每个成员的磁盘大小（GB）',

@@ -17,6 +17,7 @@ export const instance: Record<keyof typeof en, string> = {
   'instance.backups': '备份',
   'instance.tasks': '任务',
   'instance.views': '实例标签页',
+  'facts.anonymous': '此实例向 {networks} 中的所有客户端开放，无需任何凭证。',
   'facts.noEndpoint': '尚未分配',
   'facts.owner': 'Kubernetes 资源',
   'facts.retained': '{resource} 已删除，实例被保留',

@@ -20,9 +20,9 @@ export function CreatePage() {
   return useSchema() ? <CreateForm /> : <Waiting />
 }
 
-/** Empties the CA's key and Grafana's password, so that the form asks for them again. */
+/** Empties the CA's key and the passwords, so that the form asks for them again. */
 function withoutSecrets({ ca, watch, ...rest }: Partial<Draft>): Partial<Draft> {
-  return { ...rest, ...(ca && { ca: { ...ca, Key: '' } }), ...(watch && { watch: { ...watch, password: '' } }) }
+  return { ...rest, rootPassword: '', ...(ca && { ca: { ...ca, Key: '' } }), ...(watch && { watch: { ...watch, password: '' } }) }
 }
 
 function CreateForm() {

@@ -16,7 +16,7 @@ import { OwnCa } from '../OwnCa'
 import { PrometheusChoice } from '../PrometheusChoice'
 import { SubnetChoice } from '../SubnetChoice'
 import { DuplicateName } from './DuplicateName'
-import { type Draft, SIZES } from './request'
+import { CLIENT_AUTHS, type ClientAuth, type Draft, SIZES } from './request'
 
 interface Props {
   draft: Draft
@@ -52,7 +52,7 @@ export function BasicFields({ draft, set, problem }: Props) {
           />
         )}
       </Field>
-      <Field label={t('create.who')} hint={draft.https && draft.clientCertAuth && t('create.whoHint')}>
+      <Field label={t('create.who')} hint={draft.clientAuth === 'certificate' && t('create.whoHint')}>
         {(control) => (
           <Select
             {...control}
@@ -185,27 +185,56 @@ export function NetworkFields({ draft, set, problem, subnets }: Props & { subnet
   )
 }
 
+function ClientAuthFields({ draft, set, problem }: Props) {
+  const t = useT()
+  const choose = (clientAuth: ClientAuth) => set({ clientAuth, https: draft.https || clientAuth === 'certificate' })
+  return (
+    <>
+      <Field label={t('create.clientAuth')}>
+        {(control) => (
+          <Select
+            {...control}
+            value={draft.clientAuth}
+            onChange={(value) => choose(value as ClientAuth)}
+            choices={CLIENT_AUTHS.map((value) => ({ value, label: t(`create.clientAuth.${value}`) }))}
+          />
+        )}
+      </Field>
+      {draft.clientAuth === 'password' && (
+        <Field label={t('create.rootPassword')} hint={t('create.rootPasswordHint')} problem={problem('RootPassword')} required>
+          {(control) => (
+            <Input
+              {...control}
+              type="password"
+              autoComplete="new-password"
+              value={draft.rootPassword}
+              onChange={(rootPassword) => set({ rootPassword })}
+            />
+          )}
+        </Field>
+      )}
+      {draft.clientAuth !== 'certificate' && (
+        <Checkbox checked={draft.https} onChange={(https) => set({ https })}>
+          {t('form.https')}
+        </Checkbox>
+      )}
+      {draft.clientAuth === 'none' && <Alert theme="warning" message={t('create.anonymousHint')} />}
+      {!draft.https && <Alert theme="warning" message={t('create.plainHint')} />}
+    </>
+  )
+}
+
 export function OptionFields({ draft, set, problem }: Props) {
   const t = useT()
   const backup = 'AdvancedSettings.BackupSettings'
   return (
     <>
+      <ClientAuthFields draft={draft} set={set} problem={problem} />
       <div className="choices">
-        <Checkbox checked={draft.https} onChange={(https) => set({ https })}>
-          {t('form.https')}
-        </Checkbox>
-        <Checkbox
-          checked={draft.https && draft.clientCertAuth}
-          disabled={!draft.https}
-          onChange={(clientCertAuth) => set({ clientCertAuth })}
-        >
-          {t('form.clientCertAuth')}
-        </Checkbox>
         <Checkbox checked={draft.protection} onChange={(protection) => set({ protection })}>
           {t('facts.protection')}
         </Checkbox>
       </div>
-      {!draft.https && <Alert theme="warning" message={t('create.plainHint')} />}
       {draft.https && <OwnCa value={draft.ca} onChange={(ca) => set({ ca })} problem={problem} />}
       <div className="row">
         <Field

@@ -7,6 +7,9 @@ import { NONE, toMonitorSettings, UNWATCHED, type Watch } from '../prometheus'
 
 export const SIZES = [1, 3, 5, 7, 9]
 
+export const CLIENT_AUTHS = ['certificate', 'password', 'none'] as const
+export type ClientAuth = (typeof CLIENT_AUTHS)[number]
+
 /** What the form's fields hold: texts as typed. */
 export interface Draft {
   name: string
@@ -19,7 +22,8 @@ export interface Draft {
   serviceSubnet: string
   subnets: string[]
   https: boolean
-  clientCertAuth: boolean
+  clientAuth: ClientAuth
+  rootPassword: string
   ca: EtcdCaInput | undefined
   compactionMode: string
   compactionRetention: string
@@ -44,7 +48,8 @@ export const EMPTY: Draft = {
   serviceSubnet: '',
   subnets: [],
   https: true,
-  clientCertAuth: true,
+  clientAuth: 'certificate',
+  rootPassword: '',
   ca: undefined,
   compactionMode: 'periodic',
   compactionRetention: '',
@@ -65,7 +70,7 @@ export function toRequest(draft: Draft): CreateEtcdInstanceRequest {
   const count = numberOf(draft.backupCount)
   const backup = interval !== undefined || count !== undefined
   const advanced = given({
-    SecuritySettings: { Https: draft.https, ClientCertAuth: draft.https && draft.clientCertAuth },
+    SecuritySettings: { Https: draft.https, ClientCertAuth: draft.clientAuth === 'certificate' },
     AutoCompactionSettings: retention
       ? { AutoCompactionMode: draft.compactionMode, AutoCompactionRetention: retention }
       : undefined,
@@ -85,6 +90,9 @@ export function toRequest(draft: Draft): CreateEtcdInstanceRequest {
     ...given({ Description: draft.description, DiskSize: numberOf(draft.diskSize) }),
     ...given({ ClientCa: draft.https && draft.ca ? given({ ...draft.ca }) : undefined }),
     ...(draft.networks === undefined ? {} : { AllowedNetworks: parseNetworks(draft.networks) }),
+    // The default is left out, so that the request stays one of the published API.
+    ...(draft.clientAuth === 'certificate' ? {} : { ClientAuth: draft.clientAuth }),
+    ...(draft.clientAuth === 'password' ? { RootPassword: draft.rootPassword } : {}),
     AdvancedSettings: advanced,
     DeletionProtection: draft.protection,
     ...(draft.archive === undefined ? {} : { Archive: draft.archive }),

@@ -31,6 +31,9 @@ export function Overview() {
       <div className="stack aside">
         <Health id={instance.InstanceId} />
         <Silences id={instance.InstanceId} />
+        {internet?.Open && internet.Anonymous && (
+          <Alert theme="warning" message={t('facts.anonymous', { networks: internet.AllowedNetworks?.join(', ') ?? '' })} />
+        )}
         <section className="card" aria-labelledby="facts">
           <h2 id="facts">{t('facts.title')}</h2>
           <dl className="facts">

@@ -14,6 +14,7 @@ use serde_json::{Map, Value, json};
 
 use crate::{
     address::{self, Addresses},
+    auth,
     client::{Client, Error},
     output::inform,
     password,
@@ -40,7 +41,8 @@ pub(super) struct Flags {
     /// Serve plain HTTP. Data and passwords then cross the network unencrypted
     #[arg(long, requires = "client_auth")]
     no_tls: bool,
-    /// With --client-auth password: read root's password from standard input [default: generate one and print it]
+    /// With --client-auth password: read root's password from standard input [default: CETCD_ROOT_PASSWORD, or else a
+    /// generated one, which is printed]
     #[arg(long, requires = "client_auth")]
     password_stdin: bool,
 }
@@ -65,10 +67,15 @@ impl Flags {
             return Ok(None);
         }
 
-        let generated = || SystemEntropy.alphanumeric(PASSWORD_LENGTH).into();
-        let password = if self.password_stdin { password::new_from_stdin()? } else { generated() };
+        let given = if self.password_stdin {
+            Some(password::new_from_stdin()?)
+        } else {
+            password::new_from_variable(auth::VARIABLE)?.map(SecretString::from)
+        };
+        let is_generated = given.is_none();
+        let password = given.unwrap_or_else(|| SystemEntropy.alphanumeric(PASSWORD_LENGTH).into());
         parameters.set(|f| f.root_password, password.expose_secret());
-        Ok((!self.password_stdin).then_some(password))
+        Ok(is_generated.then_some(password))
     }
 
     /// Adds `--no-tls` to the complete parameters, whose `AdvancedSettings` may come from `--json`.

@@ -29,7 +29,7 @@ const ALL: &[(&str, &[Example])] = &[
         &[
             ("Three members, for clients on this host", "create shop"),
             ("Open to a network, with every moment restorable", "create shop --allow 10.0.0.0/8 --archive"),
-            ("One member, for development", "create dev --size 1"),
+            ("One member, for a program that takes only a password", "create dev --size 1 --client-auth password"),
         ],
     ),
     ("list", &[("List the instances", "list"), ("List the deleted ones that can be restored", "list --deleted")]),
