@@ -104,7 +104,7 @@ def test_backup_takes_the_verbs_of_snapshot(server):
     on_screen(server, "backup", "delete", "orders", "guessed", answers=["orders"])
     assert "guessed" not in cetcd(server, "backup", "list", "orders")
     assert "run `cetcd backup ls ID`" in output_of(server, "backup", "orders", "ls")
-    assert "'endpoint'" not in cetcd(server, "endpoints", code=2)
+    assert "cetcd endpoint" not in cetcd(server, "endpoints", code=2)
 
 
 @needs_own_members
@@ -208,8 +208,8 @@ def test_events_since_reads_every_page(server, version):
 
 
 def test_stop_suggests_hibernate(server):
-    assert "'hibernate'" in cetcd(server, "-o", "name", "stop", "orders", code=2)
-    assert "'wake'" in cetcd(server, "start", "orders", code=2)
+    assert "`cetcd hibernate`" in cetcd(server, "-o", "name", "stop", "orders", code=2)
+    assert "`cetcd wake`" in cetcd(server, "start", "orders", code=2)
     assert "hibernate" not in cetcd(server, "archive", "stop", "orders", code=2)
 
 

@@ -3,6 +3,7 @@
 `fixtures/screens` has the expected output. To record it again, set CETCD_TEST_RECORD_SCREENS=1 and review the difference.
 """
 
+import json
 import os
 import re
 import shlex
@@ -12,7 +13,7 @@ import pytest
 from support.command import cetcd, output_of
 from support.imports import Source
 from support.members import member_processes
-from support.server import NO_RATE_LIMIT, VERSIONS, Server, installed, needs_own_members
+from support.server import BINARY, NO_RATE_LIMIT, VERSIONS, Server, installed, needs_own_members
 from support.terminal import on_screen
 from support.waiting import until
 
@@ -29,6 +30,7 @@ VARYING = {
     r"[\d.]+ ([KM]i)?B": "SIZE",
     r"before-hibernation-\d+": "FINAL",
     r"not tested yet": "tested",
+    r"has exited.*? Next:": "has exited Next:",  # The cause quotes the last error in the member's log, if it has one.
     r"(Leader|Voter) \d+": "ROLE",
 }
 # On a busy machine, a step of these commands may be retried, which they report on an indented line.
@@ -211,6 +213,16 @@ def test_offered_undo_works_and_scripts_are_never_asked(server):
     cetcd(server, *offer.removeprefix("To put it back: cetcd ").split())
     assert cetcd(server, "kv", "get", "small", "top") == "value"
 
+    # A user who may not undo gets no offer.
+    statements = [
+        {"effect": effect, "action": [f"cetcd:{action}"], "resource": ["*"]}
+        for effect, action in (("allow", "*"), ("deny", "UndoEtcdKeys"))
+    ]
+    (server.home / "policy.json").write_text(json.dumps({"version": "2.0", "statement": statements}))
+    cetcd(server, "access", "policy", "write", "no-undo", "policy.json")
+    key = cetcd(server, "access", "user", "create", "ann", "--policy", "no-undo", "-o", "json")
+    as_ann = ["env", f"TENCENTCLOUD_SECRET_ID={key['SecretId']}", f"TENCENTCLOUD_SECRET_KEY={key['SecretKey']}", BINARY]
+    assert on_screen(server, "kv", "del", "small", "top", wrapper=as_ann).lines == ["Deleted 1 key."]
     assert on_screen(server, "kv", "del", "small", "absent").lines == ["Deleted 0 keys."]
 
 
