@@ -94,6 +94,15 @@ pub struct Restore {
     wait: change::Wait,
 }
 
+impl Restore {
+    fn destination(&self) -> Destination {
+        match &self.new {
+            Some(name) => Destination::New(Some(name.clone())),
+            None => Destination::InPlace { skip_backup: self.skip_backup },
+        }
+    }
+}
+
 /// Restores, and waits for the result.
 pub fn run(global: &Global, wanted: &Restore) -> Result<()> {
     let client_ca = wanted.client_ca.read()?;
@@ -163,11 +172,7 @@ pub fn run(global: &Global, wanted: &Restore) -> Result<()> {
         match outcome {
             Ok(()) if global.output == Format::Table => return say!("{restored}"),
             Err(error) if wanted.latest && reply.restored_time.is_some() => {
-                let into = match &wanted.new {
-                    Some(name) => Destination::New(Some(name.clone())),
-                    None => Destination::InPlace { skip_backup: wanted.skip_backup },
-                };
-                inform!("{}", after_failed_replay(&here, id, into));
+                inform!("{}", after_failed_replay(&here, id, wanted.destination()));
                 return Err(error);
             }
             Err(error) if wanted.latest && !tried.contains(&name) && has_gone_bad(&here, id, &name) => {

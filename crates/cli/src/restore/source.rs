@@ -2,7 +2,10 @@
 
 use anyhow::{Result, ensure};
 use cetcd_api::{Code, actions::DescribeEtcdRecoveryResponse};
-use cetcd_core::base::shell::quote;
+use cetcd_core::{
+    base::shell::quote,
+    report::suggestion::{Data, RestoreStep},
+};
 
 use super::Restore;
 use crate::{
@@ -123,11 +126,11 @@ pub(super) fn newest_resolved(client: &Client, wanted: &Restore, id: &str) -> Re
         return Ok(wanted.clone());
     };
 
+    let accepting = RestoreStep { data: Data::Latest { accept_loss: true }, into: wanted.destination() };
+    let command = accepting.command(&quote(id));
     let source = newest(&found, wanted.accept_loss).map_err(|causes| Error::Refused {
         code: Code::OperationDenied.as_str().to_owned(),
-        message: format!(
-            "Newer data may exist than can be restored. {causes} To restore the older data anyway, add --accept-loss."
-        ),
+        message: format!("Newer data may exist than can be restored. {causes} To accept that loss, run `{command}`."),
         steps: Vec::new(),
         request_id: found.request_id().to_owned(),
     })?;
