@@ -64,6 +64,8 @@ effects! {
         blocked by [DescribeEtcdKeys];
     READS_KEY_NAMES: "shows the names of etcd keys", "会显示 etcd 中的键名",
         needs [DescribeEtcdKeys], blocked by [DescribeEtcdCredentials];
+    SETS_KEYS: "writes etcd keys", "会写入 etcd 中的键",
+        blocked by [SetEtcdKey];
     WRITES_KEYS: "writes and deletes etcd keys", "会写入和删除 etcd 中的键",
         needs [SetEtcdKey, DeleteEtcdKey];
     SETS_GRAFANA_PASSWORD: "chooses the password of a new Grafana", "会设置新 Grafana 的密码",

@@ -77,3 +77,23 @@ enumeration! {
         Write = "write",
     }
 }
+
+enumeration! {
+    /// The `cetcd kv` command for which root's credentials are downloaded.
+    KeyCommand {
+        /// Reads keys.
+        Get = "kv get",
+        /// Lists keys.
+        List = "kv ls",
+        /// Reads all keys with a prefix.
+        Export = "kv export",
+        /// Follows the changes of keys.
+        Watch = "kv watch",
+        /// Writes a key.
+        Put = "kv put",
+        /// Reads and writes the keys of a file.
+        Import = "kv import",
+        /// Deletes keys.
+        Delete = "kv del",
+    }
+}

@@ -36,15 +36,18 @@ pub enum Access {
     /// Manage roles, which grant temporary access
     #[command(subcommand)]
     Role(role::Roles),
-    /// Check whether a user may call an action, and show the deciding policy statement
+    /// Check whether a user or a role may call an action, and show the deciding policy statement
     Test(Test),
 }
 
 /// A request that is only asked about.
 #[derive(Debug, clap::Args)]
 pub struct Test {
-    /// Name of the user
+    /// Name of the user. With --role, name or ARN of the role
     user: String,
+    /// Test the policies of a role instead of a user's
+    #[arg(long)]
+    role: bool,
     /// The action, such as DeleteEtcdInstance
     action: String,
     /// Name or ID of the instance, ID of the Prometheus instance, or name or ARN of the role
@@ -69,12 +72,16 @@ pub fn run(client: &Client, command: &Access, global: &Global) -> Result<()> {
 
 fn ask(client: &Client, test: &Test, format: Format) -> Result<()> {
     let answer = client.call(&TestUserAccessRequest {
-        target_uin: uin(client, &test.user)?,
+        target_uin: (!test.role).then(|| uin(client, &test.user)).transpose()?,
+        target_role: test.role.then(|| test.user.clone()),
         action_name: test.action.clone(),
         resource_id: test.resource.clone(),
         resource_region: None,
         source_ip: test.from.clone(),
     })?;
+    if let Some(actions) = &answer.bypasses {
+        denies::warn_of_credentials(&test.user, actions);
+    }
     if format != Format::Table {
         return print_data(format, answer.json());
     }

@@ -331,7 +331,8 @@ pub fn write(client: &Client, id: &str, endpoint: String, dir: &Path, temporary:
 
 /// Downloads the credentials. See [`write()`] for `temporary`.
 pub fn fetch(client: &Client, id: &str, temporary: bool) -> Result<Reply<DescribeEtcdCredentialsResponse>> {
-    let call = |temporary| client.call(&DescribeEtcdCredentialsRequest { instance_id: id.into(), temporary });
+    let request = DescribeEtcdCredentialsRequest { instance_id: id.into(), ..Default::default() };
+    let call = |temporary| client.call(&DescribeEtcdCredentialsRequest { temporary, ..request.clone() });
     call(temporary.then_some(true)).or_else(|error| match error.downcast_ref() {
         // A server of an earlier release does not know `Temporary`.
         Some(Error::Refused { code, .. }) if temporary && code == Code::UnknownParameter.as_str() => call(None),

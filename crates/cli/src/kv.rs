@@ -2,11 +2,13 @@
 
 mod attached;
 pub mod connection;
+mod direct;
 mod file;
 mod folder;
 mod import;
 mod json;
 mod route;
+mod source;
 mod spool;
 mod write;
 
@@ -17,19 +19,20 @@ use std::{
     time::Duration,
 };
 
-use anyhow::{Context, Result, bail, ensure};
+use anyhow::{Result, bail, ensure};
 use base64::{Engine, engine::general_purpose::STANDARD};
-use cetcd_api::structures::{Etcd, EtcdCredential};
+use cetcd_api::values::KeyCommand;
 use cetcd_core::base::shell::quote;
-use etcd_client::{EventType, GetOptions, GetResponse, KeyValue, ResponseHeader, WatchOptions};
+use etcd_client::{EventType, GetOptions, ResponseHeader, WatchOptions};
 use serde_json::{Value, json};
-use tokio::runtime::Runtime;
 
-use self::connection::plain;
+use self::{
+    direct::{Detour, Purpose, Session},
+    source::{Pair, Source},
+};
 use super::{
-    address::{Addresses, Choice},
+    address::Choice,
     client::Client,
-    credentials, ctl,
     key_text::{Escaped, printed, printed_word},
     output::{self, Format, inform, one_line, print_data, print_streamed, say},
     value_display::{self, ValueDisplay},
@@ -40,6 +43,8 @@ const MAX_VALUE_BYTES: u64 = 10 << 20;
 /// The size of a page that reading aims at, and the most keys in one.
 const PAGE_BYTES: usize = 4 << 20;
 const PAGE_KEYS: usize = 1000;
+/// The keys in the first page, whose sizes are not known yet.
+const FIRST_PAGE_KEYS: usize = 16;
 /// The largest response that etcd sends.
 const MAX_RESPONSE_BYTES: usize = 2 << 30;
 const RECONNECT_EVERY: Duration = Duration::from_secs(1);
@@ -165,6 +170,10 @@ fn ttl(text: &str) -> Result<i64, String> {
 }
 
 impl Target {
+    fn purpose(&self, command: KeyCommand, is_preview: bool) -> Purpose<'_> {
+        Purpose { command, id: &self.id, address: self.address, key: self.key.as_bytes(), is_preview }
+    }
+
     /// Replaces the argument with the key that it stands for.
     fn decode(&mut self) -> Result<()> {
         self.key = OsString::from_vec(self.escaped.read(self.key.as_bytes())?);
@@ -180,9 +189,9 @@ fn prefix_range(prefix: &[u8]) -> (Vec<u8>, Vec<u8>) {
 }
 
 /// The number of keys to read next, so that a page of keys like these has about [`PAGE_BYTES`].
-fn page_keys_after(page: &[KeyValue]) -> Result<i64> {
-    let largest = page.iter().map(|pair| pair.key().len() + pair.value().len()).max();
-    Ok(i64::try_from((PAGE_BYTES / largest.unwrap_or(1).max(1)).clamp(1, PAGE_KEYS))?)
+fn page_keys_after(page: &[Pair]) -> usize {
+    let largest = page.iter().map(|pair| pair.key.len() + pair.value.len()).max();
+    (PAGE_BYTES / largest.unwrap_or(1).max(1)).clamp(1, PAGE_KEYS)
 }
 
 impl Keys {
@@ -191,17 +200,6 @@ impl Keys {
         let key = self.target.key.as_bytes();
         if self.prefix { prefix_range(key) } else { (key.to_vec(), Vec::new()) }
     }
-}
-
-/// A connection. The API's client blocks, so the runtime is entered for one etcd request at a time.
-struct Session {
-    etcd: etcd_client::Client,
-    runtime: Runtime,
-    instance: Etcd,
-    /// The instance as the user named it, quoted for a shell.
-    name: String,
-    endpoint: String,
-    credential: Option<EtcdCredential>,
 }
 
 /// Runs one of the commands.
@@ -214,9 +212,8 @@ pub fn run(client: &Client, mut command: Kv, format: Format) -> Result<()> {
     if let Some(outcome) = attached::run(client, &command, format) {
         return outcome;
     }
-    let open = |target: &Target| Session::open(client, &target.id, target.address);
     match &command {
-        Kv::Get(get) => open(&get.keys.target)?.get(get, format),
+        Kv::Get(wanted) => get(client, wanted, format),
         Kv::Put { target, value, ttl } => {
             let value = value.as_ref().map_or_else(value_from_stdin, |value| Ok(value.as_bytes().to_vec()))?;
             write::put(client, target, value, *ttl)
@@ -225,7 +222,10 @@ pub fn run(client: &Client, mut command: Kv, format: Format) -> Result<()> {
         Kv::Export(export) => folder::export(client, export, format),
         Kv::Import(import) => import::run(client, import, format),
         Kv::Del(keys) => write::delete(client, keys),
-        Kv::Watch { keys, rev } => open(&keys.target)?.watch(keys, *rev, format),
+        Kv::Watch { keys, rev } => {
+            let purpose = keys.target.purpose(KeyCommand::Watch, false);
+            Session::open(client, purpose, Detour::new("The API has no watches."))?.watch(keys, *rev, format)
+        }
     }
 }
 
@@ -239,76 +239,68 @@ fn value_from_stdin() -> Result<Vec<u8>> {
     Ok(value)
 }
 
-impl Session {
-    fn open(client: &Client, id: &str, address: Option<Choice>) -> Result<Self> {
-        let instance = Etcd::clone(&*ctl::connectable(client, id)?);
-        let endpoint = Addresses::of(client, &instance)?.require_reachable(address)?;
-        let credential = credentials::fetch(client, id, true)?.credentials.iter().flatten().next().cloned();
-        // The worker answers etcd's pings while this thread waits for a person or a slow pipe.
-        let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build()?;
-        let etcd = runtime.block_on(connection::open(&endpoint, credential.as_ref()));
-        let etcd = etcd.with_context(|| format!("cannot use {id} at {endpoint} (see `cetcd status {}`)", quote(id)))?;
-        // Later messages quote keys, and a key may look like the instance's ID.
-        super::wording::keep_ids();
-        Ok(Self { etcd, runtime, instance, name: quote(id), endpoint, credential })
-    }
+/// Reads in pages, all at the revision of the first.
+fn get(client: &Client, get: &Get, format: Format) -> Result<()> {
+    let (mut from, end) = get.keys.range();
+    ensure!(!from.is_empty(), "the key is empty");
+    let mut source = Source::open(client, get.keys.target.purpose(KeyCommand::Get, false), get.rev)?;
+    let keys_only = get.keys_only || format == Format::Name;
+    let is_data = matches!(format, Format::Json | Format::Yaml);
 
-    fn read(&self, key: &[u8], options: GetOptions) -> Result<GetResponse> {
-        let mut kv = self.etcd.kv_client().max_decoding_message_size(MAX_RESPONSE_BYTES);
-        self.runtime.block_on(kv.get(key, Some(options))).map_err(plain)
-    }
-
-    /// Reads in pages, all at the revision of the first.
-    fn get(&self, get: &Get, format: Format) -> Result<()> {
-        let (mut from, end) = get.keys.range();
-        let keys_only = get.keys_only || format == Format::Name;
-        let is_data = matches!(format, Format::Json | Format::Yaml);
-        let (mut revision, mut left, mut page_keys, mut all) = (get.rev, get.limit.unwrap_or(i64::MAX), 16, Vec::new());
-        loop {
-            let options = GetOptions::new()
-                .with_range(end.clone())
-                .with_limit(left.min(page_keys))
-                .with_revision(revision.unwrap_or(0));
-            let page = self.read(&from, if keys_only { options.with_keys_only() } else { options })?;
-            revision = revision.or(page.header().map(ResponseHeader::revision));
-            if page.kvs().is_empty() && !get.keys.prefix {
-                return Err(NoSuchKey(printed(&from)).into());
-            }
-            if page.kvs().is_empty() {
-                report_wildcard(get.keys.target.key.as_bytes());
-            }
-            for pair in page.kvs() {
-                if is_data {
-                    all.push(data(pair, !keys_only));
-                } else if keys_only {
-                    say!("{}", printed(pair.key()))?;
-                } else if get.decode {
-                    if get.keys.prefix {
-                        say!("---\n# {}", printed(pair.key()))?;
-                    }
-                    get.display.print_decoded(pair.value())?;
-                } else if get.keys.prefix {
-                    say!("{}\n{}", printed(pair.key()), shown_value(pair.value()))?;
-                } else if io::stdout().is_terminal() {
-                    value_display::print_text(pair.value())?;
-                } else if pair.value().is_empty() {
-                    inform!("The value is empty. `cetcd kv put` refuses empty input, so give it '' as the value.");
-                } else {
-                    output::write_bytes(pair.value())?;
-                }
-                left -= 1;
-            }
-            let Some(last) = page.kvs().last().filter(|_| page.more()) else { break };
-            if left == 0 {
-                inform!("More keys match. Raise --limit to see them.");
-                break;
-            }
-            from = [last.key(), &[0]].concat();
-            page_keys = page_keys_after(page.kvs())?;
+    let mut left = get.limit.map_or(Ok(usize::MAX), usize::try_from)?;
+    let mut page_keys = FIRST_PAGE_KEYS;
+    let mut all = Vec::new();
+    loop {
+        let page = source.page((&from, &end), left.min(page_keys), !keys_only)?;
+        if page.pairs.is_empty() && !get.keys.prefix {
+            return Err(NoSuchKey(printed(&from)).into());
         }
-        if is_data { print_data(format, &Value::Array(all)) } else { Ok(()) }
-    }
+        if page.pairs.is_empty() {
+            report_wildcard(get.keys.target.key.as_bytes());
+        }
+        for pair in &page.pairs {
+            if is_data {
+                all.push(data(pair, !keys_only));
+            } else if keys_only {
+                say!("{}", printed(&pair.key))?;
+            } else {
+                get.print(pair)?;
+            }
+            left -= 1;
+        }
 
+        let Some(last) = page.pairs.last().filter(|_| page.more) else { break };
+        if left == 0 {
+            inform!("More keys match. Raise --limit to see them.");
+            break;
+        }
+        from = [&last.key[..], &[0]].concat();
+        page_keys = page_keys_after(&page.pairs);
+    }
+    if is_data { print_data(format, &Value::Array(all)) } else { Ok(()) }
+}
+
+impl Get {
+    fn print(&self, Pair { key, value, .. }: &Pair) -> Result<()> {
+        if self.decode {
+            if self.keys.prefix {
+                say!("---\n# {}", printed(key))?;
+            }
+            self.display.print_decoded(value)?;
+        } else if self.keys.prefix {
+            say!("{}\n{}", printed(key), shown_value(value))?;
+        } else if io::stdout().is_terminal() {
+            value_display::print_text(value)?;
+        } else if value.is_empty() {
+            inform!("The value is empty. `cetcd kv put` refuses empty input, so give it '' as the value.");
+        } else {
+            output::write_bytes(value)?;
+        }
+        Ok(())
+    }
+}
+
+impl Session {
     fn revision(&self, keys: &Keys) -> Result<i64> {
         let reply = self.read(&keys.range().0, GetOptions::new().with_count_only())?;
         Ok(reply.header().map_or(0, ResponseHeader::revision))
@@ -369,7 +361,7 @@ async fn follow(etcd: &etcd_client::Client, keys: &Keys, next: &mut i64, format:
         for event in response.events() {
             let Some(pair) = event.kv() else { continue };
             let is_put = event.event_type() == EventType::Put;
-            let (mut item, key) = (data(pair, is_put), printed_word(pair.key()));
+            let (mut item, key) = (data(&pair.into(), is_put), printed_word(pair.key()));
             item["Type"] = Value::from(if is_put { "PUT" } else { "DELETE" });
             match format {
                 Format::Name => say!("{}", printed(pair.key()))?,
@@ -419,14 +411,14 @@ fn shown_value(value: &[u8]) -> String {
 }
 
 /// A key for programs. Bytes that are not UTF-8 go into `KeyBase64` or `ValueBase64` instead.
-fn data(pair: &KeyValue, with_value: bool) -> Value {
+fn data(pair: &Pair, with_value: bool) -> Value {
     let mut item = json!({
-        "CreateRevision": pair.create_revision(),
-        "ModRevision": pair.mod_revision(),
-        "Version": pair.version(),
-        "Lease": (pair.lease() != 0).then(|| format!("{:x}", pair.lease())),
+        "CreateRevision": pair.create_revision,
+        "ModRevision": pair.mod_revision,
+        "Version": pair.version,
+        "Lease": pair.lease,
     });
-    for (name, bytes) in std::iter::once(("Key", pair.key())).chain(with_value.then_some(("Value", pair.value()))) {
+    for (name, bytes) in std::iter::once(("Key", &pair.key)).chain(with_value.then_some(("Value", &pair.value))) {
         match std::str::from_utf8(bytes) {
             Ok(text) => item[name] = text.into(),
             Err(_) => item[format!("{name}Base64")] = STANDARD.encode(bytes).into(),

@@ -196,9 +196,8 @@ impl<S: Dispatch> Gateway<S> {
 
     /// Counts a request that has no signature against the rate limits of its caller.
     pub(crate) fn check_rate(&self, action: &'static ActionInfo, context: &Context) -> Result<(), ApiError> {
-        let (account, user) = (Arc::clone(&context.account), Arc::clone(&context.user));
-        let pair = KeyPair { account, user, ..KeyPair::anonymous(context.source_ip) };
-        self.inner.rates.check(action.name, &context.region, &pair, context.now.as_second())
+        let second = context.now.as_second();
+        self.inner.rates.check(action.name, &context.region, &context.account, &context.counted_as(), second)
     }
 
     /// The service behind the gateway.
@@ -327,7 +326,7 @@ impl<S: Dispatch> Gateway<S> {
         let region = self.region(action, &common.region)?;
         cloud_host.map_or(Ok(()), |host| host.check_region(&region))?;
         trail.region = Some(Arc::clone(&region));
-        inner.rates.check(action.name, &region, pair, seconds)?;
+        inner.rates.check(action.name, &region, &pair.account, &pair.counted_as(), seconds)?;
 
         // The list must include a command that has just finished on the host.
         if let Some(audit) = inner.audit.as_ref().filter(|_| action.name == DescribeEtcdAuditLog::INFO.name) {

@@ -7,7 +7,6 @@ use std::net::IpAddr;
 use std::sync::{Mutex, PoisonError};
 
 use cetcd_api::{Code, Error};
-use cetcd_service::KeyPair;
 
 use crate::Caps;
 
@@ -41,9 +40,15 @@ impl Rates {
         self.address.check(source, second).map_err(|many| many.refusal(Code::RequestLimitExceededIPLimitExceeded))
     }
 
-    /// Counts a request by the user whose key pair signed it.
-    pub(crate) fn check(&self, action: &str, region: &str, pair: &KeyPair, second: i64) -> Result<(), Error> {
-        let (account, user) = (&*pair.account, &*pair.user);
+    /// Counts a request by a user, or by a person in a role.
+    pub(crate) fn check(
+        &self,
+        action: &str,
+        region: &str,
+        account: &str,
+        user: &str,
+        second: i64,
+    ) -> Result<(), Error> {
         let each = self.user.check((action, region, account, user), second);
         each.map_err(|many| many.refusal(Code::RequestLimitExceeded))?;
         let in_region = self.account_in_region.check((account, region), second);

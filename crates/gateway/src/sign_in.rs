@@ -93,6 +93,8 @@ struct Shown {
     offer: Offer,
     /// Where its logins are; null while it cannot be reached.
     authorization_endpoint: Option<String>,
+    /// The value of `prompt` with which a person can use another identity there.
+    prompt: Option<&'static str>,
 }
 
 pub(crate) fn router(sign_in: Option<Arc<SignIn>>) -> Router {
@@ -113,8 +115,9 @@ async fn offered(State(sign_in): State<Option<Arc<SignIn>>>) -> Response {
         let Some(sign_in) = &sign_in else { break };
         let provider = offer.provider.clone();
         let now = SystemClock.now();
-        let place = sign_in.ask(move |providers| providers.authorization_endpoint(&provider, now)).await;
-        shown.push(Shown { offer, authorization_endpoint: place.ok() });
+        let entrance = sign_in.ask(move |providers| providers.entrance(&provider, now)).await;
+        let (authorization_endpoint, prompt) = entrance.ok().map(|entrance| (entrance.url, entrance.prompt)).unzip();
+        shown.push(Shown { offer, authorization_endpoint, prompt });
     }
     answer(StatusCode::OK, &serde_json::json!({ "Providers": shown }))
 }

@@ -109,7 +109,7 @@ impl EventStreams {
         let owner = Owner {
             account: Arc::clone(&context.account),
             region: Arc::clone(&context.region),
-            user: Some(Arc::clone(&context.user)),
+            user: Some(context.counted_as().into()),
         };
         let Some(slots) = self.slots(&owner) else {
             return refused(

@@ -19,6 +19,7 @@
 //!
 //! Nothing here does any I/O.
 
+mod bypass;
 mod condition;
 mod error;
 mod evaluate;
@@ -30,6 +31,7 @@ mod presets;
 mod resource;
 mod trust;
 
+pub use bypass::{CREDENTIAL_ACTIONS, KEY_ACTIONS};
 pub use condition::{Facts, Login};
 pub use error::Error;
 pub use evaluate::{Because, Decision, Named, Request, decide, decide_any};

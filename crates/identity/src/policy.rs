@@ -55,6 +55,18 @@ impl Statement {
         fits(resource) || (self.effect == Effect::Deny && resource.with_any_id().as_ref().is_some_and(fits))
     }
 
+    /// Whether it names this action of cetcd, whatever its conditions.
+    pub(crate) fn lists(&self, action: &str) -> bool {
+        let name = format!("{}:{action}", Product::Cetcd.name());
+        self.actions.iter().any(|pattern| pattern.matches(&name))
+    }
+
+    /// Whether its resources and conditions are known to match whenever those of `other` do.
+    pub(crate) fn covers(&self, other: &Self) -> bool {
+        let has_resources = self.names_everything() || other.resources.iter().all(|one| self.resources.contains(one));
+        has_resources && (self.conditions == other.conditions || self.conditions == Conditions::default())
+    }
+
     pub(crate) fn names_everything(&self) -> bool {
         self.resources.iter().any(|(_, resources)| *resources == Resources::All)
     }

@@ -9,6 +9,7 @@ mod discovery;
 mod login;
 mod profile;
 mod transport;
+mod user_info;
 
 use std::{
     collections::{BTreeMap, HashMap},
@@ -23,9 +24,10 @@ use serde::Deserialize;
 use serde_json::{Map, Value};
 
 pub use discovery::Access;
-pub use login::{Client, Code};
+pub use login::{Client, ClientSecret, Code, Entrance};
 pub use profile::{ClaimNames, Profile};
 pub use transport::{Ask, Authorization, Question};
+pub use user_info::Seal;
 
 /// How long fetched keys are good.
 const KEPT: SignedDuration = SignedDuration::from_hours(1);
@@ -80,6 +82,7 @@ pub struct Providers {
     clients: BTreeMap<String, Client>,
     access: BTreeMap<String, Access>,
     claim_names: BTreeMap<String, ClaimNames>,
+    seal: Option<Box<dyn Seal>>,
     ask: Ask,
     keys: Mutex<HashMap<String, Known>>,
     doors: Mutex<HashMap<String, login::Known>>,
@@ -109,7 +112,8 @@ impl Providers {
         crypto::install();
         let audience = audience.to_owned();
         let (clients, access, claim_names) = Default::default();
-        Self { issuers, audience, clients, access, claim_names, ask, keys: Mutex::default(), doors: Mutex::default() }
+        let (keys, doors) = Default::default();
+        Self { issuers, audience, clients, access, claim_names, seal: None, ask, keys, doors }
     }
 
     /// Sets the claim names of the providers that do not use the defaults.
@@ -123,8 +127,7 @@ impl Providers {
     /// # Errors
     /// [`Error::Refused`] unless exactly one provider has the token's issuer.
     pub fn provider_of(&self, token: &str) -> Result<String, Error> {
-        let payload = token.split('.').nth(1).and_then(|payload| URL_SAFE_NO_PAD.decode(payload).ok());
-        let claims: Value = payload.and_then(|payload| serde_json::from_slice(&payload).ok()).unwrap_or_default();
+        let claims = unverified_claims(token);
         let claimed = claims["iss"].as_str().ok_or_else(|| refused(ErrorKind::InvalidToken.into()))?;
 
         let mut matching = self.issuers.iter().filter(|(_, issuer)| spellings(issuer).contains(&claimed));
@@ -147,6 +150,7 @@ impl Providers {
     /// [`Error`]; only [`Error::Unreachable`] may go away by itself.
     pub fn verify(&self, provider: &str, token: &str, now: Timestamp) -> Result<Claims, Error> {
         let issuer = self.issuer(provider)?;
+        let (token, sealed) = user_info::split(token);
         let header = decode_header(token).map_err(refused)?;
         let key = self.key(provider, header.kid.as_deref(), now)?;
         let mut wanted = Validation::new(header.alg);
@@ -174,6 +178,12 @@ impl Providers {
         };
 
         let names = self.claim_names.get(provider).cloned().unwrap_or_default();
+        let mut profile = Profile::read(&said.others, &names, issuer);
+        if self.reads_user_info(provider) {
+            let claims = self.user_info(provider, token, sealed, &said.sub, now);
+            profile.groups = claims.and_then(|claims| profile::groups(&claims, &names.groups));
+        }
+
         #[allow(clippy::cast_possible_truncation, reason = "fractions of a second do not matter")]
         let issued_at = said.others.get("iat").and_then(Value::as_f64).map(|seconds| seconds as i64);
         Ok(Claims {
@@ -181,7 +191,7 @@ impl Providers {
             subject: said.sub,
             audiences,
             issued_at,
-            profile: Profile::read(&said.others, &names, issuer),
+            profile,
             present: said.others.keys().cloned().collect(),
         })
     }
@@ -221,6 +231,12 @@ impl Providers {
         }
         found.ok_or_else(|| Error::Refused("it is signed by an unknown key".to_owned()))
     }
+}
+
+/// Null if the token is not a JWT.
+fn unverified_claims(token: &str) -> Value {
+    let payload = token.split('.').nth(1).and_then(|payload| URL_SAFE_NO_PAD.decode(payload).ok());
+    payload.and_then(|payload| serde_json::from_slice(&payload).ok()).unwrap_or_default()
 }
 
 /// The values of `iss` that stand for an issuer. Google may leave out the scheme.

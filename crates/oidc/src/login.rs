@@ -1,12 +1,18 @@
 //! Logins of people: where a browser goes, and what its code is exchanged for (authorization code with PKCE).
 
-use std::sync::PoisonError;
+use std::{path::PathBuf, sync::PoisonError};
 
 use jiff::Timestamp;
 use secrecy::{ExposeSecret, SecretString};
 use serde::Deserialize;
 
-use crate::{AGAIN, Authorization, Error, KEPT, Providers, Question, discovery::Discovered, transport::oauth_error};
+use crate::{
+    AGAIN, Authorization, Error, KEPT, Providers, Question, discovery::Discovered, profile::GOOGLE,
+    transport::oauth_error, unverified_claims,
+};
+
+/// The largest file with a client's secret, in bytes.
+const MAX_SECRET_BYTES: u64 = 16 << 10;
 
 /// What this service is to a provider by which people sign in.
 #[derive(Debug, Clone)]
@@ -14,7 +20,46 @@ pub struct Client {
     /// Its ID there.
     pub id: String,
     /// Its secret, where the provider gave it one.
-    pub secret: Option<SecretString>,
+    pub secret: Option<ClientSecret>,
+    /// Whether a person's groups come from UserInfo instead of the ID token.
+    pub userinfo_groups: bool,
+}
+
+/// The source of a client's secret.
+#[derive(Debug, Clone)]
+pub enum ClientSecret {
+    /// The secret itself.
+    Text(SecretString),
+    /// A file. It is read for each sign-in, so a new secret needs no restart.
+    File(PathBuf),
+}
+
+impl ClientSecret {
+    /// The error has no path, because the caller is not authenticated.
+    fn read(&self, provider: &str) -> Result<SecretString, Error> {
+        let file = match self {
+            Self::Text(secret) => return Ok(secret.clone()),
+            Self::File(file) => file,
+        };
+        let reason = match cetcd_text::read(file, MAX_SECRET_BYTES) {
+            Ok(text) if !cetcd_text::trim(&text).is_empty() => return Ok(cetcd_text::trim(&text).into()),
+            Ok(_) => format!("{} is empty", file.display()),
+            Err(error) => error.to_string(),
+        };
+        tracing::warn!(provider, reason, "cannot read the client's secret");
+        Err(Error::Exchange(format!(
+            "the file in `identity.sign_in.{provider}.client_secret_file` cannot be used; see the server's log"
+        )))
+    }
+}
+
+/// How a browser starts a login.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Entrance {
+    /// The provider's authorization endpoint.
+    pub url: String,
+    /// The value of `prompt` that lets a person who is signed in there use another identity.
+    pub prompt: &'static str,
 }
 
 /// What a browser came back with.
@@ -35,9 +80,10 @@ pub(crate) struct Known {
 }
 
 #[derive(Clone)]
-struct Door {
-    authorization: String,
+pub(crate) struct Door {
+    entrance: Entrance,
     token: String,
+    pub user_info: Option<String>,
     /// Whether the token endpoint accepts a client's secret in the form and not in a Basic header.
     secret_in_form: bool,
 }
@@ -58,18 +104,19 @@ impl Providers {
     ///
     /// # Errors
     /// [`Error::Unreachable`] where the provider cannot be asked, or has no logins for people.
-    pub fn authorization_endpoint(&self, provider: &str, now: Timestamp) -> Result<String, Error> {
-        Ok(self.door(provider, now)?.authorization)
+    pub fn entrance(&self, provider: &str, now: Timestamp) -> Result<Entrance, Error> {
+        Ok(self.door(provider, now)?.entrance)
     }
 
     /// The provider's token for a login, which [`verify`](Self::verify) takes. Blocks.
     ///
     /// # Errors
-    /// [`Error::Exchange`] if the provider refuses the code or the client.
+    /// [`Error::Exchange`] if the provider refuses the code or the client, or issues the token to another client.
     pub fn redeem(&self, provider: &str, login: Code<'_>, now: Timestamp) -> Result<String, Error> {
         #[derive(Deserialize)]
         struct Given {
             id_token: String,
+            access_token: Option<String>,
         }
         let client = self.clients.get(provider).ok_or_else(|| Error::UnknownProvider(provider.to_owned()))?;
         let door = self.door(provider, now)?;
@@ -79,7 +126,8 @@ impl Providers {
             ("code_verifier", login.verifier),
             ("redirect_uri", login.redirect_uri),
         ];
-        let secret = client.secret.as_ref();
+        let secret = client.secret.as_ref().map(|secret| secret.read(provider)).transpose()?;
+        let secret = secret.as_ref();
         let authorization =
             secret.filter(|_| !door.secret_in_form).map(|secret| Authorization::Basic(&client.id, secret));
         // Okta takes a `client_id` beside a Basic header for a second set of credentials, and refuses the request.
@@ -92,7 +140,10 @@ impl Providers {
         let response = (self.ask)(question).map_err(|error| Error::Exchange(error.to_string()))?;
         let status = response.status();
         match serde_json::from_slice(response.body()) {
-            Ok(Given { id_token }) if status.is_success() => Ok(id_token),
+            Ok(Given { id_token, access_token }) if status.is_success() => {
+                require_party(&id_token, client)?;
+                Ok(self.joined(provider, id_token, access_token.as_deref()))
+            }
             _ => Err(Error::Exchange(
                 oauth_error(response.body(), secret)
                     .unwrap_or_else(|| format!("its token endpoint returned {status} without an `id_token`")),
@@ -100,7 +151,7 @@ impl Providers {
         }
     }
 
-    fn door(&self, provider: &str, now: Timestamp) -> Result<Door, Error> {
+    pub(crate) fn door(&self, provider: &str, now: Timestamp) -> Result<Door, Error> {
         let issuer = self.issuer(provider)?;
         let doors = || self.doors.lock().unwrap_or_else(PoisonError::into_inner);
         let is_good = |known: &&Known| now.duration_since(known.since) < if known.found.is_ok() { KEPT } else { AGAIN };
@@ -112,11 +163,14 @@ impl Providers {
                 authorization_endpoint: Some(authorization),
                 token_endpoint: Some(token),
                 token_endpoint_auth_methods_supported: methods,
+                userinfo_endpoint: user_info,
+                prompt_values_supported: prompts,
                 ..
             } => {
                 let supports = |method: &str| methods.iter().flatten().any(|supported| supported == method);
                 let secret_in_form = supports("client_secret_post") && !supports("client_secret_basic");
-                Ok(Door { authorization, token, secret_in_form })
+                let entrance = Entrance { url: authorization, prompt: prompt(issuer, prompts.as_ref()) };
+                Ok(Door { entrance, token, user_info, secret_in_form })
             }
             _ => Err(Error::Unreachable {
                 url: issuer.clone(),
@@ -128,4 +182,22 @@ impl Providers {
         doors().insert(provider.to_owned(), Known { since: now, found: found.clone() });
         found
     }
+}
+
+/// Checks `azp` (OpenID Connect Core, section 3.1.3.7). Only a browser's sign-in does, because a job's token for this
+/// service may name the client that requested it.
+fn require_party(id_token: &str, client: &Client) -> Result<(), Error> {
+    let claims = unverified_claims(id_token);
+    if claims["azp"].is_null() || claims["azp"] == client.id {
+        return Ok(());
+    }
+    Err(Error::Exchange("its token's authorized party (`azp`) is not the configured `client_id`".to_owned()))
+}
+
+/// Every provider must support `login`. Google documents only `select_account`, which other providers may ignore or refuse.
+fn prompt(issuer: &str, supported: Option<&serde_json::Value>) -> &'static str {
+    const SELECT: &str = "select_account";
+    let is_listed =
+        supported.and_then(serde_json::Value::as_array).is_some_and(|list| list.iter().any(|one| one == SELECT));
+    if is_listed || issuer == GOOGLE { SELECT } else { "login" }
 }

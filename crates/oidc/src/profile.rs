@@ -68,7 +68,7 @@ impl Profile {
     }
 }
 
-fn groups(claims: &Map<String, Value>, name: &str) -> Option<Vec<String>> {
+pub(crate) fn groups(claims: &Map<String, Value>, name: &str) -> Option<Vec<String>> {
     // Entra sends one of these markers if a user has more groups than fit into a token.
     let is_elsewhere = claims.get("_claim_names").is_some_and(|names| names.get(name).is_some());
     if is_elsewhere || (name == "groups" && flag(claims, "hasgroups") == Some(true)) {
@@ -107,10 +107,14 @@ fn text<'a>(claims: &'a Map<String, Value>, name: &str) -> Option<&'a str> {
     find(claims, name)?.as_str().filter(|text| !text.trim().is_empty())
 }
 
-/// Some providers send a Boolean as a string.
+/// Some providers send a Boolean as a string. Entra may send `xms_edov` as `"1"`.
 fn flag(claims: &Map<String, Value>, name: &str) -> Option<bool> {
     let value = find(claims, name)?;
-    value.as_bool().or_else(|| value.as_str()?.parse().ok())
+    match value.as_str() {
+        Some("true" | "1") => Some(true),
+        Some("false" | "0") => Some(false),
+        _ => value.as_bool(),
+    }
 }
 
 /// Only ASCII is lowered, because Unicode's rules would turn a look-alike such as the Kelvin sign into `k`.

@@ -161,9 +161,10 @@ fn keys_come_by_https_or_from_this_machine() {
 #[test]
 fn a_code_is_exchanged_at_the_provider_as_its_client() {
     let login = Login::new();
-    let client = Client { id: "console".to_owned(), secret: Some("secret".to_owned().into()) };
+    let client =
+        Client { id: "console".to_owned(), secret: Some(ClientSecret::Text("secret".into())), userinfo_groups: false };
     let providers = login.providers().with_clients([("ci".to_owned(), client)]);
-    assert_eq!(providers.authorization_endpoint("ci", now()).unwrap(), format!("{ISSUER}/auth"));
+    assert_eq!(providers.entrance("ci", now()).unwrap(), Entrance { url: format!("{ISSUER}/auth"), prompt: "login" });
     let code = |code| Code { code, verifier: "v", redirect_uri: "https://cetcd.example.com/sign-in" };
     assert_eq!(providers.redeem("ci", code("good"), now()).unwrap(), "signed");
     assert!(matches!(providers.redeem("ci", code("used"), now()), Err(Error::Exchange(_))));
@@ -197,7 +198,8 @@ fn recording(fields: &Value, rest: (u16, Value)) -> (Providers, Sent) {
 }
 
 fn redeem(providers: Providers, secret: Option<&str>) -> Result<String, Error> {
-    let client = Client { id: "my-app".to_owned(), secret: secret.map(SecretString::from) };
+    let secret = secret.map(SecretString::from).map(ClientSecret::Text);
+    let client = Client { id: "my-app".to_owned(), secret, userinfo_groups: false };
     let code = Code { code: "a&b=c+d é", verifier: "v", redirect_uri: "r" };
     providers.with_clients([("ci".to_owned(), client)]).redeem("ci", code, now())
 }

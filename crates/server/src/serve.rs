@@ -497,7 +497,7 @@ fn service(
         store: RequestStore::new(Arc::clone(&base.store)),
         view: Arc::clone(&base.view),
         accounts: Arc::clone(accounts),
-        logins: Arc::new(settings.identity.logins()?),
+        logins: Arc::new(settings.identity.logins_sealed_by(&base.sealer)?),
         sealer: base.sealer.clone(),
         entropy: Arc::clone(&base.entropy) as _,
         networks: Arc::clone(&base.networks),

@@ -70,6 +70,11 @@ pub struct KeyPair {
 }
 
 impl KeyPair {
+    /// Its holder, as the limits for each user count it within the account.
+    pub fn counted_as(&self) -> std::borrow::Cow<'_, str> {
+        session::counted_as(&self.user, self.session.as_deref())
+    }
+
     /// Of a request that is not signed. Its limits are those of its address.
     pub fn anonymous(source: IpAddr) -> Self {
         Self {
@@ -162,18 +167,15 @@ impl Credentials for Accounts {
         };
         // The user who took the role on may be of another account, which has to be good as well.
         let taker = session.issuer.as_deref().map(|issuer| self.find(issuer));
-        let known = self.known.read().unwrap_or_else(PoisonError::into_inner);
         let taker = match taker {
-            Some(Some(taker)) => known.check(&taker.account, source),
+            Some(Some(taker)) => {
+                self.known.read().unwrap_or_else(PoisonError::into_inner).check(&taker.account, source)
+            }
             Some(None) => Err(Refusal::Disabled),
             // It came by a login elsewhere.
             None => Ok(()),
         };
-        if let Err(refusal) = taker.and_then(|()| known.check(&role.account, source)) {
-            return Rights::Refused(refusal);
-        }
-        let record = known.roles.get(&record::role_key(&role.account, role.id));
-        Rights::Policies(known.policies(&role.account, record.into_iter().flat_map(|role| &role.policies)))
+        taker.map_or_else(Rights::Refused, |()| self.rights_of_role(&role.account, role.id, source))
     }
 
     fn is_trusted(&self, session: &Session, now: Timestamp) -> bool {
@@ -231,6 +233,16 @@ impl Accounts {
         let groups = profile.groups.iter().filter_map(|id| known.groups.get(&record::group_key(account, *id)));
         let attached = groups.flat_map(|group| &group.policies).chain(&profile.policies);
         Rights::Policies(known.policies(account, attached))
+    }
+
+    /// What the sessions of a role may do at this moment, in a request from `source`.
+    pub(crate) fn rights_of_role(&self, account: &str, id: u64, source: IpAddr) -> Rights {
+        let known = self.known.read().unwrap_or_else(PoisonError::into_inner);
+        if let Err(refusal) = known.check(account, source) {
+            return Rights::Refused(refusal);
+        }
+        let record = known.roles.get(&record::role_key(account, id));
+        Rights::Policies(known.policies(account, record.into_iter().flat_map(|role| &role.policies)))
     }
 
     /// The last sign-out of `PROVIDER/SUBJECT` from an account.

@@ -1,5 +1,6 @@
 //! What a handler knows about a request beside its parameters.
 
+use std::borrow::Cow;
 use std::net::IpAddr;
 use std::sync::Arc;
 
@@ -8,6 +9,7 @@ use cetcd_core::report::reason::Reason;
 use jiff::Timestamp;
 use uuid::Uuid;
 
+use crate::accounts::session::counted_as;
 use crate::{Access, Service};
 
 /// Who asks, for which region, when. Cheap to clone.
@@ -36,6 +38,11 @@ pub struct Context {
 }
 
 impl Context {
+    /// The caller, as the limits for each user count it within the account.
+    pub fn counted_as(&self) -> Cow<'_, str> {
+        counted_as(&self.user, self.access.session().map(Arc::as_ref))
+    }
+
     /// What a reason says in the language of the request.
     pub(crate) fn text(&self, reason: &Reason) -> String {
         match self.language {

@@ -19,6 +19,8 @@ pub const STREAM_PATH: &str = "/console/stream";
 const LIFE: Duration = Duration::from_secs(30);
 /// The limit of unused tickets.
 const MOST: usize = 1024;
+/// The same for one account in a region, however many people it has.
+const MOST_OF_AN_ACCOUNT: usize = 256;
 /// The same for one user in a region, so that one user cannot take them all.
 const MOST_OF_A_USER: usize = 8;
 
@@ -39,10 +41,12 @@ impl Tickets {
         let now = Instant::now();
         let mut tickets = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         tickets.retain(|_, ticket| ticket.until > now);
-        let is_callers = |Ticket { context: other, .. }: &&Ticket| {
-            (&other.account, &other.region, &other.user) == (&context.account, &context.region, &context.user)
-        };
-        if tickets.len() >= MOST || tickets.values().filter(is_callers).count() >= MOST_OF_A_USER {
+
+        let is_accounts = |other: &&Context| other.account == context.account && other.region == context.region;
+        let of_account: Vec<_> = tickets.values().map(|ticket| &ticket.context).filter(is_accounts).collect();
+        let caller = context.counted_as();
+        let of_caller = of_account.iter().filter(|other| other.counted_as() == caller).count();
+        if tickets.len() >= MOST || of_account.len() >= MOST_OF_AN_ACCOUNT || of_caller >= MOST_OF_A_USER {
             return None;
         }
         let mut bytes = [0; 32];

@@ -1,6 +1,6 @@
 //! Keys and leases of a cluster, for a person who looks at one or corrects it. None is of the published document.
 
-use crate::structures::{EtcdKey, EtcdKeyWrite, EtcdLease};
+use crate::structures::{EtcdKey, EtcdKeyRange, EtcdKeyWrite, EtcdLease};
 
 action! {
     /// Lists the keys of an instance in key order, one page at a time, or returns a single key with its value.
@@ -11,8 +11,8 @@ action! {
         effects: [GIVES_DATA_ACCESS],
         extension: true,
         errors: [
-            InternalErrorUnexpectedInternal, InvalidParameterValue, ResourceNotFound, ResourceUnavailable,
-            UnauthorizedOperation,
+            InternalErrorUnexpectedInternal, InvalidParameterValue, OperationDenied, ResourceNotFound,
+            ResourceUnavailable, UnauthorizedOperation,
         ],
         request: DescribeEtcdKeysRequest {
             /// ID of the instance.
@@ -34,17 +34,27 @@ action! {
             /// examines at most 50,000 keys, so a page may be empty without being the last. Cannot be combined with
             /// Key, Delimiter or WithValues.
             "Contains" contains: Option<String> => length(0, 1024), key_name(), example("nginx");
+            /// Returns the keys in 1 to 64 ascending ranges of a hosted instance, all at one revision. With WithValues,
+            /// each value is complete and base64-encoded. A page ends after 8 MiB. Cannot be combined with Prefix,
+            /// Delimiter, After, Key, Limit or Contains.
+            "Ranges" ranges: Option<Vec<EtcdKeyRange>> => items(1, 64);
+            /// Maximum number of keys to return from Ranges, 1 to 1000. Default: 100.
+            "RangeLimit" range_limit: Option<u64> => range(1, 1000), example("100");
+            /// Reads Ranges at this revision, such as the Revision of the first page. Default: the current revision.
+            "Revision" revision: Option<u64> => range(1, 9_223_372_036_854_775_807), example("1001");
         }
         response: DescribeEtcdKeysResponse {
             /// The keys.
             "Keys" keys: Option<Vec<EtcdKey>>;
             /// The groups of keys, each up to and including Delimiter. Null without Delimiter.
             "Prefixes" prefixes: Option<Vec<String>>;
-            /// Number of matching keys on this and all later pages. Contains does not reduce it.
+            /// Number of matching keys on this and all later pages. Contains does not reduce it. Of Ranges, only those
+            /// that this page reached are counted.
             "Count" count: u64 => example("1");
             /// Number of keys that this call examined. Null without Contains.
             "Searched" searched: Option<u64> => example("1");
-            /// Value to pass as After to get the next page. Null on the last page.
+            /// Value to pass as After to get the next page. With Ranges, the next page starts after this key. Null on the
+            /// last page.
             "Next" next: Option<String> => example("L2E=");
             /// The revision at which the keys were read.
             "Revision" revision: u64 => example("1001");

@@ -1,6 +1,7 @@
 //! What can be learned about an instance: progress, tasks, credentials (and their rotation), methods.
 
 use crate::structures::{EtcdCaInput, EtcdCredential, EtcdMetricSeries, EtcdTaskInfo, Filter, RPCMethod, TaskStepInfo};
+use crate::values::KeyCommand;
 
 action! {
     /// Returns the progress of an instance's creation.
@@ -26,6 +27,7 @@ action! {
     reads DescribeEtcdCredentials in "etcd" {
         access: Secret on Instance("InstanceId"),
         states: RECORDS except [External],
+        effects: [LISTS_KEYS by ["Purpose"], SETS_KEYS by ["Purpose"], DELETES_KEYS by ["Purpose"]],
         errors: [InternalErrorUnexpectedInternal, ResourceNotFound],
         request: DescribeEtcdCredentialsRequest {
             /// ID of the instance.
@@ -33,6 +35,14 @@ action! {
             /// Set to true if the caller discards the credentials after use or refreshes them automatically. The call
             /// then neither causes nor clears a warning about their expiry. This parameter is a cetcd extension.
             "Temporary" temporary: Option<bool> => example("false");
+            /// The command that will use the credentials, for the audit log. The call is refused if a policy denies what
+            /// the command does. The credentials are the same for every purpose. This parameter is a cetcd extension.
+            "Purpose" purpose: Option<KeyCommand> => example("kv del");
+            /// The base64-encoded key or prefix of that command, at most 4096 characters. This parameter is a cetcd
+            /// extension.
+            "PurposeKey" purpose_key: Option<String> => length(0, 4096), key_name(), example("L2E=");
+            /// Set to true if that command only previews its change. This parameter is a cetcd extension.
+            "PurposePreview" purpose_preview: Option<bool> => example("false");
         }
         response: DescribeEtcdCredentialsResponse {
             /// The credentials.

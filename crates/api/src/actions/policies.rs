@@ -232,16 +232,18 @@ action! {
 }
 
 action! {
-    /// Checks whether a sub-user is allowed to call an action, and returns the policy statement that decides it. The
-    /// action is not run.
+    /// Checks whether a sub-user or a role is allowed to call an action, and returns the policy statement that decides it.
+    /// The action is not run.
     reads TestUserAccess in "policy" {
         product: Cam,
         access: Read on Account,
         extension: true,
         errors: [InvalidParameterValue, ResourceNotFound],
         request: TestUserAccessRequest {
-            /// Numeric ID of the user.
-            "TargetUin" target_uin: u64 => example("100000000011");
+            /// Numeric ID of the user. Required unless TargetRole is given.
+            "TargetUin" target_uin: Option<u64> => example("100000000011");
+            /// Name or ARN of a role in this account, at most 256 characters. Cannot be combined with TargetUin.
+            "TargetRole" target_role: Option<String> => length(1, 256), example("developers");
             /// The action, such as DeleteEtcdInstance.
             "ActionName" action_name: String => length(1, 64), example("DeleteEtcdInstance");
             /// Name or ID of the etcd instance, ID of the Prometheus instance, or name or ARN of the role. Default: all
@@ -259,6 +261,9 @@ action! {
             "Reason" reason: String => example("no policy allows it");
             /// The resource name as it is written in policies.
             "Resource" resource: String => example("qcs::cetcd:ap-guangzhou:uin/100000000001:instance/etcd-abcd1234");
+            /// If an action on etcd keys is denied, the allowed actions that return credentials for etcd itself, where no
+            /// policy applies. Otherwise null.
+            "Bypasses" bypasses: Option<Vec<String>>;
         }
         example_request: r#"{"TargetUin":100000000011,"ActionName":"DeleteEtcdInstance","ResourceId":"etcd-abcd1234"}"#,
         example_response: r#"{"Response":{"Allowed":false,"Reason":"no policy allows it","Resource":"qcs::cetcd:ap-guangzhou:uin/100000000001:instance/etcd-abcd1234","RequestId":"51abd77d-f503-41e7-ab28-010083e02a78"}}"#,

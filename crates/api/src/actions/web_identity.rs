@@ -139,7 +139,7 @@ action! {
             "LoginName" login_name: Option<String> => example("alice@example.com");
             /// Whether the account has a record of a sign-in by this identity.
             "Known" known: bool => example("true");
-            /// Certificates, key pairs and snapshot shares that still work, at most 200. Null if they could not be read.
+            /// Certificates, key pairs, passwords and shares that still work, at most 200. Null if they could not be read.
             "RemainingAccess" remaining_access: Option<Vec<RemainingAccess>>;
             /// Number of such entries, including those that are not listed because of the limit or the caller's permissions.
             "RemainingAccessCount" remaining_access_count: Option<u64> => example("0");

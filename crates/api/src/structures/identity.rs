@@ -227,20 +227,42 @@ structure! {
     /// This structure is a cetcd extension.
     out RemainingAccess {
         /// Kind of access: `certificate`, `snapshot-share`, or `ca` for a supplied CA, whose key can issue more certificates.
-        /// SignOutWebIdentity also returns `root-certificate` and `key-pair`. A key pair has no region or instance.
+        /// SignOutWebIdentity also returns `root-certificate`, `key-pair`, `etcd-password`, and `open-instance` for an
+        /// instance that needs no credentials. A key pair has no region or instance.
         "Type" kind: String => example("certificate");
         /// Region of the instance.
         "Region" region: String => example("ap-guangzhou");
         /// ID of the instance.
         "InstanceId" instance_id: String => example("etcd-abcd1234");
         /// Serial number of the certificate, name of the snapshot, SecretId of the key pair, or `ChainFingerprint` of the CA.
+        /// Empty for the other kinds.
         "Name" name: String => example("4f1d02c8a5b34e7f9a1c6d2e8b70f35a91c4de12");
-        /// The etcd user that the certificate identifies, if any, the account that the snapshot is shared with, or the
+        /// The etcd user of the certificate or password, if any, the account that the snapshot is shared with, or the
         /// sub-user that owns the key pair.
         "Grantee" grantee: String => example("app");
         /// Name of the user or role session that granted the access. Null if an earlier release did not record it, so
         /// the access may or may not come from the deleted user or role.
         "GrantedBy" granted_by: Option<String> => example("ci");
+        /// When the access ends by itself, RFC 3339 in UTC. Null if it does not.
+        "EndsAt" ends_at: Option<String> => example("2027-03-29T11:30:17Z");
+        /// How to end the access of a `root-certificate` or a `ca`. Null for the other kinds.
+        "Rotation" rotation: Option<RequiredRotation>;
+    }
+}
+
+structure! {
+    /// The calls of RotateEtcdCredentials after which an instance no longer trusts a CA. This structure is a cetcd
+    /// extension.
+    out RequiredRotation {
+        /// Whether the overlap period of an earlier rotation must be ended first, with `EndOverlap`.
+        "EndOverlap" end_overlap: bool => example("false");
+        /// Whether the CA must be replaced, with `OverlapSeconds` 0. That also ends every downloaded `root` certificate.
+        "Replace" replace: bool => example("true");
+        /// Whether the instance uses your own CA, so that replacing it needs `ClientCa` or `GeneratedCa`.
+        "UserCa" user_ca: bool => example("false");
+        /// The etcd users of the issued certificates that these calls end, sorted. An empty name stands for certificates
+        /// without a user.
+        "CutOff" cut_off: Vec<String>;
     }
 }
 

@@ -71,7 +71,7 @@ structure! {
         "ModRevision" mod_revision: u64 => example("2");
         /// ID of the key's lease, in hexadecimal. Null if the key has no lease.
         "Lease" lease: Option<String> => example("694d8f2c9c3a1b02");
-        /// The value, truncated to 65,536 bytes. Null when keys are listed without WithValues.
+        /// The value, truncated to 65,536 bytes unless it was read with Ranges. Null when keys are listed without WithValues.
         "Value" value: Option<String> => example("1");
         /// Encoding of Value: utf-8, or base64 for binary data.
         "ValueEncoding" value_encoding: Option<String> => example("utf-8");
@@ -181,5 +181,16 @@ structure! {
         "Content" content: String => length(0, 87_384), sensitive(), example("MQ==");
         /// The ModRevision that the key had when you read it, or 0 if it must not exist yet.
         "ModRevision" mod_revision: u64 => example("0");
+    }
+}
+
+structure! {
+    /// A key, or a range of keys. This structure is a cetcd extension.
+    in EtcdKeyRange {
+        /// The base64-encoded first key, at most 2,200,000 characters.
+        "Start" start: String => length(1, 2_200_000), key_name(), example("L2Ev");
+        /// The base64-encoded end of the range, which is not part of it. A single zero byte (`AA==`) means all keys from
+        /// Start on. Default: only the key Start.
+        "End" end: Option<String> => length(1, 2_200_000), key_name(), example("L2Ew");
     }
 }

@@ -43,11 +43,13 @@ pub use health::{
 pub use history::{EtcdChange, EtcdHistoryCoverage, EtcdKeyChange, EtcdKubernetesObject, EtcdReadProgress, EtcdValue};
 pub use identity::{
     AccessKey, AccessKeyDetail, AttachEntityOfPolicy, AttachPolicyInfo, AttachedPolicyOfRole, Credentials,
-    GroupIdOfUidInfo, GroupInfo, GroupMemberInfo, PolicyProblem, RemainingAccess, RoleInfo, SecretIdLastUsed,
-    StrategyInfo, SubAccountInfo, WebIdentityRole,
+    GroupIdOfUidInfo, GroupInfo, GroupMemberInfo, PolicyProblem, RemainingAccess, RequiredRotation, RoleInfo,
+    SecretIdLastUsed, StrategyInfo, SubAccountInfo, WebIdentityRole,
 };
 pub use import::{EtcdImport, EtcdImportWarning};
-pub use inspect::{EtcdAuditDropped, EtcdAuditRecord, EtcdKey, EtcdKeyWrite, EtcdLease, EtcdMemberState, EtcdTaskStep};
+pub use inspect::{
+    EtcdAuditDropped, EtcdAuditRecord, EtcdKey, EtcdKeyRange, EtcdKeyWrite, EtcdLease, EtcdMemberState, EtcdTaskStep,
+};
 pub use instance::{Etcd, EtcdCertificate, EtcdCredential, EtcdMember, RPCMethod};
 pub use keyspace::{EtcdKeyDifference, EtcdKeyspace, EtcdSpace, EtcdSpaceGrowth, EtcdSpaceRow, EtcdSpaceTable};
 pub use migration::{EtcdMigrationMember, EtcdPeerCredentials};

@@ -63,7 +63,7 @@ fn fields_match(place: &str, spec: &Value, fields: &[FieldInfo]) {
 }
 
 /// Optional parameters that cetcd adds to published actions.
-const EXTENSION_PARAMETERS: [(&str, &str); 11] = [
+const EXTENSION_PARAMETERS: [(&str, &str); 14] = [
     ("CreateEtcdInstance", "AllowedNetworks"),
     ("CreateEtcdInstance", "ClientCa"),
     ("CreateEtcdInstance", "PodSettings"),
@@ -75,6 +75,9 @@ const EXTENSION_PARAMETERS: [(&str, &str); 11] = [
     ("ModifyEtcdConfiguration", "Resources"),
     ("UpgradeEtcdInstance", "DiscardV2Data"),
     ("DescribeEtcdCredentials", "Temporary"),
+    ("DescribeEtcdCredentials", "Purpose"),
+    ("DescribeEtcdCredentials", "PurposeKey"),
+    ("DescribeEtcdCredentials", "PurposePreview"),
 ];
 
 #[test]

@@ -1,7 +1,9 @@
-//! Warns before a change lifts a deny. Removing a policy or a group membership can widen access.
+//! Warns of a deny that a change lifts, or that credentials for etcd get around. Removing a policy or a group membership
+//! can widen access.
 
 use anyhow::Result;
 use cetcd_api::actions::{GetPolicyRequest, ListAttachedGroupPoliciesRequest};
+use cetcd_identity::Policy;
 use serde_json::Value;
 
 use crate::{
@@ -21,6 +23,28 @@ pub fn items(value: &Value) -> &[Value] {
 /// Whether a statement's effect is `deny`.
 pub fn is_deny(statement: &Value) -> bool {
     statement["effect"] == "deny"
+}
+
+/// Warns if a policy denies an action on keys, but not the credentials that make the API unnecessary.
+pub fn warn_of_bypass(document: &str) {
+    let actions = Policy::parse(document).map(|policy| policy.bypassable_denies()).unwrap_or_default();
+    if !actions.is_empty() {
+        inform!(
+            "warning: the deny of {} stops `cetcd kv`, the console and the API, but not other etcd clients. Whoever may \
+             download root's credentials (DescribeEtcdCredentials), issue a certificate or set an etcd user can get around \
+             it. To enforce it, do not allow those actions.",
+            actions.join(", ")
+        );
+    }
+}
+
+/// Warns that a user or a role can get around a denial with these actions.
+pub fn warn_of_credentials(name: &str, actions: &[String]) {
+    inform!(
+        "warning: {} can get around this with root's or other credentials for etcd, because its policies allow {}.",
+        one_line(name),
+        actions.join(", ")
+    );
 }
 
 /// Warns of each deny in a policy that is about to be detached or deleted.

@@ -157,14 +157,19 @@ fn write(client: &Client, name: &str, file: &Path) -> Result<()> {
         denies::warn_of_update(client, present, &document)?;
         client.call(&UpdatePolicyRequest {
             policy_id: Some(present),
-            policy_document: Some(document),
+            policy_document: Some(document.clone()),
             ..Default::default()
         })?;
         inform!("Updated policy {name}. The change applies immediately wherever the policy is attached.");
     } else {
-        client.call(&CreatePolicyRequest { policy_name: name.into(), policy_document: document, description: None })?;
+        client.call(&CreatePolicyRequest {
+            policy_name: name.into(),
+            policy_document: document.clone(),
+            description: None,
+        })?;
         inform!("Created policy {name}. Attach it to a user with `cetcd access policy attach {} USER`.", quote(name));
     }
+    denies::warn_of_bypass(&document);
     Ok(())
 }
 

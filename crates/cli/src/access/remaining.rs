@@ -1,90 +1,195 @@
 //! Reports the access that outlasts a deleted user or role, or a sign-out.
 
-use cetcd_api::structures::RemainingAccess;
+use std::collections::BTreeMap;
+
+use cetcd_api::structures::{RemainingAccess, RequiredRotation};
 use cetcd_core::base::shell::quote;
 
-use crate::output::inform;
+use crate::output::{inform, one_line};
 
+const CERTIFICATE: &str = "certificate";
 const ROOT_CERTIFICATE: &str = "root-certificate";
+const CA: &str = "ca";
 const KEY_PAIR: &str = "key-pair";
+const PASSWORD: &str = "etcd-password";
+const OPEN_INSTANCE: &str = "open-instance";
+
+/// Prints a password that nobody knows.
+const RANDOM_PASSWORD: &str = "head -c 24 /dev/urandom | base64";
 
 /// Reports the access that a deleted user or role leaves behind.
 pub fn report(name: &str, listed: Option<&[RemainingAccess]>, count: Option<u64>) {
     list(name, listed, count);
     inform!(
-        "If {name} downloaded an instance's root certificate, that still works too. Replace it with `cetcd credentials \
-         rotate ID`."
+        "If {name} downloaded an instance's root certificate, that still works too. End it with `cetcd credentials rotate \
+         ID --overlap 0`, which also cuts off every other client of that instance until it has a new certificate."
     );
 }
 
-/// Prints each entry with the command that ends it. `count` includes the entries that the server did not list.
+/// Prints each entry with the commands that end it. `count` includes the entries that the server did not list.
 pub fn list(name: &str, listed: Option<&[RemainingAccess]>, count: Option<u64>) {
-    match listed {
-        None => inform!(
-            "warning: the server did not list the client certificates and snapshot shares from {name}. They still \
-             work. Check each instance with `cetcd credentials list ID` and `cetcd snapshot list ID --output json`."
-        ),
-        Some(listed) => {
-            if !listed.is_empty() {
-                inform!("warning: these credentials and snapshot shares still work:");
-            }
-            for entry in listed {
-                inform!("  {}", describe(entry));
-                inform!("    {}", command(entry));
-            }
-            let unlisted = count.unwrap_or_default().saturating_sub(listed.len() as u64);
-            if unlisted > 0 {
-                inform!(
-                    "warning: not all remaining certificates and shares are shown ({unlisted} more), because you lack \
-                     permission to list them or the list is too long."
-                );
-            }
-        }
+    let Some(listed) = listed else {
+        inform!(
+            "warning: the server did not list the client certificates and snapshot shares from {name}. They still work. \
+             Check each instance with `cetcd credentials list ID` and `cetcd snapshot list ID --output json`."
+        );
+        return;
+    };
+
+    if !listed.is_empty() {
+        inform!("warning: these credentials and snapshot shares still work:");
+    }
+    for line in lines(listed) {
+        inform!("{line}");
+    }
+
+    let unlisted = count.unwrap_or_default().saturating_sub(listed.len() as u64);
+    if unlisted > 0 {
+        inform!(
+            "warning: not all remaining certificates and shares are shown ({unlisted} more), because you lack permission \
+             to list them or the list is too long."
+        );
     }
 }
 
-fn is_certificate(entry: &RemainingAccess) -> bool {
-    entry.kind == "certificate"
+/// Says when a person who was signed out loses the access that cetcd knows of.
+pub fn say_when_it_ends(listed: Option<&[RemainingAccess]>, count: Option<u64>) {
+    let Some(listed) = listed.filter(|listed| count.unwrap_or_default() <= listed.len() as u64) else {
+        inform!("Their access may not have ended, because the list is incomplete.");
+        return;
+    };
+    if listed.is_empty() {
+        inform!("Their access has ended: cetcd knows of no credential of theirs that still works.");
+        return;
+    }
+
+    // Times in RFC 3339 and UTC sort as text.
+    let ends: Option<Vec<&str>> = listed.iter().map(|entry| entry.ends_at.as_deref()).collect();
+    let otherwise = match ends.into_iter().flatten().max() {
+        Some(last) => format!("Otherwise it lasts until {last}."),
+        None => "Some of it never expires.".to_owned(),
+    };
+    inform!(
+        "Their access has not ended. It ends when the last of these steps has finished. {otherwise} Run this command again \
+         afterwards to check."
+    );
 }
 
-fn is_ca(entry: &RemainingAccess) -> bool {
-    entry.kind == "ca"
+/// The steps for single credentials come first, because they cut off nobody else. Each instance is then rotated once.
+fn lines(listed: &[RemainingAccess]) -> Vec<String> {
+    let mut lines = Vec::new();
+    let mut rotated: BTreeMap<&str, Vec<&RemainingAccess>> = BTreeMap::new();
+    for entry in listed {
+        if [ROOT_CERTIFICATE, CA].contains(&entry.kind.as_str()) {
+            rotated.entry(entry.instance_id.as_str()).or_default().push(entry);
+        } else {
+            lines.push(format!("  {}", one_line(&describe(entry))));
+            lines.extend(command(entry).map(|command| format!("    {command}")));
+        }
+    }
+
+    for entries in rotated.values() {
+        let rotation = combined(entries);
+        lines.extend(entries.iter().map(|entry| format!("  {}", one_line(&describe(entry)))));
+        lines.push(format!("  {}", one_line(&cost(&rotation))));
+        let commands = entries.first().map(|entry| rotation_commands(entry, &rotation)).unwrap_or_default();
+        lines.extend(commands.iter().map(|command| format!("    {command}")));
+    }
+    lines
 }
 
 fn describe(entry: &RemainingAccess) -> String {
-    let RemainingAccess { instance_id, name, grantee, granted_by, .. } = entry;
+    let RemainingAccess { instance_id, name, grantee, granted_by, ends_at, .. } = entry;
     let by = granted_by.as_deref().unwrap_or("an unrecorded user");
-    if is_ca(entry) {
-        format!("The CA of {instance_id}, supplied by {by}. Its key can issue more certificates. To replace it:")
-    } else if entry.kind == ROOT_CERTIFICATE {
-        format!("The root certificate of {instance_id}, downloaded by {by}. It works until a rotation's overlap ends:")
-    } else if entry.kind == KEY_PAIR {
-        format!("A key pair of the user {grantee}, created by {by}. To disable it:")
-    } else if !is_certificate(entry) {
-        format!("Snapshot {name} of {instance_id}, shared with account {grantee} by {by}. To stop all sharing of it:")
-    } else if grantee.is_empty() {
-        format!("A certificate of {instance_id} without an etcd user, issued by {by}. To revoke it:")
-    } else {
-        format!("A certificate of {instance_id} for the etcd user {grantee}, issued by {by}. To revoke it:")
+    let until = ends_at.as_ref().map(|time| format!(" It works until {time}.")).unwrap_or_default();
+    match entry.kind.as_str() {
+        CA => format!("The CA of {instance_id}, supplied by {by}. Its key can issue more certificates.{until}"),
+        ROOT_CERTIFICATE => format!("The root certificate of {instance_id}, downloaded by {by}.{until}"),
+        KEY_PAIR => format!("A key pair of the user {grantee}, created by {by}. To disable only this key pair:"),
+        PASSWORD => format!(
+            "The password of the etcd user {grantee} of {instance_id}, set by {by}. A new one cuts off every client that \
+             logs in with it, but none that uses a certificate:"
+        ),
+        OPEN_INSTANCE => format!(
+            "{instance_id} asks for no certificate, and cetcd has not turned on its authentication. Anybody who can reach \
+             it may have access. `cetcd auth enable {instance_id}` cuts off every client without a password."
+        ),
+        CERTIFICATE if grantee.is_empty() => format!(
+            "A certificate of {instance_id} without an etcd user, issued by {by}.{until} To revoke only this certificate:"
+        ),
+        CERTIFICATE => format!(
+            "A certificate of {instance_id} for the etcd user {grantee}, issued by {by}.{until} To revoke only this \
+             certificate:"
+        ),
+        _ => format!(
+            "Snapshot {name} of {instance_id}, shared with account {grantee} by {by}. To stop all sharing of it:"
+        ),
     }
 }
 
-fn command(entry: &RemainingAccess) -> String {
-    if is_ca(entry) {
-        return format!(
-            "cetcd credentials rotate {} --client-ca DIR --region {}",
-            entry.instance_id,
-            quote(&entry.region)
-        );
+fn command(entry: &RemainingAccess) -> Option<String> {
+    let RemainingAccess { instance_id, grantee, .. } = entry;
+    let name = quote(&entry.name);
+    let region = quote(&entry.region);
+    Some(match entry.kind.as_str() {
+        OPEN_INSTANCE => return None,
+        KEY_PAIR => {
+            // The server adds this prefix to a name that could pass for the root user or a role.
+            let user = grantee.strip_prefix("user/").unwrap_or(grantee);
+            format!("cetcd access key disable {} {name}", quote(user))
+        }
+        // The owner must know root's password, so this command asks for it.
+        PASSWORD if grantee == "root" => format!("cetcd auth password {instance_id} --region {region}"),
+        PASSWORD => format!(
+            "{RANDOM_PASSWORD} | cetcd auth user set --password-stdin --region {region} {instance_id} -- {}",
+            quote(grantee)
+        ),
+        CERTIFICATE => format!("cetcd credentials revoke {instance_id} {name} --region {region}"),
+        _ => format!("cetcd snapshot share {instance_id} {name} --region {region}"),
+    })
+}
+
+/// The rotation that ends all these entries of one instance.
+fn combined(entries: &[&RemainingAccess]) -> RequiredRotation {
+    let mut all = RequiredRotation::default();
+    for entry in entries {
+        // A server of an earlier release does not describe the rotation.
+        let unknown = RequiredRotation { replace: true, user_ca: entry.kind == CA, ..RequiredRotation::default() };
+        let one = entry.rotation.clone().unwrap_or(unknown);
+        all.end_overlap |= one.end_overlap;
+        all.replace |= one.replace;
+        all.user_ca |= one.user_ca;
+        all.cut_off.extend(one.cut_off);
     }
-    if entry.kind == ROOT_CERTIFICATE {
-        return format!("cetcd credentials rotate {} --region {}", entry.instance_id, quote(&entry.region));
-    }
-    if entry.kind == KEY_PAIR {
-        // The server adds this prefix to a name that could pass for the root user or a role.
-        let user = entry.grantee.strip_prefix("user/").unwrap_or(&entry.grantee);
-        return format!("cetcd access key disable {} {}", quote(user), quote(&entry.name));
-    }
-    let command = if is_certificate(entry) { "credentials revoke" } else { "snapshot share" };
-    format!("cetcd {command} {} {} --region {}", entry.instance_id, quote(&entry.name), quote(&entry.region))
+    all.cut_off.sort();
+    all.cut_off.dedup();
+    all
+}
+
+/// Says which other clients a rotation cuts off.
+fn cost(rotation: &RequiredRotation) -> String {
+    let start = if rotation.replace {
+        "Only a new CA ends this. That cuts off every client with the root certificate or an issued one"
+    } else {
+        "Only the end of the CA's overlap ends this. That cuts off every client with a certificate from before the rotation"
+    };
+
+    let names = rotation.cut_off.iter().map(|user| if user.is_empty() { "no user" } else { user.as_str() });
+    let names = names.collect::<Vec<_>>().join(", ");
+    let issued = if names.is_empty() { names } else { format!(" (issued for: {names})") };
+    let own = if rotation.replace && rotation.user_ca {
+        ". To keep a CA of your own, replace --generated-ca with --client-ca DIR, for a CA with another key"
+    } else {
+        ""
+    };
+    format!("{start}{issued}, until you give it new credentials{own}:")
+}
+
+fn rotation_commands(entry: &RemainingAccess, rotation: &RequiredRotation) -> Vec<String> {
+    let replacement = if rotation.user_ca { "--overlap 0 --generated-ca" } else { "--overlap 0" };
+    let options = [rotation.end_overlap.then_some("--end-overlap"), rotation.replace.then_some(replacement)];
+
+    let region = quote(&entry.region);
+    let command = |options: &str| format!("cetcd credentials rotate {} {options} --region {region}", entry.instance_id);
+    options.into_iter().flatten().map(command).collect()
 }

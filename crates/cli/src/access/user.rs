@@ -129,9 +129,11 @@ fn sign_out(client: &Client, name: &str) -> Result<()> {
     inform!("They can sign in again unless you have removed them at the identity provider.");
 
     remaining::list(&person, answer.remaining_access.as_deref(), answer.remaining_access_count);
+    remaining::say_when_it_ends(answer.remaining_access.as_deref(), answer.remaining_access_count);
     inform!(
-        "Passwords that they know, and their changes to users, roles and policies, remain. Review their requests with \
-         `cetcd audit list --user {}`.",
+        "cetcd cannot list credentials that they got in another way, such as from a colleague or with a key pair that they \
+         created. Their changes to users, roles and policies also remain. Review their requests with `cetcd audit list \
+         --user {}`.",
         quote(&login)
     );
     Ok(())

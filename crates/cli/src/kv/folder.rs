@@ -4,11 +4,16 @@ use std::{ffi::OsString, os::unix::ffi::OsStrExt};
 
 use anyhow::{Result, ensure};
 use base64::{Engine, engine::general_purpose::STANDARD};
-use etcd_client::{GetOptions, ResponseHeader};
+use cetcd_api::values::KeyCommand;
 use serde::Serialize;
 
 use super::{
-    MAX_VALUE_BYTES, Session, attached, counted, data, file, hint, import::request_bytes, page_keys_after, prefix_range,
+    FIRST_PAGE_KEYS, MAX_VALUE_BYTES, attached, counted, data,
+    direct::Purpose,
+    file, hint,
+    import::{limits, request_bytes},
+    page_keys_after, prefix_range,
+    source::Source,
 };
 use crate::{
     address::Choice,
@@ -21,7 +26,7 @@ const SEPARATOR: u8 = b'/';
 /// The end of an export.
 const END: &[u8] = b"\n]\n";
 /// Keys in a page of a listing. Most of a page may belong to one folder.
-const LIST_KEYS: i64 = 500;
+const LIST_KEYS: usize = 500;
 
 /// The keys with a prefix.
 #[derive(Debug, clap::Args)]
@@ -86,8 +91,9 @@ impl Folder {
         self.escaped.read(self.key.as_ref().map_or(&[], |key| key.as_bytes()))
     }
 
-    fn open(&self, client: &Client) -> Result<Session> {
-        Session::open(client, &self.id, self.address)
+    fn open<'a>(&'a self, client: &'a Client, command: KeyCommand, prefix: &'a [u8]) -> Result<Source<'a>> {
+        let purpose = Purpose { command, id: &self.id, address: self.address, key: prefix, is_preview: false };
+        Source::open(client, purpose, self.rev)
     }
 }
 
@@ -102,10 +108,11 @@ fn report_none(prefix: &[u8]) {
 pub fn list(client: &Client, list: &List, format: Format) -> Result<()> {
     let (prefix, limit) = (list.folder.prefix()?, list.limit.map_or(usize::MAX, std::num::NonZero::get));
     let (id, enough) = (&list.folder.id, limit.saturating_add(1));
-    let session = (!attached::is_attached(client, id)).then(|| list.folder.open(client)).transpose()?;
-    ensure!(session.is_some() || list.folder.rev.is_none(), attached::unsupported("--rev"));
-    let read = |prefix: &[u8]| match &session {
-        Some(session) => session.level(prefix, list, enough),
+    let is_hosted = !attached::is_attached(client, id);
+    let mut source = is_hosted.then(|| list.folder.open(client, KeyCommand::List, &prefix)).transpose()?;
+    ensure!(is_hosted || list.folder.rev.is_none(), attached::unsupported("--rev"));
+    let mut read = |prefix: &[u8]| match &mut source {
+        Some(source) => source.level(prefix, list, enough),
         None => attached::level(client, id, prefix, list.recursive, enough),
     };
     let mut entries = read(&prefix)?;
@@ -133,23 +140,21 @@ pub fn list(client: &Client, list: &List, format: Format) -> Result<()> {
     Ok(())
 }
 
-impl Session {
+impl Source<'_> {
     /// Reads the entries under `prefix`, until it has at least `enough`. The keys in a folder are skipped.
-    fn level(&self, prefix: &[u8], list: &List, enough: usize) -> Result<Vec<Entry>> {
-        let ((mut from, end), mut revision) = (prefix_range(prefix), list.folder.rev);
+    fn level(&mut self, prefix: &[u8], list: &List, enough: usize) -> Result<Vec<Entry>> {
+        let (mut from, end) = prefix_range(prefix);
         let mut entries: Vec<Entry> = Vec::new();
         loop {
-            let options = GetOptions::new().with_range(end.clone()).with_keys_only().with_limit(LIST_KEYS);
-            let page = self.read(&from, options.with_revision(revision.unwrap_or(0)))?;
-            revision = revision.or(page.header().map(ResponseHeader::revision));
-            for key in page.kvs().iter().map(etcd_client::KeyValue::key) {
+            let page = self.page((&from, &end), LIST_KEYS, false)?;
+            for key in page.pairs.iter().map(|pair| pair.key.as_slice()) {
                 let separator = key[prefix.len()..].iter().position(|byte| *byte == SEPARATOR && !list.recursive);
                 let name = separator.map_or(key, |at| &key[..=prefix.len() + at]);
                 if entries.last().is_none_or(|last| last.name != name) {
                     entries.push(Entry { name: name.to_vec(), is_folder: separator.is_some() });
                 }
             }
-            from = match entries.last().filter(|_| page.more() && entries.len() < enough) {
+            from = match entries.last().filter(|_| page.more && entries.len() < enough) {
                 Some(entry) if entry.is_folder => prefix_range(&entry.name).1,
                 Some(entry) => [&entry.name[..], &[0]].concat(),
                 None => return Ok(entries),
@@ -163,28 +168,27 @@ pub fn export(client: &Client, export: &Export, format: Format) -> Result<()> {
     if matches!(format, Format::Yaml | Format::Name) {
         inform!("warning: --output is ignored: an export is always JSON");
     }
-    let (prefix, session) = (export.folder.prefix()?, export.folder.open(client)?);
-    let ((mut from, end), mut revision) = (prefix_range(&prefix), export.folder.rev);
-    let (mut count, mut leased, mut page_keys) = (0_usize, 0_usize, 16);
+    let prefix = export.folder.prefix()?;
+    let mut source = export.folder.open(client, KeyCommand::Export, &prefix)?;
+    let (mut from, end) = prefix_range(&prefix);
+    let (mut count, mut leased, mut page_keys) = (0_usize, 0_usize, FIRST_PAGE_KEYS);
     let (mut bytes, mut largest) = (END.len() as u64, (0, Vec::new()));
     loop {
-        let options = GetOptions::new().with_range(end.clone()).with_limit(page_keys);
-        let page = session.read(&from, options.with_revision(revision.unwrap_or(0)))?;
-        revision = revision.or(page.header().map(ResponseHeader::revision));
-        for pair in page.kvs() {
+        let page = source.page((&from, &end), page_keys, true)?;
+        for pair in &page.pairs {
             let entry = output::one_line(&data(pair, true).to_string());
             let line = format!("{}\n{entry}", if count == 0 { "[" } else { "," });
             output::write_bytes(line.as_bytes())?;
             bytes += line.len() as u64;
-            let request = request_bytes(pair.key(), pair.value());
+            let request = request_bytes(&pair.key, &pair.value);
             if request > largest.0 {
-                largest = (request, pair.key().to_vec());
+                largest = (request, pair.key.clone());
             }
             count += 1;
-            leased += usize::from(pair.lease() != 0);
+            leased += usize::from(pair.lease.is_some());
         }
-        let Some(last) = page.kvs().last().filter(|_| page.more()) else { break };
-        (from, page_keys) = ([last.key(), &[0]].concat(), page_keys_after(page.kvs())?);
+        let Some(last) = page.pairs.last().filter(|_| page.more) else { break };
+        (from, page_keys) = ([&last.key[..], &[0]].concat(), page_keys_after(&page.pairs));
     }
     if count == 0 {
         report_none(&prefix);
@@ -192,7 +196,7 @@ pub fn export(client: &Client, export: &Export, format: Format) -> Result<()> {
     }
     output::write_bytes(END)?;
     output::sync_stdout()?;
-    inform!("Exported {} at revision {}.", counted(count), revision.unwrap_or_default());
+    inform!("Exported {} at revision {}.", counted(count), source.revision.unwrap_or_default());
     if leased > 0 {
         inform!("Keys with a lease: {leased}. `cetcd kv import` skips them unless you add --drop-leases.");
     }
@@ -205,7 +209,7 @@ pub fn export(client: &Client, export: &Export, format: Format) -> Result<()> {
     let (request, key) = (largest.0, printed(&largest.1));
     if request > MAX_VALUE_BYTES {
         inform!("warning: `cetcd kv import` cannot write {key}, which is too large. Copy it with a snapshot instead.");
-    } else if session.limits(client).is_some_and(|limits| request > limits.max_request_bytes) {
+    } else if limits(client, &source.instance).is_some_and(|limits| request > limits.max_request_bytes) {
         inform!(
             "warning: to write {key}, `cetcd kv import` needs an instance with --max-request-bytes {request} or more."
         );

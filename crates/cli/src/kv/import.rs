@@ -6,20 +6,27 @@ use anyhow::{Context, Result, ensure};
 use base64::{Engine, engine::general_purpose::STANDARD};
 use cetcd_api::{
     Code,
-    actions::{DescribeEtcdConfigurationRequest, DescribeEtcdConfigurationResponse, SetEtcdKeyRequest},
-    structures::EtcdKeyWrite,
+    actions::{
+        DescribeEtcdConfigurationRequest, DescribeEtcdConfigurationResponse, DescribeEtcdMembersRequest,
+        SetEtcdKeyRequest,
+    },
+    structures::{Etcd, EtcdKeyWrite},
+    values::KeyCommand,
 };
 use cetcd_client::Reply;
-use etcd_client::{Compare, CompareOp, KeyValue, Txn, TxnOp, TxnOpResponse, TxnResponse};
+use cetcd_core::base::shell::quote;
+use etcd_client::{Compare, CompareOp, Txn, TxnOp, TxnOpResponse, TxnResponse};
 use serde::Serialize;
 
 use super::{
-    MAX_RESPONSE_BYTES, Session,
+    MAX_RESPONSE_BYTES,
     connection::plain,
     counted,
+    direct::{Detour, Purpose, Session},
     file::{self, Contents},
     is_too_large,
     route::{self, Route},
+    source::{MOST_RANGES, Pair, Source},
     spool::{Spool, Stored},
     with_limit_hint,
 };
@@ -33,7 +40,7 @@ use crate::{
 };
 
 /// Keys in one transaction. If etcd refuses that many, the transaction is split.
-const BATCH_KEYS: usize = 64;
+const BATCH_KEYS: usize = MOST_RANGES;
 /// The largest response for several keys. Their values in the cluster may be much larger than those in the file.
 const BATCH_RESPONSE_BYTES: usize = 16 << 20;
 /// A larger import bypasses the API. Its rate limit would slow the import, and the keys would fill the audit log.
@@ -76,10 +83,10 @@ enum Verdict {
 }
 
 impl Verdict {
-    fn of(stored: &Stored, current: Option<&KeyValue>, drops_leases: bool) -> Self {
+    fn of(stored: &Stored, current: Option<&Pair>, drops_leases: bool) -> Self {
         match current {
-            Some(current) if current.value() == stored.value => Self::Unchanged,
-            Some(current) if current.lease() != 0 => Self::HasLease,
+            Some(current) if current.value == stored.value => Self::Unchanged,
+            Some(current) if current.lease.is_some() => Self::HasLease,
             _ if stored.had_lease && !drops_leases => Self::HadLease,
             Some(_) => Self::Update,
             None => Self::Create,
@@ -190,8 +197,14 @@ struct Report {
 /// Previews the import, asks a person, and writes the keys.
 pub fn run(client: &Client, import: &Import, format: Format) -> Result<()> {
     let contents = read(import)?;
-    let session = Session::open(client, &import.id, import.address)?;
-    let preview = session.compare(&contents.keys, import)?;
+    let purpose =
+        Purpose { command: KeyCommand::Import, id: &import.id, address: import.address, key: &[], is_preview: true };
+    let mut source = Source::open(client, purpose, None)?;
+    if contents.keys.count() > MAX_AUDITED_KEYS {
+        source.go_direct(too_many_keys())?;
+    }
+
+    let preview = source.compare(&contents.keys, import)?;
     let Preview { create, update, unchanged, skip, ref shown, .. } = preview;
     let writes = create + update;
     if format == Format::Table {
@@ -201,10 +214,10 @@ pub fn run(client: &Client, import: &Import, format: Format) -> Result<()> {
         inform!("Showing {} of {} keys. Use --show for more.", shown.len(), writes + skip);
     }
     inform!("{create} to create, {update} to update, {unchanged} unchanged, {skip} skipped.");
-    session.require_room(client, &preview)?;
+    source.require_room(client, &preview, &quote(&import.id))?;
     let route = route_of(client, import, &preview)?;
-    route.announce();
-    let sender = Writer { client, session: &session, route };
+    let session = route.connect(client, Purpose { is_preview: client.is_dry_run(), ..purpose })?;
+    let sender = Writer { client, id: &import.id, session };
     let (mut done, mut changed) = (0, Vec::new());
     if client.is_dry_run() {
         inform!("Dry run: nothing was written.");
@@ -212,7 +225,7 @@ pub fn run(client: &Client, import: &Import, format: Format) -> Result<()> {
         if confirm::is_interactive(client) {
             confirm::explain(
                 client,
-                &format!("This writes {} to {}.", counted(writes), confirm::subject(&session.instance)),
+                &format!("This writes {} to {}.", counted(writes), confirm::subject(&source.instance)),
             );
             ensure!(confirm::agrees("Make these changes? [y/N]"), "nothing was changed");
         }
@@ -256,8 +269,12 @@ fn route_of(client: &Client, import: &Import, preview: &Preview) -> Result<Route
     match preview.create + preview.update {
         0 => Ok(Route::Api),
         1..=MAX_AUDITED_KEYS => Route::choose(client, import.address, preview.longest, &trial),
-        _ => Ok(Route::Direct(format!("Only imports of up to {MAX_AUDITED_KEYS} keys go through the API."))),
+        _ => Ok(Route::Direct(too_many_keys())),
     }
+}
+
+fn too_many_keys() -> Detour {
+    Detour::new(format!("Only imports of up to {MAX_AUDITED_KEYS} keys go through the API."))
 }
 
 fn read(import: &Import) -> Result<Contents> {
@@ -289,69 +306,108 @@ impl Session {
         self.runtime.block_on(kv.txn(txn)).map_err(plain)
     }
 
+    /// Reads the keys of a batch, or of its first part if the whole is too large.
+    fn current(&self, mut batch: &[Stored]) -> Result<Vec<Option<Pair>>> {
+        let responses = loop {
+            let reads: Vec<_> = batch.iter().map(|stored| TxnOp::get(&*stored.key, None)).collect();
+            match self.transact(Txn::new().and_then(reads), batch.len()) {
+                Err(error) if is_too_large(&error) && batch.len() > 1 => batch = &batch[..batch.len() / 2],
+                reply => break reply?.op_responses(),
+            }
+        };
+        ensure!(responses.len() == batch.len(), "etcd did not return every key that was requested");
+
+        let pair = |response: &TxnOpResponse| match response {
+            TxnOpResponse::Get(found) => found.kvs().first().map(Pair::from),
+            _ => None,
+        };
+        Ok(responses.iter().map(pair).collect())
+    }
+}
+
+/// Returns `None` if the user may not read the instance's limits.
+pub fn limits(client: &Client, instance: &Etcd) -> Option<Reply<DescribeEtcdConfigurationResponse>> {
+    client.call(&DescribeEtcdConfigurationRequest { instance_id: instance.instance_id.clone() }).ok()
+}
+
+impl Source<'_> {
+    /// The present state of the first keys of a batch: of at least one, and of as many as one response holds.
+    fn current(&mut self, batch: &[Stored]) -> Result<Vec<Option<Pair>>> {
+        let ranges: Vec<(&[u8], &[u8])> = batch.iter().map(|stored| (&stored.key[..], &[][..])).collect();
+        let Some(page) = self.through_api(&ranges, batch.len(), true)? else {
+            return self.session().context("there is no connection to etcd")?.current(batch);
+        };
+
+        let mut found = page.pairs.into_iter().peekable();
+        let mut current = Vec::new();
+        for stored in batch {
+            if page.more && found.peek().is_none() {
+                break;
+            }
+            current.push(found.next_if(|pair| pair.key == stored.key));
+        }
+        Ok(current)
+    }
+
     /// Also plans the writes in `spool`.
-    fn compare(&self, spool: &Spool, import: &Import) -> Result<Preview> {
+    fn compare(&mut self, spool: &Spool, import: &Import) -> Result<Preview> {
         let (mut preview, mut progress) = (Preview::default(), Progress::default());
         let (mut after, mut compared, mut batch_keys) = (Vec::new(), 0, BATCH_KEYS);
         loop {
             let batch = spool.keys(&after, batch_keys)?;
-            let Some(last) = batch.last() else { return Ok(preview) };
-            let reads: Vec<_> = batch.iter().map(|stored| TxnOp::get(&*stored.key, None)).collect();
-            let responses = match self.transact(Txn::new().and_then(reads), batch.len()) {
-                Err(error) if is_too_large(&error) && batch.len() > 1 => {
-                    batch_keys = batch.len() / 2;
-                    continue;
-                }
-                reply => reply?.op_responses(),
-            };
-            ensure!(responses.len() == batch.len(), "etcd did not return every key that was requested");
-            for (stored, response) in batch.iter().zip(&responses) {
-                let current = if let TxnOpResponse::Get(found) = response { found.kvs().first() } else { None };
-                let verdict = Verdict::of(stored, current, import.drop_leases);
+            if batch.is_empty() {
+                return Ok(preview);
+            }
+
+            let present = self.current(&batch)?;
+            for (stored, current) in batch.iter().zip(&present) {
+                let verdict = Verdict::of(stored, current.as_ref(), import.drop_leases);
                 preview.add(stored, verdict, import.show);
                 if verdict.is_write() {
-                    spool.plan_write(&stored.key, current.map_or(0, KeyValue::mod_revision))?;
+                    spool
+                        .plan_write(&stored.key, current.as_ref().map_or(0, |pair| pair.mod_revision).cast_signed())?;
                 }
+                after.clone_from(&stored.key);
             }
-            after.clone_from(&last.key);
-            compared += batch.len();
+
+            compared += present.len();
             // A few large values must not slow down the rest of the file.
-            batch_keys = BATCH_KEYS.min(batch_keys + 1);
+            batch_keys = BATCH_KEYS.min(present.len() + 1);
             if spool.count() > BATCH_KEYS {
                 progress.show_with("Comparing keys", &format!(": {compared} of {}", spool.count()));
             }
         }
     }
 
-    /// Returns `None` if the user may not read the instance's limits.
-    pub(super) fn limits(&self, client: &Client) -> Option<Reply<DescribeEtcdConfigurationResponse>> {
-        client.call(&DescribeEtcdConfigurationRequest { instance_id: self.instance.instance_id.clone() }).ok()
+    /// The bytes of the database that are in use, or 0 if no member reports them.
+    fn used_bytes(&self, client: &Client) -> u64 {
+        if let Some(session) = self.session() {
+            let status = session.runtime.block_on(session.etcd.maintenance_client().status());
+            return status.map_or(0, |status| status.raft_used_db_size().unsigned_abs());
+        }
+        let reply = client.call(&DescribeEtcdMembersRequest { instance_id: self.instance.instance_id.clone() });
+        let members = reply.iter().flat_map(|reply| reply.members.iter().flatten());
+        members.filter_map(|member| member.database_in_use).max().unwrap_or(0)
     }
 
-    /// Refuses an import that the instance's limits would stop half-way.
-    fn require_room(&self, client: &Client, preview: &Preview) -> Result<()> {
-        let Some(limits) = self.limits(client) else { return Ok(()) };
+    /// Refuses an import that the instance's limits would stop half-way. `name` is the instance, quoted for a shell.
+    fn require_room(&self, client: &Client, preview: &Preview, name: &str) -> Result<()> {
+        let Some(limits) = limits(client, &self.instance) else { return Ok(()) };
         let (bytes, key) = &preview.largest;
         ensure!(
             *bytes <= limits.max_request_bytes,
             "nothing was changed: {} needs a request of {bytes} bytes, and the limit is {}. To raise it, run `cetcd \
-             settings {} --max-request-bytes BYTES`",
+             settings {name} --max-request-bytes BYTES`",
             printed(key),
-            limits.max_request_bytes,
-            self.name
+            limits.max_request_bytes
         );
-        let used = self
-            .runtime
-            .block_on(self.etcd.maintenance_client().status())
-            .map_or(0, |status| status.raft_used_db_size());
-        let (needed, free) = (preview.bytes, limits.quota_bytes.saturating_sub(u64::try_from(used)?));
+        let (needed, free) = (preview.bytes, limits.quota_bytes.saturating_sub(self.used_bytes(client)));
         ensure!(
             needed <= free,
-            "nothing was changed: the keys need about {}, and the quota has {} left. To raise it, run `cetcd settings {} \
+            "nothing was changed: the keys need about {}, and the quota has {} left. To raise it, run `cetcd settings {name} \
              --disk-size GB`",
             size(needed),
-            size(free),
-            self.name
+            size(free)
         );
         Ok(())
     }
@@ -359,21 +415,21 @@ impl Session {
 
 struct Writer<'a> {
     client: &'a Client,
-    session: &'a Session,
-    route: Route,
+    /// The instance as the user named it.
+    id: &'a str,
+    /// Set if the route is direct.
+    session: Option<Session>,
 }
 
 impl Writer<'_> {
     /// Returns false, and writes nothing, if a key has changed since the preview.
     fn send(&self, batch: &[Stored]) -> Result<bool> {
-        if matches!(self.route, Route::Api) {
-            return self.send_to_api(batch);
-        }
+        let Some(session) = &self.session else { return self.send_to_api(batch) };
 
         let unchanged = batch.iter().map(|one| Compare::mod_revision(&*one.key, CompareOp::Equal, one.mod_revision));
         let puts = batch.iter().map(|one| TxnOp::put(&*one.key, &*one.value, None));
         let txn = Txn::new().when(unchanged.collect::<Vec<_>>()).and_then(puts.collect::<Vec<_>>());
-        Ok(self.session.transact(txn, batch.len())?.succeeded())
+        Ok(session.transact(txn, batch.len())?.succeeded())
     }
 
     fn send_to_api(&self, batch: &[Stored]) -> Result<bool> {
@@ -384,7 +440,7 @@ impl Writer<'_> {
         });
         let Some(first) = writes.next() else { return Ok(true) };
         let request = SetEtcdKeyRequest {
-            instance_id: self.session.instance.instance_id.clone(),
+            instance_id: self.id.to_owned(),
             key: first.key,
             content: first.content,
             mod_revision: Some(first.mod_revision),
@@ -414,7 +470,7 @@ impl Writer<'_> {
             (Ok(true), _) => *done += batch.len(),
             (Ok(false), [one]) => changed.push(Step { key: one.key.clone(), verdict: Verdict::Changed }),
             (Err(error), _) if batch.len() == 1 || !is_too_large(&error) => {
-                return Err(with_limit_hint(error, &self.session.name));
+                return Err(with_limit_hint(error, &quote(self.id)));
             }
             _ => {
                 let (first, second) = batch.split_at(batch.len() / 2);

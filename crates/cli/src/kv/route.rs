@@ -7,6 +7,7 @@ use anyhow::{Result, anyhow};
 use cetcd_api::{Action, Code, RequestOf};
 use cetcd_client::Reply;
 
+use super::direct::{Detour, Purpose, Session};
 use crate::{
     address::Choice,
     client::{Client, Error},
@@ -25,8 +26,8 @@ const RATE_WAITS: usize = 10;
 pub enum Route {
     /// Through the API, which records the caller.
     Api,
-    /// To etcd with root's credentials, for this reason.
-    Direct(String),
+    /// To etcd with root's credentials.
+    Direct(Detour),
 }
 
 impl Route {
@@ -38,40 +39,33 @@ impl Route {
         request: &impl RequestOf<A>,
     ) -> Result<Self> {
         if address.is_some() {
-            return Ok(Self::Direct("--address asks for a direct connection.".to_owned()));
+            return Ok(Self::Direct(Detour::for_address()));
         }
         if key > LARGEST_KEY || value > LARGEST_VALUE {
-            return Ok(Self::Direct("The API takes keys of up to 3 KiB and values of up to 64 KiB.".to_owned()));
+            return Ok(Self::Direct(Detour::new("The API takes keys of up to 3 KiB and values of up to 64 KiB.")));
         }
 
         let Err(error) = within_rate(|| client.check(request)) else { return Ok(Self::Api) };
-        match error.downcast_ref() {
-            Some(Error::Refused { code, .. }) if is_from_earlier_release(code) => {
-                Ok(Self::Direct("The server is of an earlier release.".to_owned()))
-            }
-            Some(Error::Refused { message, .. }) => Ok(Self::Direct(format!("The API would refuse it: {message}"))),
-            _ => Err(error),
-        }
+        Detour::after(error).map(Self::Direct)
     }
 
-    /// Says so if the write bypasses the API.
-    pub fn announce(&self) {
-        // Later messages quote keys, and a key may look like the instance's ID.
-        wording::keep_ids();
-        if let Self::Direct(reason) = self {
-            inform!(
-                "This change goes directly to etcd, so the audit log and history will not name you for it. {reason}"
-            );
-        }
-    }
-}
+    /// Connects to etcd if the route is direct, and says so. Fails if a policy denies the change.
+    pub fn connect(self, client: &Client, purpose: Purpose<'_>) -> Result<Option<Session>> {
+        let Self::Direct(detour) = self else {
+            // Later messages quote keys, and a key may look like the instance's ID.
+            wording::keep_ids();
+            return Ok(None);
+        };
 
-fn is_from_earlier_release(code: &str) -> bool {
-    [Code::UnknownParameter, Code::MissingParameter].iter().any(|known| known.as_str() == code)
+        let reason = detour.reason.clone();
+        let session = Session::open(client, purpose, detour)?;
+        inform!("This change goes directly to etcd, so history will not name you for it. {reason}");
+        Ok(Some(session))
+    }
 }
 
 /// Repeats a request that the rate limit refused. Such a request has done nothing.
-fn within_rate<T>(call: impl Fn() -> Result<T>) -> Result<T> {
+pub fn within_rate<T>(call: impl Fn() -> Result<T>) -> Result<T> {
     for _ in 0..RATE_WAITS {
         let result = call();
         match result.as_ref().err().and_then(anyhow::Error::downcast_ref::<Error>) {

@@ -4,15 +4,20 @@ use std::os::unix::ffi::OsStrExt;
 
 use anyhow::{Result, ensure};
 use base64::{Engine, engine::general_purpose::STANDARD};
-use cetcd_api::actions::{DeleteEtcdKeyRequest, DescribeEtcdKeysRequest, SetEtcdKeyRequest};
+use cetcd_api::{
+    actions::{DeleteEtcdKeyRequest, DescribeEtcdKeysRequest, SetEtcdKeyRequest},
+    values::KeyCommand,
+};
 use cetcd_core::base::shell::quote;
 use etcd_client::{DeleteOptions, GetOptions, PutOptions, ResponseHeader};
 use serde::Serialize;
 
 use super::{
-    Keys, Session, Target,
+    Keys, Target,
     connection::plain,
-    counted, hint,
+    counted,
+    direct::{Detour, Session},
+    hint,
     route::{self, Route},
     with_limit_hint,
 };
@@ -50,19 +55,6 @@ impl Changed {
     }
 }
 
-/// Connects to etcd if the route is direct.
-fn connect(client: &Client, target: &Target, route: &Route) -> Result<Option<Session>> {
-    let session = match route {
-        Route::Api => None,
-        Route::Direct(reason) => {
-            let opened = Session::open(client, &target.id, target.address);
-            Some(opened.inspect_err(|_| inform!("This change needs a direct connection to etcd. {reason}"))?)
-        }
-    };
-    route.announce();
-    Ok(session)
-}
-
 pub fn put(client: &Client, target: &Target, value: Vec<u8>, ttl: Option<i64>) -> Result<()> {
     let key = target.key.as_bytes();
     ensure!(!key.is_empty(), "the key is empty");
@@ -76,7 +68,7 @@ pub fn put(client: &Client, target: &Target, value: Vec<u8>, ttl: Option<i64>) -
     };
 
     let route = Route::choose(client, target.address, (key.len(), value.len()), &request)?;
-    let direct = connect(client, target, &route)?;
+    let direct = route.connect(client, target.purpose(KeyCommand::Put, client.is_dry_run()))?;
     if client.is_dry_run() {
         inform!("Dry run: {} was not written.", printed(key));
         return Ok(());
@@ -112,7 +104,7 @@ pub fn delete(client: &Client, keys: &Keys) -> Result<()> {
     };
 
     let route = Route::choose(client, target.address, (key.len(), 0), &request)?;
-    let direct = connect(client, target, &route)?;
+    let direct = route.connect(client, target.purpose(KeyCommand::Delete, client.is_dry_run()))?;
     let hint = |count: u64| if count == 0 { hint(&printed(key)) } else { String::new() };
 
     if client.is_dry_run() || (keys.prefix && confirm::is_interactive(client)) {
@@ -139,7 +131,7 @@ pub fn delete(client: &Client, keys: &Keys) -> Result<()> {
 
 /// Counts keys through the API if possible, because this machine may not reach the instance.
 fn count(client: &Client, keys: &Keys) -> Result<u64> {
-    let Target { id, key, address, .. } = &keys.target;
+    let Target { id, key, .. } = &keys.target;
     let mut request = DescribeEtcdKeysRequest { instance_id: id.clone(), limit: Some(1), ..Default::default() };
     if keys.prefix {
         request.prefix = key.to_str().map(str::to_owned);
@@ -151,7 +143,8 @@ fn count(client: &Client, keys: &Keys) -> Result<u64> {
     if is_expressible && let Some(page) = unless_refused(client.call(&request))? {
         return Ok(page.count);
     }
-    Session::open(client, id, *address)?.count(keys)
+    let purpose = keys.target.purpose(KeyCommand::Delete, true);
+    Session::open(client, purpose, Detour::new("The API did not count the keys."))?.count(keys)
 }
 
 fn confirm_deletion(client: &Client, target: &Target, count: u64) -> Result<()> {

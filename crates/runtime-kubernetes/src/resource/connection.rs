@@ -87,7 +87,11 @@ impl Reconciler<'_> {
             return Ok(());
         }
         // The Secret follows every renewal, so it says nothing about the copies that users have.
-        let request = DescribeEtcdCredentialsRequest { instance_id: instance.id.to_string(), temporary: Some(true) };
+        let request = DescribeEtcdCredentialsRequest {
+            instance_id: instance.id.to_string(),
+            temporary: Some(true),
+            ..Default::default()
+        };
         let pair = self.read(&request).await?.credentials.into_iter().flatten().next();
         let (files, endpoint) = (pair.clone().unwrap_or_default(), format!("https://{}:{CLIENT_PORT}", host(instance)));
         let data = texts([

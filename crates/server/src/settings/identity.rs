@@ -4,7 +4,8 @@ use std::{collections::BTreeMap, path::PathBuf};
 
 use anyhow::{Result, bail};
 use cetcd_gateway::Offer;
-use cetcd_oidc::{Access, ClaimNames, Client};
+use cetcd_oidc::{Access, ClaimNames, Client, ClientSecret};
+use cetcd_store::seal::Sealer;
 use secrecy::SecretString;
 use serde::Deserialize;
 
@@ -48,6 +49,10 @@ pub struct SignInBy {
     /// The secret that goes with it, where there is one.
     #[serde(deserialize_with = "secret")]
     pub client_secret: Option<SecretString>,
+    /// A file with that secret, such as a key of a mounted Kubernetes Secret.
+    pub client_secret_file: Option<PathBuf>,
+    /// Whether a person's groups come from the provider's UserInfo endpoint instead of the ID token.
+    pub userinfo_groups: bool,
     /// ARN of the role to offer first, if several roles trust a person.
     pub role: String,
     /// Scopes to request in addition to `openid`, `profile` and `email`.
@@ -56,6 +61,12 @@ pub struct SignInBy {
 }
 
 impl SignInBy {
+    fn client(&self) -> Client {
+        let file = self.client_secret_file.clone().map(ClientSecret::File);
+        let secret = self.client_secret.clone().map(ClientSecret::Text).or(file);
+        Client { id: self.client_id.clone(), secret, userinfo_groups: self.userinfo_groups }
+    }
+
     fn scope(&self) -> String {
         const ALWAYS: [&str; 3] = ["openid", "profile", "email"];
         let more = self.scopes.iter().map(String::as_str).filter(|scope| !ALWAYS.contains(scope));
@@ -105,12 +116,20 @@ impl Identity {
         if let Some(name) = self.claims.keys().find(|name| !issuers.contains_key(*name)) {
             bail!("`identity.claims.{name}`: `identity.providers` has no provider named `{name}`");
         }
-        let client = |by: &SignInBy| Client { id: by.client_id.clone(), secret: by.client_secret.clone() };
-        let clients = self.sign_in.iter().map(|(name, by)| (name.clone(), client(by)));
+        let has_two_secrets = |by: &SignInBy| by.client_secret.is_some() && by.client_secret_file.is_some();
+        if let Some((name, _)) = self.sign_in.iter().find(|(_, by)| has_two_secrets(by)) {
+            bail!("`identity.sign_in.{name}` has both `client_secret` and `client_secret_file`. Remove one of them");
+        }
+        let clients = self.sign_in.iter().map(|(name, by)| (name.clone(), by.client()));
         let access = self.discovery.clone().into_iter();
         let access = access.map(|(name, Discovery { token_file, ca_file })| (name, Access { token_file, ca_file }));
         let providers = cetcd_oidc::Providers::new(issuers, &self.audience);
         Ok(providers.with_clients(clients).with_access(access).with_claim_names(self.claims.clone()))
+    }
+
+    /// Like [`Self::logins`], and able to keep the access token of a sign-in.
+    pub fn logins_sealed_by(&self, sealer: &Sealer) -> Result<cetcd_oidc::Providers> {
+        Ok(self.logins()?.with_seal(MasterSeal(sealer.clone())))
     }
 
     /// What the console's sign-in offers.
@@ -123,5 +142,18 @@ impl Identity {
             scope: by.scope(),
         };
         self.sign_in.iter().map(offer).collect()
+    }
+}
+
+struct MasterSeal(Sealer);
+
+impl cetcd_oidc::Seal for MasterSeal {
+    fn seal(&self, context: &str, secret: &str) -> Vec<u8> {
+        self.0.seal(context, secret.as_bytes())
+    }
+
+    fn open(&self, context: &str, sealed: &[u8]) -> Option<SecretString> {
+        let plain = self.0.open(context, sealed).ok()?;
+        str::from_utf8(&plain).ok().map(SecretString::from)
     }
 }

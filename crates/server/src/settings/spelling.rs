@@ -32,6 +32,9 @@ const PATHS: [&str; 17] = [
 /// Every string below this table is a path.
 const PATH_TABLE: &str = "identity.discovery.";
 
+/// The path of a provider's secret ends its dotted name.
+const SECRET_FILE: &str = ".client_secret_file";
+
 /// Unlike a key or a token, a password may start or end with a space.
 const PASSWORD: &str = "prometheus.external.password";
 
@@ -46,7 +49,7 @@ pub fn normalize(name: &str, value: &mut Value) -> Result<()> {
         }
         Value::Array(items) => items.iter_mut().try_for_each(|item| normalize(name, item))?,
         Value::String(text) if KEYWORDS.contains(&name) => *text = keyword(text),
-        Value::String(text) if PATHS.contains(&name) || name.starts_with(PATH_TABLE) => {
+        Value::String(text) if PATHS.contains(&name) || name.starts_with(PATH_TABLE) || name.ends_with(SECRET_FILE) => {
             let path = cetcd_text::path(text).with_context(|| format!("cannot use `{name}`"))?;
             path.to_str().with_context(|| format!("cannot use `{name}`: HOME must be UTF-8 text"))?.clone_into(text);
         }

@@ -17,7 +17,7 @@ pub(super) const SIGN_OUT_PREFIX: &str = "auth/sign-outs/";
 
 /// The most records of an account. CI jobs can have a new subject for each branch.
 const MOST_PEOPLE: usize = 5000;
-/// The most names, and the most credentials, in one record. The oldest are dropped.
+/// The most names, and the most credentials and passwords, in one record. The oldest are dropped.
 const MOST_NAMES: usize = 8;
 const MOST_CREDENTIALS: usize = 2000;
 /// The precision of `seen_at`. Most sign-ins therefore write nothing.
@@ -33,6 +33,9 @@ pub(crate) struct Person {
     pub names: Vec<String>,
     /// Credentials that record no grantor themselves, newest first.
     pub credentials: Vec<Credential>,
+    /// The etcd users whose present password the person set, newest first. They are apart from `credentials`, because an
+    /// earlier release cannot read a record with an unknown kind of credential.
+    pub passwords: Vec<Password>,
     seen_at: Timestamp,
     /// The latest `iat` that was ahead of this server's clock.
     issued_ahead: Option<i64>,
@@ -43,6 +46,13 @@ pub(crate) struct Person {
 pub(crate) enum Credential {
     RootCertificate { instance: InstanceId, serial: String, authority: String, until: Timestamp },
     KeyPair { secret_id: String },
+}
+
+/// Names the password of an etcd user.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Password {
+    pub instance: InstanceId,
+    pub user: String,
 }
 
 /// `auth/sign-outs/{account}/{hash of the login}`.
@@ -82,10 +92,11 @@ impl Person {
     }
 
     pub(crate) fn note_credential(&mut self, credential: &Credential) {
-        if !self.credentials.contains(credential) {
-            self.credentials.insert(0, credential.clone());
-            self.credentials.truncate(MOST_CREDENTIALS);
-        }
+        remember(&mut self.credentials, credential);
+    }
+
+    pub(crate) fn note_password(&mut self, password: &Password) {
+        remember(&mut self.passwords, password);
     }
 
     /// Whether `text` is the subject or a present or earlier name. Each may have the provider in front, as in history.
@@ -93,6 +104,13 @@ impl Person {
         let (provider, subject) = self.login.split_once('/').unwrap_or_default();
         let matches = |text: &str| text == subject || self.names.iter().any(|name| name.eq_ignore_ascii_case(text));
         matches(text) || text.split_once('/').is_some_and(|(prefix, rest)| prefix == provider && matches(rest))
+    }
+}
+
+fn remember<T: Clone + PartialEq>(all: &mut Vec<T>, new: &T) {
+    if !all.contains(new) {
+        all.insert(0, new.clone());
+        all.truncate(MOST_CREDENTIALS);
     }
 }
 
@@ -146,7 +164,8 @@ pub(crate) async fn update(
 fn displaced(mut all: Vec<Person>) -> Vec<String> {
     // Two at a time, so that a surplus from concurrent sign-ins shrinks again.
     let count = (all.len() + 1).saturating_sub(MOST_PEOPLE).min(2);
-    all.sort_by_key(|person| (!person.names.is_empty(), !person.credentials.is_empty(), person.seen_at));
+    let has_access = |person: &Person| !person.credentials.is_empty() || !person.passwords.is_empty();
+    all.sort_by_key(|person| (!person.names.is_empty(), has_access(person), person.seen_at));
     all.into_iter().take(count).map(|person| person.login).collect()
 }
 

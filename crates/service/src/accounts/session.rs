@@ -57,6 +57,16 @@ pub struct Role {
     pub last_sign_out: Option<u64>,
 }
 
+/// The name under which limits count a caller. The `user` of a role's session is only the role and a name of the caller's
+/// choice, which all people in the console share.
+pub(crate) fn counted_as<'a>(user: &'a str, session: Option<&Session>) -> Cow<'a, str> {
+    let Some(Session { role: Some(role), issuer, .. }) = session else { return user.into() };
+    match &role.login {
+        Some(login) => format!("oidc/{login}").into(),
+        None => format!("{}/{user}", issuer.as_deref().unwrap_or_default()).into(),
+    }
+}
+
 /// What a new temporary key pair is to be.
 #[derive(Debug, Clone)]
 pub struct Wanted {

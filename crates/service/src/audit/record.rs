@@ -2,7 +2,11 @@
 
 use std::{sync::Arc, time::Duration};
 
-use cetcd_api::{Action, ActionInfo, Code, DRY_RUN, Language, Product, Target, actions::RedeemSignInCode};
+use cetcd_api::{
+    Action, ActionInfo, Code, DRY_RUN, Language, Product, Target,
+    actions::{DescribeEtcdCredentials, RedeemSignInCode},
+    values::KeyCommand,
+};
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -251,7 +255,17 @@ impl Record {
     /// Whether the request asked for a change, and was not a dry run or a sign-in. Every command on the host counts.
     pub(super) fn is_change(&self) -> bool {
         let action = cetcd_api::find(&self.action);
-        action.is_none_or(|action| action.changes && action.product != Product::Sts) && !self.is_dry_run()
+        let changes = action.is_none_or(|action| action.changes && action.product != Product::Sts);
+        (changes && !self.is_dry_run()) || self.is_direct_write()
+    }
+
+    /// Whether root's credentials were requested for a change that bypasses the API.
+    fn is_direct_write(&self) -> bool {
+        let writes = [KeyCommand::Put, KeyCommand::Import, KeyCommand::Delete];
+        let parameters = self.parameters.as_ref().filter(|_| self.action == DescribeEtcdCredentials::INFO.name);
+        parameters.is_some_and(|given| {
+            writes.iter().any(|command| given["Purpose"] == command.as_str()) && given["PurposePreview"] != true
+        })
     }
 
     /// Whether the request succeeded or may have, and was not a dry run.

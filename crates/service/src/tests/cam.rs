@@ -43,7 +43,7 @@ async fn attach(bench: &Bench, policy_id: u64, attach_uin: u64) {
 /// Whether the user may do it with every instance, and why.
 async fn may(bench: &Bench, uin: u64, action: &str) -> (bool, String) {
     let request = TestUserAccessRequest {
-        target_uin: uin,
+        target_uin: Some(uin),
         action_name: action.to_owned(),
         resource_id: Some("etcd-abcd1234".to_owned()),
         ..Default::default()

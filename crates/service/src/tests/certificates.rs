@@ -178,7 +178,7 @@ async fn members_that_cannot_refuse_a_single_certificate_are_reported() {
 
 /// Reads the credentials, and returns the stored certificates afterwards.
 async fn download(bench: &Bench, id: &InstanceId, temporary: Option<bool>) -> records::Record<InstanceCertificates> {
-    let request = DescribeEtcdCredentialsRequest { instance_id: id.to_string(), temporary };
+    let request = DescribeEtcdCredentialsRequest { instance_id: id.to_string(), temporary, ..Default::default() };
     assert_eq!(bench.ask::<DescribeEtcdCredentials>(request).await.unwrap().credentials.unwrap().len(), 1);
     bench.service.certificates(id).await.unwrap().unwrap()
 }

@@ -13,7 +13,7 @@ async fn issue(bench: &Bench, id: &InstanceId) {
 }
 
 async fn credentials(bench: &Bench, id: &str) -> Vec<EtcdCredential> {
-    let request = DescribeEtcdCredentialsRequest { instance_id: id.to_owned(), temporary: None };
+    let request = DescribeEtcdCredentialsRequest { instance_id: id.to_owned(), ..Default::default() };
     bench.ask::<DescribeEtcdCredentials>(request).await.unwrap().credentials.unwrap()
 }
 
@@ -48,7 +48,7 @@ async fn certificates_that_cannot_be_opened_are_a_fault_of_ours_without_details(
     let bench = Bench::new().await;
     let id = bench.made().await;
     bench.write(Txn::new().put(records::certificates_key(&id), "not sealed")).await;
-    let request = DescribeEtcdCredentialsRequest { instance_id: id.to_string(), temporary: None };
+    let request = DescribeEtcdCredentialsRequest { instance_id: id.to_string(), ..Default::default() };
     let text = refusal(bench.ask::<DescribeEtcdCredentials>(request).await, Code::InternalError);
     assert!(!text.contains("certificates"), "{text}");
 }

@@ -136,7 +136,7 @@ impl Installation {
 
     /// Downloads the `root` credentials.
     pub fn download(&mut self) -> Outcome<Files> {
-        let request = api::DescribeEtcdCredentialsRequest { instance_id: self.id.to_string(), temporary: None };
+        let request = api::DescribeEtcdCredentialsRequest { instance_id: self.id.to_string(), ..Default::default() };
         let response = block_on(self.client.call::<api::DescribeEtcdCredentials>(request))?;
         self.settle()?;
         Files::new(response.credentials.into_iter().flatten().next().ok_or("there are no credentials")?)

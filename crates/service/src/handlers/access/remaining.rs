@@ -4,13 +4,15 @@
 
 use cetcd_api::{
     Action, ActionInfo, Error,
-    actions::{DescribeEtcdBackups, DescribeEtcdCertificates, ListAccessKeys},
+    actions::{
+        DescribeEtcdBackups, DescribeEtcdCertificates, DescribeEtcdInstances, DescribeEtcdUsers, ListAccessKeys,
+    },
     structures::{EtcdCertificate, RemainingAccess},
 };
 use cetcd_core::{Instance, InstanceId, security::grantor::Grantor};
 
 use crate::accounts::people::{Credential, Person};
-use crate::handlers::credentials::certificates::trusted;
+use crate::handlers::{credentials::user_ca::USER_CA_PREFIX, lookup::time};
 use crate::{Context, Credentials as _, Service};
 
 /// The most entries in a response.
@@ -66,13 +68,13 @@ impl Service {
                 }
             }
             for ca in self.user_cas(instance).await.ok()?.into_iter().filter(|ca| is_grantor(&ca.supplied_by)) {
+                let authorities = self.authorities(instance, context.now).await.ok()?;
                 let entry = RemainingAccess {
-                    kind: "ca".to_owned(),
-                    region: instance.region.clone(),
-                    instance_id: instance.id.to_string(),
+                    ends_at: Some(time(authorities.end_of(&ca.identity, ca.validity.until))),
+                    rotation: Some(authorities.rotation_from(&ca.identity)),
                     name: ca.chain_fingerprint,
-                    grantee: String::new(),
                     granted_by: Some(ca.supplied_by.name),
+                    ..entry_for(instance, "ca")
                 };
                 remaining.add(context, DescribeEtcdCertificates::INFO, entry);
             }
@@ -92,6 +94,7 @@ impl Service {
                         name: snapshot.name.clone(),
                         grantee: account.clone(),
                         granted_by: grantor.map(|grantor| grantor.name.clone()),
+                        ..RemainingAccess::default()
                     };
                     remaining.add(context, DescribeEtcdBackups::INFO, share);
                 }
@@ -106,8 +109,12 @@ impl Service {
     pub(super) async fn remaining_access_of(&self, context: &Context, person: &Person) -> Option<Remaining> {
         let mut remaining = Remaining::default();
         let holder = person.names.first().unwrap_or(&person.login);
-        for credential in &person.credentials {
-            self.add_if_valid(context, &mut remaining, credential, holder).await.ok()?;
+        self.add_key_pairs(context, &mut remaining, person, holder);
+        let is_reachable =
+            |instance: &Instance| instance.account == *context.account && !instance.spec.requests.deleting;
+        for instance in self.view.instances_where(is_reachable) {
+            self.add_root_certificates(context, &mut remaining, &instance, person, holder).await.ok()?;
+            add_logins(context, &mut remaining, &instance, person, holder);
         }
 
         // An earlier release recorded only the role, so any of its sessions from a provider may have been this person.
@@ -122,45 +129,56 @@ impl Service {
         Some(remaining)
     }
 
-    async fn add_if_valid(
+    fn add_key_pairs(&self, context: &Context, remaining: &mut Remaining, person: &Person, holder: &str) {
+        for credential in &person.credentials {
+            let Credential::KeyPair { secret_id } = credential else { continue };
+            let Some(pair) = self.accounts.find(secret_id).filter(|pair| pair.enabled) else { continue };
+            remaining.count += 1;
+            if context.require_admitted(ListAccessKeys::INFO).is_ok() {
+                remaining.listed.push(RemainingAccess {
+                    kind: "key-pair".to_owned(),
+                    name: secret_id.clone(),
+                    grantee: self.accounts.user_name(&pair.account, &pair.user).unwrap_or_default(),
+                    granted_by: Some(holder.to_owned()),
+                    ..RemainingAccess::default()
+                });
+            }
+        }
+    }
+
+    /// Adds the person's `root` certificates that `instance` accepts.
+    async fn add_root_certificates(
         &self,
         context: &Context,
         remaining: &mut Remaining,
-        credential: &Credential,
+        instance: &Instance,
+        person: &Person,
         holder: &str,
     ) -> Result<(), Error> {
-        let granted_by = Some(holder.to_owned());
-        match credential {
-            Credential::KeyPair { secret_id } => {
-                let Some(pair) = self.accounts.find(secret_id).filter(|pair| pair.enabled) else { return Ok(()) };
-                remaining.count += 1;
-                if context.require_admitted(ListAccessKeys::INFO).is_ok() {
-                    remaining.listed.push(RemainingAccess {
-                        kind: "key-pair".to_owned(),
-                        region: String::new(),
-                        instance_id: String::new(),
-                        name: secret_id.clone(),
-                        grantee: self.accounts.user_name(&pair.account, &pair.user).unwrap_or_default(),
-                        granted_by,
-                    });
-                }
+        let mut candidates = Vec::new();
+        for credential in &person.credentials {
+            let Credential::RootCertificate { instance: id, serial, authority, until } = credential else { continue };
+            // Instances that share a user's CA accept each other's certificates.
+            if *until > context.now && (*id == instance.id || authority.starts_with(USER_CA_PREFIX)) {
+                candidates.push((serial, authority, *until));
             }
-            Credential::RootCertificate { instance: id, serial, authority, until } => {
-                let found =
-                    self.view.instances_where(|instance| instance.id == *id && !instance.spec.requests.deleting);
-                let Some(instance) = found.first() else { return Ok(()) };
-                let Some(all) = self.certificates(id).await? else { return Ok(()) };
-                if *until > context.now && trusted(id, &all.value)?.contains(authority) {
-                    let entry = RemainingAccess {
-                        kind: "root-certificate".to_owned(),
-                        region: instance.region.clone(),
-                        instance_id: id.to_string(),
-                        name: serial.clone(),
-                        grantee: "root".to_owned(),
-                        granted_by,
-                    };
-                    remaining.add(context, DescribeEtcdCertificates::INFO, entry);
-                }
+        }
+        if candidates.is_empty() || !checks_certificates(instance) {
+            return Ok(());
+        }
+
+        let authorities = self.authorities(instance, context.now).await?;
+        for (serial, authority, until) in candidates {
+            if authorities.trusts(authority) {
+                let entry = RemainingAccess {
+                    name: serial.clone(),
+                    grantee: "root".to_owned(),
+                    granted_by: Some(holder.to_owned()),
+                    ends_at: Some(time(authorities.end_of(authority, until))),
+                    rotation: Some(authorities.rotation_from(authority)),
+                    ..entry_for(instance, "root-certificate")
+                };
+                remaining.add(context, DescribeEtcdCertificates::INFO, entry);
             }
         }
         Ok(())
@@ -179,13 +197,43 @@ impl Service {
     }
 }
 
-fn certificate(instance: &Instance, shown: EtcdCertificate) -> RemainingAccess {
+/// Adds the ways into `instance` that need no certificate of the person's.
+fn add_logins(context: &Context, remaining: &mut Remaining, instance: &Instance, person: &Person, holder: &str) {
+    for password in person.passwords.iter().filter(|password| password.instance == instance.id) {
+        let entry = RemainingAccess {
+            grantee: password.user.clone(),
+            granted_by: Some(holder.to_owned()),
+            ..entry_for(instance, "etcd-password")
+        };
+        remaining.add(context, DescribeEtcdUsers::INFO, entry);
+    }
+
+    let is_guarded = checks_certificates(instance) || instance.spec.cluster.auth.enabled == Some(true);
+    if instance.spec.hosting.is_hosted() && !is_guarded {
+        remaining.add(context, DescribeEtcdInstances::INFO, entry_for(instance, "open-instance"));
+    }
+}
+
+fn checks_certificates(instance: &Instance) -> bool {
+    let security = instance.spec.cluster.security;
+    security.https && security.client_cert_auth
+}
+
+fn entry_for(instance: &Instance, kind: &str) -> RemainingAccess {
     RemainingAccess {
-        kind: "certificate".to_owned(),
+        kind: kind.to_owned(),
         region: instance.region.clone(),
         instance_id: instance.id.to_string(),
+        ..RemainingAccess::default()
+    }
+}
+
+fn certificate(instance: &Instance, shown: EtcdCertificate) -> RemainingAccess {
+    RemainingAccess {
         name: shown.serial_number,
         grantee: shown.common_name,
         granted_by: shown.issued_by,
+        ends_at: Some(shown.expires_at),
+        ..entry_for(instance, "certificate")
     }
 }

@@ -8,7 +8,7 @@ use cetcd_api::{
 };
 
 use super::refusal;
-use crate::accounts::people::{self, Credential, Person};
+use crate::accounts::people::{self, Credential, Password, Person};
 use crate::{Context, Handler, Service, dry_run};
 
 /// How long a response waits for a person's record to be written.
@@ -42,9 +42,29 @@ impl Handler<SignOutWebIdentity> for Service {
 impl Service {
     /// Records that the caller received `credential`, if the caller is from an identity provider.
     pub(crate) async fn note_credential(&self, context: &Context, credential: Credential) {
-        let login = context.access.session().and_then(|session| session.role.as_ref()?.login.as_ref());
-        if let Some(login) = login {
+        if let Some(login) = login_of(context) {
             self.update_person(&context.account, login, |person| person.note_credential(&credential)).await;
+        }
+    }
+
+    /// Records that the caller has chosen a password.
+    pub(crate) async fn note_password(&self, context: &Context, password: &Password) {
+        if let Some(login) = login_of(context) {
+            self.update_person(&context.account, login, |person| person.note_password(password)).await;
+        }
+    }
+
+    /// Records that a password was replaced or deleted, so that other people no longer know it. After a failure, a
+    /// sign-out still lists it.
+    pub(crate) async fn forget_password(&self, context: &Context, password: &Password) {
+        let all = self.within(RECORD_WITHIN, people::list(self.records(), &context.account)).await;
+        let all = all.and_then(Result::ok).unwrap_or_default();
+
+        let knew_it =
+            |person: &&Person| person.passwords.contains(password) && Some(&person.login) != login_of(context);
+        for person in all.iter().filter(knew_it) {
+            let forget = |person: &mut Person| person.passwords.retain(|known| known != password);
+            self.update_person(&context.account, &person.login, forget).await;
         }
     }
 
@@ -61,6 +81,10 @@ impl Service {
         };
         tracing::warn!(?login, error, "cannot record a person's name or credential; only the audit log will show it");
     }
+}
+
+fn login_of(context: &Context) -> Option<&String> {
+    context.access.session()?.role.as_ref()?.login.as_ref()
 }
 
 /// The full form needs no record, because a session may be older than the records.

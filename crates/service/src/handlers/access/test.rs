@@ -1,16 +1,18 @@
 //! TestUserAccess: what would be decided about a request that is not made.
 
+use std::net::IpAddr;
+
 use cetcd_api::{
     Code, Error, Target,
     actions::{TestUserAccess, TestUserAccessRequest, TestUserAccessResponse},
 };
 use cetcd_core::{InstanceId, PrometheusId};
-use cetcd_identity::KnownInstance;
+use cetcd_identity::{CREDENTIAL_ACTIONS, KEY_ACTIONS, KnownInstance, Resource};
 
 use super::refusal;
 use crate::accounts::{
-    policies, review,
-    roles::{RoleInfo, Which},
+    Rights, policies, review,
+    roles::{self, RoleInfo, Which},
 };
 use crate::{Access, Context, Handler, Service};
 
@@ -26,14 +28,12 @@ impl Handler<TestUserAccess> for Service {
             })?,
             None => context.source_ip,
         };
-        let user = request.target_uin.to_string();
-        // The user has to be there, also where its policies are known already.
-        policies::attached(self.records(), &context.account, &user).await.map_err(refusal)?;
-        let access = match Access::of(action, self.accounts.rights_of(&context.account, &user, source_ip), None) {
+        let (user, rights) = self.tested(context, &request, source_ip).await?;
+        let access = match Access::of(action, rights, None) {
             Ok(access) => access,
             Err(refusal) => {
                 let reason = Error::from(refusal).message(context.language).to_owned();
-                return Ok(TestUserAccessResponse { allowed: false, reason, resource: "*".to_owned() });
+                return Ok(TestUserAccessResponse { allowed: false, reason, resource: "*".to_owned(), bypasses: None });
             }
         };
         let region = request.resource_region.filter(|region| !region.is_empty());
@@ -61,7 +61,10 @@ impl Handler<TestUserAccess> for Service {
         } else {
             asking.decision(id.as_deref())
         };
+        let is_denied_on_keys = !decision.is_allowed() && KEY_ACTIONS.contains(&action.name);
+        let hosted = resource.as_ref().filter(|_| is_denied_on_keys && !self.is_attached(&asking, id.as_deref()));
         Ok(TestUserAccessResponse {
+            bypasses: hosted.map(|resource| bypasses(&asking, resource)).filter(|actions| !actions.is_empty()),
             allowed: decision.is_allowed(),
             reason: match context.language {
                 cetcd_api::Language::En => decision.because().english(),
@@ -72,7 +75,49 @@ impl Handler<TestUserAccess> for Service {
     }
 }
 
+/// The actions that give the caller credentials for the instance.
+fn bypasses(caller: &Context, instance: &Resource) -> Vec<String> {
+    let is_allowed = |name: &&str| cetcd_api::find(name).is_some_and(|action| caller.may_call(action, instance));
+    CREDENTIAL_ACTIONS.into_iter().filter(is_allowed).map(str::to_owned).collect()
+}
+
 impl Service {
+    /// The user or the role that the request is about, as the `user` of a context, and its rights.
+    async fn tested(
+        &self,
+        context: &Context,
+        request: &TestUserAccessRequest,
+        source_ip: IpAddr,
+    ) -> Result<(String, Rights), Error> {
+        match (request.target_uin, request.target_role.as_deref()) {
+            (Some(_), Some(_)) => Err(Error::mutually_exclusive("TargetUin", "TargetRole")),
+            (None, None) => Err(Error::missing_parameter("TargetUin")),
+            (Some(uin), None) => {
+                let user = uin.to_string();
+                // The user has to be there, also where its policies are known already.
+                policies::attached(self.records(), &context.account, &user).await.map_err(refusal)?;
+                let rights = self.accounts.rights_of(&context.account, &user, source_ip);
+                Ok((user, rights))
+            }
+            (None, Some(named)) => {
+                let (account, which) = Which::from_arn_or_name(named, &context.account);
+                if account != &*context.account {
+                    return Err(
+                        Error::wrong_value(named, "TargetRole").expected("a role of your own account", "本账号的角色")
+                    );
+                }
+                let role = roles::get(self.records(), account, &which).await.map_err(refusal)?;
+                Ok((format!("{}:test", role.id), self.accounts.rights_of_role(account, role.id, source_ip)))
+            }
+        }
+    }
+
+    /// cetcd hands out no credentials for an attached cluster.
+    fn is_attached(&self, context: &Context, id: Option<&str>) -> bool {
+        let found = id.and_then(InstanceId::parse).and_then(|id| self.view.instance(&id));
+        found.is_some_and(|found| found.value.account == *context.account && !found.value.spec.hosting.is_hosted())
+    }
+
     /// Returns the ID of the etcd or Prometheus instance that is `named`, and its region if it exists. An unknown ID is
     /// kept, so that a policy can be tested with any ID. An unknown name is an error, because no policy could match it.
     fn resolve(

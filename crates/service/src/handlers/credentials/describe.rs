@@ -3,9 +3,10 @@
 use std::time::Duration;
 
 use cetcd_api::{
-    Error,
+    Effect, Error,
     actions::{DescribeEtcdCredentials, DescribeEtcdCredentialsRequest, DescribeEtcdCredentialsResponse},
     structures::EtcdCredential,
+    values::KeyCommand,
 };
 use cetcd_core::InstanceId;
 use cetcd_pki::inspect;
@@ -31,6 +32,10 @@ impl Handler<DescribeEtcdCredentials> for Service {
         context: &Context,
         request: DescribeEtcdCredentialsRequest,
     ) -> Result<DescribeEtcdCredentialsResponse, Error> {
+        for effect in request.purpose.into_iter().flat_map(effects_of) {
+            context.require_effect(effect, &context.instance(&request.instance_id))?;
+        }
+
         let instance = self.visible(context, &request.instance_id)?;
         let issued = if instance.spec.cluster.security.https { self.certificates(&instance.id).await? } else { None };
         if let Some(all) = issued.as_ref().filter(|_| request.temporary != Some(true)) {
@@ -45,6 +50,15 @@ impl Handler<DescribeEtcdCredentials> for Service {
             key: Some(all.client.key),
         });
         Ok(DescribeEtcdCredentialsResponse { credentials: Some(credentials.into_iter().collect()) })
+    }
+}
+
+fn effects_of(command: KeyCommand) -> Vec<&'static Effect> {
+    match command {
+        KeyCommand::Get | KeyCommand::List | KeyCommand::Export | KeyCommand::Watch => vec![Effect::LISTS_KEYS],
+        KeyCommand::Put => vec![Effect::SETS_KEYS],
+        KeyCommand::Import => vec![Effect::LISTS_KEYS, Effect::SETS_KEYS],
+        KeyCommand::Delete => vec![Effect::DELETES_KEYS],
     }
 }
 

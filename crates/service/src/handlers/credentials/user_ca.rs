@@ -18,7 +18,7 @@ use super::certificates::unusable;
 use crate::{Context, Service, changes::commit::store_error, handlers::lookup::time};
 
 /// Starts the identity of a user's CA. That of a generated CA is its key identifier.
-pub(super) const USER_CA_PREFIX: &str = "user:";
+pub(crate) const USER_CA_PREFIX: &str = "user:";
 
 /// A user's CA from a request. It is valid by itself, but may not fit the instance.
 pub(crate) struct RequestedCa {

@@ -19,7 +19,7 @@ use cetcd_core::{Instance, report::suggestion::Suggestion};
 use cetcd_rules::cluster::divergence::loses_passwords;
 
 use super::clusters::{part, unconfirmed, unresponsive};
-use crate::{Context, Handler, Service, dry_run, steps::Suggests};
+use crate::{Context, Handler, Service, accounts::people::Password, dry_run, steps::Suggests};
 
 /// The user, and the role, that may do everything. This service uses them itself.
 const ROOT: &str = "root";
@@ -80,7 +80,17 @@ impl Handler<SetEtcdUser> for Service {
             roles: request.roles,
         };
         self.require_safe_password(&instance, &user).await?;
+
+        // A change that times out may still have been made, so the password is recorded first.
+        let password =
+            user.password.as_ref().map(|_| Password { instance: instance.id.clone(), user: user.name.clone() });
+        if let Some(password) = &password {
+            self.note_password(context, password).await;
+        }
         self.change_users(&instance, Change::SetUser(user)).await?;
+        if let Some(password) = &password {
+            self.forget_password(context, password).await;
+        }
         Ok(SetEtcdUserResponse {})
     }
 }
@@ -112,6 +122,7 @@ impl Handler<DeleteEtcdUser> for Service {
         let instance = self.visible(context, &request.instance_id)?;
         refuse_root(&request.name)?;
         self.change_users(&instance, Change::DeleteUser(request.name.clone())).await?;
+        self.forget_password(context, &Password { instance: instance.id.clone(), user: request.name.clone() }).await;
         // The user is gone, so a failure to list its certificates must not fail the request.
         let certificates = self.certificates_for(context, &instance.id, &request.name).await.ok();
         Ok(DeleteEtcdUserResponse { certificates })

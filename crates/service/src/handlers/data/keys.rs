@@ -38,6 +38,10 @@ impl Handler<DescribeEtcdKeys> for Service {
         let instance = self.visible(context, &request.instance_id)?;
         self.require_key_access(context, &request.instance_id, KeyAccess::Read)?;
         let writable = self.key_access_to(context, &request.instance_id) == KeyAccess::Write;
+        if request.ranges.is_some() || request.range_limit.is_some() || request.revision.is_some() {
+            return self.read_ranges(&instance, &request, writable).await;
+        }
+
         let is_single = request.key.as_deref().is_some_and(|key| !key.is_empty());
         let with_value = is_single || request.with_values == Some(true);
         let delimiter = request.delimiter.as_deref().filter(|delimiter| !delimiter.is_empty());
@@ -164,7 +168,7 @@ pub(crate) fn decoded(name: &str, text: &str) -> Result<Vec<u8>, Error> {
     })
 }
 
-fn shown(found: FoundKey, with_value: bool) -> EtcdKey {
+pub(super) fn shown(found: FoundKey, with_value: bool) -> EtcdKey {
     let whole = found.value.len();
     let value = with_value.then(|| Shown::of(&found.value));
     EtcdKey {

@@ -63,9 +63,16 @@ impl Handler<ModifyEtcdAttribute> for Service {
             let kind = TaskKind::ModifyAttribute;
             let with = ChangeOptions { secret, intent: intent.clone(), ..ChangeOptions::default() };
             let is_written = self.try_converge(context, &request.instance_id, kind, &change, with).await?;
-            Ok(is_written.then_some(ModifyEtcdAttributeResponse {}))
+            Ok(is_written.then_some(()))
         })
-        .await
+        .await?;
+
+        if request.password.is_some() {
+            let password = crate::accounts::people::Password { instance: instance.id.clone(), user: "root".to_owned() };
+            self.note_password(context, &password).await;
+            self.forget_password(context, &password).await;
+        }
+        Ok(ModifyEtcdAttributeResponse {})
     }
 }
 

@@ -1,0 +1,48 @@
+//! Policies apply to the API. Whoever gets credentials for etcd itself can get around a deny of an action on keys.
+
+use crate::Policy;
+use crate::policy::{Effect, Statement};
+
+/// The actions whose work a client of etcd can do directly.
+pub const KEY_ACTIONS: [&str; 6] =
+    ["DescribeEtcdKeys", "SetEtcdKey", "DeleteEtcdKey", "UndoEtcdKeys", "DescribeEtcdLeases", "RevokeEtcdLease"];
+
+/// The actions that give credentials for etcd. A deny of the first blocks all of them.
+pub const CREDENTIAL_ACTIONS: [&str; 3] = ["DescribeEtcdCredentials", "IssueEtcdCertificate", "SetEtcdUser"];
+
+impl Policy {
+    /// The actions on keys that this policy denies without denying credentials in the same cases.
+    pub fn bypassable_denies(&self) -> Vec<&'static str> {
+        let denies = || self.statements.iter().filter(|statement| statement.effect == Effect::Deny);
+        let is_enforced =
+            |deny: &Statement| denies().any(|other| other.lists(CREDENTIAL_ACTIONS[0]) && other.covers(deny));
+
+        let is_bypassable = |action: &&str| denies().any(|deny| deny.lists(action) && !is_enforced(deny));
+        KEY_ACTIONS.into_iter().filter(is_bypassable).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+    use super::*;
+
+    fn bypassable(denies: &[(&str, &str)]) -> Vec<&'static str> {
+        let deny = |(action, resource): &(&str, &str)| {
+            format!(r#"{{"effect":"deny","action":"cetcd:{action}","resource":"{resource}"}}"#)
+        };
+        let statements: Vec<_> = denies.iter().map(deny).collect();
+        let document = format!(r#"{{"version":"2.0","statement":[{}]}}"#, statements.join(","));
+        Policy::parse(&document).unwrap().bypassable_denies()
+    }
+
+    #[test]
+    fn deny_holds_only_where_credentials_are_denied_too() {
+        let one = "qcs::cetcd:::instance/etcd-abcd1234";
+        assert_eq!(bypassable(&[("Delete*", "*")]), ["DeleteEtcdKey"]);
+        assert_eq!(bypassable(&[("SetEtcdKey", "*"), ("DescribeEtcdCredentials", one)]), ["SetEtcdKey"]);
+        assert!(bypassable(&[("SetEtcdKey", one), ("DescribeEtcdCredentials", "*")]).is_empty());
+        assert!(bypassable(&[("*", one)]).is_empty());
+        assert!(bypassable(&[("DeleteEtcdInstance", "*")]).is_empty());
+    }
+}

@@ -1,0 +1,193 @@
+//! Reads ranges of keys for a program: at one revision, and with complete values.
+
+use base64::{Engine, prelude::BASE64_STANDARD};
+use cetcd_api::{
+    Code, Error,
+    actions::{DescribeEtcdKeysRequest, DescribeEtcdKeysResponse},
+    structures::{EtcdKey, EtcdKeyRange},
+};
+use cetcd_cluster::browse::{FoundKey, KeyPage, KeyRange};
+use cetcd_core::Instance;
+
+use super::{
+    clusters::unresponsive,
+    etcd_users::invalid,
+    keys::{decoded, shown},
+};
+use crate::Service;
+
+/// The default of `RangeLimit`.
+const PAGE_KEYS: u32 = 100;
+/// A page takes no further key once its keys and values have this size.
+const PAGE_BYTES: usize = 8 << 20;
+
+impl Service {
+    pub(super) async fn read_ranges(
+        &self,
+        instance: &Instance,
+        request: &DescribeEtcdKeysRequest,
+        writable: bool,
+    ) -> Result<DescribeEtcdKeysResponse, Error> {
+        let ranges = ranges_of(request)?;
+        // The owner of an attached cluster has agreed only to the bounded reads of the other parameters.
+        let Some(past) = self.past.as_ref().filter(|_| instance.spec.hosting.is_hosted()) else {
+            return Err(Error::new(
+                Code::OperationDenied,
+                "`Ranges` works only for a hosted instance. Use `Prefix` or `Key`.",
+                "`Ranges` 仅适用于托管实例，请改用 `Prefix` 或 `Key`。",
+            ));
+        };
+
+        let through = self.answering(instance).await?;
+        let limit = request.range_limit.and_then(|limit| u32::try_from(limit).ok()).unwrap_or(PAGE_KEYS);
+        let mut gathered = Gathered::new(limit, request.revision.unwrap_or(0));
+        for range in ranges {
+            if gathered.is_full() {
+                gathered.page.more = true;
+            }
+            if gathered.page.more {
+                break;
+            }
+            let range = KeyRange { limit: gathered.room, ..range };
+            let page = past.live().keys_at(&through, &range, gathered.page.revision).await;
+            gathered.add(page.map_err(|reason| failure(instance, &reason))?);
+        }
+
+        let KeyPage { keys, more, count, revision } = gathered.page;
+        let with_value = request.with_values == Some(true);
+        Ok(DescribeEtcdKeysResponse {
+            next: keys.last().filter(|_| more).map(|last| BASE64_STANDARD.encode(&last.key)),
+            keys: Some(keys.into_iter().map(|key| complete(key, with_value)).collect()),
+            prefixes: None,
+            count,
+            searched: None,
+            revision,
+            writable,
+        })
+    }
+}
+
+/// A page that is filled from several reads.
+struct Gathered {
+    page: KeyPage,
+    /// The number of keys that still fit.
+    room: u32,
+    bytes: usize,
+}
+
+impl Gathered {
+    fn new(limit: u32, revision: u64) -> Self {
+        Self { page: KeyPage { revision, ..KeyPage::default() }, room: limit, bytes: 0 }
+    }
+
+    fn is_full(&self) -> bool {
+        self.room == 0 || self.bytes >= PAGE_BYTES
+    }
+
+    fn add(&mut self, read: KeyPage) {
+        self.page.revision = read.revision;
+        self.page.count += read.count;
+        self.page.more = read.more;
+
+        for found in read.keys {
+            if self.is_full() {
+                self.page.more = true;
+                return;
+            }
+            self.room -= 1;
+            self.bytes += found.key.len() + found.value.len();
+            self.page.keys.push(found);
+        }
+    }
+}
+
+fn ranges_of(request: &DescribeEtcdKeysRequest) -> Result<Vec<KeyRange>, Error> {
+    let selectors = [
+        ("Prefix", request.prefix.is_some()),
+        ("Delimiter", request.delimiter.is_some()),
+        ("After", request.after.is_some()),
+        ("Key", request.key.is_some()),
+        ("Limit", request.limit.is_some()),
+        ("Contains", request.contains.is_some()),
+    ];
+    let given = request.ranges.as_deref().ok_or_else(|| Error::missing_parameter("Ranges"))?;
+    if let Some((name, _)) = selectors.into_iter().find(|(_, is_given)| *is_given) {
+        return Err(Error::mutually_exclusive("Ranges", name));
+    }
+
+    let mut ranges: Vec<KeyRange> = Vec::new();
+    for (number, EtcdKeyRange { start, end }) in given.iter().enumerate() {
+        let from = decoded(&format!("Ranges.{number}.Start"), start)?;
+        let to = match end {
+            Some(end) => decoded(&format!("Ranges.{number}.End"), end)?,
+            None => KeyRange::behind(&from),
+        };
+
+        let overlaps = ranges.last().is_some_and(|last| last.to == [0] || last.to > from);
+        if overlaps || (to <= from && to != [0]) {
+            return Err(invalid(
+                &format!("Ranges.{number}"),
+                "must start after the previous range, and end after its own start",
+                "须位于前一个范围之后，且终点须大于起点",
+            ));
+        }
+        ranges.push(KeyRange { from, to, limit: 0, values: request.with_values == Some(true) });
+    }
+    Ok(ranges)
+}
+
+fn complete(found: FoundKey, with_value: bool) -> EtcdKey {
+    if !with_value {
+        return shown(found, false);
+    }
+    EtcdKey {
+        value: Some(BASE64_STANDARD.encode(&found.value)),
+        value_encoding: Some("base64".to_owned()),
+        value_size: Some(found.value.len() as u64),
+        truncated: Some(false),
+        ..shown(found, false)
+    }
+}
+
+fn failure(instance: &Instance, reason: &cetcd_cluster::Error) -> Error {
+    match reason {
+        cetcd_cluster::Error::Compacted { revision } => Error::new(
+            Code::InvalidParameterValue,
+            format!("Revision {revision} has been compacted. Read the keys at a later revision."),
+            format!("修订版本 {revision} 已被压缩，请在更新的修订版本上读取。"),
+        ),
+        cetcd_cluster::Error::FutureRevision { revision } => Error::new(
+            Code::InvalidParameterValue,
+            format!("Revision {revision} is a future revision. Read the keys at an earlier one."),
+            format!("修订版本 {revision} 尚不存在，请在更早的修订版本上读取。"),
+        ),
+        reason => unresponsive(&instance.id, reason),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn read(values: &[usize]) -> KeyPage {
+        let found = |bytes: &usize| FoundKey {
+            key: b"k".to_vec(),
+            value: vec![0; *bytes],
+            version: 1,
+            create_revision: 2,
+            mod_revision: 2,
+            lease: 0,
+        };
+        KeyPage { keys: values.iter().map(found).collect(), more: false, count: values.len() as u64, revision: 7 }
+    }
+
+    #[test]
+    fn page_ends_between_keys_and_takes_one_of_any_size() {
+        let mut gathered = Gathered::new(10, 0);
+        gathered.add(read(&[PAGE_BYTES + 1, 1]));
+
+        let page = gathered.page;
+        assert_eq!((page.keys.len(), page.more, page.revision), (1, true, 7));
+        assert_eq!(page.keys[0].value.len(), PAGE_BYTES + 1);
+    }
+}
