@@ -38,6 +38,18 @@ test('a return works once, and only in the browser that started it', async () =>
   await other.getByRole('alert').getByText('invalid_grant').waitFor();
 });
 
+test('only the choice of another account makes the provider ask', async () => {
+  const page = await visit();
+  const prompt = () => new URL(page.url()).searchParams.get('prompt');
+  await begin(page);
+  assert.equal(prompt(), null);
+
+  await page.goto(`${ORIGIN}/instances`);
+  await page.getByRole('button', { name: 'Use another Company account' }).click();
+  await page.waitForURL(/\/authorize\?/);
+  assert.equal(prompt(), 'login');
+});
+
 test('a name with markup stays text', async () => {
   const page = await visit();
   const name = page.getByText(process.env.CETCD_TEST_NAME).first();

@@ -10,6 +10,7 @@ from concurrent.futures import ThreadPoolExecutor
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
 import pytest
+from support.callers import new_user, policy
 from support.command import cetcd, output_of
 from support.etcd import Client
 from support.identity_provider import CLIENT, serving
@@ -87,7 +88,7 @@ def test_audit_log_tells_a_deletion_from_a_read(server, shop):
     cetcd(server, "kv", "get", "shop", "/audited", **carol)
     cetcd(server, "kv", "del", "shop", "/audited", **carol)
     assert until("it is recorded", lambda: actions(server, "--user", "carol", "--changes")) == ["DeleteEtcdKey"]
-    assert "DescribeEtcdCredentials" in actions(server, "--user", "carol")
+    assert "DescribeEtcdKeys" in actions(server, "--user", "carol")
 
 
 def test_tasks_and_audit_end_with_the_instance_name(server, shop):
@@ -132,8 +133,8 @@ def test_import_is_named_and_its_values_are_not_logged(server, shop, alice):
 
 
 def test_writes_that_the_api_would_refuse_go_directly(server, shop, alice):
-    limited = person(server, "limited", denied="SetEtcdKey")
-    assert DIRECT in output_of(server, "kv", "put", "shop", "/direct/denied", "v", **limited)
+    limited = new_user(server, "limited", policy(["Describe*"], []))
+    assert DIRECT in output_of(server, "kv", "put", "shop", "/direct/not-allowed", "v", **limited)
     assert DIRECT in output_of(server, "kv", "put", "shop", "/direct/large", stdin="v" * 65537, **alice)
     assert DIRECT not in output_of(server, "kv", "put", "shop", "/direct/fits", stdin="v" * 65536, **alice)
     assert callers(server, "shop", "/direct/") == [None, None, "alice"]

@@ -136,6 +136,13 @@ def test_bucket_secrets_are_mounted_so_that_a_rotation_arrives(kube):
             assert [variables[name] for name in ("SERVER_SIDE_ENCRYPTION", "KMS_KEY_ID", "CHECKSUM")] == ["aws:kms", "key", "false"]
 
 
+def test_sign_in_secret_is_mounted_only_if_named(kube):
+    assert "sign-in" not in render(kube, OWN_SECRETS)
+    pod = pods(kube, render(kube, {**OWN_SECRETS, "signInSecret": "clients"}))["Deployment"]["spec"]
+    assert {"name": "sign-in", "mountPath": "/secrets/sign-in"} in pod["containers"][0]["volumeMounts"]
+    assert [volume["secret"]["secretName"] for volume in pod["volumes"] if volume["name"] == "sign-in"] == ["clients"]
+
+
 def test_the_pod_tests_edit_every_field_of_the_resource(kube):
     (crd,) = objects(kube, (CHART / "crds/etcdinstance.yaml").read_text(), "CustomResourceDefinition")
     schema = crd["spec"]["versions"][0]["schema"]["openAPIV3Schema"]["properties"]["spec"]

@@ -103,6 +103,8 @@ CLAIMS = {
     "entra-groups": ({"ver": "2.0", "preferred_username": ANN, "email": ANN, "groups": GROUP_IDS}, ANN, ["by-group"]),
     "entra-overage": ({"ver": "2.0", "preferred_username": ANN, **OVERAGE}, ANN, []),
     "entra-verified": ({"ver": "2.0", "email": ANN, "xms_edov": True}, ANN, ["by-domain", "by-email"]),
+    "entra-verified-as-text": ({"ver": "2.0", "email": ANN, "xms_edov": "1"}, ANN, ["by-domain", "by-email"]),
+    "entra-unverified-as-text": ({"ver": "2.0", "email": ANN, "xms_edov": "0"}, None, []),
     "okta-thin": ({"ver": 1, "preferred_username": ANN, "email": ANN, "groups": ["Everyone", "Site Reliability"]}, ANN, ["by-group"]),
     "okta-other-domain": ({"ver": 1, "email": "ann@notexample.com", "email_verified": True}, "ann@notexample.com", []),
     "okta-group-of-another-provider": ({"ver": 1, "groups": ["admins"]}, None, []),
@@ -280,7 +282,7 @@ def test_commands_of_the_access_guide_work(provider, laptop):
     with Server({"NO_PROXY": "127.0.0.1", **NO_RATE_LIMIT}) as server:
         server.config.write_text(CONFIG + re.sub(r'company=[^"]+', issuers, settings))
         server.start()
-        (server.home / "token.jwt").write_text(provider.token("github", aud="cetcd", sub="repo:me/app:ref:refs/heads/main"))
+        (server.home / "token.jwt").write_text(provider.token("github", aud="cetcd", sub="repo:me@123/app@456:ref:refs/heads/main"))
 
         for line in (line for line in commands(guide) if line.startswith(WITH_PROVIDER)):
             arguments = shlex.split(re.sub(r"https://\S+", server.url, line))[1:]
@@ -320,6 +322,4 @@ def test_sign_out_lists_credentials_until_they_are_ended(server, provider, versi
 
     for command in re.findall(r"^ +cetcd (.*)", output_of(server, *sign_out), re.MULTILINE):
         cetcd(server, *shlex.split(command))
-    assert [one["Type"] for one in cetcd(server, *sign_out, "-o", "json")["RemainingAccess"]] == ["root-certificate"]
-    cetcd(server, "credentials", "rotate", "shop", "--end-overlap")
     assert cetcd(server, *sign_out, "-o", "json")["RemainingAccess"] == []

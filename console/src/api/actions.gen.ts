@@ -33,6 +33,7 @@ import type {
   EtcdKey,
   EtcdKeyChange,
   EtcdKeyDifference,
+  EtcdKeyRange,
   EtcdKeyUndo,
   EtcdKeyWrite,
   EtcdKeyspace,
@@ -766,6 +767,9 @@ export interface DescribeEtcdCreatingProgressResponse {
 export interface DescribeEtcdCredentialsRequest {
   InstanceId: string
   Temporary?: boolean | null
+  Purpose?: string | null
+  PurposeKey?: string | null
+  PurposePreview?: boolean | null
 }
 
 export interface DescribeEtcdCredentialsResponse {
@@ -887,6 +891,9 @@ export interface DescribeEtcdKeysRequest {
   Limit?: number | null
   WithValues?: boolean | null
   Contains?: string | null
+  Ranges?: EtcdKeyRange[] | null
+  RangeLimit?: number | null
+  Revision?: number | null
 }
 
 export interface DescribeEtcdKeysResponse {
@@ -2039,7 +2046,8 @@ export interface StartEtcdMigrationResponse {
 }
 
 export interface TestUserAccessRequest {
-  TargetUin: number
+  TargetUin?: number | null
+  TargetRole?: string | null
   ActionName: string
   ResourceId?: string | null
   ResourceRegion?: string | null
@@ -2050,6 +2058,7 @@ export interface TestUserAccessResponse {
   Allowed: boolean
   Reason: string
   Resource: string
+  Bypasses?: string[] | null
   RequestId: string
 }
 

@@ -15,6 +15,8 @@ export interface Provider {
   Scope: string
   /** Null while the server cannot reach it. */
   AuthorizationEndpoint: string | null
+  /** The value of `prompt` with which a person can use another identity there. */
+  Prompt?: string | null
 }
 
 /** What is remembered while the browser is away. */
@@ -49,8 +51,8 @@ export async function providers(): Promise<Provider[]> {
   return answer.ok ? ((await answer.json()) as { Providers: Provider[] }).Providers : []
 }
 
-/** Sends the browser to the provider. */
-export async function begin(provider: Provider, region: string, next?: string): Promise<void> {
+/** Sends the browser to the provider. With `asAnother`, the provider asks who signs in, even if somebody is signed in there. */
+export async function begin(provider: Provider, region: string, next?: string, asAnother = false): Promise<void> {
   const [state, verifier] = [random(), random()]
   const begun: Begun = { provider: provider.Provider, role: provider.RoleArn, state, verifier, region, ...(next ? { next } : {}) }
   sessionStorage.setItem(KEY, JSON.stringify(begun))
@@ -67,6 +69,7 @@ export async function begin(provider: Provider, region: string, next?: string): 
   })) {
     address.searchParams.set(name, value)
   }
+  if (asAnother) address.searchParams.set('prompt', provider.Prompt ?? 'login')
   location.assign(address)
 }
 

@@ -347,6 +347,11 @@ export interface EtcdKeyDifference {
   Value?: EtcdValue | null
 }
 
+export interface EtcdKeyRange {
+  Start: string
+  End?: string | null
+}
+
 export interface EtcdKeyUndo {
   Key: string
   Operation: string
@@ -812,6 +817,15 @@ export interface RemainingAccess {
   Name: string
   Grantee: string
   GrantedBy?: string | null
+  EndsAt?: string | null
+  Rotation?: RequiredRotation | null
+}
+
+export interface RequiredRotation {
+  EndOverlap: boolean
+  Replace: boolean
+  UserCa: boolean
+  CutOff: string[]
 }
 
 export interface RoleInfo {

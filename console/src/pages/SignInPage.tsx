@@ -126,6 +126,17 @@ export function SignInPage() {
             {t('signIn.with', { name: provider.Title })}
           </Button>
         ))}
+        {offered.map((provider) => (
+          <Button
+            key={provider.Provider}
+            variant="text"
+            size="small"
+            disabled={!provider.AuthorizationEndpoint || !canSign() || busy}
+            onClick={() => void begin(provider, region.trim(), next, true).catch(setError)}
+          >
+            {t('signIn.another', { name: provider.Title })}
+          </Button>
+        ))}
         {unreachable && <Alert theme="warning" message={t('signIn.unreachable', { name: unreachable.Title })} />}
         {offered.length > 0 && <p className="quiet">{t('signIn.orKey')}</p>}
         <p className="quiet">{t('signIn.intro')}</p>

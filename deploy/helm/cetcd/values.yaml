@@ -157,6 +157,10 @@ masterKeySecret: ""
 # A Secret with ca.crt, tls.crt and tls.key for the API. The certificate must cover RELEASE.NAMESPACE.svc and localhost.
 tlsSecret: ""
 
+# A Secret with the client secrets for single sign-on. Its key NAME is the file /secrets/sign-in/NAME. Give that path as
+# `client_secret_file` in `settings`, which are stored in a ConfigMap. A change of the Secret needs no restart.
+signInSecret: ""
+
 # More cetcd settings, as TOML. See docs/settings.md.
 settings: ""
 # The resources of each cetcd container, including init containers and the migration Job. Under a ResourceQuota on limits,

@@ -28,7 +28,9 @@ def challenge(verifier: str) -> str:
 
 
 class Provider(ThreadingHTTPServer):
-    """A browser is signed in at once, with the claims in `person`. A code works once, and only with its PKCE verifier."""
+    """A browser is signed in at once, with the claims in `person`. A code works once, and only with its PKCE verifier.
+
+    `user_info` has the UserInfo response for each code, which is also that sign-in's access token."""
 
     def __init__(self) -> None:
         super().__init__(("127.0.0.1", 0), Handler)
@@ -36,6 +38,8 @@ class Provider(ThreadingHTTPServer):
         self.key = ECC.generate(curve="P-256")
         self.person: dict[str, Any] = {}
         self.challenges: dict[str, str] = {}
+        self.user_info: dict[str, dict[str, Any]] = {}
+        self.client_authorization: str | None = None  # of the last exchange of a code
 
     def token(self, issuer: str, /, **claims: Any) -> str:
         now = int(time.time())
@@ -60,14 +64,19 @@ class Handler(BaseHTTPRequestHandler):
             code = secrets.token_hex(8)
             self.server.challenges[code] = query["code_challenge"]
             self.reply(302, {}, Location=f"{query['redirect_uri']}?{urlencode({'code': code, 'state': query['state']})}")
+        elif path == "userinfo":
+            claims = self.server.user_info.get(self.headers["Authorization"].removeprefix("Bearer "))
+            self.reply(401 if claims is None else 200, claims or {})
         else:
             endpoints = {"authorization_endpoint": f"{issuer}/authorize", "token_endpoint": f"{issuer}/token"}
-            self.reply(200, {"issuer": issuer, "jwks_uri": f"{issuer}/keys", **endpoints})
+            self.reply(200, {"issuer": issuer, "jwks_uri": f"{issuer}/keys", "userinfo_endpoint": f"{issuer}/userinfo", **endpoints})
 
     def do_POST(self) -> None:
         form = dict(parse_qsl(self.rfile.read(int(self.headers["Content-Length"])).decode()))
         if self.server.challenges.pop(form["code"], None) == challenge(form["code_verifier"]):
-            self.reply(200, {"id_token": self.server.token(self.path.split("/")[1], **self.server.person)})
+            self.server.client_authorization = self.headers["Authorization"]
+            token = self.server.token(self.path.split("/")[1], **self.server.person)
+            self.reply(200, {"id_token": token, "access_token": form["code"]})
         else:
             self.reply(400, {"error": "invalid_grant"})
 

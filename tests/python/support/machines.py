@@ -7,8 +7,19 @@ import subprocess
 
 import pytest
 
+from support.server import ROOT
+
 CLONE_NEWNET = 0x40000000
 CURRENT = "/proc/thread-self/ns/net"
+
+
+def ip_program() -> str:
+    """Returns the path of `ip`, or skips the test."""
+    done = subprocess.run([ROOT / "scripts/test-env", "ip"], capture_output=True, text=True, timeout=600, check=False)
+    if done.returncode == 3:
+        pytest.skip(done.stderr.strip())
+    assert done.returncode == 0, done.stderr
+    return done.stdout.strip()
 
 
 @contextlib.contextmanager

@@ -74,6 +74,7 @@ export const common = {
 
   // Errors and what to do
   'signIn.with': 'Sign in with {name}',
+  'signIn.another': 'Use another {name} account',
   'signIn.link': 'Run `cetcd console` to get a link that signs you in, or sign in below.',
   'error.away':
     'Cannot reach the cetcd server. Clusters keep serving, but they are not repaired while the server is down. Run cetcd doctor on the server. This page may be out of date and will keep retrying.',

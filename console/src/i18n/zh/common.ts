@@ -71,6 +71,7 @@ export const common: Record<keyof typeof en, string> = {
   'signIn.where': '第一个密钥对位于服务器数据目录的 credentials.env 中。',
 
   'signIn.with': '使用 {name} 登录',
+  'signIn.another': '使用其他 {name} 账号',
   'signIn.link': '执行 `cetcd console` 可获取直接登录的链接，也可以在下方登录。',
   'error.away': '无法连接 cetcd 服务器。集群仍在提供服务，但服务器停止期间不会自动修复。请在服务器上执行 cetcd doctor。本页内容可能已过时，页面会持续重试。',
   'error.noPage': '页面不存在',

@@ -154,6 +154,9 @@ volumeMounts:
   {{- if $values.backup.podSecret }}
   - {name: backup-pods, mountPath: /secrets/backup-pods}
   {{- end }}
+  {{- if $values.signInSecret }}
+  - {name: sign-in, mountPath: /secrets/sign-in}
+  {{- end }}
 {{- end }}
 
 {{- /* The volumes of that container. Takes the root, and whether the data directory is on the claim. */}}
@@ -180,5 +183,8 @@ volumeMounts:
 {{- end }}
 {{- with $root.Values.backup.podSecret }}
 - {name: backup-pods, secret: {secretName: {{ quote . }}, defaultMode: 0440}}
+{{- end }}
+{{- with $root.Values.signInSecret }}
+- {name: sign-in, secret: {secretName: {{ quote . }}, defaultMode: 0440}}
 {{- end }}
 {{- end }}
