@@ -142,6 +142,8 @@ def test_a_certificate_from_a_role_session_is_listed_for_user_and_role(server, c
         "Name": serial,
         "Grantee": "batch",
         "GrantedBy": "role/issuer:job",
+        "EndsAt": listed(server, instance)[serial]["ExpiresAt"],
+        "Rotation": None,
     }
     for kind, name in (("user", "contractor"), ("role", "issuer")):
         answer = cetcd(server, "access", kind, "delete", name, "--output", "json")
