@@ -299,6 +299,8 @@ export interface CreateEtcdInstanceRequest {
   StorageClass?: string | null
   Archive?: boolean | null
   Options?: EtcdOption[] | null
+  ClientAuth?: string | null
+  RootPassword?: string | null
   DryRun?: boolean | null
 }
 
@@ -879,6 +881,7 @@ export interface DescribeEtcdInternetResponse {
   AddressDetected: boolean
   AllowedNetworks?: string[] | null
   Reason: string
+  Anonymous?: boolean | null
   RequestId: string
 }
 

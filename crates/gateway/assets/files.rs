@@ -20,7 +20,7 @@ pub(super) static FILES: &[File] = &[
     File {
         path: "/assets/index.js",
         content_type: "text/javascript; charset=utf-8",
-        etag: r#"W/"b055a7cec1b772e19ea5321962040f19""#,
+        etag: r#"W/"ba1644f88ea984ace010a9da2e2323c2""#,
         brotli: include_bytes!("assets/index.js.br"),
         gzip: include_bytes!("assets/index.js.gz"),
     },
@@ -48,7 +48,7 @@ pub(super) static FILES: &[File] = &[
     File {
         path: "/assets/texts.js",
         content_type: "text/javascript; charset=utf-8",
-        etag: r#"W/"0437d53abafc05e1781c104341a08f5d""#,
+        etag: r#"W/"bace184a9d6a588945e407bef0b847c6""#,
         brotli: include_bytes!("assets/texts.js.br"),
         gzip: include_bytes!("assets/texts.js.gz"),
     },
