@@ -15,6 +15,7 @@ from support.etcd import etcdctl, write_credentials
 from support.identity_provider import CLIENT, challenge, serving
 from support.members import made
 from support.server import BINARY, CONFIG, NO_RATE_LIMIT, Server
+from support.user_ca import Certificate
 from support.waiting import until
 
 ENDED = "AuthFailure.TokenFailure"
@@ -196,3 +197,21 @@ def test_sign_out_names_an_instance_that_needs_no_credentials(provider, version)
         cetcd(server.start(), "create", "open", "--size", "1", "--version", version, "--json", settings)
         output = output_of(server, "access", "user", "sign-out", "oidc/company/anybody")
         assert "asks for no certificate" in output and "has not ended" in output
+
+
+@pytest.mark.variant
+@pytest.mark.timeout(600)
+def test_root_certificate_is_ended_wherever_its_ca_is_trusted(provider, version, tmp_path):
+    ca = Certificate(tmp_path / "company-ca")
+    with configured(provider, ["company"]) as server:
+        cetcd(server.start(), "access", "role", "write", "admins", "--group", "company=admins", "--policy", "AdministratorAccess")
+        for name in ("one", "two"):
+            cetcd(server, "create", name, "--size", "1", "--version", version, "--client-ca", str(ca.folder))
+        ann = new_session(server, provider.token("company", sub="ann", groups=["admins"]), "admins")
+        cetcd(server, "credentials", "one", "--write", "kept", **ann)
+
+        sign_out = ("access", "user", "sign-out", "ann")
+        output = output_of(server, *sign_out)
+        assert output.count("--overlap 0 --generated-ca") == 2
+        run_printed(server, output)
+        assert cetcd(server, *sign_out, "-o", "json")["RemainingAccess"] == []

@@ -147,7 +147,7 @@ const EXTENSION_RESULTS: [(&str, &str); 9] = [
 ];
 
 /// Structures that only those fields and cetcd's own CAM actions use.
-const EXTENSION_STRUCTURES: [&str; 3] = ["RemainingAccess", "PolicyProblem", "WebIdentityRole"];
+const EXTENSION_STRUCTURES: [&str; 4] = ["RemainingAccess", "RequiredRotation", "PolicyProblem", "WebIdentityRole"];
 
 #[test]
 fn cam_and_sts_are_declared_as_their_clients_know_them_as_far_as_they_go() {
