@@ -150,8 +150,8 @@ def follow_the_guide(server, settings, version, tmp_path):
 
     server.start()  # as the package does when it is installed
     said = operator.follow("Recover a lost host")
-    assert said["sudo cetcd snapshot restore --all --latest --dry-run"].count(" would-restore ") == 3
-    assert said["sudo cetcd snapshot restore --all --latest"].count(" restored ") == 3
+    assert said["sudo cetcd snapshot restore --all --dry-run"].count(" would-restore ") == 3
+    assert said["sudo cetcd snapshot restore --all"].count(" restored ") == 3
     cetcd(server, "wait", "orders", "--for", "healthy")
     assert server.credentials() == keys
     for name, (instance, etcd, files) in instances.items():

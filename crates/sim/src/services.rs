@@ -230,7 +230,7 @@ impl Host {
             return None;
         }
         // The earlier service never answers, so that only the fence protects the storage.
-        ownership::update(store.as_ref(), &|record| record.asked(LOCATION, false)).await.ok()?;
+        ownership::update(store.as_ref(), &|record| record.heard_nobody(LOCATION)).await.ok()?;
         let (seen, local_copy) = (Arc::clone(&self.seen), Arc::clone(&self.local_copy));
         let backups = if without == Without::Fence { storage } else { fence::around(&copies, storage) };
         Some(Service { store, copies, backups, seen, local_copy, bucket: bucket.clone(), host: number })

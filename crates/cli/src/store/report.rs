@@ -112,9 +112,7 @@ pub(super) async fn report(dir: &Path, storage: Option<&dyn ObjectStore>, advise
         known.len()
     );
     if without_members > 0 {
-        inform!(
-            "If the members of {without_members} instances are lost too, then run: cetcd snapshot restore --all --latest"
-        );
+        inform!("If the members of {without_members} instances are lost too, then run: cetcd snapshot restore --all");
     }
     Ok(())
 }

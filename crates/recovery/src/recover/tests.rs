@@ -274,7 +274,8 @@ async fn unserved_recovery_is_repeated_until_it_has_yielded() {
     old.write("later").await;
     old.upload().await;
     assert_eq!(label(&chosen(new.plan().await)), "later");
-    new.change_ownership(|record| record.asked("bucket", true)).await;
+    new.change_ownership(|record| record.yield_to_prefix("bucket", "7f".to_owned(), generation::Generation::default()))
+        .await;
     assert!(matches!(new.plan().await, Plan::Refuse(Refusal::Forked { has_yielded: true, .. })));
 }
 

@@ -310,7 +310,7 @@ impl NewHost {
 
     fn start(&self) -> Result<()> {
         let dir = quote(&self.dir.to_string_lossy());
-        let restore = "snapshot restore --all --latest";
+        let restore = "snapshot restore --all";
         if self.package.as_ref().is_some_and(|package| package.has_systemd) {
             package::start(&self.global)?;
             inform!("The service is running. To bring back the instances' data, run: sudo cetcd {restore}");
