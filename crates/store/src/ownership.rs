@@ -238,7 +238,7 @@ impl Ownership {
         let inherits = match pending.cause {
             Cause::Moved if is_same_site && pending.from == here => return,
             Cause::Moved => !is_continuous,
-            Cause::Restarted => !is_same_site || pending.was_answered(),
+            Cause::Restarted => !is_same_site || pending.was_answered() || !pending.locations.is_empty(),
             Cause::Recovered => false,
         };
         if inherits {
@@ -305,7 +305,7 @@ impl Ownership {
     /// `is_forced`, or by confirming a recovery that has yielded.
     pub fn kept(&mut self, configured: &str, is_forced: bool, last: Generation) {
         let left = self.leave_prefix(configured, last);
-        let had_recovered = left.is_some_and(|prefix| prefix.recovered_from.as_deref() == Some(configured));
+        let had_recovered = left.as_ref().is_some_and(|prefix| prefix.recovered_from.as_deref() == Some(configured));
         let cause = if had_recovered { Cause::Recovered } else { Cause::Restarted };
         let restarted = self.home.clone().map(|home| Recovery::new(cause, home));
         self.recovery = self.recovery.take().or(restarted);
@@ -314,6 +314,8 @@ impl Ownership {
         if let Some(pending) = &mut self.recovery {
             let was_confirmed = pending.cause == Cause::Recovered && (pending.was_answered() || !pending.must_ask);
             pending.must_ask = !is_forced && !had_recovered && !was_confirmed;
+            // Until it has asked, the original's locations are inherited if `backup.url` changes.
+            pending.locations.extend(left.map(|prefix| prefix.below));
             pending.is_copy = false;
             pending.asked = None;
         }

@@ -126,6 +126,13 @@ impl ObjectWriter for Writer {
     async fn abort(self: Box<Self>) {}
 }
 
+/// The range in `CETCD_TEST_OWNERSHIP_SEEDS`, such as `100..2100`, or else the first `count`.
+fn seeds(count: u64) -> std::ops::Range<u64> {
+    let Ok(range) = std::env::var("CETCD_TEST_OWNERSHIP_SEEDS") else { return 0..count };
+    let (first, end) = range.split_once("..").unwrap();
+    first.parse().unwrap()..end.parse().unwrap()
+}
+
 fn sealer() -> Sealer {
     Sealer::new(&MasterKey::from_bytes([1; 32]))
 }
@@ -244,7 +251,7 @@ impl Host {
 #[tokio::test(start_paused = true)]
 async fn running_service_keeps_its_storage_beside_any_clones() {
     let mut own_locations_of_clones = 0;
-    for seed in 0..60 {
+    for seed in seeds(60) {
         let mut production = Host::new(seed).await;
         let world = production.world.clone();
         let mut images = Vec::new();

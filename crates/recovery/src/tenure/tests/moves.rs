@@ -1,5 +1,5 @@
 //! Moves a host and copies its files, with the original running, stopped and gone. Checks the four properties of
-//! `docs/design/ownership.md`. `CETCD_TEST_OWNERSHIP_SEEDS` sets the range of seeds, such as `100..2100`.
+//! `docs/design/ownership.md`.
 
 use std::path::PathBuf;
 
@@ -208,9 +208,7 @@ async fn simulate(seed: u64, recognises_copies: bool) -> Result<(), String> {
 
 #[tokio::test(start_paused = true)]
 async fn wrong_guess_between_a_move_and_a_copy_costs_no_backup() {
-    let range = std::env::var("CETCD_TEST_OWNERSHIP_SEEDS").unwrap_or_else(|_| "0..40".to_owned());
-    let (first, end) = range.split_once("..").unwrap();
-    for seed in first.parse().unwrap()..end.parse().unwrap() {
+    for seed in seeds(40) {
         assert_eq!(simulate(seed, true).await, Ok(()), "seed {seed}");
     }
 }
