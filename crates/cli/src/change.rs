@@ -182,7 +182,7 @@ fn successor(client: &Client, id: &str) -> Result<Option<String>> {
     let successor = newest(true);
     match (&successor, newest(false)) {
         (Some(version), _) => {
-            inform!("{id} runs {present}, and can be upgraded to {version}.")
+            inform!("{id} runs {present}, and can be upgraded to {version}.");
         }
         (None, Some(version)) => inform!(
             "No installed version is a valid upgrade from {present}. To download and use {version}, run `cetcd \

@@ -113,7 +113,7 @@ fn with_short_help(command: Command) -> Command {
     command.help_template(format!(
         "{{about}}\n{{usage-heading}} {{usage}}\n\n{bold}Common commands:{bold:#}\n{common}\n\
          {bold}More commands:{bold:#}\n{others}\n\
-         Run `cetcd COMMAND --help` for its options, or `cetcd help --all` for global options and exit codes."
+         For options, run `cetcd COMMAND --help`. For everything, `cetcd help --all`."
     ))
 }
 

@@ -187,7 +187,7 @@ pub fn print_coverage(coverage: &EtcdHistoryCoverage) {
         inform!("History covers {earliest} to {latest}.");
     }
     for warning in &coverage.warnings {
-        inform!("warning: {warning}");
+        crate::confirm::tell(&format!("warning: {warning}"));
     }
 }
 

@@ -243,7 +243,7 @@ enum Command {
     },
     /// Stop the server and all its clusters on this host, and keep their data (run on the server)
     Shutdown(shutdown::Shutdown),
-    /// Create an instance (an etcd cluster) and wait until it is running
+    /// Create an instance (an etcd cluster) and wait until it runs
     Create(create::Create),
     /// Create an instance from a snapshot or data directory of another etcd cluster
     Import(import::Import),
@@ -257,7 +257,7 @@ enum Command {
     /// List instances
     #[command(visible_alias = "ls")]
     List(instances::List),
-    /// Show the health of all instances, worst first, or of one instance in detail
+    /// Show the health of all instances, or of one in detail
     Status(status::Status),
     /// Wait until an instance reaches a given state
     Wait(status::Wait),
@@ -266,7 +266,7 @@ enum Command {
     Get(instances::Get),
     /// Show, save, issue or rotate the TLS credentials of an instance
     Credentials(credentials::Credentials),
-    /// Read, write, list, watch, export or import the keys of an instance
+    /// Read, write, list, watch, export or import an instance's keys
     #[command(subcommand)]
     Kv(kv::Kv),
     /// Print the variables that point etcdctl at an instance: eval "$(cetcd env orders)"
@@ -278,7 +278,7 @@ enum Command {
     /// Archive every write, so that any moment can be restored
     #[command(subcommand)]
     Archive(archive::Archive),
-    /// Put keys back as they were at an earlier time, while the cluster serves
+    /// Put keys back as they were earlier, while the cluster serves
     Undo(undo::Undo),
     /// List recent changes, or show who wrote or deleted a key
     History(history::History),
@@ -318,13 +318,13 @@ enum Command {
     /// Take, list, restore, test and delete backups
     #[command(subcommand)]
     Snapshot(snapshot::Snapshots),
-    /// Take a snapshot and wait until it is stored (same as `snapshot create`)
+    /// Take a snapshot and wait for it (same as `snapshot create`)
     #[command(
         after_help = "`cetcd backup create`, `list`, `ls`, `restore` and `delete` run those commands of `cetcd snapshot`, \
             unless an instance has that name. For more, see `cetcd snapshot --help`."
     )]
     Backup(snapshot::Create),
-    /// Restore a backup in place or into a new instance (same as `snapshot restore`)
+    /// Restore a backup (same as `snapshot restore`)
     Restore(restore::Restore),
     /// Manage backup schedules and retention
     #[command(subcommand)]
@@ -332,7 +332,7 @@ enum Command {
     /// Same as `backup-policy`
     #[command(hide = true, subcommand)]
     Policy(policy::Policies),
-    /// Show how to recover from quorum loss. With --yes, run the recovery
+    /// Show how to recover from quorum loss. With --yes, do it
     Recover(recover::Recover),
     /// Continue with a cluster that has lost data, such as after a rollback of its host
     AcceptLoss(data_loss::AcceptLoss),
@@ -372,7 +372,7 @@ enum Command {
     Versions(offers::Versions),
     /// List the subnets available for members
     Subnets,
-    /// Delete an instance and wait until it is gone. An attached cluster is only detached
+    /// Delete an instance. An attached cluster is only detached
     Delete(delete::Delete),
     /// Take an instance out of cetcd and keep its members running
     Release(release::Release),

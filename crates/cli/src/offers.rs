@@ -156,7 +156,7 @@ fn print_newest(all: &[Reply<VersionInstance>], row: impl Fn(&Reply<VersionInsta
     let hidden = all.len() - rows.len();
     print(Format::Table, &serde_json::Value::Null, &["version", "remark"], rows)?;
     if hidden > 0 {
-        inform!("Earlier patch releases that can be downloaded: {hidden}. `-o table` lists them.");
+        inform!("Earlier patch releases that can be downloaded: {hidden}. To list them, add `-o table`.");
     }
     Ok(())
 }

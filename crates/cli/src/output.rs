@@ -167,7 +167,7 @@ pub fn print(format: Format, data: &Value, headings: &[&str], rows: Vec<Vec<Stri
     match format {
         Format::Table if terminal::is_used(format) && rows.is_empty() => say!("There is nothing to list.")?,
         Format::Table if terminal::is_used(format) && headings.is_empty() => {
-            say!("{}", one_line(&rows.concat().join(" ")))?
+            say!("{}", one_line(&rows.concat().join(" ")))?;
         }
         Format::Table if terminal::is_used(format) => {
             let (headings, rows) = terminal::simplified(headings, &rows);

@@ -156,7 +156,7 @@ impl Deletions {
             let later = &mut self.effects[position];
             later.previous_size = size;
             later.previous_revision = pair.mod_revision;
-            later.traits[1] = traits.clone();
+            later.traits[1] = traits;
             later.was_permanent = pair.lease == 0;
             later.lease = pair.lease;
         }

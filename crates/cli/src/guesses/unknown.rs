@@ -63,7 +63,8 @@ pub fn explain(root: &Command, words: &[&str], mut error: clap::Error) -> clap::
         (ErrorKind::UnknownArgument, [verb @ ("get" | "delete" | "ls" | "list")])
             if !context(ContextKind::InvalidArg).starts_with('-') =>
         {
-            let tip = format!("`cetcd {verb}` is for instances. For keys, use `cetcd kv {verb}`");
+            let subject = if matches!(*verb, "get" | "delete") { "takes one instance" } else { "is for instances" };
+            let tip = format!("`cetcd {verb}` {subject}. For keys, use `cetcd kv {verb}`");
             error.insert(ContextKind::Suggested, ContextValue::StyledStrs(vec![tip.into()]));
             error
         }

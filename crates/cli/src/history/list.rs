@@ -47,7 +47,10 @@ pub fn run(client: &Client, history: &History, format: Format) -> Result<()> {
         }
     }
     if !reply.changes.is_empty() {
-        inform!("--change ID shows the differences, and `cetcd undo {} --change ID` reverts them.", quote(&history.id));
+        let id = quote(&history.id);
+        crate::confirm::tell(&format!(
+            "--change ID shows the differences, and `cetcd undo {id} --change ID` reverts them."
+        ));
     }
     if let Some(folded) = reply.changes.iter().find(|change| change.change_count > 1) {
         inform!(

@@ -53,7 +53,7 @@ fn writer(one: &Writer, all: &[Writer], main: &str) -> String {
         [&machine.name, &machine.host, machine.adapters.first().unwrap_or(&machine.name), &machine.directory]
     });
     let mut facts: Vec<String> = Vec::new();
-    for fact in machine.map(|fact| one_line(fact).to_string()) {
+    for fact in machine.map(|fact| one_line(fact)) {
         facts.extend((!fact.is_empty() && !facts.contains(&fact)).then_some(fact));
     }
     let machine = if facts.is_empty() { "not recorded".to_owned() } else { facts.join(", ") };
