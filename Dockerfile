@@ -9,6 +9,8 @@ FROM ${BUILD_IMAGE} AS build
 ARG PROFILE=release
 # The commit that `cetcd version` reports.
 ARG COMMIT=
+# Any value adds the recommended etcd, for Compose.
+ARG WITH_ETCD=
 WORKDIR /src
 COPY . .
 # One step, so that the layer does not keep gigabytes of intermediate files.
@@ -16,7 +18,8 @@ RUN bash -euo pipefail -c '. scripts/lib.sh; \
     CETCD_BUILD_COMMIT=$COMMIT build_release "$PROFILE"; \
     scripts/sbom "$(source_version)" >sbom.json; \
     mkdir /image; \
-    scripts/image --layer "target/$(profile_folder "$PROFILE")/cetcd" sbom.json | tar --extract --numeric-owner --directory /image; \
+    etcd=; [ -z "$WITH_ETCD" ] || etcd=$(recommended_etcd); \
+    scripts/image ${etcd:+--etcd "$etcd"} --layer "target/$(profile_folder "$PROFILE")/cetcd" sbom.json | tar --extract --numeric-owner --directory /image; \
     rm -r target'
 
 FROM ${BASE_IMAGE}

@@ -97,7 +97,8 @@ install-test:  ## install from the tarball, on Debian 11 and 13 and with cargo, 
 boot-test:  ## boot the package in QEMU, and test limits, a reboot and a power cut (needs root; DEBIAN=bookworm|trixie)
 	@scripts/boot-test '$(DEBIAN)' $(ARGS)
 
-image: dist  ## build the release files; the container image is target/dist/*.oci.tar
+image:  ## build the release files and both images: target/dist/*.oci.tar, and *.with-etcd.tar for Compose
+	@scripts/dist --with-etcd
 
 docs:  ## generate the reference pages, and build the site in target/site
 	@bash -c '. scripts/lib.sh && need_cargo && build_server' && scripts/docs && scripts/docs --site target/site

@@ -285,6 +285,14 @@ build_release() {
     cargo rustc --profile "${1:-release}" --locked -p cetcd --all-features --bin cetcd -- -C target-feature=+crt-static </dev/null
 }
 
+# Installs the recommended etcd of a new host, and prints its folder.
+recommended_etcd() {
+    local version
+    version=$(awk '/^[0-9]/ && $4 ~ /host/ { print $3 }' "$root/deploy/helm/cetcd/etcd-lines.txt")
+    "$root/scripts/versions" "$version" >&2 || return
+    echo "${CETCD_ETCD_VERSIONS_DIR:-${XDG_CACHE_HOME:-$HOME/.cache}/cetcd/versions}/$version"
+}
+
 # profile_folder PROFILE: prints the name of the profile's folder in Cargo's target directory.
 profile_folder() { case $1 in dev | test) echo debug ;; *) echo "$1" ;; esac; }
 

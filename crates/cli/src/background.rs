@@ -18,7 +18,7 @@ use tokio::{
 };
 use tokio_util::sync::CancellationToken;
 
-use super::{Global, output::inform};
+use super::{Global, container, output::inform};
 use cetcd_server::{
     agent, log, serve,
     settings::{Flags, Log},
@@ -48,9 +48,16 @@ fn restart_with_fixed_malloc_thresholds() {
 }
 
 /// Runs the service until SIGTERM or SIGINT, or until the terminal is closed that it was started in.
-pub fn serve(config: Option<&Path>, flags: Flags) -> Result<()> {
+pub fn serve(global: &Global, config: Option<&Path>, flags: Flags, is_health_check: bool) -> Result<()> {
+    if is_health_check {
+        return container::check_health(&serve::settings(config, flags)?);
+    }
     restart_with_fixed_malloc_thresholds();
     let settings = serve::settings(config, flags)?;
+    if container::is_supervisor(&settings) {
+        return container::run(global, &settings);
+    }
+
     let _log = log::start(&settings.log)?;
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().thread_name("cetcd").build()?;
     let result = runtime.block_on(async {

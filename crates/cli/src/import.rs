@@ -9,18 +9,18 @@ use std::{
 
 use anyhow::{Context, Result};
 use base64::{Engine, engine::general_purpose::STANDARD};
-use cetcd_api::{actions::ImportEtcdSnapshotRequest, structures::EtcdRestoreTarget};
+use cetcd_api::{actions::ImportEtcdSnapshotRequest, structures::EtcdRestoreTarget, values::ClientAuth};
 use cetcd_etcd::snapshot_file::{Packed, database_in};
 use indicatif::{ProgressBar, ProgressStyle};
 
 use super::{
-    Global,
+    Global, auth,
     backups::{backup_overview, show},
     change,
     client::Client,
     options::OptionFlags,
     output::{Format, inform, say, set_outcome, size},
-    stored,
+    password, stored,
 };
 
 /// How much of the file the first request carries, so that the service can refuse it before the upload.
@@ -51,6 +51,12 @@ pub struct Import {
     /// Subnet for the members (repeatable). The endpoint uses the first subnet
     #[arg(long = "subnet")]
     subnets: Vec<String>,
+    /// What clients need to connect. With `password`, set CETCD_ROOT_PASSWORD to root's password [default: certificate]
+    #[arg(long, value_name = "KIND", value_parser = ["certificate", "password", "none"])]
+    client_auth: Option<String>,
+    /// Serve plain HTTP. Data and passwords then cross the network unencrypted
+    #[arg(long, requires = "client_auth")]
+    no_tls: bool,
     #[command(flatten)]
     options: OptionFlags,
     #[command(flatten)]
@@ -128,9 +134,17 @@ pub fn run(global: &Global, import: &Import) -> Result<()> {
     };
     // Otherwise the response to the upload has the warning.
     if client.is_dry_run() {
-        import.options.warn_without_effect(true);
+        import.options.warn_without_effect(!import.no_tls);
     }
-    let request = ImportEtcdSnapshotRequest { new_instance, file_size, file_start: Some(STANDARD.encode(&start)) };
+    let client_auth: Option<ClientAuth> = serde_json::from_value(import.client_auth.clone().into())?;
+    let request = ImportEtcdSnapshotRequest {
+        new_instance,
+        file_size,
+        file_start: Some(STANDARD.encode(&start)),
+        client_auth,
+        root_password: (client_auth == Some(ClientAuth::Password)).then(root_password).transpose()?,
+        https: import.no_tls.then_some(false),
+    };
     super::confirm::name_reuse(&client, &import.new, None, || client.check(&request))?;
     let ticket = client.api().call(&request)?;
 
@@ -179,6 +193,12 @@ pub fn run(global: &Global, import: &Import) -> Result<()> {
     })?;
     set_outcome(uploaded.json().clone());
     if global.output == Format::Table { say!("{id}") } else { Ok(()) }
+}
+
+/// It may be the source's password, so it may contain any character.
+fn root_password() -> Result<String> {
+    let password = password::from_variable(auth::VARIABLE)?.filter(|password| !password.is_empty());
+    password.with_context(|| format!("--client-auth password needs root's password. Set {}", auth::VARIABLE))
 }
 
 /// Shows the progress of an upload of unknown size.

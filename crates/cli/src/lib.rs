@@ -22,6 +22,7 @@ mod client;
 mod clock;
 mod confirm;
 mod connect;
+mod container;
 mod context;
 mod create;
 mod credentials;
@@ -238,6 +239,9 @@ enum Command {
         /// How recovery starts after a cluster loses quorum [default: manual]
         #[arg(long, value_enum, value_name = "POLICY")]
         recovery_policy: Option<RecoveryPolicy>,
+        /// In container mode: start nothing, and check that the instance serves a read
+        #[arg(long)]
+        health_check: bool,
         #[command(flatten)]
         store: cetcd_server::settings::Store,
     },
@@ -508,11 +512,9 @@ fn run(arguments: Arguments, commit: Option<&str>) -> Result<ExitCode> {
         Command::AgentCertificates { dir, address } => {
             cetcd_agent::certificates::issue(&dir, address, jiff::Timestamp::now())?;
         }
-        Command::Serve { listen, config, recovery_policy, store } => {
-            background::serve(
-                config.as_deref(),
-                Flags { data_dir: global.data_dir.clone(), listen, recovery_policy, store },
-            )?;
+        Command::Serve { listen, config, recovery_policy, health_check, store } => {
+            let flags = Flags { data_dir: global.data_dir.clone(), listen, recovery_policy, store };
+            background::serve(&global, config.as_deref(), flags, health_check)?;
         }
         Command::Shutdown(wanted) => shutdown::run(&global, &wanted)?,
         Command::Completions { shell, names } => help::completions(shell, names)?,

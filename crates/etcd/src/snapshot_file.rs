@@ -75,6 +75,8 @@ pub struct Summary {
     pub version: Option<(u16, u16)>,
     /// Whether etcd's authentication is on.
     pub auth_enabled: bool,
+    /// The password of the user root. Unknown if there are more users than fit into a quarter of a page.
+    pub root_password: Option<PasswordHash>,
     /// The kinds of the alarms that were active, such as `NOSPACE`.
     pub alarms: BTreeSet<&'static str>,
     /// The WAL and `.snap` files in the archive.
@@ -85,6 +87,21 @@ pub struct Summary {
     pub left_out_count: usize,
     /// Set by a caller that has run [`census`](crate::keyspace::census) on the unpacked snapshot.
     pub census: Option<Census>,
+}
+
+/// The part of etcd's record of a user that has the password.
+#[derive(Clone, PartialEq, Eq, Message)]
+#[prost(skip_debug)]
+pub struct PasswordHash {
+    /// In bcrypt's text form.
+    #[prost(string, tag = "2")]
+    pub bcrypt: String,
+}
+
+impl std::fmt::Debug for PasswordHash {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("PasswordHash(redacted)")
+    }
 }
 
 impl Summary {
@@ -445,6 +462,7 @@ fn summarize(info: SnapshotInfo, small: &SmallBuckets, had_checksum: bool) -> Re
         // During a downgrade the two differ, and only the higher version can read the data.
         version: cluster_version.max(version("meta", b"storageVersion")),
         auth_enabled: value("auth", b"authEnabled") == Some(&[1]),
+        root_password: value("authUsers", b"root").and_then(|user| PasswordHash::decode(user).ok()),
         alarms,
         had_checksum,
         info,

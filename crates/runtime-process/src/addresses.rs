@@ -18,7 +18,7 @@ use cetcd_runtime::{Error, Placement};
 const CLIENT_PORT: u16 = 2379;
 const PEER_PORT: u16 = 2380;
 
-/// The client and peer ports on a host where another etcd listens on all addresses.
+/// The client and peer ports if another etcd or a public address listens on etcd's own ports of all addresses.
 const SPARE_PORTS: [u16; 2] = [12379, 12380];
 
 /// Blocks that are drawn from. Low ones are where people and distributions put their own.
@@ -139,22 +139,37 @@ impl Addresses {
         blocking(move || Ok(Self::open(&root, mode))).await.map_err(Error::io("choose addresses"))?
     }
 
-    /// The first free address of the subnet.
-    pub fn propose(&self, networks: &Networks, subnet: &str, taken: &BTreeSet<SocketAddr>) -> Result<Placement, Error> {
+    /// The first free address of the subnet. It leaves the `public` ports free if it can.
+    pub fn propose(
+        &self,
+        networks: &Networks,
+        subnet: &str,
+        taken: &BTreeSet<SocketAddr>,
+        public: Option<&PublicRange>,
+    ) -> Result<Placement, Error> {
         let index = networks.subnet_index(subnet).ok_or_else(|| Error::UnknownSubnet { subnet: subnet.to_owned() })?;
         let full = || Error::NoAddress { subnet: subnet.to_owned() };
+        let mut ports = [[CLIENT_PORT, PEER_PORT], SPARE_PORTS];
+        if public.is_some_and(|public| public.first <= PEER_PORT && public.last >= CLIENT_PORT) {
+            ports.reverse();
+        }
         match self {
-            Self::Block(block) => in_range(*block, u8::try_from(index).map_err(|_| full())?, taken, full),
+            Self::Block(block) => in_range(*block, u8::try_from(index).map_err(|_| full())?, ports, taken, full),
             Self::Ports => free_ports(taken).map_err(Error::io("find free ports on 127.0.0.1")),
         }
     }
 }
 
-fn in_range(block: u8, range: u8, taken: &BTreeSet<SocketAddr>, full: impl Fn() -> Error) -> Result<Placement, Error> {
+fn in_range(
+    block: u8,
+    range: u8,
+    ports: [[u16; 2]; 2],
+    taken: &BTreeSet<SocketAddr>,
+    full: impl Fn() -> Error,
+) -> Result<Placement, Error> {
     let taken: HashSet<IpAddr> = taken.iter().map(SocketAddr::ip).collect();
     let mut refused = None;
-    let candidates =
-        [[CLIENT_PORT, PEER_PORT], SPARE_PORTS].into_iter().flat_map(|ports| (1..=254).map(move |host| (host, ports)));
+    let candidates = ports.into_iter().flat_map(|ports| (1..=254).map(move |host| (host, ports)));
     for (host, ports) in candidates {
         let ip = Ipv4Addr::new(127, block, range, host);
         if taken.contains(&ip.into()) {
@@ -233,7 +248,7 @@ mod tests {
         let subnet = &networks.0[0].subnets[1].id;
         let addresses = Addresses::Block(draw(&cetcd_host::listening_loopback_blocks()).unwrap());
         let none = BTreeSet::new();
-        let first = addresses.propose(&networks, subnet, &none).unwrap();
+        let first = addresses.propose(&networks, subnet, &none, None).unwrap();
         let IpAddr::V4(ip) = first.client.ip() else { unreachable!("loopback addresses are IPv4") };
         assert_eq!((ip.octets()[0], ip.octets()[2], ip.octets()[3]), (127, 1, 1));
         let mut in_use = None;
@@ -242,9 +257,9 @@ mod tests {
             in_use.is_some()
         })
         .await;
-        let second = addresses.propose(&networks, subnet, &none).unwrap();
+        let second = addresses.propose(&networks, subnet, &none, None).unwrap();
         assert_eq!(second.client.ip().to_string().rsplit('.').next(), Some("2"));
-        let third = addresses.propose(&networks, subnet, &BTreeSet::from([second.client])).unwrap();
+        let third = addresses.propose(&networks, subnet, &BTreeSet::from([second.client]), None).unwrap();
         assert_eq!(third.peer.ip().to_string().rsplit('.').next(), Some("3"));
     }
 
@@ -281,7 +296,7 @@ mod tests {
 
     #[test]
     fn an_unknown_subnet_is_named() {
-        let error = Addresses::Ports.propose(&Networks::default(), "subnet-none", &BTreeSet::new()).unwrap_err();
+        let error = Addresses::Ports.propose(&Networks::default(), "subnet-none", &BTreeSet::new(), None).unwrap_err();
         assert!(matches!(error, Error::UnknownSubnet { subnet } if subnet == "subnet-none"));
     }
 
@@ -289,7 +304,7 @@ mod tests {
     async fn ports_are_two_and_free() {
         let addresses = Addresses::Ports;
         let networks = Networks::default();
-        let placement = addresses.propose(&networks, "subnet-abcd1234", &BTreeSet::new()).unwrap();
+        let placement = addresses.propose(&networks, "subnet-abcd1234", &BTreeSet::new(), None).unwrap();
         assert_ne!(placement.client, placement.peer);
         until(async || TcpListener::bind(placement.client).is_ok()).await;
     }

@@ -54,7 +54,7 @@ impl ProcessEndpoints {
 #[async_trait]
 impl Endpoints for ProcessEndpoints {
     async fn place(&self, subnet_id: &str, taken: &BTreeSet<SocketAddr>) -> Result<Placement, Error> {
-        self.addresses.propose(&self.options.networks, subnet_id, taken)
+        self.addresses.propose(&self.options.networks, subnet_id, taken, self.options.internet.as_ref())
     }
 
     async fn place_public(&self, wanted: &Internet, taken: &BTreeSet<SocketAddr>) -> Result<PublicAddress, Error> {

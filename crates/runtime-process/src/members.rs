@@ -129,7 +129,7 @@ impl Members for ProcessMembers {
         subnet_id: &str,
         taken: &BTreeSet<SocketAddr>,
     ) -> Result<Placement, Error> {
-        self.addresses.propose(&self.options.networks, subnet_id, taken)
+        self.addresses.propose(&self.options.networks, subnet_id, taken, self.options.internet.as_ref())
     }
 
     async fn ensure(&self, spec: &MemberSpec) -> Result<(), Error> {

@@ -6,6 +6,7 @@ mod backup;
 mod certificates;
 mod charging;
 mod console;
+mod container;
 mod etcd;
 mod external;
 mod identity;
@@ -45,6 +46,7 @@ pub use self::{
     certificates::Certificates,
     charging::{Charging, OnExpiry},
     console::Console,
+    container::{Container, ContainerAuth},
     etcd::Etcd,
     external::External,
     identity::Identity,
@@ -130,6 +132,8 @@ pub struct Settings {
     pub identity: Identity,
     /// The web console.
     pub console: Console,
+    /// Container mode.
+    pub container: Container,
     /// The service's own log.
     pub log: Log,
     /// The TOML that these settings were read from.
@@ -169,6 +173,7 @@ impl Default for Settings {
             upgrade: Upgrade::default(),
             identity: Identity::default(),
             console: Console::default(),
+            container: Container::default(),
             log: Log::default(),
             source: record::Source::default(),
         }
@@ -208,6 +213,7 @@ fn check(settings: &Settings) -> Result<()> {
     if settings.limits.connections_per_instance == 0 {
         bail!("`limits.connections_per_instance` must be at least 1 (got 0)");
     }
+    settings.container.check()?;
     settings.audit.check()?;
     settings.identity.logins()?;
     settings.backup.buckets()?;

@@ -45,7 +45,7 @@ pub struct Presented {
 type Pem = (Vec<u8>, Vec<u8>);
 
 impl Presented {
-    /// What is configured; else self-made, but on loopback: there it is `None`, for plain http.
+    /// Returns the configured certificate, or else a generated one. Loopback and container mode get `None`, for plain HTTP.
     pub fn read(
         settings: &Settings,
         dir: &Path,
@@ -53,7 +53,7 @@ impl Presented {
         clock: Arc<dyn Clock>,
     ) -> Result<Option<Arc<Self>>> {
         let files = settings.tls.cert.clone().zip(settings.tls.key.clone());
-        if files.is_none() && address.ip().is_loopback() {
+        if files.is_none() && (address.ip().is_loopback() || settings.container.is_on()) {
             return Ok(None);
         }
         let dir = dir.join("tls");

@@ -1,6 +1,7 @@
 //! Creating an instance from a snapshot of another etcd cluster.
 
 use crate::structures::{EtcdImport, EtcdRestoreTarget};
+use crate::values::ClientAuth;
 
 action! {
     /// Creates an instance from a snapshot of any etcd cluster, 3.3 to 3.7. The call checks the request and returns a
@@ -11,7 +12,7 @@ action! {
     /// or the size in the option `quota-backend-bytes`. The file may have twice that, also after unpacking.
     changes ImportEtcdSnapshot in "etcd" {
         access: Write on NewInstance,
-        effects: [CREATES_INSTANCE by ["NewInstance"]],
+        effects: [CREATES_INSTANCE by ["NewInstance"], SETS_ROOT_PASSWORD by ["RootPassword"]],
         extension: true,
         errors: [
             InternalErrorUnexpectedInternal, InvalidParameterParam, InvalidParameterValue, LimitExceededQuotaEtcdLimit,
@@ -26,6 +27,15 @@ action! {
             /// Up to 12288 bytes from the start of the file, in Base64, so that a file of another kind is refused before
             /// its upload.
             "FileStart" file_start: Option<String> => length(0, 16_384), sensitive(), example("H4sIAAAAAAAA");
+            /// The credentials that clients need, as in CreateEtcdInstance. Default: `certificate`. `none` is refused for
+            /// a snapshot that has authentication on.
+            "ClientAuth" client_auth: Option<ClientAuth> => example("password");
+            /// With `ClientAuth` set to `password`: the password of the etcd user root, at most 72 bytes. If the snapshot
+            /// has authentication on, this must be root's password in it. Needs permission for DescribeEtcdCredentials
+            /// on all instances.
+            "RootPassword" root_password: Option<String> => length(1, 72), sensitive(), example("123");
+            /// Whether clients connect with TLS. Default: true. False needs `ClientAuth` set to `password` or `none`.
+            "Https" https: Option<bool> => example("true");
         }
         response: ImportEtcdSnapshotResponse {
             /// URL path for the upload. Null in the response to the upload.

@@ -25,7 +25,7 @@ use cetcd_store::{
 };
 
 use super::{key_file_of, report::report, source::Named, wording};
-use crate::{Global, audit, output::inform};
+use crate::{Global, audit, container::key_copy::KeyCopy, output::inform};
 use cetcd_server::{
     copies,
     serve::AUDIT_FILE,
@@ -142,6 +142,7 @@ async fn recover_once(global: &Global, options: Recover, request: Option<&str>) 
     let mut recovery = Recovery::new("store recover", global, &dir, options.config.as_deref(), keys)?;
     recovery.advises = !options.new_host;
     recovery.keys.extend(recovery.settings.store.master_key.clone());
+    recovery.keys.extend(KeyCopy::of(&recovery.settings).map(|copy| copy.next_file()).filter(|file| file.exists()));
     if let Err(error) = state::finish_key_switch(&dir.path).await {
         inform!("warning: {error:#}");
     }

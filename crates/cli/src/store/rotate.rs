@@ -21,6 +21,7 @@ use cetcd_store::{
 
 use crate::{
     Global, audit,
+    container::key_copy::KeyCopy,
     output::{inform, say},
 };
 use cetcd_server::{
@@ -63,6 +64,9 @@ pub(super) async fn run(global: &Global, options: RotateKey) -> Result<()> {
     state::finish_key_switch(dir).await?;
     audit::record(dir, "store rotate-key", ROOT_ACCOUNT, serde_json::json!({ "Resumed": is_resumed }));
     let key = dir.join(KEY_FILE);
+    if let Some(copy) = KeyCopy::of(&settings) {
+        copy.update(dir)?;
+    }
     reseal_storage(dir, &settings).await.with_context(|| {
         format!(
             "the store now uses the new key in {}, and the service can start. Backup storage still needs the old key: keep both, \
@@ -104,12 +108,13 @@ async fn prepare(dir: &Path, settings: &Settings, new: Option<&MasterKey>) -> Re
     if let Some(prefix) = copies.tenure().settle().await.context(unusable)?.prefix {
         anyhow::bail!("nothing was changed: {}", possible_clone(&prefix));
     }
-    match new {
-        Some(new) => {
-            let is_current = has_canary_of(state.store.as_ref(), &Sealer::new(new)).await?;
-            ensure!(!is_current, "--new-key holds the current master key; nothing was changed");
-            new.save(dir.join(NEXT_KEY_FILE))?;
-        }
+    if let Some(new) = new {
+        let is_current = has_canary_of(state.store.as_ref(), &Sealer::new(new)).await?;
+        ensure!(!is_current, "--new-key holds the current master key; nothing was changed");
+    }
+    let saved_outside = KeyCopy::of(settings).map(|copy| copy.save_next(dir, new)).transpose()?;
+    match saved_outside.as_ref().or(new) {
+        Some(new) => new.save(dir.join(NEXT_KEY_FILE))?,
         None => drop(MasterKey::load_or_create(dir.join(NEXT_KEY_FILE))?),
     }
     state.close().await

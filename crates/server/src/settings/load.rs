@@ -108,6 +108,8 @@ pub fn load_over(
     if let Some(listen) = flags.listen {
         table.insert("listen".to_owned(), Value::String(listen.to_string()));
     }
+    let chosen: Settings = table.clone().try_into().context("a setting is invalid")?;
+    add_missing(&mut table, chosen.container.defaults());
     let mut settings: Settings = table.clone().try_into().context("a setting is invalid")?;
     settings.source = Source(table);
     if let Some(policy) = flags.recovery_policy {

@@ -10,9 +10,10 @@ use base64::{
     engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD},
 };
 use cetcd_api::{
-    Action, Code, Error, Input, Language,
+    Action, Code, Effect, Error, Input, Language,
     actions::{ImportEtcdSnapshot, ImportEtcdSnapshotRequest, ImportEtcdSnapshotResponse},
-    structures::{EtcdImport, EtcdRestoreTarget},
+    structures::{EtcdImport, EtcdRestoreTarget, EtcdSecuritySettings},
+    values::ClientAuth,
 };
 use cetcd_core::{
     Clock, EtcdVersion, Instance, InstanceId,
@@ -36,7 +37,10 @@ use super::restore::Origins;
 use crate::{
     Access, Context, Credentials, Handler, Outcome, Service, authorize, dry_run,
     handlers::{
-        instances::create::{Prepared, Wanted},
+        instances::{
+            client_auth::Clients,
+            create::{Prepared, Wanted},
+        },
         monitoring::selection::Watch,
     },
     steps::Suggests,
@@ -95,7 +99,7 @@ impl Handler<ImportEtcdSnapshot> for Service {
         context: &Context,
         request: ImportEtcdSnapshotRequest,
     ) -> Result<ImportEtcdSnapshotResponse, Error> {
-        let spec = self.check_import(context, &request.new_instance).await?;
+        let spec = self.check_import(context, &request).await?;
         let start = STANDARD.decode(request.file_start.as_deref().unwrap_or_default());
         let start = start.map_err(|_| messages::not_base64())?;
         snapshot_file::check_start(&start, request.file_size, limits(&spec)).map_err(|error| messages::file(&error))?;
@@ -114,6 +118,24 @@ impl Handler<ImportEtcdSnapshot> for Service {
             ..Default::default()
         })
     }
+}
+
+/// Adds the request's choice of credentials to `spec`.
+fn wanted(mut spec: Spec, request: &ImportEtcdSnapshotRequest) -> Result<Wanted, Error> {
+    let choice = request.client_auth.unwrap_or(ClientAuth::Certificate);
+    let settings = EtcdSecuritySettings { https: request.https, client_cert_auth: None };
+    let clients = Clients::read(Some(choice), request.root_password.as_deref(), Some(settings))?;
+
+    spec.cluster.security = clients.security;
+    spec.cluster.auth = clients.auth;
+    Ok(Wanted {
+        spec,
+        backup_password: None,
+        watch: Watch::Unwatched,
+        client_ca: None,
+        root_passwords: clients.root_passwords,
+        archive: None,
+    })
 }
 
 fn limits(spec: &Spec) -> Limits {
@@ -167,7 +189,7 @@ impl Service {
         parameters["Upload"] = true.into();
         let imported = async {
             authorize::admit(&permit.context, &permit.request)?;
-            let spec = self.check_import(&permit.context, &permit.request.new_instance).await?;
+            let spec = self.check_import(&permit.context, &permit.request).await?;
             let _slot = imports.take_slot(&permit.context.account)?;
             let import = imports.begin(self, &permit.instance).await?;
             let receiving = self.receive_import(imports, permit, &import, (file, &spec), clock);
@@ -186,7 +208,11 @@ impl Service {
     }
 
     /// Makes every check of the creation that needs no file. Returns the desired state with a provisional version.
-    async fn check_import(&self, context: &Context, target: &EtcdRestoreTarget) -> Result<Spec, Error> {
+    async fn check_import(&self, context: &Context, request: &ImportEtcdSnapshotRequest) -> Result<Spec, Error> {
+        if request.root_password.is_some() {
+            context.require_effect(Effect::SETS_ROOT_PASSWORD, &context.instance("*"))?;
+        }
+        let target = &request.new_instance;
         let there = self.destination(context, target)?;
         // The ticket carries the request to the client and back, so it must not contain a private key.
         if target.client_ca.is_some() {
@@ -202,14 +228,7 @@ impl Service {
         let newest = self.import_versions(&there, target)?.into_iter().next();
         let version = newest.ok_or_else(|| messages::no_version(None))?;
         let spec = self.spec_of(&there, target, Origins { version, bytes: 0, like: None }, None)?;
-        let wanted = Wanted {
-            spec,
-            backup_password: None,
-            watch: Watch::Unwatched,
-            client_ca: None,
-            root_passwords: None,
-            archive: None,
-        };
+        let wanted = wanted(spec, request)?;
         let outcome = dry_run::check(self.create(&there, &wanted, TaskKind::RestoreRemoteSnapshot)).await;
         if outcome.code() == Code::DryRunOperation { Ok(wanted.spec) } else { Err(outcome) }
     }
@@ -230,6 +249,9 @@ impl Service {
         let incoming = IncomingSnapshot { file, limits: limits(provisional), process_members: members };
         let received = imports.storage.receive(import, incoming).await.map_err(messages::failure)?;
         let summary = received.summary().clone();
+        if summary.auth_enabled && permit.request.client_auth == Some(ClientAuth::None) {
+            return Err(messages::needs_password());
+        }
 
         // The upload may have taken hours, and the caller's access may have ended meanwhile.
         let context = permit.context.renewed(self.accounts.as_ref(), clock.now()).ok_or_else(messages::access_ended)?;
@@ -246,14 +268,14 @@ impl Service {
             skip_backup: false,
         };
         let origins = Origins { version: version.clone(), bytes: summary.info.bytes, like: None };
-        let spec = self.spec_of(&there, target, origins, Some(restore))?;
+        let wanted = wanted(self.spec_of(&there, target, origins, Some(restore))?, &permit.request)?;
         let instance = Instance {
             id: import.instance.clone(),
             account: there.account.to_string(),
             region: there.region.to_string(),
             created_at: there.now,
             generation: 1,
-            spec,
+            spec: wanted.spec.clone(),
         };
         let (name, began) = (SNAPSHOT_NAME.to_owned(), permit.context.now);
         let mut snapshot = Snapshot::wanted(&instance, name, Origin::Import, began, import.object.clone());
@@ -268,14 +290,6 @@ impl Service {
             .delete(import.key())
             .then(records::put_snapshot(&snapshot))
             .then(published.put_key);
-        let wanted = Wanted {
-            spec: instance.spec,
-            backup_password: None,
-            watch: Watch::Unwatched,
-            client_ca: None,
-            root_passwords: None,
-            archive: None,
-        };
         let prepared = Prepared { id: instance.id, txn };
         let id = self.create_with(&there, &wanted, TaskKind::RestoreRemoteSnapshot, Some(&prepared)).await?;
         let imported = EtcdImport {

@@ -117,6 +117,14 @@ pub(super) fn file(error: &FileError) -> Error {
     }
 }
 
+pub(super) fn needs_password() -> Error {
+    Error::new(
+        Code::OperationDenied,
+        "The snapshot has authentication on, which stays on, so `ClientAuth` cannot be `none`. Use `certificate`, or `password` with root's password.",
+        "快照中已开启认证，导入后会保持开启，因此 `ClientAuth` 不能为 `none`。请使用 `certificate`，或使用 `password` 并提供 root 的密码。",
+    )
+}
+
 pub(super) fn not_base64() -> Error {
     refused("The parameter `FileStart` must be in Base64.", "参数 `FileStart` 必须是 Base64 编码。")
 }
@@ -249,7 +257,13 @@ pub(super) fn warnings(summary: &Summary, spec: &Spec, language: Language) -> Ve
             &format!("源集群存在未解除的告警：{alarms}。新实例会清除这些告警。{advice_zh}"),
         );
     }
-    if summary.auth_enabled {
+    if summary.auth_enabled && !spec.cluster.security.client_cert_auth {
+        warn(
+            "AuthEnabled",
+            "Authentication is on in the snapshot, and stays on. Users, roles and passwords are kept. The import finishes only if the given password is root's.",
+            "快照中已开启认证，新实例将保持开启，用户、角色和密码均会保留。只有提供的密码是 root 的密码，导入才能完成。",
+        );
+    } else if summary.auth_enabled {
         warn(
             "AuthEnabled",
             "Authentication is on in the snapshot, and stays on. Users, roles and passwords are kept. cetcd connects as root with a client certificate, and does not need root's password.",

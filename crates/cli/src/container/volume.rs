@@ -1,0 +1,118 @@
+//! Checks the container's mounts, and fills the data volume before the service starts.
+
+use std::{
+    fs::{self, File},
+    path::Path,
+};
+
+use anyhow::{Context, Result, ensure};
+use cetcd_backup::Location;
+use cetcd_host::files::{absent_is_fine, create_dir, sync_name};
+use cetcd_server::{settings::Settings, state::DataDir, storage};
+use cetcd_store::state::State;
+
+use super::{
+    key_copy::KeyCopy,
+    progress::{Progress, Stage},
+};
+
+/// The image's etcd binaries, in a folder for each version.
+const IMAGE_VERSIONS: &str = "/usr/lib/cetcd/versions";
+
+const RECOVER: &str = "\
+the data volume is empty, but the backups or the key folder belong to an earlier service. Nothing was started.
+To recover it, run these commands, where `etcd` is the name of the Compose service:
+  docker compose stop etcd
+  docker compose run --rm etcd store recover
+  docker compose up --detach etcd
+  docker compose exec etcd cetcd restore --all --latest
+To start again without its data, move both the backup folder and the key folder away";
+
+/// Fails if a start could lose data or hide a loss.
+pub fn prepare(settings: &Settings) -> Result<()> {
+    ensure!(
+        settings.store.url.is_none() && settings.runtime.agent.is_none(),
+        "container mode keeps its store and its members in the container. Remove `store.url` and `runtime.agent`"
+    );
+    let key = KeyCopy::of(settings).context("container mode is off")?;
+    key.require_mounted()?;
+    let dir = DataDir::claim(&settings.data_dir)?;
+    let has_backups = has_backups(settings, &dir.path)?;
+
+    // The service reports a store that cannot be read, with the way out.
+    if State::is_new(&dir.path).unwrap_or(false) {
+        ensure!(!has_backups && Progress::of(settings).read()? == Stage::New, RECOVER);
+        key.create()?;
+    }
+    key.update(&dir.path)?;
+
+    keep_versions(Path::new(IMAGE_VERSIONS), &settings.etcd.dir()?)
+}
+
+/// Whether the backup folder has files. The service itself searches a bucket.
+fn has_backups(settings: &Settings, dir: &Path) -> Result<bool> {
+    let Location::Folder(folder) = storage::location(settings, dir)? else { return Ok(false) };
+    ensure!(
+        folder.is_dir(),
+        "{} is not mounted, so backups would be lost with the container. Mount a folder of the host there, or set \
+         CETCD_BACKUP_URL to a bucket",
+        folder.display()
+    );
+
+    let entries = fs::read_dir(&folder).and_then(Iterator::collect::<std::io::Result<Vec<_>>>);
+    let entries = entries.with_context(|| format!("cannot read {}", folder.display()))?;
+    let is_ours = |name: &str| name != "lost+found" && !name.starts_with('.');
+    Ok(entries.iter().any(|entry| is_ours(&entry.file_name().to_string_lossy())))
+}
+
+/// Copies the image's etcd versions into the volume, where an instance still finds them after the image has changed.
+fn keep_versions(image: &Path, volume: &Path) -> Result<()> {
+    if !image.try_exists()? {
+        return Ok(());
+    }
+    for entry in fs::read_dir(image)? {
+        let entry = entry?;
+        let target = volume.join(entry.file_name());
+        if !target.try_exists()? {
+            copy_folder(&entry.path(), &target).with_context(|| format!("cannot copy etcd to {}", target.display()))?;
+        }
+    }
+    Ok(())
+}
+
+/// `to` appears only when it is complete.
+fn copy_folder(from: &Path, to: &Path) -> std::io::Result<()> {
+    let draft = to.with_file_name(".from-image");
+    absent_is_fine(fs::remove_dir_all(&draft))?;
+    create_dir(&draft)?;
+
+    for entry in fs::read_dir(from)? {
+        let entry = entry?;
+        let file = draft.join(entry.file_name());
+        fs::copy(entry.path(), &file)?;
+        File::open(&file)?.sync_all()?;
+    }
+
+    File::open(&draft)?.sync_all()?;
+    fs::rename(&draft, to)?;
+    sync_name(to)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn version_of_an_earlier_image_stays() -> Result<()> {
+        let volume = tempfile::tempdir()?;
+        for version in ["v3.6.17", "v3.6.18"] {
+            let image = tempfile::tempdir()?;
+            fs::create_dir(image.path().join(version))?;
+            fs::write(image.path().join(version).join("etcd"), version)?;
+            keep_versions(image.path(), volume.path())?;
+        }
+        assert_eq!(fs::read_to_string(volume.path().join("v3.6.17/etcd"))?, "v3.6.17");
+        assert_eq!(fs::read_dir(volume.path())?.count(), 2);
+        Ok(())
+    }
+}

@@ -1,0 +1,257 @@
+"""The guide to containers, with Docker Engine and Compose: cetcd replaces a plain etcd container."""
+
+import json
+import re
+import shlex
+import subprocess
+import sys
+
+import pytest
+from support.docker import engine, program
+from support.guides import blocks
+from support.server import BINARY, ROOT, VERSIONS, installed
+from support.waiting import until
+
+pytestmark = [pytest.mark.variant, pytest.mark.timeout(1800)]
+
+GUIDE = "docs/guides/containers.md"
+EXAMPLE = (ROOT / "deploy/compose/compose.yaml").read_text()
+IMAGE = re.findall(r"image: (.*)", EXAMPLE)[0]
+OLD, BUNDLED, NEXT = "v3.5.30", "v3.6.18", "v3.7.5"
+PLAIN = "localhost/plain:latest"
+VAULT = """
+disable_mlock = true
+storage "etcd" { address = "http://etcd:2379" }
+listener "tcp" {
+  address = "127.0.0.1:8200"
+  tls_disable = true
+}
+"""
+
+
+def load_cetcd(docker, etcd, tag):
+    sbom = docker.home / "sbom.json"
+    sbom.write_text('{"components": []}')
+    architecture = docker.run("dpkg", "--print-architecture").stdout.strip()
+    docker.load("--etcd", VERSIONS / installed(etcd), docker.home / "cetcd", sbom, tag, architecture, "FILE")
+
+
+@pytest.fixture(scope="module")
+def docker():
+    old = VERSIONS / installed(OLD)
+    with engine() as docker:
+        subprocess.run(["strip", "-o", docker.home / "cetcd", BINARY], check=True)
+        load_cetcd(docker, BUNDLED, IMAGE.rpartition(":")[2])
+        docker.load("--programs", "FILE", PLAIN, old / "etcd", old / "etcdctl", "/usr/bin/sleep", LIBRARIES_OF=program("vault"))
+        yield docker
+
+
+class Project:
+    """A Compose file with the service `etcd`, and `app`, from which the clients connect."""
+
+    def __init__(self, docker, folder):
+        self.docker, self.folder = docker, folder
+        app = {"image": PLAIN, "command": ["sleep", "infinity"], "stop_signal": "SIGKILL"}
+        # Compose merges these: the example, lines of the guide, and the test's own changes.
+        self.texts = [EXAMPLE]
+        self.file = {"services": {"app": app, "etcd": {}}, "volumes": {"etcd-data": {}}}
+        self.acknowledged = {}
+        self.login = []
+
+    @property
+    def etcd(self):
+        return self.file["services"]["etcd"]
+
+    def compose(self, line, check=True):
+        files = []
+        for number, text in enumerate([*self.texts, json.dumps(self.file)]):
+            (self.folder / f"{number}.yaml").write_text(text)
+            files.append(f"--file={number}.yaml")
+        return self.docker.run("docker-compose", *files, *shlex.split(line), cwd=self.folder, check=check)
+
+    def cetcd(self, line):
+        return self.compose(f"exec etcd cetcd {line}").stdout
+
+    def etcdctl(self, line, check=True):
+        return self.compose(f"exec app etcdctl --endpoints http://etcd:2379 {shlex.join(self.login)} {line}", check)
+
+    def follow(self, heading):
+        """Runs the first block under a heading of the guide. Returns the last command's output."""
+        for line in blocks(GUIDE, heading)[0][1].splitlines():
+            if "cetcd restore" in line:
+                until("the service runs", lambda: self.compose("exec etcd cetcd list", check=False).returncode == 0, 120)
+                line += " --yes"
+            output = self.compose(line.removeprefix("docker compose ")).stdout
+        return output
+
+    def write(self, key):
+        self.etcdctl(f"put /test/{key} {key}")
+        self.acknowledged[f"/test/{key}"] = key
+
+    def check_writes(self):
+        lines = self.etcdctl("get --prefix /test/").stdout.split()
+        assert dict(zip(lines[::2], lines[1::2], strict=True)) == self.acknowledged
+
+    def await_etcd(self):
+        until("etcd serves", lambda: self.etcdctl("get /test/none", check=False).returncode == 0, 90)
+
+    def start_plain_etcd(self, volume, data_dir, user):
+        listen = ["--listen-client-urls", "http://0.0.0.0:2379", "--advertise-client-urls", "http://etcd:2379"]
+        plain = {"image": PLAIN, "command": ["etcd", "--data-dir", data_dir, *listen], "user": user, "volumes": [volume]}
+        self.texts = [json.dumps({"services": {"etcd": plain}})]
+        self.compose("up --detach")
+        self.await_etcd()
+
+    def use_cetcd_with_import(self, volume="etcd-data"):
+        added = blocks(GUIDE, "Replace an etcd container")[0][1].replace("etcd-data", volume)
+        self.texts = [EXAMPLE, f"services:\n  etcd:\n{added}"]
+
+    def refusal(self):
+        """The output of a start that fails."""
+        done = self.compose("run --rm etcd", check=False)
+        assert done.returncode == 1, done
+        return done.stdout + done.stderr
+
+
+@pytest.fixture
+def project(docker, tmp_path):
+    project = Project(docker, tmp_path)
+    yield project
+    print(project.compose("logs --tail 150 etcd", check=False).stdout)
+    project.compose("down --volumes --timeout 0")
+
+
+class Vault:
+    """Runs in the service `app`. It syncs the member list when it starts."""
+
+    def __init__(self, project):
+        self.project = project
+        (project.folder / "vault.hcl").write_text(VAULT)
+        project.file["services"]["app"] |= {
+            "command": ["/vault", "server", "-config=/vault.hcl"],
+            "environment": {"VAULT_ADDR": "http://127.0.0.1:8200", "HOME": "/"},
+            "volumes": [f"{program('vault')}:/vault:ro", "./vault.hcl:/vault.hcl:ro"],
+            "restart": "on-failure",
+        }
+        self.keys = {"root_token": ""}
+
+    def run(self, line, check=True):
+        return self.project.compose(f"exec --env VAULT_TOKEN={self.keys['root_token']} app /vault {line}", check).stdout
+
+    def unseal(self):
+        until("Vault responds", lambda: "Sealed" in self.run("status", check=False), 120)
+        if not self.keys["root_token"]:
+            self.keys = json.loads(self.run("operator init -key-shares=1 -key-threshold=1 -format=json"))
+        self.run(f"operator unseal {self.keys['unseal_keys_hex'][0]}")
+
+    def secret(self):
+        self.unseal()
+        return self.run("read -field=value kv/door").strip()
+
+
+def test_example_serves_and_a_deleted_instance_never_returns_empty(project):
+    project.texts.append("services:\n  app:\n" + blocks(GUIDE, "Run with Compose")[1][1])
+    link = project.follow("Run with Compose").strip()
+    assert link.startswith("http://localhost:8379/#sign-in=")
+    fetch = "import sys, urllib.request; print(urllib.request.urlopen(sys.argv[1]).read().decode())"
+    assert "<html" in project.docker.on_host(sys.executable, "-c", fetch, link)
+
+    project.write("first")
+    assert "http://etcd:2379" in project.etcdctl("member list").stdout
+    project.compose(f"cp etcd:/usr/share/doc {project.folder}/doc")
+    assert json.loads((project.folder / "doc/cetcd/sbom.cdx.json").read_text())["components"][0]["version"] == BUNDLED
+    assert "Apache License" in (project.folder / "doc/etcd/LICENSE").read_text()
+
+    project.cetcd("backup etcd")
+    project.cetcd("delete etcd --unprotect --yes")
+    project.compose("restart etcd")
+    until("the log explains it", lambda: "will not be created again" in project.compose("logs etcd").stdout, 120)
+    assert project.compose("exec etcd cetcd serve --health-check", check=False).returncode == 1
+
+    project.follow("Recover a deleted instance")
+    project.check_writes()
+
+
+def test_replaced_container_keeps_every_write(project):
+    vault = Vault(project)
+    project.start_plain_etcd("etcd-data:/etcd-data", "/etcd-data", "0")
+    vault.unseal()
+    vault.run("secrets enable kv")
+    vault.run("write kv/door value=sesame")
+    project.write("before-import")
+
+    project.use_cetcd_with_import()
+    assert "still using it" in project.refusal()
+    project.compose("stop")
+    project.file["services"]["app"]["depends_on"] = {"etcd": {"condition": "service_healthy"}}
+    project.compose("up --wait")
+    project.check_writes()
+    assert vault.secret() == "sesame"
+
+    until("the archive runs", lambda: project.compose("exec etcd cetcd history etcd", check=False).returncode == 0, 120)
+    project.write("undone")
+    revision = json.loads(project.etcdctl("del --prefix /test/ -w json").stdout)["header"]["revision"]
+    project.cetcd(f"undo etcd /test/ --prefix --to {revision - 1} --yes")
+    project.check_writes()
+
+    project.write("before-restart")
+    project.compose("restart etcd")
+    project.compose("up --wait")
+    project.check_writes()
+    events = project.cetcd("events etcd")
+    assert "cetcd shutdown" in events and "quorum" not in events.lower().partition("cetcd shutdown")[2], events
+
+    project.write("before-kill")
+    project.compose("kill etcd")
+    project.compose("up --wait")
+    project.check_writes()
+
+    project.write("before-move")
+    project.compose("down")
+    project.file["networks"] = {"default": {"ipam": {"config": [{"subnet": "10.213.7.0/24"}]}}}
+    project.compose("up --wait")
+    project.check_writes()
+
+    project.write("before-upgrade")
+    load_cetcd(project.docker, NEXT, "next")
+    project.etcd["image"] = "localhost/cetcd-etcd:next"
+    project.compose("up --wait")
+    project.check_writes()
+    assert BUNDLED.removeprefix("v") in project.etcdctl("endpoint status").stdout
+    project.etcd["image"] = IMAGE
+
+    key = project.folder / "cetcd-key/master.key"
+    before = key.read_bytes()
+    project.follow("Rotate the master key")
+    assert key.read_bytes() != before
+
+    project.write("before-loss")
+    project.compose("down --volumes")
+    assert "store recover" in project.refusal()
+    project.follow("Recover a lost volume")
+    project.check_writes()
+    assert vault.secret() == "sesame"
+
+
+def test_import_keeps_authentication_and_refuses_a_wrong_password(project):
+    # Bitnami's image runs as user 1001, and keeps its data one level below the volume.
+    (project.folder / "bitnami").mkdir()
+    (project.folder / "bitnami").chmod(0o777)
+    project.start_plain_etcd("./bitnami:/bitnami/etcd", "/bitnami/etcd/data", "1001")
+    for line in ("user add root:secret", "user grant-role root root", "auth enable"):
+        project.etcdctl(line)
+    project.login = ["--user", "root:secret"]
+    project.write("guarded")
+    project.compose("stop etcd")
+
+    project.use_cetcd_with_import("./bitnami")
+    assert "authentication on" in project.refusal()
+    project.texts[0] = re.sub(r".*CETCD_CONTAINER_CLIENT_AUTH:.*\n", "", EXAMPLE)
+    project.etcd["environment"] = {"CETCD_ROOT_PASSWORD": "wrong"}
+    assert "CETCD_ROOT_PASSWORD is not" in project.refusal()
+
+    project.etcd["environment"]["CETCD_ROOT_PASSWORD"] = "secret"
+    project.compose("up --wait")
+    project.check_writes()
+    project.login = []
+    assert "user name is empty" in project.etcdctl("get /test/guarded", check=False).stderr
