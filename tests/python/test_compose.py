@@ -1,15 +1,16 @@
 """The guide to containers, with Docker Engine and Compose: cetcd replaces a plain etcd container."""
 
 import json
+import os
 import re
 import shlex
-import subprocess
+import signal
 import sys
 
 import pytest
 from support.docker import engine, program
 from support.guides import blocks
-from support.server import BINARY, ROOT, VERSIONS, installed
+from support.server import ROOT, VERSIONS, installed
 from support.waiting import until
 
 pytestmark = [pytest.mark.variant, pytest.mark.timeout(1800)]
@@ -29,19 +30,11 @@ listener "tcp" {
 """
 
 
-def load_cetcd(docker, etcd, tag):
-    sbom = docker.home / "sbom.json"
-    sbom.write_text('{"components": []}')
-    architecture = docker.run("dpkg", "--print-architecture").stdout.strip()
-    docker.load("--etcd", VERSIONS / installed(etcd), docker.home / "cetcd", sbom, tag, architecture, "FILE")
-
-
 @pytest.fixture(scope="module")
 def docker():
     old = VERSIONS / installed(OLD)
     with engine() as docker:
-        subprocess.run(["strip", "-o", docker.home / "cetcd", BINARY], check=True)
-        load_cetcd(docker, BUNDLED, IMAGE.rpartition(":")[2])
+        docker.load_cetcd(VERSIONS / installed(BUNDLED), IMAGE.rpartition(":")[2])
         docker.load("--programs", "FILE", PLAIN, old / "etcd", old / "etcdctl", "/usr/bin/sleep", LIBRARIES_OF=program("vault"))
         yield docker
 
@@ -95,9 +88,9 @@ class Project:
     def await_etcd(self):
         until("etcd serves", lambda: self.etcdctl("get /test/none", check=False).returncode == 0, 90)
 
-    def start_plain_etcd(self, volume, data_dir, user):
+    def start_plain_etcd(self, volume, data_dir, user, *flags):
         listen = ["--listen-client-urls", "http://0.0.0.0:2379", "--advertise-client-urls", "http://etcd:2379"]
-        plain = {"image": PLAIN, "command": ["etcd", "--data-dir", data_dir, *listen], "user": user, "volumes": [volume]}
+        plain = {"image": PLAIN, "command": ["etcd", "--data-dir", data_dir, *listen, *flags], "user": user, "volumes": [volume]}
         self.texts = [json.dumps({"services": {"etcd": plain}})]
         self.compose("up --detach")
         self.await_etcd()
@@ -105,6 +98,12 @@ class Project:
     def use_cetcd_with_import(self, volume="etcd-data"):
         added = blocks(GUIDE, "Replace an etcd container")[0][1].replace("etcd-data", volume)
         self.texts = [EXAMPLE, f"services:\n  etcd:\n{added}"]
+
+    def processes(self):
+        """The ID on the host, the state and the command line of each process in the container of `etcd`."""
+        container = self.compose("ps --quiet etcd").stdout.strip()
+        lines = self.docker.run("docker", "top", container, "-o", "pid,stat,args").stdout.splitlines()[1:]
+        return [line.split(maxsplit=2) for line in lines]
 
     def refusal(self):
         """The output of a start that fails."""
@@ -153,7 +152,7 @@ def test_example_serves_and_a_deleted_instance_never_returns_empty(project):
     project.texts.append("services:\n  app:\n" + blocks(GUIDE, "Run with Compose")[1][1])
     link = project.follow("Run with Compose").strip()
     assert link.startswith("http://localhost:8379/#sign-in=")
-    fetch = "import sys, urllib.request; print(urllib.request.urlopen(sys.argv[1]).read().decode())"
+    fetch = "import sys, urllib.request as r; print(r.urlopen(r.Request(sys.argv[1], headers={'Accept': 'text/html'})).read())"
     assert "<html" in project.docker.on_host(sys.executable, "-c", fetch, link)
 
     project.write("first")
@@ -199,7 +198,7 @@ def test_replaced_container_keeps_every_write(project):
     project.compose("up --wait")
     project.check_writes()
     events = project.cetcd("events etcd")
-    assert "cetcd shutdown" in events and "quorum" not in events.lower().partition("cetcd shutdown")[2], events
+    assert "cetcd shutdown" in events and "quorum" not in events.lower(), events
 
     project.write("before-kill")
     project.compose("kill etcd")
@@ -213,7 +212,7 @@ def test_replaced_container_keeps_every_write(project):
     project.check_writes()
 
     project.write("before-upgrade")
-    load_cetcd(project.docker, NEXT, "next")
+    project.docker.load_cetcd(VERSIONS / installed(NEXT), "next")
     project.etcd["image"] = "localhost/cetcd-etcd:next"
     project.compose("up --wait")
     project.check_writes()
@@ -222,15 +221,62 @@ def test_replaced_container_keeps_every_write(project):
 
     key = project.folder / "cetcd-key/master.key"
     before = key.read_bytes()
+    project.compose("stop etcd")
+    project.etcd["volumes"] = ["./cetcd-key:/key:ro"]
+    refused = project.compose("run --rm etcd store rotate-key", check=False)
+    del project.etcd["volumes"]
+    assert "cannot save the new key" in refused.stderr and key.read_bytes() == before
     project.follow("Rotate the master key")
     assert key.read_bytes() != before
 
     project.write("before-loss")
     project.compose("down --volumes")
-    assert "store recover" in project.refusal()
+    assert project.compose("up --wait", check=False).returncode == 1
+    assert "store recover" in project.compose("logs etcd").stdout
     project.follow("Recover a lost volume")
     project.check_writes()
     assert vault.secret() == "sesame"
+
+
+def test_member_outlives_a_crashed_service_and_is_reaped(project):
+    project.texts = [dict(blocks("README.md"))["yaml"]]
+    project.compose("up --wait")
+    container = project.compose("ps --quiet etcd").stdout.strip()
+    first = project.docker.run("docker", "inspect", "--format={{.State.Pid}}", container).stdout.strip()
+    (service,) = (pid for pid, _, line in project.processes() if line.endswith("cetcd serve") and pid != first)
+    (member,) = (pid for pid, _, line in project.processes() if "/etcd " in f"{line} " and "etcd-0" in line)
+
+    os.kill(int(service), signal.SIGKILL)
+    project.write("without-service")
+    until("the service is back", lambda: project.compose("exec etcd cetcd list", check=False).returncode == 0, 60)
+
+    os.kill(int(member), signal.SIGKILL)
+    until("the orphan is reaped", lambda: not os.path.exists(f"/proc/{member}"))
+    project.await_etcd()
+    project.check_writes()
+
+
+def test_import_stops_at_a_loss_and_repeats_after_a_kill(project):
+    project.start_plain_etcd("etcd-data:/etcd-data", "/etcd-data", "0", "--backend-batch-interval=1h")
+    project.write("only-in-wal")
+    project.compose("kill etcd")
+    plain = project.texts
+    project.use_cetcd_with_import()
+    assert "CETCD_CONTAINER_ACCEPT=WalAhead" in project.refusal()
+
+    project.texts = plain
+    project.compose("up --detach")
+    project.await_etcd()
+    project.compose("stop etcd")
+
+    project.use_cetcd_with_import()
+    project.compose("up --detach")
+    until("the data is uploaded", lambda: "Starting etcd" in project.compose("logs etcd").stdout, 120, 0.01)
+    project.compose("kill etcd")
+    assert (project.folder / "cetcd-key/container-instance").read_text() == "importing\n"
+    project.compose("up --wait")
+    project.check_writes()
+    assert "whose import was not finished" in project.compose("logs etcd").stdout
 
 
 def test_import_keeps_authentication_and_refuses_a_wrong_password(project):

@@ -15,7 +15,7 @@ use std::{
     time::Duration,
 };
 
-use anyhow::{Context, Result, anyhow, bail};
+use anyhow::{Context, Result, anyhow, bail, ensure};
 use cetcd_server::{settings::Settings, state::moved::Host};
 use rustix::process::{Pid, WaitOptions, WaitStatus};
 use tokio::{
@@ -23,7 +23,10 @@ use tokio::{
     time::{Instant, interval},
 };
 
-use self::first_start::FirstStart;
+use self::{
+    first_start::FirstStart,
+    progress::{Progress, Stage},
+};
 use crate::{Global, background::stop_signal, kv::connection, output::inform};
 
 /// Set for the child, which runs the service itself.
@@ -140,6 +143,12 @@ fn stop_everything(dir: &Path) -> Result<()> {
 pub fn check_health(settings: &Settings) -> Result<()> {
     let range = settings.internet.range()?.filter(|_| settings.container.is_on());
     let range = range.context("--health-check needs container mode. Set CETCD_CONTAINER_NAME")?;
+    // After an import, the port opens before the member advertises it.
+    ensure!(
+        Progress::of(settings).read()? == Stage::Served,
+        "the first start has not finished. See the container's log"
+    );
+
     let address = range.address.filter(|address| !address.is_unspecified()).unwrap_or([127, 0, 0, 1].into());
     let endpoint = format!("http://{}", std::net::SocketAddr::new(address, range.first));
 

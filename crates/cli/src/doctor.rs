@@ -125,7 +125,7 @@ pub fn checks(global: &Global, doctor: &Doctor) -> Result<Vec<Value>> {
         ("policies", runtime.block_on(access_policies(&settings, &dir))),
         ("backups", runtime.block_on(backups(&settings, &dir))),
         ("versions", versions::check(&settings)),
-        ("ports", ports()),
+        ("ports", ports(settings.container.is_on())),
         ("certificate", certificate(&settings, &dir)),
         ("service", service(&Global { data_dir: Some(dir.clone()), ..global.clone() }, &settings)),
     ];
@@ -137,7 +137,7 @@ pub fn checks(global: &Global, doctor: &Doctor) -> Result<Vec<Value>> {
 fn unprivileged_checks(dir: &Path) -> Vec<Value> {
     let rest =
         format!("the other checks were skipped, because you cannot read {}. Run `sudo cetcd doctor`", dir.display());
-    [("host", host()), ("clock", clock(dir)), ("ports", ports()), ("permissions", Ok(Found::Warning(rest)))]
+    [("host", host()), ("clock", clock(dir)), ("ports", ports(false)), ("permissions", Ok(Found::Warning(rest)))]
         .map(shown)
         .into()
 }
@@ -426,7 +426,11 @@ fn certificate(settings: &Settings, dir: &Path) -> Result<Found> {
 }
 
 /// Members have loopback addresses of their own: only what listens on every address is in their way.
-fn ports() -> Result<Found> {
+fn ports(is_container: bool) -> Result<Found> {
+    if is_container {
+        return bind_ports([12379, 12380])
+            .map(|()| Found::Well("members can listen on ports 12379 and 12380".to_owned()));
+    }
     let Err(error) = bind_ports([2379, 2380]) else {
         return Ok(Found::Well("members can listen on ports 2379 and 2380".to_owned()));
     };

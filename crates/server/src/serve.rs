@@ -227,7 +227,7 @@ pub async fn serve(settings: Settings, reload: Arc<Notify>, stop: CancellationTo
         tracing::warn!("the settings could not be recorded, so commands on this host need --config: {error:#}");
     }
     let url = announce(&base.dir, address, tls.is_some())?;
-    if base.view.instance_count() == 0 {
+    if base.view.instance_count() == 0 && !base.settings.container.is_on() {
         first_step::suggest(&base.dir);
     }
     let reached = {

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from support.server import ROOT
+from support.server import BINARY, ROOT
 from support.waiting import until
 
 # The daemon writes to /run and /etc/docker, which the namespace replaces.
@@ -59,6 +59,14 @@ class Engine:
         subprocess.run(command, env={**os.environ, "CETCD_DIST_LEVEL": "1", **variables}, check=True)
         self.run("docker", "load", "--input", archive)
         archive.unlink()
+
+    def load_cetcd(self, etcd: Path, tag: str) -> None:
+        """Loads an image of the binary under test, with the etcd in that folder."""
+        stripped, sbom = self.home / "cetcd", self.home / "sbom.json"
+        self.run("strip", "-o", stripped, BINARY)
+        sbom.write_text('{"components": []}')
+        architecture = self.run("dpkg", "--print-architecture").stdout.strip()
+        self.load("--etcd", etcd, stripped, sbom, tag, architecture, "FILE")
 
 
 @contextlib.contextmanager

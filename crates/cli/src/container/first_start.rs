@@ -3,7 +3,7 @@
 use std::{thread, time::Duration};
 
 use anyhow::{Context, Result, ensure};
-use cetcd_api::actions::DescribeEtcdInternetRequest;
+use cetcd_api::actions::{DescribeEtcdInternetRequest, ModifyEtcdAttributeRequest};
 use cetcd_client::Document;
 use cetcd_etcd::versions::Installer;
 use cetcd_server::settings::{ContainerAuth, Settings};
@@ -163,13 +163,18 @@ impl FirstStart {
     /// Deletes the instance of an unfinished import. Its backups go too, so that retries cannot fill their storage.
     fn discard(&self, client: &Client, id: &str) -> Result<()> {
         let internet = client.call(&DescribeEtcdInternetRequest { instance_id: id.into() })?;
+        let is_protected = client.instance(id)?.deletion_protection == Some(true);
         ensure!(
-            !internet.open && internet.allowed_networks.as_ref().is_none_or(Vec::is_empty),
-            "the import of {id} was not finished, but somebody has opened its address, so it was not replaced. To keep \
+            !internet.enabled && !is_protected,
+            "the import of {id} is recorded as unfinished, but clients may have used it, so it was not replaced. To keep \
              it, delete the file container-instance in the key folder and in the data directory"
         );
         inform!("Replacing {id}, whose import was not finished.");
-        self.command(&["settings", id, "--delete-backups", "on", "--no-wait"])?;
+        client.call(&ModifyEtcdAttributeRequest {
+            instance_id: id.into(),
+            enable_delete_cos: Some(true),
+            ..Default::default()
+        })?;
         self.command(&["delete", id, "--no-final-snapshot"])
     }
 
