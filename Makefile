@@ -1,7 +1,7 @@
 # Each target runs a script in scripts/. `make` lists the targets.
 SHELL := /bin/sh
 .DEFAULT_GOAL := help
-.PHONY: help up down check test test-rest test-all e2e e2e-remote night e2e-kubernetes kubernetes-up kubernetes-debug kubernetes-down image kubernetes lint bench scale ageing recovery sim drill fuzz test-tools versions console pictures dist install-test boot-test docs
+.PHONY: help up down check test test-rest test-all e2e e2e-remote night e2e-kubernetes kubernetes-up kubernetes-debug kubernetes-down image kubernetes lint bench bench-compose scale ageing recovery sim drill fuzz test-tools versions console pictures dist install-test boot-test docs
 # One thing at a time: each target uses all cores by itself.
 .NOTPARALLEL:
 # These come only from the command line, so that a variable in the environment cannot narrow a test run.
@@ -72,6 +72,9 @@ bench:  ## compare with etcd started by hand, bare hyper, direct connections, HA
 
 scale:  ## measure a service with 1,000 and 10,000 instances of simulated members
 	@scripts/scale
+
+bench-compose:  ## compare the Compose service with a plain etcd container (needs root)
+	@scripts/bench-compose
 
 ageing:  ## measure an instance with the default settings after days of writes and a million locks
 	@scripts/ageing

@@ -44,6 +44,10 @@ func configuration(endpoint, ca, certificate, key string) clientv3.Config {
 }
 
 func main() {
+	if os.Args[1] == "rates" {
+		measureRates(os.Args[2])
+		return
+	}
 	if os.Args[1] == "stalls" {
 		measureStalls(configuration(os.Args[2], os.Args[3], os.Args[4], os.Args[5]))
 		return
