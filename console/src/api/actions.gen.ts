@@ -33,6 +33,7 @@ import type {
   EtcdKey,
   EtcdKeyChange,
   EtcdKeyDifference,
+  EtcdKeyRange,
   EtcdKeyUndo,
   EtcdKeyWrite,
   EtcdKeyspace,
@@ -298,6 +299,8 @@ export interface CreateEtcdInstanceRequest {
   StorageClass?: string | null
   Archive?: boolean | null
   Options?: EtcdOption[] | null
+  ClientAuth?: string | null
+  RootPassword?: string | null
   DryRun?: boolean | null
 }
 
@@ -766,6 +769,9 @@ export interface DescribeEtcdCreatingProgressResponse {
 export interface DescribeEtcdCredentialsRequest {
   InstanceId: string
   Temporary?: boolean | null
+  Purpose?: string | null
+  PurposeKey?: string | null
+  PurposePreview?: boolean | null
 }
 
 export interface DescribeEtcdCredentialsResponse {
@@ -875,6 +881,7 @@ export interface DescribeEtcdInternetResponse {
   AddressDetected: boolean
   AllowedNetworks?: string[] | null
   Reason: string
+  Anonymous?: boolean | null
   RequestId: string
 }
 
@@ -887,6 +894,9 @@ export interface DescribeEtcdKeysRequest {
   Limit?: number | null
   WithValues?: boolean | null
   Contains?: string | null
+  Ranges?: EtcdKeyRange[] | null
+  RangeLimit?: number | null
+  Revision?: number | null
 }
 
 export interface DescribeEtcdKeysResponse {
@@ -2039,7 +2049,8 @@ export interface StartEtcdMigrationResponse {
 }
 
 export interface TestUserAccessRequest {
-  TargetUin: number
+  TargetUin?: number | null
+  TargetRole?: string | null
   ActionName: string
   ResourceId?: string | null
   ResourceRegion?: string | null
@@ -2050,6 +2061,7 @@ export interface TestUserAccessResponse {
   Allowed: boolean
   Reason: string
   Resource: string
+  Bypasses?: string[] | null
   RequestId: string
 }
 

@@ -63,7 +63,7 @@ fn fields_match(place: &str, spec: &Value, fields: &[FieldInfo]) {
 }
 
 /// Optional parameters that cetcd adds to published actions.
-const EXTENSION_PARAMETERS: [(&str, &str); 11] = [
+const EXTENSION_PARAMETERS: [(&str, &str); 14] = [
     ("CreateEtcdInstance", "AllowedNetworks"),
     ("CreateEtcdInstance", "ClientCa"),
     ("CreateEtcdInstance", "PodSettings"),
@@ -75,6 +75,9 @@ const EXTENSION_PARAMETERS: [(&str, &str); 11] = [
     ("ModifyEtcdConfiguration", "Resources"),
     ("UpgradeEtcdInstance", "DiscardV2Data"),
     ("DescribeEtcdCredentials", "Temporary"),
+    ("DescribeEtcdCredentials", "Purpose"),
+    ("DescribeEtcdCredentials", "PurposeKey"),
+    ("DescribeEtcdCredentials", "PurposePreview"),
 ];
 
 #[test]
@@ -144,7 +147,7 @@ const EXTENSION_RESULTS: [(&str, &str); 9] = [
 ];
 
 /// Structures that only those fields and cetcd's own CAM actions use.
-const EXTENSION_STRUCTURES: [&str; 3] = ["RemainingAccess", "PolicyProblem", "WebIdentityRole"];
+const EXTENSION_STRUCTURES: [&str; 4] = ["RemainingAccess", "RequiredRotation", "PolicyProblem", "WebIdentityRole"];
 
 #[test]
 fn cam_and_sts_are_declared_as_their_clients_know_them_as_far_as_they_go() {
