@@ -25,7 +25,7 @@ To recover it, run these commands, where `etcd` is the name of the Compose servi
   docker compose stop etcd
   docker compose run --rm etcd store recover
   docker compose up --detach etcd
-  docker compose exec etcd cetcd restore --all --latest
+  docker compose exec etcd cetcd restore --all
 To start again without its data, move both the backup folder and the key folder away";
 
 /// Fails if a start could lose data or hide a loss.
