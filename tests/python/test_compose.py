@@ -301,3 +301,6 @@ def test_import_keeps_authentication_and_refuses_a_wrong_password(project):
     project.check_writes()
     project.login = []
     assert "user name is empty" in project.etcdctl("get /test/guarded", check=False).stderr
+
+    refused = project.compose("exec etcd cetcd import /old --new open --client-auth none --no-tls", check=False)
+    assert refused.returncode != 0 and "has authentication on" in refused.stderr
