@@ -328,5 +328,7 @@ def test_snapshot_move_ends_the_alarm_about_an_old_address(ends, version, tmp_pa
         return [one["Reason"] for name, one in conditions.items() if name.startswith(("Archive", "Backup")) and not one["Holds"]]
 
     until("the alarm ends", lambda: not any("cannot be listed" in reason for reason in problems()), PATIENCE, 1)
-    until("only the abandoned moments are reported", lambda: ["gap" in reason for reason in problems()] == [True] * (not is_complete), 60, 1)
+    until(
+        "only the abandoned moments are reported", lambda: ["gap" in reason for reason in problems()] == [True] * (not is_complete), 60, 1
+    )
     assert archive.describe(site.server, site.orders.id)["State"] == "archiving"

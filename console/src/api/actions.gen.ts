@@ -1486,6 +1486,9 @@ export interface ImportEtcdSnapshotRequest {
   NewInstance: EtcdRestoreTarget
   FileSize?: number | null
   FileStart?: string | null
+  ClientAuth?: string | null
+  RootPassword?: string | null
+  Https?: boolean | null
   DryRun?: boolean | null
 }
 

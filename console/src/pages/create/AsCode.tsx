@@ -10,9 +10,16 @@ import { type Draft, toRequest } from './request'
 export function AsCode({ draft }: { draft: Draft }) {
   const t = useT()
   const region = useSession()?.region ?? ''
-  const request = toRequest({ ...draft, ca: draft.ca && PLACEHOLDER, rootPassword: '…', watch: { ...draft.watch, password: '…' } })
+  const request = toRequest({
+    ...draft,
+    ca: draft.ca && PLACEHOLDER,
+    rootPassword: '…',
+    watch: { ...draft.watch, password: '…' },
+  })
   // tccli does not know these parameters.
-  const extension = [request.ClientCa, request.AllowedNetworks, request.Archive, request.ClientAuth].some((value) => value !== undefined)
+  const extension = [request.ClientCa, request.AllowedNetworks, request.Archive, request.ClientAuth].some(
+    (value) => value !== undefined,
+  )
   const call = { action: 'CreateEtcdInstance', request: { ...request }, region, origin: location.origin, extension }
   const snippets = [{ name: 'JSON', code: JSON.stringify(request, null, 2) }, ...apiSnippets(call)]
   return (

@@ -201,7 +201,12 @@ function ClientAuthFields({ draft, set, problem }: Props) {
         )}
       </Field>
       {draft.clientAuth === 'password' && (
-        <Field label={t('create.rootPassword')} hint={t('create.rootPasswordHint')} problem={problem('RootPassword')} required>
+        <Field
+          label={t('create.rootPassword')}
+          hint={t('create.rootPasswordHint')}
+          problem={problem('RootPassword')}
+          required
+        >
           {(control) => (
             <Input
               {...control}
