@@ -63,13 +63,15 @@ fn fields_match(place: &str, spec: &Value, fields: &[FieldInfo]) {
 }
 
 /// Optional parameters that cetcd adds to published actions.
-const EXTENSION_PARAMETERS: [(&str, &str); 14] = [
+const EXTENSION_PARAMETERS: [(&str, &str); 16] = [
     ("CreateEtcdInstance", "AllowedNetworks"),
     ("CreateEtcdInstance", "ClientCa"),
     ("CreateEtcdInstance", "PodSettings"),
     ("CreateEtcdInstance", "StorageClass"),
     ("CreateEtcdInstance", "Archive"),
     ("CreateEtcdInstance", "Options"),
+    ("CreateEtcdInstance", "ClientAuth"),
+    ("CreateEtcdInstance", "RootPassword"),
     ("CreateEtcdSnapshot", "PointInTime"),
     ("CreateEtcdSnapshot", "AcceptLoss"),
     ("ModifyEtcdConfiguration", "Resources"),
