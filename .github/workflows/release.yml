@@ -1,4 +1,4 @@
-# Builds a release, pushes its image and chart, and drafts its page. See CONTRIBUTING.md.
+# Builds a release, pushes its images and chart, and drafts its page. See CONTRIBUTING.md.
 name: Release
 
 on:
@@ -23,7 +23,7 @@ jobs:
     steps:
       - uses: actions/checkout@v5
       - run: .ci/prepare
-      - run: make dist
+      - run: make image
         env:
           CETCD_DIST_MAINTAINER: ${{ vars.CETCD_DIST_MAINTAINER }}
       # The file's name also checks that the tag matches the version in Cargo.toml.

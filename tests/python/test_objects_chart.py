@@ -7,7 +7,7 @@ import subprocess
 import tomllib
 
 import pytest
-from support.guides import commands
+from support.guides import blocks, commands
 from support.kubectl import CHART
 from support.light_bed import needs_light_bed
 from support.lines import CHART_VERSIONS
@@ -331,6 +331,35 @@ def test_new_installation_offers_fixed_versions_and_upgrades_keep_theirs(kube):
     assert all(f"localhost/etcd:{version}" in render(kube, OWN_SECRETS) for version in earlier)
     assert store_image() == "localhost/etcd:v3.6.17"
     assert store_image("--set=store.version=v3.7.5") == "localhost/etcd:v3.7.5"
+
+
+def test_published_chart_pulls_official_images_unless_it_upgrades_another(kube, tmp_path):
+    published = shutil.copytree(CHART, tmp_path / "cetcd")
+    with (published / "Chart.yaml").open("a") as metadata:
+        metadata.write("annotations: {image: example.com/cetcd:1}\n")
+
+    def repositories(verb, release, chart):
+        kube.run("helm", verb, release, chart, "-n", release, "--create-namespace", "--set=createNamespaces=false")
+        images = tomllib.loads(kube.get("-n", release, "configmap", release)["data"]["cetcd.toml"])["kubernetes"]["images"]
+        return {image.rpartition(":")[0] for image in images.values()}
+
+    for verb, chart in (("install", published), ("upgrade", published), ("upgrade", CHART)):
+        assert repositories(verb, "pulled", chart) == {"gcr.io/etcd-development/etcd"}
+
+    assert repositories("install", "loaded", CHART) == {"localhost/etcd"}
+    kube("-n", "loaded", "annotate", "configmap", "loaded", "cetcd/default-repository-")
+    assert repositories("upgrade", "loaded", published) == {"localhost/etcd"}
+
+
+@pytest.mark.parametrize("page", ["kubernetes.md", "kubernetes.zh-CN.md"])
+def test_gitops_values_offer_the_versions_of_a_new_installation(kube, page, tmp_path):
+    (values,) = [text for _, text in blocks(f"docs/guides/{page}") if "gitops-values.yaml" in text]
+    (tmp_path / "values.yaml").write_text(values)
+    rendered = render(kube, {**BUCKET, "store": {"kind": "etcd"}}, "-f", tmp_path / "values.yaml")
+    (settings,) = objects(kube, rendered, "ConfigMap")
+    images = tomllib.loads(settings["data"]["cetcd.toml"])["kubernetes"]["images"]
+    assert images == {version: f"gcr.io/etcd-development/etcd:{version}" for version in CHART_VERSIONS}
+    assert pods(kube, rendered)["StatefulSet"]["spec"]["containers"][0]["image"] == images[CHART_VERSIONS[-1]]
 
 
 def test_the_notes_warn_if_backups_share_the_claim(kube):

@@ -1,5 +1,6 @@
 """`scripts/publish` against a real registry on loopback. The images have a small program in place of cetcd."""
 
+import itertools
 import json
 import os
 import shutil
@@ -30,6 +31,7 @@ def builds(tmp_path: Path) -> list[Path]:
         sbom.write_text(machine)
         image = folder / f"cetcd-{VERSION}-linux-{machine}.oci.tar"
         run(ROOT / "scripts/image", "/bin/true", sbom, VERSION, architecture, image, env={**os.environ, "CETCD_DIST_LEVEL": "1"})
+        shutil.copy(image, folder / f"cetcd-{VERSION}-linux-{machine}.with-etcd.tar")
         run("tar", "-czf", folder / f"cetcd-{VERSION}.tgz", "-C", tmp_path, "cetcd")
         (folder / "SHA256SUMS").write_text(run("sha256sum", *(path.name for path in folder.iterdir()), cwd=folder))
     return [tmp_path / "amd64", tmp_path / "arm64"]
@@ -70,17 +72,22 @@ def test_published_chart_names_an_image_for_both_architectures(builds, registry,
 
     run(*publish, *builds)
     image = f"{registry}/owner/cetcd:{VERSION}"
-    for architecture in ("amd64", "arm64"):
-        config = run("skopeo", "--override-arch", architecture, "inspect", "--config", "--tls-verify=false", f"docker://{image}")
+    for architecture, name in itertools.product(("amd64", "arm64"), (image, f"{registry}/owner/cetcd-etcd:{VERSION}")):
+        config = run("skopeo", "--override-arch", architecture, "inspect", "--config", "--tls-verify=false", f"docker://{name}")
         assert json.loads(config)["architecture"] == architecture
 
     render = ["helm", "template", "cetcd", f"oci://{registry}/owner/charts/cetcd", "--version", VERSION, "--plain-http"]
     render += ["--set", "masterKeySecret=key,tlsSecret=tls"]
+    refused = subprocess.run(render, capture_output=True, text=True, check=False)
+    assert refused.returncode == 1 and "Set etcd.repository" in refused.stderr
+    assert "example.com/etcd:" in run(*render, "--set", "registry=example.com")
+
+    render += ["--set", "etcd.repository=gcr.io/etcd-development/etcd"]
     manifests = run(*render)
-    assert image in manifests and "localhost/cetcd" not in manifests
+    assert image in manifests and "localhost/" not in manifests
     for value, expected in (("registry=example.com", f"example.com/cetcd:{VERSION}"), ("image=example.com/own:1", "example.com/own:1")):
         manifests = run(*render, "--set", value)
         assert expected in manifests and image not in manifests
 
-    assert run("sha256sum", "--check", "SHA256SUMS", cwd=release).count(": OK") == 5
+    assert run("sha256sum", "--check", "SHA256SUMS", cwd=release).count(": OK") == 7
     assert (release / f"cetcd-{VERSION}-linux-aarch64.cdx.json").read_text() == "aarch64"

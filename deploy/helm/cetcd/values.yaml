@@ -11,7 +11,8 @@ etcd:
   # Set it if you render the chart without access to the cluster, as Argo CD does: see docs/guides/containers.md.
   # If you remove a version, the instances that run it keep their image.
   versions: null
-  # If empty, it is REGISTRY/etcd.
+  # If empty, it is REGISTRY/etcd. A new installation of a chart from a registry uses etcd's official images instead,
+  # unless you set another `registry`.
   repository: ""
   # Images for more versions, or replacements for the images above. Prefer digests.
   # Example: {v3.6.18: "example.com/etcd@sha256:…"}

@@ -101,6 +101,26 @@ Charts up to 0.3.0 recorded no default. Without access to the cluster, such an i
 
 {{- /* Takes the root and a version. */}}
 {{- define "cetcd.etcdImage" }}
-{{- $values := (first .).Values }}{{ $repository := $values.etcd.repository | default (printf "%s/etcd" $values.registry) }}
-{{- get $values.etcd.images (last .) | default (printf "%s:%s" $repository (last .)) }}
+{{- $root := first . }}{{ $version := last . }}
+{{- with get $root.Values.etcd.images $version }}{{ . }}
+{{- else }}
+{{- $repository := $root.Values.etcd.repository }}
+{{- if and (not $repository) (ne $root.Values.registry "localhost") }}{{ $repository = printf "%s/etcd" $root.Values.registry }}{{ end }}
+{{- $repository = $repository | default (include "cetcd.defaultRepository" $root) }}
+{{- if not $repository }}
+{{- fail "Set etcd.repository. For etcd's official images, it is gcr.io/etcd-development/etcd. An existing installation without this value uses localhost/etcd." }}
+{{- end }}
+{{- printf "%s:%s" $repository $version }}
+{{- end }}
+{{- end }}
+
+{{- /* A new installation of a published chart pulls etcd's official images, and an upgrade keeps its default.
+It is empty if a published chart cannot see which of the two it renders. */}}
+{{- define "cetcd.defaultRepository" }}
+{{- $existing := lookup "v1" "ConfigMap" .Release.Namespace .Release.Name }}
+{{- if or $existing (not (index .Chart.Annotations "image")) }}
+{{- dig "metadata" "annotations" "cetcd/default-repository" "localhost/etcd" $existing }}
+{{- else if include "cetcd.seesCluster" . }}
+{{- .Release.IsUpgrade | ternary "localhost/etcd" "gcr.io/etcd-development/etcd" }}
+{{- end }}
 {{- end }}

@@ -11,7 +11,11 @@ kind: ConfigMap
 metadata:
   name: {{ $name }}
   namespace: {{ $namespace }}
-  annotations: {cetcd/default-versions: {{ include "cetcd.defaultVersions" . | quote }}}
+  annotations:
+    cetcd/default-versions: {{ include "cetcd.defaultVersions" . | quote }}
+    {{- with include "cetcd.defaultRepository" . }}
+    cetcd/default-repository: {{ quote . }}
+    {{- end }}
 data:
   cetcd.toml: {{ include "cetcd.settings" . | toJson }}
 ---
