@@ -135,6 +135,19 @@ def test_a_resource_sets_and_removes_annotations_of_its_secret(shop):
     until("they are removed", lambda: annotations() == {"foreign": "kept"}, 60)
 
 
+def test_a_resource_takes_back_a_restored_service(shop):
+    def owners():
+        found = shop.get("service", "restored")["metadata"].get("ownerReferences", [])
+        return [one["uid"] for one in found]
+
+    # Velero restores an object with its annotations and without its owners.
+    shop("create", "service", "externalname", "restored", "--external-name=old.example.com")
+    shop("annotate", "service", "restored", "cetcd.io/resource=restored")
+    shop.apply("EtcdInstance", "restored", SMALL)
+    uid = shop.get("etcdinstance", "restored")["metadata"]["uid"]
+    until("the resource owns the Service", lambda: owners() == [uid], 60)
+
+
 def test_a_new_installation_lets_a_namespace_use_its_resources(kube):
     def may(user, request, namespace="shop"):
         return kube.run("sh", "-c", f"kubectl auth can-i {request} -n {namespace} --as {user} || true").strip() == "yes"

@@ -46,6 +46,7 @@ def apiserver(home, version, namespace, etcd_flags=None, controllers=CONTROLLERS
 
         start("kube-apiserver", *etcd_flags, "--bind-address=127.0.0.1", f"--secure-port={port}", f"--cert-dir={home}",
               "--advertise-address=198.18.0.1", "--endpoint-reconciler-type=none", "--service-cluster-ip-range=198.19.0.0/16",
+              "--enable-admission-plugins=OwnerReferencesPermissionEnforcement",
               "--authorization-mode=RBAC", f"--token-auth-file={home}/tokens", "--service-account-issuer=test",
               f"--service-account-key-file={home}/key", f"--service-account-signing-key-file={home}/key")
         ready = ["kubectl", "get", "--raw", "/readyz"]

@@ -51,7 +51,8 @@ kind: Role
 metadata: {name: {{ $name }}, namespace: {{ quote . }}}
 rules:
   {{- include "cetcd.resourceRules" . | nindent 2 }}
-  - {apiGroups: [""], resources: [secrets, services], verbs: [get, create, patch]}
+  # Where OwnerReferencesPermissionEnforcement is on, as on OpenShift, changing an object's owners needs `delete`.
+  - {apiGroups: [""], resources: [secrets, services], verbs: [get, create, patch, delete]}
   - {apiGroups: [""], resources: [events], verbs: [create]}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
