@@ -47,15 +47,16 @@ struct Tables {
     /// What was never listed, by namespace, and why: not seen is not absent.
     unlisted: BTreeMap<(String, Kind), String>,
     nodes: Nodes,
+    drain_taints: BTreeSet<String>,
     /// The namespaces that could be read. `None` if one does not exist.
     namespaces: BTreeMap<String, Option<Object>>,
 }
 
 impl Cache {
-    pub fn new(namespaces: &BTreeSet<String>) -> Arc<Self> {
+    pub fn new(namespaces: &BTreeSet<String>, drain_taints: BTreeSet<String>) -> Arc<Self> {
         let all = namespaces.iter().flat_map(|namespace| Kind::OF_INSTANCES.map(|kind| (namespace.clone(), kind)));
         let unlisted = all.map(|key| (key, "the API server has not responded yet".to_owned())).collect();
-        let tables = Mutex::new(Tables { unlisted, ..Tables::default() });
+        let tables = Mutex::new(Tables { unlisted, drain_taints, ..Tables::default() });
         Arc::new(Self { tables, updated: watch::Sender::new(()), changes: broadcast::Sender::new(KEPT) })
     }
 
@@ -186,10 +187,11 @@ fn decode(kind: Kind, event: Event<DynamicObject>) -> Result<Event<Object>, Erro
 }
 
 impl Tables {
-    /// Takes in that an object is there or gone. Answers the instances that it concerns.
-    fn set(&mut self, object: Object, is_there: bool) -> Vec<InstanceId> {
+    /// Stores or removes an object. Returns the instances that it concerns.
+    fn set(&mut self, mut object: Object, is_there: bool) -> Vec<InstanceId> {
         let name = object.name().to_owned();
         if object.kind() == Kind::Node {
+            crate::drain_taints::cordon_if_tainted(&mut object, &self.drain_taints);
             let (is_cordoned, nodes) = (is_there && object.is_cordoned(), Arc::make_mut(&mut self.nodes));
             let former = if is_there { nodes.insert(name.clone(), Arc::new(object)) } else { nodes.remove(&name) };
             let is_news = is_cordoned != former.is_some_and(|node| node.is_cordoned());

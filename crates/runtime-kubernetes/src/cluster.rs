@@ -45,7 +45,7 @@ impl Cluster {
             None => Config::infer().await.map_err(|error| failed(doing, error))?,
         };
         let client = Client::try_from(config).map_err(|error| failed(doing, error))?;
-        let cluster = Self { client, cache: Cache::new(&options.namespaces) };
+        let cluster = Self { client, cache: Cache::new(&options.namespaces, options.drain_taints.clone()) };
         let all =
             options.namespaces.iter().flat_map(|namespace| Kind::OF_INSTANCES.map(|kind| (namespace.clone(), kind)));
         for (namespace, kind) in all.chain([(String::new(), Kind::Node)]) {

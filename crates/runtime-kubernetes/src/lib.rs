@@ -20,6 +20,7 @@ mod cache;
 mod changes;
 mod claimed;
 mod cluster;
+mod drain_taints;
 mod endpoints;
 mod job_memory;
 mod manifests;
@@ -85,6 +86,8 @@ pub struct Options {
     pub pod_user: PodUser,
     /// The access mode of new claims.
     pub access_mode: AccessMode,
+    /// The keys of more taints that count as a cordon.
+    pub drain_taints: BTreeSet<String>,
 }
 
 /// One cluster of Kubernetes. Clones are the same.

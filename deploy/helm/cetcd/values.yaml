@@ -63,6 +63,8 @@ replaceAfter: 5m
 # Members that share a node are moved to a free one only with this.
 # The snapshot of a single member at a cordon also needs it, as does removing members on cordoned nodes first.
 readNodes: true
+# The keys of taints that count as a cordon, besides those of Karpenter and the cluster autoscaler.
+drainTaints: []
 # Manage instances from EtcdInstance and EtcdBackup resources.
 customResources: true
 # Application namespaces in which those resources are served, besides the networks' namespaces. They must already exist.

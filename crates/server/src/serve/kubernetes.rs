@@ -46,6 +46,7 @@ pub(super) async fn open(base: &Base, world: World, stop: &CancellationToken) ->
         pod_settings: settings.pod_settings,
         pod_user: settings.pod_user,
         access_mode: settings.access_mode,
+        drain_taints: settings.drain_taints.into_iter().collect(),
     };
     if options.namespaces.is_empty() {
         return Ok((world, None));

@@ -48,6 +48,8 @@ pub struct Kubernetes {
     pub custom_resources: bool,
     /// The namespaces in which custom resources are served, besides those of the networks.
     pub resource_namespaces: Vec<String>,
+    /// The keys of taints that count as a cordon, besides those of Karpenter and the cluster autoscaler.
+    pub drain_taints: Vec<String>,
 }
 
 impl Default for Kubernetes {
@@ -67,6 +69,7 @@ impl Default for Kubernetes {
             labelled_clients: false,
             custom_resources: false,
             resource_namespaces: Vec::new(),
+            drain_taints: Vec::new(),
         }
     }
 }
@@ -113,6 +116,14 @@ impl Kubernetes {
                 && domain.rsplit('.').next().is_some_and(is_word),
             "`kubernetes.cluster_domain` must be a lowercase domain name of at most 128 characters, such as \
              cluster.local (got {domain:?})"
+        );
+        let is_key = |key: &String| {
+            let is_allowed = |character: char| character.is_ascii_alphanumeric() || "-_./".contains(character);
+            (1..=317).contains(&key.len()) && key.chars().all(is_allowed)
+        };
+        ensure!(
+            self.drain_taints.len() <= 32 && self.drain_taints.iter().all(is_key),
+            "`kubernetes.drain_taints` takes up to 32 keys of taints without a value or effect, such as example.com/retiring"
         );
         if let Some(old) = self.images.keys().find(|version| !version.has_learners()) {
             bail!("`kubernetes.images` lists {old}, but members on Kubernetes need etcd 3.4 or later");

@@ -48,6 +48,9 @@ replace_after = {{ .Values.replaceAfter | quote }}
 control_namespace = {{ .Release.Namespace | quote }}
 labelled_clients = {{ .Values.labelledClients }}
 custom_resources = {{ .Values.customResources }}
+{{- with .Values.drainTaints }}
+drain_taints = {{ toJson . }}
+{{- end }}
 {{- with .Values.resourceNamespaces }}
 resource_namespaces = {{ toStrings . | toJson }}
 {{- end }}
