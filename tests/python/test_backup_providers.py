@@ -62,6 +62,11 @@ def test_doctor_uploads_in_parts_and_reads_transition_rules() -> None:
         bucket.lifecycle = f"<Rule><ID>thrift</ID><Status>Enabled</Status><Filter><Prefix>{PREFIX}/</Prefix></Filter>{transition}</Rule>"
         assert re.match('warning: .*"thrift".* GLACIER after 30 days', doctor(server, **bucket.settings()))
 
+        bucket.lifecycle = "<Rule><Action><Delete/></Action><Condition><Age>2</Age></Condition></Rule>"
+        assert re.match('warning: .*"#1".* deletes snapshots', doctor(server, **bucket.settings()))
+        bucket.lifecycle = "<Rule><Remove/></Rule>"
+        assert re.match("warning: .*does not understand the lifecycle rules", doctor(server, **bucket.settings()))
+
 
 @pytest.mark.variant
 def test_doctor_fails_if_any_request_of_a_backup_is_refused(version: str, tmp_path: Path) -> None:

@@ -1,8 +1,10 @@
 //! A bucket's versioning and lifecycle rules, as far as they affect backups.
 
+mod google;
+
 use futures::{StreamExt, TryStreamExt};
 use http::Method;
-use serde::{Deserialize, de::DeserializeOwned};
+use serde::Deserialize;
 
 use super::{
     ARCHIVES,
@@ -22,8 +24,12 @@ pub struct BucketRules {
     pub versions: Versions,
     /// The ID of a rule that deletes current objects of WAL archives.
     pub expires_archives: Option<String>,
+    /// The ID of a rule that deletes current snapshots or copies of the store.
+    pub expires_backups: Option<String>,
     /// The rules that make backups unreadable.
     pub cold: Vec<ColdRule>,
+    /// Why some rules were received but not understood.
+    pub not_understood: Option<String>,
 }
 
 /// A lifecycle rule that moves current objects to a class from which they cannot be read directly.
@@ -74,6 +80,9 @@ struct Rule {
     expiration: Expiration,
     noncurrent_version_expiration: VersionExpiration,
     transition: Vec<Transition>,
+    /// Google's form has these two instead of all the above.
+    action: Option<google::Action>,
+    condition: google::Condition,
 }
 
 #[derive(Default, Deserialize)]
@@ -124,8 +133,20 @@ impl Rule {
         applies.then_some(if self.prefix.is_empty() { &self.filter().prefix } else { &self.prefix })
     }
 
+    fn has_known_form(&self) -> bool {
+        self.action.is_some() || ["Enabled", "Disabled"].contains(&self.status.as_str())
+    }
+
+    fn google_deletion(&self) -> Option<&google::Condition> {
+        self.action.as_ref()?.delete.map(|_| &self.condition)
+    }
+
     /// After how many days it removes every earlier version under `folder`.
     fn removes_versions(&self, folder: &str) -> Option<u64> {
+        if let Some(condition) = self.google_deletion() {
+            return condition.matches_versions_after(folder);
+        }
+
         let VersionExpiration { noncurrent_days, newer_noncurrent_versions } = self.noncurrent_version_expiration;
         // A segment has one version, so a rule that spares the newest ones spares all segments.
         let spares =
@@ -139,6 +160,10 @@ impl Rule {
     }
 
     fn expires(&self, folder: &str) -> bool {
+        if let Some(condition) = self.google_deletion() {
+            return condition.matches_current(folder);
+        }
+
         (self.expiration.days > 0 || !self.expiration.date.is_empty()) && self.overlaps(folder)
     }
 
@@ -151,21 +176,51 @@ impl Rule {
     }
 }
 
+/// Parses a lifecycle configuration. A rule without an ID is named by its position.
+fn parse(body: &[u8]) -> std::result::Result<Vec<Rule>, String> {
+    if body.trim_ascii().is_empty() {
+        return Ok(Vec::new());
+    }
+
+    let mut lifecycle: Lifecycle = quick_xml::de::from_reader(body).map_err(|error| error.to_string())?;
+    for (index, rule) in lifecycle.rule.iter_mut().enumerate() {
+        if rule.id.is_empty() {
+            rule.id = format!("#{}", index + 1);
+        }
+    }
+    Ok(lifecycle.rule)
+}
+
 /// `root` is the location's prefix, with a final slash unless it is empty.
-fn judge(is_versioned: bool, lifecycle: Result<Lifecycle>, root: &str) -> BucketRules {
+fn judge(is_versioned: bool, lifecycle: Result<Vec<u8>>, root: &str) -> BucketRules {
+    let (rules, mut not_understood) = match parse(lifecycle.as_deref().unwrap_or_default()) {
+        Ok(rules) => (rules, None),
+        Err(reason) => (Vec::new(), Some(reason)),
+    };
+    if let Some(rule) = rules.iter().find(|rule| !rule.has_known_form()) {
+        not_understood = Some(format!("the rule {:?} has an unknown form", rule.id));
+    }
+
     let archives = &format!("{root}{ARCHIVES}");
-    let rules = lifecycle.as_ref().map_or(&[][..], |lifecycle| &lifecycle.rule);
     let days = rules.iter().filter_map(|rule| rule.removes_versions(archives)).min();
-    let versions = match &lifecycle {
+    let versions = match (&lifecycle, days) {
         _ if !is_versioned => Versions::NotSeen,
-        Ok(_) => days.map_or(Versions::KeptForever, Versions::KeptFor),
-        Err(crate::Error::Refused { reason, .. }) => Versions::Unknown(reason.clone()),
-        Err(error) => Versions::Unknown(error.to_string()),
+        (Ok(_), Some(days)) => Versions::KeptFor(days),
+        (Ok(_), None) => not_understood.clone().map_or(Versions::KeptForever, Versions::Unknown),
+        (Err(crate::Error::Refused { reason, .. }), _) => Versions::Unknown(reason.clone()),
+        (Err(error), _) => Versions::Unknown(error.to_string()),
+    };
+
+    let expiring = |start: &str| {
+        let start = format!("{root}{start}");
+        rules.iter().find(|rule| rule.expires(&start)).map(|rule| rule.id.clone())
     };
     BucketRules {
         versions,
-        expires_archives: rules.iter().find(|rule| rule.expires(archives)).map(|rule| rule.id.clone()),
+        expires_archives: expiring(ARCHIVES),
+        expires_backups: BACKUP_PREFIXES.into_iter().filter(|start| *start != ARCHIVES).find_map(expiring),
         cold: rules.iter().filter_map(|rule| rule.cold_transition(root)).collect(),
+        not_understood,
     }
 }
 
@@ -174,7 +229,7 @@ impl Uploads {
     pub async fn rules(&self) -> Result<BucketRules> {
         let root: Vec<&str> = self.root.split('/').filter(|part| !part.is_empty()).collect();
         let bucket = self.bucket_url(root.len(), "read the bucket's rules").await?;
-        let is_versioned = match self.setting::<Versioning>(&bucket, "versioning").await {
+        let is_versioned = match self.versioning(&bucket).await {
             Ok(versioning) => versioning.status == "Enabled",
             // Credentials for objects often may not read the bucket's settings.
             Err(_) => self.has_versioned_object().await.unwrap_or(false),
@@ -183,13 +238,19 @@ impl Uploads {
         Ok(judge(is_versioned, self.setting(&bucket, "lifecycle").await, &root))
     }
 
-    /// A setting that was never made has its default.
-    async fn setting<T: DeserializeOwned + Default>(&self, bucket: &str, name: &str) -> Result<T> {
+    async fn versioning(&self, bucket: &str) -> Result<Versioning> {
+        let body = self.setting(bucket, "versioning").await?;
+        if body.is_empty() {
+            return Ok(Versioning::default());
+        }
+        quick_xml::de::from_reader(body.as_slice()).map_err(|error| unavailable("read the bucket's versioning", &error))
+    }
+
+    /// Returns a setting's XML, which is empty if the setting was never made.
+    async fn setting(&self, bucket: &str, name: &str) -> Result<Vec<u8>> {
         let doing = format!("read the bucket's {name}");
-        let Some(body) = self.send(Method::GET, &format!("{bucket}/?{name}="), &doing).await? else {
-            return Ok(T::default());
-        };
-        quick_xml::de::from_reader(body.as_slice()).map_err(|error| unavailable(&doing, &error))
+        let body = self.send(Method::GET, &format!("{bucket}/?{name}="), &doing).await?;
+        Ok(body.unwrap_or_default())
     }
 
     /// Whether the newest of the first objects under `control-plane/` has a version. The service keeps adding to them.
@@ -209,7 +270,7 @@ mod tests {
 
     fn judged(rule: &str) -> BucketRules {
         let text = format!("<LifecycleConfiguration><Rule><ID>r</ID>{rule}</Rule></LifecycleConfiguration>");
-        judge(true, Ok(quick_xml::de::from_str(&text).unwrap()), "cetcd/")
+        judge(true, Ok(text.into_bytes()), "cetcd/")
     }
 
     #[test]
@@ -234,7 +295,14 @@ mod tests {
                 "{head}{filter}<NoncurrentVersionExpiration><NoncurrentDays>7</NoncurrentDays>{more}</NoncurrentVersionExpiration>"
             );
             let versions = if removes { Versions::KeptFor(7) } else { Versions::KeptForever };
-            assert_eq!(judged(&rule), BucketRules { versions, expires_archives: None, cold: Vec::new() }, "{rule}");
+            let harmless = BucketRules {
+                versions,
+                expires_archives: None,
+                expires_backups: None,
+                cold: Vec::new(),
+                not_understood: None,
+            };
+            assert_eq!(judged(&rule), harmless, "{rule}");
         }
     }
 
@@ -265,6 +333,61 @@ mod tests {
             let rule =
                 format!("<Status>Enabled</Status><Prefix>{prefix}</Prefix><Expiration><Days>3</Days></Expiration>");
             assert_eq!(judged(&rule).expires_archives.is_some(), expires, "{prefix}");
+        }
+    }
+
+    #[test]
+    fn rule_that_expires_snapshots_or_copies_of_the_store_is_named() {
+        for (prefix, expires) in [("", true), ("cetcd/etcd-a", true), ("cetcd/control-plane/", true), ("cetcd/archive/", false)] {
+            let rule =
+                format!("<Status>Enabled</Status><Prefix>{prefix}</Prefix><Expiration><Days>3</Days></Expiration>");
+            assert_eq!(judged(&rule).expires_backups.is_some(), expires, "{prefix}");
+        }
+    }
+
+    #[test]
+    fn rules_of_google_are_read() {
+        use Versions::{KeptFor, KeptForever};
+
+        let (delete, archive) = ("<Delete/>", "<SetStorageClass>ARCHIVE</SetStorageClass>");
+        for (action, condition, expires, versions) in [
+            (delete, "<Age>2</Age>", true, KeptFor(2)),
+            (delete, "<Age>0</Age><IsLive>true</IsLive>", true, KeptForever),
+            (delete, "<CreatedBefore>2027-01-01</CreatedBefore>", true, KeptForever),
+            (delete, "<Age>2</Age><MatchesStorageClass>STANDARD</MatchesStorageClass>", true, KeptForever),
+            (delete, "<Age>2</Age><MatchesPrefix>a/</MatchesPrefix><MatchesPrefix>cetcd/</MatchesPrefix>", true, KeptFor(2)),
+            (delete, "<Age>2</Age><MatchesPrefix><Prefix>cetcd/</Prefix></MatchesPrefix>", true, KeptFor(2)),
+            (delete, "<Age>2</Age><MatchesPrefix>logs/</MatchesPrefix>", false, KeptForever),
+            (delete, "<DaysSinceNoncurrentTime>14</DaysSinceNoncurrentTime>", false, KeptFor(14)),
+            (delete, "<IsLive>false</IsLive><Age>7</Age>", false, KeptFor(7)),
+            (delete, "<NumberOfNewerVersions>2</NumberOfNewerVersions>", false, KeptForever),
+            (delete, "<DaysSinceCustomTime>2</DaysSinceCustomTime>", false, KeptForever),
+            (archive, "<Age>2</Age>", false, KeptForever),
+        ] {
+            let rule = format!("<Action>{action}</Action><Condition>{condition}</Condition>");
+            let named = expires.then(|| "r".to_owned());
+            let expected = BucketRules {
+                versions,
+                expires_archives: named.clone(),
+                expires_backups: named,
+                cold: Vec::new(),
+                not_understood: None,
+            };
+            assert_eq!(judged(&rule), expected, "{rule}");
+        }
+    }
+
+    #[test]
+    fn rule_in_an_unknown_form_is_not_taken_as_absent() {
+        for rule in [
+            "<Remove><After>2</After></Remove>",
+            "<Action><Shred/></Action><Condition><Age>2</Age></Condition>",
+            "<Action><Delete/></Action><Condition><Hours>2</Hours></Condition>",
+            "<Status>Enabled</Status><Expiration><Days>two</Days></Expiration>",
+        ] {
+            let found = judged(rule);
+            assert!(found.not_understood.is_some(), "{rule}");
+            assert!(matches!(found.versions, Versions::Unknown(_)), "{rule}");
         }
     }
 }

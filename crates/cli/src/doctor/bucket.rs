@@ -88,7 +88,8 @@ impl Findings {
 
     async fn check_rules(&mut self, objects: &dyn ObjectStore, bucket: Option<&str>, has_archives: bool) {
         // The probes report a storage that does not respond.
-        let Ok(Some(BucketRules { versions, expires_archives, cold })) = objects.rules().await else { return };
+        let Ok(Some(rules)) = objects.rules().await else { return };
+        let BucketRules { versions, expires_archives, expires_backups, cold, not_understood } = rules;
         let name = name_of(bucket);
         let warnings = &mut self.warnings;
 
@@ -98,11 +99,22 @@ impl Findings {
                 "{name} has versioning, and no lifecycle rule expires noncurrent versions. It keeps every merged segment and \
                  deleted backup forever. Add a rule with a minimum age; {ADVICE}"
             )),
+            // The next warning has the reason.
+            Versions::Unknown(_) if not_understood.is_some() => {}
             Versions::Unknown(reason) => warnings.push(format!(
                 "{name} has versioning, and its lifecycle rules cannot be read ({reason}). Allow \
                  s3:GetLifecycleConfiguration, and check that a rule expires noncurrent versions; {ADVICE}"
             )),
         }
+        warnings.extend(not_understood.map(|reason| {
+            format!("cetcd does not understand the lifecycle rules of {name} ({reason}). Check that none deletes backups")
+        }));
+        warnings.extend(expires_backups.map(|rule| {
+            format!(
+                "the lifecycle rule {rule:?} of {name} deletes snapshots or copies of the store, even the last one. \
+                 Exclude the backups from it, because cetcd removes the expired ones itself"
+            )
+        }));
         warnings.extend(expires_archives.filter(|_| has_archives).map(|rule| {
             format!("the lifecycle rule {rule:?} of {name} deletes current objects of WAL archives; exclude `archive/` from it")
         }));
