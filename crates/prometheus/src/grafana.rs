@@ -1,14 +1,24 @@
 //! The files that a Grafana reads: which users it lets in, where its data is, and its dashboards.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use cetcd_runtime::Files;
 use serde_json::json;
 
 use crate::{Ours, USER, assets::DASHBOARDS, config::yaml};
 
-/// All files of a Grafana, by their path within the folder `dir` of its configuration. What it keeps goes to `data`.
-pub fn files(ours: &Ours, dir: &Path, data: &Path) -> Files {
+/// Where Grafana's Debian and RPM packages move the bundled plugins.
+pub const PACKAGED_PLUGINS: &str = "/var/lib/grafana/plugins-bundled";
+
+/// The folder of the bundled plugins, which include the Prometheus data source from Grafana 13.2 on.
+pub fn bundled_plugins(home: &Path, packaged: &Path) -> PathBuf {
+    let has_data_source = |dir: &Path| dir.join("prometheus").is_dir();
+    let default = home.join("data/plugins-bundled");
+    if has_data_source(packaged) && !has_data_source(&default) { packaged.to_owned() } else { default }
+}
+
+/// Returns Grafana's configuration files by their path within `dir`. Grafana stores its state in `data`.
+pub fn files(ours: &Ours, dir: &Path, data: &Path, bundled_plugins: &Path) -> Files {
     let path = |path: &Path| path.display().to_string();
     let mut files = Files::new();
     // grafana.ini has no escape for `${NAME}` or `$__file{PATH}`, but Grafana does not expand the content of a file.
@@ -23,6 +33,7 @@ pub fn files(ours: &Ours, dir: &Path, data: &Path) -> Files {
         ("paths", "data", path(data)),
         ("paths", "logs", path(&data.join("log"))),
         ("paths", "plugins", path(&data.join("plugins"))),
+        ("paths", "bundled_plugins", path(bundled_plugins)),
         ("paths", "provisioning", path(&dir.join("provisioning"))),
         ("server", "http_addr", ours.grafana.ip().to_string()),
         ("server", "http_port", ours.grafana.port().to_string()),
@@ -30,6 +41,9 @@ pub fn files(ours: &Ours, dir: &Path, data: &Path) -> Files {
         ("security", "admin_password", from_file("admin-password", &ours.grafana_password)),
         ("analytics", "reporting_enabled", "false".to_owned()),
         ("analytics", "check_for_updates", "false".to_owned()),
+        ("analytics", "check_for_plugin_updates", "false".to_owned()),
+        // Otherwise, Grafana downloads plugins at its start, and stops a bundled one to update it.
+        ("plugins", "preinstall_disabled", "true".to_owned()),
         ("log", "mode", "console".to_owned()),
     ];
     let mut lines = Vec::new();
@@ -112,7 +126,7 @@ mod tests {
 
     #[test]
     fn it_is_provisioned_with_the_prometheus_and_every_dashboard() {
-        let files = files(&ours("secret"), Path::new("/g/config"), Path::new("/g/data"));
+        let files = files(&ours("secret"), Path::new("/g/config"), Path::new("/g/data"), Path::new("/bundled"));
         let text = |name: &str| String::from_utf8(files[Path::new(name)].clone()).unwrap();
         let source: serde_json::Value = serde_yaml::from_str(&text("provisioning/datasources/cetcd.yaml")).unwrap();
         assert_eq!(source["datasources"][0]["url"], "http://127.0.0.9:9090");
@@ -124,9 +138,26 @@ mod tests {
     }
 
     #[test]
+    fn it_downloads_no_plugins_and_finds_the_bundled_data_source() {
+        let root = tempfile::tempdir().unwrap();
+        let (home, packaged) = (root.path().join("home"), root.path().join("packaged"));
+        let default = home.join("data/plugins-bundled");
+        assert_eq!(bundled_plugins(&home, &packaged), default);
+        for dir in [&packaged, &default] {
+            std::fs::create_dir_all(dir.join("prometheus")).unwrap();
+            assert_eq!(&bundled_plugins(&home, &packaged), dir);
+        }
+
+        let files = files(&ours("secret"), Path::new("/g"), Path::new("/d"), Path::new("/bundled"));
+        let ini = String::from_utf8(files[Path::new("grafana.ini")].clone()).unwrap();
+        assert!(ini.contains("bundled_plugins = `/bundled`\n"), "{ini}");
+        assert!(ini.contains("[plugins]\npreinstall_disabled = `true`\n"), "{ini}");
+    }
+
+    #[test]
     fn password_reaches_grafana_unchanged() {
         for password in ["a#b;c\"d", "pa$$word", "${HOME}", "$__file{/other}", "a`b\"\"\"", " 密码\u{3000}", "  "] {
-            let files = files(&ours(password), Path::new("/g"), Path::new("/d"));
+            let files = files(&ours(password), Path::new("/g"), Path::new("/d"), Path::new("/bundled"));
             let text = |name: &str| String::from_utf8(files[Path::new(name)].clone()).unwrap();
             // Expand the setting as `fileExpander` in Grafana's pkg/setting/expanders.go does.
             let ini = text("grafana.ini").replace("$__file{/g/admin-password}", text("admin-password").trim());
@@ -136,7 +167,7 @@ mod tests {
 
     #[test]
     fn dollar_signs_are_escaped_only_in_provisioning_files() {
-        let files = files(&ours("secret"), Path::new("/a$b"), Path::new("/c$d"));
+        let files = files(&ours("secret"), Path::new("/a$b"), Path::new("/c$d"), Path::new("/bundled"));
         let text = |name: &str| String::from_utf8(files[Path::new(name)].clone()).unwrap();
         assert!(text("grafana.ini").contains("data = `/c$d`\n"));
         assert!(text("provisioning/dashboards/cetcd.yaml").contains("/a$$b/dashboards"));

@@ -78,8 +78,8 @@ pub struct GrafanaProgram {
 pub struct Options {
     /// Whether Prometheus is installed.
     pub has_prometheus: bool,
-    /// Whether Grafana is installed. If so, one runs beside every Prometheus.
-    pub has_grafana: bool,
+    /// The installed Grafana. If there is one, it runs beside every Prometheus.
+    pub grafana: Option<GrafanaProgram>,
     /// Where the service itself is reached. Its certificate may be renewed at any time.
     pub service: watch::Receiver<Service>,
     /// Seconds between two scrapes, and two evaluations of rules.
@@ -126,10 +126,11 @@ impl ProcessWatchers {
             Err(cetcd_runtime::Error::NotInstalled { .. }) => return Err(Error::NoBinary),
             result => result?,
         };
-        if self.options.has_grafana {
+        if let Some(program) = &self.options.grafana {
             let workload = Workload::Grafana(wanted.id.clone());
             let dir = self.workloads.observe(&workload.id()).await?.dir;
-            let files = grafana::files(ours, &dir.join(CONFIG_DIR), &dir.join("data"));
+            let plugins = grafana::bundled_plugins(&program.home, grafana::PACKAGED_PLUGINS.as_ref());
+            let files = grafana::files(ours, &dir.join(CONFIG_DIR), &dir.join("data"), &plugins);
             self.workloads.ensure(&WorkloadSpec { workload, files, on_change: OnChange::Nothing }).await?;
         }
         Ok(changed)
@@ -200,9 +201,7 @@ impl Watchers for ProcessWatchers {
     }
 
     async fn grafana_problem(&self, id: &PrometheusId, address: SocketAddr) -> Option<Fact> {
-        if !self.options.has_grafana {
-            return None;
-        }
+        self.options.grafana.as_ref()?;
 
         let view = match self.workloads.observe(&WorkloadId::Grafana(id.clone())).await {
             Ok(view) => view,

@@ -7,7 +7,8 @@ use k8s_openapi::api::core::v1::Taint;
 use crate::object::Object;
 
 /// The keys that Karpenter (from 1.0, and before) and the cluster autoscaler set before they evict a node's pods.
-const OF_AUTOSCALERS: [&str; 3] = ["karpenter.sh/disrupted", "karpenter.sh/disruption", "ToBeDeletedByClusterAutoscaler"];
+const OF_AUTOSCALERS: [&str; 3] =
+    ["karpenter.sh/disrupted", "karpenter.sh/disruption", "ToBeDeletedByClusterAutoscaler"];
 
 fn announces_drain(taint: &Taint, more_keys: &BTreeSet<String>) -> bool {
     let is_listed = OF_AUTOSCALERS.contains(&taint.key.as_str()) || more_keys.contains(&taint.key);

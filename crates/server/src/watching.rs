@@ -39,7 +39,7 @@ pub async fn watchers(
     let programs = Programs { prometheus: settings.prometheus.program()?, grafana: settings.grafana.program(), proxy };
     let options = Options {
         has_prometheus: programs.prometheus.is_some(),
-        has_grafana: programs.grafana.is_some(),
+        grafana: programs.grafana.clone(),
         service,
         interval_seconds: settings.prometheus.scrape_interval_seconds,
         external: settings.prometheus.elsewhere()?,

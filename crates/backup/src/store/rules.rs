@@ -338,7 +338,9 @@ mod tests {
 
     #[test]
     fn rule_that_expires_snapshots_or_copies_of_the_store_is_named() {
-        for (prefix, expires) in [("", true), ("cetcd/etcd-a", true), ("cetcd/control-plane/", true), ("cetcd/archive/", false)] {
+        for (prefix, expires) in
+            [("", true), ("cetcd/etcd-a", true), ("cetcd/control-plane/", true), ("cetcd/archive/", false)]
+        {
             let rule =
                 format!("<Status>Enabled</Status><Prefix>{prefix}</Prefix><Expiration><Days>3</Days></Expiration>");
             assert_eq!(judged(&rule).expires_backups.is_some(), expires, "{prefix}");
@@ -355,7 +357,12 @@ mod tests {
             (delete, "<Age>0</Age><IsLive>true</IsLive>", true, KeptForever),
             (delete, "<CreatedBefore>2027-01-01</CreatedBefore>", true, KeptForever),
             (delete, "<Age>2</Age><MatchesStorageClass>STANDARD</MatchesStorageClass>", true, KeptForever),
-            (delete, "<Age>2</Age><MatchesPrefix>a/</MatchesPrefix><MatchesPrefix>cetcd/</MatchesPrefix>", true, KeptFor(2)),
+            (
+                delete,
+                "<Age>2</Age><MatchesPrefix>a/</MatchesPrefix><MatchesPrefix>cetcd/</MatchesPrefix>",
+                true,
+                KeptFor(2),
+            ),
             (delete, "<Age>2</Age><MatchesPrefix><Prefix>cetcd/</Prefix></MatchesPrefix>", true, KeptFor(2)),
             (delete, "<Age>2</Age><MatchesPrefix>logs/</MatchesPrefix>", false, KeptForever),
             (delete, "<DaysSinceNoncurrentTime>14</DaysSinceNoncurrentTime>", false, KeptFor(14)),

@@ -107,7 +107,9 @@ impl Findings {
             )),
         }
         warnings.extend(not_understood.map(|reason| {
-            format!("cetcd does not understand the lifecycle rules of {name} ({reason}). Check that none deletes backups")
+            format!(
+                "cetcd does not understand the lifecycle rules of {name} ({reason}). Check that none deletes backups"
+            )
         }));
         warnings.extend(expires_backups.map(|rule| {
             format!(

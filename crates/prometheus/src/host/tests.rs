@@ -48,7 +48,7 @@ fn programs(root: &Path) -> Programs {
 async fn watchers_with(root: &Path, programs: Programs) -> Arc<ProcessWatchers> {
     let options = Options {
         has_prometheus: programs.prometheus.is_some(),
-        has_grafana: programs.grafana.is_some(),
+        grafana: programs.grafana.clone(),
         service: watch::channel(Service { url: "http://127.0.0.1:8379".to_owned(), ca: None, name: None }).1,
         interval_seconds: 15,
         external: BTreeMap::new(),
