@@ -144,15 +144,18 @@ def test_a_data_directory_that_was_rolled_back_is_refused(storage, tmp_path):
     assert "alice" not in users(server.start())
 
 
-@pytest.mark.variant
-def test_rolled_back_store_that_kept_running_is_not_taken_for_the_newest(storage, tmp_path):
+def rolled_back_without_storage(storage, older, is_in_place):
+    """A stopped host that lost the user alice in a rollback, and then served while its storage refused it."""
     server = storage.host().start()
     server.stop()
-    shutil.copytree(server.data_dir, tmp_path / "older")
+    shutil.copytree(server.data_dir, older)
     cetcd(server.start(), "access", "user", "create", "alice")
     server.stop()
-    shutil.rmtree(server.data_dir)
-    shutil.copytree(tmp_path / "older", server.data_dir)
+    # A disk snapshot keeps the directory's creation time. Restored files do not.
+    for path in list(server.data_dir.iterdir()) if is_in_place else [server.data_dir]:
+        shutil.rmtree(path) if path.is_dir() else path.unlink()
+    shutil.copytree(older, server.data_dir, dirs_exist_ok=True)
+
     settings = server.settings
     server.settings = {**settings, "CETCD_BACKUP_SECRET_ACCESS_KEY": "wrong"}
     server.start()
@@ -160,9 +163,28 @@ def test_rolled_back_store_that_kept_running_is_not_taken_for_the_newest(storage
         cetcd(server, "access", "user", "create", f"diverged-{number}")
     server.stop()
     server.settings = settings
+    return server
+
+
+@pytest.mark.variant
+def test_rolled_back_store_that_kept_running_is_not_taken_for_the_newest(storage, tmp_path):
+    server = rolled_back_without_storage(storage, tmp_path / "older", is_in_place=True)
     assert "older than its copy" in cetcd(server, "serve", "--listen", server.host, code=1, **storage.settings)
     said = storage.store(server, "recover")
     assert "alice" in users(server.start()) and "is not used" in said
+
+
+@pytest.mark.variant
+def test_restored_files_that_kept_running_cannot_claim_the_newer_store(storage, tmp_path):
+    server = rolled_back_without_storage(storage, tmp_path / "older", is_in_place=False)
+    server.start()
+    said = cetcd(server, "store", "claim", "--all", "--yes", code=1, **storage.settings)
+    assert "may have written newer backups" in said
+    server.stop()
+
+    new = storage.host(key_of(server))
+    storage.store(new, "recover")
+    assert "alice" in users(new.start())
 
 
 @pytest.mark.variant
