@@ -44,7 +44,7 @@ describe('the two tables', () => {
 
   test('have no key that nobody uses', () => {
     // What is made from the server's words, or from a list in the code, is found by its prefix.
-    const made = /^(status|member|role|state|task|step|condition|problem|advice|origin|proof|region|rule|theme|metric|metrics|chart|retention|event|level|permission|scope|settings|certificate|hibernation|importing|migration|archiver|moment|cause|skipped|undoing|sort|omission|zoom|reading|unit|plan)\.|^fix\.(action|view|hint)\.|^keys\.(kind|view)\./
+    const made = /^(status|member|role|state|task|step|condition|problem|advice|origin|proof|region|rule|theme|metric|metrics|chart|retention|event|level|permission|scope|settings|certificate|hibernation|importing|migration|archiver|moment|cause|skipped|undoing|sort|omission|zoom|reading|unit|plan)\.|^fix\.(action|view|hint)\.|^keys\.(kind|view)\.|^create\.clientAuth\./
     const unused = keys.filter((key) => !made.test(key) && !sources.includes(`'${key}'`) && !sources.includes(`="${key}"`))
     expect(unused).toEqual([])
   })

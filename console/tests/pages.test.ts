@@ -50,9 +50,14 @@ describe("the wizard's request", () => {
     expect(settings({ backupCount: '7' })).toEqual({ BackupInterval: 3600, MaxBackupCount: 7 })
   })
 
-  test('asks for no client certificate where there is no TLS', () => {
-    const { SecuritySettings } = toRequest({ ...draft, https: false }).AdvancedSettings!
-    expect(SecuritySettings).toEqual({ Https: false, ClientCertAuth: false })
+  test('asks for no client certificate if clients need a password or nothing', () => {
+    const open = toRequest({ ...draft, clientAuth: 'none', https: false, rootPassword: 'typed before' })
+    expect(open.AdvancedSettings!.SecuritySettings).toEqual({ Https: false, ClientCertAuth: false })
+    expect([open.ClientAuth, open.RootPassword]).toEqual(['none', undefined])
+
+    const guarded = toRequest({ ...draft, clientAuth: 'password', rootPassword: 'secret' })
+    expect(guarded.AdvancedSettings!.SecuritySettings).toEqual({ Https: true, ClientCertAuth: false })
+    expect([guarded.ClientAuth, guarded.RootPassword]).toEqual(['password', 'secret'])
   })
 
   test('names the Prometheus that is to watch, or has one made in the subnet of the endpoint', () => {

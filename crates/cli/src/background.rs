@@ -18,7 +18,7 @@ use tokio::{
 };
 use tokio_util::sync::CancellationToken;
 
-use super::{Global, container, output::inform};
+use super::{Global, container, output::inform, signals::stop_signal};
 use cetcd_server::{
     agent, log, serve,
     settings::{Flags, Log},
@@ -195,16 +195,4 @@ pub fn exec_session(program: &[OsString]) -> ExitCode {
     let error = cetcd_runtime_process::exec_session(program, arguments);
     inform!("cetcd: cannot run {}: {error}", program.to_string_lossy());
     ExitCode::from(127)
-}
-
-/// Ends at SIGTERM or SIGINT.
-pub(super) fn stop_signal() -> Result<impl Future<Output = ()>> {
-    let mut terminate = signal(SignalKind::terminate())?;
-    let mut interrupt = signal(SignalKind::interrupt())?;
-    Ok(async move {
-        tokio::select! {
-            _ = terminate.recv() => {}
-            _ = interrupt.recv() => {}
-        }
-    })
 }

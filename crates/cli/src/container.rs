@@ -27,7 +27,7 @@ use self::{
     first_start::FirstStart,
     progress::{Progress, Stage},
 };
-use crate::{Global, background::stop_signal, kv::connection, output::inform};
+use crate::{Global, kv::connection, output::inform, signals::stop_signal};
 
 /// Set for the child, which runs the service itself.
 const SUPERVISED: &str = "_CETCD_SUPERVISED";

@@ -107,7 +107,8 @@ fn with_short_help(command: Command) -> Command {
     let common: String = COMMON.iter().filter_map(|name| summary(&command, name)).collect();
     let others = GROUPS.iter().filter_map(|(title, names)| {
         let names: Vec<&str> = names.iter().copied().filter(|name| !COMMON.contains(name)).collect();
-        (!names.is_empty()).then(|| format!("  {title:23}{}\n", names.join(", ")))
+        let title = title.split_once(" and ").map_or(*title, |(first, _)| first);
+        (!names.is_empty()).then(|| format!("  {title:15}{}\n", names.join(" ")))
     });
     let others: String = others.collect();
     command.help_template(format!(
@@ -200,7 +201,7 @@ mod tests {
     #[test]
     fn short_help_names_every_command_on_one_screen() {
         let help = with_short_help(command()).render_long_help().to_string();
-        assert!(help.lines().count() <= 32 && help.lines().all(|line| line.len() <= 100), "{help}");
+        assert!(help.lines().count() <= 32 && help.lines().all(|line| line.len() <= 80), "{help}");
         let words: Vec<&str> = help.split([' ', ',', '\n']).collect();
         for name in GROUPS.map(|(_, names)| names).concat() {
             assert!(words.contains(&name), "{name} is missing from {help}");

@@ -78,6 +78,7 @@ mod restore;
 mod serving;
 mod settings;
 mod shutdown;
+mod signals;
 mod silence;
 mod similar;
 mod slow;

@@ -18,10 +18,9 @@ use futures::StreamExt;
 use serde_json::{Value, json};
 
 use super::{
-    Global, audit,
-    background::stop_signal,
-    confirm, names,
+    Global, audit, confirm, names,
     output::{inform, print, text},
+    signals::stop_signal,
     stored::on_the_host,
 };
 

@@ -317,7 +317,7 @@ pub async fn serve(settings: Settings, reload: Arc<Notify>, stop: CancellationTo
     tokio::join!(copies.finish(), cetcd_backup::store::wait_for_aborts());
     state.close().await?;
     checked?;
-    tracing::info!("stopped; members and endpoints keep running");
+    tracing::info!("stopped; this does not stop members or endpoints");
     Ok(())
 }
 

@@ -32,7 +32,7 @@ use serde_json::json;
 use tokio::time::{Instant, sleep};
 
 use super::recover;
-use crate::{Global, audit, background::stop_signal, output::inform};
+use crate::{Global, audit, output::inform, signals::stop_signal};
 
 /// How long a step waits for etcd or for another pod. Kubernetes restarts a step that fails.
 const PATIENCE: Duration = Duration::from_mins(5);

@@ -28,10 +28,9 @@ use super::{
     wording::{stored_name, utc},
 };
 use crate::{
-    Global,
-    background::stop_signal,
-    duration, names,
+    Global, duration, names,
     output::{inform, one_line, print},
+    signals::stop_signal,
 };
 
 const FOLDER_PREFIX: &str = "cetcd-rehearsal-";

@@ -1,0 +1,16 @@
+//! The signals that stop a command.
+
+use anyhow::Result;
+use tokio::signal::unix::{SignalKind, signal};
+
+/// Ends at SIGTERM or SIGINT.
+pub(super) fn stop_signal() -> Result<impl Future<Output = ()>> {
+    let mut terminate = signal(SignalKind::terminate())?;
+    let mut interrupt = signal(SignalKind::interrupt())?;
+    Ok(async move {
+        tokio::select! {
+            _ = terminate.recv() => {}
+            _ = interrupt.recv() => {}
+        }
+    })
+}
