@@ -2,6 +2,7 @@
 
 import contextlib
 import os
+import re
 import shutil
 
 import pytest
@@ -183,7 +184,8 @@ def test_restored_files_that_kept_running_cannot_claim_the_newer_store(storage, 
     server.stop()
 
     new = storage.host(key_of(server))
-    storage.store(new, "recover")
+    original, _clone = re.findall(r"--from '(.*)'", storage.store(new, "recover", code=1))
+    storage.store(new, "recover", "--from", original)
     assert "alice" in users(new.start())
 
 

@@ -22,6 +22,11 @@ pub enum Exit {
 #[error("{0}")]
 pub struct Misuse(pub String);
 
+/// Something does not exist, although no request of the API failed.
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
+pub struct NotFound(pub String);
+
 impl Exit {
     /// Every code with its meaning, for the help.
     pub const ALL: [(Self, &str); 7] = [
@@ -41,7 +46,7 @@ impl Exit {
             Some(Error::Refused { .. }) => Self::Refused,
             Some(Error::DryRun { .. }) => Self::Done,
             Some(Error::Unreachable { .. } | Error::Interrupted { .. } | Error::Untrusted { .. }) => Self::Unreachable,
-            None if error.is::<super::kv::NoSuchKey>() => Self::NotFound,
+            None if error.is::<NotFound>() => Self::NotFound,
             None if error.is::<Misuse>() => Self::Usage,
             Some(Error::Mismatch { .. }) | None => Self::Failed,
         }

@@ -33,6 +33,7 @@ use self::{
 use super::{
     address::Choice,
     client::Client,
+    exit::NotFound,
     key_text::{Escaped, printed, printed_word},
     output::{self, Format, inform, one_line, print_data, print_streamed, say},
     value_display::{self, ValueDisplay},
@@ -130,14 +131,9 @@ pub struct Get {
     rev: Option<i64>,
 }
 
-/// The key to read does not exist.
-#[derive(Debug, thiserror::Error)]
-#[error("the key {0} does not exist{hint}", hint = missing_hint(.0))]
-pub struct NoSuchKey(String);
-
-fn missing_hint(printed: &str) -> String {
+fn no_such_key(printed: &str) -> NotFound {
     let listing = if printed.contains('*') { "" } else { ". To list the keys that start with it, add --prefix" };
-    format!("{listing}{}", hint(printed))
+    NotFound(format!("the key {printed} does not exist{listing}{}", hint(printed)))
 }
 
 /// The likely reasons why a key or a prefix matched nothing, as further sentences.
@@ -253,7 +249,7 @@ fn get(client: &Client, get: &Get, format: Format) -> Result<()> {
     loop {
         let page = source.page((&from, &end), left.min(page_keys), !keys_only)?;
         if page.pairs.is_empty() && !get.keys.prefix {
-            return Err(NoSuchKey(printed(&from)).into());
+            return Err(no_such_key(&printed(&from)).into());
         }
         if page.pairs.is_empty() {
             report_wildcard(get.keys.target.key.as_bytes());

@@ -1,5 +1,6 @@
 //! Printing: a table to read, JSON or YAML to parse.
 
+pub mod durations;
 pub mod last_line;
 mod narrow;
 pub mod terminal;

@@ -15,7 +15,9 @@ use cetcd_api::{
 };
 use serde::Serialize;
 
-use super::{Get, Kv, NoSuchKey, folder::Entry, report_wildcard, route::LARGEST_VALUE, shown_value, value_from_stdin};
+use super::{
+    Get, Kv, folder::Entry, no_such_key, report_wildcard, route::LARGEST_VALUE, shown_value, value_from_stdin,
+};
 use crate::{
     client::{Client, is_refusal},
     external::is_external,
@@ -164,7 +166,7 @@ fn get(client: &Client, get: &Get, format: Format) -> Result<()> {
     let all = if is_prefix {
         list(client, id, wanted, get.limit.map_or(Ok(usize::MAX), usize::try_from)?)?
     } else {
-        vec![read(client, id, wanted)?.ok_or_else(|| NoSuchKey(printed(wanted)))?]
+        vec![read(client, id, wanted)?.ok_or_else(|| no_such_key(&printed(wanted)))?]
     };
     if all.is_empty() {
         report_wildcard(wanted);

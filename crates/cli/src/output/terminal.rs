@@ -8,8 +8,7 @@ use std::{
 use console::{Term, measure_text_width};
 use jiff::{Timestamp, Zoned, tz::TimeZone};
 
-use super::{Format, narrow, one_line, width};
-use crate::duration;
+use super::{Format, durations, narrow, one_line, width};
 
 /// Separates the facts on one line.
 const DOT: &str = " · ";
@@ -44,7 +43,7 @@ pub(super) fn simplified<'a>(headings: &[&'a str], rows: &[Vec<String>]) -> (Vec
     };
     let cell = |row: &[String], at: usize| {
         let text = row.get(at).cloned().unwrap_or_default();
-        if AGES.contains(&headings[at]) { duration::relative(&text) } else { text }
+        if AGES.contains(&headings[at]) { durations::relative(&text) } else { text }
     };
     let rows = rows.iter().map(|row| kept.iter().map(|at| cell(row, *at)).collect());
     (kept.iter().map(heading).collect(), rows.collect())
