@@ -147,6 +147,8 @@ def test_kv_logs_in_without_client_certificates(server, version, https):
     instance = cetcd(server, "create", f"login-{https}", "--size", "1", "--version", version, "--json", settings).strip()
     cetcd(server, "kv", "put", instance, "key", "-1")
     cetcd(server, "auth", "enable", instance, CETCD_ROOT_PASSWORD="correct-horse")
-    assert "CETCD_ROOT_PASSWORD" in cetcd(server, "kv", "get", instance, "key", code=1)
+    # On a new installation, the account's root user reads through the API. A watch connects directly.
+    assert cetcd(server, "kv", "get", instance, "key") == "-1"
+    assert "CETCD_ROOT_PASSWORD" in cetcd(server, "kv", "watch", instance, "key", code=1)
     assert cetcd(server, "kv", "get", instance, "key", CETCD_ROOT_PASSWORD="correct-horse") == "-1"
     assert ("unset ETCDCTL_CACERT" in cetcd(server, "env", instance)) != https
