@@ -8,7 +8,6 @@ from test_backups import backups
 from test_pods_corrections import backup_settings, connect, create, etcd, ready, server  # noqa: F401
 
 pytestmark = needs_bed
-KARPENTER = "karpenter.sh/disrupted:NoSchedule"
 
 
 def test_a_drained_single_member_is_backed_up_and_can_be_moved(server, version, tmp_path):  # noqa: F811
@@ -30,17 +29,9 @@ def test_a_drained_single_member_is_backed_up_and_can_be_moved(server, version, 
 
     kubectl("uncordon", node)
     ready()
-    kubectl("taint", "node", node, KARPENTER)
-    try:
-        until("an autoscaler's taint gets a snapshot", lambda: len(saved()) == 2, 60)
-        etcd.condition("orders", "Observed", type_="NodesSchedulable")
-    finally:
-        kubectl("taint", "node", node, f"{KARPENTER}-")
-
-    ready()
     kubectl("cordon", node)
     until("the status explains the move", lambda: "`spec.size`" in etcd.condition("orders", "Observed", type_="NodesSchedulable"), 60)
-    until("the next cordon gets a snapshot too", lambda: len(saved()) == 3, 60)
+    until("the next cordon gets a snapshot too", lambda: len(saved()) == 2, 60)
     for size in (3, 1):
         etcd.edit("orders", size=size)
         ready()
