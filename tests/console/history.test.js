@@ -1,7 +1,8 @@
 // The archive, a key's timeline, undo, the load page and a restore to a moment.
 
 const assert = require('node:assert/strict');
-const { isSound, nothingWentWrong } = require('./browser.js');
+const { spawn } = require('node:child_process');
+const { ORIGIN, isSound, nothingWentWrong } = require('./browser.js');
 const { cetcd, inspect } = require('./newcomer.js');
 const { NAME, chapter, dialog, story, tab } = require('./story.js');
 
@@ -92,11 +93,18 @@ chapter('the line of an undo names its change and opens to its parts', async ({ 
 });
 
 chapter('the load page lists clients and busy keys', async ({ page }) => {
-  await tab('Load').click();
-  await region('Clients')
-    .getByRole('rowheader', { name: /^127\./ })
-    .first()
-    .waitFor();
+  // The other `kv` commands use the API, so they are no clients of the endpoint.
+  const env = { ...process.env, CETCD_ENDPOINT: ORIGIN };
+  const watcher = spawn(process.env.CETCD_BIN, ['kv', 'watch', NAME, '/config/a'], { env, stdio: 'ignore' });
+  try {
+    await tab('Load').click();
+    await region('Clients')
+      .getByRole('rowheader', { name: /^127\./ })
+      .first()
+      .waitFor();
+  } finally {
+    watcher.kill();
+  }
   await region('Busy keys').getByRole('rowheader', { name: '/config/' }).first().waitFor();
   await region('Slow requests').getByText('Fast reads are not visible').waitFor();
   await inspect(page, 'load');
