@@ -31,7 +31,8 @@ const BINARY = Array.from({ length: 45 }, (_, power) => 2 ** power)
 /** Steps of an axis of counts. */
 const WHOLE = Array.from({ length: 12 }, (_, power) => [1, 2, 5].map((digit) => digit * 10 ** power)).flat()
 /** Steps of the time axis, in seconds. Its labels have no seconds, so a smaller step would repeat them. */
-const MINUTES = [1, 2, 5, 10, 15, 30, 60, 120].map((minutes) => minutes * 60)
+const DAY = 86_400
+const MINUTES = [1, 2, 5, 10, 15, 30, 60, 120, 240, 360, 720, 1440, 2880].map((minutes) => minutes * 60)
 
 export function colour(number: number, dark: boolean): string {
   const colours = dark ? DARK : LIGHT
@@ -74,8 +75,9 @@ export function Chart({ info, table, from, to, period, height = 150, plain = fal
 
   const shown = now === undefined ? '–' : info.summary === 'leader' ? `etcd-${now}` : info.format(now)
   const values = [...newest(table, period)].map(([member, value]) => `${member} ${info.format(value)}`).join(', ')
-  const stale = info.summary === 'total' ? undefined : staleSince(table, period, to)
-  const caption = stale ? t('chart.asOf', { time: clock(stale) }) : t(info.summary === 'leader' ? 'chart.now' : `chart.${info.summary}`)
+  const kind = info.summary === 'agreed' ? 'total' : info.summary
+  const stale = kind === 'total' ? undefined : staleSince(table, period, to)
+  const caption = stale ? t('chart.asOf', { time: clock(stale) }) : t(kind === 'leader' ? 'chart.now' : `chart.${kind}`)
   return (
     <figure className="chart" data-metric={info.metric} data-now={now}>
       <figcaption>
@@ -110,6 +112,7 @@ function options({ info, table, dark, height, plain, range }: Look): uPlot.Optio
   const line = dark ? '#3a3f47' : '#e3e6eb'
   const font = '11px system-ui, sans-serif'
   const strokes = table.members.map((member) => colour(ordinal(member), dark))
+  const span = () => range.current.to - range.current.from
   const axis = { stroke: ink, font, grid: { stroke: line, width: 1 }, ticks: { show: false } }
   return {
     width: 300,
@@ -123,7 +126,7 @@ function options({ info, table, dark, height, plain, range }: Look): uPlot.Optio
       y: { range: (_plot, _low, high) => [0, Math.max(info.least ?? 0, (high ?? 0) * 1.08)] },
     },
     axes: [
-      { ...axis, grid: { show: false }, space: 46, size: 24, incrs: MINUTES, values: (_plot, moments) => moments.map((moment) => clock(moment)) },
+      { ...axis, grid: { show: false }, space: 46, size: 24, incrs: MINUTES, values: (_plot, moments) => moments.map((moment) => (span() > DAY ? date(moment) : clock(moment))) },
       {
         ...axis,
         size: 58,
@@ -134,7 +137,7 @@ function options({ info, table, dark, height, plain, range }: Look): uPlot.Optio
       },
     ],
     series: [
-      { label: translate(language(), 'metrics.time'), value: (_plot, moment) => (moment === null ? '' : clock(moment, true)) },
+      { label: translate(language(), 'metrics.time'), value: (_plot, moment) => (moment === null ? '' : span() < DAY ? clock(moment, true) : `${date(moment)} ${clock(moment)}`) },
       ...table.members.map((member, index) => ({
         label: `etcd-${ordinal(member)}`,
         stroke: strokes[index]!,
@@ -154,6 +157,12 @@ function options({ info, table, dark, height, plain, range }: Look): uPlot.Optio
 function atRest(plot: uPlot): void {
   const last = plot.data[0].length - 1
   if ((plot.legend.idx ?? null) === null && last >= 0) plot.setLegend({ idx: last }, false)
+}
+
+/** The local month and day, such as `01-04`. */
+function date(moment: number): string {
+  const local = new Date(moment * 1000)
+  return [local.getMonth() + 1, local.getDate()].map((part) => String(part).padStart(2, '0')).join('-')
 }
 
 /** `10:05`, or `10:05:30`. */

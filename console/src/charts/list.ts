@@ -24,7 +24,7 @@ export const CHARTS: ChartInfo[] = [
   { metric: 'FsyncLatency', summary: 'max', format: seconds, sparse: true, least: 0.01 },
   { metric: 'DatabaseSize', summary: 'max', format: bytes, binary: true, least: 2 ** 16 },
   { metric: 'Keys', summary: 'max', format: count, least: 10, stepped: true },
-  { metric: 'LeaderChanges', summary: 'total', format: count, least: 4, stepped: true },
+  { metric: 'LeaderChanges', summary: 'agreed', format: count, least: 4, stepped: true },
   { metric: 'Memory', summary: 'sum', format: bytes, binary: true, least: 2 ** 20 },
   { metric: 'Processor', summary: 'sum', format: cores, least: 0.1 },
   { metric: 'CommitLatency', summary: 'max', format: seconds, sparse: true, least: 0.01 },
@@ -35,6 +35,8 @@ export const CHARTS: ChartInfo[] = [
   { metric: 'DatabaseInUse', summary: 'max', format: bytes, binary: true, least: 2 ** 16 },
   { metric: 'Leads', summary: 'leader', format: count, least: 1, stepped: true },
   { metric: 'OpenFiles', summary: 'max', format: count, least: 10, stepped: true },
+  { metric: 'Watchers', summary: 'sum', format: count, least: 10, stepped: true },
+  { metric: 'Leases', summary: 'max', format: count, least: 10, stepped: true },
 ]
 
 /** The charts on the overview. */

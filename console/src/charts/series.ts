@@ -58,7 +58,7 @@ export function beginning(tables: Table[], from: number, to: number): number {
 }
 
 /** How the members' newest values become the one number above a chart. */
-export type Summary = 'sum' | 'max' | 'total' | 'leader'
+export type Summary = 'sum' | 'max' | 'total' | 'agreed' | 'leader'
 
 /** The newest value of each member that was read lately. */
 export function newest(table: Table, period: number): Map<string, number> {
@@ -84,6 +84,10 @@ export function staleSince(table: Table, period: number, now: number): number | 
   return end !== undefined && now - end > SPARSE_GAP * period ? end : undefined
 }
 
+function totals(table: Table): number[] {
+  return table.values.map((one) => one.reduce<number>((sum, value) => sum + (value ?? 0), 0))
+}
+
 /** The one number above a chart; `undefined` where nothing is known. For `leader` it is the leader's number. */
 export function summarize(table: Table, summary: Summary, period: number): number | undefined {
   const now = newest(table, period)
@@ -95,8 +99,11 @@ export function summarize(table: Table, summary: Summary, period: number): numbe
     case 'max':
       return Math.max(...values)
     case 'total':
-      // Of counts of what happened: members see the same, so not the sum over members but the most that one saw.
-      return Math.max(...table.values.map((one) => one.reduce<number>((sum, value) => sum + (value ?? 0), 0)))
+      // Members count the same incidents, so their counts are not added.
+      return Math.max(...totals(table))
+    case 'agreed':
+      // A member also counts a change of leader when it reconnects. A real change is seen by a majority.
+      return totals(table).sort((a, b) => a - b)[Math.floor((table.values.length - 1) / 2)]
     case 'leader': {
       const leader = [...now].find(([, leads]) => leads === 1)
       return leader && ordinal(leader[0])

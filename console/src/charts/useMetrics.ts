@@ -9,6 +9,9 @@ import { beginning, tabulate, type Table } from './series'
 const READ_EVERY = 10
 /** As many points as a chart has room for. */
 const POINTS = 180
+/** The server keeps every reading for this many seconds, and otherwise one point for each `COARSE_PERIOD`. */
+const FINE_SECONDS = 7200
+const COARSE_PERIOD = 300
 
 export interface History {
   table: (metric: string) => Table
@@ -19,7 +22,8 @@ export interface History {
 
 /** The last `seconds` of these metrics, of all where none is named. */
 export function useMetrics(id: string, seconds: number, metrics?: string[]) {
-  const period = Math.max(READ_EVERY, Math.ceil(seconds / POINTS / READ_EVERY) * READ_EVERY)
+  const finest = seconds > FINE_SECONDS ? COARSE_PERIOD : READ_EVERY
+  const period = Math.ceil(seconds / POINTS / finest) * finest
   const asked = useRead(
     'DescribeEtcdMetrics',
     { InstanceId: id, Seconds: seconds, Period: period, ...(metrics ? { MetricNames: metrics } : {}) },

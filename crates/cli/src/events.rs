@@ -103,7 +103,7 @@ fn readable(event: &EtcdEvent) -> [String; 3] {
     [terminal::time(&event.time, Format::Table), event.level.clone(), text]
 }
 
-/// An event may be recorded after later ones, so what is new is found by its ID and not by its time.
+/// An event may be recorded after later ones, so new ones are found by their IDs. A repeated event gets a new time.
 fn follow(
     client: &Client,
     request: &DescribeEtcdEventsRequest,
@@ -111,14 +111,15 @@ fn follow(
     mut most: usize,
     format: Format,
 ) -> Result<()> {
+    let version = |event: &EtcdEvent| (event.event_id.clone(), event.time.clone());
     let mut known = HashSet::new();
     repeat(true, || {
         let newest = read(client, request, since)?;
-        for event in newest.iter().take(most).rev().filter(|event| !known.contains(&event.event_id)) {
+        for event in newest.iter().take(most).rev().filter(|event| !known.contains(&version(event))) {
             let line = if terminal::is_used(format) { readable(event).join("  ") } else { row(event).join("  ") };
             print_streamed(format, event.json(), line.trim_end())?;
         }
-        (known, most) = (newest.iter().map(|event| event.event_id.clone()).collect(), usize::MAX);
+        (known, most) = (newest.iter().map(|event| version(event)).collect(), usize::MAX);
         Ok(())
     })
 }

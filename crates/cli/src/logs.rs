@@ -89,6 +89,28 @@ pub fn run(client: &Client, logs: &Logs, format: Format) -> Result<()> {
     })
 }
 
+/// Returns up to `most` lines of a member's log from `since` on.
+pub fn lines_since(
+    client: &Client,
+    id: &str,
+    member: &str,
+    since: Timestamp,
+    most: usize,
+) -> Result<DescribeEtcdMemberLogResponse> {
+    let mut log = Log { client, id, member: member.to_owned(), next: None, since: Some(since) };
+    let end = log.seek(since)?;
+
+    let mut lines = Vec::new();
+    while lines.len() < most && log.next < Some(end) {
+        let before = log.next;
+        lines.extend(log.read(DEFAULT_TAIL)?);
+        if log.next <= before {
+            break;
+        }
+    }
+    Ok(DescribeEtcdMemberLogResponse { lines, next: log.next.unwrap_or_default() })
+}
+
 impl Log<'_> {
     fn page(&self, from: Option<u64>, limit: u64) -> Result<DescribeEtcdMemberLogResponse> {
         let (instance_id, member) = (self.id.into(), self.member.clone());

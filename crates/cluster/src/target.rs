@@ -112,6 +112,12 @@ impl Clusters {
         self.reader.status(&self.target(instance, member).await?).await
     }
 
+    /// Returns the number of leases. The member lists them all, so this must not be called often.
+    pub async fn lease_count(&self, instance: &Instance, member: &MemberRecord) -> Result<usize> {
+        let none = crate::users::Part { offset: 0, limit: 0 };
+        Ok(self.reader.leases(&[self.target(instance, member).await?], none).await?.total)
+    }
+
     /// Returns one member's metrics in Prometheus text format.
     pub async fn metrics(&self, instance: &Instance, member: &MemberRecord) -> Result<String> {
         self.reader.metrics(&self.target(instance, member).await?).await

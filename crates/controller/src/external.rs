@@ -29,9 +29,10 @@ use cetcd_core::{
     security::certificates::Issued,
 };
 use cetcd_rules::{
-    cluster::{inputs::Inputs, starts::FailedStarts},
+    cluster::{inputs::Inputs, signs::SignTracker, starts::FailedStarts},
     diagnosis::checks::attached::{self, Surveyed},
     plan::{Decision, Step, decide},
+    record::sickness,
 };
 use cetcd_store::{records::Record, view::View};
 
@@ -57,6 +58,7 @@ pub struct ExternalReconciler {
     compared: Option<(jiff::Timestamp, bool)>,
     /// The last observation at which the cluster served.
     served_at: Option<jiff::Timestamp>,
+    signs: SignTracker,
     events: UnrecordedEvents,
     failure: Failure,
     hold: SnapshotHold,
@@ -85,6 +87,7 @@ impl ExternalReconciler {
             compared: None,
             served_at: None,
             surveyor: Surveyor::default(),
+            signs: SignTracker::default(),
             events: UnrecordedEvents::default(),
             failure: Failure::default(),
             hold: SnapshotHold::default(),
@@ -105,7 +108,7 @@ impl ExternalReconciler {
         let Seen { mut status, observed, cluster } = self.observe(&instance, attachment, &stored.value).await?;
         let decision = decide(&self.inputs(&instance.value, &status, &observed, &FailedStarts::default()));
         self.note_decision(&instance.value, &mut status, &decision);
-        let status = self.record(&instance, &stored, status, &decision).await?;
+        let status = self.record(&instance, &stored, status, &observed, &decision).await?;
         let now = self.world.now();
         self.metrics.saw(&self.id, status.value.phase, &Issued::default(), now.duration_since(began).as_secs_f64());
 
@@ -185,6 +188,10 @@ impl ExternalReconciler {
         status.defragmenting = status.defragmenting.filter(|running| running.continues(&observed, now));
 
         let no_starts = FailedStarts::default();
+        let vitals = self.world.vitals(&self.id);
+        self.signs.observe((&instance.value, &status), &mut observed, vitals.as_ref(), now);
+        *status.sickness = sickness::noted(&self.inputs(&instance.value, &status, &observed, &no_starts));
+
         let surveyed = Surveyed { attachment, survey: &survey, at: now, history: &self.history, snapshots: &snapshots };
         status.conditions =
             attached::conditions(&self.inputs(&instance.value, &status, &observed, &no_starts), &surveyed);

@@ -17,7 +17,7 @@ use cetcd_cluster::{Alarm, AlarmKind, ClusterMember, Target};
 use cetcd_core::{
     EtcdVersion, Instance, Status,
     base::{clock::is_over, presence::Doubt},
-    observed::{Observed, ObservedEndpoint, ObservedMember, Peer, Process, SurvivorState},
+    observed::{Observed, ObservedEndpoint, ObservedMember, Peer, Process, SurvivorState, vitals::Signs},
     recorded::{internet::has_certificates, lineage::detection::History, membership::Identity, prometheus::wanted_by},
     report::condition::ConditionKind,
     security::certificates::Issued,
@@ -183,7 +183,8 @@ pub(crate) async fn observe(
         } else {
             missing_versions(world, instance, status).await?
         },
-        // The reconciler knows these four.
+        // The reconciler knows these five.
+        signs: Signs::default(),
         budget: None,
         archive: None,
         jobs: Vec::new(),
@@ -246,6 +247,7 @@ fn observed_endpoint(view: Option<EndpointView>, status: &Status) -> ObservedEnd
         reached_file_limit: view.reached_file_limit,
         routed: true,
         backends: view.backends,
+        avoided: view.avoided,
         draining: view.draining,
         public: view.public,
         member_ports: view.member_ports,

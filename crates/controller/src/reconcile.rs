@@ -10,7 +10,7 @@ use cetcd_core::{
     report::reason::{Fact, Reason},
 };
 use cetcd_rules::{
-    cluster::{health, inputs::Inputs, starts::FailedStarts},
+    cluster::{health, inputs::Inputs, signs::SignTracker, starts::FailedStarts},
     plan::{Decision, Step, decide},
     record::{Round, last_served::LastServed, migration, note::remaining_halt},
 };
@@ -82,6 +82,7 @@ pub struct Reconciler {
     failed_starts: FailedStarts,
     failed_installs: FailedInstalls,
     served: LastServed,
+    signs: SignTracker,
     unrecorded: UnrecordedEvents,
     transfers: Transfers,
     overlay: StatusOverlay,
@@ -115,6 +116,7 @@ impl Reconciler {
             failed_starts,
             failed_installs: FailedInstalls::default(),
             served,
+            signs: SignTracker::default(),
             unrecorded,
             transfers: Transfers::default(),
             overlay,
@@ -185,13 +187,12 @@ impl Reconciler {
         let halted = remaining_halt(&inputs).map(|halt| halt.reason.clone());
         let failure = halted.unwrap_or_else(|| self.failure(&decision, &status.value, &observed));
         self.jobs.hold_snapshots(&self.world, &instance.value, &status.value, &decision);
-        let events = self.unrecorded.waiting();
         let seen = Seen { inputs: &inputs, certificates: self.memory.certificates.as_deref() };
         let history = Box::pin(self.rollback.check(&self.world, &self.reading, seen)).await;
         let round = Round { inputs, decision: &decision, failure, served: &self.served, history };
-        let status = match record(&self.world, &self.reading, &instance, &status, &round, events).await {
+        let status = match record(&self.world, &self.reading, &instance, &status, &round, &mut self.unrecorded).await {
             Ok(status) => {
-                self.unrecorded.recorded();
+                self.unrecorded.recorded(now);
                 self.overlay.recorded(&self.id, &status.value);
                 self.overlay.observed(&self.id, status.revision);
                 status
@@ -257,6 +258,8 @@ impl Reconciler {
         let is_unconfirmed = confirms && absences.confirm(&mut observed, status, began, self.world.clock.now());
         self.absences = absences;
         self.watched_until = Some(self.world.clock.now());
+        let vitals = self.world.vitals.as_ref().and_then(|source| source.latest(&self.id));
+        self.signs.observe((instance, status), &mut observed, vitals.as_ref(), self.world.clock.now());
         self.served.saw(&observed, began);
         self.unrecorded.saw(&observed, self.world.clock.now());
         self.failed_starts.settle(status, &observed);

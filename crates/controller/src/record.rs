@@ -3,11 +3,10 @@
 use cetcd_core::{
     Instance, Status,
     desired::task::{TaskKind, TaskState},
-    report::event::Event,
 };
 use cetcd_rules::{
     changes::progress,
-    cluster::{inputs::Inputs, objects::why_not_expanded},
+    cluster::{inputs::Inputs, objects::why_not_expanded, sickness::is_transfer_over},
     plan::{Step, has_leftovers},
     record::{
         Round,
@@ -16,20 +15,20 @@ use cetcd_rules::{
     },
 };
 use cetcd_store::{
-    Compare, Txn, events,
+    Compare, Txn,
     records::{self, Record},
 };
 
-use crate::{Error, Result, World, halt, reading::Reading};
+use crate::{Error, Result, World, halt, reading::Reading, unrecorded::UnrecordedEvents};
 
-/// Returns the stored status. `earlier` has the events since the last record.
+/// Returns the stored status.
 pub(crate) async fn record(
     world: &World,
     reading: &Reading,
     instance: &Record<Instance>,
     status: &Record<Status>,
     round: &Round<'_>,
-    earlier: &[Event],
+    unrecorded: &mut UnrecordedEvents,
 ) -> Result<Record<Status>> {
     let Inputs { observed, now, .. } = round.inputs;
     let id = &instance.value.id;
@@ -41,24 +40,21 @@ pub(crate) async fn record(
     if let Err(source) = crate::backups::ancestry::note_fork(world, id, &status.value, &mut next).await {
         return Err(Error::Unrecorded { status: Box::new(next), source });
     }
-    // What happens to an instance that goes away goes with it.
-    let mut emitted = Vec::new();
-    if !instance.value.spec.requests.deleting {
-        emitted.extend_from_slice(earlier);
-        emitted.extend(of_change(&status.value, &next, observed, now));
-        emitted.extend(report_conditions(&mut next, now));
-    }
     let mut txn = Txn::new()
         .when(Compare::mod_revision(records::instance_key(id), instance.revision))
         .when(Compare::mod_revision(records::status_key(id), status.revision));
-    for mut event in emitted {
-        event.number = next.next_event;
-        event.task = tasks.first().map(|task| task.value.id.clone());
-        next.next_event += 1;
-        txn = txn.then(events::put(id, &event));
+    let mut has_events = false;
+    // The events of a deleted instance are deleted with it.
+    if !instance.value.spec.requests.deleting {
+        let mut new = of_change(&status.value, &next, observed, now);
+        new.extend(report_conditions(&mut next, now));
+
+        let writes = unrecorded.writes(id, new, tasks.first().map(|task| &task.value), (&status.value, &mut next));
+        has_events = !writes.is_empty();
+        txn = writes.into_iter().fold(txn, Txn::then);
     }
     let status_changed = next != status.value;
-    let mut changed = status_changed;
+    let mut changed = status_changed || has_events;
     if status_changed {
         txn = txn.then(records::put_status(id, &next));
     }
@@ -71,6 +67,9 @@ pub(crate) async fn record(
         // The last step counts only when nothing is left to do: a task that is done stays done.
         if next.observed_generation < task.generation {
             passed = passed.min(task.steps.len() - 1);
+        }
+        if task.generation == instance.value.generation && is_transfer_over(&round.inputs) {
+            passed = task.steps.len();
         }
         let changes_version = matches!(task.kind, TaskKind::UpgradeInstance | TaskKind::DowngradeInstance);
         let abandoned = status.value.abandoned(&instance.value.spec).filter(|_| changes_version);

@@ -4,7 +4,7 @@
 //! them; a record of their own would cost a write for each action, and could be wrong as well.
 
 use cetcd_core::{
-    Instance, Status,
+    Instance, InstanceId, Status, Task,
     effects::action::Action,
     observed::Observed,
     report::{
@@ -12,7 +12,8 @@ use cetcd_core::{
         reason::Reason,
     },
 };
-use cetcd_rules::record::action_events;
+use cetcd_rules::record::{action_events, journal::Journal};
+use cetcd_store::{Op, events};
 use jiff::Timestamp;
 
 /// The most that waits, should records fail for long: later ones say the same, and all have to fit one transaction.
@@ -24,6 +25,9 @@ pub(crate) struct UnrecordedEvents {
     waiting: Vec<Event>,
     /// The leader that was last observed.
     leader: Option<u32>,
+    journal: Journal,
+    /// The journal as it will be if the last [`writes`](Self::writes) are stored.
+    pending: Option<Journal>,
 }
 
 impl UnrecordedEvents {
@@ -57,14 +61,28 @@ impl UnrecordedEvents {
         }
     }
 
-    /// What waits, first thing first.
-    pub fn waiting(&self) -> &[Event] {
-        &self.waiting
+    /// Returns the operations that store the waiting events and the `new` ones, and counts them in the next status.
+    pub fn writes(
+        &mut self,
+        id: &InstanceId,
+        new: Vec<Event>,
+        task: Option<&Task>,
+        statuses: (&Status, &mut Status),
+    ) -> Vec<Op> {
+        let all = self.waiting.iter().cloned().chain(new);
+        let all = all.map(|event| Event { task: task.map(|task| task.id.clone()), ..event }).collect();
+
+        let journal = self.pending.insert(self.journal.clone());
+        journal.number(all, statuses, events::KEPT).iter().map(|event| events::put(id, event)).collect()
     }
 
-    /// It is recorded.
-    pub fn recorded(&mut self) {
+    /// Notes that the last [`writes`](Self::writes) were stored.
+    pub fn recorded(&mut self, now: Timestamp) {
         self.waiting.clear();
+        if let Some(journal) = self.pending.take() {
+            self.journal = journal;
+        }
+        self.journal.expire(now);
     }
 }
 
@@ -100,7 +118,7 @@ mod tests {
         for leaders in observations {
             pending.saw(&led_by(leaders), Timestamp::UNIX_EPOCH);
         }
-        pending.waiting().iter().map(|event| event.detail.clone()).collect()
+        pending.waiting.iter().map(|event| event.detail.clone()).collect()
     }
 
     #[test]
@@ -115,8 +133,8 @@ mod tests {
         for round in 0..1000 {
             pending.saw(&led_by(&[round % 2]), Timestamp::UNIX_EPOCH);
         }
-        assert_eq!(pending.waiting().len(), MOST);
-        pending.recorded();
-        assert!(pending.waiting().is_empty());
+        assert_eq!(pending.waiting.len(), MOST);
+        pending.recorded(Timestamp::UNIX_EPOCH);
+        assert!(pending.waiting.is_empty());
     }
 }

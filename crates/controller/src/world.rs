@@ -3,7 +3,9 @@
 use std::sync::Arc;
 
 use cetcd_cluster::{ClusterAdmin, ClusterReader};
-use cetcd_core::{Clock, Entropy, Instance, base::epoch::Leadership, desired::network::Networks};
+use cetcd_core::{
+    Clock, Entropy, Instance, base::epoch::Leadership, desired::network::Networks, observed::vitals::VitalsSource,
+};
 use cetcd_rules::cluster::policies::Policies;
 use cetcd_runtime::{Endpoints, Members, Objects, Orchestrated, Orchestrator, Software};
 use cetcd_store::{Store, seal::Sealer};
@@ -52,6 +54,8 @@ pub struct World {
     pub backups: Arc<dyn Backups>,
     /// The archives, for automatic recoveries. Only the leader's controller has them.
     pub archive: Option<Arc<dyn RecoveryArchive>>,
+    /// The members' metrics, from which sick members are found. Only the leader's controller has them.
+    pub vitals: Option<Arc<dyn VitalsSource>>,
     /// How much is done for backups at once.
     pub slots: Arc<Slots>,
     /// What is counted of backups.

@@ -11,6 +11,7 @@ pub mod quarantine;
 pub mod source;
 pub mod survey;
 pub mod tally;
+pub mod vitals;
 
 use std::net::SocketAddr;
 
@@ -19,7 +20,7 @@ use serde::{Deserialize, Serialize};
 
 use self::{
     divergence::Comparison, job::Job, liveness::Liveness, member_ports::ObservedPorts, objects::ObservedObjects,
-    quarantine::QuarantineFolder, source::ObservedSource,
+    quarantine::QuarantineFolder, source::ObservedSource, vitals::Signs,
 };
 use crate::{
     EtcdVersion,
@@ -110,6 +111,8 @@ pub struct Observed {
     pub objects: ObservedObjects,
     /// The source of a migration.
     pub source: ObservedSource,
+    /// The conclusions about sick members from this and earlier observations.
+    pub signs: Signs,
 }
 
 /// Objects of an orchestrator that are missing, differ, or are not needed any more.
@@ -297,6 +300,14 @@ pub struct ObservedMember {
     pub unexplained_crash: bool,
     /// Evidence of what its process is doing; `None` if the runtime cannot measure that.
     pub liveness: Option<Liveness>,
+    /// Whether its disk has recently kept it waiting for seconds.
+    pub has_stalled_disk: bool,
+    /// The system's error, if its file system made it exit.
+    pub file_system_error: Option<String>,
+    /// Its data directory, if the runtime reports that.
+    pub directory: Option<String>,
+    /// Its process's limit of open files, if the runtime reports that.
+    pub file_limit: Option<u64>,
 }
 
 /// The file system that holds a member's database.
@@ -384,6 +395,8 @@ pub struct ObservedEndpoint {
     pub routed: bool,
     /// The members that it passes connections to.
     pub backends: Vec<SocketAddr>,
+    /// The backends that get a new connection only if no other accepts it. `None` if the endpoint cannot do that.
+    pub avoided: Option<Vec<SocketAddr>>,
     /// Members that it no longer passes new connections to and that still have clients.
     pub draining: Vec<SocketAddr>,
     /// What it does, or was told to do, at a public address.
@@ -459,6 +472,10 @@ impl ObservedMember {
             bad_data: None,
             unexplained_crash: false,
             liveness: None,
+            has_stalled_disk: false,
+            file_system_error: None,
+            directory: None,
+            file_limit: None,
         }
     }
 

@@ -19,6 +19,7 @@ pub mod prometheus;
 pub mod quarantine;
 pub mod recovery;
 pub mod salvage;
+pub mod sickness;
 pub mod status;
 pub mod trim;
 pub mod usage;

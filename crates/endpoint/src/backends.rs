@@ -26,7 +26,7 @@ pub struct Backend {
     connections: AtomicUsize,
     /// How many bytes it has sent on each of its connections.
     answers: Mutex<BTreeMap<u64, Arc<AtomicU64>>>,
-    avoided_until: Mutex<Option<Instant>>,
+    failed_until: Mutex<Option<Instant>>,
 }
 
 /// Counts one connection to a backend for as long as it lives.
@@ -65,7 +65,7 @@ impl Backend {
             closed: CancellationToken::new(),
             connections: AtomicUsize::new(0),
             answers: Mutex::default(),
-            avoided_until: Mutex::new(None),
+            failed_until: Mutex::new(None),
         })
     }
 
@@ -86,16 +86,17 @@ impl Backend {
 
     /// It accepted: it is as good as any.
     pub fn succeeded(&self) {
-        *self.avoided_until.lock().unwrap_or_else(PoisonError::into_inner) = None;
+        *self.failed_until.lock().unwrap_or_else(PoisonError::into_inner) = None;
     }
 
     /// It did not accept: it is tried after the others for a while.
     pub fn failed(&self, avoid: Duration) {
-        *self.avoided_until.lock().unwrap_or_else(PoisonError::into_inner) = Some(Instant::now() + avoid);
+        *self.failed_until.lock().unwrap_or_else(PoisonError::into_inner) = Some(Instant::now() + avoid);
     }
 
-    fn avoided(&self, now: Instant) -> bool {
-        self.avoided_until.lock().unwrap_or_else(PoisonError::into_inner).is_some_and(|until| until > now)
+    /// Whether it has recently failed to accept or to answer a connection.
+    pub fn has_failed(&self, now: Instant) -> bool {
+        self.failed_until.lock().unwrap_or_else(PoisonError::into_inner).is_some_and(|until| until > now)
     }
 }
 
@@ -115,6 +116,8 @@ pub struct Backends {
 #[derive(Debug, Default)]
 struct State {
     current: Vec<Arc<Backend>>,
+    /// Those of the current members that the control plane wants to get no new connections.
+    avoided: Vec<SocketAddr>,
     draining: HashMap<SocketAddr, Former>,
     rotation: usize,
 }
@@ -172,6 +175,11 @@ impl Backends {
         }
     }
 
+    /// Makes these members the last choice among those that accept connections.
+    pub fn avoid(&self, addresses: &[SocketAddr]) {
+        self.lock().avoided = addresses.to_vec();
+    }
+
     /// The member at `address` has said goodbye: what is left on its connections may go on for `drain`. The only
     /// member serves no client until it has restarted, and etcd waits for what is left: there it is [`MOMENT`].
     pub fn part(&self, address: SocketAddr, drain: Duration) {
@@ -198,11 +206,13 @@ impl Backends {
         state.current.iter().map(|backend| backend.address).collect()
     }
 
-    /// Former members to which there still are connections.
+    /// The former and the avoided members that still have connections.
     pub fn draining(&self) -> Vec<SocketAddr> {
         let state = self.lock();
         let dropped = state.draining.values().map(|former| &former.backend);
+        let avoided = state.current.iter().filter(|backend| state.avoided.contains(&backend.address));
         let mut draining: Vec<SocketAddr> = dropped
+            .chain(avoided)
             .filter(|backend| backend.connections.load(Ordering::Relaxed) > 0)
             .map(|backend| backend.address)
             .collect();
@@ -218,8 +228,8 @@ impl Backends {
         backend.map(|backend| backend.farewell()).unwrap_or_default()
     }
 
-    /// The members in the order to try them: those that failed lately last, then fewest connections first,
-    /// equals in turn.
+    /// The members in the order to try them. Those that failed recently are last, and avoided ones come before them.
+    /// Otherwise the one with the fewest connections is first, and equals take turns.
     pub fn in_order(&self) -> Vec<Arc<Backend>> {
         let mut state = self.lock();
         let mut order = state.current.clone();
@@ -228,9 +238,11 @@ impl Backends {
             order.rotate_left(rotation);
             state.rotation = state.rotation.wrapping_add(1);
         }
-        drop(state);
         let now = Instant::now();
-        order.sort_by_cached_key(|backend| (backend.avoided(now), backend.connections.load(Ordering::Relaxed)));
+        order.sort_by_cached_key(|backend| {
+            let is_avoided = state.avoided.contains(&backend.address);
+            (backend.has_failed(now), is_avoided, backend.connections.load(Ordering::Relaxed))
+        });
         order
     }
 }
@@ -279,6 +291,20 @@ mod tests {
         let mut firsts = [first(&backends), first(&backends)];
         firsts.sort_unstable();
         assert_eq!(firsts, [1, 2]);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn avoided_member_keeps_its_connections_and_is_the_last_resort() {
+        let (backends, both) = two();
+        let _connections = [both[0].count(), both[1].count(), both[1].count()];
+        backends.avoid(&[address(1)]);
+        assert_eq!([first(&backends), first(&backends)], [2, 2]);
+        assert_eq!(backends.draining(), [address(1)]);
+
+        tokio::time::sleep(DRAIN * 10).await;
+        assert!(!both[0].closed.is_cancelled());
+        both[1].failed(Duration::from_secs(2));
+        assert_eq!(first(&backends), 1);
     }
 
     #[tokio::test(start_paused = true)]

@@ -24,6 +24,9 @@ pub struct Route {
     pub listen: SocketAddr,
     /// The members that connections are passed to. None: connections are closed.
     pub backends: Vec<SocketAddr>,
+    /// Those of the backends that get a new connection only if no other accepts it. They keep their connections.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub avoided: Vec<SocketAddr>,
     /// Members that serve and get no new connections, since they are about to end. Those that they have last until then; to
     /// any other former backend they last for [`Options::drain`](crate::Options).
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -56,7 +59,16 @@ pub struct Member {
 impl Route {
     /// From `listen` to `backends`, and nothing else.
     pub fn new(listen: SocketAddr, backends: Vec<SocketAddr>) -> Self {
-        Self { listen, backends, parting: Vec::new(), public: None, pause: None, revocations: 0, members: Vec::new() }
+        Self {
+            listen,
+            backends,
+            avoided: Vec::new(),
+            parting: Vec::new(),
+            public: None,
+            pause: None,
+            revocations: 0,
+            members: Vec::new(),
+        }
     }
 }
 
@@ -85,8 +97,8 @@ pub struct Pause {
 }
 
 impl Pause {
-    /// The longest hold, whatever is asked for.
-    pub const LONGEST: Duration = Duration::from_secs(1);
+    /// The longest pause, whatever is asked for. It stays below etcd's own timeout for a request, which is 7 seconds.
+    pub const LONGEST: Duration = Duration::from_secs(5);
 
     /// How long it may last.
     pub fn length(&self) -> Duration {
@@ -127,7 +139,10 @@ pub struct RouteStatus {
     pub listen: SocketAddr,
     /// Where it passes connections to.
     pub backends: Vec<SocketAddr>,
-    /// Members that are no backends any more and still have clients. An earlier release does not say.
+    /// See [`Route::avoided`]. `None` from an earlier release, which ignores that list.
+    #[serde(default)]
+    pub avoided: Option<Vec<SocketAddr>>,
+    /// Former and avoided backends that still have clients. An earlier release does not report them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub draining: Vec<SocketAddr>,
     /// Whether it listens.

@@ -16,6 +16,7 @@ mod admission;
 mod backends;
 mod descriptors;
 mod gate;
+mod greeting;
 mod pause;
 pub mod places;
 mod relay;
@@ -39,13 +40,15 @@ pub struct Options {
     pub drain: Duration,
     /// How long connections may go on after their route was removed: its members are about to end as well.
     pub removal_drain: Duration,
-    /// How long one backend may take to accept a connection before the next is tried.
+    /// How long one backend may take to accept a connection, and then to answer it, before the next is tried.
     pub connect_timeout: Duration,
     /// How long a new connection waits for any backend to accept. A member that is alone is away for about a second
     /// when it is restarted: its clients find it again without an error.
     pub timeout: Duration,
     /// How long a backend that refused is tried last.
     pub avoid: Duration,
+    /// The same for one that accepted and did not answer. Each further attempt delays a client.
+    pub avoid_silent: Duration,
     /// How long a connection that one side has ended may stay silent.
     pub half_closed_idle: Duration,
     /// Connections of one instance at a time, unless `limits.json` says otherwise; more are closed at once. Half of them
@@ -67,6 +70,7 @@ impl Options {
             connect_timeout: Duration::from_secs(1),
             timeout: Duration::from_secs(3),
             avoid: Duration::from_secs(2),
+            avoid_silent: Duration::from_secs(20),
             half_closed_idle: Duration::from_mins(1),
             max_connections: 4096,
             refresh: Duration::from_secs(3),

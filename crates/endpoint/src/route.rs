@@ -28,6 +28,7 @@ use crate::{
     descriptors::Shortage,
     files::{PublicStatus, Route, RouteStatus},
     gate::Gate,
+    greeting,
     pause::{Pausable, Paused},
     places::{Place, Places, Usage},
     relay::relay,
@@ -197,6 +198,7 @@ impl RouteServer {
             self.shared.pinned.set(&staying, &route.parting, self.shared.options.drain);
             self.shared.ordinals.send_replace(ordinals);
         }
+        self.shared.backends.avoid(&route.avoided);
         if self.pause.as_ref().map(Paused::pause) != route.pause {
             // The one before is over before the next begins.
             self.pause = None;
@@ -268,6 +270,7 @@ impl RouteServer {
         RouteStatus {
             listen: self.route.listen,
             backends: self.shared.backends.addresses(),
+            avoided: Some(self.route.avoided.clone()),
             draining: self.shared.draining(),
             serving: self.serving(),
             public: self.public_status(),
@@ -409,30 +412,34 @@ const UNUSED: Duration = Duration::from_secs(30);
 async fn connection(mut client: TcpStream, peer: SocketAddr, place: Place, mut target: Target, shared: Arc<Shared>) {
     sockets::tune(&client);
     let mut revocations = shared.revocations.subscribe();
-    let mut first = [0; select::LENGTH];
-    let first = match tokio::time::timeout(FIRST_WORD, client.peek(&mut first)).await {
-        // It ends its side without a word. The check whether this process lives does so, and is answered by the
-        // connection's end; a member would only log a handshake that failed.
+    let mut buffer = [0; select::LENGTH];
+    let mut length = match tokio::time::timeout(FIRST_WORD, client.peek(&mut buffer)).await {
+        // The health check of this process closes its side without a word. A member would only log a failed handshake.
         Ok(Ok(0) | Err(_)) => return,
-        Ok(Ok(length)) => {
-            if let Some(ordinal) = select::parse(&first[..length]) {
-                target = Target::Selected(ordinal);
-                let continues = tokio::select! {
-                    peeked = accept_selection(&mut client, &mut first) => peeked.is_ok_and(|length| length > 0),
-                    () = place.lost(UNUSED) => false,
-                    () = shared.closed.cancelled() => false,
-                };
-                if !continues {
-                    return;
-                }
-            }
-            Some(first[0])
-        }
-        Err(_) => None,
+        Ok(Ok(length)) => length,
+        Err(_) => 0,
     };
+    let opening = async {
+        if let Some(ordinal) = select::parse(&buffer[..length]) {
+            target = Target::Selected(ordinal);
+            length = accept_selection(&mut client, &mut buffer).await.ok().filter(|length| *length > 0)?;
+        }
+        greeting::read(&mut client, &buffer[..length]).await.ok()
+    };
+    let greeting = tokio::select! {
+        biased;
+        greeting = opening => greeting,
+        () = place.lost(UNUSED) => None,
+        () = shared.closed.cancelled() => None,
+    };
+    let Some(mut greeting) = greeting else { return };
+    let first = buffer[..length].first().copied();
+
     shared.counters.accepted.fetch_add(1, Ordering::Relaxed);
     let since = Instant::now();
-    while !pass_on(&mut client, peer, target, Usage::new(&place, first), &mut revocations, &shared).await {
+    while !pass_on((&mut client, peer), &mut greeting, target, Usage::new(&place, first), &mut revocations, &shared)
+        .await
+    {
         if since.elapsed() >= shared.options.timeout {
             shared.counters.failed.fetch_add(1, Ordering::Relaxed);
             warn!(instance = shared.instance, %peer, "no backend accepts connections");
@@ -452,10 +459,10 @@ async fn accept_selection(client: &mut TcpStream, buffer: &mut [u8; select::LENG
     client.peek(buffer).await
 }
 
-/// Passes the connection to the first backend that accepts, until it has ended. False where none does.
+/// Relays the connection to the first backend that answers, until it has ended. Returns false if none accepts it.
 async fn pass_on(
-    client: &mut TcpStream,
-    peer: SocketAddr,
+    (client, peer): (&mut TcpStream, SocketAddr),
+    greeting: &mut Vec<u8>,
     target: Target,
     usage: Usage<'_>,
     revocations: &mut watch::Receiver<u64>,
@@ -466,7 +473,8 @@ async fn pass_on(
         () = shared.closed.cancelled() => return true,
         () = shared.gate.opened() => {}
     }
-    for candidate in shared.candidates(target) {
+    let mut candidates = shared.candidates(target).into_iter();
+    while let Some(candidate) = candidates.next() {
         let counted = candidate.count();
         let address = candidate.address;
         let connected = tokio::select! {
@@ -486,11 +494,33 @@ async fn pass_on(
                 continue;
             }
         };
-        candidate.succeeded();
         sockets::tune_for_member(&backend);
+
+        // If all members are slow, the client waits for the last one that has not failed.
+        let has_alternative = candidates.as_slice().iter().any(|other| !other.has_failed(Instant::now()));
+        let limit = has_alternative.then_some(shared.options.connect_timeout);
+        let answered = tokio::select! {
+            biased;
+            answered = greeting::send(&mut backend, greeting, limit) => answered,
+            () = shared.closed.cancelled() => return true,
+        };
+        if let Err(error) = answered {
+            let is_silent = error.kind() == io::ErrorKind::TimedOut;
+            if is_silent {
+                warn!(instance = shared.instance, %address, "a member accepted a connection and did not answer; trying another");
+            }
+            candidate.failed(if is_silent { shared.options.avoid_silent } else { shared.options.avoid });
+            continue;
+        }
+        candidate.succeeded();
+
         let local = backend.local_addr().ok().filter(|_| shared.options.counts_clients);
         let tracked = local.map(|local| shared.clients.track(peer.ip().to_canonical(), local, address));
         let source = tracked.as_ref().map(|tracked| &*tracked.bytes);
+        let sent = std::mem::take(greeting).len() as u64;
+        for bytes in [Some(&shared.counters.bytes), source].into_iter().flatten() {
+            bytes.inwards.fetch_add(sent, Ordering::Relaxed);
+        }
         let (idle, place) = (shared.options.half_closed_idle, usage.place());
         let usage = usage.counted_in(&counted.answered);
         tokio::select! {

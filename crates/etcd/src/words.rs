@@ -11,13 +11,20 @@ pub enum Cause {
     Unknown,
 }
 
-/// Go's texts for errors of the environment. Unlike etcd's texts for damaged data, they do not depend on the version.
-const HOST_ERRORS: [&str; 17] = [
+/// Go's texts for errors of a file system. Unlike etcd's texts for damaged data, they do not depend on the version.
+const FILE_SYSTEM_ERRORS: [&str; 8] = [
     "no space left on device",
     "disk quota exceeded",
     "file too large",
     "read-only file system",
     "input/output error",
+    "stale NFS file handle",
+    "stale file handle",
+    "structure needs cleaning",
+];
+
+/// Go's texts for other errors of the environment.
+const HOST_ERRORS: [&str; 12] = [
     "permission denied",
     "operation not permitted",
     "too many open files",
@@ -45,13 +52,20 @@ pub fn cause(words: &str) -> Cause {
         lines.iter().filter_map(|line| weigh(line)).filter(|(weight, _)| *weight > Weight::Error).collect();
     let mention = |texts: &[&str]| errors.iter().any(|(_, error)| texts.iter().any(|text| error.contains(text)));
     let opened_data = lines.iter().any(|line| OPENS_DATA.iter().any(|text| line.contains(text)));
-    if mention(&HOST_ERRORS) {
+    if mention(&FILE_SYSTEM_ERRORS) || mention(&HOST_ERRORS) {
         Cause::Host
     } else if opened_data && !errors.is_empty() && !mention(&OUT_OF_MEMORY) {
         Cause::Internal
     } else {
         Cause::Unknown
     }
+}
+
+/// Returns the system's error, if a file system caused the crash at the end of a member's log.
+pub fn file_system_error(words: &str) -> Option<&'static str> {
+    let weighed = last_run(words).into_iter().filter_map(weigh);
+    let mut fatal = weighed.filter(|(weight, _)| *weight > Weight::Error);
+    fatal.find_map(|(_, error)| FILE_SYSTEM_ERRORS.into_iter().find(|text| error.contains(text)))
 }
 
 fn last_run(words: &str) -> Vec<&str> {
@@ -132,6 +146,13 @@ panic: failed to create WAL
 goroutine 1 [running]:
 main.main()
 "#;
+
+    #[test]
+    fn only_a_fatal_error_blames_the_file_system() {
+        assert_eq!(file_system_error(WAL), Some("no space left on device"));
+        assert_eq!(file_system_error(WAL.lines().next().unwrap_or_default()), None);
+        assert_eq!(file_system_error("panic: listen tcp: bind: permission denied"), None);
+    }
 
     #[test]
     fn the_line_that_ended_a_member_is_found_in_json_in_text_and_in_what_go_says() {

@@ -19,4 +19,4 @@ pub use marked::Marked;
 pub use memory::exceeded_memory_limit;
 pub use open_files::{FileId, OpenFile, holders, is_systemd_service, open_file};
 pub use processes::{boot_id, is_stopped, listening_loopback_blocks, listens, marked, start_time};
-pub use usage::{Usage, leave_freezer, usage};
+pub use usage::{Usage, file_limit, leave_freezer, usage};

@@ -11,6 +11,9 @@ const MILLIS_PER_TICK: u64 = 10;
 /// The most threads that are inspected.
 const MAX_THREADS: usize = 1024;
 
+/// The numbers of the system calls `fsync` and `fdatasync`.
+const FSYNC_CALLS: [&str; 2] = if cfg!(target_arch = "x86_64") { ["74", "75"] } else { ["82", "83"] };
+
 /// What a process is doing now, and its cumulative counters.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Usage {
@@ -18,7 +21,7 @@ pub struct Usage {
     pub suspended: bool,
     /// A thread is running or waiting for a CPU.
     pub runnable: bool,
-    /// A thread is in uninterruptible sleep, usually for the disk.
+    /// A thread is in uninterruptible sleep, usually for the disk, or a tracer delays its fsync.
     pub waits_for_disk: bool,
     /// CPU time used.
     pub cpu: Duration,
@@ -40,7 +43,8 @@ pub fn usage(pid: i32, cgroup_root: &Path) -> Option<Usage> {
     let io = read(&process.join("io"));
     let counter = |name| io.lines().find_map(|line| line.strip_prefix(name)?.trim().parse::<u64>().ok()).unwrap_or(0);
     let mut usage = Usage {
-        suspended: matches!(state, 'T' | 't') || is_frozen(&read(&process.join("cgroup")), cgroup_root),
+        suspended: (matches!(state, 'T' | 't') && !is_held_in_fsync(&process, state))
+            || is_frozen(&read(&process.join("cgroup")), cgroup_root),
         cpu,
         io_bytes: counter("rchar:").saturating_add(counter("wchar:")),
         disk_read_bytes: counter("read_bytes:"),
@@ -49,7 +53,7 @@ pub fn usage(pid: i32, cgroup_root: &Path) -> Option<Usage> {
     for thread in fs::read_dir(process.join("task")).ok()?.flatten().take(MAX_THREADS) {
         let state = parse_stat(&read(&thread.path().join("stat"))).map(|(state, _)| state);
         usage.runnable |= state == Some('R');
-        usage.waits_for_disk |= state == Some('D');
+        usage.waits_for_disk |= state.is_some_and(|state| state == 'D' || is_held_in_fsync(&thread.path(), state));
         // Nanoseconds on a CPU, nanoseconds waiting for one, and the number of time slices.
         let schedstat = read(&thread.path().join("schedstat"));
         let mut fields = schedstat.split_ascii_whitespace().skip(1).map(|field| field.parse().unwrap_or(0));
@@ -60,6 +64,18 @@ pub fn usage(pid: i32, cgroup_root: &Path) -> Option<Usage> {
     let has_counters = usage.wakeups > 0 || usage.io_bytes > 0;
     let has_children = !read(&process.join(format!("task/{pid}/children"))).trim().is_empty();
     (usage.suspended || (has_counters && !has_children)).then_some(usage)
+}
+
+/// Fault injectors imitate a slow disk in this way, and the process cannot tell the difference.
+fn is_held_in_fsync(thread: &Path, state: char) -> bool {
+    state == 't' && read(&thread.join("syscall")).split(' ').next().is_some_and(|call| FSYNC_CALLS.contains(&call))
+}
+
+/// Returns the soft limit of open files of a process, if it has one. Blocks.
+pub fn file_limit(pid: i32) -> Option<u64> {
+    let limits = read(Path::new(&format!("/proc/{pid}/limits")));
+    let values = limits.lines().find_map(|line| line.strip_prefix("Max open files"))?;
+    values.split_ascii_whitespace().next()?.parse().ok()
 }
 
 /// Moves a process out of a frozen cgroup of version 1, where even SIGKILL has no effect, into the caller's own.

@@ -13,7 +13,7 @@ use cetcd_core::{
 use cetcd_rules::{
     backups::space,
     diagnosis::{
-        checks::{backups, prometheus},
+        checks::{backups, prometheus, sickness},
         current,
     },
 };
@@ -62,6 +62,9 @@ impl Monitor {
         }
         if !conditions.is_empty() {
             conditions.extend(self.conditions(id));
+            if let Some(status) = &status {
+                sickness::add_slow_disks(&mut conditions, status);
+            }
             conditions.extend(self.certificates.get().into_iter().flat_map(|check| check(now)));
             conditions.extend(self.backup_credentials.get().and_then(|check| check(now)));
         }
@@ -87,7 +90,7 @@ impl Monitor {
     /// it holds for want of knowledge.
     pub fn may_report_that_it_holds(&self, id: &InstanceId, kind: ConditionKind, now: Timestamp) -> bool {
         let seconds = judge::needs(kind);
-        seconds == 0
-            || self.watched_since(id).is_some_and(|since| is_over(since, SignedDuration::from_secs(seconds), now))
+        let has_waited = |since| is_over(since, SignedDuration::from_secs(seconds), now);
+        seconds == 0 || (self.watched_since(id).is_some_and(has_waited) && self.is_measured(id, kind, now))
     }
 }

@@ -5,7 +5,12 @@ use std::collections::VecDeque;
 use half::bf16;
 use jiff::Timestamp;
 
-use crate::{metric::Metric, saved::take, text::Reading};
+use crate::{
+    links::{self, SlowLink},
+    metric::Metric,
+    saved::take,
+    text::Reading,
+};
 
 /// How many of the metrics, the first of them, are kept as `f32`: sizes, whose slow growth is to be seen.
 const FINE: usize = 3;
@@ -22,6 +27,10 @@ pub struct Sample {
 }
 
 impl Sample {
+    /// The size of the saved form.
+    pub const BYTES: usize =
+        size_of::<u32>() + FINE * size_of::<f32>() + (Metric::ALL.len() - FINE) * size_of::<bf16>();
+
     fn new(second: u32, value: impl Fn(Metric) -> Option<f64>) -> Self {
         let value = |place: usize| value(Metric::ALL[place]).unwrap_or(f64::NAN);
         #[allow(clippy::cast_possible_truncation, reason = "less precision is enough")]
@@ -29,25 +38,31 @@ impl Sample {
         Self { second, fine, coarse: std::array::from_fn(|place| bf16::from_f64(value(FINE + place))) }
     }
 
+    /// The largest known value of each metric in `samples`, with the time `second`.
+    pub fn worst(second: i64, samples: &[&Self]) -> Self {
+        let largest = |metric| samples.iter().filter_map(|sample| sample.value(metric)).reduce(f64::max);
+        Self::new(u32::try_from(second).unwrap_or_default(), largest)
+    }
+
     /// Returns the time in seconds since 1970.
     pub fn second(&self) -> i64 {
         self.second.into()
     }
 
-    /// Appends the sample in its saved form. If the form changes, so must the version in the file's header.
+    /// Appends the sample in its saved form. The header of the file must describe that form.
     pub fn encode(&self, bytes: &mut Vec<u8>) {
         bytes.extend_from_slice(&self.second.to_le_bytes());
         bytes.extend_from_slice(self.fine.map(f32::to_le_bytes).as_flattened());
         bytes.extend_from_slice(self.coarse.map(bf16::to_le_bytes).as_flattened());
     }
 
-    /// Takes one saved sample from the start of `rest`. Returns `None` if `rest` is too short.
-    pub fn decode(rest: &mut &[u8]) -> Option<Self> {
+    /// Takes one saved sample of the first `metrics` from the start of `rest`. Returns `None` if `rest` is too short.
+    pub fn decode(rest: &mut &[u8], metrics: usize) -> Option<Self> {
         let mut sample = Self::new(u32::from_le_bytes(take(rest)?), |_| None);
         for value in &mut sample.fine {
             *value = f32::from_le_bytes(take(rest)?);
         }
-        for value in &mut sample.coarse {
+        for value in sample.coarse.iter_mut().take(metrics.checked_sub(FINE)?) {
             *value = bf16::from_le_bytes(take(rest)?);
         }
         Some(sample)
@@ -94,13 +109,14 @@ pub struct History {
     /// How many of the oldest samples were read before the last restart. They are only for charts.
     restored: usize,
     last: Option<(Timestamp, Reading)>,
+    slow_links: Vec<SlowLink>,
 }
 
 impl History {
     /// Creates a history from saved samples, oldest first.
     pub fn restored(mut samples: Vec<Sample>) -> Self {
         samples.shrink_to_fit();
-        Self { restored: samples.len(), samples: samples.into(), last: None }
+        Self { restored: samples.len(), samples: samples.into(), ..Self::default() }
     }
 
     /// Returns all samples, oldest first.
@@ -127,7 +143,30 @@ impl History {
         self.restored = self.restored.min(self.samples.len());
         self.last = self.last.take().filter(|(read_at, _)| *read_at <= at);
         self.samples.push_back(Sample::new(second, |metric| metric.of(self.last.as_ref(), &now)));
+        if let Some((_, before)) = &self.last {
+            links::update(&mut self.slow_links, before, &now.1, at.as_second());
+        }
         self.last = Some(now);
+    }
+
+    /// Returns the samples since the last restart, oldest first.
+    pub fn fresh_samples(&self) -> impl Iterator<Item = &Sample> {
+        self.samples.range(self.restored..)
+    }
+
+    /// The last reading and its time.
+    pub fn last_reading(&self) -> Option<&(Timestamp, Reading)> {
+        self.last.as_ref()
+    }
+
+    /// The member's ID in its cluster.
+    pub fn member_id(&self) -> Option<u64> {
+        self.last.as_ref()?.1.id
+    }
+
+    /// The links to its peers whose last round trip took too long.
+    pub fn slow_links(&self) -> &[SlowLink] {
+        &self.slow_links
     }
 
     /// When it was last read.
@@ -147,11 +186,12 @@ impl History {
 
     /// Like [`points`](Self::points), but without restored samples. Conditions use only these.
     pub fn fresh_points(&self, metric: Metric, from: i64, to: i64) -> impl Iterator<Item = Point> {
-        points(self.samples.range(self.restored..), metric, from, to)
+        points(self.fresh_samples(), metric, from, to)
     }
 }
 
-fn points<'a>(
+/// The known values of a metric between two seconds, both included.
+pub fn points<'a>(
     samples: impl Iterator<Item = &'a Sample>,
     metric: Metric,
     from: i64,

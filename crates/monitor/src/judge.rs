@@ -10,7 +10,7 @@ use cetcd_core::report::{
 };
 use jiff::Timestamp;
 
-use crate::{Disk, history::History, metric::Metric};
+use crate::{Disk, history::History, links, metric::Metric};
 
 /// How long something must be so before it is said: what passes by itself is no reason to wake anyone.
 const WINDOW_SECONDS: i64 = 300;
@@ -19,7 +19,6 @@ const ENOUGH: Duration = Duration::from_secs(200);
 /// etcd's own alerts begin at these, in milliseconds at the 99th percentile.
 const SLOW_FSYNC: u64 = 500;
 const SLOW_COMMIT: u64 = 250;
-const FAR_PEER: u64 = 150;
 /// More changes of the leader than these in a quarter of an hour are no accident.
 const FLAPPING: u64 = 3;
 const FLAPPING_SECONDS: i64 = 900;
@@ -45,45 +44,92 @@ pub fn judge<'a>(
     (round, now): (Duration, Timestamp),
     conditions: &mut Vec<Condition>,
 ) {
-    let (mut slow, mut far, mut unread) = (Vec::new(), Vec::new(), Vec::new());
-    let mut changes = 0.0f64;
+    let (mut slow, mut unread, mut changes, mut read) = (Vec::new(), Vec::new(), Vec::new(), Vec::new());
     for (ordinal, history) in members {
-        let steady = |metric| history.and_then(|history| mean(history, metric, round, now));
-        let millis_above = |metric, threshold| {
-            let is_raised = margin::is_reported(conditions, |fact| slow_metric(fact) == Some((ordinal, metric)));
-            let limit = margin::LATENCY.upper_limit(threshold, is_raised);
-            steady(metric).map(millis).filter(|millis| *millis > limit)
-        };
+        read.extend(history.map(|history| (ordinal, history)));
         slow.extend(
-            millis_above(Metric::FsyncLatency, SLOW_FSYNC).map(|millis| Fact::LogWritesSlow { ordinal, millis }),
+            DISK_LATENCIES.iter().filter_map(|latency| latency.judge(ordinal, history, (round, now), conditions)),
         );
-        slow.extend(
-            millis_above(Metric::CommitLatency, SLOW_COMMIT).map(|millis| Fact::CommitsSlow { ordinal, millis }),
-        );
-        far.extend(millis_above(Metric::PeerRoundTrip, FAR_PEER).map(|millis| Fact::PeersSlow { ordinal, millis }));
+
         if let (Some(history), Some(calm)) = (history, calm_since) {
             let from = (now.as_second() - FLAPPING_SECONDS).max(calm.as_second());
-            let seen: f64 =
-                history.fresh_points(Metric::LeaderChanges, from, now.as_second()).map(|point| point.value).sum();
-            // Every member sees the same changes.
-            changes = changes.max(seen);
+            let seen = history.fresh_points(Metric::LeaderChanges, from, now.as_second()).map(|point| point.value);
+            changes.extend(seen.reduce(|sum, more| sum + more).map(whole));
         }
+
         let last =
             history.and_then(History::read_at).filter(|at| *at <= now).unwrap_or(watched_since).max(watched_since);
         if now.as_second() - last.as_second() > UNREAD_SECONDS.max(seconds(round * 3)) {
             unread.push(Fact::MetricsUnread { ordinal, at: last });
         }
     }
+
+    // A member also counts a change when it finds the same leader again. A real one is seen by a majority.
+    changes.sort_unstable();
+    let times = changes.get(changes.len().saturating_sub(1) / 2).copied().unwrap_or_default();
     let was_flapping = margin::raised(conditions, ConditionKind::LeaderStable).is_some();
-    let most_changes = margin::LEADER_CHANGES.upper_limit(FLAPPING, was_flapping);
-    let flapping = (whole(changes) > most_changes).then(|| Fact::LeaderChangesOften { times: whole(changes) });
-    for (kind, reasons) in [
-        (ConditionKind::DiskFast, slow),
-        (ConditionKind::PeersNear, far),
-        (ConditionKind::LeaderStable, flapping.into_iter().collect()),
-        (ConditionKind::MetricsRead, unread),
+    let flapping = (times > margin::LEADER_CHANGES.upper_limit(FLAPPING, was_flapping))
+        .then_some(Fact::LeaderChangesOften { times });
+
+    for (kind, reason) in [
+        (ConditionKind::DiskFast, slow.into_iter().collect::<Reason>()),
+        (ConditionKind::PeersNear, links::blame(&read, |link| link.until - link.since >= seconds(ENOUGH))),
+        (ConditionKind::LeaderStable, flapping.into()),
+        (ConditionKind::MetricsRead, unread.into_iter().collect()),
     ] {
-        condition::set(conditions, kind, reasons.is_empty(), reasons.into_iter().collect::<Reason>(), now);
+        condition::set(conditions, kind, reason.is_empty(), reason, now);
+    }
+}
+
+/// Whether the member has a recent sample of the metric that the condition depends on.
+pub fn is_measured(kind: ConditionKind, history: &History, now: Timestamp) -> bool {
+    let metric = match kind {
+        ConditionKind::DiskFast => Metric::FsyncLatency,
+        ConditionKind::LeaderStable => Metric::LeaderChanges,
+        _ => return true,
+    };
+    history.fresh_points(metric, now.as_second() - 2 * WINDOW_SECONDS, now.as_second()).next().is_some()
+}
+
+/// A latency of a member's disk, with its threshold and the fact that reports it.
+struct DiskLatency {
+    metric: Metric,
+    threshold: u64,
+    fact: fn(u32, u64) -> Fact,
+}
+
+const DISK_LATENCIES: [DiskLatency; 2] = [
+    DiskLatency {
+        metric: Metric::FsyncLatency,
+        threshold: SLOW_FSYNC,
+        fact: |ordinal, millis| Fact::LogWritesSlow { ordinal, millis },
+    },
+    DiskLatency {
+        metric: Metric::CommitLatency,
+        threshold: SLOW_COMMIT,
+        fact: |ordinal, millis| Fact::CommitsSlow { ordinal, millis },
+    },
+];
+
+impl DiskLatency {
+    /// Returns the fact if the latency is too high. Without samples, a fact that was reported stays.
+    fn judge(
+        &self,
+        ordinal: u32,
+        history: Option<&History>,
+        (round, now): (Duration, Timestamp),
+        conditions: &[Condition],
+    ) -> Option<Fact> {
+        let mut raised =
+            margin::raised(conditions, ConditionKind::DiskFast).into_iter().flat_map(|one| one.reason.facts());
+        let reported = raised.find(|fact| slow_metric(fact) == Some((ordinal, self.metric)));
+        let Some((mean, covered)) = history.and_then(|history| mean(history, self.metric, round, now)) else {
+            return reported.cloned();
+        };
+
+        // An idle member has few samples, and they must be able to resolve the condition.
+        let is_high = millis(mean) > margin::LATENCY.upper_limit(self.threshold, reported.is_some());
+        (is_high && (covered >= ENOUGH || reported.is_some())).then(|| (self.fact)(ordinal, millis(mean)))
     }
 }
 
@@ -92,7 +138,6 @@ fn slow_metric(fact: &Fact) -> Option<(u32, Metric)> {
     match *fact {
         Fact::LogWritesSlow { ordinal, .. } => Some((ordinal, Metric::FsyncLatency)),
         Fact::CommitsSlow { ordinal, .. } => Some((ordinal, Metric::CommitLatency)),
-        Fact::PeersSlow { ordinal, .. } => Some((ordinal, Metric::PeerRoundTrip)),
         _ => None,
     }
 }
@@ -134,19 +179,19 @@ fn millis(seconds: f64) -> u64 {
 }
 
 #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "a positive figure for people")]
-fn whole(figure: f64) -> u64 {
+pub fn whole(figure: f64) -> u64 {
     figure.round() as u64
 }
 
-/// The mean over the window; `None` where too little of it is known.
-fn mean(history: &History, metric: Metric, round: Duration, now: Timestamp) -> Option<f64> {
+/// The mean over the window, and the time that its samples cover.
+fn mean(history: &History, metric: Metric, round: Duration, now: Timestamp) -> Option<(f64, Duration)> {
     let (mut sum, mut count) = (0.0, 0u32);
     let window = WINDOW_SECONDS.max(seconds(round * 2));
     for point in history.fresh_points(metric, now.as_second() - window, now.as_second()) {
         sum += point.value;
         count += 1;
     }
-    (count > 0 && round * count >= ENOUGH).then(|| sum / f64::from(count))
+    (count > 0).then(|| (sum / f64::from(count), round * count))
 }
 
 #[cfg(test)]
@@ -202,12 +247,66 @@ mod tests {
     }
 
     #[test]
-    fn far_peers_are_said_and_reverted() {
-        let (family, mut conditions) = ("etcd_network_peer_round_trip_time_seconds", Vec::new());
-        let (history, now) = recorded(latency(family, "0.8", 40));
-        assert_eq!(said(&history, now, &mut conditions), [ConditionKind::PeersNear]);
-        let (history, now) = recorded(latency(family, "0.1", 80));
-        assert_eq!(said(&history, now, &mut conditions), []);
+    fn missing_samples_do_not_resolve_a_slow_disk() {
+        let mut conditions = Vec::new();
+        let (history, now) = recorded(latency("etcd_disk_wal_fsync_duration_seconds", "0.8", 40));
+        assert_eq!(said(&history, now, &mut conditions), [ConditionKind::DiskFast]);
+        for later in [150, 3600] {
+            assert!(said(&history, at(now.as_second() + later), &mut conditions).contains(&ConditionKind::DiskFast));
+        }
+    }
+
+    /// The reason of a condition of three members, whose pages come from the member's ordinal and the round.
+    fn of_three(kind: ConditionKind, rounds: u32, page: impl Fn(u32, u32) -> String) -> String {
+        let with_id = |ordinal, round| format!("etcd_server_id{{server_id=\"{ordinal}\"}} 1\n{}", page(ordinal, round));
+        let all = [0, 1, 2].map(|ordinal| recorded((0..rounds).map(|round| with_id(ordinal, round))));
+
+        let mut conditions = Vec::new();
+        let members = (0..).zip(all.iter().map(|(history, _)| Some(history)));
+        judge(members, at(0), Some(at(0)), (ROUND, all[0].1), &mut conditions);
+        conditions.iter().find(|one| one.kind == kind).unwrap().reason.english()
+    }
+
+    /// Round trips that take `seconds(from, to, round)`, sampled in every third round as etcd does.
+    fn peers_near(rounds: u32, seconds: impl Fn(u32, u32, u32) -> f64) -> String {
+        of_three(ConditionKind::PeersNear, rounds, |from, round| {
+            let family = "etcd_network_peer_round_trip_time_seconds";
+            let link = |to| {
+                let sum: f64 = (0..round / 3).map(|sample| seconds(from, to, sample * 3)).sum();
+                format!("{family}_sum{{To=\"{to}\"}} {sum}\n{family}_count{{To=\"{to}\"}} {}\n", round / 3)
+            };
+            (0..3).filter(|to| *to != from).map(link).collect()
+        })
+    }
+
+    #[test]
+    fn slow_links_name_a_member_only_if_they_single_it_out() {
+        let slow_if = |is_slow: bool| if is_slow { 0.4 } else { 0.001 };
+        let towards_2 = peers_near(40, |_, to, _| slow_if(to == 2));
+        assert_eq!(towards_2, "the round-trip time from member 2 to its peers is 400 ms");
+
+        let one_link = peers_near(40, |from, to, _| slow_if((from, to) == (0, 2)));
+        assert_eq!(one_link, "the round-trip time between members 0 and 2 is 400 ms");
+        assert_eq!(peers_near(15, |_, _, _| 0.4), "");
+    }
+
+    #[test]
+    fn slow_link_clears_only_beyond_its_margin() {
+        let is_raised =
+            [0.14, 0.11].map(|later| !peers_near(80, |_, _, round| if round < 40 { 0.16 } else { later }).is_empty());
+        assert_eq!(is_raised, [true, false]);
+        assert_eq!(peers_near(80, |_, _, _| 0.14), "");
+    }
+
+    #[test]
+    fn follower_that_keeps_finding_the_leader_again_is_no_change_of_leader() {
+        let seen_by = |members: u32| {
+            let changes = move |ordinal, round| if ordinal < members { round } else { 0 };
+            of_three(ConditionKind::LeaderStable, 7, |ordinal, round| {
+                format!("etcd_server_leader_changes_seen_total {}\n", changes(ordinal, round))
+            })
+        };
+        assert_eq!([1, 2].map(seen_by), ["", "the leader changed 6 times in 15 minutes"]);
     }
 
     #[test]
@@ -279,11 +378,9 @@ mod tests {
 
     #[test]
     fn each_latency_clears_only_beyond_its_margin() {
-        for (family, threshold) in [
-            ("etcd_disk_wal_fsync_duration_seconds", 0.5),
-            ("etcd_disk_backend_commit_duration_seconds", 0.25),
-            ("etcd_network_peer_round_trip_time_seconds", 0.15),
-        ] {
+        for (family, threshold) in
+            [("etcd_disk_wal_fsync_duration_seconds", 0.5), ("etcd_disk_backend_commit_duration_seconds", 0.25)]
+        {
             let mut conditions = Vec::new();
             let raised = [0.95, 1.05, 0.95, 0.75].map(|share: f64| {
                 let bound = share * threshold;

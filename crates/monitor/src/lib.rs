@@ -3,12 +3,14 @@
 //!
 //! ```text
 //!   member /metrics ─► text (families) ─► metric (one number each) ─► history (a ring) ─► API
-//!                                                                          └► judge (conditions)
+//!                                 │                                        ├► judge (conditions)
+//!                                 └► vitals (for the controller)           └► week (on disk) ─► API
 //! ```
 //!
 //! It is bounded: 720 points of [`Metric::ALL`] for each member on record, some 45 KB.
 //!
 //! The history is saved to a file, so that charts survive a restart. Conditions ignore the restored samples.
+//! A coarser copy on disk covers seven days.
 
 mod external;
 mod health;
@@ -16,12 +18,16 @@ mod history;
 mod judge;
 mod key_count;
 mod key_events;
+mod leases;
+mod links;
 mod metric;
 mod saved;
 mod saving;
 mod source;
 mod text;
+mod vitals;
 mod watch;
+mod week;
 
 use async_trait::async_trait;
 

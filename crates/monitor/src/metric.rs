@@ -2,7 +2,10 @@
 
 use jiff::Timestamp;
 
-use crate::text::{Buckets, Reading};
+use crate::{
+    leases,
+    text::{Buckets, Reading},
+};
 
 /// One number about a member at one moment.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -37,6 +40,10 @@ pub enum Metric {
     Processor,
     /// Descriptors it has open.
     OpenFiles,
+    /// Watches that clients have open on it.
+    Watchers,
+    /// Leases in the cluster.
+    Leases,
 }
 
 /// No member commits this many proposals a second. The counter is the Raft index, which also jumps at a restore.
@@ -56,8 +63,8 @@ enum Made {
 }
 
 impl Metric {
-    /// All of them, in the order in which they are kept.
-    pub const ALL: [Self; 15] = [
+    /// All of them, in the order in which they are stored. New ones go last, so that earlier files stay readable.
+    pub const ALL: [Self; 17] = [
         Self::DatabaseSize,
         Self::DatabaseInUse,
         Self::Keys,
@@ -73,6 +80,8 @@ impl Metric {
         Self::Memory,
         Self::Processor,
         Self::OpenFiles,
+        Self::Watchers,
+        Self::Leases,
     ];
 
     /// Its name in the API.
@@ -93,6 +102,8 @@ impl Metric {
             Self::Memory => "Memory",
             Self::Processor => "Processor",
             Self::OpenFiles => "OpenFiles",
+            Self::Watchers => "Watchers",
+            Self::Leases => "Leases",
         }
     }
 
@@ -104,7 +115,13 @@ impl Metric {
             Self::FsyncLatency | Self::CommitLatency | Self::PeerRoundTrip => "seconds, 99th percentile",
             Self::Processor => "cores",
             Self::Leads => "1 or 0",
-            Self::Keys | Self::LeaderChanges | Self::PendingProposals | Self::SlowApplies | Self::OpenFiles => "count",
+            Self::Keys
+            | Self::LeaderChanges
+            | Self::PendingProposals
+            | Self::SlowApplies
+            | Self::OpenFiles
+            | Self::Watchers
+            | Self::Leases => "count",
         }
     }
 
@@ -133,6 +150,8 @@ impl Metric {
             Self::Memory => Made::As(&["process_resident_memory_bytes"]),
             Self::Processor => Made::Rate(&["process_cpu_seconds_total"]),
             Self::OpenFiles => Made::As(&["process_open_fds"]),
+            Self::Watchers => Made::As(&["etcd_debugging_mvcc_watcher_total"]),
+            Self::Leases => Made::As(&[leases::COUNT]),
         }
     }
 

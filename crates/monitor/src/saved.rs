@@ -17,10 +17,10 @@ use crate::{
     metric::Metric,
 };
 
-/// Older samples are neither saved nor loaded. The API does not return them.
-const KEPT_SECONDS: i64 = 7200;
+/// Older samples are neither saved nor loaded.
+pub const KEPT_SECONDS: i64 = 7200;
 
-/// The size limit of the file. Scraping reads at most 100 members a second, so two hours of samples take 29 MB.
+/// The size limit of the file. Scraping reads at most 100 members a second, so two hours of samples take 32 MB.
 const MAX_BYTES: usize = 64 << 20;
 
 /// Why a file could not be loaded.
@@ -46,7 +46,12 @@ pub struct Member {
 
 /// Lists the metrics, so that a release with other metrics does not misread the samples.
 fn header() -> Vec<u8> {
-    format!("cetcd metrics history 1 {}\n", Metric::ALL.map(Metric::name).join(",")).into_bytes()
+    header_of(Metric::ALL.len())
+}
+
+/// The header of a release that had only the first `metrics`.
+fn header_of(metrics: usize) -> Vec<u8> {
+    format!("cetcd metrics history 1 {}\n", Metric::ALL.map(Metric::name)[..metrics].join(",")).into_bytes()
 }
 
 fn is_recent(sample: &Sample, now: i64) -> bool {
@@ -114,21 +119,22 @@ fn decode(bytes: &[u8], now: i64) -> Result<Vec<Member>, LoadError> {
     if contents.is_empty() || crc32c::crc32c(contents) != u32::from_le_bytes(*checksum) {
         return Err(LoadError::Damaged);
     }
-    let mut rest = contents.strip_prefix(header().as_slice()).ok_or(LoadError::OtherFormat)?;
+    let after_header = |metrics| Some((contents.strip_prefix(header_of(metrics).as_slice())?, metrics));
+    let (mut rest, metrics) = (1..=Metric::ALL.len()).find_map(after_header).ok_or(LoadError::OtherFormat)?;
     let mut members = Vec::new();
     while !rest.is_empty() {
-        members.push(decode_member(&mut rest, now).ok_or(LoadError::Damaged)?);
+        members.push(decode_member(&mut rest, metrics, now).ok_or(LoadError::Damaged)?);
     }
     members.retain(|member| member.history.samples().next().is_some());
     Ok(members)
 }
 
-fn decode_member(rest: &mut &[u8], now: i64) -> Option<Member> {
+fn decode_member(rest: &mut &[u8], metrics: usize, now: i64) -> Option<Member> {
     let [id_length] = take(rest)?;
     let instance = InstanceId::parse(str::from_utf8(rest.split_off(..usize::from(id_length))?).ok()?)?;
     let ordinal = u32::from_le_bytes(take(rest)?);
     let count = u32::from_le_bytes(take(rest)?);
-    let mut samples = (0..count).map(|_| Sample::decode(rest)).collect::<Option<Vec<_>>>()?;
+    let mut samples = (0..count).map(|_| Sample::decode(rest, metrics)).collect::<Option<Vec<_>>>()?;
     samples.retain(|sample| is_recent(sample, now));
     Some(Member { instance, ordinal, history: History::restored(samples) })
 }
@@ -221,6 +227,18 @@ mod tests {
     }
 
     #[test]
+    fn file_with_fewer_metrics_is_loaded() {
+        let mut writer = Writer { bytes: header_of(15), now: NOW };
+        writer.add(&id(1), 2, &history([NOW]));
+        let mut bytes = writer.bytes[..writer.bytes.len() - 2 * (Metric::ALL.len() - 15)].to_vec();
+        bytes.extend(crc32c::crc32c(&bytes).to_le_bytes());
+
+        let [member] = decode(&bytes, NOW).unwrap().try_into().unwrap();
+        let counts = [Metric::OpenFiles, Metric::Watchers].map(|metric| member.history.points(metric, 0, NOW).count());
+        assert_eq!(counts, [1, 0]);
+    }
+
+    #[test]
     fn other_formats_and_oversized_files_are_rejected() {
         let mut other = b"cetcd metrics history 2\n".to_vec();
         other.extend(crc32c::crc32c(&other).to_le_bytes());
@@ -231,12 +249,12 @@ mod tests {
     }
 
     #[test]
-    fn ten_thousand_instances_take_thirty_megabytes() {
+    fn ten_thousand_instances_take_33_megabytes() {
         // With 30,000 members, each is read every five minutes.
         let (mut writer, history) = (Writer::new(NOW), history((0..24).map(|round| NOW - 300 * (23 - round))));
         for instance in (0..10_000).map(id) {
             (0..3).for_each(|ordinal| writer.add(&instance, ordinal, &history));
         }
-        assert_eq!(writer.bytes.len().div_ceil(1_000_000), 30);
+        assert_eq!(writer.bytes.len().div_ceil(1_000_000), 33);
     }
 }

@@ -1,7 +1,9 @@
 //! Decides when the members' history is loaded and saved. A failure is logged and only affects the charts.
 
 use std::{
-    path::{Path, PathBuf},
+    collections::BTreeMap,
+    io,
+    path::PathBuf,
     sync::{Arc, Mutex, PoisonError},
     time::Duration,
 };
@@ -12,6 +14,7 @@ use tokio_util::sync::CancellationToken;
 use crate::{
     Monitor,
     saved::{self, Writer},
+    week::{self, Week},
 };
 
 /// The shortest pause between two saves.
@@ -29,18 +32,40 @@ fn pause_after(bytes: usize) -> Duration {
 #[derive(Clone)]
 pub struct Saving {
     monitor: Arc<Monitor>,
-    /// Locked while the file is in use, because I/O continues after a timeout.
-    path: Arc<Mutex<PathBuf>>,
+    /// Locked while the files are in use, because I/O continues after a timeout.
+    files: Arc<Mutex<Files>>,
+}
+
+struct Files {
+    recent: PathBuf,
+    week: Week,
+    /// The samples before this second have been added to the week.
+    condensed_until: i64,
+}
+
+impl Files {
+    /// Adds the samples before the second `until` to the week.
+    fn condense(&mut self, monitor: &Monitor, until: i64) -> io::Result<()> {
+        let from = std::mem::replace(&mut self.condensed_until, until);
+        let mut instances = BTreeMap::<_, Vec<_>>::new();
+        monitor.for_each_history(|id, ordinal, history| {
+            let samples = week::condense(history, from, until).into_iter().map(|sample| (ordinal, sample));
+            instances.entry(id.clone()).or_default().extend(samples);
+        });
+
+        self.week.make_room(until)?;
+        instances.iter().try_for_each(|(id, samples)| self.week.append(id, samples))
+    }
 }
 
 impl Saving {
-    pub fn new(monitor: Arc<Monitor>, path: PathBuf) -> Self {
-        Self { monitor, path: Arc::new(Mutex::new(path)) }
+    pub fn new(monitor: Arc<Monitor>, recent: PathBuf, week: Week) -> Self {
+        Self { monitor, files: Arc::new(Mutex::new(Files { recent, week, condensed_until: 0 })) }
     }
 
     pub async fn load(&self) {
-        self.with_file("load", |monitor, path| {
-            monitor.restore(saved::load(path, monitor.now().as_second())?);
+        self.with_file("load", |monitor, files| {
+            monitor.restore(saved::load(&files.recent, monitor.now().as_second())?);
             Ok::<_, saved::LoadError>(())
         })
         .await;
@@ -50,15 +75,20 @@ impl Saving {
     pub async fn run(self, cancel: CancellationToken) {
         let task = self.clone();
         Driver::new("saving metrics history", move || task.clone()).delayed(SHORTEST_PAUSE).run(cancel).await;
-        self.save().await;
+        // No later sample will complete the current interval.
+        self.save(|now| now + 1).await;
     }
 
-    /// Returns the size of the file, if it was saved.
-    async fn save(&self) -> Option<usize> {
-        self.with_file("save", |monitor, path| {
-            let mut writer = Writer::new(monitor.now().as_second());
+    /// Returns the size of the recent history, if it was saved. `until` turns the time into the end of the week's new samples.
+    async fn save(&self, until: fn(i64) -> i64) -> Option<usize> {
+        self.with_file("save", move |monitor, files| {
+            let now = monitor.now().as_second();
+            let condensed = files.condense(monitor, until(now));
+
+            let mut writer = Writer::new(now);
             monitor.for_each_history(|instance, ordinal, history| writer.add(instance, ordinal, history));
-            writer.write(path)
+            let bytes = writer.write(&files.recent)?;
+            condensed.map(|()| bytes)
         })
         .await
     }
@@ -67,14 +97,14 @@ impl Saving {
     async fn with_file<T: Send + 'static, E: std::error::Error>(
         &self,
         verb: &'static str,
-        work: impl FnOnce(&Monitor, &Path) -> Result<T, E> + Send + 'static,
+        work: impl FnOnce(&Monitor, &mut Files) -> Result<T, E> + Send + 'static,
     ) -> Option<T> {
-        let Self { monitor, path } = self.clone();
+        let Self { monitor, files } = self.clone();
         let job = cetcd_driver::blocking(move || {
-            let path = path.lock().unwrap_or_else(PoisonError::into_inner);
-            work(&monitor, &path)
+            let mut files = files.lock().unwrap_or_else(PoisonError::into_inner);
+            work(&monitor, &mut files)
                 .inspect_err(|error| {
-                    tracing::warn!(file = %path.display(), %error, "cannot {verb} the metrics history; only charts are affected");
+                    tracing::warn!(file = %files.recent.display(), %error, "cannot {verb} the metrics history; only charts are affected");
                 })
                 .ok()
         });
@@ -88,7 +118,7 @@ impl Saving {
 
 impl Task for Saving {
     async fn step(&mut self) -> Next {
-        Next::After(pause_after(self.save().await.unwrap_or_default()))
+        Next::After(pause_after(self.save(week::interval_of).await.unwrap_or_default()))
     }
 }
 

@@ -4,19 +4,38 @@
 
 use std::{collections::HashMap, sync::LazyLock};
 
-use crate::{key_count, metric::Metric};
+use crate::{key_count, leases, metric::Metric, vitals};
+
+const SERVER_ID: &str = "etcd_server_id";
+const ACTIVE_PEERS: &str = "etcd_network_active_peers";
+const ROUND_TRIP_SUM: &str = "etcd_network_peer_round_trip_time_seconds_sum";
+const ROUND_TRIP_COUNT: &str = "etcd_network_peer_round_trip_time_seconds_count";
+
+/// The most peers that are read from one page.
+const MOST_PEERS: usize = 64;
 
 /// The families that are wanted, by name, and where their numbers go.
 static WANTED: LazyLock<HashMap<String, Wanted>> = LazyLock::new(|| {
-    let values = Metric::families().chain(key_count::FAMILIES).map(|name| (name.to_owned(), Wanted::Value(name)));
+    let families = Metric::families().chain(key_count::FAMILIES).chain(leases::FAMILIES).chain(vitals::FAMILIES);
+    let values = families.map(|name| (name.to_owned(), Wanted::Value(name)));
     let histograms = Metric::histograms().map(|name| (format!("{name}_bucket"), Wanted::Bucket(name)));
-    values.chain(histograms).collect()
+    let of_peers = [
+        (SERVER_ID, Wanted::Id),
+        (ACTIVE_PEERS, Wanted::ActivePeer),
+        (ROUND_TRIP_SUM, Wanted::RoundTripSum),
+        (ROUND_TRIP_COUNT, Wanted::RoundTripCount),
+    ];
+    values.chain(histograms).chain(of_peers.map(|(name, wanted)| (name.to_owned(), wanted))).collect()
 });
 
 #[derive(Clone, Copy)]
 enum Wanted {
     Value(&'static str),
     Bucket(&'static str),
+    Id,
+    ActivePeer,
+    RoundTripSum,
+    RoundTripCount,
 }
 
 /// The numbers of one reading.
@@ -24,6 +43,20 @@ enum Wanted {
 pub struct Reading {
     values: HashMap<&'static str, f64>,
     buckets: HashMap<&'static str, Buckets>,
+    /// The member's own ID.
+    pub id: Option<u64>,
+    /// The IDs of the peers that it is connected to. `None` if it reports none at all.
+    pub active_peers: Option<Vec<u64>>,
+    /// The round trips to each peer since the member's start.
+    pub round_trips: Vec<RoundTrips>,
+}
+
+/// The totals of the round trips to one peer.
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub struct RoundTrips {
+    pub to: u64,
+    pub seconds: f64,
+    pub count: f64,
 }
 
 /// A histogram: how many were at most that large, by rising bounds.
@@ -52,9 +85,33 @@ impl Reading {
                         reading.buckets.entry(name).or_default().add(bound, value);
                     }
                 }
+                Wanted::Id => reading.id = member_id(labels, "server_id=\""),
+                Wanted::ActivePeer => {
+                    let peers = reading.active_peers.get_or_insert_default();
+                    let is_kept = value > 0.0 && peers.len() < MOST_PEERS;
+                    peers.extend(member_id(labels, "Remote=\"").filter(|_| is_kept));
+                }
+                Wanted::RoundTripSum | Wanted::RoundTripCount => {
+                    let Some(trips) = member_id(labels, "To=\"").and_then(|to| reading.trips_to(to)) else { continue };
+                    let total =
+                        if matches!(wanted, Wanted::RoundTripSum) { &mut trips.seconds } else { &mut trips.count };
+                    *total += value;
+                }
             }
         }
         reading
+    }
+
+    fn trips_to(&mut self, to: u64) -> Option<&mut RoundTrips> {
+        if self.round_trips.iter().all(|trips| trips.to != to) && self.round_trips.len() < MOST_PEERS {
+            self.round_trips.push(RoundTrips { to, seconds: 0.0, count: 0.0 });
+        }
+        self.round_trips.iter_mut().find(|trips| trips.to == to)
+    }
+
+    /// Adds a value that does not come from the member's page.
+    pub fn insert(&mut self, name: &'static str, value: f64) {
+        self.values.insert(name, value);
     }
 
     /// The value of a family, the sum over its labels.
@@ -70,9 +127,17 @@ impl Reading {
 
 /// The upper bound among a bucket's labels.
 fn bound(labels: &str) -> Option<f64> {
-    let text = &labels[labels.find("le=\"")? + 4..];
     // Rust reads `+Inf` too.
-    text[..text.find('"')?].parse().ok()
+    label(labels, "le=\"")?.parse().ok()
+}
+
+fn member_id(labels: &str, start: &str) -> Option<u64> {
+    u64::from_str_radix(label(labels, start)?, 16).ok()
+}
+
+/// The value that follows `start`, which is a label's name up to the opening quote.
+fn label<'a>(labels: &'a str, start: &str) -> Option<&'a str> {
+    labels.split_once(start)?.1.split_once('"').map(|(value, _)| value)
 }
 
 impl Buckets {

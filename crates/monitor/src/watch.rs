@@ -12,8 +12,13 @@ use cetcd_core::{
     Clock, Instance, InstanceId, Status,
     base::epoch::Leadership,
     desired::migration::Migration,
-    recorded::status::Phase,
-    report::{condition::Condition, disk::LowWatermark, reason::Fact},
+    observed::vitals::{MemberVitals, Vitals, VitalsSource},
+    recorded::status::{MemberRecord, Phase},
+    report::{
+        condition::{Condition, ConditionKind},
+        disk::LowWatermark,
+        reason::Fact,
+    },
 };
 use cetcd_driver::{Driver, Next, Task};
 use cetcd_rules::diagnosis::checks::migration;
@@ -28,14 +33,18 @@ use tokio_util::sync::CancellationToken;
 
 use crate::{
     Disk, Disks, external,
-    history::{History, Series, thinned},
-    judge::{DiskProblems, judge, judge_disks},
+    history::{History, Series, points, thinned},
+    judge::{DiskProblems, is_measured, judge, judge_disks},
     key_count::{Count, KeyCounts, KeyDrop},
+    leases::{self, Baseline},
+    links,
     metric::Metric,
     saved,
     saving::Saving,
     source::{self, WatchedSource},
     text::Reading,
+    vitals,
+    week::{self, Week},
 };
 
 /// How members are watched.
@@ -52,6 +61,8 @@ pub struct Options {
     /// The share of its keys that an instance must lose for a [`KeyDrop`]. 0 turns the detection off.
     pub key_drop_percent: u8,
     /// The file that keeps the history across restarts. Without one, the history is only in memory.
+    ///
+    /// The metrics of past days are in a folder with the same name and the extension `days`.
     pub history_file: Option<PathBuf>,
 }
 
@@ -73,10 +84,20 @@ impl Default for Options {
 /// answers with a hundred kilobytes.
 const SHORTEST_GAP: Duration = Duration::from_millis(10);
 
+/// How long a list of leases may delay a round.
+const LIST_WITHIN: Duration = Duration::from_millis(1500);
+
 /// So many instances are judged together, once their members were read.
 const CHUNK: usize = 64;
 
+/// A slow link is part of the current latency for this long after its last sample, in seconds.
+const LINK_SAMPLE_COUNTS: i64 = 60;
+
 impl Options {
+    fn week(&self) -> Option<Week> {
+        self.history_file.as_ref().map(|file| Week(file.with_extension("days")))
+    }
+
     /// The time between two readings of a member, where there are so many.
     fn round(&self, members: usize) -> Duration {
         self.every.max(SHORTEST_GAP * u32::try_from(members).unwrap_or(u32::MAX))
@@ -116,6 +137,10 @@ struct Watched {
     disk_problems: DiskProblems,
     source: Option<Box<WatchedSource>>,
     keys: KeyCounts,
+    leases: Vec<(u32, Baseline)>,
+    /// The members' figures in the round that is running.
+    collected: Vec<MemberVitals>,
+    vitals: Option<Vitals>,
 }
 
 impl Monitor {
@@ -173,7 +198,8 @@ impl Monitor {
 
     /// Loads the saved history, watches until cancelled, and saves the history.
     pub async fn run(self: Arc<Self>, cancel: CancellationToken) {
-        let saving = self.options.history_file.clone().map(|path| Saving::new(Arc::clone(&self), path));
+        let files = self.options.history_file.clone().zip(self.options.week());
+        let saving = files.map(|(recent, week)| Saving::new(Arc::clone(&self), recent, week));
         let scraping = Driver::new("metrics scraping", move || Scraping(Arc::clone(&self))).run(cancel.clone());
         let Some(saving) = saving else { return scraping.await };
         saving.load().await;
@@ -259,18 +285,13 @@ impl Monitor {
 
     /// `round` is the time between two readings of a member.
     async fn read(&self, instance: &Instance, status: &Status, ordinal: u32, round: Duration) {
-        let read = match status.member(ordinal) {
-            Some(member) => match self.clusters.metrics(instance, member).await {
-                Ok(text) => Some((ordinal, text)),
-                Err(reason) => {
-                    tracing::debug!(instance = %instance.id, member = ordinal, %reason, "no metrics");
-                    None
-                }
-            },
-            None => Box::pin(external::read(&self.clusters, instance, status, ordinal)).await,
+        let read = if let Some(member) = status.member(ordinal) {
+            self.read_hosted(instance, member).await
+        } else {
+            let page = Box::pin(external::read(&self.clusters, instance, status, ordinal)).await;
+            page.map(|(ordinal, text)| (ordinal, Reading::parse(&text)))
         };
-        let Some((ordinal, text)) = read else { return };
-        let reading = Reading::parse(&text);
+        let Some((ordinal, reading)) = read else { return };
         let now = self.clock.now();
         let mut watched = self.watched();
         let watched = watched.entry(instance.id.clone()).or_default();
@@ -282,7 +303,73 @@ impl Monitor {
         if is_shared && was_read_within(history, round / 2, now) {
             return;
         }
+        watched.collected.push(vitals::of(ordinal, history.last_reading(), &reading, now));
         history.add(now, reading, self.options.kept_of(round));
+    }
+
+    /// Reads a member's metrics, and adds the count of leases. A failure is noted for the controller.
+    async fn read_hosted(&self, instance: &Instance, member: &MemberRecord) -> Option<(u32, Reading)> {
+        let (id, ordinal) = (&instance.id, member.ordinal);
+        let mut reading = match self.clusters.metrics(instance, member).await {
+            Ok(text) => Reading::parse(&text),
+            Err(reason) => {
+                tracing::debug!(instance = %id, member = ordinal, %reason, "no metrics");
+                let failed = MemberVitals { ordinal, error: Some(reason.evidence()), ..MemberVitals::default() };
+                self.watched().entry(id.clone()).or_default().collected.push(failed);
+                return None;
+            }
+        };
+
+        let own = |watched: &Watched| watched.leases.iter().find(|(other, _)| *other == ordinal).map(|(_, last)| *last);
+        let mut baseline = self.watched().get(id).and_then(own);
+        if Baseline::is_due(baseline, &reading, self.now()) {
+            let listed = tokio::time::timeout(LIST_WITHIN, Box::pin(self.clusters.lease_count(instance, member))).await;
+            let new = *baseline.insert(Baseline::new(&reading, listed.ok().and_then(Result::ok), self.now()));
+
+            let mut watched = self.watched();
+            let all = &mut watched.entry(id.clone()).or_default().leases;
+            all.retain(|(other, _)| *other != ordinal);
+            all.push((ordinal, new));
+        }
+
+        if let Some(count) = baseline.and_then(|baseline| baseline.count(&reading)) {
+            reading.insert(leases::COUNT, count);
+        }
+        Some((ordinal, reading))
+    }
+
+    /// Like [`series`](Self::series). If the range is longer than two hours, earlier times come from disk.
+    ///
+    /// They have one point for each five minutes, and include the members that were removed since.
+    pub async fn long_series(&self, id: &InstanceId, metrics: &[Metric], from: i64, to: i64, step: i64) -> Vec<Series> {
+        let Some(week) = self.options.week().filter(|_| to - from > saved::KEPT_SECONDS) else {
+            return self.series(id, metrics, from, to, step);
+        };
+        let of = id.clone();
+        let stored = cetcd_driver::blocking(move || week.read(&of, from, to)).await.unwrap_or_default();
+
+        let watched = self.watched();
+        let recent = watched.get(id).map(|instance| &instance.members);
+        let in_memory = recent.into_iter().flat_map(|members| members.keys().copied());
+        let ordinals: BTreeSet<u32> = stored.iter().map(|(ordinal, _)| *ordinal).chain(in_memory).collect();
+
+        let one = |metric: Metric, ordinal: u32| {
+            let own = stored.iter().filter(|(other, _)| *other == ordinal).map(|(_, sample)| sample);
+            let fine = recent.and_then(|members| members.get(&ordinal)).into_iter();
+            let mut all: Vec<_> =
+                points(own, metric, from, to).chain(fine.flat_map(|one| one.points(metric, from, to))).collect();
+            all.sort_by_key(|point| point.second);
+            Series { ordinal, metric, points: thinned(all.into_iter(), step.max(week::INTERVAL)) }
+        };
+        metrics.iter().flat_map(|metric| ordinals.iter().map(move |ordinal| one(*metric, *ordinal))).collect()
+    }
+
+    /// Whether every member has a recent sample for this kind of condition.
+    pub(crate) fn is_measured(&self, id: &InstanceId, kind: ConditionKind, now: Timestamp) -> bool {
+        let watched = self.watched();
+        let mut histories = watched.get(id).into_iter().flat_map(|instance| instance.members.values()).peekable();
+        kind == ConditionKind::MetricsRead
+            || (histories.peek().is_some() && histories.all(|history| is_measured(kind, history, now)))
     }
 
     /// Metrics of an instance's members from one second to another, one point at most for each `step` seconds.
@@ -357,6 +444,12 @@ fn was_read_within(history: &History, span: Duration, now: Timestamp) -> bool {
     history.read_at().is_some_and(|at| now.duration_since(at).unsigned_abs() < span)
 }
 
+impl VitalsSource for Monitor {
+    fn latest(&self, id: &InstanceId) -> Option<Vitals> {
+        self.watched().get(id)?.vitals.clone()
+    }
+}
+
 struct Scraping(Arc<Monitor>);
 
 impl Task for Scraping {
@@ -374,6 +467,12 @@ impl Watched {
         self.since = Some(since);
         self.calm_since = (status.phase == Phase::Running).then(|| begun(self.calm_since));
         self.members.retain(|ordinal, _| status.has_member(*ordinal));
+        self.leases.retain(|(ordinal, _)| status.has_member(*ordinal));
+
+        let read: Vec<_> = self.members.iter().map(|(ordinal, history)| (*ordinal, history)).collect();
+        let distant = links::blame(&read, |link| now.as_second() - link.until <= LINK_SAMPLE_COUNTS);
+        self.vitals = Some(Vitals { at: now, members: std::mem::take(&mut self.collected), distant });
+
         // Missing metrics are no fault if the member has no URL of its own, or may not have joined a migration.
         let is_judged = |(ordinal, history): &(u32, Option<&History>)| {
             let is_shared = status.external_members().iter().any(|one| one.ordinal == *ordinal && one.url.is_none());

@@ -11,6 +11,8 @@ pub mod policies;
 pub mod quarantine;
 pub mod quorum_loss;
 pub mod salvage;
+pub mod sickness;
+pub mod signs;
 pub mod slots;
 pub mod starts;
 pub mod trim;

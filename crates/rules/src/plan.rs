@@ -28,6 +28,7 @@ mod peer_urls;
 mod recovery;
 mod recovery_source;
 mod release;
+mod remedies;
 mod requested;
 mod restart;
 pub mod restore;
@@ -37,7 +38,7 @@ mod rolling;
 mod rules;
 mod space;
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;
 mod unresponsive;
 
 use cetcd_core::{

@@ -5,10 +5,12 @@ pub mod activity;
 pub mod divergence;
 pub mod events;
 pub mod hibernation;
+pub mod journal;
 pub mod last_served;
 pub mod migration;
 pub mod note;
 pub mod planned_stop;
+pub mod sickness;
 #[cfg(test)]
 mod tests;
 pub mod trust;

@@ -122,6 +122,7 @@ impl Endpoints for Runtime {
         }
         self.route(Some(Route {
             backends: spec.backends.clone(),
+            avoided: spec.avoided.clone(),
             public: spec.public.clone(),
             members: spec.members.clone(),
         }))
@@ -197,7 +198,12 @@ impl Endpoints for Runtime {
             routes: Some(routes.find(|routes| *routes != route.members).unwrap_or(route.members)),
             blocked: views().filter_map(|view| view.member_ports.blocked).max(),
         };
+        let avoided = (self.on.endpoint == EndpointKind::Proxy).then(|| {
+            let differing = views().map(|view| view.avoided.clone()).find(|seen| seen.as_ref() != Some(&route.avoided));
+            differing.unwrap_or(Some(route.avoided))
+        });
         Ok(Some(EndpointView {
+            avoided: avoided.flatten(),
             listen: (address.unwrap_or(Ipv4Addr::UNSPECIFIED.into()), CLIENT_PORT).into(),
             serving: trouble.is_none(),
             trouble,

@@ -322,6 +322,8 @@ impl Object {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Route {
     pub backends: Vec<SocketAddr>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub avoided: Vec<SocketAddr>,
     pub public: Option<PublicRoute>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub members: Vec<MemberRoute>,
@@ -386,6 +388,7 @@ impl Present {
         });
         (!serving.is_empty()).then(|| Route {
             backends: serving.iter().filter_map(address).collect(),
+            avoided: Vec::new(),
             public,
             members: Vec::new(),
         })

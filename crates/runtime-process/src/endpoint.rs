@@ -180,7 +180,8 @@ impl Endpoint {
             spec.public.as_ref().map(|public| Public { listen: public.listen, allowed: public.allowed.clone() });
         let (backends, parting) = (spec.backends.clone(), spec.parting.clone());
         let members = member_ports::for_file(&spec.members);
-        let mut route = Route { parting, public, members, ..Route::new(spec.listen, backends) };
+        let mut route =
+            Route { avoided: spec.avoided.clone(), parting, public, members, ..Route::new(spec.listen, backends) };
         {
             let _changing = self.changing.lock().await;
             route.revocations = self.route(&spec.instance).await?.map_or(0, |present| present.revocations);
@@ -351,6 +352,7 @@ impl Endpoint {
             busy: connections
                 .filter(|&(open, limit)| open > cetcd_core::report::margin::connection_threshold(limit, true)),
             reached_file_limit: status.as_ref().and_then(|status| status.reached_file_limit),
+            avoided: status.as_ref().map_or(Some(route.avoided), |status| status.avoided.clone()),
             draining: status.as_ref().map(|status| status.draining.clone()).unwrap_or_default(),
             revocations: status.as_ref().and_then(|status| status.revocations),
             backends: status.map_or(route.backends, |status| status.backends),
@@ -470,6 +472,9 @@ fn same(status: &RouteStatus, route: &Route) -> bool {
         backends.dedup();
         backends
     };
+    if status.avoided.as_ref().is_some_and(|avoided| *avoided != route.avoided) {
+        return false;
+    }
     let said = status.public.as_ref().map(|said| &said.public);
     let no_other = said.is_none() || said == route.public.as_ref();
     status.listen == route.listen && sorted(&status.backends) == sorted(&route.backends) && no_other

@@ -75,7 +75,7 @@ pub use self::{
     endpoint::endpoint_dir,
     endpoints::ProcessEndpoints,
     launcher::{LaunchError, Launcher, MemberToMake},
-    logs::keep_small,
+    logs::{keep_small, rotate, with_rotated},
     members::ProcessMembers,
     routes::address_facing,
     spawn::exec_session,

@@ -74,6 +74,11 @@ fn keep(log: &Path) -> io::Result<()> {
     io::copy(&mut File::open(log)?, &mut copy).map(drop)
 }
 
+/// A log's rotated files and the log itself, oldest first.
+pub fn with_rotated(log: &Path) -> Vec<PathBuf> {
+    (1..=KEPT).rev().map(|number| numbered(log, number)).chain([log.to_owned()]).collect()
+}
+
 fn numbered(log: &Path, number: u32) -> PathBuf {
     let mut name = log.as_os_str().to_owned();
     name.push(format!(".{number}"));

@@ -412,7 +412,7 @@ impl Member {
             None
         };
         let Findings { damage, intact_database } = self.file_check.findings(process, at, etcd).await;
-        let liveness = self.liveness(cgroup_root).await;
+        let (liveness, file_limit) = self.sample(cgroup_root).await.unwrap_or_default();
         let advertised = self.advertised.lock().unwrap_or_else(PoisonError::into_inner).clone();
         let running = self.process.pid();
         let oom_kill = self.with_limits(move |limits| limits.oom_kill(running)).await.flatten();
@@ -439,14 +439,20 @@ impl Member {
             damage,
             intact_database,
             liveness,
+            directory: Some(paths(self.dir()).data.display().to_string()),
+            file_limit,
         }
     }
 
-    async fn liveness(&self, cgroup_root: &Path) -> Option<Liveness> {
+    /// Returns the liveness of the running process and its limit of open files.
+    async fn sample(&self, cgroup_root: &Path) -> Option<(Option<Liveness>, Option<u64>)> {
         let (pid, sampler) = (self.process.pid()?, Arc::clone(&self.sampler));
         let (data, root) = (paths(self.dir()).data, cgroup_root.to_owned());
-        let observe = move || Ok(sampler.lock().unwrap_or_else(PoisonError::into_inner).observe(pid, &data, &root));
-        blocking(observe).await.ok()?
+        let observe = move || {
+            let liveness = sampler.lock().unwrap_or_else(PoisonError::into_inner).observe(pid, &data, &root);
+            Ok((liveness, cetcd_host::file_limit(pid)))
+        };
+        blocking(observe).await.ok()
     }
 
     async fn disk_bytes(&self) -> u64 {

@@ -37,17 +37,14 @@ pub struct Start<'a> {
     pub session_wrapper: Option<&'a CommandLine>,
     /// Its working folder, which also marks it.
     pub dir: &'a Path,
-    /// Where its output is appended to.
-    pub log: &'a Path,
     /// Cores that it may use, where that is limited.
     pub cpu: Option<u32>,
     /// Additional environment variables.
     pub variables: &'a [(OsString, OsString)],
 }
 
-/// Starts it. The child is not ended with us, nor when the returned value is dropped.
-pub fn spawn(start: &Start<'_>) -> io::Result<Child> {
-    let log = open_log(start.log)?;
+/// Starts the process with its output in `log`. It outlives both this process and the returned value.
+pub fn spawn(start: &Start<'_>, log: File) -> io::Result<Child> {
     let mut command = if let Some(wrapper) = start.session_wrapper {
         let mut command = Command::new(&wrapper.program);
         command.args(&wrapper.arguments).arg(&start.command.program);
@@ -79,7 +76,7 @@ fn environment(start: &Start<'_>, ours: impl Fn(&'static str) -> Option<OsString
 }
 
 /// Opened to append: what is written after the file was cut off goes to its new end.
-fn open_log(path: &Path) -> io::Result<File> {
+pub fn open_log(path: &Path) -> io::Result<File> {
     OpenOptions::new().append(true).create(true).mode(0o600).open(path)
 }
 
@@ -112,7 +109,7 @@ mod tests {
     fn threads(cpu: Option<u32>) -> Option<OsString> {
         let command = CommandLine { program: "etcd".into(), arguments: Vec::new() };
         let nowhere = Path::new("/nowhere");
-        let start = Start { command: &command, session_wrapper: None, dir: nowhere, log: nowhere, cpu, variables: &[] };
+        let start = Start { command: &command, session_wrapper: None, dir: nowhere, cpu, variables: &[] };
         environment(&start, |name| (name == "GOMAXPROCS").then(|| "1".into())).remove("GOMAXPROCS")
     }
 

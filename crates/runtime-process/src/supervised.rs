@@ -206,9 +206,11 @@ impl Supervised {
         let quick_exits = self.lock().record.as_ref().map_or(0, Record::quick_exits);
         // Where the disk takes no record it is started all the same: its marker finds it again.
         self.write(&Record::Starting { quick_exits });
-        let start = spawn::Start { command, session_wrapper, dir: &self.dir, log: &self.log, cpu, variables };
-        let starting = || Error::io(format!("start {}", command.program.display()));
-        let mut child = spawn::spawn(&start).map_err(starting())?;
+        // This is the first step that a failed file system prevents, and its error must not blame the program.
+        let log = spawn::open_log(&self.log).map_err(Error::io(format!("open the log {}", self.log.display())))?;
+        let start = spawn::Start { command, session_wrapper, dir: &self.dir, cpu, variables };
+        let starting = || Error::io(format!("start {} in {}", command.program.display(), self.dir.display()));
+        let mut child = spawn::spawn(&start, log).map_err(starting())?;
         let started_at = self.clock.now();
         let (handle, ended) = match take_hold(&mut child, Identity::of).await.map_err(starting())? {
             Begun::Held(handle, ended) => (handle, ended),

@@ -82,6 +82,9 @@ pub struct EndpointSpec {
     pub listen: SocketAddr,
     /// Where it passes connections to.
     pub backends: Vec<SocketAddr>,
+    /// Those of the backends that get a new connection only if no other accepts it.
+    #[serde(default)]
+    pub avoided: Vec<SocketAddr>,
     /// Members that serve and get no new connections, since they are about to end: those that they have last until then.
     pub parting: Vec<SocketAddr>,
     /// Where else it listens, and which networks it lets in; nowhere where absent.
@@ -110,7 +113,10 @@ pub struct EndpointView {
     pub reached_file_limit: Option<u64>,
     /// Where it passes connections to.
     pub backends: Vec<SocketAddr>,
-    /// Members that are no backends any more and still have clients.
+    /// The backends that it tries last. `None` if it cannot do that, like a Service or the process of an earlier release.
+    #[serde(default)]
+    pub avoided: Option<Vec<SocketAddr>>,
+    /// Former and avoided backends that still have clients.
     pub draining: Vec<SocketAddr>,
     /// The public address that it was given, or that is still open.
     pub public: Option<ObservedPublic>,

@@ -264,6 +264,12 @@ pub struct MemberView {
     /// Evidence of what its process is doing; `None` if that cannot be measured, and from an older agent.
     #[serde(default)]
     pub liveness: Option<Liveness>,
+    /// Its data directory, as its process sees it. An older agent does not report it.
+    #[serde(default)]
+    pub directory: Option<String>,
+    /// Its process's limit of open files. An older agent does not report it.
+    #[serde(default)]
+    pub file_limit: Option<u64>,
 }
 
 impl MemberView {
@@ -291,6 +297,8 @@ impl MemberView {
             damage: None,
             intact_database: None,
             liveness: None,
+            directory: None,
+            file_limit: None,
         }
     }
 

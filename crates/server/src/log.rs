@@ -3,6 +3,7 @@
 //! Writing each request's line separately costs an eighth of the request's time, so those lines and debug lines are
 //! buffered for up to 100 ms. Every other line flushes the buffer, so that a crash does not lose it.
 
+pub mod copy;
 #[cfg(feature = "otlp")]
 mod traces;
 
@@ -155,6 +156,9 @@ impl Write for Line {
             gathered.extend_from_slice(bytes);
             gathered.len() >= MOST_BYTES
         };
+        if self.at_once {
+            copy::add(bytes);
+        }
         if full || self.at_once {
             self.lines.write_out();
         }

@@ -128,6 +128,7 @@ pub async fn serve(settings: Settings, reload: Arc<Notify>, stop: CancellationTo
     let _members = settings.runtime.remote()?.is_none().then(|| state::claim_members(&dir.path)).transpose()?;
     let mut state =
         state::open(&dir.path, &settings).await.map_err(|error| state::with_chart_advice(error, &settings))?;
+    crate::log::copy::start(&dir.path)?;
     let copies = Arc::new(Box::pin(Copies::for_service(&state, &dir.path, &settings)).await?);
     let is_checked =
         copies.check_at_start().await.map_err(|error| state::with_chart_advice(error.into(), &settings))?;
@@ -410,6 +411,7 @@ async fn world(
         Some(candidate) => candidate,
         None => Arc::new(SoleLeader { incarnation: migrate::incarnation(&base.store).await? }),
     };
+    let defaults = cetcd_store::defaults::get(base.store.as_ref()).await?;
     let (members, endpoints, software): (Arc<dyn Members>, Arc<dyn Endpoints>, Arc<dyn Software>) =
         if let Some(Runtime { members, endpoints, software }) = runtime {
             (members, endpoints, software)
@@ -417,7 +419,7 @@ async fn world(
             let remote = Remote::host(address, certificates, Arc::clone(&leadership)).context("`runtime.agent`")?;
             (Arc::clone(&remote) as _, Arc::clone(&remote) as _, remote)
         } else {
-            let options = runtime_options(settings, &base.dir, cetcd_store::defaults::get(base.store.as_ref()).await?)?;
+            let options = runtime_options(settings, &base.dir, defaults)?;
             let endpoints = ProcessEndpoints::open(options.clone(), endpoint_command(&options)?).await?;
             let software =
                 HostSoftware::open(Arc::clone(&base.versions) as _, flags::command_arguments, &base.dir).await;
@@ -429,6 +431,7 @@ async fn world(
         orchestrator: None,
         objects: None,
         archive: None,
+        vitals: None,
         sealer: base.sealer.clone(),
         members,
         endpoints,
@@ -452,6 +455,7 @@ async fn world(
         task_metrics,
         networks: Arc::clone(&base.networks),
         policies: Policies {
+            relieves_sick_members: defaults.relieves_sick_members(),
             admits_anonymous: settings.internet.anonymous,
             automatic_recovery: settings.recovery.policy == RecoveryPolicy::Automatic,
             window: settings.maintenance.window()?,

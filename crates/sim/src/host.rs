@@ -90,9 +90,12 @@ pub(crate) struct Host {
 pub(crate) struct Route {
     pub listen: SocketAddr,
     pub backends: Vec<SocketAddr>,
+    pub avoided: Vec<SocketAddr>,
+    /// Former backends whose connections are not closed.
+    pub parting: Vec<SocketAddr>,
     pub public: Option<PublicRoute>,
     pub revocations: u64,
-    /// Members that were backends, and since when they are no more.
+    /// The former and the avoided backends, and since when they get no new clients.
     pub dropped: BTreeMap<SocketAddr, i64>,
 }
 

@@ -53,6 +53,7 @@ pub mod scenario;
 mod schedule;
 pub mod services;
 mod settled;
+pub mod sickness;
 mod sim;
 mod slow_archive;
 mod snapshot;

@@ -4,7 +4,8 @@
 //! with jobs that hang and full disks, `--jobs A..B`; with deleted Kubernetes objects, `--deletions A..B`;
 //! with attached and released clusters, `--unmanaged A..B`;
 //! with migrations of attached clusters, `--migrations A..B`; with members that lack a write, `--divergence A..B`;
-//! with weeks of an archive, `--archives A..B`; with reboots and new pods, `--planned A..B`.
+//! with weeks of an archive, `--archives A..B`; with reboots and new pods, `--planned A..B`;
+//! with slow disks and failing links, `--sickness A..B`.
 
 use std::{
     fmt::Debug,
@@ -20,10 +21,10 @@ use cetcd_sim::{
     deletions, divergence, jobs, migration, planned, replicas,
     scenario::{self, Options},
     services::{self, Without},
-    storage, unmanaged, upkeep,
+    sickness, storage, unmanaged, upkeep,
 };
 
-const USAGE: &str = "usage: cetcd-sim --seed N [--trace] | --seeds A..B | --replicas A..B | --services A..B | --storage A..B | --upkeep A..B | --dead-ends A..B | --jobs A..B | --deletions A..B | --unmanaged A..B | --migrations A..B | --divergence A..B | --archives A..B | --planned A..B";
+const USAGE: &str = "usage: cetcd-sim --seed N [--trace] | --seeds A..B | --replicas A..B | --services A..B | --storage A..B | --upkeep A..B | --dead-ends A..B | --jobs A..B | --deletions A..B | --unmanaged A..B | --migrations A..B | --divergence A..B | --archives A..B | --planned A..B | --sickness A..B";
 
 fn main() -> ExitCode {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
@@ -50,6 +51,7 @@ fn main() -> ExitCode {
                 });
             }
             "--planned" => return run_seeds(seeds, "planned stops", planned::run),
+            "--sickness" => return run_seeds(seeds, "sick members", sickness::run),
             "--upkeep" => return run_seeds(seeds, "expiry and patching", upkeep::run),
             "--divergence" => {
                 return run_seeds(seeds, "diverging members", |seed, counts| divergence::run(seed, Flaw::None, counts));

@@ -174,6 +174,7 @@ impl Sim {
             orchestrator: None,
             objects: None,
             archive: Some(Arc::new(crate::slow_archive::SimArchive(self.clone()))),
+            vitals: None,
             leadership: Arc::new(cetcd_core::base::epoch::SoleLeader::default()),
             reader: Arc::new(fakes::SimEtcd(self.clone())),
             admin: Arc::new(fakes::SimEtcd(self.clone())),
@@ -196,6 +197,7 @@ impl Sim {
             policies: Policies {
                 automatic_recovery,
                 isolate_expired: true,
+                relieves_sick_members: true,
                 window: Some(cetcd_core::base::window::Window::default()),
                 // Short enough to be over in a storm.
                 quarantine_retention: SignedDuration::from_secs(30),

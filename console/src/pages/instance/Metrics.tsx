@@ -1,4 +1,4 @@
-// Charts of the last two hours, from the server's own memory: no Prometheus is needed.
+// Charts of up to seven days, from the metrics that the server keeps itself.
 
 import { useNavigate, useSearch } from '@tanstack/react-router'
 import { Chart } from '../../charts/Chart'

@@ -161,7 +161,7 @@ action! {
 }
 
 action! {
-    /// Returns the metrics of an instance's members for up to the last two hours.
+    /// Returns the metrics of an instance's members for up to the last seven days.
     reads DescribeEtcdMetrics in "etcd" {
         access: Read on Instance("InstanceId"),
         states: RECORDS,
@@ -170,14 +170,14 @@ action! {
         request: DescribeEtcdMetricsRequest {
             /// ID of the instance.
             "InstanceId" instance_id: String => example("etcd-abcd1234");
-            /// The metrics to return, at most 15: DatabaseSize, DatabaseInUse, Keys, Leads, LeaderChanges, Requests,
+            /// The metrics to return, at most 17: DatabaseSize, DatabaseInUse, Keys, Leads, LeaderChanges, Requests,
             /// Commits, PendingProposals, SlowApplies, FsyncLatency, CommitLatency, PeerRoundTrip, Memory, Processor,
-            /// OpenFiles. Default: all.
-            "MetricNames" metric_names: Option<Vec<String>> => items(0, 15), length(1, 32), example("[\"DatabaseSize\"]");
-            /// Length of the time range in seconds, counted back from now, 10 to 7200. Default: 3600.
-            "Seconds" seconds: Option<u64> => range(10, 7200), example("3600");
+            /// OpenFiles, Watchers, Leases. An attached cluster has no Leases. Default: all.
+            "MetricNames" metric_names: Option<Vec<String>> => items(0, 17), length(1, 32), example("[\"DatabaseSize\"]");
+            /// Length of the time range in seconds, counted back from now, 10 to 604800. Default: 3600.
+            "Seconds" seconds: Option<u64> => range(10, 604_800), example("3600");
             /// Seconds between data points, 10 to 3600. Each point is the maximum over its period. The default period
-            /// gives at most 360 points.
+            /// gives at most 360 points. A range of more than 7200 seconds has a period of at least 300.
             "Period" period: Option<u64> => range(10, 3600), example("10");
         }
         response: DescribeEtcdMetricsResponse {

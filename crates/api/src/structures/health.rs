@@ -147,8 +147,12 @@ structure! {
     out EtcdEvent {
         /// ID of the event, unique within the instance.
         "EventId" event_id: String => example("c17");
-        /// Time of the event, RFC 3339 in UTC.
+        /// Time of the event, RFC 3339 in UTC. If the event has a StartTime, this is its last occurrence or its end.
         "Time" time: String => example("2026-11-23T10:00:00.25Z");
+        /// First occurrence of a repeated event, or start of a period that is over. Null for other events.
+        "StartTime" start_time: Option<String> => example("2026-11-23T09:40:00Z");
+        /// Number of occurrences that a repeated event stands for. Null for other events.
+        "Count" count: Option<u64> => example("12");
         /// Type of the event, such as MemberDown or TaskDone.
         "Type" kind: String => example("MemberDown");
         /// Severity of the event: info, warning or error.

@@ -277,6 +277,8 @@ impl cetcd_runtime::Members for Members {
                 damage: None,
                 intact_database: None,
                 liveness: None,
+                directory: None,
+                file_limit: None,
             })
         };
         let members = status.members.iter().filter_map(view).collect();
@@ -340,6 +342,7 @@ impl Endpoints for Members {
             busy: None,
             reached_file_limit: None,
             backends,
+            avoided: None,
             draining: Vec::new(),
             public: None,
             revocations: Some(status.revocations),

@@ -12,9 +12,10 @@ const EARLIER: &str = "this installation keeps the defaults of an earlier releas
     disk. To give new instances a history budget and a backup policy that makes room, set `upgrade.adopt_defaults = true` \
     and restart the service. That also opens keys, history and undo to users who may download credentials, unless \
     `console.keys` is set, and enforces CPU and memory limits, unless `runtime.enforce_limits` is false. \
+    cetcd then also moves the leadership and clients away from sick members. \
     For an existing instance, run `cetcd settings NAME --keep-history auto`";
-const NEWER: &str = "new instances get the defaults of 0.5.0. With `upgrade.adopt_defaults = true`, an account's root user \
-    also gets keys, history and undo for instances that only a password protects";
+const NEWER: &str = "new instances get the defaults of 0.5.0. With `upgrade.adopt_defaults = true`, cetcd moves the \
+    leadership and clients away from sick members, and an account's root user also gets keys, history and undo for instances that only a password protects";
 
 pub(super) async fn check(dir: &Path) -> Result<Found> {
     // The `store` check reports why a store does not open.

@@ -2,19 +2,29 @@
 
 use std::{future::Future, net::SocketAddr, time::Duration};
 
-use cetcd_core::{InstanceId, recorded::internet::PublicRoute};
-use cetcd_rules::{cluster::member_ports, plan::serving_clients};
+use cetcd_core::{
+    InstanceId, Status,
+    recorded::{internet::PublicRoute, sickness::Ailment},
+};
+use cetcd_rules::{
+    cluster::{member_ports, sickness},
+    plan::serving_clients,
+};
 use cetcd_runtime::EndpointSpec;
 
 use super::{Subject, required};
 use crate::{Result, World};
 
-/// The longest pause of clients.
+/// The longest pause of clients, unless a member has a slow disk.
 const PAUSE: Duration = Duration::from_secs(1);
 /// The part of a pause that may be spent waiting for requests. The change needs the rest.
 const PAUSED_WAIT: Duration = Duration::from_millis(400);
 /// How long slower requests are awaited between two pauses.
 const RESUMED_WAIT: Duration = Duration::from_secs(1);
+/// A request or a transfer of the leadership waits for up to so many fsyncs of a slow member.
+const FSYNCS: u32 = 6;
+/// The most that a slow disk adds to each of the two parts of a pause.
+const MOST_SLACK: Duration = Duration::from_secs(2);
 /// Repairs wait during the attempts, so there are few.
 const ATTEMPTS: u32 = 3;
 
@@ -27,12 +37,21 @@ pub(super) async fn serve(
 ) -> Result<()> {
     let listen = required(subject.status.value.endpoint, "the endpoint's address")?;
     let (instance, status) = (subject.instance.value.id.clone(), &subject.status.value);
-    // A member that serves and is no backend is about to end: only it can say goodbye to its clients.
+    // A member that serves and is no backend is about to stop, and says goodbye to its clients itself. The connections to a
+    // flapping member are closed instead.
     let serving = status.cluster_id.map(|cluster_id| serving_clients(status, subject.observed, cluster_id));
-    let parting = serving.unwrap_or_default().into_iter().filter(|client| !backends.contains(client)).collect();
-    let members = member_ports::routes(&subject.instance.value, status, subject.observed, backends);
-    let spec =
-        EndpointSpec { instance, listen, backends: backends.to_vec(), parting, public: public.cloned(), members };
+    let shunned = sickness::shunned(status);
+    let is_parting = |client: &SocketAddr| !backends.contains(client) && !shunned.contains(client);
+
+    let spec = EndpointSpec {
+        instance,
+        listen,
+        backends: backends.to_vec(),
+        avoided: sickness::avoided(status, backends),
+        parting: serving.unwrap_or_default().into_iter().filter(is_parting).collect(),
+        public: public.cloned(),
+        members: member_ports::routes(&subject.instance.value, status, subject.observed, backends),
+    };
     Ok(world.endpoints.ensure(&spec).await?)
 }
 
@@ -67,11 +86,12 @@ pub(super) async fn while_paused(
             (subject.status.value.member(ordinal).map(|record| record.client), Vec::from_iter(target))
         }
     };
+    let slack = slack(&subject.status.value);
     for attempt in 1..=ATTEMPTS {
-        if let Err(error) = world.endpoints.pause(id, PAUSE, leaving).await {
+        if let Err(error) = world.endpoints.pause(id, PAUSE + 2 * slack, leaving).await {
             tracing::info!(instance = %id, %error, "cannot pause clients");
         }
-        if world.admin.await_requests(&affected, PAUSED_WAIT).await {
+        if world.admin.await_requests(&affected, PAUSED_WAIT + slack).await {
             break;
         }
         if attempt == ATTEMPTS {
@@ -84,6 +104,15 @@ pub(super) async fn while_paused(
     let outcome = change.await;
     resume(world, id).await;
     outcome
+}
+
+/// The additional time that the wait for requests and the change each need because of a slow disk.
+fn slack(status: &Status) -> Duration {
+    let slowest = status.sickness.findings.iter().filter_map(|sick| match sick.ailment {
+        Ailment::SlowDisk { millis, .. } => Some(Duration::from_millis(millis)),
+        _ => None,
+    });
+    slowest.max().unwrap_or_default().saturating_mul(FSYNCS).min(MOST_SLACK)
 }
 
 async fn resume(world: &World, id: &InstanceId) {

@@ -9,10 +9,13 @@ use cetcd_rules::{
     changes::progress,
     diagnosis::finding::Finding,
     plan::{Decision, Step},
-    record::activity,
+    record::{
+        activity,
+        events::{of_change, report_conditions},
+    },
 };
 use cetcd_store::{
-    Compare, Txn, events,
+    Compare, Txn,
     records::{self, Record},
 };
 use jiff::Timestamp;
@@ -27,6 +30,7 @@ impl ExternalReconciler {
         instance: &Record<Instance>,
         stored: &Record<Status>,
         mut next: Status,
+        observed: &Observed,
         decision: &Decision,
     ) -> Result<Record<Status>> {
         let (id, now) = (&instance.value.id, self.world.now());
@@ -41,22 +45,21 @@ impl ExternalReconciler {
         let mut txn = Txn::new()
             .when(Compare::mod_revision(records::instance_key(id), instance.revision))
             .when(Compare::mod_revision(records::status_key(id), stored.revision));
+        let mut has_events = false;
         if !instance.value.spec.requests.deleting {
-            let mut emitted = self.events.waiting().to_vec();
-            emitted.extend(cetcd_rules::record::events::of_change(&stored.value, &next, &Observed::default(), now));
-            emitted.extend(cetcd_rules::record::events::report_conditions(&mut next, now));
-            for mut event in emitted {
-                (event.number, event.task) = (next.next_event, task.as_ref().map(|task| task.value.id.clone()));
-                next.next_event += 1;
-                txn = txn.then(events::put(id, &event));
-            }
+            let mut new = of_change(&stored.value, &next, observed, now);
+            new.extend(report_conditions(&mut next, now));
+
+            let writes = self.events.writes(id, new, task.as_ref().map(|task| &task.value), (&stored.value, &mut next));
+            has_events = !writes.is_empty();
+            txn = writes.into_iter().fold(txn, Txn::then);
         }
         let task = task.and_then(|mut task| update(&mut task.value, &next, failure, now).then_some(task));
         if let Some(Record { value: task, revision }) = &task {
             txn = txn.when(Compare::mod_revision(records::task_key(task), *revision)).then(records::put_task(task));
         }
         let mut revision = stored.revision;
-        if next != stored.value || task.is_some() {
+        if next != stored.value || task.is_some() || has_events {
             match self.world.write_status(id, &stored.value, &mut next, txn).await {
                 Ok(outcome) if outcome.succeeded => revision = outcome.revision,
                 Ok(_) => return Err(Error::Conflict { what: id.to_string() }),
@@ -70,7 +73,7 @@ impl ExternalReconciler {
         if let Some(task) = task.filter(|task| !task.value.is_open()) {
             self.world.count_ended(&task.value);
         }
-        self.events.recorded();
+        self.events.recorded(now);
         self.overlay.recorded(id, &next);
         self.overlay.observed(id, revision);
         Ok(Record { value: next, revision })

@@ -8,7 +8,9 @@ use cetcd_cluster::{
     grant::{Grant, Grants},
 };
 use cetcd_core::{
-    EtcdVersion, Instance, InstanceId, Status, Task, observed::Observed, recorded::lineage::detection::WatchReport,
+    EtcdVersion, Instance, InstanceId, Status, Task,
+    observed::{Observed, vitals::Vitals},
+    recorded::lineage::detection::WatchReport,
 };
 use cetcd_etcd::Installer;
 use cetcd_rules::cluster::policies::Policies;
@@ -50,6 +52,10 @@ impl ExternalWorld {
 
     pub fn policies(&self) -> &Policies {
         &self.0.policies
+    }
+
+    pub fn vitals(&self, id: &InstanceId) -> Option<Vitals> {
+        self.0.vitals.as_ref()?.latest(id)
     }
 
     pub fn slots(&self) -> &Slots {

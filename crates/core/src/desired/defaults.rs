@@ -12,13 +12,13 @@ pub struct Defaults {
 
 impl Defaults {
     /// The defaults of a new installation.
-    pub const CURRENT: Self = Self::CONTAINERS;
+    pub const CURRENT: Self = Self::SECOND;
 
     /// The first generation that bounds the space of history and snapshots.
     const BOUNDED: Self = Self { generation: 1 };
 
-    /// The first generation for instances that replace an etcd container.
-    const CONTAINERS: Self = Self { generation: 2 };
+    /// The first generation that relieves sick members, and suits instances that replace an etcd container.
+    const SECOND: Self = Self { generation: 2 };
 
     /// The history of a new, empty instance that names no compaction.
     pub fn kept_history(self) -> KeptHistory {
@@ -38,7 +38,12 @@ impl Defaults {
 
     /// Whether an account's root user can reach the keys of an instance that only a password protects.
     pub fn opens_password_instances_to_root(self) -> bool {
-        self >= Self::CONTAINERS
+        self >= Self::SECOND
+    }
+
+    /// Whether the leadership and clients are moved away from sick members. Otherwise such members are only reported.
+    pub fn relieves_sick_members(self) -> bool {
+        self >= Self::SECOND
     }
 
     /// Whether the packaged service enforces CPU and memory limits on cgroup v2 while `runtime.enforce_limits` is unset.

@@ -55,6 +55,9 @@ pub struct Liveness {
     pub idle_seconds: u32,
     /// Seconds in which it did not load, receive or defragment its database.
     pub stalled_seconds: u32,
+    /// Whether the last sample found it waiting for the disk without such progress.
+    #[serde(default)]
+    pub waits_for_disk: bool,
 }
 
 impl Liveness {
@@ -132,6 +135,7 @@ impl Tracker {
             frozen_seconds: since(self.ran_at),
             idle_seconds: since(self.busy_at),
             stalled_seconds: since(self.progressed_at),
+            waits_for_disk: self.last.waits_for_disk && !self.last.suspended && self.progressed_at < self.sampled_at,
         }
     }
 }

@@ -41,6 +41,7 @@ use crate::{
         planned_stop::PlannedStop,
         quarantine::Quarantined,
         recovery::{QuorumState, Recovered},
+        sickness::Sickness,
     },
     report::{
         activity::Activity,
@@ -179,6 +180,9 @@ pub struct Status {
     /// Members that a person added to the cluster and that never started.
     #[serde(default)]
     pub strangers: Vec<Stranger>,
+    /// The faults of members that still run, and the remedies for them.
+    #[serde(default, skip_serializing_if = "Sickness::is_empty")]
+    pub sickness: Box<Sickness>,
     /// Members whose revisions differ at the same applied index.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub differences: Vec<Difference>,

@@ -85,6 +85,7 @@ pub fn exact_title(reason: &Reason) -> Option<[&'static str; 2]> {
     match reason.facts().first()? {
         Fact::Electing { .. } => Some(["the cluster is electing a leader", "集群正在选举 Leader"]),
         Fact::LeaderIsSlow { .. } => Some(["the cluster is not responding in time", "集群未能及时响应"]),
+        Fact::DisksStalled { .. } => Some(["members are waiting for their disks", "成员正在等待磁盘响应"]),
         Fact::DataOfOtherCluster | Fact::DataOfLaterCluster => {
             Some(["the members have the data of another cluster", "成员持有的是另一个集群的数据"])
         }

@@ -16,8 +16,14 @@ use crate::report::reason::Reason;
 pub struct Event {
     /// Which of its list: the next one has the next number.
     pub number: u64,
-    /// When it was seen or done.
+    /// When it was seen or done. For a repeated event, the last time. For a period that is over, its end.
     pub at: Timestamp,
+    /// The first time of a repeated event, or the start of a period that is over.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub since: Option<Timestamp>,
+    /// How many occurrences a repeated event stands for.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub times: Option<u32>,
     /// What it is.
     pub kind: EventKind,
     /// How much it matters.
@@ -40,7 +46,18 @@ impl Event {
     /// An event that is not written yet, of no importance, about the instance as a whole.
     pub fn new(kind: EventKind, at: Timestamp) -> Self {
         let (detail, reason) = (String::new(), Reason::default());
-        Self { number: 0, at, kind, level: Level::Info, member: None, detail, reason, task: None }
+        Self {
+            number: 0,
+            at,
+            since: None,
+            times: None,
+            kind,
+            level: Level::Info,
+            member: None,
+            detail,
+            reason,
+            task: None,
+        }
     }
 
     /// The same, mattering that much.
@@ -173,6 +190,8 @@ kinds! {
     LeaderMoved,
     /// Another member became the leader.
     LeaderChanged,
+    /// Disks, the network between members or requests were slow for some time.
+    HighLatency,
     /// The endpoint's list of members or its address changed.
     EndpointChanged,
     /// Client connections were closed because a certificate was revoked.

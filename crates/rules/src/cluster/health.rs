@@ -73,7 +73,22 @@ fn why_ended(status: &Status, member: &ObservedMember) -> Reason {
         (Some(error), false) => Fact::Ended { ordinal, error },
         (None, false) => Fact::EndedWithoutError { ordinal },
     };
-    Reason::from(fact).and(in_vain.filter(|_| member.unexplained_crash))
+    Reason::from(fact).and(failed_file_system(member)).and(in_vain.filter(|_| member.unexplained_crash))
+}
+
+fn failed_file_system(member: &ObservedMember) -> Option<Fact> {
+    let error = member.file_system_error.clone()?;
+    Some(Fact::FileSystemFailed { ordinal: member.ordinal, path: member.directory.clone()?, error })
+}
+
+/// Names the member's disk if it has stalled, and is empty otherwise.
+pub(crate) fn stalled_disk(member: &ObservedMember) -> Reason {
+    let ordinal = member.ordinal;
+    if !member.has_stalled_disk {
+        return Reason::default();
+    }
+    let place = member.directory.clone().map(|path| Fact::DataDirectory { ordinal, path });
+    Reason::from(Fact::DiskStalled { ordinal }).and(place)
 }
 
 pub(crate) fn oom_kill(member: &ObservedMember) -> Option<Fact> {
@@ -90,7 +105,8 @@ fn why_unresponsive(status: &Status, member: &ObservedMember, error: &str) -> Re
     // Other timeouts apply to a frozen or busy member.
     let is_idle = member.liveness.is_none_or(|liveness| !liveness.is_frozen() && !liveness.is_busy());
     let in_vain = (times > 0 && is_idle).then_some(Fact::RestartedInVain { ordinal, times, minutes });
-    Reason::from(Fact::DoesNotServe { ordinal, error: error.to_owned() }).and(in_vain).and(oom_kill(member))
+    let symptom = Reason::from(Fact::DoesNotServe { ordinal, error: error.to_owned() });
+    symptom.and(stalled_disk(member)).and(in_vain).and(oom_kill(member))
 }
 
 /// Which member keeps ending soon after its start, and why: what is done next waits for it.

@@ -18,6 +18,7 @@ use crate::cluster::{
     health::why_down,
     membership,
     policies::Policies,
+    sickness,
     starts::{End, FailedStarts},
 };
 
@@ -142,11 +143,12 @@ impl<'a> Inputs<'a> {
         (self.voters() == 1 && serving == 1) || serving > quorum(self.voters())
     }
 
-    /// Another serving member that could lead in place of `ordinal`; the lowest of those that `fit` best.
+    /// Transfers the leadership from `ordinal` to another serving member. It prefers those that `fit`, then sound ones.
     pub(crate) fn successor(&self, ordinal: u32, fit: impl Fn(&MemberRecord) -> bool) -> Option<Action> {
         let serving = self.staying();
-        let others = || serving.iter().filter(|(record, _)| record.ordinal != ordinal);
-        let (record, member) = others().find(|(record, _)| fit(record)).or_else(|| others().next())?;
+        let others = serving.iter().filter(|(record, _)| record.ordinal != ordinal);
+        let rank = |record: &MemberRecord| (!fit(record), !sickness::is_sound(self.status, record.ordinal));
+        let (record, member) = others.min_by_key(|(record, _)| rank(record))?;
         Some(Action::MoveLeader { from: ordinal, to: record.ordinal, id: member.serving()?.member_id })
     }
 

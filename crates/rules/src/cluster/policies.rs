@@ -11,6 +11,7 @@ use jiff::{SignedDuration, Timestamp};
 
 /// What the service does by itself and what it leaves to a person.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
+#[allow(clippy::struct_excessive_bools, reason = "each is an independent setting")]
 pub struct Policies {
     /// Whether a cluster that lost its quorum for good continues with the best of its survivors; else a person has to ask
     /// for it.
@@ -27,6 +28,8 @@ pub struct Policies {
     pub isolate_expired: bool,
     /// Whether an instance that was created for clients without credentials may be open to private networks.
     pub admits_anonymous: bool,
+    /// Whether the leadership and clients are moved away from sick members.
+    pub relieves_sick_members: bool,
     /// When a disk is nearly full, so that what is kept in quarantine goes earlier.
     pub low_disk: LowWatermark,
     /// What is known against versions of etcd.

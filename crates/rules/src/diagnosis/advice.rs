@@ -58,6 +58,8 @@ pub(super) fn advise(cause: &Cause, situation: &Situation<'_>) -> Option<NextSte
         Cause::DatabaseIntact { .. } => {
             (outlook.is_salvaged && !outlook.needs_acceptance()).then_some(NextStep::RecoverSalvage)?
         }
+        Cause::DisksStalled => NextStep::CheckDisks,
+        Cause::NetworkFault => NextStep::CheckNetwork,
         Cause::SlowCluster => NextStep::CheckLoad,
         Cause::Recovering | Cause::Restoring => NextStep::Wait,
         Cause::MajorityLost if situation.awaits_backup() => NextStep::RecoverBeforeRestore,

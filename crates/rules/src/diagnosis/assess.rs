@@ -11,7 +11,7 @@ use cetcd_core::{
 
 use super::{
     causes::CAUSES,
-    checks::{access, data, members, migration, objects, space, upkeep},
+    checks::{access, data, members, migration, objects, sickness, space, upkeep},
     finding::{Finding, Verdict},
 };
 use crate::cluster::inputs::Inputs;
@@ -43,6 +43,7 @@ const CHECKS: &[(ConditionKind, Check)] = &[
     (ConditionKind::Quorum, Check::Formed(members::has_quorum)),
     (ConditionKind::MembersKnown, Check::Formed(members::known)),
     (ConditionKind::MembersObserved, Check::Formed(members::observed)),
+    (ConditionKind::MembersConnected, Check::Always(|evidence| sickness::connected(evidence.inputs.status))),
     (ConditionKind::ResourcesLimited, Check::Formed(members::limited)),
     (ConditionKind::EndpointServing, Check::Formed(access::endpoint)),
     (ConditionKind::PublicAddressServing, Check::Formed(access::public_address)),

@@ -12,7 +12,8 @@ use cetcd_core::{
     report::{
         condition::{
             ConditionKind::{
-                self, ClusterAccessible, HistoryKept, MembersHealthy, MembersObserved, Quorum, Reconciled,
+                self, ClusterAccessible, HistoryKept, MembersConnected, MembersHealthy, MembersObserved, Quorum,
+                Reconciled,
             },
             Trait,
         },
@@ -124,17 +125,23 @@ causes! {
             .found_by(find::intact_database)
             .may_lose(&[Loss::Recovery]);
 
-    SlowCluster:
-        "Health checks fail, but a majority of the voters reports a leader. A recovery would be refused."
-        => "`cetcd logs`",
-        Entry::new(Outage, quorum)
-            .found_by(find::slow_cluster);
-
     Recovering:
         "A forced recovery was requested or is running."
         => "`cetcd tasks`",
         Entry::new(Outage, quorum)
             .found_by(find::recovering);
+
+    DisksStalled:
+        "A majority runs with its data, but members are waiting for their disks. A recovery is not needed."
+        => "`cetcd logs`, with the advice to check the disks",
+        Entry::new(Outage, |kind| matches!(kind, MembersHealthy | Quorum))
+            .found_by(find::disks_stalled);
+
+    SlowCluster:
+        "Health checks fail, but a majority of the voters reports a leader. A recovery would be refused."
+        => "`cetcd logs`",
+        Entry::new(Outage, quorum)
+            .found_by(find::slow_cluster);
 
     MajorityLost:
         "A majority is down, and a member with undamaged files survives."
@@ -207,6 +214,12 @@ causes! {
         Entry::new(Otherwise, |kind| kind == ClusterAccessible)
             .found_by(find::inaccessible)
             .may_lose(&[Loss::Restore]);
+
+    NetworkFault:
+        "Members cannot reach each other or one is flapping, and no other member is down."
+        => "`cetcd events`, with the advice to check the network",
+        Entry::new(Otherwise, |kind| matches!(kind, MembersHealthy | MembersConnected))
+            .found_by(find::network_fault);
 
     MemberRestarting:
         "A member is in a planned stop, and the others serve."

@@ -13,5 +13,6 @@ pub mod migration;
 pub(super) mod objects;
 pub(super) mod planned_stop;
 pub mod prometheus;
+pub mod sickness;
 pub(super) mod space;
 pub(super) mod upkeep;

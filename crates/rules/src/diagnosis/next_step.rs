@@ -34,6 +34,10 @@ pub enum NextStep {
     },
     /// Find out why requests time out although the cluster has a leader.
     CheckLoad,
+    /// Find out why the members' disks do not respond.
+    CheckDisks,
+    /// Find out why members lose their connections to each other.
+    CheckNetwork,
     /// Change the quota or policy by which Kubernetes refuses a member's pod.
     AdmitPod,
     /// Uncordon the node that an evicted member waits for.
@@ -86,10 +90,13 @@ impl NextStep {
     pub fn suggestion(&self) -> Suggestion {
         match self {
             Self::Wait => Suggestion::Tasks,
-            Self::Investigate | Self::ReadLogs | Self::SaveMemberData | Self::CheckLoad | Self::AwaitMembers => {
-                Suggestion::Logs
-            }
-            Self::AdmitPod => Suggestion::Events,
+            Self::Investigate
+            | Self::ReadLogs
+            | Self::SaveMemberData
+            | Self::CheckLoad
+            | Self::CheckDisks
+            | Self::AwaitMembers => Suggestion::Logs,
+            Self::AdmitPod | Self::CheckNetwork => Suggestion::Events,
             Self::CheckAccess(_) | Self::AwaitSalvage | Self::Uncordon => Suggestion::Status,
             Self::ReadMigration => Suggestion::MigrationStatus,
             Self::RaiseMemory => Suggestion::RaiseMemory,
@@ -177,6 +184,14 @@ impl NextStep {
             Self::CheckLoad => [
                 "A majority of the members is reachable and reports a leader, so a forced recovery would not help. The members may be overloaded, defragmenting or waiting for a slow disk. If this lasts, run COMMAND.",
                 "过半成员可以连接且已有 Leader，强制恢复无济于事。成员可能负载过高、正在整理碎片，或磁盘过慢。若持续如此，请执行 COMMAND。",
+            ],
+            Self::CheckDisks => [
+                "No data is lost, and the cluster continues by itself when the disks respond. Check the storage of the named directories, other programs that write to it, and the kernel's log. COMMAND shows the members' own warnings.",
+                "数据没有丢失，磁盘恢复响应后集群会自行继续服务。请检查所列目录所在的存储、向其写入的其他程序以及内核日志。可用 COMMAND 查看成员自身的警告。",
+            ],
+            Self::CheckNetwork => [
+                "Check the firewall and the network between the named members, and the load of their hosts. Restarting them is unlikely to help. COMMAND shows when it began, and whether the leadership or the clients were moved.",
+                "请检查所列成员之间的防火墙和网络，以及所在主机的负载。重启这些成员通常无济于事。可用 COMMAND 查看问题开始的时间，以及 Leader 或客户端是否已被转移。",
             ],
             Self::Uncordon => [
                 "The member starts with its data once you uncordon its node. If that node is gone for good, delete the member's PVC and pod. COMMAND then shows how to restore a backup.",

@@ -30,7 +30,7 @@ fn is_short(member: &ObservedMember) -> bool {
 
 /// Whether the member can be restarted, which is the only way to make etcd send its clients elsewhere. Space is also freed in
 /// a degraded cluster, and then the clients have to wait.
-fn can_restart(inputs: &Inputs<'_>, record: &MemberRecord) -> bool {
+pub(super) fn can_restart(inputs: &Inputs<'_>, record: &MemberRecord) -> bool {
     let serving = inputs.serving();
     let is_intact = |member: &ObservedMember| member.data.is_present() && member.doubt().is_none();
     inputs.voters() > 1

@@ -6,14 +6,15 @@ use cetcd_core::{
     Status,
     base::quorum::quorum,
     observed::{Observed, Process},
-    recorded::status::MemberRecord,
+    recorded::{sickness::Topic, status::MemberRecord},
+    report::reason::Reason,
 };
 
 use super::{
-    Action, Because, Fact, Inputs, ObservedMember, Plan, auth, internet, maintenance, membership, rolling, serves,
-    space,
+    Action, Because, Fact, Inputs, ObservedMember, Plan, auth, internet, maintenance, membership, remedies, rolling,
+    serves, space,
 };
-use crate::cluster::member_ports;
+use crate::cluster::{member_ports, sickness};
 
 /// Sends clients to members that serve where they have none yet: what else is to be done waits for them, not they for it.
 /// A cluster that lost its quorum and goes on with one member takes seconds until others are added.
@@ -50,21 +51,56 @@ pub(super) fn serve(inputs: &Inputs<'_>) -> Option<Plan> {
     }
     let backends = match isolated {
         Some(_) => Vec::new(),
-        None => undisturbed(inputs, wanted_backends(inputs.status, inputs.observed, inputs.cluster_id())),
+        None => {
+            let healthy = wanted_backends(inputs.status, inputs.observed, inputs.cluster_id());
+            without_sick(inputs, undisturbed(inputs, healthy))
+        }
     };
     let public = internet::route(inputs);
     let seen = &inputs.observed.endpoint;
     let same = seen.public.as_ref().map(|public| &public.route) == public.as_ref();
+    let avoided = sickness::avoided(inputs.status, &backends);
     let there = seen.serving
         && seen.backends == backends
+        && seen.avoided.as_ref().is_none_or(|seen| *seen == avoided)
         && same
         && member_ports::are_routed(inputs.instance, inputs.status, inputs.observed, &backends);
     let because = match isolated {
-        Some(at) => Fact::LeaseEnded { at },
-        None if seen.serving => Fact::EndpointOutdated,
-        None => Fact::EndpointClosed,
+        Some(at) => Fact::LeaseEnded { at }.into(),
+        None if seen.serving => {
+            why_avoided(inputs, &backends, &avoided).unwrap_or_else(|| Fact::EndpointOutdated.into())
+        }
+        None => Fact::EndpointClosed.into(),
     };
     (!there).then(|| Action::ServeEndpoint { backends, public }.because(because))
+}
+
+/// Leaves out flapping members, if another is left. An endpoint that cannot avoid a backend also loses the other sick ones.
+fn without_sick(inputs: &Inputs<'_>, backends: Vec<SocketAddr>) -> Vec<SocketAddr> {
+    let mut backends = without(backends, &sickness::shunned(inputs.status));
+    if inputs.observed.endpoint.avoided.is_none() {
+        let avoided = sickness::avoided(inputs.status, &backends);
+        backends = without(backends, &avoided);
+    }
+    backends
+}
+
+/// Removes `unwanted` from `backends`, unless none would be left.
+fn without(backends: Vec<SocketAddr>, unwanted: &[SocketAddr]) -> Vec<SocketAddr> {
+    let others: Vec<SocketAddr> = backends.iter().filter(|client| !unwanted.contains(client)).copied().collect();
+    if others.is_empty() { backends } else { others }
+}
+
+/// The evidence against the sick members that get no new clients with this route.
+fn why_avoided(inputs: &Inputs<'_>, backends: &[SocketAddr], avoided: &[SocketAddr]) -> Option<Reason> {
+    let sickness = &inputs.status.sickness;
+    let is_left_out = |topic: Topic| {
+        let record = inputs.status.member(topic.members()[0]);
+        let gets_none =
+            record.is_some_and(|record| avoided.contains(&record.client) || !backends.contains(&record.client));
+        gets_none && sickness.finding(topic).is_some_and(|sick| sick.is_avoided)
+    };
+    Some(sickness.reason(is_left_out)).filter(|reason| !reason.is_empty())
 }
 
 /// Without the members that are about to be stopped, where another is left: new connections go elsewhere before they
@@ -78,13 +114,12 @@ fn undisturbed(inputs: &Inputs<'_>, backends: Vec<SocketAddr>) -> Vec<SocketAddr
         .or_else(|| rolling::next(inputs))
         .map(|record| vec![record])
         .or_else(departing)
+        .or_else(|| remedies::next_restart(inputs).map(|(record, _)| vec![record]))
         .or_else(|| maintenance::next(inputs).map(|(record, _)| vec![record]))
         .unwrap_or_else(|| {
             inputs.observed.draining.iter().filter_map(|ordinal| inputs.status.member(*ordinal)).collect()
         });
-    let is_stopped = |client: &SocketAddr| stopped.iter().any(|record| record.client == *client);
-    let others: Vec<SocketAddr> = backends.iter().filter(|client| !is_stopped(client)).copied().collect();
-    if others.is_empty() { backends } else { others }
+    without(backends, &stopped.iter().map(|record| record.client).collect::<Vec<_>>())
 }
 
 /// The members that the endpoint should pass connections to: those that serve, belong to this cluster and

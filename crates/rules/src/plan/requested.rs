@@ -2,8 +2,10 @@
 
 use cetcd_core::desired::operation::{Operation, OperationKind};
 
-use super::{Action, Because, Fact, Inputs, Plan, certificates, internet, maintenance, serving_clients};
-use crate::cluster::health::why_paused;
+use super::{
+    Action, Because, Fact, Inputs, MemberRecord, Plan, Reason, certificates, internet, maintenance, serving_clients,
+};
+use crate::cluster::{health::why_paused, sickness};
 
 /// Leaves the members alone while a person works on the instance. Only access still changes: the endpoint follows the lease, an
 /// unprotected public address is closed, and revocations take effect.
@@ -45,7 +47,7 @@ pub(super) fn operate(inputs: &Inputs<'_>) -> Option<Plan> {
     let has_begun = operation.progress(inputs.status).is_some();
     match operation.kind {
         OperationKind::CompactHistory if !has_begun => Some(Action::Compact.because(Fact::Requested)),
-        OperationKind::MoveLeader if !has_begun => move_leader(inputs, operation),
+        OperationKind::MoveLeader if !sickness::is_transfer_over(inputs) => Some(Plan::wait(None, Fact::NoMemberLeads)),
         OperationKind::DefragmentMembers => {
             let is_left = inputs.status.members.iter().any(|record| operation.awaits(inputs.status, record.ordinal));
             let step = || maintenance::defragment(inputs).or_else(|| maintenance::refuse(inputs));
@@ -56,11 +58,23 @@ pub(super) fn operate(inputs: &Inputs<'_>) -> Option<Plan> {
     }
 }
 
-fn move_leader(inputs: &Inputs<'_>, operation: &Operation) -> Option<Plan> {
-    let Some((leader, _)) = inputs.serving().into_iter().find(|(_, member)| member.leads()) else {
-        return Some(Plan::wait(None, Fact::NoMemberLeads));
+/// Transfers the leadership to the named member, or else to a sound one. Other members may be down.
+pub(super) fn move_leader(inputs: &Inputs<'_>) -> Option<Plan> {
+    let operation = sickness::requested_transfer(inputs).filter(|_| !sickness::is_transfer_over(inputs))?;
+    let (leader, _) = inputs.serving().into_iter().find(|(_, member)| member.leads())?;
+
+    let stays = |record: &MemberRecord| !record.retired && !inputs.observed.draining.contains(&record.ordinal);
+    let fits = |record: &MemberRecord| match operation.member {
+        Some(named) => record.ordinal == named,
+        None => stays(record) && sickness::is_sound(inputs.status, record.ordinal),
     };
-    let successor = inputs.successor(leader.ordinal, |record| operation.names(record.ordinal))?;
-    // Where the named member leads already, the successor is another.
-    operation.after(inputs.status, &successor).map(|_| successor.because(Fact::Requested))
+    let transfer = inputs.successor(leader.ordinal, fits)?;
+    let Action::MoveLeader { to, .. } = transfer else { return None };
+
+    if operation.member.is_none() && !sickness::is_sound(inputs.status, to) {
+        let reason = Reason::from(Fact::NoSoundSuccessor).and(inputs.status.sickness.reason(|_| true));
+        return Some(Action::FailOperation { reason: reason.clone() }.because(reason));
+    }
+    // A named member that is down is waited for.
+    operation.names(to).then(|| transfer.because(Fact::Requested))
 }

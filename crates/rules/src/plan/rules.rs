@@ -6,7 +6,7 @@ use cetcd_core::desired::instance::Hosting;
 use super::{
     Action, Because, Fact, Inputs, Plan, auth, certificates, cordon, corrupt, creation, defragment, diverged,
     downgrade, endpoint, external, hibernation, internet, jobs, maintenance, membership, migration, nodes, objects,
-    peer_urls, recovery, release, requested, restart, restore, rollback, rolling, space, unresponsive,
+    peer_urls, recovery, release, remedies, requested, restart, restore, rollback, rolling, space, unresponsive,
 };
 
 /// The clusters that a rule applies to.
@@ -434,6 +434,21 @@ pub const RULES: &[Rule] = &[
         "等待正在终止的 Pod 停止，并先将 Leader 从其成员上转移出去。",
         nodes::await_termination,
     ),
+    // A transfer stops no member, and may be the only way to bring one back.
+    rule(
+        "move-leader",
+        Hosted,
+        "Transferring leadership, as a user requested.",
+        "按用户的请求转移 Leader。",
+        requested::move_leader,
+    ),
+    rule(
+        remedies::MOVE_LEADER,
+        Hosted,
+        "Transferring leadership away from a member that has a slow disk, is flapping or cannot reach another member.",
+        "Leader 所在成员磁盘过慢、时断时续或无法连接其他成员时，转移 Leader。",
+        remedies::move_leader,
+    ),
     rule(
         "await-members",
         Hosted,
@@ -548,8 +563,8 @@ pub const RULES: &[Rule] = &[
     rule(
         "operate",
         Hosted,
-        "Running a requested leadership transfer, defragmentation or compaction.",
-        "按用户的请求转移 Leader、整理碎片或压缩历史版本。",
+        "Running a requested defragmentation or compaction, or waiting for a leader that can be moved.",
+        "按用户的请求整理碎片或压缩历史版本，或等待选出可供转移的 Leader。",
         requested::operate,
     ),
     rule(
@@ -573,6 +588,13 @@ pub const RULES: &[Rule] = &[
         "Transferring leadership away from a node that is being drained.",
         "将 Leader 从正在排空的节点上转移出去。",
         nodes::vacate,
+    ),
+    rule(
+        remedies::MOVE_CLIENTS,
+        Hosted,
+        "Restarting a member with a slow disk once, so that its clients connect to other members.",
+        "将磁盘过慢的成员重启一次，使其客户端改连其他成员。",
+        remedies::move_clients,
     ),
     rule(
         "empty-quarantine",

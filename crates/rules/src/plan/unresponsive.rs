@@ -13,7 +13,10 @@ use super::{
     Action, Because, Fact, Inputs, MemberRecord, Observed, ObservedMember, Plan, Process, SignedDuration, Timestamp,
     membership,
 };
-use crate::cluster::unresponsive::{TIMEOUT, doubled, timeout};
+use crate::cluster::{
+    sickness,
+    unresponsive::{TIMEOUT, doubled, timeout},
+};
 
 /// How long a process may be frozen.
 const FROZEN_TIMEOUT: SignedDuration = SignedDuration::from_secs(7);
@@ -130,8 +133,16 @@ pub(super) fn restart_founder(inputs: &Inputs<'_>) -> Option<Plan> {
 
 /// A frozen member contributes nothing to the quorum, so stopping it cannot cost one.
 fn can_be_spared(inputs: &Inputs<'_>, record: &MemberRecord, member: &ObservedMember) -> bool {
-    inputs.observed.membership.is_none()
-        || (inputs.peer(record).is_some() && (member.is_frozen() || may_stop_voting(inputs, record, member)))
+    let may_stop = || may_stop_voting(inputs, record, member) && !lacks_only_a_link(inputs, record.ordinal);
+    inputs.observed.membership.is_none() || (inputs.peer(record).is_some() && (member.is_frozen() || may_stop()))
+}
+
+/// Whether the member reaches some peers, but not the leader. A restart would not help, and a new leader does.
+fn lacks_only_a_link(inputs: &Inputs<'_>, ordinal: u32) -> bool {
+    let leads = |other| inputs.observed.member(other).is_some_and(ObservedMember::leads);
+    sickness::unreached(inputs.status, ordinal).any(leads)
+        && !sickness::is_cut_off(inputs.status, ordinal)
+        && !inputs.is_requested(OperationKind::RestartMembers, ordinal)
 }
 
 /// A member that fails its health checks may still vote, so such members are restarted one at a time.

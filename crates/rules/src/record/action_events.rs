@@ -12,6 +12,8 @@ use cetcd_core::{
 };
 use jiff::Timestamp;
 
+use crate::cluster::sickness;
+
 /// The event of `action`, which was done at `at` as `status` said what was, and `because` of something. None of what only
 /// prepares or tidies up, and of what a deletion does: its events go with the instance.
 pub fn of_action(
@@ -88,7 +90,8 @@ pub fn of_action(
         Action::DisableAuth => event(EventKind::AuthChanged).detail(AuthChange::Off),
         Action::SetRootPassword => event(EventKind::AuthChanged).detail(AuthChange::Password),
         Action::ServeEndpoint { backends, .. } => {
-            let to: Vec<String> = backends.iter().map(ToString::to_string).collect();
+            let avoided = sickness::avoided(status, backends);
+            let to: Vec<String> = backends.iter().filter(|at| !avoided.contains(at)).map(ToString::to_string).collect();
             event(EventKind::EndpointChanged).detail(to.join(", "))
         }
         Action::EndConnections => event(EventKind::ConnectionsEnded),

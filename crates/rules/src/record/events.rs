@@ -14,7 +14,10 @@ use cetcd_core::{
 };
 use jiff::Timestamp;
 
-use crate::{cluster::health::why_down, record::trust};
+use crate::{
+    cluster::health::why_down,
+    record::{sickness, trust},
+};
 
 /// The events of the change from `before` to `after`, which follows from `observed`.
 pub fn of_change(before: &Status, after: &Status, observed: &Observed, now: Timestamp) -> Vec<Event> {
@@ -32,6 +35,7 @@ pub fn of_change(before: &Status, after: &Status, observed: &Observed, now: Time
             _ => {}
         }
     }
+    events.extend(sickness::latency_event(&before.sickness, &after.sickness, observed.signs.latency.as_ref(), now));
     if before.shown_phase() != after.shown_phase() {
         let level = if after.phase == Phase::Abnormal { Level::Warning } else { Level::Info };
         let words = format!("{} → {}", before.shown_phase().as_str(), after.shown_phase().as_str());

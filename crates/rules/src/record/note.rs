@@ -8,10 +8,13 @@ use cetcd_core::{
     security::certificates::Handover,
 };
 
-use super::{Round, divergence::repairs, hibernation, migration, planned_stop, trust};
+use super::{Round, divergence::repairs, hibernation, migration, planned_stop, sickness, trust};
 use crate::{
     changes::progress,
-    cluster::{divergence, inputs::Inputs, member_ports, membership, objects, quarantine, quorum_loss, salvage, trim},
+    cluster::{
+        divergence, inputs::Inputs, member_ports, membership, objects, quarantine, quorum_loss, salvage,
+        sickness::is_transfer_over, trim,
+    },
     plan::{Step, auth_is_as_wanted, failed_recovery, is_unresponsive, member_revocations, restore},
 };
 
@@ -42,6 +45,9 @@ fn progress_of_changes(next: &mut Status, round: &Round<'_>) {
         next.observed_generation = instance.generation;
         next.rotation.settled = next.rotation.trust;
         next.operation = None;
+    } else if is_transfer_over(&round.inputs) && status.observed_generation + 1 == instance.generation {
+        // The transfer was the only change in this generation.
+        next.observed_generation = instance.generation;
     }
 
     next.cluster_domain = instance.spec.hosting.kubernetes().and(policies.cluster_domain.clone());
@@ -55,6 +61,8 @@ fn members(next: &mut Status, round: &Round<'_>) {
     let Inputs { status, observed, now, .. } = round.inputs;
     let step = &round.decision.step;
     next.strangers = membership::noted_strangers(status, observed, now);
+    *next.sickness = sickness::noted(&round.inputs);
+    sickness::note_decision(&mut next.sickness, &round.inputs, round.decision);
 
     for record in &mut next.members {
         let member = observed.member(record.ordinal);

@@ -30,12 +30,21 @@ async fn greeting(address: SocketAddr) -> std::io::Result<u8> {
 
 async fn endpoint_spec(fixture: &Fixture, instance: InstanceId, backends: Vec<SocketAddr>) -> EndpointSpec {
     let placement = fixture.endpoints().place("subnet-abcd1234", &BTreeSet::new()).await.unwrap();
-    EndpointSpec { instance, listen: placement.client, backends, parting: vec![], public: None, members: vec![] }
+    EndpointSpec {
+        instance,
+        listen: placement.client,
+        backends,
+        avoided: vec![],
+        parting: vec![],
+        public: None,
+        members: vec![],
+    }
 }
 
 fn served(spec: &EndpointSpec) -> EndpointView {
     let (listen, backends) = (spec.listen, spec.backends.clone());
     EndpointView {
+        avoided: Some(Vec::new()),
         listen,
         serving: true,
         trouble: None,
@@ -157,6 +166,7 @@ async fn a_removed_endpoint_listens_no_more_and_the_last_one_takes_the_process_a
         instance: other.clone(),
         listen: elsewhere.client,
         backends: vec![backend(b'b')],
+        avoided: vec![],
         parting: vec![],
         members: vec![],
         public: None,

@@ -107,8 +107,15 @@ async fn a_strangers_process_with_the_endpoints_marker_does_not_keep_it_closed()
     let mut stranger = Stranger::start(&endpoint_dir(&fixture.options.root), None);
     until(async || !fixture.endpoint_pids().is_empty()).await;
     let listen = fixture.endpoints().place("subnet-abcd1234", &BTreeSet::new()).await.unwrap().client;
-    let spec =
-        EndpointSpec { instance: instance(), listen, backends: vec![], parting: vec![], public: None, members: vec![] };
+    let spec = EndpointSpec {
+        instance: instance(),
+        listen,
+        backends: vec![],
+        avoided: vec![],
+        parting: vec![],
+        public: None,
+        members: vec![],
+    };
     fixture.endpoints().ensure(&spec).await.unwrap();
     assert!(stranger.runs());
 }

@@ -56,7 +56,8 @@ impl Leader {
         let (work, (observed, first_observation)) = (Group::default(), oneshot::channel());
         let view = Arc::clone(&self.gateway.service().view);
         let archive = ThroughService { gateway: self.gateway.clone(), clock: Arc::clone(&self.world.clock) };
-        let world = World { archive: Some(Arc::new(archive)), ..self.world.clone() };
+        let vitals = Arc::clone(&self.gateway.service().monitor);
+        let world = World { archive: Some(Arc::new(archive)), vitals: Some(vitals), ..self.world.clone() };
         let controller = Controller::new(world, view, self.metrics.clone(), cetcd_controller::Options::default());
         work.spawn(controller.run(end.clone(), observed));
         if self.world.leadership.is_elected() {

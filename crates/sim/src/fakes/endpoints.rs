@@ -62,10 +62,12 @@ impl Endpoints for SimEndpoints {
                 revocations = former.revocations;
                 let now_dropped = former.backends.iter().map(|backend| (*backend, state.now));
                 dropped.extend(now_dropped.chain(former.dropped.clone()));
-                dropped.retain(|backend, _| !spec.backends.contains(backend));
+                dropped.retain(|backend, _| !spec.backends.contains(backend) || spec.avoided.contains(backend));
             }
             let (listen, backends, public) = (spec.listen, spec.backends.clone(), spec.public.clone());
-            state.host.routes.insert(spec.instance.clone(), Route { listen, backends, public, revocations, dropped });
+            let (avoided, parting) = (spec.avoided.clone(), spec.parting.clone());
+            let route = Route { listen, backends, avoided, parting, public, revocations, dropped };
+            state.host.routes.insert(spec.instance.clone(), route);
             state.host.endpoint_runs = true;
             Ok(())
         };
@@ -126,6 +128,7 @@ impl Endpoints for SimEndpoints {
                 busy: None,
                 reached_file_limit: None,
                 backends: route.backends.clone(),
+                avoided: Some(route.avoided.clone()),
                 draining: state.host.draining(instance, route),
                 public: route.public.clone().map(|public| ObservedPublic {
                     route: public,

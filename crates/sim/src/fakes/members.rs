@@ -544,6 +544,8 @@ impl State {
             damage: (member.rotten && matches!(member.process, Run::Exited { quick_exits: 2.., .. }))
                 .then(|| "the database file has a corrupt page".to_owned()),
             liveness: member.tracker.as_ref().map(Tracker::liveness),
+            directory: None,
+            file_limit: None,
         });
         let reported = self.host.kubernetes.as_ref().filter(|model| !model.has_bug(Bug::OverlooksTerminatingPods));
         let members = members.filter(|view| view.ordinal < FIRST_SOURCE_ORDINAL).map(|view| {

@@ -23,6 +23,7 @@ mod restore_tests;
 mod restores;
 mod scenarios;
 mod services;
+mod sickness;
 mod storage;
 mod support;
 mod unmanaged;

@@ -92,6 +92,7 @@ impl Status {
         let trimmed = self.trimmed.as_mut().map(|trimmed| &mut trimmed.at);
         let own = own.chain(hibernation).chain(self.woken_at.as_mut()).chain(trimmed);
         let own = own.chain(self.rotation.retirement.as_mut().map(|retirement| &mut retirement.since));
+        let own = own.chain(self.sickness.times());
         members.chain(own).chain(defragmenting).chain(conditions).chain(strangers).chain(quarantined)
     }
 }

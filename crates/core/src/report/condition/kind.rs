@@ -289,6 +289,13 @@ conditions! {
         advice: "Use a faster disk, or move other write-heavy workloads off this one. etcd needs a 99th percentile write latency of 10 ms or less. `cetcd slow ID` and `cetcd top ID --clients` show who loads the cluster."
             / "请为成员更换更快的磁盘，或移走同一磁盘上的其他写入：etcd 要求 99% 的写入在 10 ms 内完成。`cetcd slow ID` 和 `cetcd top ID --clients` 可显示负载来自谁。",
     }
+    /// Members reach each other, serve without interruptions and accept new connections.
+    MembersConnected {
+        Warning, alert: "EtcdMemberConnectionsFailing", next: Events, traits: [MayFollowOutage],
+        trouble: "a member has connection problems" / "有成员存在连接问题",
+        advice: "If members cannot reach each other or one is flapping, check the firewall, the network and the load of their hosts. If a member accepts no new connections, find the clients that open too many with `cetcd top ID --clients`, or raise its limit of open files. `cetcd events ID` shows whether cetcd has moved the leadership or the clients."
+            / "若成员之间无法连接或有成员时断时续，请检查防火墙、网络和所在主机的负载。若成员不再接受新连接，请用 `cetcd top ID --clients` 找出连接过多的客户端，或调高其打开文件数上限。`cetcd events ID` 会显示 cetcd 是否已转移 Leader 或客户端。",
+    }
     /// Members reach each other in the time that etcd needs.
     PeersNear {
         Warning, alert: "EtcdPeersSlow", next: Top, traits: [MayFollowOutage],

@@ -5,6 +5,8 @@
 
 #[macro_use]
 mod external;
+#[macro_use]
+mod sickness;
 
 use jiff::Timestamp;
 use serde::Serialize;
@@ -16,7 +18,7 @@ use super::{
 };
 use crate::{EtcdVersion, base::presence::Doubt};
 
-with_external_facts! {
+with_sickness_facts! {
     Words { words: String } "{words}" / "{words}",
 
     // Charging.
@@ -734,13 +736,6 @@ with_external_facts! {
         "Prometheus {id} is not configured to scrape the instance yet" / "Prometheus {id} 尚未配置为抓取该实例",
     PrometheusReads { id: String, up: u32, members: u32 }
         "Prometheus {id} is scraping {up} of {members} members" / "Prometheus {id} 正在抓取 {members} 个成员中的 {up} 个",
-    LogWritesSlow { ordinal: u32, millis: u64 }
-        "WAL fsync latency on member {ordinal} is {millis} ms" / "成员 {ordinal} 的 WAL fsync 延迟为 {millis} 毫秒",
-    CommitsSlow { ordinal: u32, millis: u64 }
-        "backend commit latency on member {ordinal} is {millis} ms" / "成员 {ordinal} 的后端提交延迟为 {millis} 毫秒",
-    PeersSlow { ordinal: u32, millis: u64 }
-        "the round-trip time from member {ordinal} to its peers is {millis} ms"
-        / "成员 {ordinal} 与其他成员之间的往返延迟为 {millis} 毫秒",
     LeaderChangesOften { times: u64 } "the leader changed {times} times in 15 minutes" / "15 分钟内 Leader 变更了 {times} 次",
     MetricsUnread { ordinal: u32, at: Timestamp }
         "no metrics have been collected from member {ordinal} since {at}" / "自 {at} 起未能采集成员 {ordinal} 的指标",

@@ -52,6 +52,7 @@ fn well() -> (Instance, Status, Observed) {
         comparisons: Vec::new(),
         intact_databases: Vec::new(),
         archive: None,
+        signs: cetcd_core::observed::vitals::Signs::default(),
         may_replay_log: false,
         is_comparing_keys: false,
         users: None,

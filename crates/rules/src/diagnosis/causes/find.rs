@@ -6,7 +6,8 @@ use cetcd_core::{
     recorded::{
         recovery::{QuorumLoss, QuorumState, Survivor},
         salvage::IntactDatabase,
-        status::MemberRecord,
+        sickness::Topic,
+        status::{MemberPhase, MemberRecord},
     },
     report::{
         condition::{ConditionKind, Trait},
@@ -125,6 +126,27 @@ fn with_survivor(status: &Status) -> Option<&QuorumLoss> {
 fn is_recovery_hopeless(status: &Status) -> bool {
     let mut facts = status.activity.iter().flat_map(|activity| activity.reason.facts());
     facts.any(|fact| matches!(fact, Fact::SurvivorLostItsData { .. }))
+}
+
+pub(super) fn disks_stalled(&Situation { status, .. }: &Situation<'_>) -> Option<Cause> {
+    facts_of(status, ConditionKind::Quorum)
+        .any(|fact| matches!(fact, Fact::DisksStalled { .. }))
+        .then_some(Cause::DisksStalled)
+}
+
+pub(super) fn network_fault(&Situation { status, .. }: &Situation<'_>) -> Option<Cause> {
+    let topics = status.sickness.findings.iter().map(|sick| sick.ailment.topic());
+    let of_network = topics.filter(|topic| matches!(topic, Topic::Link(..) | Topic::Stability(_)));
+    let affected: Vec<u32> = of_network.flat_map(Topic::members).collect();
+
+    // A member with a slow disk flaps too, and one that has exited has a reason of its own.
+    let has_slow_disk = affected.iter().any(|ordinal| status.sickness.finding(Topic::Disk(*ordinal)).is_some());
+    let is_explained = |record: &MemberRecord| match record.phase {
+        MemberPhase::Running => true,
+        MemberPhase::Unhealthy => affected.contains(&record.ordinal),
+        MemberPhase::Pending | MemberPhase::Learner | MemberPhase::Stopped => false,
+    };
+    (!affected.is_empty() && !has_slow_disk && status.members.iter().all(is_explained)).then_some(Cause::NetworkFault)
 }
 
 pub(super) fn slow_cluster(situation: &Situation<'_>) -> Option<Cause> {

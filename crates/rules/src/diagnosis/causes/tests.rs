@@ -9,7 +9,8 @@ use cetcd_core::{
         membership::Identity,
         recovery::{QuorumLoss, Survivor},
         salvage::{DatabaseEnd, IntactDatabase},
-        status::{Halt, Lack},
+        sickness::{Ailment, Sick},
+        status::{Halt, Lack, MemberPhase},
     },
     report::{
         condition::{Condition, ConditionKind},
@@ -114,6 +115,14 @@ fn sample(cause: &str) -> Option<Sample> {
         "DatabaseIntact" => Sample::down().with(|it| {
             let end = DatabaseEnd { revision: 9, index: 9 };
             it.status.intact_databases.push(IntactDatabase { ordinal: 0, end, snapshot: Some("saved".to_owned()) });
+        }),
+        "DisksStalled" => Sample::serving()
+            .with_survivors(3, false)
+            .failing(Quorum, Fact::DisksStalled { since: at(0), running: 3, voters: 3 }),
+        "NetworkFault" => Sample::serving().with(|it| {
+            let ailment = Ailment::FailedLink { ordinal: 0, other: 1 };
+            it.status.sickness.findings.push(Sick { ailment, since: at(0), is_avoided: false });
+            it.status.members.iter_mut().for_each(|record| record.phase = MemberPhase::Running);
         }),
         "SlowCluster" => Sample::serving().with_survivors(2, true),
         "Recovering" => {

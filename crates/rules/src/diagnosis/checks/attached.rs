@@ -20,6 +20,7 @@ use jiff::Timestamp;
 use super::{
     data,
     members::members_down,
+    sickness,
     space::{of_quota_steps, reached_quota_step},
 };
 use crate::{
@@ -53,6 +54,7 @@ pub fn conditions(inputs: &Inputs<'_>, surveyed: &Surveyed<'_>) -> Vec<Condition
         (ConditionKind::HistoryKept, Finding::exception(surveyed.history.loss()).since(surveyed.at)),
         (ConditionKind::HistoryConfirmed, history_confirmed(inputs, surveyed.snapshots)),
         (ConditionKind::V2DataAbsent, data::v2_absent(status).since(surveyed.at)),
+        (ConditionKind::MembersConnected, sickness::connected(status)),
     ];
 
     let mut all = of_survey(inputs, surveyed.attachment, surveyed.survey);

@@ -16,7 +16,7 @@ use jiff::SignedDuration;
 use super::migration;
 use crate::{
     cluster::{
-        health::{oom_kill, why_down, why_members_end, why_unobserved},
+        health::{oom_kill, stalled_disk, why_down, why_members_end, why_unobserved},
         inputs::Inputs,
         membership::{self, entry},
         quorum_loss::{assess, other_cluster},
@@ -111,16 +111,22 @@ fn interruption(inputs: &Inputs<'_>) -> Option<Reason> {
     let responding = || observed.survivor_states.iter().filter(|state| state.answers);
     let may_vote = |member: &ObservedMember| {
         responding().any(|state| state.ordinal == member.ordinal)
+            || member.has_stalled_disk
+            || member.liveness.is_some_and(|liveness| liveness.waits_for_disk)
             || (responding().next().is_none() && !member.liveness.is_some_and(Liveness::is_frozen))
     };
     let is_up = |member: &&ObservedMember| {
-        member.process == Process::Running
-            && loss.survivors.iter().any(|one| one.ordinal == member.ordinal)
-            && may_vote(member)
+        // The files on a stalled disk may be unreadable too.
+        let has_vote = loss.survivors.iter().any(|one| one.ordinal == member.ordinal)
+            || (member.has_stalled_disk && loss.unresponsive.contains(&member.ordinal));
+        member.process == Process::Running && has_vote && may_vote(member)
     };
     let (up, away): (Vec<_>, Vec<_>) = observed.members.iter().partition(is_up);
     let (running, voters) = (up.len(), loss.voters);
-    let fact = if loss.has_led_majority() {
+    let stalled: Vec<Fact> = up.iter().flat_map(|member| stalled_disk(member).into_facts()).collect();
+    let fact = if running >= quorum(voters) && !stalled.is_empty() {
+        Fact::DisksStalled { since, running, voters }
+    } else if loss.has_led_majority() {
         Fact::LeaderIsSlow { since, running, voters }
     } else if running >= quorum(voters)
         && loss.misplaced.is_empty()
@@ -132,7 +138,7 @@ fn interruption(inputs: &Inputs<'_>) -> Option<Reason> {
     };
     let cluster_id = status.cluster_id?;
     let causes = away.into_iter().flat_map(|member| why_down(status, member, cluster_id).into_facts());
-    Some([fact].into_iter().chain(causes).collect())
+    Some([fact].into_iter().chain(stalled).chain(causes).collect())
 }
 
 fn why_lost(inputs: &Inputs<'_>, loss: &QuorumLoss, cluster_id: u64) -> Reason {

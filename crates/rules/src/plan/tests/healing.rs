@@ -20,7 +20,7 @@ const CLUSTER: u64 = 0xa;
 pub(super) const NOW: i64 = 1_000_000;
 
 /// A cluster of `size` that is as wanted; the last member leads.
-pub(super) fn well(size: u8) -> (Instance, Status, Observed) {
+pub(crate) fn well(size: u8) -> (Instance, Status, Observed) {
     let (instance, mut status) = (testing::instance(size), testing::status(size));
     (status.cluster_id, status.observed_generation) = (Some(CLUSTER), 1);
     let line = instance.spec.run_config(0).line();

@@ -59,7 +59,8 @@ fn dead_leader_is_restarted_while_a_follower_is_defragmented() {
 fn member_that_freezes_during_its_defragmentation_is_restarted() {
     let mut world = frozen(10);
     start(&mut world, Action::Defragment { ordinal: 0 });
-    world.2.members[0].liveness = Some(Liveness { frozen_seconds: 10, idle_seconds: 10, stalled_seconds: 10 });
+    world.2.members[0].liveness =
+        Some(Liveness { frozen_seconds: 10, idle_seconds: 10, stalled_seconds: 10, waits_for_disk: false });
     assert_eq!(decided(&world), Step::Act(Action::EndUnresponsive { ordinal: 0 }));
 }
 

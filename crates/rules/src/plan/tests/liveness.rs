@@ -25,7 +25,8 @@ use crate::{
 type World = (Instance, Status, Observed);
 
 fn with(mut world: World, ordinal: usize, [frozen_seconds, idle_seconds, stalled_seconds]: [u32; 3]) -> World {
-    world.2.members[ordinal].liveness = Some(Liveness { frozen_seconds, idle_seconds, stalled_seconds });
+    world.2.members[ordinal].liveness =
+        Some(Liveness { frozen_seconds, idle_seconds, stalled_seconds, waits_for_disk: false });
     world
 }
 

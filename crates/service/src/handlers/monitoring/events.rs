@@ -143,9 +143,12 @@ fn is_outdated(event: &Event) -> bool {
 fn shown(context: &Context, id: &InstanceId, name: String, event: Event) -> EtcdEvent {
     let member = member(id, &event);
     let whole = TimestampRound::new().smallest(Unit::Millisecond).mode(RoundMode::Trunc);
+    let in_millis = |at: jiff::Timestamp| at.round(whole).unwrap_or(at).to_string();
     EtcdEvent {
         event_id: name,
-        time: event.at.round(whole).unwrap_or(event.at).to_string(),
+        time: in_millis(event.at),
+        start_time: event.since.map(in_millis),
+        count: event.times.map(u64::from),
         kind: event.kind.as_str().to_owned(),
         level: event.level.as_str().to_owned(),
         message: text::message(context.language, &event, &member),

@@ -1,4 +1,4 @@
-//! DescribeEtcdMetrics: what members' metrics said over the last two hours, from memory.
+//! DescribeEtcdMetrics: the members' metrics over the last seven days.
 
 use cetcd_api::{
     Code, Error,
@@ -27,7 +27,8 @@ impl Handler<DescribeEtcdMetrics> for Service {
         let step = request.period.unwrap_or_else(|| seconds.div_ceil(MOST_POINTS).max(READ_EVERY));
         let to = context.now.as_second();
         let from = to.saturating_sub_unsigned(seconds);
-        let series = self.monitor.series(&instance.id, &metrics, from, to, i64::try_from(step).unwrap_or(i64::MAX));
+        let step = i64::try_from(step).unwrap_or(i64::MAX);
+        let series = self.monitor.long_series(&instance.id, &metrics, from, to, step).await;
         let shown = series.into_iter().map(|series| EtcdMetricSeries {
             metric_name: series.metric.name().to_owned(),
             unit: series.metric.unit().to_owned(),

@@ -10,7 +10,7 @@ use cetcd_core::{
     },
 };
 
-/// One sentence: what happened, and to which member. `{member}` stands for the member's name, `{}` for what the event is about.
+/// Describes the event. `{member}` stands for the member's name, `{}` for the event's subject, and `{since}` for its start.
 pub(super) fn message(language: Language, event: &Event, member: &str) -> String {
     let sentence = language.of(sentences(event).into());
     let about = match event.kind {
@@ -20,7 +20,15 @@ pub(super) fn message(language: Language, event: &Event, member: &str) -> String
         EventKind::TaskBegun | EventKind::TaskDone | EventKind::TaskFailed => task(language, &event.detail),
         _ => &event.detail,
     };
-    let text = sentence.replace("{member}", member).replace("{}", about);
+    let since = event.since.map(|since| format!("{since:.0}")).unwrap_or_default();
+    let repeats = event.times.map(|times| {
+        language
+            .of([" This happened {times} times since {since}.", "自 {since} 起共发生 {times} 次。"])
+            .replace("{times}", &times.to_string())
+    });
+
+    let text = sentence.to_owned() + &repeats.unwrap_or_default();
+    let text = text.replace("{since}", &since).replace("{member}", member).replace("{}", about);
     if event.kind == EventKind::ConditionRaised { capitalized(&text) } else { text }
 }
 
@@ -95,6 +103,10 @@ fn sentences(event: &Event) -> (&'static str, &'static str) {
         EventKind::ClusterFormed => ("The cluster has formed with ID {}.", "集群已形成，ID 为 {}。"),
         EventKind::LeaderMoved => ("Leadership was transferred: {}.", "已移交 Leader：{}。"),
         EventKind::LeaderChanged => ("{member} is the new leader ({}).", "Leader 变更为 {member}：{}。"),
+        EventKind::HighLatency if event.since.is_some() => {
+            ("Latency was high from {since} until this time.", "自 {since} 起至此时，延迟一直偏高。")
+        }
+        EventKind::HighLatency => ("Latency has been high since this time.", "自此时起，延迟持续偏高。"),
         EventKind::EndpointChanged if detail.is_empty() => {
             ("The endpoint stopped routing connections to members.", "访问地址不再转发连接。")
         }

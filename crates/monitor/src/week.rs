@@ -1,0 +1,219 @@
+//! Seven days of metrics on disk, with the largest value of each five minutes.
+//!
+//! The folder has a subfolder for each day, and in it a file for each instance. A file is a sequence of records: the member's
+//! ordinal, a sample, and the CRC-32C of both. Damaged records are skipped. Nothing is flushed, because losing them harms nothing.
+
+use std::{
+    fs::{self, File, OpenOptions},
+    io::{self, Read, Write},
+    os::unix::fs::OpenOptionsExt,
+    path::{Path, PathBuf},
+};
+
+use cetcd_core::InstanceId;
+use cetcd_host::files;
+
+use crate::{
+    history::{History, Sample},
+    metric::Metric,
+    saved::take,
+};
+
+/// The seconds that one record covers.
+pub const INTERVAL: i64 = 300;
+
+const DAY: i64 = 86_400;
+/// Seven whole days and today.
+const KEPT_DAYS: usize = 8;
+
+const RECORD_BYTES: usize = size_of::<u32>() + Sample::BYTES + size_of::<u32>();
+/// The limit for one file. Nine members need half of it, and each restart of the service adds a record for each.
+const MAX_FILE_BYTES: u64 = 256 << 10;
+
+/// The folder gives way this much earlier than a WAL archive, which leaves room for members and snapshots.
+const MARGIN_BYTES: u64 = 64 << 20;
+
+/// The start of the interval that contains `second`.
+pub fn interval_of(second: i64) -> i64 {
+    second - second.rem_euclid(INTERVAL)
+}
+
+/// One sample for each interval in which the member was read, from the second `from` until before `to`.
+pub fn condense(history: &History, from: i64, to: i64) -> Vec<Sample> {
+    let samples: Vec<&Sample> =
+        history.fresh_samples().filter(|sample| (from..to).contains(&sample.second())).collect();
+    let intervals = samples.chunk_by(|one, next| interval_of(one.second()) == interval_of(next.second()));
+    intervals.filter_map(|all| Some(Sample::worst(interval_of(all.first()?.second()), all))).collect()
+}
+
+/// The folder.
+#[derive(Debug, Clone)]
+pub struct Week(pub PathBuf);
+
+impl Week {
+    /// Deletes old days, or everything if the disk is filling up. Fails in the latter case.
+    pub fn make_room(&self, now: i64) -> io::Result<()> {
+        let parent = self.0.parent().ok_or(io::ErrorKind::InvalidInput)?;
+        match files::require_room_for_archive(parent, MARGIN_BYTES) {
+            Err(error) if error.kind() == io::ErrorKind::StorageFull => {
+                files::absent_is_fine(fs::remove_dir_all(&self.0))?;
+                Err(io::Error::new(
+                    error.kind(),
+                    "its disk has little space left, so the metrics of past days are not kept",
+                ))
+            }
+            result => result.and_then(|()| self.prune(now)),
+        }
+    }
+
+    /// Keeps the days that are nearest to today, so that a wrong clock costs one day at most.
+    fn prune(&self, now: i64) -> io::Result<()> {
+        let today = now.div_euclid(DAY);
+        let folders = fs::read_dir(&self.0).into_iter().flatten().flatten();
+        let days = folders.filter_map(|folder| folder.file_name().to_str()?.parse().ok());
+        let mut days: Vec<i64> = days.filter(|day| *day != today).collect();
+
+        days.sort_by_key(|day| day.abs_diff(today));
+        days.into_iter().skip(KEPT_DAYS - 1).try_for_each(|day| fs::remove_dir_all(self.day(day)))
+    }
+
+    fn day(&self, day: i64) -> PathBuf {
+        self.0.join(day.to_string())
+    }
+
+    /// Appends samples of an instance, each with its member's ordinal.
+    pub fn append(&self, id: &InstanceId, samples: &[(u32, Sample)]) -> io::Result<()> {
+        let day_of = |(_, sample): &(u32, Sample)| sample.second().div_euclid(DAY);
+        for records in samples.chunk_by(|one, next| day_of(one) == day_of(next)) {
+            let Some(dir) = records.first().map(|first| self.day(day_of(first))) else { continue };
+            files::private_dir(&dir)?;
+            append(&dir.join(id.as_str()), &records.iter().flat_map(encode).collect::<Vec<u8>>())?;
+        }
+        Ok(())
+    }
+
+    /// Returns the samples of an instance between two seconds, oldest first. A file that cannot be read has none.
+    pub fn read(&self, id: &InstanceId, from: i64, to: i64) -> Vec<(u32, Sample)> {
+        let mut samples = Vec::new();
+        for day in (from.div_euclid(DAY)..=to.div_euclid(DAY)).rev().take(KEPT_DAYS) {
+            let mut bytes = Vec::new();
+            let read = File::open(self.day(day).join(id.as_str()))
+                .and_then(|file| file.take(MAX_FILE_BYTES).read_to_end(&mut bytes));
+            if read.is_ok() {
+                samples.extend(bytes.chunks_exact(RECORD_BYTES).filter_map(decode));
+            }
+        }
+
+        samples.retain(|(_, sample)| (from..=to).contains(&sample.second()));
+        samples.sort_by_key(|(_, sample)| sample.second());
+        samples
+    }
+}
+
+fn append(path: &Path, records: &[u8]) -> io::Result<()> {
+    let mut file = OpenOptions::new().append(true).create(true).mode(0o600).open(path)?;
+    let length = file.metadata()?.len();
+    if length + records.len() as u64 > MAX_FILE_BYTES {
+        return Ok(());
+    }
+
+    // A crash may have left a part of a record, which would shift all later ones.
+    let partial = length % RECORD_BYTES as u64;
+    if partial > 0 {
+        file.set_len(length - partial)?;
+    }
+    file.write_all(records)
+}
+
+fn encode((ordinal, sample): &(u32, Sample)) -> Vec<u8> {
+    let mut record = ordinal.to_le_bytes().to_vec();
+    sample.encode(&mut record);
+    record.extend(crc32c::crc32c(&record).to_le_bytes());
+    record
+}
+
+fn decode(record: &[u8]) -> Option<(u32, Sample)> {
+    let (mut contents, checksum) = record.split_last_chunk()?;
+    if crc32c::crc32c(contents) != u32::from_le_bytes(*checksum) {
+        return None;
+    }
+    let ordinal = u32::from_le_bytes(take(&mut contents)?);
+    Some((ordinal, Sample::decode(&mut contents, Metric::ALL.len())?))
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+
+    use jiff::Timestamp;
+
+    use super::*;
+    use crate::{history::points, text::Reading};
+
+    const START: i64 = 20_000 * DAY;
+
+    fn id() -> InstanceId {
+        InstanceId::parse("etcd-abcd1234").unwrap()
+    }
+
+    /// Adds readings of member 0 with these numbers of open files.
+    fn store(week: &Week, readings: &[(i64, u32)]) {
+        let mut history = History::default();
+        for (second, files) in readings {
+            let reading = Reading::parse(&format!("process_open_fds {files}\n"));
+            history.add(Timestamp::from_second(START + second).unwrap(), reading, 720);
+        }
+        let samples: Vec<_> = condense(&history, 0, i64::MAX).into_iter().map(|sample| (0, sample)).collect();
+        week.append(&id(), &samples).unwrap();
+    }
+
+    fn stored(week: &Week, until: i64) -> Vec<(i64, f64)> {
+        let samples = week.read(&id(), START + until - 7 * DAY, START + until);
+        let all = points(samples.iter().map(|(_, sample)| sample), Metric::OpenFiles, 0, i64::MAX);
+        all.map(|point| (point.second - START, point.value)).collect()
+    }
+
+    #[test]
+    fn each_interval_keeps_its_peak_across_midnight() {
+        let dir = tempfile::tempdir().unwrap();
+        let week = Week(dir.path().join("week"));
+        store(&week, &[(DAY - 20, 5), (DAY - 10, 90), (DAY, 7), (DAY + 10, 6)]);
+
+        assert_eq!(stored(&week, 2 * DAY), [(DAY - INTERVAL, 90.0), (DAY, 7.0)]);
+    }
+
+    #[test]
+    fn damaged_and_partial_records_cost_no_others() {
+        let dir = tempfile::tempdir().unwrap();
+        let week = Week(dir.path().join("week"));
+        store(&week, &[(0, 1), (300, 2), (600, 3)]);
+
+        let path = week.day(START / DAY).join(id().as_str());
+        let mut bytes = fs::read(&path).unwrap();
+        bytes[9] ^= 1;
+        fs::write(&path, &bytes[..bytes.len() - 5]).unwrap();
+        store(&week, &[(900, 4)]);
+
+        assert_eq!(stored(&week, DAY), [(300, 2.0), (900, 4.0)]);
+    }
+
+    #[test]
+    fn old_days_are_deleted_and_a_wrong_clock_keeps_the_others() {
+        let dir = tempfile::tempdir().unwrap();
+        let week = Week(dir.path().join("week"));
+        for day in 0..12 {
+            week.prune(START + day * DAY).unwrap();
+            store(&week, &[(day * DAY, 1)]);
+        }
+        assert_eq!((fs::read_dir(&week.0).unwrap().count(), stored(&week, 11 * DAY).len()), (KEPT_DAYS, KEPT_DAYS));
+
+        week.prune(START + 4000 * DAY).unwrap();
+        assert_eq!(stored(&week, 11 * DAY).len(), KEPT_DAYS - 1);
+    }
+
+    #[test]
+    fn a_member_takes_120_kilobytes() {
+        let records = KEPT_DAYS * usize::try_from(DAY / INTERVAL).unwrap();
+        assert_eq!((records * RECORD_BYTES).div_ceil(1000), 120);
+    }
+}

@@ -1,0 +1,60 @@
+//! Decides when equal samples have lasted long enough to raise or to resolve a finding.
+
+use jiff::{SignedDuration, Timestamp};
+
+/// Samples of a fault must span this time. At the default interval, that takes four rounds.
+const RAISED_AFTER: SignedDuration = SignedDuration::from_secs(25);
+/// Samples without the fault must span this time.
+const RESOLVED_AFTER: SignedDuration = SignedDuration::from_secs(55);
+/// The least number of samples, whatever the interval and the clock.
+const LEAST_SAMPLES: u32 = 3;
+/// After more missing samples in a row, the earlier ones no longer count.
+const MOST_MISSES: u32 = 3;
+
+/// The result of one round for one topic.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) enum Sample<T> {
+    Good,
+    Bad(T),
+    Unknown,
+}
+
+/// Consecutive samples that are all good or all bad.
+#[derive(Debug)]
+pub(super) struct Streak<T> {
+    latest: Sample<T>,
+    since: Timestamp,
+    until: Timestamp,
+    samples: u32,
+    misses: u32,
+}
+
+impl<T> Streak<T> {
+    /// The streak after one more sample. Good samples are counted only if there is a recorded finding to resolve.
+    pub fn after(former: Option<Self>, sample: Sample<T>, is_recorded: bool, at: Timestamp) -> Option<Self> {
+        let is_bad = match sample {
+            Sample::Good if !is_recorded => return None,
+            Sample::Good => false,
+            Sample::Bad(_) => true,
+            Sample::Unknown => {
+                let kept = former.filter(|former| former.misses < MOST_MISSES)?;
+                return Some(Self { misses: kept.misses + 1, ..kept });
+            }
+        };
+
+        let continued = former.filter(|former| former.is_bad() == is_bad && former.until <= at);
+        let (since, samples) = continued.map_or((at, 0), |former| (former.since, former.samples));
+        Some(Self { latest: sample, since, until: at, samples: samples.saturating_add(1), misses: 0 })
+    }
+
+    fn is_bad(&self) -> bool {
+        matches!(self.latest, Sample::Bad(_))
+    }
+
+    /// The latest sample and the start of the streak, if it has lasted.
+    pub fn lasting(&self) -> Option<(&Sample<T>, Timestamp)> {
+        let needed = if self.is_bad() { RAISED_AFTER } else { RESOLVED_AFTER };
+        let has_lasted = self.samples >= LEAST_SAMPLES && self.until.duration_since(self.since) >= needed;
+        has_lasted.then_some((&self.latest, self.since))
+    }
+}

@@ -1,0 +1,395 @@
+//! Scenarios with slow disks, failed and one-way links, flapping members and refused connections.
+//!
+//! Samples go missing, the control plane crashes, and the owner pauses the instance or chooses a leader. The checks are the six
+//! rules in `docs/design/diagnosis.md#sick-members`, and that each fault is reported, relieved and finally resolved.
+
+mod faults;
+
+use std::{collections::BTreeMap, net::SocketAddr, sync::Arc};
+
+use cetcd_controller::World;
+use cetcd_core::{
+    InstanceId,
+    desired::{instance::Security, operation::OperationKind},
+    recorded::sickness::{Sickness, Topic},
+    report::event::EventKind,
+};
+use cetcd_store::events;
+use futures::executor::block_on;
+
+use self::faults::{Fault, Metrics, Round};
+use crate::{Change, Flaw, Schedule, Sim, Wanted, host::Run, sim::State};
+
+const SECOND: i64 = 1000;
+const MINUTE: i64 = 60 * SECOND;
+const ROUND: i64 = 10 * SECOND;
+
+/// A fault must be reported and relieved within this time.
+const RELIEVED_WITHIN: i64 = 100 * SECOND;
+
+/// How often each combination of a fault and its circumstances ran.
+pub type Counts = BTreeMap<String, u64>;
+
+/// What else is true during the fault.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Setting {
+    Plain,
+    /// The control plane crashes every minute or two.
+    Crashes,
+    /// No metrics can be read for five minutes, after the fault was found.
+    Blackout,
+    /// The fault lasts only 15 seconds.
+    Brief,
+    Paused,
+    /// The installation has the defaults of an earlier release.
+    EarlierDefaults,
+    /// The owner gives the leadership back to the sick member.
+    OwnerInsists,
+}
+
+const SETTINGS: [Setting; 7] = [
+    Setting::Plain,
+    Setting::Crashes,
+    Setting::Blackout,
+    Setting::Brief,
+    Setting::Paused,
+    Setting::EarlierDefaults,
+    Setting::OwnerInsists,
+];
+
+/// Runs the scenario of `seed`. The error names the seed and the first violation.
+pub fn run(seed: u64, counts: &mut Counts) -> Result<(), String> {
+    let setting = SETTINGS[usize::try_from(seed / 10 % 7).unwrap_or_default()];
+    let mut scenario = Scenario::begin(seed, setting).map_err(|error| format!("sickness seed {seed}: {error}"))?;
+
+    let leader = scenario.leader().unwrap_or_default();
+    let follower = (leader + 1) % scenario.size;
+    let fault = match seed % 10 {
+        0 => Fault::Noise,
+        1 => Fault::SharedDisk,
+        2 => Fault::SlowMajority,
+        3 => Fault::SlowDisk(leader),
+        4 => Fault::SlowDisk(follower),
+        5 => Fault::SlowAsLeader,
+        6 => Fault::Link(leader, follower),
+        7 if scenario.sim.state().rng.chance(500) => Fault::OneWay(leader, follower),
+        7 => Fault::OneWay(follower, leader),
+        8 => Fault::Flapping(follower),
+        _ => Fault::Refusing(follower),
+    };
+    let kind = format!("{fault:?}");
+    *counts.entry(kind.split('(').next().unwrap_or_default().to_owned()).or_default() += 1;
+
+    scenario.play(fault).map_err(|violation| format!("sickness seed {seed}, {fault:?} and {setting:?}: {violation}"))
+}
+
+struct Scenario {
+    sim: Sim,
+    schedule: Schedule,
+    id: InstanceId,
+    size: u32,
+    setting: Setting,
+    metrics: Arc<Metrics>,
+    round: Round,
+    next_round: i64,
+    /// The fault of this scenario, also after it has ended.
+    cause: Option<Fault>,
+    /// Whether the next transfer is the owner's.
+    is_requested: bool,
+    /// The times of the automatic transfers.
+    transfers: Vec<i64>,
+    /// The start of each member's process.
+    started: BTreeMap<u32, i64>,
+    restarts: u32,
+}
+
+impl Scenario {
+    fn begin(seed: u64, setting: Setting) -> Result<Self, String> {
+        let sim = Sim::new(seed, Flaw::None, false);
+        let size = sim.state().rng.pick(&[3, 3, 5]).unwrap_or(3);
+        let wanted =
+            Wanted { id: None, size, old: false, security: Security::default(), password: false, backup_seconds: 3600 };
+        let id = block_on(sim.client().create(&wanted)).map_err(|error| error.to_string())?;
+
+        let metrics = Arc::new(Metrics::default());
+        let mut world = World { vitals: Some(Arc::clone(&metrics) as _), ..sim.world() };
+        world.policies.relieves_sick_members = setting != Setting::EarlierDefaults;
+
+        let mut scenario = Self {
+            schedule: Schedule::through(&sim, world),
+            sim,
+            id,
+            size: size.into(),
+            setting,
+            metrics,
+            round: Round { number: 0, fault: None, leader: None, is_readable: true },
+            next_round: 0,
+            cause: None,
+            is_requested: false,
+            transfers: Vec::new(),
+            started: BTreeMap::new(),
+            restarts: 0,
+        };
+        scenario.settle()?;
+        let offset = scenario.sim.state().rng.below(20_000).cast_signed();
+        scenario.wait(offset)?;
+        Ok(scenario)
+    }
+
+    fn play(&mut self, fault: Fault) -> Result<(), String> {
+        if self.setting == Setting::Paused {
+            self.request(&Change::Pause(true))?;
+        }
+        (self.cause, self.round.fault) = (Some(fault), Some(fault));
+
+        if self.setting == Setting::Brief {
+            self.wait(15 * SECOND)?;
+        } else {
+            self.wait(RELIEVED_WITHIN)?;
+            self.check_relief(fault)?;
+            self.endure(fault)?;
+        }
+
+        self.round.fault = None;
+        if self.setting == Setting::Paused {
+            self.wait(4 * MINUTE)?;
+            self.request(&Change::Pause(false))?;
+        }
+        self.wait(MINUTE)?;
+        self.settle()?;
+        self.check_events()
+    }
+
+    /// Lets the fault last, in the scenario's circumstances.
+    fn endure(&mut self, fault: Fault) -> Result<(), String> {
+        match (self.setting, fault) {
+            (Setting::Crashes, _) => (0..3).try_for_each(|_| {
+                self.schedule.crash();
+                let pause = self.sim.state().rng.between(5_000, 120_000).cast_signed();
+                self.wait(pause)
+            }),
+            (Setting::Blackout, _) => {
+                self.round.is_readable = false;
+                self.wait(ROUND + 3 * SECOND)?;
+                let before = self.topics();
+                self.wait(5 * MINUTE)?;
+                self.round.is_readable = true;
+                expect(self.topics() == before, "missing samples changed the findings")
+            }
+            (Setting::OwnerInsists, Fault::SlowDisk(ordinal)) => {
+                self.is_requested = true;
+                self.request(&Change::Operate(OperationKind::MoveLeader, Some(ordinal)))?;
+                self.wait(5 * MINUTE)?;
+                expect(self.leader() == Some(ordinal), "the owner's choice of a leader was undone")
+            }
+            (Setting::Plain, Fault::SlowAsLeader) => {
+                self.wait(25 * MINUTE)?;
+                expect(self.transfers.len() <= 4, "the leadership circles")
+            }
+            _ => self.wait(2 * MINUTE),
+        }
+    }
+
+    fn allows_remedies(&self) -> bool {
+        !matches!(self.setting, Setting::Brief | Setting::Paused | Setting::EarlierDefaults)
+    }
+
+    fn check_relief(&self, fault: Fault) -> Result<(), String> {
+        let culprits = fault.culprits(self.size);
+        expect(
+            culprits.is_empty() || fault == Fault::SlowAsLeader || !self.topics().is_empty(),
+            "the fault is not reported",
+        )?;
+        if !self.allows_remedies() || culprits.is_empty() || fault == Fault::SlowAsLeader {
+            return Ok(());
+        }
+
+        expect(self.leader().is_some_and(|leader| !culprits.contains(&leader)), "a sick member still leads")?;
+        if let [ordinal] = culprits[..] {
+            let client = self.client(ordinal);
+            let state = self.sim.state();
+            let route = &state.host.routes[&self.id];
+            let gets_clients = route.backends.contains(&client) && !route.avoided.contains(&client);
+            return expect(!gets_clients, "a sick member still gets new clients");
+        }
+        let state = self.sim.state();
+        expect(
+            culprits.iter().all(|one| state.host.serves(&self.id, *one, state.now).is_some()),
+            "a member stays cut off",
+        )
+    }
+
+    /// Checks the rules that hold at every moment. `former` is the leader before the last step.
+    fn check(&mut self, former: Option<u32>) -> Result<(), String> {
+        let Some(fault) = self.cause else { return Ok(()) };
+        let culprits = fault.culprits(self.size);
+        let may_act = self.allows_remedies() && !culprits.is_empty();
+
+        let mut named = self.topics().into_iter().flat_map(Topic::members);
+        expect(named.all(|one| culprits.contains(&one)), "a finding names a sound member")?;
+        expect(self.setting != Setting::Brief || self.topics().is_empty(), "a brief fault became a finding")?;
+
+        if let Some(to) = self.leader().filter(|to| former.is_some_and(|former| former != *to))
+            && !std::mem::take(&mut self.is_requested)
+        {
+            expect(may_act, "the leadership was moved without a reason or at the wrong time")?;
+            expect(fault == Fault::SlowAsLeader || !culprits.contains(&to), "a sick member got the leadership")?;
+            expect(self.topics().iter().all(|topic| !topic.members().contains(&to)), "the new leader has a finding")?;
+
+            let now = self.sim.state().now;
+            let backoff = (2 * MINUTE) << self.transfers.len().saturating_sub(1);
+            expect(
+                self.transfers.last().is_none_or(|last| now - last > backoff - SECOND),
+                "transfers do not back off",
+            )?;
+            self.transfers.push(now);
+        }
+
+        self.check_processes(fault, may_act)?;
+        self.check_route(fault, may_act)
+    }
+
+    fn check_processes(&mut self, fault: Fault, may_act: bool) -> Result<(), String> {
+        let state = self.sim.state();
+        let cluster = &state.host.clusters[&self.id];
+        expect(cluster.removed.is_empty() && cluster.peers.len() == self.size as usize, "a member was replaced")?;
+
+        for (ordinal, member) in state.host.of(&self.id) {
+            let Run::Running { since, .. } = member.process else { continue };
+            if self.started.insert(ordinal, since).is_some_and(|before| before != since) {
+                self.restarts += 1;
+                let is_slow = fault == Fault::SlowAsLeader || fault == Fault::SlowDisk(ordinal);
+                expect(may_act && is_slow && self.restarts == 1, "a member was restarted in vain")?;
+            }
+        }
+        Ok(())
+    }
+
+    fn check_route(&self, fault: Fault, may_act: bool) -> Result<(), String> {
+        let clients: Vec<SocketAddr> = (0..self.size).map(|ordinal| self.client(ordinal)).collect();
+        let state = self.sim.state();
+        let route = &state.host.routes[&self.id];
+        expect(route.backends.iter().any(|client| !route.avoided.contains(client)), "the endpoint has no member")?;
+        expect(
+            may_act || (route.avoided.is_empty() && route.parting.is_empty()),
+            "a member is avoided without a reason",
+        )?;
+
+        // The connections to a member are closed if it is neither a backend nor parting.
+        let is_cut = |client: &&SocketAddr| !route.backends.contains(client) && !route.parting.contains(client);
+        let fails_requests = matches!(fault, Fault::Flapping(_) | Fault::Link(..) | Fault::OneWay(..));
+        let is_restarted = self.restarts > 0 || state.host.of(&self.id).any(|(_, member)| !member.runs());
+        expect(
+            fails_requests || is_restarted || !clients.iter().any(|client| is_cut(&client)),
+            "slowness cut a connection",
+        )
+    }
+
+    /// Each transfer has an event with evidence, unless a crash lost it, and the repeats of a fault stay few.
+    fn check_events(&self) -> Result<(), String> {
+        let all =
+            block_on(events::read(self.sim.world().store.as_ref(), &self.id)).map_err(|error| error.to_string())?;
+        let of = |kind| all.instance.iter().filter(move |event| event.kind == kind);
+
+        let explained = of(EventKind::LeaderMoved).filter(|event| !event.reason.is_empty()).count() as u64;
+        expect(explained + self.schedule.crashes() >= self.transfers.len() as u64, "a transfer has no event")?;
+        expect(
+            of(EventKind::MemberDown).count() as u64 <= 4 * (1 + self.schedule.crashes()),
+            "repeated events do not fold",
+        )?;
+
+        let periods: Vec<_> = of(EventKind::HighLatency).collect();
+        let is_slow = matches!(self.cause, Some(Fault::SharedDisk | Fault::SlowMajority | Fault::SlowDisk(_)));
+        let is_one = matches!(periods[..], [period] if period.since.is_some() && !period.reason.is_empty());
+        expect(
+            !is_slow || self.setting == Setting::Brief || is_one,
+            "high latency is not one event with a start and an end",
+        )
+    }
+
+    fn request(&mut self, change: &Change) -> Result<(), String> {
+        block_on(self.sim.client().change(&self.id, change)).map(drop).map_err(|error| error.to_string())
+    }
+
+    /// Waits until the instance is as desired, and nothing is recorded against its members.
+    fn settle(&mut self) -> Result<(), String> {
+        let deadline = self.sim.state().now + 5 * MINUTE;
+        loop {
+            self.wait(SECOND)?;
+            let unsettled = self.sim.state().unsettled(&self.id);
+            let sickness = self.sickness();
+            if unsettled.is_none() && sickness.findings.is_empty() && sickness.slow_period.is_none() {
+                return Ok(());
+            }
+            expect(
+                self.sim.state().now < deadline,
+                &format!("the instance does not settle: {unsettled:?}, {sickness:?}"),
+            )?;
+        }
+    }
+
+    fn wait(&mut self, millis: i64) -> Result<(), String> {
+        let until = self.sim.state().now + millis;
+        while self.sim.state().now < until {
+            let leader = self.leader();
+            self.round.leader = leader;
+            self.apply_fault();
+            self.schedule.step();
+
+            if let Some(violation) = self.sim.violations().into_iter().next() {
+                return Err(violation);
+            }
+            self.check(leader)?;
+        }
+        Ok(())
+    }
+
+    fn apply_fault(&mut self) {
+        let mut guard = self.sim.state();
+        let state = &mut *guard;
+        let now = state.now;
+
+        let cut = self.round.fault.and_then(|fault| fault.cuts_off(self.round.leader, now));
+        let mut has_changed = false;
+        for (ordinal, member) in state.host.of_mut(&self.id) {
+            let until = if cut == Some(ordinal) { i64::MAX } else { 0 };
+            has_changed |= std::mem::replace(&mut member.cut_until, until) != until;
+        }
+        if has_changed {
+            state.host.fault(&self.id);
+            state.host.quiet_until = 0;
+        }
+
+        if now >= self.next_round {
+            self.next_round = now + ROUND;
+            self.round.number += 1;
+            self.metrics.collect(state, &self.id, self.round);
+        }
+    }
+
+    fn leader(&self) -> Option<u32> {
+        leader(&self.sim.state(), &self.id)
+    }
+
+    fn client(&self, ordinal: u32) -> SocketAddr {
+        self.sim.state().audit.status[&self.id].members[ordinal as usize].client
+    }
+
+    fn sickness(&self) -> Sickness {
+        self.sim.state().audit.status.get(&self.id).map(|status| Sickness::clone(&status.sickness)).unwrap_or_default()
+    }
+
+    fn topics(&self) -> Vec<Topic> {
+        let state = self.sim.state();
+        state.audit.status[&self.id].sickness.findings.iter().map(|sick| sick.ailment.topic()).collect()
+    }
+}
+
+fn leader(state: &State, id: &InstanceId) -> Option<u32> {
+    let leader = state.host.clusters.get(id)?.leader?;
+    state.host.of(id).find(|(_, member)| member.data.is_some_and(|data| data.id == leader)).map(|(ordinal, _)| ordinal)
+}
+
+fn expect(holds: bool, violation: &str) -> Result<(), String> {
+    if holds { Ok(()) } else { Err(violation.to_owned()) }
+}

@@ -1,0 +1,130 @@
+//! The faults of sick members, and the metrics that they cause.
+
+use std::sync::{Mutex, PoisonError};
+
+use cetcd_core::{
+    InstanceId,
+    observed::vitals::{MemberVitals, Vitals, VitalsSource},
+    report::reason::Reason,
+};
+
+use crate::sim::State;
+
+/// One kind of fault. The ordinals are those of the members that it affects.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Fault {
+    /// A busy host: each disk is slow now and then, never for two rounds in a row.
+    Noise,
+    /// All disks are slow, and differ by up to a factor of three.
+    SharedDisk,
+    /// The disks of a majority are slow.
+    SlowMajority,
+    SlowDisk(u32),
+    /// Whichever member leads has a slow disk, so no transfer helps.
+    SlowAsLeader,
+    /// Packets between two members are lost.
+    Link(u32, u32),
+    /// The same, but only the first member reports the other as disconnected.
+    OneWay(u32, u32),
+    /// The member is cut off for 4 seconds in every 10.
+    Flapping(u32),
+    /// The member accepts no new connection.
+    Refusing(u32),
+}
+
+impl Fault {
+    /// The members that a finding may name.
+    pub fn culprits(self, size: u32) -> Vec<u32> {
+        match self {
+            Self::Noise | Self::SharedDisk | Self::SlowMajority => Vec::new(),
+            Self::SlowAsLeader => (0..size).collect(),
+            Self::SlowDisk(ordinal) | Self::Flapping(ordinal) | Self::Refusing(ordinal) => vec![ordinal],
+            Self::Link(one, other) | Self::OneWay(one, other) => vec![one, other],
+        }
+    }
+
+    /// The member that has no contact with `leader` at the time `now`.
+    pub fn cuts_off(self, leader: Option<u32>, now: i64) -> Option<u32> {
+        match self {
+            Self::Link(one, other) | Self::OneWay(one, other) if leader == Some(one) => Some(other),
+            Self::Link(one, other) | Self::OneWay(one, other) if leader == Some(other) => Some(one),
+            Self::Flapping(ordinal) => (now % 10_000 < 4000).then_some(ordinal),
+            _ => None,
+        }
+    }
+
+    fn hides(self, from: u32, to: u32) -> bool {
+        match self {
+            Self::Link(one, other) => [(one, other), (other, one)].contains(&(from, to)),
+            Self::OneWay(one, other) => (one, other) == (from, to),
+            _ => false,
+        }
+    }
+}
+
+/// The monitor's last round.
+#[derive(Default)]
+pub struct Metrics(Mutex<Option<Vitals>>);
+
+impl VitalsSource for Metrics {
+    fn latest(&self, _: &InstanceId) -> Option<Vitals> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+}
+
+/// The circumstances of one round of metrics.
+#[derive(Clone, Copy)]
+pub struct Round {
+    pub number: u32,
+    pub fault: Option<Fault>,
+    pub leader: Option<u32>,
+    /// Whether the monitor reaches any member.
+    pub is_readable: bool,
+}
+
+impl Metrics {
+    /// Reads every member.
+    pub fn collect(&self, state: &mut State, id: &InstanceId, round: Round) {
+        let listening = state.host.of(id).filter(|(_, member)| member.listens(state.now));
+        let listening: Vec<(u32, u64)> =
+            listening.filter_map(|(ordinal, member)| Some((ordinal, member.data?.id))).collect();
+        let ordinals: Vec<u32> = state.host.of(id).map(|(ordinal, _)| ordinal).collect();
+
+        let mut members = Vec::new();
+        for &ordinal in &ordinals {
+            let is_up = listening.iter().any(|(other, _)| *other == ordinal);
+            if !round.is_readable || !is_up || round.fault == Some(Fault::Refusing(ordinal)) {
+                members.push(MemberVitals {
+                    ordinal,
+                    error: Some("no response".to_owned()),
+                    ..MemberVitals::default()
+                });
+                continue;
+            }
+
+            let is_reached = |to: u32| to != ordinal && !round.fault.is_some_and(|fault| fault.hides(ordinal, to));
+            members.push(MemberVitals {
+                ordinal,
+                error: None,
+                fsync_micros: Some(fsync_millis(state, round, ordinal, ordinals.len()) * 1000),
+                peers: Some(listening.iter().filter(|(to, _)| is_reached(*to)).map(|(_, id)| *id).collect()),
+                slow_requests_per_minute: Some(0),
+            });
+        }
+
+        let vitals = Vitals { at: state.clock(), members, distant: Reason::default() };
+        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = Some(vitals);
+    }
+}
+
+fn fsync_millis(state: &mut State, round: Round, ordinal: u32, size: usize) -> u64 {
+    let is_slow = match round.fault {
+        Some(Fault::Noise) => (round.number + ordinal).is_multiple_of(2) && state.rng.chance(700),
+        Some(Fault::SharedDisk) => true,
+        Some(Fault::SlowMajority) => ordinal as usize <= size / 2,
+        Some(Fault::SlowDisk(slow)) => slow == ordinal,
+        Some(Fault::SlowAsLeader) => round.leader == Some(ordinal),
+        _ => false,
+    };
+    if is_slow { state.rng.between(150, 450) } else { state.rng.between(1, 20) }
+}
