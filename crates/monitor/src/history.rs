@@ -6,7 +6,7 @@ use half::bf16;
 use jiff::Timestamp;
 
 use crate::{
-    links::{self, SlowLink},
+    links::{self, Probes, SlowLink},
     metric::Metric,
     saved::take,
     text::Reading,
@@ -110,6 +110,7 @@ pub struct History {
     restored: usize,
     last: Option<(Timestamp, Reading)>,
     slow_links: Vec<SlowLink>,
+    probes: Probes,
 }
 
 impl History {
@@ -146,6 +147,7 @@ impl History {
         if let Some((_, before)) = &self.last {
             links::update(&mut self.slow_links, before, &now.1, at.as_second());
         }
+        self.probes.update(&now.1, at.as_second());
         self.last = Some(now);
     }
 
@@ -162,6 +164,11 @@ impl History {
     /// The member's ID in its cluster.
     pub fn member_id(&self) -> Option<u64> {
         self.last.as_ref()?.1.id
+    }
+
+    /// The state of its probes of its peers.
+    pub fn probes(&self) -> &Probes {
+        &self.probes
     }
 
     /// The links to its peers whose last round trip took too long.

@@ -22,6 +22,9 @@ const LISTED_EVERY: SignedDuration = SignedDuration::from_hours(1);
 /// The pause after a list has failed.
 const RETRY_AFTER: SignedDuration = SignedDuration::from_mins(10);
 
+/// A list that overlapped a change may be off by that change. It is repeated in the next rounds, up to so many times.
+const MOST_REPEATS: u8 = 2;
+
 /// The result of the last list from one member.
 #[derive(Debug, Clone, Copy)]
 pub struct Baseline {
@@ -29,6 +32,8 @@ pub struct Baseline {
     process: Option<u64>,
     /// The leases that the counters do not explain. `None` if the list failed.
     offset: Option<f64>,
+    /// How many lists in a row have overlapped a change.
+    overlaps: u8,
 }
 
 fn balance(reading: &Reading) -> Option<f64> {
@@ -40,25 +45,28 @@ fn process(reading: &Reading) -> Option<u64> {
 }
 
 impl Baseline {
-    /// From a list that was requested just after `reading`.
-    pub fn new(reading: &Reading, listed: Option<usize>, at: Timestamp) -> Self {
+    /// From a list that was requested between two readings. It succeeds `last`.
+    pub fn new(last: Option<Self>, [before, after]: [&Reading; 2], listed: Option<usize>, at: Timestamp) -> Self {
         let listed = listed.and_then(|count| u32::try_from(count).ok());
-        let offset = listed.zip(balance(reading)).map(|(listed, balance)| f64::from(listed) - balance);
-        Self { at, process: process(reading), offset }
+        let offset = listed.zip(balance(before)).map(|(listed, balance)| f64::from(listed) - balance);
+
+        let earlier = last.map_or(0, |last| last.overlaps);
+        let has_overlapped = offset.is_some() && balance(before) != balance(after) && earlier < MOST_REPEATS;
+        Self { at, process: process(before), offset, overlaps: if has_overlapped { earlier + 1 } else { 0 } }
     }
 
     /// Whether the leases must be listed for this reading.
     pub fn is_due(last: Option<Self>, reading: &Reading, now: Timestamp) -> bool {
         let is_outdated = |last: Self| {
             let pause = if last.offset.is_some() { LISTED_EVERY } else { RETRY_AFTER };
-            last.process != process(reading) || is_over(last.at, pause, now)
+            last.overlaps > 0 || last.process != process(reading) || is_over(last.at, pause, now)
         };
         balance(reading).is_some() && last.is_none_or(is_outdated)
     }
 
     /// The number of leases at the time of `reading`.
     pub fn count(self, reading: &Reading) -> Option<f64> {
-        Some((self.offset? + balance(reading)?).max(0.0))
+        Some((self.offset.filter(|_| self.overlaps == 0)? + balance(reading)?).max(0.0))
     }
 }
 
@@ -73,7 +81,7 @@ mod tests {
     #[test]
     fn counters_continue_one_list_until_the_member_restarts() {
         let now = Timestamp::UNIX_EPOCH;
-        let baseline = Baseline::new(&reading(1, 2, 0), Some(10), now);
+        let baseline = Baseline::new(None, [&reading(1, 2, 0); 2], Some(10), now);
 
         assert_eq!(baseline.count(&reading(1, 7, 3)), Some(12.0));
         assert!(!Baseline::is_due(Some(baseline), &reading(1, 7, 3), now));
@@ -81,9 +89,20 @@ mod tests {
     }
 
     #[test]
+    fn list_that_overlaps_a_change_is_repeated_twice() {
+        let (now, readings) = (Timestamp::UNIX_EPOCH, [reading(1, 2, 0), reading(1, 3, 0)]);
+        let mut last = None;
+        let are_due = [(); 3].map(|()| {
+            last = Some(Baseline::new(last, readings.each_ref(), Some(3), now));
+            Baseline::is_due(last, &readings[1], now)
+        });
+        assert_eq!(are_due, [true, true, false]);
+    }
+
+    #[test]
     fn failed_list_gives_no_count_and_is_not_repeated_at_once() {
         let now = Timestamp::UNIX_EPOCH;
-        let baseline = Baseline::new(&reading(1, 2, 0), None, now);
+        let baseline = Baseline::new(None, [&reading(1, 2, 0); 2], None, now);
 
         assert_eq!(baseline.count(&reading(1, 2, 0)), None);
         assert!(!Baseline::is_due(Some(baseline), &reading(1, 2, 0), now));

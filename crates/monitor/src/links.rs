@@ -1,4 +1,4 @@
-//! Finds the links between members whose round trips take too long, and the member that they have in common.
+//! Finds the links between members whose round trips fail or take too long.
 
 use std::collections::BTreeMap;
 
@@ -41,6 +41,45 @@ pub fn update(slow: &mut Vec<SlowLink>, before: &Reading, reading: &Reading, now
     }
 }
 
+/// Each of a member's two probers samples a healthy link every 30 seconds, and a failing one every 5.
+const PROBERS: f64 = 2.0;
+const HEALTHY_PERIOD: i64 = 30;
+/// In this time, a failing link gets more samples than a healthy one can.
+const PROBE_WINDOW: i64 = 10;
+
+/// The peers that a member's own probes do not reach.
+///
+/// etcd 3.5 reports a peer as active while its packets are dropped, and only the frequency of the samples shows the failure.
+#[derive(Debug, Default)]
+pub struct Probes {
+    /// The start of the current window, and the number of samples of each peer at that time.
+    window: Option<(i64, Vec<(u64, f64)>)>,
+    failing: Vec<u64>,
+}
+
+impl Probes {
+    pub fn update(&mut self, reading: &Reading, now: i64) {
+        let counts = reading.round_trips.iter().map(|trips| (trips.to, trips.count));
+        if let Some((since, before)) = self.window.as_ref().filter(|(since, _)| *since <= now) {
+            let seconds = now - since;
+            if seconds < PROBE_WINDOW {
+                return;
+            }
+
+            let most = PROBERS * f64::from(u32::try_from(seconds / HEALTHY_PERIOD + 1).unwrap_or(u32::MAX));
+            let fails =
+                |(to, count): &(u64, f64)| before.iter().any(|(other, former)| other == to && count - former > most);
+            self.failing = counts.clone().filter(fails).map(|(to, _)| to).collect();
+        }
+        self.window = Some((now, counts.collect()));
+    }
+
+    /// Whether the probes of this peer failed in the last window.
+    pub fn fail(&self, peer: u64) -> bool {
+        self.failing.contains(&peer)
+    }
+}
+
 /// Describes the slow links that match. A link has two ends, so a member is named only if several links lead to it.
 pub fn blame(members: &[(u32, &History)], is_wanted: impl Fn(&SlowLink) -> bool) -> Reason {
     let ordinal_of =
@@ -60,4 +99,23 @@ pub fn blame(members: &[(u32, &History)], is_wanted: impl Fn(&SlowLink) -> bool)
         return Fact::PeersSlow { ordinal, millis: links.into_values().max().unwrap_or_default() }.into();
     }
     links.into_iter().map(|([ordinal, other], millis)| Fact::LinkSlow { ordinal, other, millis }).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn frequent_samples_show_a_failing_probe_at_any_interval() {
+        for interval in [1, 3, 10, 60, 300] {
+            let mut probes = Probes::default();
+            for now in (0..900).step_by(interval) {
+                let line = |to, period: i64| {
+                    format!("etcd_network_peer_round_trip_time_seconds_count{{To=\"{to}\"}} {}\n", 2 * (now / period))
+                };
+                probes.update(&Reading::parse(&(line(1, 30) + &line(2, 5))), now);
+                assert_eq!([probes.fail(1), probes.fail(2)], [false, now >= 10], "every {interval} s, at {now}");
+            }
+        }
+    }
 }

@@ -8,6 +8,7 @@ use crate::{key_count, leases, metric::Metric, vitals};
 
 const SERVER_ID: &str = "etcd_server_id";
 const ACTIVE_PEERS: &str = "etcd_network_active_peers";
+const RECEIVED_BYTES: &str = "etcd_network_peer_received_bytes_total";
 const ROUND_TRIP_SUM: &str = "etcd_network_peer_round_trip_time_seconds_sum";
 const ROUND_TRIP_COUNT: &str = "etcd_network_peer_round_trip_time_seconds_count";
 
@@ -22,6 +23,7 @@ static WANTED: LazyLock<HashMap<String, Wanted>> = LazyLock::new(|| {
     let of_peers = [
         (SERVER_ID, Wanted::Id),
         (ACTIVE_PEERS, Wanted::ActivePeer),
+        (RECEIVED_BYTES, Wanted::Received),
         (ROUND_TRIP_SUM, Wanted::RoundTripSum),
         (ROUND_TRIP_COUNT, Wanted::RoundTripCount),
     ];
@@ -34,6 +36,7 @@ enum Wanted {
     Bucket(&'static str),
     Id,
     ActivePeer,
+    Received,
     RoundTripSum,
     RoundTripCount,
 }
@@ -47,6 +50,8 @@ pub struct Reading {
     pub id: Option<u64>,
     /// The IDs of the peers that it is connected to. `None` if it reports none at all.
     pub active_peers: Option<Vec<u64>>,
+    /// The bytes of Raft messages from each peer since the member's start.
+    pub received: Vec<(u64, f64)>,
     /// The round trips to each peer since the member's start.
     pub round_trips: Vec<RoundTrips>,
 }
@@ -90,6 +95,10 @@ impl Reading {
                     let peers = reading.active_peers.get_or_insert_default();
                     let is_kept = value > 0.0 && peers.len() < MOST_PEERS;
                     peers.extend(member_id(labels, "Remote=\"").filter(|_| is_kept));
+                }
+                Wanted::Received => {
+                    let from = member_id(labels, "From=\"").filter(|_| reading.received.len() < MOST_PEERS);
+                    reading.received.extend(from.map(|from| (from, value)));
                 }
                 Wanted::RoundTripSum | Wanted::RoundTripCount => {
                     let Some(trips) = member_id(labels, "To=\"").and_then(|to| reading.trips_to(to)) else { continue };

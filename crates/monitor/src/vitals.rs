@@ -23,8 +23,15 @@ pub fn of(ordinal: u32, before: Option<&(Timestamp, Reading)>, reading: &Reading
         error: None,
         fsync_micros: rise(FSYNC_SECONDS).zip(fsyncs).map(|(seconds, count)| whole(seconds / count * 1e6)),
         peers: reading.active_peers.clone(),
+        heard: before.filter(|_| !reading.received.is_empty()).map(|(_, before)| heard(before, reading)),
         slow_requests_per_minute: rise(SLOW_REQUESTS).zip(minutes).map(|(count, minutes)| whole(count / minutes)),
     }
+}
+
+/// The peers from which Raft messages arrived between two readings.
+fn heard(before: &Reading, reading: &Reading) -> Vec<u64> {
+    let new = reading.received.iter().filter(|total| !before.received.contains(total));
+    new.map(|(from, _)| *from).collect()
 }
 
 #[cfg(test)]

@@ -303,8 +303,13 @@ impl Monitor {
         if is_shared && was_read_within(history, round / 2, now) {
             return;
         }
-        watched.collected.push(vitals::of(ordinal, history.last_reading(), &reading, now));
+        let mut figures = vitals::of(ordinal, history.last_reading(), &reading, now);
         history.add(now, reading, self.options.kept_of(round));
+
+        if let Some(peers) = &mut figures.peers {
+            peers.retain(|peer| !history.probes().fail(*peer));
+        }
+        watched.collected.push(figures);
     }
 
     /// Reads a member's metrics, and adds the count of leases. A failure is noted for the controller.
@@ -324,7 +329,10 @@ impl Monitor {
         let mut baseline = self.watched().get(id).and_then(own);
         if Baseline::is_due(baseline, &reading, self.now()) {
             let listed = tokio::time::timeout(LIST_WITHIN, Box::pin(self.clusters.lease_count(instance, member))).await;
-            let new = *baseline.insert(Baseline::new(&reading, listed.ok().and_then(Result::ok), self.now()));
+            let after =
+                self.clusters.metrics(instance, member).await.map(|text| Reading::parse(&text)).unwrap_or_default();
+            let new = Baseline::new(baseline, [&reading, &after], listed.ok().and_then(Result::ok), self.now());
+            baseline = Some(new);
 
             let mut watched = self.watched();
             let all = &mut watched.entry(id.clone()).or_default().leases;

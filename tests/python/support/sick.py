@@ -58,28 +58,30 @@ def ordinal_of(member: Process) -> int:
     return int(str(member.flag("name")).rsplit("-", 1)[1])
 
 
+def wrapped_versions(directory: Path, wrapper: str) -> Path:
+    """Returns a folder of etcd versions that start through `wrapper`, a shell command that may use `$ordinal`."""
+    versions = directory / "versions"
+    for version in VERSIONS.glob("v*"):
+        (versions / version.name).mkdir(parents=True)
+        for original in version.iterdir():
+            copy = versions / version.name / original.name
+            if original.name != "etcd":
+                copy.symlink_to(original)
+                continue
+            copy.write_text(f"""#!/bin/sh
+ordinal=$(echo "$*" | sed -n 's/.*--name[= ][^ ]*-etcd-\\([0-9]*\\).*/\\1/p')
+exec {wrapper} "{original}" "$@"
+""")
+            copy.chmod(0o755)
+    return versions
+
+
 class Links:
     """The links between members. All dial from one address, so each runs under a group ID that the packet filter can match."""
 
     def __init__(self, directory: Path, nft: str) -> None:
         self.nft = nft
-        self.versions = directory / "versions"
-        for version in VERSIONS.glob("v*"):
-            (self.versions / version.name).mkdir(parents=True)
-            for original in version.iterdir():
-                copy = self.versions / version.name / original.name
-                if original.name == "etcd":
-                    self._wrap(original, copy)
-                else:
-                    copy.symlink_to(original)
-
-    @staticmethod
-    def _wrap(etcd: Path, script: Path) -> None:
-        script.write_text(f"""#!/bin/sh
-ordinal=$(echo "$*" | sed -n 's/.*--name[= ][^ ]*-etcd-\\([0-9]*\\).*/\\1/p')
-exec setpriv --regid=$(({FIRST_GROUP} + ${{ordinal:-99}})) --keep-groups "{etcd}" "$@"
-""")
-        script.chmod(0o755)
+        self.versions = wrapped_versions(directory, f"setpriv --regid=$(({FIRST_GROUP} + ${{ordinal:-99}})) --keep-groups")
 
     def cut(self, member: Process, others: list[Process], percent: int = 100) -> None:
         """Drops this share of the packets between `member` and each of `others`."""

@@ -34,8 +34,10 @@ pub struct MemberVitals {
     pub error: Option<String>,
     /// The mean WAL fsync latency since the previous round.
     pub fsync_micros: Option<u64>,
-    /// The IDs of the peers that it is connected to.
+    /// The IDs of the peers that it is connected to. This can lag by 40 seconds.
     pub peers: Option<Vec<u64>>,
+    /// The IDs of the peers from which it got Raft messages since the previous round. Followers send each other none.
+    pub heard: Option<Vec<u64>>,
     /// The rate of requests that etcd logged as slow since the previous round.
     pub slow_requests_per_minute: Option<u64>,
 }

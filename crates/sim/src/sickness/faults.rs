@@ -24,7 +24,7 @@ pub enum Fault {
     SlowAsLeader,
     /// Packets between two members are lost.
     Link(u32, u32),
-    /// The same, but only the first member reports the other as disconnected.
+    /// Only the packets to the first member are lost.
     OneWay(u32, u32),
     /// The member is cut off for 4 seconds in every 10.
     Flapping(u32),
@@ -53,6 +53,12 @@ impl Fault {
         }
     }
 
+    /// Whether messages from one member to another are lost.
+    fn drops(self, from: u32, to: u32) -> bool {
+        self.hides(to, from)
+    }
+
+    /// Whether a member reports its peer as disconnected.
     fn hides(self, from: u32, to: u32) -> bool {
         match self {
             Self::Link(one, other) => [(one, other), (other, one)].contains(&(from, to)),
@@ -90,6 +96,8 @@ impl Metrics {
             listening.filter_map(|(ordinal, member)| Some((ordinal, member.data?.id))).collect();
         let ordinals: Vec<u32> = state.host.of(id).map(|(ordinal, _)| ordinal).collect();
 
+        let cut_off = round.fault.and_then(|fault| fault.cuts_off(round.leader, state.now));
+
         let mut members = Vec::new();
         for &ordinal in &ordinals {
             let is_up = listening.iter().any(|(other, _)| *other == ordinal);
@@ -103,9 +111,14 @@ impl Metrics {
             }
 
             let is_reached = |to: u32| to != ordinal && !round.fault.is_some_and(|fault| fault.hides(ordinal, to));
+            let is_heard = |from: u32| {
+                let sends = [Some(from), Some(ordinal)].contains(&round.leader) || cut_off == Some(from);
+                from != ordinal && sends && !round.fault.is_some_and(|fault| fault.drops(from, ordinal))
+            };
             members.push(MemberVitals {
                 ordinal,
                 error: None,
+                heard: Some(listening.iter().filter(|(from, _)| is_heard(*from)).map(|(_, id)| *id).collect()),
                 fsync_micros: Some(fsync_millis(state, round, ordinal, ordinals.len()) * 1000),
                 peers: Some(listening.iter().filter(|(to, _)| is_reached(*to)).map(|(_, id)| *id).collect()),
                 slow_requests_per_minute: Some(0),

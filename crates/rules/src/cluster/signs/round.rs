@@ -59,8 +59,8 @@ impl Voter<'_> {
         self.vitals.is_some_and(|vitals| vitals.error.is_none())
     }
 
-    fn reaches(&self, other: &Self) -> Option<bool> {
-        Some(self.vitals?.peers.as_ref()?.contains(&other.id))
+    fn hears(&self, other: &Self) -> Option<bool> {
+        Some(self.vitals?.heard.as_ref()?.contains(&other.id))
     }
 }
 
@@ -90,8 +90,9 @@ impl Round<'_> {
     pub fn fit(&self) -> Vec<u32> {
         let is_fit = |voter: &&Voter<'_>| {
             let has_fast_disk = voter.fsync_micros().is_some() && !matches!(self.disk(voter, false), Sample::Bad(_));
-            let is_linked =
-                |other: &Voter<'_>| voter.reaches(other) == Some(true) && other.reaches(voter) != Some(false);
+            let is_linked = |other: &Voter<'_>| {
+                self.reaches(voter, other) == Some(true) && self.reaches(other, voter) != Some(false)
+            };
             has_fast_disk && self.others(voter).all(is_linked)
         };
         self.voters.iter().filter(is_fit).map(|voter| voter.ordinal).collect()
@@ -123,6 +124,17 @@ impl Round<'_> {
             (true, true) => Sample::Good,
             (true, false) => Sample::Unknown,
         }
+    }
+
+    /// Whether `voter` reports a working link to `other`.
+    fn reaches(&self, voter: &Voter<'_>, other: &Voter<'_>) -> Option<bool> {
+        // A leader sends heartbeats to all, and a member without heartbeats asks all for their votes.
+        let lacks_leader = self.others(other).any(|third| third.member.leads() && other.hears(third) == Some(false));
+        let sends_to_all = other.member.leads() || (lacks_leader && !other.serves());
+        if sends_to_all && voter.hears(other) == Some(false) {
+            return Some(false);
+        }
+        Some(voter.vitals?.peers.as_ref()?.contains(&other.id))
     }
 
     fn others(&self, voter: &Voter<'_>) -> impl Iterator<Item = &Voter<'_>> {
@@ -157,10 +169,12 @@ impl Round<'_> {
     fn link(&self, one: &Voter<'_>, other: &Voter<'_>) -> Sample<Ailment> {
         let is_alive = |end: &Voter<'_>| {
             let runs = !end.is_hosted || (end.member.process == Process::Running && !end.member.is_frozen());
-            runs && (end.was_read() || self.others(end).any(|third| third.reaches(end) == Some(true)))
+            // A member that restarts without a leader offers no metrics. One that serves without them may be out of files.
+            let is_seen_by_peer = || self.others(end).any(|third| third.hears(end) == Some(true));
+            runs && (end.was_read() || (!end.serves() && is_seen_by_peer()))
         };
 
-        let reports = [one.reaches(other), other.reaches(one)];
+        let reports = [self.reaches(one, other), self.reaches(other, one)];
         if !reports.contains(&Some(false)) {
             return if reports.contains(&Some(true)) { Sample::Good } else { Sample::Unknown };
         }

@@ -83,6 +83,30 @@ fn member_that_is_down_has_no_failed_links() {
 }
 
 #[test]
+fn silence_shows_a_failed_link_while_etcd_reports_all_peers_as_active() {
+    for (middle_hears, expected, fit) in
+        [(vec![0, 2], vec![Topic::Link(0, 2)], vec![1]), (vec![2], vec![Topic::Link(0, 1), Topic::Link(0, 2)], vec![])]
+    {
+        let mut cluster = Cluster::of(3);
+        cluster.observed.members[0].health = Health::NotServing("no leader".to_owned());
+        let member = |(ordinal, heard)| MemberVitals {
+            ordinal,
+            fsync_micros: Some(1000),
+            peers: Some(vec![0, 1, 2]),
+            heard: Some(heard),
+            ..MemberVitals::default()
+        };
+        for _ in 0..4 {
+            cluster.observe(10, Some((0..).zip([vec![], middle_hears.clone(), vec![1]]).map(member).collect()));
+        }
+
+        let signs = &cluster.observed.signs;
+        assert_eq!(signs.ailing.iter().map(|(ailment, _)| ailment.topic()).collect::<Vec<_>>(), expected);
+        assert_eq!(signs.fit, fit);
+    }
+}
+
+#[test]
 fn only_repeated_outages_of_a_running_member_are_flapping() {
     let after_outages = |process, pause, others_serve| {
         let mut cluster = Cluster::of(3);
