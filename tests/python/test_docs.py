@@ -53,6 +53,13 @@ def test_every_link_leads_somewhere():
     assert not wrong, "\n".join(wrong)
 
 
+def test_chinese_pages_follow_the_glossary() -> None:
+    """CONTRIBUTING.md has the terms to use instead."""
+    pages = [(page, text) for page, text in texts() if page.name.endswith(".zh-CN.md")]
+    assert len(pages) > 20, f"only {len(pages)} pages were found"
+    assert [(page.name, word) for page, text in pages for word in re.findall("您|入口|接入点|连接地址|凭据|根用户|维护窗口", text)] == []
+
+
 def unresolved(reference: str) -> str | None:
     """The problem with a reference of the form `docs/PAGE.md#ANCHOR` or `"HEADING" in docs/PAGE.md`, if it has one."""
     heading, _, target = reference.rpartition('" in ')
