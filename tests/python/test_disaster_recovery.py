@@ -25,6 +25,7 @@ GUIDE = ROOT / "docs/guides/disaster-recovery.md"
 LONG_WAY = "Recover a lost host step by step"
 ONLY_DATA = "Get the data without a service"
 SECOND_SITE = "Keep a second site"  # test_second_site.py follows it.
+CLONES = ("Test an image or clone production", "Which service keeps the backups")  # test_store_clones.py follows them.
 PASSWORD = "correct-horse"
 
 
@@ -190,7 +191,7 @@ def follow_the_guide(server, settings, version, tmp_path):
     assert (server.home / "safe/master.key").read_bytes() == (server.data_dir / "master.key").read_bytes() != key
     cetcd(server, "snapshot", "verify", "orders", "good")
     sections = [part.partition("\n")[0] for part in GUIDE.read_text().split("\n## ") if "```sh" in part]
-    assert operator.followed == [section for section in sections if section not in (LONG_WAY, ONLY_DATA, SECOND_SITE)]
+    assert operator.followed == [section for section in sections if section not in (LONG_WAY, ONLY_DATA, SECOND_SITE, *CLONES)]
 
 
 def restore_all(server, *options, code=0, **environment):

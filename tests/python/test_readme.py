@@ -32,7 +32,7 @@ ENVIRONMENT = ". .cetcd/env.sh"
 EXAMPLES = ("orders", "sessions")  # the names of instances in the guides
 SDKS = ("docs/guides/automate.md", "Use the SDKs")
 MIRROR = "etcdctl --endpoints OLD"  # it never ends, and has a test of its own
-TESTED_ELSEWHERE = ("disaster-recovery", "attach", "migrate", "release", "undo", "clones")
+TESTED_ELSEWHERE = ("disaster-recovery", "attach", "migrate", "release", "undo")
 # Sections of the other guides that have a test of their own.
 SECTIONS_TESTED_ELSEWHERE = {
     "backups": ["Restore to a point in time"],

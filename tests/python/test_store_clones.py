@@ -10,14 +10,16 @@ from support.clients import Sdk
 from support.clones import PATIENCE, SAME_MACHINE, cloned, reboot, take_image
 from support.command import cetcd, output_of
 from support.disk import leave_free, mount
+from support.guides import blocks, commands
 from support.members import health, made
 from support.moments import Archived
-from support.server import ROOT, needs_own_members
+from support.server import needs_own_members
 from support.sites import host, lose
 from support.strict_bucket import StrictBucket
 from support.waiting import until
 
 pytestmark = [needs_own_members, pytest.mark.timeout(600)]
+GUIDE = "docs/guides/disaster-recovery.md"
 
 
 class Production:
@@ -67,11 +69,9 @@ def production(ends, version, tmp_path):
 
 
 def guide(heading):
-    """The commands under a heading of the guide, as lists of words. The Chinese guide must have the same."""
-    english, chinese = ((ROOT / "docs/guides" / page).read_text() for page in ("clones.md", "clones.zh-CN.md"))
-    block = re.compile(r"^```sh\n(.*?)^```", re.MULTILINE | re.DOTALL)
-    assert block.findall(english) == block.findall(chinese) and len(block.findall(english)) == 4
-    lines = block.search(english.split(f"## {heading}\n")[1])[1].splitlines()
+    """The commands under a heading of the guide, as lists of words. test_readme.py compares them with the Chinese guide."""
+    assert len(blocks(GUIDE, "Test an image or clone production") + blocks(GUIDE, "Which service keeps the backups")) == 4
+    lines = commands(GUIDE, heading)
     return [re.sub(r"^sudo (-u cetcd )?|--data-dir /var/lib/cetcd ", "", line).split() for line in lines]
 
 
