@@ -95,7 +95,7 @@ impl Moment {
     }
 }
 
-/// Converts a moment to RFC 3339. `docs/reference/cli.md` lists the forms.
+/// Converts a moment to RFC 3339. `docs/guides/automate.md#moments` lists the forms.
 pub fn time(text: &str) -> Result<String, String> {
     timestamp(text).map(|time| time.to_string())
 }

@@ -1,4 +1,4 @@
-//! The limits for each kind of file, with sizes in bytes. `docs/reference/cli.md` lists them.
+//! The limits for each kind of file, with sizes in bytes. `docs/settings.md#sizes-of-files` lists them.
 
 /// A password or a secret key.
 pub const SECRET: u64 = 4 << 10;
