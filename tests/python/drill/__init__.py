@@ -1,1 +1,1 @@
-"""Random lives of an instance on the built binary. See docs/design/drills.md."""
+"""Random lives of an instance on the built binary. See docs/design/build-and-tests.md#drills."""
