@@ -1,4 +1,4 @@
-//! One process's right to change backup storage. See `docs/design/ownership.md`.
+//! One process's right to change backup storage. See `docs/design/store.md#ownership-of-backup-storage`.
 //!
 //! [`Ownership`] makes the decisions. This module asks and answers the question, and holds back changes meanwhile.
 

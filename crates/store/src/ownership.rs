@@ -1,5 +1,5 @@
 //! Which backup locations a store may change. A store that was recovered, or copied with its host, names the locations of
-//! another service, and that service may still need them. See `docs/design/ownership.md`.
+//! another service, and that service may still need them. See `docs/design/store.md#ownership-of-backup-storage`.
 
 #[cfg(test)]
 mod tests;

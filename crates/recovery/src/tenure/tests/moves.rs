@@ -1,5 +1,5 @@
 //! Moves a host and copies its files, with the original running, stopped and gone. Checks the four properties of
-//! `docs/design/ownership.md`.
+//! `docs/design/store.md#ownership-of-backup-storage`.
 
 use std::path::PathBuf;
 
