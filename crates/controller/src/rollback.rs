@@ -1,4 +1,4 @@
-//! Notices that a hosted cluster has lost writes, such as after a rollback of its host. See `docs/design/lineage.md`.
+//! Notices that a hosted cluster has lost writes, such as after a rollback of its host. See `docs/design/backups.md#lineage`.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! Which history a cluster or a backup has. See `docs/design/lineage.md`.
+//! Which history a cluster or a backup has. See `docs/design/backups.md#lineage`.
 //!
 //! The status records the cluster's [`Branch`], and each backup carries a copy of that record. [`detection`] notices a
 //! rollback, and [`ancestry`] has the owner's choices between branches.

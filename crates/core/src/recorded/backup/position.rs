@@ -1,4 +1,4 @@
-//! The order of an instance's copies. It never depends on a clock. See `docs/design/lineage.md`.
+//! The order of an instance's copies. It never depends on a clock. See `docs/design/backups.md#lineage`.
 
 use serde::{Deserialize, Serialize};
 

@@ -1,4 +1,4 @@
-//! The owner's decisions about which data an instance continues from. See `docs/design/lineage.md#rejected-data`.
+//! The owner's decisions about which data an instance continues from. See `docs/design/backups.md#rejected-data`.
 
 use serde::{Deserialize, Serialize};
 

@@ -1,5 +1,5 @@
 //! The history of a cluster that cetcd hosts. Its members keep their IDs when their disks are rolled back, and cetcd's own
-//! operations may lower the revision. See `docs/design/lineage.md`.
+//! operations may lower the revision. See `docs/design/backups.md#lineage`.
 
 #[cfg(test)]
 mod tests;
