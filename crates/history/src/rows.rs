@@ -1,4 +1,4 @@
-//! Groups writes into changes as people think of them. No I/O. See `docs/design/changes.md`.
+//! Groups writes into changes as people think of them. No I/O. See `docs/design/history.md#the-list-of-changes`.
 //!
 //! ```text
 //! writes ──► merge: changes, on evidence of one command ──► fold: lines, which open to their changes

@@ -1,4 +1,4 @@
-//! DescribeEtcdChanges: the list of changes. See `docs/design/changes.md`.
+//! DescribeEtcdChanges: the list of changes. See `docs/design/history.md#the-list-of-changes`.
 
 mod difference;
 pub(super) mod leases;
