@@ -1,4 +1,5 @@
-//! Notices that a hosted cluster has lost writes, such as after a rollback of its host. See `docs/design/backups.md#lineage`.
+//! Notices that a hosted cluster has lost writes, such as after a rollback of its host.
+//! See `docs/design/backups.md#lineage`.
 
 use std::sync::Arc;
 

@@ -1,4 +1,5 @@
-//! The names of the prefixes in which possible clones keep their backups. See `docs/design/store.md#ownership-of-backup-storage`.
+//! The names of the prefixes in which possible clones keep their backups.
+//! See `docs/design/store.md#ownership-of-backup-storage`.
 
 /// The folder of these prefixes in `backup.url`. No instance and no bucket has this name.
 pub const FOLDER: &str = "_clones";

@@ -1,4 +1,5 @@
-//! The properties of `docs/design/history.md#the-list-of-changes`, on seeded scenes. `CETCD_TEST_SCENES` sets their number.
+//! The properties of `docs/design/history.md#the-list-of-changes`, on seeded scenes.
+//! `CETCD_TEST_SCENES` sets their number.
 
 use std::collections::{BTreeMap, BTreeSet};
 
