@@ -114,7 +114,7 @@ class Shell:
         line = re.sub(r"\bSERIAL\b", lambda _: self.serial(), line)
         line = re.sub(r"\bprom-abcd1234\b", lambda _: self.prometheus(), line)
         line = line.replace("127.0.0.1:8379", self.server.host).replace("/elsewhere", f"{self.home}/elsewhere").replace("=…", "=correct-horse")
-        line = line.replace("VERSION", version_to_test())
+        line = line.replace("VERSION", version_to_test()).removeprefix("sudo ").replace("/srv/", f"{self.home}/srv/")
         if line.startswith("cetcd downgrade"):  # the line before it upgrades to the next minor version
             line = f"{line.rpartition(' ')[0]} {self.first_version}"
         if line.startswith("cetcd upgrade"):
@@ -146,12 +146,14 @@ def shell():
     settings = {"CETCD_LIMITS_REQUESTS_PER_SECOND": "1000000", "CETCD_PROMETHEUS_BINARY": f"{folder}/prometheus" if folder else ""}
     settings |= {"CETCD_INTERNET_ADDRESS": "127.255.0.1", "CETCD_INTERNET_PORTS": f"{(port := free_port())}-{port}"}
     settings["CETCD_CONSOLE_KEYS"] = "read"
+    settings["CETCD_LIMITS_INSTANCES_PER_REGION"] = "10"  # All pages share this server, and leave their instances.
     with alertmanager() as url:
         with Server({**settings, "CETCD_ALERTS_ALERTMANAGER": url}) as server:
             shell = Shell(server.start())
             # What needs a program that this machine does not have.
             shell.impossible = [f"cetcd prometheus {word}" for word in ("attach", "get", "detach", "delete") if not folder]
             shell.impossible += [] if url else ["cetcd silence"]
+            shell.impossible += ["sudo "] if os.geteuid() else []
             yield shell
 
 
