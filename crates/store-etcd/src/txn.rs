@@ -7,10 +7,41 @@ use etcd_client::{Compare as Condition, CompareOp, DeleteOptions, PutOptions, Tx
 
 use crate::{EtcdStore, bounds, cluster::is_lease_missing};
 
+/// How often a transaction is sent anew because another writer changed the key that fences it.
+const MOST_RACES: u32 = 50;
+
 impl EtcdStore {
+    /// Applies the transaction at most once.
+    ///
+    /// A request without an answer is repeated, and the first may still arrive later. Either could overwrite a newer value,
+    /// so a transaction that does not exclude its own repetition gets a fence: the revision of a key that it changes.
     pub(crate) async fn commit(&self, mut txn: Txn) -> Result<TxnOutcome> {
         self.carry_unknown_fields(&mut txn).await?;
-        let (before, attempts, txn) = (self.0.known_revision(), AtomicU32::new(0), &txn);
+        let Some(key) = key_to_fence(&txn).map(str::to_owned) else { return self.send(&txn).await };
+
+        let mut revision = self.mod_revision(&key).await?;
+        for _ in 0..MOST_RACES {
+            // etcd compares the revision of a missing key as 0.
+            let outcome = self.send(&txn.clone().when(Compare::ModRevision { key: key.clone(), revision })).await?;
+            if outcome.succeeded {
+                return Ok(outcome);
+            }
+
+            let fenced_at = std::mem::replace(&mut revision, self.mod_revision(&key).await?);
+            if revision == fenced_at {
+                // The fence held, so one of the caller's own comparisons failed.
+                return Ok(outcome);
+            }
+        }
+        Err(Error::Unwritable { reason: format!("other writers keep changing `{key}`") })
+    }
+
+    async fn mod_revision(&self, key: &str) -> Result<u64> {
+        Ok(self.get(key).await?.map_or(0, |entry| entry.mod_revision))
+    }
+
+    async fn send(&self, txn: &Txn) -> Result<TxnOutcome> {
+        let (before, attempts) = (self.0.known_revision(), AtomicU32::new(0));
         let answer = self.0.ask(|client| {
             attempts.fetch_add(1, Ordering::Relaxed);
             async move { client.kv_client().txn(request(txn)).await }
@@ -58,6 +89,23 @@ impl EtcdStore {
         let mut revisions = history.chunk_by(|one, next| one.revision == next.revision);
         Ok(revisions.find(|events| txn.made(events)).map(|events| events[0].revision))
     }
+}
+
+/// Returns a key that the transaction changes, unless one of its comparisons already fails once it was applied.
+fn key_to_fence(txn: &Txn) -> Option<&str> {
+    let is_fence = |compare: &Compare| {
+        let is_exact =
+            matches!(compare, Compare::Absent { .. } | Compare::ModRevision { .. } | Compare::Version { .. });
+        is_exact && txn.then.iter().any(|op| op.touches(compare.key()))
+    };
+    if txn.compare.iter().any(is_fence) {
+        return None;
+    }
+
+    // A put changes its key for certain, and a deletion only if the key exists.
+    let put = txn.then.iter().find_map(|op| if let Op::Put { key, .. } = op { Some(key) } else { None });
+    let deleted = || txn.then.iter().find_map(|op| if let Op::Delete { key } = op { Some(key) } else { None });
+    put.or_else(deleted).map(String::as_str)
 }
 
 fn request(txn: &Txn) -> etcd_client::Txn {

@@ -8,7 +8,7 @@ use std::{
     path::{Path, PathBuf},
     process::Stdio,
     sync::{
-        Arc,
+        Arc, OnceLock,
         atomic::{AtomicBool, Ordering},
     },
     time::Duration,
@@ -32,15 +32,41 @@ use tokio::{
 
 struct Etcd {
     store: EtcdStore,
-    /// From now on what etcd sends through the first of the store's two addresses is lost.
-    loses_answers: Arc<AtomicBool>,
+    /// Controls the first of the store's two addresses.
+    loses_answers: Arc<Loss>,
+    /// A second client, whose answers are never lost.
+    other: EtcdStore,
     program: PathBuf,
     process: Child,
     dir: tempfile::TempDir,
 }
 
+/// Whether a relay drops what etcd sends.
+#[derive(Default)]
+struct Loss {
+    is_on: AtomicBool,
+    trigger: OnceLock<&'static [u8]>,
+}
+
+impl Loss {
+    fn lose_all(&self) {
+        self.is_on.store(true, Ordering::Relaxed);
+    }
+
+    /// Begins with the first request that contains these bytes.
+    fn lose_from(&self, trigger: &'static [u8]) {
+        self.trigger.set(trigger).unwrap();
+    }
+
+    fn see_request(&self, bytes: &[u8]) {
+        if self.trigger.get().is_some_and(|trigger| bytes.windows(trigger.len()).any(|part| part == *trigger)) {
+            self.lose_all();
+        }
+    }
+}
+
 /// An address that leads to a socket: etcd needs no port that another test could take meanwhile.
-async fn relay(socket: PathBuf, loses_answers: Arc<AtomicBool>) -> String {
+async fn relay(socket: PathBuf, loses_answers: Arc<Loss>) -> String {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap().to_string();
     tokio::spawn(async move {
@@ -48,11 +74,17 @@ async fn relay(socket: PathBuf, loses_answers: Arc<AtomicBool>) -> String {
             let Ok(etcd) = UnixStream::connect(&socket).await else { continue };
             client.set_nodelay(true).unwrap();
             let ((mut requests, mut client), (mut answers, mut etcd)) = (client.into_split(), etcd.into_split());
-            tokio::spawn(async move { tokio::io::copy(&mut requests, &mut etcd).await });
+            let (loss, mut request) = (Arc::clone(&loses_answers), vec![0; 65536]);
+            tokio::spawn(async move {
+                while let Ok(read @ 1..) = requests.read(&mut request).await {
+                    loss.see_request(&request[..read]);
+                    let _ = etcd.write_all(&request[..read]).await;
+                }
+            });
             let (loses, mut buffer) = (Arc::clone(&loses_answers), vec![0; 65536]);
             tokio::spawn(async move {
                 while let Ok(read @ 1..) = answers.read(&mut buffer).await {
-                    if !loses.load(Ordering::Relaxed) {
+                    if !loses.is_on.load(Ordering::Relaxed) {
                         let _ = client.write_all(&buffer[..read]).await;
                     }
                 }
@@ -75,8 +107,17 @@ async fn etcd() -> Option<Etcd> {
     let endpoints = vec![relay(socket.clone(), Arc::clone(&loses_answers)).await, relay(socket, Arc::default()).await];
     let options = Options { endpoints, ..Options::default() };
     // Another client waits for the start, so that the test's own begins at the first address.
-    wait_until_started(&EtcdStore::open(&options).await.unwrap()).await;
-    Some(Etcd { store: EtcdStore::open(&options).await.unwrap(), loses_answers, program: binaries.etcd, process, dir })
+    let other =
+        EtcdStore::open(&Options { endpoints: options.endpoints[1..].to_vec(), ..Options::default() }).await.unwrap();
+    wait_until_started(&other).await;
+    Some(Etcd {
+        store: EtcdStore::open(&options).await.unwrap(),
+        other,
+        loses_answers,
+        program: binaries.etcd,
+        process,
+        dir,
+    })
 }
 
 fn start(program: &Path, dir: &Path) -> Child {
@@ -126,7 +167,7 @@ async fn a_transaction_whose_answer_is_lost_succeeds_once_and_its_watch_goes_on(
     let mut watch = etcd.store.watch("", 0).await.unwrap();
     etcd.store.txn(Txn::new().put("before", "1")).await.unwrap();
     watch.next().await.unwrap().unwrap();
-    etcd.loses_answers.store(true, Ordering::Relaxed);
+    etcd.loses_answers.lose_all();
     let outcome = etcd.store.txn(Txn::new().when(Compare::absent("a")).put("a", "1")).await.unwrap();
     assert_eq!((outcome.succeeded, outcome.revision), (true, 3));
     assert_eq!(watch.next().await.unwrap().unwrap().key(), "a");
@@ -137,8 +178,34 @@ async fn a_failed_transaction_whose_answer_is_lost_stays_failed() {
     let Some(etcd) = etcd().await else { return };
     let create = || etcd.store.txn(Txn::new().when(Compare::absent("a")).put("a", "1"));
     assert!(create().await.unwrap().succeeded);
-    etcd.loses_answers.store(true, Ordering::Relaxed);
+    etcd.loses_answers.lose_all();
     assert!(!create().await.unwrap().succeeded);
+}
+
+#[tokio::test]
+async fn a_put_without_a_comparison_is_applied_once() {
+    let Some(etcd) = etcd().await else { return };
+    etcd.store.txn(Txn::new().put("a", "1")).await.unwrap();
+    etcd.loses_answers.lose_from(b"the put");
+
+    let outcome = etcd.store.txn(Txn::new().put("a", "the put")).await.unwrap();
+    assert_eq!((outcome.succeeded, outcome.revision), (true, 3));
+    assert_eq!(etcd.store.get("a").await.unwrap().unwrap().version, 2);
+}
+
+#[tokio::test]
+async fn a_repeated_put_does_not_overwrite_a_later_one() {
+    let Some(etcd) = etcd().await else { return };
+    let mut watch = etcd.other.watch("", 0).await.unwrap();
+    etcd.loses_answers.lose_from(b"the put");
+
+    let later = async {
+        watch.next().await.unwrap().unwrap();
+        etcd.other.txn(Txn::new().put("a", "later")).await.unwrap();
+    };
+    let (first, ()) = tokio::join!(etcd.store.txn(Txn::new().put("a", "the put")), later);
+    assert!(first.unwrap().succeeded);
+    assert_eq!(etcd.other.get("a").await.unwrap().unwrap().value, "later");
 }
 
 /// One etcd, and the data directory of a service that uses it.

@@ -155,7 +155,9 @@ impl Op {
         if let Self::Put { value, .. } = self { value.len() } else { 0 }
     }
 
-    fn touches(&self, other: &str) -> bool {
+    /// Whether the operation puts or deletes the key `other`.
+    #[must_use]
+    pub fn touches(&self, other: &str) -> bool {
         match self {
             Self::Put { key, .. } | Self::Delete { key } => key == other,
             Self::DeletePrefix { prefix } => other.starts_with(prefix),
