@@ -5,7 +5,7 @@
 //! oldest. Those of backups are few and have two writers: they are one record, which is read before it is written.
 //! Sharp falls in the number of keys have such a record too.
 
-use cetcd_core::{Event, InstanceId};
+use cetcd_core::{Event, InstanceId, report::event::EventKind};
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
@@ -53,7 +53,26 @@ pub fn key_drops_key(id: &InstanceId) -> String {
 
 /// An operation that writes an event of the reconciler in the place of the oldest.
 pub fn put(id: &InstanceId, event: &Event) -> Op {
-    Op::put(format!("{EVENTS}{id}/{:03}", event.number % KEPT), records::encode(event))
+    Op::put(format!("{EVENTS}{id}/{:03}", event.number % KEPT), records::encode(&stored(event)))
+}
+
+/// 0.5.0 reads none of an instance's events if one has a kind that it does not know. So that a rollback keeps them readable,
+/// a period of high latency is stored as a failing condition with this name.
+const HIGH_LATENCY: &str = "HighLatency";
+
+fn stored(event: &Event) -> Event {
+    match event.kind {
+        EventKind::HighLatency => Event { kind: EventKind::ConditionRaised, ..event.clone() }.detail(HIGH_LATENCY),
+        _ => event.clone(),
+    }
+}
+
+/// The inverse of [`stored`].
+fn loaded(event: Event) -> Event {
+    match (event.kind, event.detail.as_str()) {
+        (EventKind::ConditionRaised, HIGH_LATENCY) => Event { kind: EventKind::HighLatency, ..event }.detail(""),
+        _ => event,
+    }
 }
 
 /// Every event of an instance that is kept.
@@ -66,7 +85,7 @@ pub async fn read(store: &dyn Store, id: &InstanceId) -> Result<Events> {
         if entry.key.ends_with(BACKUPS) {
             events.backups = records::decode::<List>(entry)?.value.kept;
         } else {
-            events.instance.push(records::decode(entry)?.value);
+            events.instance.push(loaded(records::decode(entry)?.value));
         }
     }
     events.instance.sort_by_key(|event: &Event| event.number);
@@ -109,8 +128,6 @@ async fn with_listed(store: &dyn Store, id: &InstanceId, key: String, txn: Txn, 
 mod tests {
     #![allow(clippy::unwrap_used)]
 
-    use cetcd_core::report::event::EventKind;
-
     use super::*;
     use crate::memory::MemoryStore;
 
@@ -131,6 +148,17 @@ mod tests {
         let kept = read(&store, &id()).await.unwrap().instance;
         assert_eq!(kept.len() as u64, KEPT);
         assert_eq!((kept[0].number, kept.last().unwrap().number), (3, KEPT + 2));
+    }
+
+    #[tokio::test]
+    async fn high_latency_is_stored_with_a_kind_that_earlier_releases_know() {
+        let store = MemoryStore::default();
+        let event = Event::new(EventKind::HighLatency, Timestamp::UNIX_EPOCH);
+        store.txn(Txn::new().then(put(&id(), &event))).await.unwrap();
+
+        let entries = store.range(&prefix(&id())).await.unwrap().entries;
+        assert_eq!(records::decode::<Event>(&entries[0]).unwrap().value.kind, EventKind::ConditionRaised);
+        assert_eq!(read(&store, &id()).await.unwrap().instance, [event]);
     }
 
     #[tokio::test]
