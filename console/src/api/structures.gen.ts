@@ -254,6 +254,8 @@ export interface EtcdDeletedInstance {
 export interface EtcdEvent {
   EventId: string
   Time: string
+  StartTime?: string | null
+  Count?: number | null
   Type: string
   Level: string
   Message: string

@@ -20,7 +20,7 @@ pub(super) static FILES: &[File] = &[
     File {
         path: "/assets/index.js",
         content_type: "text/javascript; charset=utf-8",
-        etag: r#"W/"ba1644f88ea984ace010a9da2e2323c2""#,
+        etag: r#"W/"e719ca4e8227165b24b62c61f23c9437""#,
         brotli: include_bytes!("assets/index.js.br"),
         gzip: include_bytes!("assets/index.js.gz"),
     },
@@ -48,7 +48,7 @@ pub(super) static FILES: &[File] = &[
     File {
         path: "/assets/texts.js",
         content_type: "text/javascript; charset=utf-8",
-        etag: r#"W/"bace184a9d6a588945e407bef0b847c6""#,
+        etag: r#"W/"d82c0ad0abcc524286c62b5f41cb118a""#,
         brotli: include_bytes!("assets/texts.js.br"),
         gzip: include_bytes!("assets/texts.js.gz"),
     },
