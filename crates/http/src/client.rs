@@ -11,7 +11,9 @@ use hyper_util::{
     rt::{TokioExecutor, TokioTimer},
 };
 
-use crate::{Body, Error, Proxies, Result, Trust, body::Deadline, connect::Connector, proxy, redirect, url};
+use crate::{
+    Body, Error, Proxies, ProxyVariables, Result, Trust, body::Deadline, connect::Connector, proxy, redirect, url,
+};
 
 const USER_AGENT: &str = concat!("cetcd/", env!("CARGO_PKG_VERSION"));
 
@@ -51,7 +53,12 @@ struct Shared {
 impl Client {
     /// Creates a client. The proxy variables are read here, once.
     pub fn new(options: Options) -> Self {
-        let proxies = options.proxies.rules(|name| std::env::var(name).ok());
+        Self::with_proxy_variables(options, &proxy::proxy_variables())
+    }
+
+    /// Creates a client that uses these proxy variables in place of the process's own.
+    pub fn with_proxy_variables(options: Options, variables: &ProxyVariables) -> Self {
+        let proxies = options.proxies.rules(|name| variables.get(name).cloned());
         Self::with_proxies(options, proxies)
     }
 

@@ -1,6 +1,7 @@
 //! Connecting through an HTTP or HTTPS proxy.
 
 use std::{
+    collections::BTreeMap,
     io::{self, IoSlice},
     pin::Pin,
     sync::Arc,
@@ -29,6 +30,16 @@ use crate::{
 };
 
 type Stream = MaybeHttpsStream<TokioIo<TcpStream>>;
+
+/// Proxy variables by name. A value may have a password.
+pub type ProxyVariables = BTreeMap<String, String>;
+
+/// The proxy variables of this process.
+pub fn proxy_variables() -> ProxyVariables {
+    let names = ["http_proxy", "https_proxy", "all_proxy", "no_proxy"];
+    let spellings = names.into_iter().flat_map(|name| [name.to_owned(), name.to_uppercase()]);
+    spellings.filter_map(|name| std::env::var(&name).ok().map(|value| (name, value))).collect()
+}
 
 /// Which requests of a client use the proxy variables.
 ///

@@ -35,7 +35,7 @@ pub struct Cluster {
 impl Cluster {
     pub async fn open(options: &Options, stop: &CancellationToken) -> Result<Self, Error> {
         let doing = "find the Kubernetes API server (check `kubernetes.kubeconfig`)";
-        let config = match &options.kubeconfig {
+        let mut config = match &options.kubeconfig {
             Some(path) => {
                 let file = Kubeconfig::read_from(path).map_err(|error| failed(doing, error))?;
                 Config::from_custom_kubeconfig(file, &KubeConfigOptions::default())
@@ -44,6 +44,8 @@ impl Cluster {
             }
             None => Config::infer().await.map_err(|error| failed(doing, error))?,
         };
+        // With a kubeconfig, the library takes `https_proxy` for the API server too, and then refuses to connect.
+        config.proxy_url = None;
         let client = Client::try_from(config).map_err(|error| failed(doing, error))?;
         let cluster = Self { client, cache: Cache::new(&options.namespaces, options.drain_taints.clone()) };
         let all =

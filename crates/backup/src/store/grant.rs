@@ -7,7 +7,7 @@ mod s3;
 use std::time::Duration;
 
 use base64::{Engine, engine::general_purpose::STANDARD};
-use cetcd_http::{Client, Options, Trust};
+use cetcd_http::{Client, Options, ProxyVariables, Trust};
 use jiff::Timestamp;
 use md5::Md5;
 use serde::{Deserialize, Serialize};
@@ -21,7 +21,13 @@ const CHECKSUM: &str = "Content-MD5";
 
 /// Permission to write under a prefix and to read one object. It has no `Debug`, because it is a secret.
 #[derive(Clone, Serialize, Deserialize)]
-pub struct UploadGrant(Grant);
+pub struct UploadGrant {
+    #[serde(flatten)]
+    grant: Grant,
+    /// If there are any, they replace those of the holder. They travel with the grant, because they may have a password.
+    #[serde(default, skip_serializing_if = "ProxyVariables::is_empty")]
+    proxy: ProxyVariables,
+}
 
 /// Untagged, because the pods of earlier releases read an S3 grant's fields directly.
 #[derive(Clone, Serialize, Deserialize)]
@@ -51,7 +57,7 @@ impl UploadGrant {
         scope: GrantScope<'_>,
         now: Timestamp,
     ) -> Result<Self> {
-        Ok(Self(match location.bucket().map(|bucket| (bucket.provider, bucket)) {
+        let grant = match location.bucket().map(|bucket| (bucket.provider, bucket)) {
             Some((Provider::S3, bucket)) => {
                 Grant::S3(Box::new(s3::Grant::sign(bucket, credentials, options, scope, now).await?))
             }
@@ -60,7 +66,9 @@ impl UploadGrant {
                 Grant::S3(Box::new(s3::Grant::sign_for_cos(bucket, credentials, scope, now).await?))
             }
             None => return Err(refused("pods can upload only to an s3://, cos:// or azblob:// location")),
-        }))
+        };
+        let proxy = if options.pods_use_proxy { cetcd_http::proxy_variables() } else { ProxyVariables::new() };
+        Ok(Self { grant, proxy })
     }
 }
 
@@ -74,10 +82,11 @@ enum Uploader {
 
 impl GrantedUploads {
     /// Connects to nothing yet.
-    pub fn new(grant: UploadGrant) -> Result<Self> {
-        Ok(Self(match grant.0 {
-            Grant::S3(grant) => Uploader::S3(Box::new(s3::Uploader::new(*grant)?)),
-            Grant::Azure(grant) => Uploader::Azure(Box::new(azure::Uploader::new(grant)?)),
+    pub fn new(UploadGrant { grant, proxy }: UploadGrant) -> Result<Self> {
+        let proxy = if proxy.is_empty() { cetcd_http::proxy_variables() } else { proxy };
+        Ok(Self(match grant {
+            Grant::S3(grant) => Uploader::S3(Box::new(s3::Uploader::new(*grant, &proxy)?)),
+            Grant::Azure(grant) => Uploader::Azure(Box::new(azure::Uploader::new(grant, &proxy)?)),
         }))
     }
 
@@ -118,12 +127,12 @@ fn read_ca(bucket: &Bucket) -> Result<Option<Vec<u8>>> {
     bucket.ca_file.as_ref().map(std::fs::read).transpose().map_err(Error::io("read ca_file"))
 }
 
-fn client(ca: Option<&[u8]>) -> Result<Client> {
+fn client(ca: Option<&[u8]>, proxy: &ProxyVariables) -> Result<Client> {
     let trust = match ca {
         Some(pem) => Trust::system().with_pem(pem).map_err(|error| unavailable("use ca_file", &error))?,
         None => Trust::system(),
     };
-    Ok(Client::new(Options {
+    let options = Options {
         trust,
         proxies: cetcd_http::Proxies::ByScheme,
         connect_timeout: Some(Duration::from_secs(10)),
@@ -131,7 +140,8 @@ fn client(ca: Option<&[u8]>) -> Result<Client> {
         keep_alive: Some(Duration::from_mins(1)),
         max_body_bytes: Some(1 << 20),
         ..Options::default()
-    }))
+    };
+    Ok(Client::with_proxy_variables(options, proxy))
 }
 
 #[cfg(test)]
@@ -162,6 +172,20 @@ mod tests {
         let grant =
             serde_json::to_value(sign("s3://backups?endpoint=http://storage.invalid", "key").await.unwrap()).unwrap();
         assert!(["url", "root", "fields", "read_url"].iter().all(|field| grant.get(field).is_some()));
+    }
+
+    #[test]
+    fn a_grant_of_either_kind_is_read_with_or_without_a_proxy() {
+        let s3 = serde_json::json!({ "url": "u", "root": "", "fields": [["a", "b"]], "read_url": "r", "ca": [1, 2] });
+        let azure = serde_json::json!({ "url": "u", "sas_token": "t", "readable": "r", "ca": null });
+        for (mut sent, is_s3) in [(s3, true), (azure, false)] {
+            assert!(serde_json::from_value::<UploadGrant>(sent.clone()).unwrap().proxy.is_empty());
+
+            sent["proxy"] = serde_json::json!({ "https_proxy": "http://proxy.example:3128" });
+            let read: UploadGrant = serde_json::from_str(&sent.to_string()).unwrap();
+            assert_eq!(matches!(read.grant, Grant::S3(_)), is_s3);
+            assert_eq!(serde_json::to_value(read).unwrap()["proxy"], sent["proxy"]);
+        }
     }
 
     #[tokio::test]

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use super::uploads::Signing;
 
-/// How objects are uploaded to S3. Other storage ignores these options.
+/// How objects are uploaded. Encryption and checksums apply only to S3.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct UploadOptions {
@@ -16,6 +16,9 @@ pub struct UploadOptions {
     pub kms_key_id: Option<String>,
     /// Whether uploads have no checksum. Some services reject one, and Object Lock requires one.
     pub omits_checksum: bool,
+    /// Whether a grant carries the signer's proxy variables.
+    #[serde(skip)]
+    pub pods_use_proxy: bool,
 }
 
 impl UploadOptions {

@@ -42,6 +42,8 @@ pub struct Backup {
     pub kms_key_id: String,
     /// Whether uploads to S3 have a checksum.
     pub checksum: bool,
+    /// Whether archivers in pods get the service's proxy variables.
+    pub pod_proxy: bool,
     /// The buckets that accounts may name in `CosBucketName`, each as `ACCOUNT=BUCKET`.
     #[serde(deserialize_with = "list")]
     pub allowed_buckets: Vec<String>,
@@ -70,6 +72,7 @@ impl Default for Backup {
             server_side_encryption: String::new(),
             kms_key_id: String::new(),
             checksum: true,
+            pod_proxy: false,
             allowed_buckets: Vec::new(),
             machine: String::new(),
             archive: false,

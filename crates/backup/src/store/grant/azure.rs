@@ -57,9 +57,9 @@ pub(super) struct Uploader {
 }
 
 impl Uploader {
-    pub fn new(Grant { url, sas_token, readable, ca }: Grant) -> Result<Self> {
+    pub fn new(Grant { url, sas_token, readable, ca }: Grant, proxy: &cetcd_http::ProxyVariables) -> Result<Self> {
         let token = Token::parse(&sas_token).map_err(|reason| refused(&reason))?;
-        Ok(Self { url, readable, token, client: client(ca.as_deref())? })
+        Ok(Self { url, readable, token, client: client(ca.as_deref(), proxy)? })
     }
 
     pub fn can_overwrite(&self) -> bool {

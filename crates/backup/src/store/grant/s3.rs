@@ -176,8 +176,8 @@ pub(super) struct Uploader {
 }
 
 impl Uploader {
-    pub fn new(grant: Grant) -> Result<Self> {
-        Ok(Self { client: client(grant.ca.as_deref())?, grant })
+    pub fn new(grant: Grant, proxy: &cetcd_http::ProxyVariables) -> Result<Self> {
+        Ok(Self { client: client(grant.ca.as_deref(), proxy)?, grant })
     }
 
     /// Writes an object in one request.

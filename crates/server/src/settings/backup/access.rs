@@ -55,6 +55,7 @@ impl Backup {
     /// How to upload to `url`.
     pub fn uploads(&self) -> UploadOptions {
         UploadOptions {
+            pods_use_proxy: self.pod_proxy,
             encryption: self.encryption().map(str::to_owned),
             kms_key_id: Some(self.kms_key_id.clone()).filter(|id| !id.is_empty()),
             omits_checksum: !self.checksum,
