@@ -97,6 +97,7 @@ def test_every_field_is_named_only_if_it_differs(server: Server, version: str, t
         "ClientCa": (own.parameter(), other.parameter(), NOT_APPLIED),
         "PodSettings": ("", '{"labels":{"a":"b"}}', REFUSED),
         "StorageClass": ("", "ssd", REFUSED),
+        "ServiceAnnotations": ("", '{"a":"b"}', REFUSED),
         "ClientAuth": (None, "certificate", NOT_COMPARED),
         "RootPassword": (None, "hunter2", NOT_COMPARED),
         "Archive": (False, True, NOT_APPLIED),

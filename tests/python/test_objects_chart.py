@@ -362,6 +362,57 @@ def test_gitops_values_offer_the_versions_of_a_new_installation(kube, page, tmp_
     assert pods(kube, rendered)["StatefulSet"]["spec"]["containers"][0]["image"] == images[CHART_VERSIONS[-1]]
 
 
+def test_an_installation_names_a_missing_default_storage_class(kube):
+    def install(*flags, code=0):
+        return kube.run(
+            "helm", "install", "other", CHART, "-n", "default", "--dry-run=server", "--set=createNamespaces=false", *flags, code=code
+        )
+
+    assert "WARNING: Kubernetes has no default storage class" in install()
+    gp2 = {"apiVersion": "storage.k8s.io/v1", "kind": "StorageClass", "metadata": {"name": "gp2"}, "provisioner": "example.com/disk"}
+    kube("create", "-f", "-", stdin=json.dumps(gp2))
+    try:
+        assert "set store.storageClass, networks[0].storageClass" in install(code=1)
+        assert "Make a class the default, or set networks[0].storageClass." in install("--set=store.storageClass=gp2")
+        kube("annotate", "storageclass", "gp2", "storageclass.kubernetes.io/is-default-class=true")
+        assert "default storage class" not in install()
+    finally:
+        kube("delete", "storageclass", "gp2")
+
+
+def test_the_administrator_of_a_namespace_installs_and_upgrades(kube):
+    kube("create", "namespace", "team")
+    kube("-n", "team", "create", "rolebinding", "owner", "--clusterrole=cluster-admin", "--user=owner")
+    values = {
+        "createNamespaces": False,
+        "readNodes": False,
+        "networks": [{"id": "vpc-a", "namespace": "team", "subnets": [{"id": "a", "zone": 1}]}],
+    }
+    helm = lambda verb, *flags: kube.run(
+        "helm", verb, "team", CHART, "-n", "team", "--kube-as-user=owner", "--skip-crds", "-f", "-", *flags, stdin=json.dumps(values)
+    )
+    assert "unless Kubernetes has a default storage class" in helm("install")
+
+    # This user may manage the chart's ClusterRoles, and still cannot list storage classes.
+    kube("create", "clusterrole", "roles", "--verb=*", "--resource=clusterroles,clusterrolebindings")
+    kube("create", "clusterrolebinding", "roles", "--clusterrole=roles", "--user=owner")
+    assert "has been upgraded" in helm("upgrade", "--set=readNodes=true")
+
+
+def test_the_proxy_reaches_every_cetcd_container_without_its_password(kube):
+    found = pods(kube, render(kube, {**EVERY_POD, "proxy": {"secret": "egress", "noProxy": ["10.0.0.0/8"]}}))
+    for kind in ("Deployment", "Job"):
+        for container in found[kind]["spec"].get("initContainers", []) + found[kind]["spec"]["containers"]:
+            variables = {one["name"]: one for one in container["env"]}
+            assert variables["https_proxy"]["valueFrom"] == {"secretKeyRef": {"name": "egress", "key": "url"}}
+            assert {".svc", "169.254.0.0/16", "10.0.0.0/8"} <= set(variables["no_proxy"]["value"].split(","))
+    assert "proxy" not in json.dumps(found["StatefulSet"])
+
+    assert 'https_proxy, value: "http://proxy.example:3128"' in render(kube, {**OWN_SECRETS, "proxy": {"url": "http://proxy.example:3128"}})
+    refusal = render(kube, {**OWN_SECRETS, "proxy": {"url": "http://user:hunter2@proxy.example"}}, code=1)
+    assert "proxy.secret" in refusal and "hunter2" not in refusal
+
+
 def test_the_notes_warn_if_backups_share_the_claim(kube):
     notes = lambda *flags: kube.run(
         "helm", "install", "other", CHART, "-n", "default", "--dry-run=server", "--set=createNamespaces=false", *flags

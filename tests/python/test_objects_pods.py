@@ -170,6 +170,48 @@ def test_settings_of_all_levels_reach_the_pods(kube, kube_server, install):
         pod_of(kube, instance, lambda pod: pod["spec"]["nodeSelector"] == {"pool": "other"})
 
 
+def test_a_missing_default_storage_class_is_explained_and_corrected(kube, kube_server, install):
+    def claim_class(instance):
+        return (kube.get("pvc", f"{instance}-0") or {}).get("spec", {}).get("storageClassName")
+
+    with created(kube, kube_server) as instance:
+        pod_of(kube, instance)
+        message = "0/3 nodes are available: pod has unbound immediate PersistentVolumeClaims."
+        condition = {"type": "PodScheduled", "status": "False", "reason": "Unschedulable", "message": message}
+        kube.patch("pod", f"{instance}-0", {"status": {"conditions": [condition]}})
+        reason = lambda: health(Sdk(kube_server), instance).get("Reconciled", {}).get("Reason") or ""
+        until("the cause is named", lambda: "no default storage class" in reason(), 90)
+        assert f"`cetcd settings {instance} --storage-class NAME`" in reason()
+
+        install(networks=[{**NETWORK, "storageClass": "gp2"}])
+        until("the claim has the network's class", lambda: claim_class(instance) == "gp2", 60)
+        cetcd(kube_server, "settings", instance, "--no-wait", "--storage-class", "gp3")
+        until("the claim has the instance's class", lambda: claim_class(instance) == "gp3", 60)
+
+
+def test_services_get_the_annotations_of_the_network_and_the_instance(kube, kube_server, install):
+    network = {**NETWORK, "serviceAnnotations": {"example.com/internal": True}, "instanceServiceAnnotations": ["example.org/*"]}
+    install(networks=[network])
+    with created(kube, kube_server, ServiceAnnotations='{"example.org/subnet": "a \\"b\\""}') as instance:
+        found = lambda: (kube.get("service", instance) or {}).get("metadata", {}).get("annotations", {})
+        ours = lambda: {key: value for key, value in found().items() if key.startswith("example.")}
+        until("both are set", lambda: ours() == {"example.com/internal": "true", "example.org/subnet": 'a "b"'}, 60)
+        pod_of(kube, instance)
+        assert "annotations" not in kube.get("service", f"{instance}-0")["metadata"]
+
+        modify = lambda text: Sdk(kube_server).extension("ModifyEtcdSettings", {"InstanceId": instance, "ServiceAnnotations": text})
+        assert "example.com/internal" in str(refused("OperationDenied", lambda: modify('{"example.com/internal": "false"}')))
+        assert "reserved" in str(refused("InvalidParameter.Param", lambda: modify('{"cetcd/annotations": ""}')))
+
+        kube("annotate", "service", instance, "example.net/foreign=kept")
+        cetcd(kube_server, "settings", instance, "--no-wait", "--service-annotations", '{"example.org/zone": "b"}')
+        expected = {"example.com/internal": "true", "example.org/zone": "b", "example.net/foreign": "kept"}
+        until("one is replaced", lambda: ours() == expected, 60)
+
+        install(networks=[NETWORK])
+        until("those that are no longer allowed are removed", lambda: found() == {"example.net/foreign": "kept"}, 60)
+
+
 def test_the_chart_renders_access_mode_node_ports_and_prometheus(kube):
     def settings(*arguments):
         rendered = kube.run("helm", "template", "cetcd", CHART, "-n", "cetcd", "--set", "masterKeySecret=a,tlsSecret=b", *arguments)
@@ -179,6 +221,8 @@ def test_the_chart_renders_access_mode_node_ports_and_prometheus(kube):
     assert settings("--kube-version", "1.31.4")["kubernetes"]["access_mode"] == "ReadWriteOnce"
     network = "networks[0].id=a,networks[0].namespace=a,networks[0].nodePorts=true"
     assert settings("--set", network)["networks"][0]["node_ports"]
+    chosen = settings("--set", "drainTaints={example.com/retiring},jobs.storage=20Gi,jobs.storageClass=fast")["kubernetes"]
+    assert (chosen["drain_taints"], chosen["job_storage"], chosen["job_storage_class"]) == (["example.com/retiring"], "20Gi", "fast")
     assert "access_mode" not in settings("--kube-version", "1.32.0", "--set", "members=null")["kubernetes"]
     assert settings("--set", "monitoring.enabled=true,monitoring.prometheusUrl=http://prometheus:9090")["prometheus"]["external"] == [
         {"id": "prom-abcd1234", "url": "http://prometheus:9090", "scrape_pool": "podMonitor/cetcd/cetcd-members/0"}

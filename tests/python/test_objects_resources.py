@@ -1,5 +1,7 @@
 """Custom resources in application namespaces, with the chart's permissions. No node runs the pods, so instances stay `creating`."""
 
+import json
+
 import pytest
 from support.clients import Sdk
 from support.kubectl import CHART
@@ -12,6 +14,12 @@ pytestmark = [*needs_light_bed, pytest.mark.variant]
 SERVED = ("shop", "blog", "doomed")
 SMALL = {"version": VERSION, "size": 1, "deletionPolicy": "Delete"}
 UNKNOWN = "etcd-zzzz9999"
+NETWORK = {
+    "id": "vpc-abcd1234",
+    "namespace": "etcd",
+    "subnets": [{"id": "subnet-abcd1234", "zone": 1}],
+    "instanceServiceAnnotations": ["example.com/*"],
+}
 
 
 @pytest.fixture(scope="module")
@@ -19,7 +27,19 @@ def kube(kube):
     for namespace in SERVED:
         kube("create", "namespace", namespace)
     values = f"resourceNamespaces={{{','.join(SERVED)}}},instancePodSettings=true"
-    kube.run("helm", "upgrade", "cetcd", CHART, "-n", "cetcd", "--reuse-values", "--set", values)
+    kube.run(
+        "helm",
+        "upgrade",
+        "cetcd",
+        CHART,
+        "-n",
+        "cetcd",
+        "--reuse-values",
+        "--set",
+        values,
+        "--set-json",
+        f"networks={json.dumps([NETWORK])}",
+    )
     return kube
 
 
@@ -53,7 +73,8 @@ def test_cetcd_has_only_the_permissions_that_resources_need(kube):
         may(*request)
         for request in (
             ("list", "secrets", "shop"),
-            ("delete", "secrets", "shop"),
+            ("delete", "secrets", "default"),
+            ("list", "storageclasses", "shop"),
             ("create", "pods", "shop"),
             ("get", "secrets", "default"),
             ("create", "etcdinstances", "shop"),
@@ -70,7 +91,9 @@ def test_a_resource_in_an_application_namespace_gets_an_instance_and_a_service(k
     instance = shop.instance_id("orders")
     until("its pod is in the network's namespace", lambda: kube.of(instance, "pods", "cetcd/role=member,team=shop"), 60)
     assert kube.get("pvc", f"{instance}-0")["spec"]["storageClassName"] == "fast"
-    assert "cannot be changed" in shop.patch("etcdinstance", "orders", {"spec": {"storageClass": "slow"}}, code=1)
+    shop.edit("orders", storageClass="slow")
+    storage_class = lambda: (kube.get("pvc", f"{instance}-0") or {}).get("spec", {}).get("storageClassName")
+    until("the pending claim has the corrected class", lambda: storage_class() == "slow", 60)
 
     shop.condition("orders", "Created", type_="ServiceReady")
     assert shop.status("orders")["address"] == "https://orders.shop.svc:2379"
@@ -85,6 +108,7 @@ def test_a_resource_in_an_application_namespace_gets_an_instance_and_a_service(k
     until("the window is set", lambda: configuration()["MaintenanceWindow"] == "02:00-05:00")
     modify = lambda **settings: api.extension("ModifyEtcdSettings", {"InstanceId": instance, **settings})
     assert "spec.maintenanceWindow" in str(refused("OperationDenied", lambda: modify(MaintenanceWindow="03:00-04:00")))
+    assert "spec.storageClass" in str(refused("OperationDenied", lambda: modify(StorageClass="fast")))
     assert "shop/orders" in str(refused("OperationDenied", lambda: modify(CustomDomains="etcd.example.com")))
     shop.patch("etcdinstance", "orders", {"spec": {"maintenanceWindow": None}})
     shop.condition("orders", "Progressing")
@@ -96,6 +120,50 @@ def test_a_resource_in_an_application_namespace_gets_an_instance_and_a_service(k
     shop.patch("etcdinstance", "orders", {"spec": {"diskSizeGB": 20}})
     shop.condition("orders", "Progressing")
     assert configuration()["MaintenanceWindow"] == "03:00-04:00"
+
+
+@pytest.mark.parametrize(
+    ("fields", "words"),
+    [
+        ({"tls": {"enabled": False}}, "client certificates need TLS"),
+        ({"clientAuth": "certificate", "tls": {"enabled": False}}, "client certificates need TLS"),
+        ({"clientAuth": "password"}, "rootPasswordSecret"),
+        ({"clientAuth": "password", "auth": {"enabled": False}}, "auth must be enabled"),
+        ({"clientAuth": "none", "tls": {"enabled": False, "caSecret": "ca"}}, "caSecret needs TLS"),
+    ],
+)
+def test_contradictory_client_credentials_are_rejected(shop, fields, words):
+    with pytest.raises(AssertionError, match=words):
+        shop.apply("EtcdInstance", "orders", {**SMALL, **fields})
+
+
+def test_a_resource_chooses_the_credentials_of_its_clients_once(shop, api):
+    shop.apply("EtcdInstance", "open", {**SMALL, "clientAuth": "none", "tls": {"enabled": False}})
+    instance = shop.instance_id("open")
+    security = api.extension("DescribeEtcdConfiguration", {"InstanceId": instance})["SecuritySettings"]
+    assert security == {"Https": False, "ClientCertAuth": False}
+    until("the address has no TLS", lambda: shop.status("open").get("address") == "http://open.shop.svc:2379", 60)
+    for edit in ({"tls": {"enabled": True}}, {"clientAuth": "certificate", "tls": None}):
+        assert "cannot be changed" in shop.patch("etcdinstance", "open", {"spec": edit}, code=1)
+
+    shop.apply("EtcdInstance", "copy", {**SMALL, "clientAuth": "certificate", "bootstrap": {"instance": "open", "snapshot": "monday"}})
+    assert "would inherit `clientAuth: none` and `tls.enabled: false`" in shop.condition("copy", "Refused")
+    assert instance_count(api) == 1
+
+
+def test_a_resource_sets_only_the_annotations_that_its_network_allows(kube, shop):
+    shop.apply("EtcdInstance", "orders", {**SMALL, "serviceAnnotations": {"example.com/internal": "true"}})
+    instance = shop.instance_id("orders")
+    annotations = lambda: (kube.get("service", instance) or {}).get("metadata", {}).get("annotations", {})
+    until("the Service is annotated", lambda: annotations().get("example.com/internal") == "true", 60)
+
+    shop.edit("orders", serviceAnnotations={"example.com/internal": "false"})
+    until("the value has changed", lambda: annotations()["example.com/internal"] == "false", 60)
+    shop.edit("orders", serviceAnnotations={"example.com/internal": None})
+    until("it is removed", lambda: annotations() == {}, 60)
+
+    shop.apply("EtcdInstance", "other", {**SMALL, "serviceAnnotations": {"example.org/other": "true"}})
+    assert "instanceServiceAnnotations" in shop.condition("other", "Refused")
 
 
 def test_a_foreign_secret_or_service_is_left_alone(shop):

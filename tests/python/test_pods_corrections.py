@@ -141,8 +141,8 @@ def test_a_hibernated_instance_is_backed_up_and_deleted(server, version, tmp_pat
 
     # An instance with data is taken over, whatever the new resource says.
     delete()
-    etcd.apply("EtcdInstance", "orders", {"version": version, "size": 1, "storageClass": "other"})
-    etcd.advice("orders", "apply it without `storageClass`")
+    etcd.apply("EtcdInstance", "orders", {"version": version, "size": 1, "clientAuth": "none"})
+    etcd.advice("orders", "has `clientAuth: certificate`")
     delete()
     assert create(version, bootstrap=bootstrap) == copy
     etcd.condition("orders", "BootstrapIgnored", type_="BootstrapApplied")

@@ -50,19 +50,23 @@ def test_service_names_are_reissued_without_a_restart(pod_server, version, tmp_p
     assert kubectl("logs", f"{instance}-0").count("became leader") == 1
 
 
-def test_node_ports_follow_the_network_setting(pod_server, version, tmp_path):
+def test_node_ports_and_annotations_follow_the_network_settings(pod_server, version, tmp_path):
     defaults = pod_server.config.read_text()
-    pod_server.config.write_text(defaults.replace(f'id = "{VPC}"', f'id = "{VPC}", node_ports = true'))
+    pod_server.config.write_text(
+        defaults.replace(f'id = "{VPC}"', f'id = "{VPC}", node_ports = true, service_annotations = {{ internal = "true" }}')
+    )
     restart(pod_server)
     instance, _, _ = made(pod_server, version, tmp_path, 1)
     api, name = Sdk(pod_server), f"{instance}-public"
     api.extension("EnableEtcdInternet", {"InstanceId": instance, "AllowedNetworks": ["198.18.0.0/24"]})
-    assert "nodePort" in until("the Service exists", lambda: kubectl.get("service", name))["spec"]["ports"][0]
+    service = until("the Service exists", lambda: kubectl.get("service", name))
+    assert "nodePort" in service["spec"]["ports"][0] and service["metadata"]["annotations"]["internal"] == "true"
     kubectl.patch("service", name, {"status": {"loadBalancer": {"ingress": [{"ip": "198.18.0.201"}]}}})
     until_idle(api, instance)
     pod_server.config.write_text(defaults)
     restart(pod_server)
     until("the node port is released", lambda: "nodePort" not in kubectl.get("service", name)["spec"]["ports"][0], 60)
+    until("the annotation is removed", lambda: "annotations" not in kubectl.get("service", name)["metadata"], 60)
 
 
 def test_a_member_moves_to_another_user_and_node_after_a_trial(pod_server, version, tmp_path):

@@ -1,4 +1,4 @@
-"""Upgrades the last release's chart and image while a client writes, and then drains every node."""
+"""Upgrades the last release's chart and image while a client writes, opens the maintenance window, and drains every node."""
 
 import contextlib
 import json
@@ -8,6 +8,7 @@ import time
 from pathlib import Path
 
 import pytest
+from support import processes
 from support.bed import CONTROL, DIST, bed, needs_bed
 from support.changes import SteadyWriter, window_in
 from support.etcd import write_credentials
@@ -35,6 +36,10 @@ def helm(verb, chart, values, *flags):
     service.run("helm", verb, "cetcd", chart, "-n", "cetcd", "--wait", "-f", "-", *flags, stdin=json.dumps(values))
 
 
+def window(hours):
+    return f'[maintenance]\nwindow = "{window_in(hours)}"'
+
+
 def cetcd(*words):
     return service("exec", "deploy/cetcd", "--", "cetcd", *words)
 
@@ -51,7 +56,7 @@ def former_release():
             "image": FORMER_IMAGE,
             "etcd": {"versions": [FORMER_VERSION]},
             "backup": {"url": settings.pop("CETCD_BACKUP_URL"), "secret": "backups"},
-            "settings": f'[maintenance]\nwindow = "{window_in(-1)}"',
+            "settings": window(6),
         }
 
         service("create", "namespace", "cetcd")
@@ -98,6 +103,12 @@ def images(instance, kind="containers"):
     return [pod["spec"][kind][0]["image"] for pod in members(instance)]
 
 
+def running(instance):
+    """Every pod, claim and etcd process of an instance. A restart or a replacement changes one of them."""
+    uids = {one["metadata"]["uid"] for kind in ("pods", "pvc") for one in etcd.of(instance, kind, "cetcd/role=member").values()}
+    return uids, {one.pid for one in processes.holding(f"--name={instance}-etcd-") if one.kind == "etcd"}
+
+
 def wait_until_running():
     for name in ("orders", "single"):
         etcd.condition(name, "Running", patience=300)
@@ -125,12 +136,15 @@ def drain(node, instance, writer):
 def test_chart_upgrade_and_drains_lose_no_write(former_release, tmp_path):
     assert FORMER_VERSION not in CHART_VERSIONS
     etcd.apply("EtcdInstance", "orders", {"version": FORMER_VERSION, "size": 3, "archive": {"enabled": True}})
-    etcd.apply("EtcdInstance", "single", {"version": FORMER_VERSION, "size": 1})
+    etcd.apply("EtcdInstance", "single", {"version": FORMER_VERSION, "size": 1, "storageClass": "disk"})
     wait_until_running()
     instance, single = etcd.instance_id("orders"), etcd.instance_id("single")
     assert images(instance, "initContainers") == [FORMER_IMAGE] * 3
     secret = etcd.secret("orders-connection")
     certificates = write_credentials({"CACert": secret["ca.crt"], "Cert": secret["tls.crt"], "Key": secret["tls.key"]}, tmp_path)
+
+    before = {each: running(each) for each in (instance, single)}
+    assert [len(pids) for _, pids in before.values()] == [3, 1]
 
     began = time.monotonic()
     with SteadyWriter([etcd.status("orders")["endpoint"]], certificates, pause=0.05) as writer:
@@ -140,6 +154,13 @@ def test_chart_upgrade_and_drains_lose_no_write(former_release, tmp_path):
             helm("upgrade", CHART, {"image": "", "etcd": {"versions": CHART_VERSIONS}}, "--reset-then-reuse-values")
             image = service.get("deployment", "cetcd")["spec"]["template"]["spec"]["containers"][0]["image"]
             assert image != FORMER_IMAGE
+            wait_until_settled()
+            for each in (instance, single):
+                # The task ends only when the new control plane has nothing left to do for the instance.
+                cetcd("settings", each, "--custom-ips", "192.0.2.1")
+                assert running(each) == before[each]
+
+            helm("upgrade", CHART, {"settings": window(-1)}, "--reset-then-reuse-values")
             agents = lambda: images(instance, "initContainers") + images(single, "initContainers")
             until("all members have the new agent", lambda: agents() == [image] * 4, 600, 2)
             wait_until_settled()

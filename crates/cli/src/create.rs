@@ -65,6 +65,9 @@ pub struct Create {
     /// of the pods, as a JSON object
     #[arg(long, value_name = "JSON")]
     pod_settings: Option<String>,
+    /// On Kubernetes: annotations of the Services that clients connect to, as a JSON object
+    #[arg(long, value_name = "JSON")]
+    service_annotations: Option<String>,
     /// Turn on deletion protection
     #[arg(long)]
     protect: bool,
@@ -164,6 +167,9 @@ fn parameters(client: &Client, create: &Create) -> Result<(Document<CreateEtcdIn
     }
     if let Some(settings) = &create.pod_settings {
         parameters.set(|f| f.pod_settings, settings.clone());
+    }
+    if let Some(annotations) = &create.service_annotations {
+        parameters.set(|f| f.service_annotations, annotations.clone());
     }
     if create.protect {
         parameters.set(|f| f.deletion_protection, true);

@@ -100,6 +100,14 @@ pub struct Settings {
     /// of the pods, as a JSON object. Replaces the current settings. An empty value clears them
     #[arg(long = "pod-settings", value_name = "JSON")]
     pods: Option<String>,
+    /// On Kubernetes: move the members to volumes of this storage class, one at a time. An empty value selects that of
+    /// the subnet or VPC
+    #[arg(long, value_name = "NAME")]
+    storage_class: Option<String>,
+    /// On Kubernetes: annotations of the Services that clients connect to, as a JSON object. Replaces the current ones.
+    /// An empty value clears them
+    #[arg(long, value_name = "JSON")]
+    service_annotations: Option<String>,
     #[command(flatten)]
     options: OptionFlags,
     #[command(flatten)]
@@ -229,6 +237,8 @@ fn tuning(settings: &Settings) -> Result<Option<ModifyEtcdSettingsRequest>> {
         election_timeout: settings.election_timeout,
         lease_checkpoints: settings.lease_checkpoints.as_ref().map(|state| state == "on"),
         pod_settings: settings.pods.clone(),
+        storage_class: settings.storage_class.clone(),
+        service_annotations: settings.service_annotations.clone(),
         options: settings.options.parameter(),
         maintenance_window: settings.window.clone(),
         auto_upgrade: settings.auto_upgrade.as_deref().map(|name| serde_json::from_value(name.into())).transpose()?,

@@ -130,7 +130,7 @@ pub struct PodDrift {
     pub trouble: Option<String>,
     /// A member whose pod or claim Kubernetes refuses to create.
     pub refused_member: Option<u32>,
-    /// A member with outdated pod settings. A trial pod has shown that the new settings work.
+    /// A member with outdated pod settings or storage class. A trial pod has shown that the new ones work.
     pub replaceable: Option<u32>,
     /// A member that shares its node with another. A trial pod has shown that an emptier node can take it.
     pub crowded: Option<u32>,

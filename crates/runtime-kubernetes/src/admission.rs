@@ -4,6 +4,7 @@ use cetcd_runtime::Error;
 use k8s_openapi::api::core::v1::ResourceRequirements;
 
 use crate::{
+    job_storage,
     manifests::{MEMBER, TRIAL, amounts, name, resources_of},
     object::{Object, ROLE},
     runtime::Runtime,
@@ -104,13 +105,13 @@ fn alternatives(pod: &Object, (cpu, memory): (&str, &str)) -> Vec<Object> {
     choices.iter().map(|resources| with_resources(pod, resources)).collect()
 }
 
-/// The same pod with these resources in every container.
+/// The same pod with these resources in every container. Each keeps its disk space.
 pub fn with_resources(pod: &Object, resources: &ResourceRequirements) -> Object {
     let mut pod = pod.clone();
     if let Object::Pod(typed) = &mut pod {
         let spec = typed.spec.get_or_insert_default();
         for container in spec.init_containers.iter_mut().flatten().chain(&mut spec.containers) {
-            container.resources = Some(resources.clone());
+            container.resources = Some(job_storage::carried_over(container.resources.as_ref(), resources.clone()));
         }
     }
     pod

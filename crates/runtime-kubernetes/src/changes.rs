@@ -6,6 +6,7 @@ mod pod_settings;
 mod resources;
 mod safeguards;
 mod spread;
+mod storage_class;
 #[cfg(test)]
 mod tests;
 
@@ -135,7 +136,7 @@ impl Manifests<'_> {
             return vec![Verb::Apply.of(&self.anchor())];
         }
         let mut all = self.routing(heard);
-        all.extend(self.keep_service(self.endpoint(Some(endpoint.ip()))));
+        all.extend(self.keep_service(self.endpoint(instance, Some(endpoint.ip()))));
         all.extend(self.keep(self.network_policy(instance)));
         let voters = status.members.len().max(instance.spec.cluster.size.into());
         let budget = self.budget(MEMBER, quorum(voters));
@@ -241,7 +242,11 @@ impl Manifests<'_> {
                 all.extend(self.found(&pod).filter(|_| !may_run).map(|pod| verb.of(pod)));
                 return all;
             }
-            Some(found) => all.extend(grown(found, size_of(&claim))),
+            Some(found) if storage_class::is_futile(found, &claim) => all.push(Verb::Delete.of(found)),
+            Some(found) => {
+                all.extend(grown(found, size_of(&claim)));
+                all.extend(storage_class::follow_network(found, &claim));
+            }
             None => all.push(Verb::Create.of(&affordable(claim, layout))),
         }
         all.extend(match self.found(&pod) {

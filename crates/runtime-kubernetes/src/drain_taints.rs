@@ -10,6 +10,9 @@ use crate::object::Object;
 const OF_AUTOSCALERS: [&str; 3] =
     ["karpenter.sh/disrupted", "karpenter.sh/disruption", "ToBeDeletedByClusterAutoscaler"];
 
+/// Annotation of our copy of a node: the command that makes it schedulable, if a taint announces its drain.
+const UNTAINT: &str = "cetcd/untaint";
+
 fn announces_drain(taint: &Taint, more_keys: &BTreeSet<String>) -> bool {
     let is_listed = OF_AUTOSCALERS.contains(&taint.key.as_str()) || more_keys.contains(&taint.key);
     // This effect only marks a candidate.
@@ -18,11 +21,24 @@ fn announces_drain(taint: &Taint, more_keys: &BTreeSet<String>) -> bool {
 
 /// Marks our copy of a node as cordoned if a taint announces its drain.
 pub fn cordon_if_tainted(object: &mut Object, more_keys: &BTreeSet<String>) {
+    let name = object.name().to_owned();
     let Object::Node(node) = object else { return };
     let Some(spec) = &mut node.spec else { return };
-    if spec.taints.iter().flatten().any(|taint| announces_drain(taint, more_keys)) {
-        spec.unschedulable = Some(true);
+    let draining = spec.taints.iter().flatten().filter(|taint| announces_drain(taint, more_keys));
+    let removals: Vec<String> = draining.map(|taint| format!("{}:{}-", taint.key, taint.effect)).collect();
+    if removals.is_empty() {
+        return;
     }
+
+    let was_cordoned = spec.unschedulable.replace(true) == Some(true);
+    let untaint = format!("kubectl taint node {name} {}", removals.join(" "));
+    let command = if was_cordoned { format!("{untaint} && kubectl uncordon {name}") } else { untaint };
+    object.annotate(UNTAINT, &command);
+}
+
+/// The command that makes a node schedulable, if `kubectl uncordon` alone does not.
+pub fn untaint_command(node: &Object) -> Option<String> {
+    Some(node.annotation(UNTAINT).to_owned()).filter(|command| !command.is_empty())
 }
 
 #[cfg(test)]
@@ -50,6 +66,23 @@ mod tests {
 
             cordon_if_tainted(&mut node, &more_keys);
             assert_eq!(node.is_cordoned(), is_cordoned, "{key}:{effect}");
+            assert_eq!(untaint_command(&node).is_some(), is_cordoned, "{key}:{effect}");
         }
+    }
+
+    #[test]
+    fn a_tainted_and_cordoned_node_needs_both_commands() {
+        let taints = ["karpenter.sh/disrupted", "dedicated"].map(|key| Taint {
+            key: key.to_owned(),
+            effect: "NoSchedule".to_owned(),
+            ..Taint::default()
+        });
+        let spec = NodeSpec { taints: Some(taints.into()), unschedulable: Some(true), ..NodeSpec::default() };
+        let mut node = Object::from(Node { spec: Some(spec), ..Node::default() });
+        node.metadata_mut().name = Some("a".to_owned());
+
+        cordon_if_tainted(&mut node, &BTreeSet::new());
+        let expected = "kubectl taint node a karpenter.sh/disrupted:NoSchedule- && kubectl uncordon a";
+        assert_eq!(untaint_command(&node).as_deref(), Some(expected));
     }
 }

@@ -81,7 +81,7 @@ impl Runtime {
         let public = manifests.public(&self.instance(), route.and_then(|route| route.public).as_ref());
         let public = present.get(Kind::Service, public.name()).and_then(|_| manifests.keep(public));
         let address = present.get(Kind::Service, self.id.as_str()).and_then(Object::cluster_ip);
-        let ports = address.and_then(|address| manifests.keep(manifests.endpoint(Some(address))));
+        let ports = address.and_then(|address| manifests.keep(manifests.endpoint(&self.instance(), Some(address))));
         for change in public.into_iter().chain(manifests.routing(&self.heard(&present))).chain(ports) {
             self.make(&change).await?;
         }
@@ -99,7 +99,7 @@ impl Runtime {
 #[async_trait]
 impl Endpoints for Runtime {
     async fn place(&self, _: &str, _: &BTreeSet<SocketAddr>) -> Result<Placement, Error> {
-        self.place_service(|manifests| manifests.endpoint(None)).await
+        self.place_service(|manifests| manifests.endpoint(&self.instance(), None)).await
     }
 
     async fn place_public(&self, _: &Internet, _: &BTreeSet<SocketAddr>) -> Result<PublicAddress, Error> {

@@ -8,6 +8,7 @@ use k8s_openapi::{api::core::v1::ResourceRequirements, apimachinery::pkg::api::r
 
 use crate::{
     admission::{Refusal, with_resources},
+    job_storage,
     object::{Kind, Object, ROLE},
     runtime::Runtime,
 };
@@ -16,7 +17,7 @@ use crate::{
 const BASE: u64 = 768 << 20;
 const STEP: u64 = 256 << 20;
 /// How long a kubelet is given to report why a container has exited.
-const VERDICT_WITHIN: Duration = Duration::from_secs(5);
+const VERDICT_WITHIN: Duration = Duration::from_secs(15);
 
 /// The memory that a job may need for a database of this size. With tiny values, etcd's index is twice as large as the file.
 fn needed(database_bytes: u64, of_members: Option<u64>) -> u64 {
@@ -98,17 +99,20 @@ impl Runtime {
         self.create(pod).await
     }
 
-    /// Returns an error that names memory if the job in `pod` failed for lack of it, and otherwise `error`.
+    /// Returns an error that names memory or disk space if the job in `pod` failed for lack of it, and otherwise `error`.
     pub async fn explain_failure(&self, pod: &Object, needed: u64, error: Error) -> Error {
-        let was_killed = || {
+        let verdict = || {
             let present = self.present().unwrap_or_default();
-            present.get(Kind::Pod, pod.name()).is_some_and(|now| now.uid() == pod.uid() && was_oom_killed(now))
+            let now = present.get(Kind::Pod, pod.name()).filter(|now| now.uid() == pod.uid())?;
+            job_storage::eviction(now).or_else(|| was_oom_killed(now).then(|| out_of_memory(pod, needed)))
         };
-        // With cgroup v2, the kernel kills the agent too, so only the kubelet can report the cause.
+        // An eviction stops the agent too, and so does the kernel with cgroup v2. Only the kubelet can report the cause.
         if matches!(error, Error::Unreachable { .. } | Error::Io { .. }) {
-            self.shared.cluster.cache.until(VERDICT_WITHIN, was_killed).await;
+            self.shared.cluster.cache.until(VERDICT_WITHIN, || verdict().is_some()).await;
         }
-        if matches!(error, Error::OutOfMemory { .. }) || was_killed() { out_of_memory(pod, needed) } else { error }
+        verdict().unwrap_or_else(|| {
+            if matches!(error, Error::OutOfMemory { .. }) { out_of_memory(pod, needed) } else { error }
+        })
     }
 }
 

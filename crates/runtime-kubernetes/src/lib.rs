@@ -8,7 +8,7 @@
 //! Pod, Secret …-proxy-0 and -1       with `endpoint = "proxy"`
 //! Pod, Secret …-test, …-pull         for a restore test, and to see that an image runs
 //! Pod, Secret …-replay               to replay the archive
-//! Pod, Secret …-trial                to see that changed pod settings work, or that a node is free
+//! Pod, Secret …-trial                to see that changed pod settings or another storage class work, or that a node is free
 //! ```
 //!
 //! Kubernetes runs agents, and agents run members: what a pod's status says is evidence for people, and decides nothing.
@@ -23,6 +23,7 @@ mod cluster;
 mod drain_taints;
 mod endpoints;
 mod job_memory;
+mod job_storage;
 mod manifests;
 mod members;
 #[cfg(feature = "testing")]
@@ -88,6 +89,10 @@ pub struct Options {
     pub access_mode: AccessMode,
     /// The keys of more taints that count as a cordon.
     pub drain_taints: BTreeSet<String>,
+    /// The disk space of restore tests and replays, as a Kubernetes quantity.
+    pub job_storage: Option<String>,
+    /// The storage class that provides that space. Without one, it is the node's ephemeral storage.
+    pub job_storage_class: Option<String>,
 }
 
 /// One cluster of Kubernetes. Clones are the same.

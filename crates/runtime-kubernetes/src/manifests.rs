@@ -33,7 +33,7 @@ use k8s_openapi::{
 
 pub use self::{
     member_ports::has_member_port,
-    pods::{INSTALLER, TRIAL, TRIAL_FOR, amounts, is_resizable, requests, resources_of},
+    pods::{INSTALLER, TRIAL, TRIAL_FOR, amounts, is_resizable, requests, resources_of, use_ephemeral_volume},
     profile::{PROFILE, Profile, RELOCATE},
 };
 use crate::{
@@ -51,6 +51,12 @@ pub const JOB: &str = "job";
 
 /// Annotation of a member's pod and of its claim: the resources that were asked for, which Kubernetes writes in its own way.
 pub const SIZE: &str = "cetcd/size";
+/// Annotation of a claim: the storage class that was asked for. Empty for the cluster's default.
+pub const CLASS: &str = "cetcd/storage-class";
+/// Annotation of a claim: that class, if it was the instance's own.
+pub const OWN_CLASS: &str = "cetcd/own-storage-class";
+/// Annotation of a Service: the keys of the annotations from the settings. Only those are ever removed.
+pub const ANNOTATED: &str = "cetcd/annotations";
 
 /// Makes the objects of one instance.
 #[derive(Clone, Copy)]
@@ -154,9 +160,26 @@ impl Manifests<'_> {
         }
     }
 
-    pub fn endpoint(&self, address: Option<IpAddr>) -> Object {
+    /// Adds the network's annotations to a Service for clients, and then those of the instance that the network allows.
+    fn annotated(&self, instance: &Instance, mut service: Object) -> Object {
+        let Some(vpc) = self.vpc(instance) else { return service };
+        let own =
+            instance.spec.cluster.service_annotations.0.iter().filter(|(key, _)| vpc.allows_service_annotation(key));
+        let all: BTreeMap<&str, &str> =
+            vpc.service_annotations.0.iter().chain(own).map(|(key, value)| (key.as_str(), value.as_str())).collect();
+
+        for (key, value) in &all {
+            service.annotate(key, value);
+        }
+        if !all.is_empty() {
+            service.annotate(ANNOTATED, &all.into_keys().collect::<Vec<_>>().join(","));
+        }
+        service
+    }
+
+    pub fn endpoint(&self, instance: &Instance, address: Option<IpAddr>) -> Object {
         let spec = ServiceSpec { ports: Some(self.endpoint_ports(self.on.endpoint)), ..self.for_clients() };
-        self.service(self.id.as_str(), Labels::new(), spec, address)
+        self.annotated(instance, self.service(self.id.as_str(), Labels::new(), spec, address))
     }
 
     /// Without a route it selects no pod: no source ranges would mean every network.
@@ -170,7 +193,7 @@ impl Manifests<'_> {
             load_balancer_source_ranges: route.map(|route| route.allowed.iter().map(ToString::to_string).collect()),
             ..self.for_clients()
         };
-        self.service(&name(self.id, "public"), Labels::new(), spec, None)
+        self.annotated(instance, self.service(&name(self.id, "public"), Labels::new(), spec, None))
     }
 
     pub fn member_service(&self, ordinal: u32, address: Option<IpAddr>) -> Object {
@@ -261,18 +284,22 @@ impl Manifests<'_> {
     /// A claim has no owner: only cetcd deletes data.
     pub fn claim(&self, instance: &Instance, record: &MemberRecord) -> Object {
         let size = instance.spec.cluster.disk_size_gb;
-        let class = self
+        let own_class = instance.spec.cluster.storage_class.as_ref();
+        let of_network = self
             .network(instance, record)
             .and_then(|(vpc, subnet)| subnet.storage_class.as_ref().or(vpc.storage_class.as_ref()));
+        let class = own_class.or(of_network);
         let spec = PersistentVolumeClaimSpec {
             access_modes: Some(vec![self.options.access_mode.as_str().to_owned()]),
-            storage_class_name: instance.spec.cluster.storage_class.as_ref().or(class).cloned(),
+            storage_class_name: class.cloned(),
             ..storage(size)
         };
         let metadata = self.unowned(&name(self.id, record.ordinal), self.of_member(record.ordinal));
         let mut claim = Object::from(PersistentVolumeClaim { metadata, spec: Some(spec), status: None });
         claim.set_label(DATA, NO_DATA);
         claim.annotate(SIZE, &size.to_string());
+        claim.annotate(CLASS, class.map_or("", String::as_str));
+        claim.annotate(OWN_CLASS, own_class.map_or("", String::as_str));
         claim.annotate(PROFILE, &self.profile(instance).annotation());
         claim
     }

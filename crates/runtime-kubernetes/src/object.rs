@@ -264,6 +264,23 @@ impl Object {
         self.pod_spec()?.node_name.as_deref()
     }
 
+    /// Of a pod: whether the scheduler has found no node for it.
+    pub fn is_unschedulable(&self) -> bool {
+        let scheduled = self.pod_condition("PodScheduled");
+        self.node().is_none() && scheduled.is_some_and(|condition| condition.reason.as_deref() == Some("Unschedulable"))
+    }
+
+    /// Of a claim. Kubernetes fills in the default class, if there is one.
+    pub fn storage_class(&self) -> Option<&str> {
+        let Self::PersistentVolumeClaim(claim) = self else { return None };
+        claim.spec.as_ref()?.storage_class_name.as_deref()
+    }
+
+    /// Whether the object was created at least this long ago.
+    pub fn is_older_than(&self, age: SignedDuration, now: Timestamp) -> bool {
+        self.metadata().creation_timestamp.as_ref().is_some_and(|created| now.duration_since(created.0) >= age)
+    }
+
     /// Of a node.
     pub fn is_cordoned(&self) -> bool {
         matches!(self, Self::Node(node) if node.spec.as_ref().is_some_and(|spec| spec.unschedulable == Some(true)))

@@ -10,6 +10,7 @@ mod backup;
 mod ca;
 mod cache;
 mod client;
+mod client_auth;
 mod connection;
 mod data_loss;
 mod deletion;
@@ -34,7 +35,7 @@ use cetcd_api::{Action, actions::CreateEtcdInstance};
 use cetcd_core::{
     EtcdVersion, Instance, InstanceId, Status,
     desired::{owner::Owner, policy::Policy},
-    recorded::backup::Snapshot,
+    recorded::backup::{Outline, Snapshot},
 };
 use cetcd_rules::diagnosis::next_step::NextStep;
 use jiff::Timestamp;
@@ -172,13 +173,18 @@ pub enum Error {
     /// The refusal of an attempt that is not repeated yet.
     #[error("{0}")]
     Earlier(String),
-    /// The resource took over an instance whose volumes have another storage class.
+    /// The resource took over an instance that admits other clients.
     #[error(
-        "`spec.storageClass` differs from that of the existing instance, which has data. Set `spec.deletionPolicy: Retain`, \
-         delete this resource, and apply it without `storageClass`. For other volumes, apply a resource with another name \
-         and `spec.bootstrap`."
+        "The existing instance has {0}, which cannot be changed. Set `spec.deletionPolicy: Retain`, delete this resource, \
+         and apply it with those values."
     )]
-    StorageClassDiffers,
+    ClientAuthDiffers(String),
+    /// A copy would admit other clients than the resource describes.
+    #[error(
+        "No instance was created, because it would inherit {0} from the source in `spec.bootstrap`. Delete this resource, \
+         and apply it with those values."
+    )]
+    SourceClientAuthDiffers(String),
     /// The members went back to their former version.
     #[error("The upgrade to {wanted} failed. Set `spec.version` back to {running}, or to another version.")]
     UpgradeFailed {
@@ -237,6 +243,9 @@ pub trait Api: Send + Sync {
 
     /// The deleted ones that still have backups, each with its owner.
     fn deleted_instances(&self) -> Vec<(InstanceId, String)>;
+
+    /// The settings that a copy of a deleted instance inherits.
+    fn outline(&self, id: &InstanceId) -> Option<Outline>;
 
     /// Calls an action, and returns the content of `Response`.
     async fn call(&self, owner: &str, action: &str, parameters: Value) -> Result<Value, Error>;

@@ -27,6 +27,7 @@ use crate::{
     Shared,
     admission::Refusal,
     changes::{Change, Heard, Verb, container_patch, with_any_address},
+    drain_taints::untaint_command,
     failed, lock,
     manifests::{CLIENT_PORT, MEMBER, Manifests, PEER_PORT, SIZE, name},
     object::{DATA, Kind, Nodes, Object, Present, QUARANTINED, QUARANTINED_AT, texts},
@@ -124,7 +125,9 @@ impl Runtime {
             return Err(refusal.unwrap_or_else(|| failed(doing, "it has no pod")));
         };
         let unreachable = |reason: String| self.starting(found).unwrap_or_else(|| failed(&doing, reason));
-        let address = address_of(pod).ok_or_else(|| unreachable(found.story()))?;
+        let story =
+            || self.manifests(&present).missing_storage_class(&self.instance(), found).unwrap_or_else(|| found.story());
+        let address = address_of(pod).ok_or_else(|| unreachable(story()))?;
         let agent = match memory.agents.get(pod) {
             Some((_, agent)) => Arc::clone(agent),
             None => self.shared.agents.connect(found, address)?,
@@ -334,8 +337,9 @@ impl Objects for Runtime {
         let (planned, present) = (self.changes_for(layout).ok()?, self.present().ok()?);
         let changes: Vec<String> = planned.iter().map(Change::to_string).collect();
         let (manifests, heard) = (self.manifests(&present), self.heard(&present));
+        let now = self.shared.clock.now();
         let proxy = || Some((manifests.outdated_proxy(layout)?, PodDrift::default()));
-        let (replacement, mut pods) = manifests.replacement(layout, &heard).or_else(proxy).unwrap_or_default();
+        let (replacement, mut pods) = manifests.replacement(layout, &heard, now).or_else(proxy).unwrap_or_default();
         pods.crowded = manifests.crowded_member(layout, &heard);
         let mut memory = self.memory();
         if layout.status.is_asleep() {
@@ -352,7 +356,7 @@ impl Objects for Runtime {
         }
         pods.unresized = memory.resized.filter(|(_, at)| at.elapsed() < RESIZE_VERDICT).map(|(ordinal, _)| ordinal);
         manifests.check_resources(layout, &heard, &mut pods);
-        check_sidecars(&present, layout, &heard, self.shared.clock.now(), &mut pods);
+        check_sidecars(&present, layout, &heard, now, &mut pods);
         if let Some((change, _)) = memory.applied.iter().find(|(_, times)| **times >= FUTILE_APPLIES) {
             pods.trouble.get_or_insert(format!(
                 "cannot {change}: a webhook or another controller keeps changing fields that cetcd owns. Exempt the objects with the label cetcd/instance from it"
@@ -369,6 +373,9 @@ impl Objects for Runtime {
         let nodes = self.shared.cluster.cache.nodes();
         let is_cordoned = |name: &str| nodes.get(name).is_some_and(|node| node.is_cordoned());
         let mut seen = self.manifests(&self.present().unwrap_or_default()).observed(layout, is_cordoned);
+        for member in &mut seen.cordoned {
+            member.untaint = nodes.get(&member.node).and_then(|node| untaint_command(node));
+        }
         if !seen.deleted_claims.is_empty() {
             let others = layout.status.members.iter().filter(|record| !seen.deleted_claims.contains(&record.ordinal));
             let mut errors = others.filter_map(|record| self.agent(&name(&self.id, record.ordinal)).err());

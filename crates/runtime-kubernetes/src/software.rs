@@ -12,7 +12,7 @@ use cetcd_core::{
 use cetcd_runtime::{Error, Software};
 
 use crate::{
-    Shared,
+    Shared, job_storage,
     manifests::{MEMBER, PROFILE},
     object::{AGENT_IMAGE, IMAGE, Kind, Object},
     runtime::Runtime,
@@ -48,7 +48,10 @@ impl Runtime {
     async fn job(&self, purpose: &str, version: &EtcdVersion, memory: Option<u64>) -> Result<Object, Error> {
         let (present, image) = (self.present()?, self.image(version)?);
         let manifests = self.manifests(&present);
-        let pod = manifests.job(&self.instance(), purpose, image);
+        let mut pod = manifests.job(&self.instance(), purpose, image);
+        if memory.is_some() {
+            job_storage::provide(&mut pod, &self.shared.options);
+        }
         if let Some(issue) = manifests.certify(&pod, self.shared.clock.now()) {
             self.make(&issue).await?;
         }

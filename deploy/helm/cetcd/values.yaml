@@ -22,13 +22,17 @@ etcd:
 networks:
   - id: vpc-abcd1234
     namespace: etcd
-    # The storage class of the members' volumes. If empty, the default storage class is used.
+    # The storage class of new members' volumes. If empty, the default storage class is used. A change moves no member.
     storageClass: ""
     # `service` or `proxy`. `proxy` runs two proxy pods in front of each instance, which shortens the pause for clients during planned changes.
     endpoint: service
     # Give public Services node ports, which some load balancers need. The allowed networks do not protect a node port:
     # anyone who can reach a node can connect to it, and only the client certificate is then checked.
     nodePorts: false
+    # Annotations of the Services that clients connect to, for example to make their load balancers internal.
+    serviceAnnotations: {}
+    # The keys of the annotations that an instance may set itself. One that ends in * is a prefix.
+    instanceServiceAnnotations: []
     # A network can also set `members` and `instancePodSettings`, which add to or replace the values below.
     # A subnet can also set `storageClass`, and `nodeZone` to select nodes by the label topology.kubernetes.io/zone.
     subnets:
@@ -50,6 +54,12 @@ members:
   podUser: 65532
 # Let each instance add its own pod settings. Its owner can then use any node and any priority class.
 instancePodSettings: false
+# The pods that test a restore or replay an archive.
+jobs:
+  # Their disk space, such as 8Gi. Allow three times the largest database. If empty, the platform's default applies.
+  storage: ""
+  # Take that space from a temporary volume of this storage class instead of the node's disk.
+  storageClass: ""
 # The access mode of new members' PVCs. If empty, it is ReadWriteOncePod, or ReadWriteOnce before Kubernetes 1.32.
 accessMode: ""
 # The cluster's DNS domain, for the names in server certificates.
@@ -147,6 +157,15 @@ backup:
   kmsKeyId: ""
   # Set this to false if the storage rejects uploads with a checksum. Object Lock needs one.
   checksum: true
+
+# An HTTP proxy for backup storage and identity providers. The archivers in the members' pods use it too.
+proxy:
+  # For example http://proxy.example.com:3128. With a user and a password, use `secret` instead.
+  url: ""
+  # A Secret whose key `url` has the proxy's URL. Restart the Deployment after you change it.
+  secret: ""
+  # More hosts, domains and networks to reach directly. Services of the cluster and the clouds' metadata addresses always are.
+  noProxy: []
 
 serviceAccount:
   # Annotations for cetcd's ServiceAccount, such as a cloud identity for the backup bucket.

@@ -72,12 +72,15 @@ POINTS = [{"latest": True, "acceptLoss": True}, {"time": "2020-01-01T00:00:00Z"}
 SOURCES = [{"backup": "monday"}, {"snapshot": "monday"}, *({"pointInTime": point} for point in POINTS)]
 BOOTSTRAPS = [SOURCES[0], {"instanceId": "etcd-abcd1234", **SOURCES[1]}, *({"instance": NAME, **source} for source in SOURCES[2:])]
 RESTORES = [{"token": "outdated", "skipBackup": True, **source} for source in SOURCES]
-IMMUTABLE = {"vpcId": "vpc-abcd1234", "storageClass": "disk"}
+IMMUTABLE = {"vpcId": "vpc-abcd1234", "clientAuth": "none"}
 # These have tests of their own.
 SPECIAL = [
     {"version": "", "downgradeTo": ""},
     {"diskSizeGB": 30},
     {"hibernate": True},
+    {"storageClass": "disk"},
+    {"serviceAnnotations": {}},
+    {"tls.enabled": False},
     IMMUTABLE,
     *({"bootstrap": one} for one in BOOTSTRAPS),
     *({"restore": one} for one in RESTORES),

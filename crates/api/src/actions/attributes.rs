@@ -149,6 +149,14 @@ action! {
             /// `annotations`, in Kubernetes' form and with at most 32 entries each. Replaces the current settings. An
             /// empty string clears them. The VPC must allow them with the setting `instance_pod_settings`.
             "PodSettings" pod_settings: Option<String> => length(0, 16_384), multiline(), example("{}");
+            /// On Kubernetes: the storage class of the members' volumes, at most 253 characters. Once a trial volume of
+            /// that class works, the members are replaced one at a time. An empty string selects the class of the subnet
+            /// or VPC, and moves the members that were given a class of the instance's own.
+            "StorageClass" storage_class: Option<String> => length(0, 253), example("ssd");
+            /// On Kubernetes: annotations of the Services that clients connect to, as a JSON object of at most 32 strings
+            /// and 16384 bytes. Replaces the current ones. An empty string clears them. The VPC must allow each key with
+            /// the setting `instance_service_annotations`.
+            "ServiceAnnotations" service_annotations: Option<String> => length(0, 16_384), multiline(), example("{}");
             /// Options of etcd to set or remove, at most 32, such as `tls-min-version`. The others stay as they are. A
             /// name that is not supported is refused with the list of those that are.
             "Options" options: Option<Vec<EtcdOption>> => items(0, 32);
@@ -223,6 +231,8 @@ action! {
             "PodSettings" pod_settings: Option<String> => example("{}");
             /// The instance's own storage class. Null if it has none.
             "StorageClass" storage_class: Option<String> => example("ssd");
+            /// The instance's own annotations of its Services as a JSON object. Null if it has none.
+            "ServiceAnnotations" service_annotations: Option<String> => example("{}");
             /// The options of etcd that are set, sorted by name.
             "Options" options: Option<Vec<EtcdOption>>;
             /// After a downgrade: the newest patch release that automatic upgrades skip. Null if they skip none.

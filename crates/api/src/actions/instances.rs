@@ -61,9 +61,12 @@ action! {
             /// On Kubernetes: settings for the instance's pods, in the form that ModifyEtcdSettings takes. This parameter
             /// is a cetcd extension.
             "PodSettings" pod_settings: Option<String> => length(0, 16_384), multiline(), example("{}");
-            /// On Kubernetes: the storage class of the members' volumes, at most 253 characters. It cannot be changed
-            /// later. If omitted or empty, the class of the subnet or VPC is used. This parameter is a cetcd extension.
+            /// On Kubernetes: the storage class of the members' volumes, at most 253 characters. If omitted or
+            /// empty, the class of the subnet or VPC is used. This parameter is a cetcd extension.
             "StorageClass" storage_class: Option<String> => length(0, 253), example("ssd");
+            /// On Kubernetes: annotations of the Services that clients connect to, in the form that ModifyEtcdSettings
+            /// takes. This parameter is a cetcd extension.
+            "ServiceAnnotations" service_annotations: Option<String> => length(0, 16_384), multiline(), example("{}");
             /// Whether to turn on the WAL archive, which keeps every write restorable for 7 days. Default: the server's
             /// setting `backup.archive`. This parameter is a cetcd extension.
             "Archive" archive: Option<bool> => example("true");

@@ -63,11 +63,12 @@ fn fields_match(place: &str, spec: &Value, fields: &[FieldInfo]) {
 }
 
 /// Optional parameters that cetcd adds to published actions.
-const EXTENSION_PARAMETERS: [(&str, &str); 16] = [
+const EXTENSION_PARAMETERS: [(&str, &str); 17] = [
     ("CreateEtcdInstance", "AllowedNetworks"),
     ("CreateEtcdInstance", "ClientCa"),
     ("CreateEtcdInstance", "PodSettings"),
     ("CreateEtcdInstance", "StorageClass"),
+    ("CreateEtcdInstance", "ServiceAnnotations"),
     ("CreateEtcdInstance", "Archive"),
     ("CreateEtcdInstance", "Options"),
     ("CreateEtcdInstance", "ClientAuth"),

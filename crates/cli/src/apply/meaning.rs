@@ -3,7 +3,10 @@
 use std::{collections::BTreeSet, net::IpAddr};
 
 use cetcd_api::{Record, actions::DescribeEtcdConfigurationResponse, structures::EtcdAutoCompactionSettings};
-use cetcd_core::desired::{kept_history::AUTO, pods::PodSettings};
+use cetcd_core::desired::{
+    kept_history::AUTO,
+    pods::{PodSettings, ServiceAnnotations},
+};
 use serde_json::Value;
 
 use crate::output::items;
@@ -18,6 +21,8 @@ pub fn is_same(field: &str, a: &Value, b: &Value) -> bool {
         || (field == names.custom_domains.name && same_by(a, b, |list| set(list, |name| Some(name.to_lowercase()))))
         || (field == names.custom_ips.name && same_by(a, b, |list| set(list, |ip| ip.parse::<IpAddr>().ok())))
         || (field == names.pod_settings.name && same_by(a, b, |text| PodSettings::parse(or_empty(text)).ok()))
+        || (field == names.service_annotations.name
+            && same_by(a, b, |text| ServiceAnnotations::parse(or_empty(text)).ok()))
         || (field == names.storage_class.name && or_empty(a) == or_empty(b))
         || (field == names.subnet_ids.name && same_by(a, b, subnets))
         || (field == names.maintenance_window.name && same_by(a, b, window))

@@ -58,12 +58,11 @@ enum Changed {
 }
 
 /// The fields that are compared, in the order in which they are changed. What is in force has each under its last name.
-const FIELDS: [(&[&str], Changed); 25] = [
+const FIELDS: [(&[&str], Changed); 26] = [
     (&[CREATE.vpc_id.name], Changed::Never),
     (&[CREATE.service_subnet_id.name], Changed::Never),
     (&[CREATE.advanced_settings.name, ADVANCED.security_settings.name, SECURITY.https.name], Changed::Never),
     (&[CREATE.advanced_settings.name, ADVANCED.security_settings.name, SECURITY.client_cert_auth.name], Changed::Never),
-    (&[CREATE.storage_class.name], Changed::Never),
     (&[CREATE.deletion_protection.name], Changed::Switch(Update::Protect, Update::Unprotect)),
     (&[CREATE.description.name], Changed::By(Update::Attribute)),
     (&[CREATE.subnet_ids.name], Changed::By(Update::Attribute)),
@@ -72,6 +71,8 @@ const FIELDS: [(&[&str], Changed); 25] = [
     (&[CREATE.advanced_settings.name, ADVANCED.custom_domains.name], Changed::By(Update::Settings)),
     (&[CREATE.advanced_settings.name, ADVANCED.custom_ips.name], Changed::By(Update::Settings)),
     (&[CREATE.pod_settings.name], Changed::By(Update::Settings)),
+    (&[CREATE.storage_class.name], Changed::By(Update::Settings)),
+    (&[CREATE.service_annotations.name], Changed::By(Update::Settings)),
     (&[OPTIONS], Changed::By(Update::Settings)),
     (&[SETTINGS.max_request_bytes.name], Changed::AfterCreation),
     (&[SETTINGS.max_txn_ops.name], Changed::AfterCreation),

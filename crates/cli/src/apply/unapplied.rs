@@ -27,11 +27,13 @@ use crate::{
 };
 
 /// The text fields that can be cleared, with their flags of `cetcd settings`.
-const CLEARABLE: [(&str, &str); 5] = [
+const CLEARABLE: [(&str, &str); 7] = [
     ("Description", "description"),
     ("CustomDomains", "custom-domains"),
     ("CustomIPs", "custom-ips"),
     ("PodSettings", "pod-settings"),
+    ("StorageClass", "storage-class"),
+    ("ServiceAnnotations", "service-annotations"),
     ("MaintenanceWindow", "window"),
 ];
 const UNREADABLE: &str = "credentials are not read back";

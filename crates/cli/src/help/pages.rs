@@ -35,6 +35,7 @@ const RARE: &[&str] = &[
     "preview-revision",
     "record-only",
     "reverse",
+    "service-annotations",
     "service-subnet",
     "show-secrets",
     "skip-archive",

@@ -39,8 +39,9 @@ pub fn rows(all: &DescribeEtcdConfigurationResponse, sent: &Value) -> Vec<Vec<St
         ("etcd options", options.collect::<Vec<_>>().join(" "), "--option"),
         ("Member subnets", all.subnet_ids.join(", "), "--subnet"),
         ("Endpoint subnet", all.service_subnet_id.clone(), ""),
-        ("Storage class", all.storage_class.clone().unwrap_or_default(), ""),
+        ("Storage class", all.storage_class.clone().unwrap_or_default(), "--storage-class"),
         ("Pod settings", all.pod_settings.clone().unwrap_or_default(), "--pod-settings"),
+        ("Service annotations", all.service_annotations.clone().unwrap_or_default(), "--service-annotations"),
     ];
     let known = known.into_iter().map(|(name, value, flag)| vec![name.to_owned(), value, flag.to_owned()]);
 

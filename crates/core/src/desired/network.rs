@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::desired::pods::{PodSettings, PodUser, is_default};
+use crate::desired::pods::{PodSettings, PodUser, ServiceAnnotations, is_default};
 
 /// The DNS domain of most Kubernetes clusters.
 pub const DEFAULT_CLUSTER_DOMAIN: &str = "cluster.local";
@@ -42,6 +42,12 @@ pub struct Vpc {
     /// On Kubernetes: whether public Services get node ports, which the allowed networks do not protect.
     #[serde(default, skip_serializing_if = "is_default")]
     pub node_ports: bool,
+    /// On Kubernetes: annotations of the Services that the clients of its instances connect to.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub service_annotations: ServiceAnnotations,
+    /// On Kubernetes: the keys of the annotations that an instance may set. One that ends in `*` is a prefix.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub instance_service_annotations: Vec<String>,
 }
 
 /// What runs members.
@@ -146,6 +152,13 @@ impl Networks {
 }
 
 impl Vpc {
+    /// Whether an instance may set this annotation on its Services.
+    pub fn allows_service_annotation(&self, key: &str) -> bool {
+        let matches =
+            |allowed: &String| allowed.strip_suffix('*').map_or(allowed == key, |prefix| key.starts_with(prefix));
+        self.instance_service_annotations.iter().any(matches)
+    }
+
     /// Where its new instances are on Kubernetes; `None` where their members are processes.
     pub fn on_kubernetes(&self) -> Option<OnKubernetes> {
         let namespace = self.namespace.clone().filter(|_| self.runtime == RuntimeKind::Kubernetes)?;

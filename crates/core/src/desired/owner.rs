@@ -25,6 +25,10 @@ pub struct Owner {
     /// The optional fields that the resource sets.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub fields: BTreeSet<Field>,
+    /// Whether it also sets [`Field::StorageClass`]. Earlier releases have such resources, and could not read that name in
+    /// `fields`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub sets_storage_class: bool,
     /// The restores in place. They outlive a resource, so that one with the same manifest does not repeat them.
     #[serde(default, skip_serializing_if = "Restores::is_empty")]
     pub restores: Restores,
@@ -94,6 +98,8 @@ fields! {
     Subnets = "subnetIds",
     Resources = "resources",
     Pods = "pods",
+    StorageClass = "storageClass",
+    ServiceAnnotations = "serviceAnnotations",
     Compaction = "compaction",
     MaxRequestBytes = "tuning.maxRequestBytes",
     MaxTxnOps = "tuning.maxTxnOps",
@@ -129,6 +135,8 @@ impl Field {
             Self::Subnets => a.subnet_ids != b.subnet_ids,
             Self::Resources => a.resources != b.resources,
             Self::Pods => a.pod_settings != b.pod_settings,
+            Self::StorageClass => a.storage_class != b.storage_class,
+            Self::ServiceAnnotations => a.service_annotations != b.service_annotations,
             Self::Compaction => {
                 a.auto_compaction != b.auto_compaction || one.has_history_budget() != other.has_history_budget()
             }
@@ -166,6 +174,18 @@ impl Field {
 }
 
 impl Owner {
+    /// The resource `namespace/name`, which sets these optional fields.
+    pub fn setting(name: String, mut fields: BTreeSet<Field>) -> Self {
+        let sets_storage_class = fields.remove(&Field::StorageClass);
+        Self { name, fields, sets_storage_class, ..Self::default() }
+    }
+
+    /// All the fields that the resource sets.
+    pub fn owned(&self) -> impl Iterator<Item = Field> {
+        let optional = self.fields.iter().copied().chain(self.sets_storage_class.then_some(Field::StorageClass));
+        Field::ALWAYS.into_iter().chain(optional)
+    }
+
     /// The owner of an instance that any resource in `namespace` may take over.
     pub fn assigned_to(namespace: &str) -> Self {
         Self { name: format!("{namespace}/"), released: true, assigned: true, ..Self::default() }
@@ -183,7 +203,7 @@ impl Owner {
 
     /// The first owned field that a change of the desired state alters.
     pub fn field_changed(&self, before: &Spec, after: &Spec) -> Option<Field> {
-        Field::ALWAYS.iter().chain(&self.fields).copied().find(|field| field.differs(before, after))
+        self.owned().find(|field| field.differs(before, after))
     }
 
     /// A name of the resource's Service that a change removes from the server certificate.
@@ -209,7 +229,7 @@ mod tests {
     use crate::{EtcdVersion, recorded::backup::testing::policy};
 
     fn owner(fields: &[Field]) -> Owner {
-        Owner { name: "shop/orders".to_owned(), fields: fields.iter().copied().collect(), ..Owner::default() }
+        Owner::setting("shop/orders".to_owned(), fields.iter().copied().collect())
     }
 
     #[test]
@@ -221,6 +241,15 @@ mod tests {
         assert_eq!(owner(&[Field::MaxTxnOps]).field_changed(&before, &after), Some(Field::MaxTxnOps));
         after.cluster.size = 3;
         assert_eq!(owner(&[]).field_changed(&before, &after), Some(Field::Size));
+    }
+
+    #[test]
+    fn the_storage_class_is_owned_and_earlier_releases_read_it() {
+        let (owner, before) = (owner(&[Field::StorageClass]), Spec::new(EtcdVersion::new(3, 6, 17)));
+        let mut after = before.clone();
+        after.cluster.storage_class = Some("fast".to_owned());
+        assert_eq!(owner.field_changed(&before, &after), Some(Field::StorageClass));
+        assert!(serde_json::json!(owner)["fields"].is_null());
     }
 
     #[test]

@@ -2,6 +2,7 @@
 
 mod affinity;
 mod check;
+mod services;
 #[cfg(test)]
 mod tests;
 
@@ -13,7 +14,7 @@ use serde::{
 };
 use serde_json::{Map, Value};
 
-pub use self::{affinity::Affinity, check::is_object_name};
+pub use self::{affinity::Affinity, check::is_object_name, services::ServiceAnnotations};
 
 /// The maximum size of one set of pod settings as JSON.
 pub const MAX_BYTES: usize = 16 << 10;
@@ -69,7 +70,7 @@ pub struct SecretName {
     pub name: String,
 }
 
-/// Pod settings that cannot be used.
+/// Pod settings or annotations of Services that cannot be used.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{english}")]
 pub struct InvalidPodSettings {

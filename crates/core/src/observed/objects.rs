@@ -18,6 +18,8 @@ pub struct CordonedMember {
     pub is_stranded: bool,
     /// Whether the member's subnet selects a zone or a storage class of its own.
     pub has_zone: bool,
+    /// The command that makes the node schedulable, if a taint announces its drain.
+    pub untaint: Option<String>,
 }
 
 /// One observation of the objects. It is empty for an instance without an orchestrator.

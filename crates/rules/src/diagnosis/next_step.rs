@@ -179,8 +179,8 @@ impl NextStep {
                 "过半成员可以连接且已有 Leader，强制恢复无济于事。成员可能负载过高、正在整理碎片，或磁盘过慢。若持续如此，请执行 COMMAND。",
             ],
             Self::Uncordon => [
-                "The member starts with its data once you uncordon its node. If that node is gone for good, delete the member's PVC and pod. COMMAND then shows how to restore a backup.",
-                "解除节点封锁后，成员会带着原有数据启动。若该节点已彻底丢失，请删除该成员的 PVC 和 Pod，之后 COMMAND 会给出恢复备份的方法。",
+                "The member starts with its data once you uncordon its node, or remove the taint that drains it. If that node is gone for good, delete the member's PVC and pod. COMMAND then shows how to restore a backup.",
+                "解除节点封锁或去掉排空污点后，成员会带着原有数据启动。若该节点已彻底丢失，请删除该成员的 PVC 和 Pod，之后 COMMAND 会给出恢复备份的方法。",
             ],
             Self::AdmitPod => [
                 "Kubernetes refuses to create a member's pod or claim. COMMAND shows its reason. Raise the ResourceQuota, or change the LimitRange or policy that the reason names. cetcd then continues by itself.",

@@ -36,7 +36,7 @@ pub(super) fn replace_unreachable(inputs: &Inputs<'_>) -> Option<Plan> {
     Some(Action::RetireMember { ordinal: record.ordinal }.because(inputs.why_down(&[record.ordinal])))
 }
 
-/// Retires a member whose pod settings cannot be changed in place. It serves until its successor has joined.
+/// Retires a member whose pod settings or storage class cannot be changed in place. It serves until its successor has joined.
 pub(super) fn replace_outdated(inputs: &Inputs<'_>) -> Option<Plan> {
     let ordinal = inputs.observed.drift.as_ref()?.pods.replaceable?;
     let is_replacing = inputs.status.members.iter().any(|record| record.retired);

@@ -605,8 +605,8 @@ pub const RULES: &[Rule] = &[
     rule(
         "replace-outdated-pod",
         Hosted,
-        "Replacing a member whose pod settings cannot be changed in place.",
-        "替换 Pod 设置无法原地修改的成员。",
+        "Replacing a member whose pod settings or storage class cannot be changed in place.",
+        "替换 Pod 设置或存储类无法原地修改的成员。",
         nodes::replace_outdated,
     ),
     rule(

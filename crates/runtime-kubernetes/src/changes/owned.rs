@@ -1,10 +1,10 @@
 //! Compares and repairs only the fields that cetcd owns. Kubernetes adds defaults, and people add labels, ports and rules.
 
 use k8s_openapi::api::{core::v1::ServicePort, networking::v1::NetworkPolicySpec};
-use serde_json::{Value, json};
+use serde_json::{Map, Value, json};
 
 use super::{Change, Verb};
-use crate::object::Object;
+use crate::{manifests::ANNOTATED, object::Object};
 
 /// Whether `found` has all of `wanted`.
 fn has_all(found: &Value, wanted: &Value) -> bool {
@@ -43,9 +43,27 @@ pub fn with_foreign_ports(own: &[ServicePort], service: &Object) -> Vec<ServiceP
     own.iter().chain(ports(service).iter().filter(is_foreign)).cloned().collect()
 }
 
+/// Removes the annotations that the settings no longer have. An apply would keep them on a restored Service.
+fn drop_annotations(found: &Object, wanted: &Object) -> Option<Change> {
+    let is_wanted = |key: &str| wanted.annotation(ANNOTATED).split(',').any(|other| other == key);
+    let former = found.annotation(ANNOTATED).split(',').filter(|key| !key.is_empty() && !is_wanted(key));
+    let mut patch: Map<String, Value> = former.map(|key| (key.to_owned(), Value::Null)).collect();
+    if patch.is_empty() {
+        return None;
+    }
+
+    // The new annotations come in the same request, so that a load balancer never sees neither set.
+    patch.insert(ANNOTATED.to_owned(), Value::Null);
+    patch.extend(wanted.metadata().annotations.iter().flatten().map(|(key, value)| (key.clone(), json!(value))));
+    Some(Verb::Merge(json!({ "metadata": { "annotations": patch } })).of(found))
+}
+
 /// The change that gives `found` the fields of `wanted`. An apply cannot remove somebody else's field that conflicts with
 /// one of ours, so that takes a patch.
 pub(super) fn repair(found: &Object, mut wanted: Object) -> Option<Change> {
+    if let Some(change) = drop_annotations(found, &wanted) {
+        return Some(change);
+    }
     let (has, wants) = (json!(found), json!(wanted));
     let conflicts = |found: &ServicePort| {
         let is_own = ports(&wanted).iter().any(|own| own.name == found.name && !is_same_port(found, own));

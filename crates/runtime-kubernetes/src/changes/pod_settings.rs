@@ -2,14 +2,14 @@
 
 use std::collections::BTreeMap;
 
-use cetcd_core::{desired::pods::Toleration, observed::PodDrift, recorded::status::MemberRecord};
+use cetcd_core::{Instance, desired::pods::Toleration, observed::PodDrift, recorded::status::MemberRecord};
 use cetcd_runtime::Layout;
 use jiff::{SignedDuration, Timestamp};
 use serde_json::{Map, Value, json};
 
-use super::{Change, Heard, PROXIES, Verb, has_ended, spread::AVOIDS};
+use super::{Change, Heard, PROXIES, Verb, has_ended, spread::AVOIDS, storage_class::lacks_volume};
 use crate::{
-    manifests::{Manifests, PROFILE, PROXY, Profile, RELOCATE, SIZE, TRIAL, TRIAL_FOR, name},
+    manifests::{CLASS, Manifests, PROFILE, PROXY, Profile, RELOCATE, SIZE, TRIAL, TRIAL_FOR, name},
     object::{AGENT_IMAGE, IMAGE, Kind, Object},
 };
 
@@ -124,7 +124,7 @@ impl Manifests<'_> {
         Some(format!("the pod settings of {}", pod.name()))
     }
 
-    /// The next member to replace because of its pod settings. There is none while another replacement is in progress.
+    /// The next member to replace for its pod settings or storage class. There is none during another replacement.
     fn outdated_member<'a>(&self, layout: Layout<'a>) -> Option<&'a MemberRecord> {
         let status = layout.status;
         if status.cluster_id.is_none() || status.members.iter().any(|record| record.retired) {
@@ -132,20 +132,32 @@ impl Manifests<'_> {
         }
         let desired = self.profile(layout.instance);
         status.members.iter().find(|record| {
-            self.live_pod(&name(self.id, record.ordinal)).is_some_and(|pod| Profile::of(pod).needs_new_pod(&desired))
+            self.live_pod(&name(self.id, record.ordinal)).is_some_and(|pod| {
+                Profile::of(pod).needs_new_pod(&desired) || self.needs_other_volume(layout.instance, record)
+            })
         })
+    }
+
+    /// The trial for replacing an outdated member.
+    fn trial_for(&self, instance: &Instance, record: &MemberRecord) -> Object {
+        if self.needs_other_volume(instance, record) {
+            self.trial_with_volume(instance, record)
+        } else {
+            self.trial(instance, record)
+        }
     }
 
     /// The existing trial pod, if it is the same as `wanted`.
     pub(super) fn current_trial(&self, wanted: &Object) -> Option<&Object> {
-        let compared = [PROFILE, TRIAL_FOR, AVOIDS, SIZE, IMAGE, AGENT_IMAGE];
-        self.live_pod(wanted.name())
-            .filter(|found| compared.iter().all(|key| found.annotation(key) == wanted.annotation(key)))
+        let compared = [PROFILE, TRIAL_FOR, AVOIDS, SIZE, CLASS, IMAGE, AGENT_IMAGE];
+        // An empty class is the default one, and an absent one means that the trial has no volume.
+        let value = |pod: &Object, key: &str| pod.metadata().annotations.as_ref()?.get(key).cloned();
+        self.live_pod(wanted.name()).filter(|found| compared.iter().all(|key| value(found, key) == value(wanted, key)))
     }
 
     fn of_trial(&self, layout: Layout<'_>, heard: &Heard, now: Timestamp) -> Vec<Change> {
         let found = self.present.get(Kind::Pod, &name(self.id, TRIAL));
-        let wanted = self.outdated_member(layout).map(|record| self.trial(layout.instance, record));
+        let wanted = self.outdated_member(layout).map(|record| self.trial_for(layout.instance, record));
         match (found, wanted.or_else(|| self.spread_trial(layout, heard))) {
             (None, None) => Vec::new(),
             (None, Some(pod)) => self.certify(&pod, now).into_iter().chain([Verb::Create.of(&pod)]).collect(),
@@ -155,15 +167,23 @@ impl Manifests<'_> {
     }
 
     /// Describes the pending replacement of a member, if there is one. The member is replaceable once the trial pod runs.
-    pub fn replacement(&self, layout: Layout<'_>, heard: &Heard) -> Option<(String, PodDrift)> {
+    pub fn replacement(&self, layout: Layout<'_>, heard: &Heard, now: Timestamp) -> Option<(String, PodDrift)> {
         let record = self.outdated_member(layout)?;
-        let trial = self.current_trial(&self.trial(layout.instance, record));
+        let trial = self.current_trial(&self.trial_for(layout.instance, record));
         let runs = trial.is_some_and(|pod| heard.answering.contains(pod.name()) && pod.unready_sidecar().is_none());
-        let is_stuck = |pod: &&Object| !runs && pod.pod_trouble().is_some();
-        let trouble = trial.filter(is_stuck).map(|pod| {
-            format!("the new pod settings do not work in a trial, so the members keep the old ones: {}", pod.story())
-        });
+        let moves_data = self.needs_other_volume(layout.instance, record);
+        let (subject, failure) = if moves_data {
+            (
+                "storage class",
+                "a trial with a volume of the new storage class does not run, so the members keep their volumes",
+            )
+        } else {
+            ("pod settings", "the new pod settings do not work in a trial, so the members keep the old ones")
+        };
+
+        let is_stuck = |pod: &&Object| if moves_data { lacks_volume(pod, now) } else { pod.pod_trouble().is_some() };
+        let trouble = trial.filter(|_| !runs).filter(is_stuck).map(|pod| format!("{failure}: {}", pod.story()));
         let drift = PodDrift { trouble, replaceable: runs.then_some(record.ordinal), ..PodDrift::default() };
-        Some((format!("the pod settings of member {}", record.ordinal), drift))
+        Some((format!("the {subject} of member {}", record.ordinal), drift))
     }
 }

@@ -3,10 +3,7 @@
 use std::collections::BTreeMap;
 
 use cetcd_runtime::Layout;
-use k8s_openapi::api::core::v1::{
-    EphemeralVolumeSource, NodeSelectorRequirement, NodeSelectorTerm, PersistentVolumeClaimTemplate, PodSpec, Taint,
-    Toleration,
-};
+use k8s_openapi::api::core::v1::{NodeSelectorRequirement, NodeSelectorTerm, PodSpec, Taint, Toleration};
 
 use super::{Change, Heard};
 use crate::{
@@ -41,10 +38,10 @@ fn may_take(node: &Object, pod: &PodSpec) -> bool {
         })
 }
 
-/// Keeps the trial off the nodes `full`, and gives it a volume like `claim`: a successor without one would never start.
-fn restrict(trial: &mut Object, full: &[&str], claim: Object) {
+/// Keeps the trial off the nodes `full`.
+fn restrict(trial: &mut Object, full: &[&str]) {
     trial.annotate(AVOIDS, &full.join(","));
-    let (Object::Pod(pod), Object::PersistentVolumeClaim(claim)) = (trial, claim) else { return };
+    let Object::Pod(pod) = trial else { return };
     let spec = pod.spec.get_or_insert_default();
     let affinity = spec.affinity.get_or_insert_default().node_affinity.get_or_insert_default();
     let terms =
@@ -59,11 +56,6 @@ fn restrict(trial: &mut Object, full: &[&str], claim: Object) {
             operator: "NotIn".to_owned(),
             values: Some(vec![(*node).to_owned()]),
         }));
-    }
-    if let Some(data) = spec.volumes.iter_mut().flatten().find(|volume| volume.name == "data") {
-        let template = PersistentVolumeClaimTemplate { metadata: None, spec: claim.spec.unwrap_or_default() };
-        (data.empty_dir, data.ephemeral) =
-            (None, Some(EphemeralVolumeSource { volume_claim_template: Some(template) }));
     }
 }
 
@@ -83,10 +75,10 @@ impl Manifests<'_> {
         }
         placed.into_iter().rev().filter(|(_, node)| counts[node] > 1).find_map(|(record, own)| {
             let full: Vec<&str> = counts.keys().copied().filter(|node| counts[node] + 1 >= counts[own]).collect();
-            let mut trial = self.trial(instance, record);
+            let mut trial = self.trial_with_volume(instance, record);
             let spec = trial.pod_spec()?;
             heard.nodes.values().find(|node| !full.contains(&node.name()) && may_take(node, spec))?;
-            restrict(&mut trial, &full, self.claim(instance, record));
+            restrict(&mut trial, &full);
             Some(trial)
         })
     }

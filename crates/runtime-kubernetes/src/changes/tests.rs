@@ -286,6 +286,7 @@ fn hibernation_removes_pods_unless_their_claim_is_terminating() {
     assert_eq!(world.said(), [""; 0], "nothing is created again");
 }
 mod safeguards;
+mod storage_class;
 
 #[test]
 fn another_image_of_the_same_version_needs_a_new_pod() {

@@ -6,11 +6,6 @@ use cetcd_runtime::Layout;
 use super::{Manifests, name};
 use crate::object::{Kind, Object};
 
-fn is_unschedulable(pod: &Object) -> bool {
-    let scheduled = pod.pod_condition("PodScheduled");
-    pod.node().is_none() && scheduled.is_some_and(|condition| condition.reason.as_deref() == Some("Unschedulable"))
-}
-
 impl Manifests<'_> {
     /// A member without a scheduled pod counts for its last node, because its volume may be there.
     pub fn cordoned(&self, layout: Layout<'_>, is_cordoned: impl Fn(&str) -> bool) -> Vec<CordonedMember> {
@@ -26,8 +21,9 @@ impl Manifests<'_> {
                 ordinal: record.ordinal,
                 node: node.to_owned(),
                 is_evicted: has_data && pod.is_none_or(|pod| pod.is_terminating() || pod.node().is_none()),
-                is_stranded: pod.is_some_and(is_unschedulable),
+                is_stranded: pod.is_some_and(Object::is_unschedulable),
                 has_zone: subnet.is_some_and(|subnet| subnet.node_zone.is_some() || subnet.storage_class.is_some()),
+                untaint: None,
             })
         };
         layout.status.members.iter().filter_map(on_cordoned_node).collect()

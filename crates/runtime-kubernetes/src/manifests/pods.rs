@@ -10,9 +10,10 @@ use cetcd_core::{
 };
 use k8s_openapi::{
     api::core::v1::{
-        Capabilities, Container, ContainerPort, EmptyDirVolumeSource, HTTPGetAction, PersistentVolumeClaimVolumeSource,
-        Pod, PodSecurityContext, PodSpec, Probe, ResourceRequirements, SeccompProfile, SecretVolumeSource,
-        SecurityContext, TCPSocketAction, TopologySpreadConstraint, Volume, VolumeMount,
+        Capabilities, Container, ContainerPort, EmptyDirVolumeSource, EphemeralVolumeSource, HTTPGetAction,
+        PersistentVolumeClaimSpec, PersistentVolumeClaimTemplate, PersistentVolumeClaimVolumeSource, Pod,
+        PodSecurityContext, PodSpec, Probe, ResourceRequirements, SeccompProfile, SecretVolumeSource, SecurityContext,
+        TCPSocketAction, TopologySpreadConstraint, Volume, VolumeMount,
     },
     apimachinery::pkg::{api::resource::Quantity, apis::meta::v1::LabelSelectorRequirement},
 };
@@ -30,7 +31,7 @@ const DEFAULT_CONTAINER: &str = "kubectl.kubernetes.io/default-container";
 
 /// The name of the init container that copies the agent.
 pub const INSTALLER: &str = "install";
-/// The suffix of the name of the pod that tries changed pod settings.
+/// The suffix of the name of the pod that tries changed pod settings or another storage class.
 pub const TRIAL: &str = "trial";
 /// Annotation of that pod: the ordinal of the member that is to be replaced.
 pub const TRIAL_FOR: &str = "cetcd/trial-for";
@@ -101,6 +102,17 @@ fn tcp_probe(port: u16, period_seconds: i32) -> Probe {
 
 fn empty_dir(name: &str) -> Volume {
     Volume { name: name.to_owned(), empty_dir: Some(EmptyDirVolumeSource::default()), ..Default::default() }
+}
+
+/// Puts the data of a job or a trial on a new volume, which Kubernetes deletes with the pod.
+pub fn use_ephemeral_volume(pod: &mut Object, claim: PersistentVolumeClaimSpec) {
+    let Object::Pod(pod) = pod else { return };
+    let mut volumes = pod.spec.iter_mut().flat_map(|spec| spec.volumes.iter_mut().flatten());
+    if let Some(data) = volumes.find(|volume| volume.name == "data") {
+        let template = PersistentVolumeClaimTemplate { metadata: None, spec: claim };
+        data.empty_dir = None;
+        data.ephemeral = Some(EphemeralVolumeSource { volume_claim_template: Some(template) });
+    }
 }
 
 /// Mounts a volume at `/{name}`.

@@ -86,7 +86,7 @@ pub fn for_instance(instance: &Instance, progress: &Progress, restorable: &Recov
              node again once the member runs, set `spec.size` to 3, and then back to 1."
         }
         _ if never_started(&progress.status) => {
-            "If the members cannot start, correct `spec.pods`, or delete this resource and apply a corrected one. That \
+            "If the members cannot start, correct `spec.pods` or `spec.storageClass`, or delete this resource and apply a corrected one. That \
              replaces an instance that never started."
         }
         Some(NextStep::Restore(_) | NextStep::Delete | NextStep::Unprotect) => {

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
-use cetcd_api::actions::DescribeEtcdCredentialsRequest;
+use cetcd_api::{actions::DescribeEtcdCredentialsRequest, structures::EtcdCredential};
 use cetcd_core::{Instance, InstanceId};
 use k8s_openapi::{
     ByteString,
@@ -16,6 +16,7 @@ use super::{
     Error,
     annotations::{self, Annotations},
     client::Builtin,
+    client_auth,
     instance::Reconciler,
     schema::{EtcdInstance, Kind},
 };
@@ -45,7 +46,7 @@ pub fn entry<'a>(secret: &'a Secret, key: &str) -> Option<&'a str> {
 
 /// The instance that a connection Secret points at.
 fn instance_of(secret: &Secret) -> Option<InstanceId> {
-    InstanceId::parse(entry(secret, "endpoint")?.strip_prefix("https://")?.split_once('.')?.0)
+    InstanceId::parse(entry(secret, "endpoint")?.split_once("://")?.1.split_once('.')?.0)
 }
 
 fn refers_to(owner: &OwnerReference, resource: &EtcdInstance) -> bool {
@@ -63,6 +64,11 @@ fn is_ours(metadata: &ObjectMeta, resource: &EtcdInstance) -> bool {
 fn host(instance: &Instance) -> String {
     let namespace = instance.spec.hosting.kubernetes().map_or("", |on| on.namespace.as_str());
     format!("{}.{namespace}.svc", instance.id)
+}
+
+fn url(instance: &Instance, host: &str) -> String {
+    let scheme = if instance.spec.cluster.security.https { "https" } else { "http" };
+    format!("{scheme}://{host}:{CLIENT_PORT}")
 }
 
 impl Reconciler<'_> {
@@ -93,13 +99,8 @@ impl Reconciler<'_> {
             ..Default::default()
         };
         let pair = self.read(&request).await?.credentials.into_iter().flatten().next();
-        let (files, endpoint) = (pair.clone().unwrap_or_default(), format!("https://{}:{CLIENT_PORT}", host(instance)));
-        let data = texts([
-            ("endpoint", &endpoint),
-            ("ca.crt", &files.ca_cert.unwrap_or_default()),
-            ("tls.crt", &files.cert.unwrap_or_default()),
-            ("tls.key", &files.key.unwrap_or_default()),
-        ]);
+        let is_complete = pair.is_some() || !instance.spec.cluster.security.https;
+        let data = self.secret_data(instance, pair);
         if memory.secret.as_ref().is_some_and(|(at, written)| at.elapsed() < RECHECK && *written == data) {
             return Ok(());
         }
@@ -112,7 +113,7 @@ impl Reconciler<'_> {
         if found.as_ref().is_some_and(is_foreign) {
             return Err(Error::Foreign { kind: "Secret", name });
         }
-        if !has_served || pair.is_none() {
+        if !has_served || !is_complete {
             self.annotate_secret(found).await?;
             memory.unneeded = Some(Instant::now());
             return Ok(());
@@ -129,6 +130,18 @@ impl Reconciler<'_> {
         self.annotate_secret(found).await?;
         memory.secret = Some((Instant::now(), data));
         Ok(())
+    }
+
+    fn secret_data(self, instance: &Instance, files: Option<EtcdCredential>) -> BTreeMap<String, String> {
+        let mut data = texts([("endpoint", &url(instance, &host(instance)))]);
+        let Some(files) = files else { return data };
+
+        data.insert("ca.crt".to_owned(), files.ca_cert.unwrap_or_default());
+        if instance.spec.cluster.security.client_cert_auth || !client_auth::needs_no_certificate(&self.resource.spec) {
+            data.insert("tls.crt".to_owned(), files.cert.unwrap_or_default());
+            data.insert("tls.key".to_owned(), files.key.unwrap_or_default());
+        }
+        data
     }
 
     /// This is a request of its own, so that a refused annotation cannot hold back a renewed certificate.
@@ -162,7 +175,7 @@ impl Reconciler<'_> {
             self.keep(name.to_owned(), Service { spec: Some(spec), ..Default::default() }, found, is_same).await?;
             memory.service = Some(Instant::now());
         }
-        Ok(format!("https://{name}.{namespace}.svc:{CLIENT_PORT}"))
+        Ok(url(instance, &format!("{name}.{namespace}.svc")))
     }
 
     /// Creates or updates an object. Either request fails if the object has changed since `found` was read, so an object

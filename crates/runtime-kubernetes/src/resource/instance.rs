@@ -12,7 +12,7 @@ use cetcd_api::{
 };
 use cetcd_core::{
     Instance,
-    desired::owner::{Field, Owner},
+    desired::owner::{Field, Owner, namespace_of},
     report::condition::ConditionKind,
 };
 use k8s_openapi::{api::core::v1::Secret, apimachinery::pkg::apis::meta::v1::Time};
@@ -20,7 +20,7 @@ use serde_json::json;
 use tokio::time::Instant;
 
 use super::{
-    Error, Progress, Round, advice, ca, connection, events, recovery,
+    Error, Progress, Round, advice, ca, client_auth, connection, events, recovery,
     requests::{self, Current, Request, Timing},
     restore::{self, Outcome},
     schema::{EtcdInstance, InstanceStatus},
@@ -156,10 +156,11 @@ impl<'a> Reconciler<'a> {
 
     async fn create(self, memory: &mut Memory) -> Result<(), Error> {
         // Nothing is created for a resource whose Secrets are missing.
-        self.password().await?;
+        let password = self.password().await?;
         let ca = self.ca().await?;
         let bootstrap = self.resource.spec.bootstrap.as_ref();
         let source = bootstrap.map(|bootstrap| self.source(bootstrap)).transpose()?;
+        source.iter().try_for_each(|source| self.check_source(&source.instance_id))?;
         let point = bootstrap.and_then(|bootstrap| bootstrap.point_in_time.as_ref());
         let advised = |error: Error| error.advise("No instance was created. Correct `spec`, or delete this resource.");
         let attempt = Box::pin(async {
@@ -167,10 +168,24 @@ impl<'a> Reconciler<'a> {
                 Some(source) => Some(self.data_of(source, point).await.map_err(advised)?),
                 None => None,
             };
-            let request = requests::creation(self.resource, &self.round.kubernetes.0.options, data, ca.as_ref())?;
+            let request =
+                requests::creation(self.resource, &self.round.kubernetes.0.options, data, ca.as_ref(), password)?;
             self.send(request).await.map_err(advised)
         });
         if point.is_some() { self.paced(&mut memory.restore, attempt).await } else { attempt.await }
+    }
+
+    /// Fails if a copy of this instance would admit other clients than the resource describes.
+    fn check_source(self, id: &str) -> Result<(), Error> {
+        let namespace = self.resource.namespace();
+        let is_ours =
+            |one: &Instance| one.spec.meta.owner.as_ref().is_some_and(|owner| namespace_of(&owner.name) == namespace);
+        let source = self.round.instances.iter().find(|one| one.id.as_str() == id && is_ours(one));
+        let deleted =
+            self.round.deleted.iter().find(|(one, owner)| one.as_str() == id && namespace_of(owner) == namespace);
+
+        let outline = deleted.and_then(|(id, _)| self.round.api.outline(id));
+        client_auth::check_source(&self.resource.spec, source.map(|source| &source.spec), outline.as_ref())
     }
 
     /// Reads keys of a Secret that `field` of the resource names.
@@ -235,7 +250,7 @@ impl<'a> Reconciler<'a> {
         let Self { round, resource } = self;
         let premature_restore = self.premature_restore(instance, &mut memory.missing_backup).await?;
         let (is_premature, fields) = (premature_restore.is_some(), requests::owned_fields(&resource.spec));
-        let owner = Owner { name: resource.key(), fields, premature_restore, ..Owner::default() };
+        let owner = Owner { premature_restore, ..Owner::setting(resource.key(), fields) };
         round.api.set_owner(instance, owner).await?;
         if resource.annotation(INSTANCE_ID) != Some(instance.id.as_str()) {
             round.client.patch_metadata(resource, json!({ "annotations": { INSTANCE_ID: instance.id } })).await?;
@@ -322,9 +337,8 @@ impl<'a> Reconciler<'a> {
             ca::CaStep::default()
         });
         report.notes.extend(ca.note);
-        let storage_class = &self.resource.spec.storage_class;
-        if storage_class.is_some() && *storage_class != instance.spec.cluster.storage_class {
-            report.refusal.get_or_insert(Error::StorageClassDiffers);
+        if let Err(error) = client_auth::check_existing(&self.resource.spec, &instance.spec) {
+            report.refusal.get_or_insert(error);
         }
         let policy = api.default_policy(&instance.id);
         let current = Current {

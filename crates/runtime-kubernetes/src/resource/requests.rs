@@ -18,9 +18,9 @@ use cetcd_api::{
     },
     structures::{
         EtcdAdvancedSettings, EtcdAutoCompactionSettings, EtcdBackupSettings, EtcdCaInput, EtcdOption,
-        EtcdRestoreTarget,
+        EtcdRestoreTarget, EtcdSecuritySettings,
     },
-    values::AutoCompactionMode,
+    values::{AutoCompactionMode, ClientAuth},
 };
 use cetcd_core::{
     EtcdVersion, Instance, InstanceId,
@@ -38,7 +38,7 @@ use cetcd_core::{
 use serde_json::{Value, json};
 
 use super::{
-    Error,
+    Error, client_auth,
     schema::{Compaction, EtcdInstance, InstanceSpec, Schedule},
 };
 use crate::Options;
@@ -121,13 +121,18 @@ pub fn creation(
     options: &Options,
     data: Option<RestoreEtcdSnapshotRequest>,
     ca: Option<&EtcdCaInput>,
+    root_password: Option<String>,
 ) -> Result<Request, Error> {
     let (spec, vpc) = (&resource.spec, network(resource, options)?);
     let all_subnets = || vpc.subnets.iter().map(|subnet| subnet.id.clone()).collect();
     let subnets = spec.subnet_ids.clone().unwrap_or_else(all_subnets);
     let custom_domains = Some(service_names(resource, options).join(","));
     let pod_settings = spec.pods.as_ref().map(Value::to_string);
+    // With any other choice, authentication is turned on as a change.
+    let root_password = root_password.filter(|_| spec.client_auth == Some(ClientAuth::Password));
     let Some(data) = data else {
+        let security_settings =
+            spec.tls.enabled.map(|https| EtcdSecuritySettings { https: Some(https), client_cert_auth: None });
         return Ok(Request::new(&CreateEtcdInstanceRequest {
             name: resource.name().to_owned(),
             vpc_id: vpc.id.clone(),
@@ -138,12 +143,17 @@ pub fn creation(
             disk_size: spec.disk_size_gb,
             storage_class: spec.storage_class.clone(),
             pod_settings,
+            service_annotations: service_annotations(spec),
+            // Without a choice, the API would take a lack of TLS to mean that clients need no credentials.
+            client_auth: Some(spec.client_auth.unwrap_or(ClientAuth::Certificate)),
+            root_password,
             client_ca: ca.cloned(),
             options: option_changes(spec, &EtcdOptions::default()),
             advanced_settings: Some(EtcdAdvancedSettings {
                 auto_compaction_settings: spec.compaction.as_ref().map(compaction),
                 backup_settings: Some(backup_settings(&spec.backup, &BackupSettings::default())),
                 custom_domains,
+                security_settings,
                 ..Default::default()
             }),
             ..Default::default()
@@ -170,7 +180,11 @@ pub fn creation(
         options: option_changes(spec, &EtcdOptions::default()),
         ..Default::default()
     };
-    Ok(Request::new(&RestoreEtcdSnapshotRequest { new_instance: Some(target), ..data }))
+    Ok(Request::new(&RestoreEtcdSnapshotRequest { new_instance: Some(target), root_password, ..data }))
+}
+
+fn service_annotations(spec: &InstanceSpec) -> Option<String> {
+    spec.service_annotations.as_ref().map(|all| json!(all).to_string())
 }
 
 /// Whether [`creation`] would place and size the members as they are in `present`.
@@ -182,6 +196,8 @@ pub fn creates_the_same(resource: &EtcdInstance, options: &Options, present: &Sp
     });
     is_same_network
         && spec.storage_class == has.storage_class
+        && client_auth::accepts(spec, has.security)
+        && (spec.bootstrap.is_some() || client_auth::of_creation(spec) == has.security)
         && (spec.pods.is_some() || has.pod_settings == PodSettings::default())
         && (spec.resources.is_some() || has.resources.is_none())
         && ![Field::Version, Field::Size, Field::DiskSize, Field::Subnets]
@@ -245,6 +261,10 @@ fn differs(field: Field, spec: &InstanceSpec, present: &Spec) -> bool {
             .pods
             .as_ref()
             .is_some_and(|pods| !PodSettings::parse(&pods.to_string()).is_ok_and(|pods| pods == has.pod_settings)),
+        Field::StorageClass => spec.storage_class.is_some() && spec.storage_class != has.storage_class,
+        Field::ServiceAnnotations => {
+            spec.service_annotations.as_ref().is_some_and(|all| *all != has.service_annotations.0)
+        }
         Field::Compaction => spec.compaction.as_ref().is_some_and(|wanted| match &has.auto_compaction {
             Some(has) => wanted.mode != has.mode.as_str() || wanted.retention != has.retention,
             None if present.has_history_budget() => wanted.mode == DISABLED || wanted.retention != AUTO,
@@ -277,10 +297,10 @@ fn option_changes(spec: &InstanceSpec, has: &EtcdOptions) -> Option<Vec<EtcdOpti
 
 /// The resource's fields that a task changes. `before` is the state that cancelling the task leads back to.
 pub fn fields_of_task(before: &Spec, current: &Spec) -> Vec<Field> {
-    let owned = Field::ALWAYS.iter().chain(before.meta.owner.iter().flat_map(|owner| &owner.fields));
+    let owner = before.meta.owner.clone().unwrap_or_default();
     // A cancellation reverts only the cluster.
     let after = Spec { cluster: current.cluster.clone(), ..before.clone() };
-    owned.copied().filter(|field| field.differs(before, &after)).collect()
+    owner.owned().filter(|field| field.differs(before, &after)).collect()
 }
 
 /// Whether a field that the open task changes was edited again, or removed.
@@ -308,6 +328,11 @@ pub fn changes(spec: &InstanceSpec, current: Current<'_>) -> Vec<Request> {
         all.push(Request::of("maintenanceWindow", Timing::Any, &request));
     }
     all.extend(schedule_change(id(), &spec.backup, policy));
+    if differs(Field::ServiceAnnotations, spec, &instance.spec) {
+        let request =
+            ModifyEtcdSettingsRequest { service_annotations: service_annotations(spec), ..settings(instance) };
+        all.push(Request::of(Field::ServiceAnnotations.path(), Timing::Early, &request));
+    }
     match (spec.auth.as_ref().map(|auth| auth.enabled), has.auth.enabled == Some(true)) {
         (Some(true), is_on) if new_password.is_some() || !is_on => {
             // An open task may be waiting for the password of a root user that already exists.
@@ -366,6 +391,10 @@ fn member_changes(spec: &InstanceSpec, instance: &Instance) -> Vec<Request> {
             ModifyEtcdSettingsRequest { pod_settings: spec.pods.as_ref().map(Value::to_string), ..settings(instance) };
         // A task may be waiting for pods that cannot be scheduled with the present settings.
         all.push(Request::of("pods", Timing::Early, &request));
+    }
+    if is_new(Field::StorageClass) {
+        let request = ModifyEtcdSettingsRequest { storage_class: spec.storage_class.clone(), ..settings(instance) };
+        all.push(Request::of(Field::StorageClass.path(), Timing::Early, &request));
     }
     if is_new(Field::Subnets) {
         let request =

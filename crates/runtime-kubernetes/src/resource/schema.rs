@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use cetcd_api::values::ClientAuth;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, ObjectMeta, Time};
 use kube::api::{ApiResource, DynamicObject, GroupVersionKind};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
@@ -84,11 +85,13 @@ pub struct InstanceSpec {
     pub subnet_ids: Option<Vec<String>>,
     pub resources: Option<Resources>,
     pub pods: Option<Value>,
+    pub service_annotations: Option<BTreeMap<String, String>>,
     pub compaction: Option<Compaction>,
     pub tuning: Tuning,
     pub options: Option<BTreeMap<String, String>>,
     /// Confirms that `version` may be lower than the running version.
     pub downgrade_to: Option<String>,
+    pub client_auth: Option<ClientAuth>,
     pub auth: Option<Auth>,
     pub tls: Tls,
     pub connection_secret: ConnectionSecret,
@@ -171,6 +174,7 @@ pub struct SecretKey {
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Tls {
+    pub enabled: Option<bool>,
     pub ca_secret: Option<String>,
     pub overlap_seconds: Option<u64>,
 }

@@ -13,7 +13,7 @@ use cetcd_core::{
         policy::{DEFAULT_POLICY, Policy},
     },
     effects::member::KeyPair,
-    recorded::backup::Snapshot,
+    recorded::backup::{Outline, Snapshot},
 };
 use cetcd_gateway::Gateway;
 use cetcd_pki::{AGENT_CA_LIFE, Authority};
@@ -47,6 +47,8 @@ pub(super) async fn open(base: &Base, world: World, stop: &CancellationToken) ->
         pod_user: settings.pod_user,
         access_mode: settings.access_mode,
         drain_taints: settings.drain_taints.into_iter().collect(),
+        job_storage: settings.job_storage,
+        job_storage_class: settings.job_storage_class,
     };
     if options.namespaces.is_empty() {
         return Ok((world, None));
@@ -120,6 +122,10 @@ impl resource::Api for OwnApi {
             task: service.changing_task(&instance.id),
             next_step: service.next_step(instance, now),
         }
+    }
+
+    fn outline(&self, id: &InstanceId) -> Option<Outline> {
+        self.gateway.service().view.last_outline(id)
     }
 
     fn can_archive(&self) -> bool {

@@ -6,7 +6,8 @@ use anyhow::{Result, bail, ensure};
 use cetcd_core::{
     EtcdVersion,
     desired::{
-        network::{DEFAULT_CLUSTER_DOMAIN, EndpointKind, Networks, RuntimeKind},
+        instance::Quantities,
+        network::{DEFAULT_CLUSTER_DOMAIN, EndpointKind, Networks, RuntimeKind, Vpc},
         pods::{AccessMode, PodSettings, PodUser, is_object_name},
     },
 };
@@ -50,6 +51,11 @@ pub struct Kubernetes {
     pub resource_namespaces: Vec<String>,
     /// The keys of taints that count as a cordon, besides those of Karpenter and the cluster autoscaler.
     pub drain_taints: Vec<String>,
+    /// The disk space of a pod that tests a restore or replays an archive, as a Kubernetes quantity.
+    #[serde(deserialize_with = "disk_space")]
+    pub job_storage: Option<String>,
+    /// The storage class that provides that space, in place of the node's own disk.
+    pub job_storage_class: Option<String>,
 }
 
 impl Default for Kubernetes {
@@ -70,6 +76,8 @@ impl Default for Kubernetes {
             custom_resources: false,
             resource_namespaces: Vec::new(),
             drain_taints: Vec::new(),
+            job_storage: None,
+            job_storage_class: None,
         }
     }
 }
@@ -80,6 +88,38 @@ fn duration<'de, D: Deserializer<'de>>(deserializer: D) -> Result<SignedDuration
     let read = value.as_integer().map(SignedDuration::from_secs).or_else(|| value.as_str()?.parse().ok());
     read.filter(|read| read.as_secs() >= 5)
         .ok_or_else(|| Error::custom("expected a duration of at least five seconds, such as 90s or 5m"))
+}
+
+fn disk_space<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<String>, D::Error> {
+    let value = toml::Value::deserialize(deserializer)?;
+    // Memory has the same units and a suitable range.
+    let read = value.as_str().and_then(|text| Quantities::parse(None, Some(text)).ok()?.memory());
+    read.map(Some).ok_or_else(|| Error::custom("expected a quantity from 64Mi to 1Ti, such as \"8Gi\""))
+}
+
+/// Whether `text` can be the key of a taint or an annotation, or the start of one.
+fn is_key(text: &str) -> bool {
+    let is_allowed = |character: char| character.is_ascii_alphanumeric() || "-_./".contains(character);
+    (1..=317).contains(&text.len()) && text.chars().all(is_allowed)
+}
+
+fn check_service_annotations(vpc: &Vpc) -> Result<()> {
+    let (id, allowed) = (&vpc.id, &vpc.instance_service_annotations);
+    ensure!(
+        vpc.runtime == RuntimeKind::Kubernetes || (vpc.service_annotations.is_empty() && allowed.is_empty()),
+        "`networks`, {id}: `service_annotations` and `instance_service_annotations` need `runtime = \"kubernetes\"`"
+    );
+    if let Err(error) = vpc.service_annotations.check() {
+        bail!("`networks`, {id}: `service_annotations` is invalid: {error}");
+    }
+
+    let is_pattern = |text: &String| text == "*" || is_key(text.strip_suffix('*').unwrap_or(text));
+    ensure!(
+        allowed.len() <= 32 && allowed.iter().all(is_pattern),
+        "`networks`, {id}: `instance_service_annotations` takes up to 32 keys, or prefixes that end in `*`, such as \
+         example.com/*"
+    );
+    Ok(())
 }
 
 impl Kubernetes {
@@ -105,7 +145,12 @@ impl Kubernetes {
                  `runtime = \"kubernetes\"`",
                 vpc.id
             );
+            check_service_annotations(vpc)?;
         }
+        ensure!(
+            self.job_storage_class.as_ref().is_none_or(|class| is_object_name(class) && self.job_storage.is_some()),
+            "`kubernetes.job_storage_class` takes the name of a storage class, and needs `kubernetes.job_storage`"
+        );
         // With an instance ID and a namespace before it, the name must still fit into a certificate.
         let domain = &self.cluster_domain;
         let is_word = |label: &str| label.contains(|character: char| !character.is_ascii_digit());
@@ -117,12 +162,8 @@ impl Kubernetes {
             "`kubernetes.cluster_domain` must be a lowercase domain name of at most 128 characters, such as \
              cluster.local (got {domain:?})"
         );
-        let is_key = |key: &String| {
-            let is_allowed = |character: char| character.is_ascii_alphanumeric() || "-_./".contains(character);
-            (1..=317).contains(&key.len()) && key.chars().all(is_allowed)
-        };
         ensure!(
-            self.drain_taints.len() <= 32 && self.drain_taints.iter().all(is_key),
+            self.drain_taints.len() <= 32 && self.drain_taints.iter().all(|key| is_key(key)),
             "`kubernetes.drain_taints` takes up to 32 keys of taints without a value or effect, such as example.com/retiring"
         );
         if let Some(old) = self.images.keys().find(|version| !version.has_learners()) {

@@ -32,8 +32,8 @@ pub(crate) enum Intent {
         /// Whether authentication is known to be on already, so that `EnableAuth` only confirms it.
         auth_is_on: bool,
     },
-    /// It carries pod settings, which may correct those that the open task is waiting for.
-    PodSettings,
+    /// It carries pod settings, a storage class or annotations of Services, which the open task may be waiting for.
+    Objects,
     /// It carries CPU and memory, which may correct those that a pod cannot get.
     Resources,
     /// It replaces a failing task of this kind, which ends with this reason.
@@ -80,14 +80,22 @@ pub(crate) struct Gate {
     txn: Txn,
 }
 
-/// Whether the request changes only the pod settings, and `task` creates the instance or changes them too. A creation
+/// `spec` with the pod settings, the storage class and the annotations of Services that `other` has.
+fn with_objects_of(spec: &Spec, other: &Spec) -> Spec {
+    let mut spec = spec.clone();
+    spec.cluster.pod_settings.clone_from(&other.cluster.pod_settings);
+    spec.cluster.storage_class.clone_from(&other.cluster.storage_class);
+    spec.cluster.service_annotations.clone_from(&other.cluster.service_annotations);
+    spec.requests.changed_storage_class = other.requests.changed_storage_class;
+    spec
+}
+
+/// Whether the request changes only those settings, and `task` creates the instance or changes them too. A creation
 /// cannot be cancelled, so it would otherwise wait forever for pods that cannot be scheduled.
-fn corrects_pod_settings(task: &Task, current: &Spec, wanted: &Spec) -> bool {
-    let mut expected = current.clone();
-    expected.cluster.pod_settings.clone_from(&wanted.cluster.pod_settings);
+fn corrects_objects(task: &Task, current: &Spec, wanted: &Spec) -> bool {
     let sets_them = task.generation == 1
-        || task.before.as_ref().is_some_and(|before| before.cluster.pod_settings != current.cluster.pod_settings);
-    sets_them && !current.requests.deleting && expected.is_same_but_for_meta(wanted)
+        || task.before.as_ref().is_some_and(|before| with_objects_of(current, before).cluster != current.cluster);
+    sets_them && !current.requests.deleting && with_objects_of(current, wanted).is_same_but_for_meta(wanted)
 }
 
 /// Whether the request changes only the resources of pods, and `task` is failing or changes them too.
@@ -191,13 +199,13 @@ impl Service {
                 let joins = only_supplies_password(&instance.spec, wanted, auth_is_on || is_awaited);
                 return joins.then_some(Resolution::Joins);
             }
-            Intent::PodSettings if corrects_pod_settings(task, &instance.spec, wanted) => {
+            Intent::Objects if corrects_objects(task, &instance.spec, wanted) => {
                 return Some(Resolution::Joins);
             }
             Intent::Resources if corrects_resources(task, &instance.spec, wanted) => return Some(Resolution::Joins),
             Intent::Change
             | Intent::Resources
-            | Intent::PodSettings
+            | Intent::Objects
             | Intent::Password { .. }
             | Intent::Corrects(..)
             | Intent::Hibernation => return None,

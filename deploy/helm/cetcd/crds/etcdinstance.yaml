@@ -31,8 +31,14 @@ spec:
               required: [version]
               x-kubernetes-validations:
                 - {rule: "has(self.vpcId) == has(oldSelf.vpcId) && (!has(self.vpcId) || self.vpcId == oldSelf.vpcId)", message: vpcId cannot be changed}
-                - rule: has(self.storageClass) == has(oldSelf.storageClass) && (!has(self.storageClass) || self.storageClass == oldSelf.storageClass)
-                  message: storageClass cannot be changed
+                - rule: "(has(self.clientAuth) ? self.clientAuth : 'certificate') == (has(oldSelf.clientAuth) ? oldSelf.clientAuth : 'certificate')"
+                  message: clientAuth cannot be changed
+                - rule: "(!has(self.tls) || !has(self.tls.enabled) || self.tls.enabled) == (!has(oldSelf.tls) || !has(oldSelf.tls.enabled) || oldSelf.tls.enabled)"
+                  message: tls.enabled cannot be changed
+                - rule: "!has(self.tls) || !has(self.tls.enabled) || self.tls.enabled || (has(self.clientAuth) && self.clientAuth != 'certificate')"
+                  message: client certificates need TLS, so tls.enabled can be false only if clientAuth is password or none
+                - rule: "!has(self.clientAuth) || self.clientAuth != 'password' || (has(self.auth) && self.auth.enabled)"
+                  message: if clientAuth is password, auth must be enabled and have a rootPasswordSecret
               properties:
                 version:
                   description: The version of etcd. An upgrade goes to a later patch, or to the next minor version. A lower version also needs downgradeTo.
@@ -47,7 +53,7 @@ spec:
                   minimum: 1
                   maximum: 32000
                   default: 20
-                storageClass: {description: The storage class of the volumes. Defaults to that of the subnet or network., type: string, minLength: 1, maxLength: 253}
+                storageClass: {description: The storage class of the volumes. Defaults to that of the subnet or network. A change replaces the members one at a time., type: string, minLength: 1, maxLength: 253}
                 vpcId: {description: The network. Defaults to the first one that this namespace may use., type: string, maxLength: 64}
                 subnetIds:
                   description: The subnets that members are spread over; all of the network where absent.
@@ -92,6 +98,11 @@ spec:
                       items: {type: object, required: [name], properties: {name: {type: string}}}
                     labels: {type: object, additionalProperties: {type: string}}
                     annotations: {type: object, additionalProperties: {type: string}}
+                serviceAnnotations:
+                  description: Annotations of the instance's Services in the network's namespace. The network must list each key in instanceServiceAnnotations.
+                  type: object
+                  maxProperties: 32
+                  additionalProperties: {type: string, maxLength: 16384}
                 compaction:
                   description: Automatic compaction of the key history.
                   type: object
@@ -116,6 +127,10 @@ spec:
                   type: object
                   maxProperties: 16
                   additionalProperties: {type: string, maxLength: 512}
+                clientAuth:
+                  description: The credentials that clients need. It cannot be changed. Defaults to certificate, or to the choice of the source in bootstrap.
+                  type: string
+                  enum: [certificate, password, none]
                 auth:
                   description: etcd's own authentication.
                   type: object
@@ -143,7 +158,9 @@ spec:
                   type: object
                   x-kubernetes-validations:
                     - {rule: "!has(self.overlapSeconds) || has(self.caSecret)", message: overlapSeconds needs caSecret}
+                    - {rule: "!has(self.enabled) || self.enabled || !has(self.caSecret)", message: caSecret needs TLS}
                   properties:
+                    enabled: {description: Whether clients connect with TLS. It cannot be changed. False needs clientAuth password or none., type: boolean}
                     overlapSeconds:
                       description: How long the previous CA stays trusted after a change of the CA. A lower value also shortens a running overlap.
                       type: integer

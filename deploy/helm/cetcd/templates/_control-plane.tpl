@@ -96,6 +96,24 @@ imagePullSecrets:
 {{- end }}
 {{- end }}
 
+{{- /* The proxy variables of a cetcd container. Their names are in lower case, which takes precedence. */}}
+{{- define "cetcd.proxyVariables" }}
+{{- $proxy := .Values.proxy | default dict }}
+{{- if and $proxy.url $proxy.secret }}{{ fail "Set either proxy.url or proxy.secret" }}{{ end }}
+{{- if and $proxy.url (not (regexMatch "^https?://[^@/\\s]+/?$" $proxy.url)) }}
+{{- fail "proxy.url must have the form http://HOST:PORT or https://HOST:PORT. Put a URL with a password into the key `url` of a Secret, and name that in proxy.secret" }}
+{{- end }}
+{{- if or $proxy.url $proxy.secret }}
+{{- range list "http_proxy" "https_proxy" }}
+- {name: {{ . }}, {{ with $proxy.secret }}valueFrom: {secretKeyRef: {name: {{ quote . }}, key: url}}{{ else }}value: {{ quote $proxy.url }}{{ end }}}
+{{- end }}
+{{- /* The link-local addresses give a pod its cloud identity. */}}
+{{- $direct := list "localhost" "127.0.0.0/8" "::1" "169.254.0.0/16" "fd00:ec2::/32" ".svc" (printf ".%s" (.Values.clusterDomain | default "cluster.local")) }}
+- {name: no_proxy, value: {{ concat $direct ($proxy.noProxy | default list) | join "," | quote }}}
+- {name: CETCD_BACKUP_POD_PROXY, value: "true"}
+{{- end }}
+{{- end }}
+
 {{- /* The fields of a cetcd container. Takes the root, the command, whether it uses the etcd store, and more arguments. */}}
 {{- define "cetcd.container" }}
 {{- $root := first . }}{{ $values := $root.Values }}
@@ -125,6 +143,7 @@ env:
   {{- if eq (toString $values.backup.checksum) "false" }}
   - {name: CETCD_BACKUP_CHECKSUM, value: "false"}
   {{- end }}
+  {{- with include "cetcd.proxyVariables" $root }}{{ trim . | nindent 2 }}{{ end }}
   {{- if $values.backup.podSecret }}
   - {name: CETCD_BACKUP_POD_CREDENTIALS_DIR, value: /secrets/backup-pods}
   {{- end }}

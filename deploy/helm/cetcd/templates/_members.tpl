@@ -40,6 +40,14 @@ cluster_domain = {{ quote . }}
 {{- with .Values.accessMode | default (ternary "ReadWriteOnce" "" (semverCompare "<1.32.0-0" .Capabilities.KubeVersion.Version)) }}
 access_mode = {{ quote . }}
 {{- end }}
+{{- $jobs := .Values.jobs | default dict }}
+{{- with $jobs.storage }}
+job_storage = {{ quote . }}
+{{- end }}
+{{- with $jobs.storageClass }}
+{{- if not $jobs.storage }}{{ fail "jobs.storageClass needs jobs.storage, the size of the volume" }}{{ end }}
+job_storage_class = {{ quote . }}
+{{- end }}
 {{- end }}
 
 {{- /* The settings for the members of one network. Takes the root and the network. */}}
@@ -51,6 +59,14 @@ instance_pod_settings = true
 {{- end }}
 {{- if $network.nodePorts }}
 node_ports = true
+{{- end }}
+{{- range $key, $value := $network.serviceAnnotations }}
+{{- if not (kindIs "invalid" $value) }}
+service_annotations.{{ toJson $key }} = {{ ternary $value (toJson $value) (kindIs "string" $value) | toJson }}
+{{- end }}
+{{- end }}
+{{- with $network.instanceServiceAnnotations }}
+instance_service_annotations = {{ toJson . }}
 {{- end }}
 {{- end }}
 

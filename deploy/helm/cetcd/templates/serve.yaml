@@ -4,6 +4,7 @@
 {{- if not (has .Values.store.kind (list "sqlite" "etcd")) }}{{ fail "store.kind is sqlite or etcd" }}{{ end }}
 {{- if and $shared (not .Values.backup.url) }}{{ fail "store.kind=etcd needs backup.url: replicas keep nothing on a disk" }}{{ end }}
 {{- if eq $from .Values.store.kind }}{{ fail (printf "store.migrateFrom and store.kind are both %s. Set store.migrateFrom to the kind that has the records, or unset it" $from) }}{{ end }}
+{{- include "cetcd.requireStorageClass" . }}
 {{- /* Helm reads a number as an integer from --set, and as a float from a file or from reused values. */}}
 {{- if kindIs "float64" $recover }}{{ $recover = int64 $recover }}{{ end }}
 apiVersion: v1

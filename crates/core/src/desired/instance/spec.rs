@@ -22,7 +22,7 @@ use crate::{
         operation::{Operation, Pause},
         options::EtcdOptions,
         owner::Owner,
-        pods::PodSettings,
+        pods::{PodSettings, ServiceAnnotations},
         task::TaskKind,
         tuning::Tuning,
     },
@@ -141,10 +141,14 @@ pub struct ClusterSpec {
     /// On Kubernetes: the storage class of the members' claims, if it is not that of their subnet or network.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub storage_class: Option<String>,
+    /// On Kubernetes: additions to the annotations that the network gives the instance's Services.
+    #[serde(default, skip_serializing_if = "ServiceAnnotations::is_empty")]
+    pub service_annotations: ServiceAnnotations,
 }
 
 /// Requests and their counters. The status refers to them by number or ID, so they never go back.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[expect(clippy::struct_excessive_bools, reason = "each is an independent request")]
 pub struct Requests {
     /// The number of requested upgrades and downgrades. It distinguishes a retry from the one that failed.
     #[serde(default)]
@@ -168,6 +172,10 @@ pub struct Requests {
     /// How often the owner has accepted that the cluster was rebuilt or has lost writes.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub rebuilds_accepted: u64,
+    /// Whether a change of the storage class was ever requested. Until then no member is moved for the class of its claim,
+    /// which a restore of the namespace may have changed.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub changed_storage_class: bool,
     /// The open migration from an attached cluster.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub migration: Option<Box<Migration>>,
@@ -290,6 +298,7 @@ impl ClusterSpec {
             hibernate: None,
             pod_settings: PodSettings::default(),
             storage_class: None,
+            service_annotations: ServiceAnnotations::default(),
         }
     }
 }

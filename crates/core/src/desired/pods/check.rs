@@ -93,10 +93,18 @@ fn not_reserved(field: &str, key: &str) -> Checked {
     require(!is_reserved, field, key, ["this key is reserved for cetcd", "该键由 cetcd 保留"])
 }
 
+pub(super) fn annotations(field: &str, annotations: &BTreeMap<String, String>) -> Checked {
+    annotations.keys().try_for_each(|name| key(field, name).and(not_reserved(field, name)))
+}
+
+pub(super) fn entries(field: &str, count: usize) -> Checked {
+    let rule = [format!("at most {MAX_ENTRIES} entries are allowed"), format!("最多 {MAX_ENTRIES} 项")];
+    require(count <= MAX_ENTRIES, field, &count.to_string(), [&rule[0], &rule[1]])
+}
+
 impl PodSettings {
     pub(super) fn check(&self) -> Checked {
         size(self.to_json().len())?;
-        let rule = [format!("at most {MAX_ENTRIES} entries are allowed"), format!("最多 {MAX_ENTRIES} 项")];
         for (field, count) in [
             ("tolerations", self.tolerations.len()),
             ("nodeSelector", self.node_selector.len()),
@@ -104,7 +112,7 @@ impl PodSettings {
             ("labels", self.labels.len()),
             ("annotations", self.annotations.len()),
         ] {
-            require(count <= MAX_ENTRIES, field, &count.to_string(), [&rule[0], &rule[1]])?;
+            entries(field, count)?;
         }
         self.tolerations.iter().try_for_each(Toleration::check)?;
         labels("nodeSelector", &self.node_selector)?;
@@ -115,7 +123,7 @@ impl PodSettings {
         self.image_pull_secrets.iter().try_for_each(|secret| object_name("imagePullSecrets", &secret.name))?;
         labels("labels", &self.labels)?;
         self.labels.keys().try_for_each(|name| not_reserved("labels", name))?;
-        self.annotations.keys().try_for_each(|name| key("annotations", name).and(not_reserved("annotations", name)))
+        annotations("annotations", &self.annotations)
     }
 }
 

@@ -62,6 +62,8 @@ pub struct Extras {
     pub window: Option<OwnWindow>,
     pub auto_patch: bool,
     pub has_pod_settings: bool,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_service_annotations: bool,
     pub deletion_protection: bool,
 }
 
@@ -79,6 +81,7 @@ impl Extras {
             window: spec.meta.window.clone(),
             auto_patch: spec.meta.auto_patch,
             has_pod_settings: !spec.cluster.pod_settings.is_empty(),
+            has_service_annotations: !spec.cluster.service_annotations.is_empty(),
             deletion_protection: spec.meta.deletion_protection,
         }
     }

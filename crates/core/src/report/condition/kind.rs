@@ -167,8 +167,8 @@ conditions! {
     NodesSchedulable {
         Warning, alert: "EtcdNodeCordoned", next: Status, traits: [],
         trouble: "a member's node is cordoned" / "成员所在的节点已被封锁",
-        advice: "An evicted member with a local volume stays down until you uncordon its node. Do not remove the node of a single member. To move that member, cordon the node while the member runs, resize the instance to 3 members, and resize it back to 1."
-            / "使用本地存储卷的成员被驱逐后，要等节点解除封锁才能启动。请勿移除单成员实例所在的节点。如需迁走该成员，请在其运行期间封锁节点，将实例扩容到 3 个成员，再缩容回 1 个。",
+        advice: "An evicted member with a local volume stays down until you uncordon its node, or remove the taint that drains it. Do not remove the node of a single member. To move that member, cordon the node while the member runs, resize the instance to 3 members, and resize it back to 1."
+            / "使用本地存储卷的成员被驱逐后，要等节点解除封锁或去掉排空污点后才能启动。请勿移除单成员实例所在的节点。如需迁走该成员，请在其运行期间封锁节点，将实例扩容到 3 个成员，再缩容回 1 个。",
     }
     /// Kubernetes has not refused the desired disk size.
     VolumesExpanded {

@@ -139,8 +139,8 @@ with_external_facts! {
         "the only member is on the cordoned node {node}, so a drain stops the instance"
         / "唯一的成员位于已封锁的节点 {node} 上，排空该节点会使实例停止服务",
     OnlyMemberEvicted { node: String }
-        "the only member was evicted from the cordoned node {node}. With a local volume, it needs `kubectl uncordon {node}`"
-        / "唯一的成员已从被封锁的节点 {node} 上驱逐。若使用本地存储卷，须执行 `kubectl uncordon {node}`",
+        "the only member was evicted from the cordoned node {node}. With a local volume, it can start only on that node"
+        / "唯一的成员已从被封锁的节点 {node} 上驱逐。若使用本地存储卷，它只能在该节点上启动",
     MoveByResize { instance: String }
         "to move the member first, run `cetcd resize {instance} 3` and then `cetcd resize {instance} 1`"
         / "如需先迁走该成员，请依次执行 `cetcd resize {instance} 3` 和 `cetcd resize {instance} 1`",
@@ -149,6 +149,9 @@ with_external_facts! {
     AwaitsUncordon { ordinal: u32, node: String }
         "member {ordinal} cannot start, because its node is cordoned and no other node can run it: run `kubectl uncordon {node}`"
         / "成员 {ordinal} 所在节点已被封锁，且没有其他节点可以运行它，因此无法启动：请执行 `kubectl uncordon {node}`",
+    AwaitsUntaint { ordinal: u32, node: String, command: String }
+        "member {ordinal} cannot start, because a taint drains its node and no other node can run it: keep the autoscaler from removing {node}, and run `{command}`"
+        / "成员 {ordinal} 所在节点因污点而被排空，且没有其他节点可以运行它，因此无法启动：请阻止自动扩缩容组件移除 {node}，然后执行 `{command}`",
     MovingToNewClaims "a member with a new claim is being added as a replacement" / "正在添加使用新存储卷声明的成员来替换",
     MoveIsPaused { instance: String }
         "no member is replaced while the instance is paused: run `cetcd resume {instance}`"
@@ -172,7 +175,7 @@ with_external_facts! {
     PodRefused { ordinal: u32 }
         "member {ordinal} cannot start until Kubernetes admits its pod and its claim" / "在 Kubernetes 接受成员 {ordinal} 的 Pod 和 PVC 之前，该成员无法启动",
     PodSettingsChanged { ordinal: u32 }
-        "the pod settings of member {ordinal} have changed" / "成员 {ordinal} 的 Pod 设置已变更",
+        "the pod settings or the storage class of member {ordinal} have changed" / "成员 {ordinal} 的 Pod 设置或存储类已变更",
     PodCannotStart { ordinal: u32 }
         "the pod of member {ordinal} cannot start with its former CPU and memory" / "成员 {ordinal} 的 Pod 无法以原有的 CPU 和内存启动",
     SidecarNotReady { ordinal: u32 }

@@ -168,7 +168,9 @@ pub(super) fn members_stay_down(&Situation { status, now, .. }: &Situation<'_>) 
 
 fn stranded_member(status: &Status) -> Option<Cause> {
     facts_of(status, ConditionKind::NodesSchedulable).find_map(|fact| match fact {
-        Fact::AwaitsUncordon { ordinal, node } => Some(Cause::NodeCordoned { ordinal: *ordinal, node: node.clone() }),
+        Fact::AwaitsUncordon { ordinal, node } | Fact::AwaitsUntaint { ordinal, node, .. } => {
+            Some(Cause::NodeCordoned { ordinal: *ordinal, node: node.clone() })
+        }
         _ => None,
     })
 }

@@ -1,7 +1,7 @@
 //! Checks the instance's Kubernetes objects and the nodes of its members.
 
 use cetcd_core::{
-    observed::Observed,
+    observed::{Observed, objects::CordonedMember},
     report::{
         condition::Severity,
         reason::{Fact, Reason},
@@ -93,7 +93,15 @@ fn cordon(inputs: &Inputs<'_>) -> Finding {
 
 fn stranded(observed: &Observed) -> Reason {
     let members = observed.objects.cordoned.iter().filter(|member| member.is_stranded);
-    members.map(|member| Fact::AwaitsUncordon { ordinal: member.ordinal, node: member.node.clone() }).collect()
+    members.map(awaited_step).collect()
+}
+
+fn awaited_step(member: &CordonedMember) -> Fact {
+    let (ordinal, node) = (member.ordinal, member.node.clone());
+    match member.untaint.clone() {
+        Some(command) => Fact::AwaitsUntaint { ordinal, node, command },
+        None => Fact::AwaitsUncordon { ordinal, node },
+    }
 }
 
 /// The cause of an outage in which the only member was evicted.

@@ -42,6 +42,7 @@ fn cordoned(members: u8, wanted: u8, ordinals: &[u32]) -> World {
         is_evicted: false,
         is_stranded: false,
         has_zone: false,
+        untaint: None,
     };
     world.2.objects.cordoned = ordinals.iter().copied().map(on_node).collect();
     world

@@ -64,7 +64,7 @@ fn every_field() -> Value {
         "backup": { "intervalSeconds": 600, "keepLast": 3, "keepHourly": 1, "keepDaily": 7, "keepWeekly": 4 },
         "maintenanceWindow": "02:00-05:00", "storageClass": "fast", "pods": { "nodeSelector": { "disk": "ssd" } },
         "tls": { "caSecret": "team-ca" }, "hibernate": true, "archive": { "enabled": true, "retentionDays": 3, "maxSizeMiB": 64 },
-        "options": {},
+        "options": {}, "serviceAnnotations": { "example.com/internal": "true" },
     })
 }
 
@@ -90,7 +90,9 @@ fn every_field_becomes_a_valid_request() {
     let expected = [
         ("ModifyEtcdSettings", Timing::Any),
         ("ModifyEtcdSnapshotRetention", Timing::Any),
+        ("ModifyEtcdSettings", Timing::Early),
         ("ModifyEtcdAttribute", Timing::Idle),
+        ("ModifyEtcdSettings", Timing::Early),
         ("ModifyEtcdSettings", Timing::Early),
         ("ModifyEtcdAttribute", Timing::Idle),
         ("ModifyEtcdSettings", Timing::Idle),
@@ -103,7 +105,7 @@ fn every_field_becomes_a_valid_request() {
     ];
     assert_eq!(actions(&all), expected);
     // The resize is a task of its own.
-    assert_eq!(all[6].parameters["InstanceConfig"], json!({ "Cpu": 2, "Mem": 4, "Size": 1 }));
+    assert_eq!(all[8].parameters["InstanceConfig"], json!({ "Cpu": 2, "Mem": 4, "Size": 1 }));
 }
 
 #[test]
@@ -138,6 +140,8 @@ fn nothing_is_requested_once_every_field_matches_or_is_absent() {
     };
     has.auth.enabled = Some(true);
     has.pod_settings = PodSettings::parse(r#"{"nodeSelector": {"disk": "ssd"}}"#).unwrap();
+    has.storage_class = Some("fast".to_owned());
+    has.service_annotations.0.insert("example.com/internal".to_owned(), "true".to_owned());
     has.hibernate = Some(cetcd_core::desired::instance::Hibernate { skip_backup: false });
     (policy.settings.interval_seconds, policy.settings.max_count) = (600, 3);
     policy.tiers = cetcd_core::desired::policy::Tiers { hourly: 1, daily: 7, weekly: 4 };
@@ -219,7 +223,7 @@ fn only_resource_namespaces_may_use_other_networks() {
 fn a_new_instance_has_the_names_of_its_service() {
     let names = "orders,orders.shop,orders.shop.svc,orders.shop.svc.cluster.local";
     let resource = resource("shop", every_field());
-    let empty = checked(creation(&resource, &options(), None, Some(&ca())).unwrap());
+    let empty = checked(creation(&resource, &options(), None, Some(&ca()), None).unwrap());
     assert_eq!(empty.parameters["AdvancedSettings"]["CustomDomains"], names);
 
     let source = RestoreEtcdSnapshotRequest {
@@ -227,7 +231,7 @@ fn a_new_instance_has_the_names_of_its_service() {
         snapshot_name: Some("monday".to_owned()),
         ..Default::default()
     };
-    let restored = checked(creation(&resource, &options(), Some(source), Some(&ca())).unwrap());
+    let restored = checked(creation(&resource, &options(), Some(source), Some(&ca()), None).unwrap());
     assert_eq!(restored.action, "RestoreEtcdSnapshot");
     assert_eq!(restored.parameters["NewInstance"]["CustomDomains"], names);
 }

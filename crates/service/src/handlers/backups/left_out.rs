@@ -197,6 +197,8 @@ fn upkeep(original: &Extras, copy: &Spec, id: &str) -> impl Iterator<Item = Text
             .then(|| setting("automatic patch upgrades", "自动升级补丁版本", "auto-upgrade patch")),
         (original.has_pod_settings && !own.has_pod_settings)
             .then(|| setting("the pod settings", "Pod 设置", "pod-settings JSON")),
+        (original.has_service_annotations && !own.has_service_annotations)
+            .then(|| setting("the annotations of its Services", "Service 的注解", "service-annotations JSON")),
         original.deletion_protection.then(|| missing("deletion protection", "删除保护", &format!("protect {id}"))),
     ]
     .into_iter()

@@ -325,6 +325,8 @@ impl Service {
                 auth: Auth::default(),
                 // The request does not ask for the new one to be reached from outside.
                 internet: None,
+                // They may claim a DNS name or an address that the original uses.
+                service_annotations: cetcd_core::desired::pods::ServiceAnnotations::default(),
                 ..base.cluster
             },
             requests: Requests { restore, ..Requests::default() },

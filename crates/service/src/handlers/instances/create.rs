@@ -102,6 +102,9 @@ impl Wanted {
                 },
                 pod_settings: pods::settings(request.pod_settings.as_deref().unwrap_or_default())?,
                 storage_class: pods::storage_class(request.storage_class)?,
+                service_annotations: pods::service_annotations(
+                    request.service_annotations.as_deref().unwrap_or_default(),
+                )?,
                 options: options::changed(&EtcdOptions::default(), request.options.as_deref())?,
                 ..ClusterSpec::new(version)
             },

@@ -5,20 +5,26 @@ use cetcd_core::{
     Instance,
     desired::{
         instance::Spec,
-        pods::{PodSettings, is_object_name},
+        pods::{InvalidPodSettings, PodSettings, ServiceAnnotations, is_object_name},
     },
 };
 
 use crate::Service;
 
+fn invalid(parameter: &str, error: &InvalidPodSettings) -> Error {
+    Error::new(
+        Code::InvalidParameterParam,
+        format!("`{parameter}` is invalid: {}.", error.english),
+        format!("`{parameter}` 无效：{}。", error.chinese),
+    )
+}
+
 pub(crate) fn settings(text: &str) -> Result<PodSettings, Error> {
-    PodSettings::parse(text).map_err(|error| {
-        Error::new(
-            Code::InvalidParameterParam,
-            format!("`PodSettings` is invalid: {}.", error.english),
-            format!("`PodSettings` 无效：{}。", error.chinese),
-        )
-    })
+    PodSettings::parse(text).map_err(|error| invalid("PodSettings", &error))
+}
+
+pub(crate) fn service_annotations(text: &str) -> Result<ServiceAnnotations, Error> {
+    ServiceAnnotations::parse(text).map_err(|error| invalid("ServiceAnnotations", &error))
 }
 
 pub(crate) fn storage_class(name: Option<String>) -> Result<Option<String>, Error> {
@@ -38,13 +44,19 @@ impl Service {
         self.networks.vpc(region, vpc_id).is_some_and(|vpc| vpc.instance_pod_settings)
     }
 
-    /// Refuses new pod settings or a storage class that the instance cannot have. `before` is `None` for a new instance.
+    /// Refuses new pod settings, annotations or a storage class that the instance cannot have. `before` is `None` for a new instance.
     pub(super) fn require_pod_parameters(&self, before: Option<&Spec>, instance: &Instance) -> Result<(), Error> {
         let (cluster, vpc) = (&instance.spec.cluster, &instance.spec.cluster.vpc_id);
         let sets_pods = !cluster.pod_settings.is_empty()
             && before.is_none_or(|before| before.cluster.pod_settings != cluster.pod_settings);
-        if instance.spec.hosting.kubernetes().is_none() && (sets_pods || cluster.storage_class.is_some()) {
-            let name = if sets_pods { "PodSettings" } else { "StorageClass" };
+        let given = [
+            ("PodSettings", sets_pods),
+            ("StorageClass", cluster.storage_class.is_some()),
+            ("ServiceAnnotations", !cluster.service_annotations.is_empty()),
+        ];
+        if instance.spec.hosting.kubernetes().is_none()
+            && let Some((name, _)) = given.into_iter().find(|(_, is_given)| *is_given)
+        {
             return Err(Error::new(
                 Code::InvalidParameterParam,
                 format!(
@@ -64,6 +76,26 @@ impl Service {
                 ),
             ));
         }
+        if before.is_none_or(|before| before.cluster.service_annotations != cluster.service_annotations) {
+            self.require_service_annotations(instance)?;
+        }
         Ok(())
+    }
+
+    fn require_service_annotations(&self, instance: &Instance) -> Result<(), Error> {
+        let (cluster, vpc) = (&instance.spec.cluster, &instance.spec.cluster.vpc_id);
+        let network = self.networks.vpc(&instance.region, vpc);
+        let is_allowed = |key: &str| network.is_some_and(|network| network.allows_service_annotation(key));
+        let Some(key) = cluster.service_annotations.0.keys().find(|key| !is_allowed(key)) else { return Ok(()) };
+
+        Err(Error::new(
+            Code::OperationDenied,
+            format!(
+                "The VPC `{vpc}` does not allow `{key}` in `ServiceAnnotations`. Ask the server's operator to add it to `instance_service_annotations` (`networks[].instanceServiceAnnotations` in the Helm chart)."
+            ),
+            format!(
+                "VPC `{vpc}` 不允许在 `ServiceAnnotations` 中使用 `{key}`。请联系服务运维人员将其加入 `instance_service_annotations`（Helm chart 中为 `networks[].instanceServiceAnnotations`）。"
+            ),
+        ))
     }
 }

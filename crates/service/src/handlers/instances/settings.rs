@@ -17,6 +17,7 @@ use cetcd_core::{
     desired::{
         instance::{CompactionMode, Spec},
         options::EtcdOptions,
+        pods::ServiceAnnotations,
         task::TaskKind,
         tuning::Tuning,
     },
@@ -39,6 +40,9 @@ impl Handler<ModifyEtcdSettings> for Service {
         let requested = options::changed(&EtcdOptions::default(), request.options.as_deref())?;
         let window = request.maintenance_window.as_deref().map(window).transpose()?;
         let pod_settings = request.pod_settings.as_deref().map(pods::settings).transpose()?;
+        let storage_class = request.storage_class.clone().map(|name| pods::storage_class(Some(name))).transpose()?;
+        let annotations = request.service_annotations.as_deref().map(pods::service_annotations).transpose()?;
+        let is_about_objects = pod_settings.is_some() || storage_class.is_some() || annotations.is_some();
         let change = |instance: &mut Instance| {
             let before = instance.spec.clone();
             settings.apply(&mut instance.spec)?;
@@ -47,6 +51,15 @@ impl Handler<ModifyEtcdSettings> for Service {
             }
             if let Some(pod_settings) = &pod_settings {
                 instance.spec.cluster.pod_settings.clone_from(pod_settings);
+            }
+            if let Some(class) = storage_class.as_ref().filter(|class| **class != before.cluster.storage_class) {
+                instance.spec.cluster.storage_class.clone_from(class);
+                instance.spec.requests.changed_storage_class = true;
+            }
+            if let Some(annotations) = &annotations {
+                instance.spec.cluster.service_annotations.clone_from(annotations);
+            }
+            if is_about_objects {
                 self.require_pod_parameters(Some(&before), instance)?;
             }
             if let Some(window) = &window {
@@ -64,7 +77,7 @@ impl Handler<ModifyEtcdSettings> for Service {
         };
         let (id, kind) = (&request.instance_id, TaskKind::ModifyConfiguration);
         let options = || {
-            let intent = if pod_settings.is_some() { Intent::PodSettings } else { Intent::Change };
+            let intent = if is_about_objects { Intent::Objects } else { Intent::Change };
             ChangeOptions { intent, ..ChangeOptions::default() }
         };
         self.retry(id, || async { Ok(self.try_converge(context, id, kind, &change, options()).await?.then_some(())) })
@@ -137,6 +150,9 @@ impl Handler<DescribeEtcdConfiguration> for Service {
             auto_upgrade: if spec.meta.auto_patch { AutoUpgrade::Patch } else { AutoUpgrade::Off },
             pod_settings: (!spec.cluster.pod_settings.is_empty()).then(|| spec.cluster.pod_settings.to_json()),
             storage_class: spec.cluster.storage_class.clone(),
+            service_annotations: Some(&spec.cluster.service_annotations)
+                .filter(|all| !all.is_empty())
+                .map(ServiceAnnotations::to_json),
             options: Some(run.options.iter().map(EtcdOption::from).collect()),
             skipped_patch: skipped.map(ToString::to_string),
             limits_enforced: (unenforced.is_some() || run.resources.is_some()).then_some(unenforced.is_none()),

@@ -1,0 +1,102 @@
+//! The disk space of the pods that replay an archive or test a restore. See `docs/design/kubernetes.md#the-disk-space-of-jobs`.
+
+use cetcd_runtime::Error;
+use k8s_openapi::{
+    api::core::v1::{PersistentVolumeClaimSpec, ResourceRequirements, VolumeResourceRequirements},
+    apimachinery::pkg::api::resource::Quantity,
+};
+
+use crate::{Options, failed, manifests::use_ephemeral_volume, object::Object};
+
+const EPHEMERAL: &str = "ephemeral-storage";
+
+/// Gives a job's pod the disk space that the administrator has chosen.
+pub fn provide(pod: &mut Object, options: &Options) {
+    let Some(size) = options.job_storage.clone().map(Quantity) else { return };
+    if let Some(class) = &options.job_storage_class {
+        let requests = Some([("storage".to_owned(), size)].into());
+        let claim = PersistentVolumeClaimSpec {
+            access_modes: Some(vec![options.access_mode.as_str().to_owned()]),
+            storage_class_name: Some(class.clone()),
+            resources: Some(VolumeResourceRequirements { requests, limits: None }),
+            ..Default::default()
+        };
+        return use_ephemeral_volume(pod, claim);
+    }
+
+    let Object::Pod(pod) = pod else { return };
+    let spec = pod.spec.get_or_insert_default();
+    for container in spec.init_containers.iter_mut().flatten().chain(&mut spec.containers) {
+        reserve(container.resources.get_or_insert_default(), &size);
+    }
+}
+
+/// The limit is set too, because a namespace's default limit may be below the request.
+fn reserve(resources: &mut ResourceRequirements, size: &Quantity) {
+    for amounts in [&mut resources.requests, &mut resources.limits] {
+        amounts.get_or_insert_default().insert(EPHEMERAL.to_owned(), size.clone());
+    }
+}
+
+/// `resources`, with the disk space that `former` has.
+pub fn carried_over(
+    former: Option<&ResourceRequirements>,
+    mut resources: ResourceRequirements,
+) -> ResourceRequirements {
+    if let Some(size) = former.and_then(|former| former.limits.as_ref()?.get(EPHEMERAL)) {
+        reserve(&mut resources, size);
+    }
+    resources
+}
+
+/// The error for a job's pod that the kubelet has evicted for its use of the node's disk.
+pub fn eviction(pod: &Object) -> Option<Error> {
+    let status = pod.pod_status().filter(|status| status.reason.as_deref() == Some("Evicted"))?;
+    let is_about_disk = |message: &&str| message.contains("ephemeral") || message.contains("EmptyDir");
+    let message = status.message.as_deref().filter(is_about_disk)?;
+
+    let reason = format!(
+        "Kubernetes evicted it for lack of disk space: {}. Set the chart value `jobs.storage` (the setting `kubernetes.job_storage`) to at least three times the size of the database. If the nodes do not allow that much, also set `jobs.storageClass`",
+        message.trim_end_matches(['.', ' '])
+    );
+    Some(failed(format!("finish the job in the pod {}", pod.name()), reason))
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+    use k8s_openapi::api::core::v1::Pod;
+    use serde_json::{Value, json};
+
+    use super::*;
+    use crate::admission::with_resources;
+
+    fn pod(status: &Value) -> Object {
+        let spec = json!({ "initContainers": [{ "name": "install" }], "containers": [{ "name": "job" }] });
+        serde_json::from_value::<Pod>(json!({ "spec": spec, "status": status })).unwrap().into()
+    }
+
+    #[test]
+    fn disk_space_stays_when_a_pod_gets_other_resources() {
+        let mut job = pod(&json!({}));
+        provide(&mut job, &Options { job_storage: Some("8Gi".to_owned()), ..Options::default() });
+
+        let spec = &json!(with_resources(&job, &ResourceRequirements::default()))["spec"];
+        let expected = json!({ "requests": { EPHEMERAL: "8Gi" }, "limits": { EPHEMERAL: "8Gi" } });
+        assert_eq!([&spec["initContainers"][0]["resources"], &spec["containers"][0]["resources"]], [&expected; 2]);
+    }
+
+    #[test]
+    fn only_an_eviction_for_disk_space_names_the_setting() {
+        for (message, is_about_disk) in [
+            ("Pod ephemeral local storage usage exceeds the total limit of containers 1Gi. ", true),
+            ("Usage of EmptyDir volume \"data\" exceeds the limit \"1Gi\". ", true),
+            ("The node was low on resource: ephemeral-storage. ", true),
+            ("The node was low on resource: memory. ", false),
+        ] {
+            let error = eviction(&pod(&json!({ "phase": "Failed", "reason": "Evicted", "message": message })));
+            let text = error.map(|error| error.to_string()).unwrap_or_default();
+            assert_eq!(text.contains(message) && text.contains("`jobs.storage`"), is_about_disk, "{text}");
+        }
+    }
+}

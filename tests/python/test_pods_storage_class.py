@@ -1,0 +1,106 @@
+"""Changes the storage class of running members while a client writes, and sizes the disk of jobs."""
+
+import json
+
+import pytest
+from support.bed import kubectl, made, needs_bed
+from support.changes import SteadyWriter, tasks_of, until_idle
+from support.clients import Sdk
+from support.command import cetcd
+from support.life import VPC
+from support.members import health
+from support.waiting import until
+
+pytestmark = needs_bed
+FAST = "disk-fast"
+
+
+@pytest.fixture(autouse=True)
+def fast_class():
+    fields = {"metadata": {"name": FAST}, "provisioner": "disk", "volumeBindingMode": "WaitForFirstConsumer"}
+    kubectl("apply", "-f", "-", stdin=json.dumps({"apiVersion": "storage.k8s.io/v1", "kind": "StorageClass", **fields}))
+    yield
+    kubectl("delete", "storageclass", FAST)
+
+
+def classes(instance):
+    return {name: claim["spec"]["storageClassName"] for name, claim in kubectl.of(instance, "pvc").items()}
+
+
+def settle_on(server, instance, expected):
+    until_idle(Sdk(server), instance, 400)
+    until(f"the claims have {expected}", lambda: sorted(classes(instance).values()) == expected, 60, 0.5)
+
+
+def cancel(server, instance):
+    (task,) = tasks_of(Sdk(server), instance, "process")
+    Sdk(server).extension("CancelEtcdTask", {"TaskID": task["TaskID"]})
+
+
+def reconfigure(server, old, new):
+    server.stop()
+    server.config.write_text(server.config.read_text().replace(old, new))
+    server.start()
+
+
+def test_one_member_moves_only_on_request_and_after_a_trial(pod_server, version, tmp_path):
+    instance, endpoint, certificates = made(pod_server, version, tmp_path, 1)
+    before = classes(instance)
+    with SteadyWriter([endpoint], certificates, pause=0.05) as writer:
+        reconfigure(pod_server, f'id = "{VPC}"', f'id = "{VPC}", storage_class = "{FAST}"')
+        cetcd(pod_server, "settings", instance, "--no-wait", "--storage-class", "no-such-class")
+        reason = lambda: health(Sdk(pod_server), instance)["Reconciled"].get("Reason") or ""
+        until("the failed trial is reported", lambda: "the members keep their volumes" in reason(), 90, 1)
+        assert classes(instance) == before
+
+        # The network's new class moves nothing either.
+        cancel(pod_server, instance)
+        until_idle(Sdk(pod_server), instance)
+        assert classes(instance) == before == {f"{instance}-0": "disk"}
+
+        cetcd(pod_server, "settings", instance, "--no-wait", "--storage-class", FAST)
+        settle_on(pod_server, instance, [FAST])
+        writer.wait_for(20)
+    writer.nothing_lost()
+
+
+def test_three_members_move_back_after_a_cancel_and_then_move(pod_server, version, tmp_path):
+    instance, endpoint, certificates = made(pod_server, version, tmp_path, 3)
+    with SteadyWriter([endpoint], certificates, pause=0.05) as writer:
+        cetcd(pod_server, "settings", instance, "--no-wait", "--storage-class", FAST)
+        until("the first member has left its volume", lambda: f"{instance}-0" not in classes(instance), 240, 0.5)
+        cancel(pod_server, instance)
+        assert {"disk", FAST} == set(classes(instance).values())
+        settle_on(pod_server, instance, ["disk"] * 3)
+        assert f"{instance}-2" in classes(instance)
+        writer.wait_for(20)
+
+        cetcd(pod_server, "settings", instance, "--no-wait", "--storage-class", FAST)
+        settle_on(pod_server, instance, [FAST] * 3)
+        writer.wait_for(20)
+    writer.nothing_lost()
+    print(f"{len(writer.times)} writes, {len(writer.failures)} failed")
+
+
+def test_a_restore_test_gets_the_chosen_disk_space(pod_server, version, tmp_path):
+    def pod_of_a_restore_test(name):
+        process, events = kubectl.stream("pods", "-l", f"cetcd/instance={instance}")
+        with process:
+            try:
+                next(events)
+                cetcd(pod_server, "snapshot", "create", instance, name)
+                cetcd(pod_server, "snapshot", "test", instance, name)
+                return next(event["object"]["spec"] for event in events if event["object"]["metadata"]["name"] == f"{instance}-test")
+            finally:
+                process.kill()
+
+    reconfigure(pod_server, "[kubernetes]", '[kubernetes]\njob_storage = "2Gi"')
+    instance, _, _ = made(pod_server, version, tmp_path, 1)
+    resources = pod_of_a_restore_test("on-the-node")["containers"][0]["resources"]
+    assert (resources["requests"]["ephemeral-storage"], resources["limits"]["ephemeral-storage"]) == ("2Gi", "2Gi")
+    until("the test's pod is gone", lambda: not kubectl.get("pod", f"{instance}-test"), 60)
+
+    reconfigure(pod_server, "[kubernetes]", f'[kubernetes]\njob_storage_class = "{FAST}"')
+    (data,) = [volume for volume in pod_of_a_restore_test("on-a-volume")["volumes"] if volume["name"] == "data"]
+    claim = data["ephemeral"]["volumeClaimTemplate"]["spec"]
+    assert (claim["storageClassName"], claim["resources"]["requests"]) == (FAST, {"storage": "2Gi"})
