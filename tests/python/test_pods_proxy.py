@@ -96,10 +96,18 @@ def test_a_resource_admits_only_clients_with_the_password(proxy, tls, tmp_path):
     assert secret["endpoint"].startswith("https://" if tls else "http://")
     (tmp_path / "ca.crt").write_text(secret.get("ca.crt", ""))
 
-    def put(*flags):
-        words = [VERSIONS / VERSION / "etcdctl", f"--endpoints={etcd.status(name)['endpoint']}", *flags, "put", "key", "value"]
+    def etcdctl(resource, *words):
+        command = [VERSIONS / VERSION / "etcdctl", f"--endpoints={etcd.status(resource)['endpoint']}", *words]
         trust = {"ETCDCTL_CACERT": str(tmp_path / "ca.crt")} if tls else {}
-        return subprocess.run(words, capture_output=True, text=True, check=False, env={**os.environ, **trust})
+        return subprocess.run(command, capture_output=True, text=True, check=False, env={**os.environ, **trust})
 
-    until("the password is accepted", lambda: put("--user=root:hunter2").returncode == 0, 60)
-    assert "user name is empty" in put().stderr
+    until("the password is accepted", lambda: etcdctl(name, "--user=root:hunter2", "put", "order", "kept").returncode == 0, 60)
+    assert "user name is empty" in etcdctl(name, "get", "order").stderr
+    if tls:
+        return
+
+    etcd.apply("EtcdBackup", name, {"instance": name})
+    etcd.apply("EtcdInstance", "copy", {**spec, "bootstrap": {"backup": name}})
+    etcd.condition("copy", "Running", patience=240)
+    until("the copy has the data", lambda: "kept" in etcdctl("copy", "--user=root:hunter2", "get", "order").stdout, 60)
+    assert "user name is empty" in etcdctl("copy", "get", "order").stderr

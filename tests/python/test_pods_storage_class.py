@@ -1,6 +1,9 @@
 """Changes the storage class of running members while a client writes, and sizes the disk of jobs."""
 
 import json
+import os
+import signal
+from pathlib import Path
 
 import pytest
 from support.bed import kubectl, made, needs_bed
@@ -13,6 +16,7 @@ from support.waiting import until
 
 pytestmark = needs_bed
 FAST = "disk-fast"
+STATE = Path(os.environ.get("BED_STATE") or Path(os.environ.get("TMPDIR", "/tmp"), "cetcd-bed"))
 
 
 @pytest.fixture(autouse=True)
@@ -104,3 +108,27 @@ def test_a_restore_test_gets_the_chosen_disk_space(pod_server, version, tmp_path
     (data,) = [volume for volume in pod_of_a_restore_test("on-a-volume")["volumes"] if volume["name"] == "data"]
     claim = data["ephemeral"]["volumeClaimTemplate"]["spec"]
     assert (claim["storageClassName"], claim["resources"]["requests"]) == (FAST, {"storage": "2Gi"})
+
+
+def test_an_eviction_for_disk_space_names_its_cause(pod_server, version, tmp_path):
+    instance, _, _ = made(pod_server, version, tmp_path, 1)
+    cetcd(pod_server, "snapshot", "create", instance, "monday")
+    cetcd(pod_server, "snapshot", "test", instance, "monday")
+    until("the first test's pod is gone", lambda: not kubectl.get("pod", f"{instance}-test"), 60)
+    reconfigure(pod_server, "[kubernetes]", '[kubernetes]\njob_storage = "64Mi"')
+
+    Sdk(pod_server).extension("VerifyEtcdSnapshot", {"InstanceId": instance, "SnapshotName": "monday"})
+    until("the test has its pod", lambda: kubectl.get("pod", f"{instance}-test"), 60, 0.01)
+    # The kubelet measures volumes once a minute, and the test of a small database would end before that.
+    pod_server.process.send_signal(signal.SIGSTOP)
+    try:
+        uid = kubectl.get("pod", f"{instance}-test")["metadata"]["uid"]
+        (data,) = until("the volume exists", lambda: list(STATE.glob(f"node*/kubelet/pods/{uid}/volumes/*empty-dir/data")), 60)
+        (data / "ballast").write_bytes(bytes(65 << 20))
+        until("the pod is evicted", lambda: kubectl.get("pod", f"{instance}-test")["status"]["phase"] in ("Succeeded", "Failed"), 170, 1)
+    finally:
+        pod_server.process.send_signal(signal.SIGCONT)
+
+    shown = lambda: json.dumps(Sdk(pod_server).extension("DescribeEtcdBackups", {"InstanceId": instance}))
+    message = until("the cause is named", lambda: "`jobs.storage`" in (text := shown()) and text, 60)
+    assert "64Mi" in message

@@ -98,7 +98,7 @@ pub fn container_patch(fields: Container) -> Object {
 }
 
 /// Such a pod does not come back.
-fn has_ended(pod: &Object) -> bool {
+pub fn has_ended(pod: &Object) -> bool {
     ["Succeeded", "Failed"].contains(&pod.phase()) && !pod.is_terminating()
 }
 

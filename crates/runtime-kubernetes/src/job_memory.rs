@@ -104,7 +104,7 @@ impl Runtime {
         let verdict = || {
             let present = self.present().unwrap_or_default();
             let now = present.get(Kind::Pod, pod.name()).filter(|now| now.uid() == pod.uid())?;
-            job_storage::eviction(now).or_else(|| was_oom_killed(now).then(|| out_of_memory(pod, needed)))
+            was_oom_killed(now).then(|| out_of_memory(pod, needed)).or_else(|| job_storage::eviction(now))
         };
         // An eviction stops the agent too, and so does the kernel with cgroup v2. Only the kubelet can report the cause.
         if matches!(error, Error::Unreachable { .. } | Error::Io { .. }) {

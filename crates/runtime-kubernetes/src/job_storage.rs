@@ -6,7 +6,7 @@ use k8s_openapi::{
     apimachinery::pkg::api::resource::Quantity,
 };
 
-use crate::{Options, failed, manifests::use_ephemeral_volume, object::Object};
+use crate::{Options, changes::has_ended, failed, manifests::use_ephemeral_volume, object::Object};
 
 const EPHEMERAL: &str = "ephemeral-storage";
 
@@ -49,14 +49,22 @@ pub fn carried_over(
     resources
 }
 
+/// Why the kubelet has stopped a pod.
+fn cause_of_stop(pod: &Object) -> Option<String> {
+    let status = pod.pod_status().filter(|_| has_ended(pod))?;
+    let disruption = pod.pod_condition("DisruptionTarget").and_then(|condition| condition.message.clone());
+    status.message.clone().or(disruption).or_else(|| {
+        // The agent exits cleanly, and Kubernetes then drops the reason. Other evictions leave that condition.
+        let limit = pod.own_container()?.resources.as_ref()?.limits.as_ref()?.get(EPHEMERAL)?;
+        Some(format!("the kubelet stopped it, as it does above the pod's limit of {} of ephemeral storage", limit.0))
+    })
+}
+
 /// The error for a job's pod that the kubelet has evicted for its use of the node's disk.
 pub fn eviction(pod: &Object) -> Option<Error> {
-    let status = pod.pod_status().filter(|status| status.reason.as_deref() == Some("Evicted"))?;
-    let is_about_disk = |message: &&str| message.contains("ephemeral") || message.contains("EmptyDir");
-    let message = status.message.as_deref().filter(is_about_disk)?;
-
+    let message = cause_of_stop(pod).filter(|message| message.contains("ephemeral") || message.contains("EmptyDir"))?;
     let reason = format!(
-        "Kubernetes evicted it for lack of disk space: {}. Set the chart value `jobs.storage` (the setting `kubernetes.job_storage`) to at least three times the size of the database. If the nodes do not allow that much, also set `jobs.storageClass`",
+        "it ran out of disk space: {}. Set the chart value `jobs.storage` (the setting `kubernetes.job_storage`) to at least three times the size of the database. If the nodes do not allow that much, also set `jobs.storageClass`",
         message.trim_end_matches(['.', ' '])
     );
     Some(failed(format!("finish the job in the pod {}", pod.name()), reason))
@@ -73,7 +81,11 @@ mod tests {
 
     fn pod(status: &Value) -> Object {
         let spec = json!({ "initContainers": [{ "name": "install" }], "containers": [{ "name": "job" }] });
-        serde_json::from_value::<Pod>(json!({ "spec": spec, "status": status })).unwrap().into()
+        serde_json::from_value::<Pod>(
+            json!({ "metadata": { "labels": { "cetcd/role": "job" } }, "spec": spec, "status": status }),
+        )
+        .unwrap()
+        .into()
     }
 
     #[test]
@@ -84,6 +96,21 @@ mod tests {
         let spec = &json!(with_resources(&job, &ResourceRequirements::default()))["spec"];
         let expected = json!({ "requests": { EPHEMERAL: "8Gi" }, "limits": { EPHEMERAL: "8Gi" } });
         assert_eq!([&spec["initContainers"][0]["resources"], &spec["containers"][0]["resources"]], [&expected; 2]);
+    }
+
+    #[test]
+    fn a_stop_without_a_reason_counts_only_under_a_limit() {
+        let is_evicted = |status: Value, size: Option<&str>| {
+            let mut job = pod(&status);
+            provide(&mut job, &Options { job_storage: size.map(str::to_owned), ..Options::default() });
+            eviction(&job).is_some()
+        };
+        assert!(is_evicted(json!({ "phase": "Succeeded" }), Some("1Gi")));
+        assert!(!is_evicted(json!({ "phase": "Succeeded" }), None));
+        assert!(!is_evicted(json!({ "phase": "Running" }), Some("1Gi")));
+
+        let shutdown = json!({ "type": "DisruptionTarget", "status": "True", "message": "The node is shutting down." });
+        assert!(!is_evicted(json!({ "phase": "Succeeded", "conditions": [shutdown] }), Some("1Gi")));
     }
 
     #[test]

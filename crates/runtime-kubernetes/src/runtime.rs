@@ -26,7 +26,7 @@ use tokio::time::{Instant, sleep};
 use crate::{
     Shared,
     admission::Refusal,
-    changes::{Change, Heard, Verb, container_patch, with_any_address},
+    changes::{Change, Heard, Verb, container_patch, has_ended, with_any_address},
     drain_taints::untaint_command,
     failed, lock,
     manifests::{CLIENT_PORT, MEMBER, Manifests, PEER_PORT, SIZE, name},
@@ -166,7 +166,8 @@ impl Runtime {
             };
             let found = found.await;
             // Only a later action makes a pod.
-            let may_come = self.present()?.get(Kind::Pod, pod).is_some_and(|pod| !pod.is_terminating());
+            let may_come =
+                self.present()?.get(Kind::Pod, pod).is_some_and(|pod| !pod.is_terminating() && !has_ended(pod));
             if found.is_ok() || !may_come || began.elapsed() >= longest {
                 return found.map_err(|error| self.unless_starting(pod, error));
             }
