@@ -67,7 +67,7 @@ impl Manifests<'_> {
         trial
     }
 
-    /// Explains a claim that stays pending because the cluster has no default class. The claim itself shows that, so cetcd
+    /// The story of a pod whose claim stays pending for lack of a default class. The claim itself shows that, so cetcd
     /// needs no right to read storage classes.
     pub fn missing_storage_class(&self, instance: &Instance, pod: &Object) -> Option<String> {
         let claim = self.present.get(Kind::PersistentVolumeClaim, pod.name())?;
@@ -82,7 +82,8 @@ impl Manifests<'_> {
             format!("Run `cetcd settings {} --storage-class NAME`", self.id)
         };
         Some(format!(
-            "its claim gets no volume, because Kubernetes has no default storage class. {step}, or ask an administrator to set the chart value `networks[].storageClass` or to make a class the default"
+            "{}. Its claim gets no volume, because Kubernetes has no default storage class. {step}, or ask an administrator to set the chart value `networks[].storageClass` or to make a class the default",
+            pod.story()
         ))
     }
 }
