@@ -194,8 +194,8 @@ impl NextStep {
                 "请检查所列成员之间的防火墙和网络，以及所在主机的负载。重启这些成员通常无济于事。可用 COMMAND 查看问题开始的时间，以及 Leader 或客户端是否已被转移。",
             ],
             Self::Uncordon => [
-                "The member starts with its data once you uncordon its node. If that node is gone for good, delete the member's PVC and pod. COMMAND then shows how to restore a backup.",
-                "解除节点封锁后，成员会带着原有数据启动。若该节点已彻底丢失，请删除该成员的 PVC 和 Pod，之后 COMMAND 会给出恢复备份的方法。",
+                "The member starts with its data once you uncordon its node, or remove the taint that drains it. If that node is gone for good, delete the member's PVC and pod. COMMAND then shows how to restore a backup.",
+                "解除节点封锁或去掉排空污点后，成员会带着原有数据启动。若该节点已彻底丢失，请删除该成员的 PVC 和 Pod，之后 COMMAND 会给出恢复备份的方法。",
             ],
             Self::AdmitPod => [
                 "Kubernetes refuses to create a member's pod or claim. COMMAND shows its reason. Raise the ResourceQuota, or change the LimitRange or policy that the reason names. cetcd then continues by itself.",
