@@ -88,18 +88,20 @@ chapter('the pages work for a user who is denied DescribeEtcdRecovery', async ({
 });
 
 chapter('a gap needs acceptance', async ({ page, id }) => {
+  const archive = path.join(process.env.CETCD_TEST_DATA_DIR, 'backups/archive', id);
+  const segments = () => fs.readdirSync(archive, { recursive: true }).filter((name) => name.includes('/log/0'));
+  const earlier = segments();
+  // A segment can name a revision whose entry is in its neighbour. After two writes, a new segment has the first for certain.
   await write(id, 'in the gap');
+  await write(id, 'at the end of the gap');
+  const missing = segments().filter((name) => !earlier.includes(name));
   await write(id, 'after the gap');
   await page.goto(`${ORIGIN}/instances/${id}`);
   lose([`${id}-etcd-0`]);
   const restore = (tab) => tab.locator('[data-trouble]').getByRole('button', { name: 'Restore from backup' });
   await restore(page).waitFor();
-  const archive = path.join(process.env.CETCD_TEST_DATA_DIR, 'backups/archive', id);
-  const segments = fs.readdirSync(archive, { recursive: true }).filter((name) => name.includes('/log/0'));
-  // A segment's name has the revision at its end.
-  const missing = segments.filter((name) => name.split('_').at(-3) === '5');
-  assert.notDeepEqual(missing, [], segments.join('\n'));
-  for (const name of missing) fs.rmSync(path.join(archive, name));
+  assert.notDeepEqual(missing, []);
+  for (const name of missing) fs.rmSync(path.join(archive, name), { force: true });
 
   // This user learns of the gap from the refusal.
   const denied = await visitAsDeniedUser(`/instances/${id}`);
@@ -131,11 +133,11 @@ chapter('a gap needs acceptance', async ({ page, id }) => {
 chapter("the restore's warning stays until it is dismissed, and can be copied", async ({ page }) => {
   await page.reload();
   const warnings = page.getByRole('region', { name: 'Warnings about this restore' });
-  await warnings.getByText('reached revision 6').waitFor();
+  await warnings.getByText('reached revision 7').waitFor();
   await page.context().grantPermissions(['clipboard-read', 'clipboard-write']);
   await button('Copy warnings').click();
   await button('Copied').waitFor();
-  assert.match(await page.evaluate(() => navigator.clipboard.readText()), /reached revision 6/);
+  assert.match(await page.evaluate(() => navigator.clipboard.readText()), /reached revision 7/);
   await button('Dismiss').click();
   await page.reload();
   await page.locator('[data-newest]').waitFor();

@@ -193,6 +193,8 @@ def test_audit_log_shows_user_names_instances_and_dry_runs(server, orders):
         ["EnableEtcdInstanceDeletionProtection", "dry-run", "alice", orders, "orders"],
     ]
     assert rows("--instance", orders, "--limit", "1000")[-1] == ["CreateEtcdInstance", "OK", "root", orders, "orders"]
+    for name, warns in (("odrers", True), ("orders", False)):
+        assert ("no instance is named" in output_of(server, "audit", "list", "--instance", name)) == warns
 
 
 @pytest.mark.parametrize("language", ["en-US", "zh-CN"])

@@ -6,7 +6,7 @@ use anyhow::{Context, Result};
 use cetcd_api::{Code, actions::DescribeEtcdAuditLogRequest, structures::EtcdAuditRecord};
 use cetcd_client::Reply;
 use cetcd_core::{
-    Clock,
+    Clock, InstanceId,
     base::{clock::SystemClock, shell::quote},
     recorded::backup::Snapshot,
 };
@@ -100,6 +100,11 @@ fn list(
         }
         request.before.clone_from(&page.next);
     };
+    let is_unknown = |name: &&String| InstanceId::parse(name).is_none() && !client.names().contains_key(*name);
+    if let Some(name) = request.instance_id.as_ref().filter(is_unknown).filter(|_| records.is_empty()) {
+        inform!("warning: no instance is named {}. For a deleted instance, pass its ID.", quote(name));
+    }
+
     let headings = ["time", "user", "from", "action", "outcome", "user name", "instance", "instance name"];
     let row = |one: &Reply<EtcdAuditRecord>| {
         let [time, user, from, action] = cells!(one; time, user, source_ip, action);

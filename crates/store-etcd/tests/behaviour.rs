@@ -81,10 +81,10 @@ async fn relay(socket: PathBuf, loses_answers: Arc<Loss>) -> String {
                     let _ = etcd.write_all(&request[..read]).await;
                 }
             });
-            let (loses, mut buffer) = (Arc::clone(&loses_answers), vec![0; 65536]);
+            let (outage, mut buffer) = (Arc::clone(&loses_answers), vec![0; 65536]);
             tokio::spawn(async move {
                 while let Ok(read @ 1..) = answers.read(&mut buffer).await {
-                    if !loses.is_on.load(Ordering::Relaxed) {
+                    if !outage.is_on.load(Ordering::Relaxed) {
                         let _ = client.write_all(&buffer[..read]).await;
                     }
                 }

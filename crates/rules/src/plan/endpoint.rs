@@ -49,12 +49,11 @@ pub(super) fn serve(inputs: &Inputs<'_>) -> Option<Plan> {
     if isolated.is_none() && !may_open(inputs) {
         return None;
     }
-    let backends = match isolated {
-        Some(_) => Vec::new(),
-        None => {
-            let healthy = wanted_backends(inputs.status, inputs.observed, inputs.cluster_id());
-            without_sick(inputs, undisturbed(inputs, healthy))
-        }
+    let backends = if isolated.is_some() {
+        Vec::new()
+    } else {
+        let healthy = wanted_backends(inputs.status, inputs.observed, inputs.cluster_id());
+        without_sick(inputs, undisturbed(inputs, healthy))
     };
     let public = internet::route(inputs);
     let seen = &inputs.observed.endpoint;
