@@ -183,5 +183,8 @@ async fn failed_save_leaves_no_file_and_stops_nothing() {
     let running = Running::start(&file, START).await;
     assert_eq!(running.seconds(Metric::OpenFiles), [0]);
     running.stop().await;
-    assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 1);
+
+    let mut names: Vec<_> = fs::read_dir(dir.path()).unwrap().map(|entry| entry.unwrap().file_name()).collect();
+    names.sort();
+    assert_eq!(names, ["history", "history.days"]);
 }
