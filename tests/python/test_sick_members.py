@@ -102,7 +102,7 @@ def test_leader_with_a_slow_disk_loses_the_leadership_and_new_clients(cluster):
     slow, slow_id = cluster.leader, cluster.id_of(cluster.leader)
     with slow_disk(slow.pid, 400):
         [moved] = until("the leadership is moved", lambda: cluster.events("LeaderMoved"), FOUND_WITHIN)
-        assert not cluster.leads(slow)
+        assert not cluster.leads(slow) and moved["Level"].lower() == "warning"
         assert slow_id not in cluster.given_to_new_clients()
         cause = cluster.failing("DiskFast")["Reason"]
 

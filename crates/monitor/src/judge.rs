@@ -123,13 +123,16 @@ impl DiskLatency {
         let mut raised =
             margin::raised(conditions, ConditionKind::DiskFast).into_iter().flat_map(|one| one.reason.facts());
         let reported = raised.find(|fact| slow_metric(fact) == Some((ordinal, self.metric)));
-        let Some((mean, covered)) = history.and_then(|history| mean(history, self.metric, round, now)) else {
+        let Some(Window { mean, last, covered }) = history.and_then(|history| window(history, self.metric, round, now))
+        else {
             return reported.cloned();
         };
 
+        // The mean stays high for minutes after a fault, which must not raise the condition.
+        let has_lasted = covered >= ENOUGH && millis(last) > self.threshold;
         // An idle member has few samples, and they must be able to resolve the condition.
         let is_high = millis(mean) > margin::LATENCY.upper_limit(self.threshold, reported.is_some());
-        (is_high && (covered >= ENOUGH || reported.is_some())).then(|| (self.fact)(ordinal, millis(mean)))
+        (is_high && (has_lasted || reported.is_some())).then(|| (self.fact)(ordinal, millis(mean)))
     }
 }
 
@@ -183,15 +186,23 @@ pub fn whole(figure: f64) -> u64 {
     figure.round() as u64
 }
 
-/// The mean over the window, and the time that its samples cover.
-fn mean(history: &History, metric: Metric, round: Duration, now: Timestamp) -> Option<(f64, Duration)> {
-    let (mut sum, mut count) = (0.0, 0u32);
-    let window = WINDOW_SECONDS.max(seconds(round * 2));
-    for point in history.fresh_points(metric, now.as_second() - window, now.as_second()) {
+/// The samples of one metric in the last minutes.
+struct Window {
+    mean: f64,
+    last: f64,
+    /// The time that the samples cover.
+    covered: Duration,
+}
+
+fn window(history: &History, metric: Metric, round: Duration, now: Timestamp) -> Option<Window> {
+    let (mut sum, mut count, mut last) = (0.0, 0u32, None);
+    let length = WINDOW_SECONDS.max(seconds(round * 2));
+    for point in history.fresh_points(metric, now.as_second() - length, now.as_second()) {
         sum += point.value;
         count += 1;
+        last = Some(point.value);
     }
-    (count > 0).then(|| (sum / f64::from(count), round * count))
+    last.map(|last| Window { mean: sum / f64::from(count), last, covered: round * count })
 }
 
 #[cfg(test)]
@@ -244,6 +255,17 @@ mod tests {
             let (history, now) = recorded(latency(family, quick, 80));
             assert_eq!(said(&history, now, &mut conditions), []);
         }
+    }
+
+    #[test]
+    fn fault_that_has_ended_does_not_raise_a_slow_disk() {
+        let page = |round: usize| {
+            let family = "etcd_disk_backend_commit_duration_seconds_bucket";
+            let (fast, all) = (round.saturating_sub(18) * 9, round * 9);
+            format!("{family}{{le=\"0.1\"}} {fast}\n{family}{{le=\"0.8\"}} {all}\n{family}{{le=\"+Inf\"}} {all}\n")
+        };
+        let (history, now) = recorded((0..25).map(page));
+        assert_eq!(said(&history, now, &mut Vec::new()), []);
     }
 
     #[test]

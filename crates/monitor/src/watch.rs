@@ -473,7 +473,12 @@ impl Watched {
         let begun = |since: Option<Timestamp>| since.map_or(now, |since| since.min(now));
         let since = begun(self.since);
         self.since = Some(since);
-        self.calm_since = (status.phase == Phase::Running).then(|| begun(self.calm_since));
+        // A deliberate transfer of the leadership can begin and end between two rounds.
+        let sickness = &status.sickness;
+        let transferred_at = sickness.chosen.map(|chosen| chosen.at).max(sickness.transfer.map(|last| last.at));
+        let calm_since = transferred_at.filter(|at| *at <= now).unwrap_or(Timestamp::MIN).max(begun(self.calm_since));
+        self.calm_since = (status.phase == Phase::Running).then_some(calm_since);
+
         self.members.retain(|ordinal, _| status.has_member(*ordinal));
         self.leases.retain(|(ordinal, _)| status.has_member(*ordinal));
 
@@ -488,5 +493,24 @@ impl Watched {
         };
         let members = ordinals(status).map(|ordinal| (ordinal, self.members.get(&ordinal))).filter(is_judged);
         judge(members, since, self.calm_since, (round, now), &mut self.conditions);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use cetcd_core::recorded::sickness::Chosen;
+    use jiff::SignedDuration;
+
+    use super::*;
+
+    #[test]
+    fn changes_of_the_leader_are_counted_from_the_last_requested_transfer() {
+        let at = |second| Timestamp::UNIX_EPOCH + SignedDuration::from_secs(second);
+        let (mut watched, mut status) = (Watched::default(), Status { phase: Phase::Running, ..Status::default() });
+        watched.judge(&status, false, Duration::from_secs(10), at(0));
+
+        status.sickness.chosen = Some(Chosen { ordinal: 1, at: at(5) });
+        watched.judge(&status, false, Duration::from_secs(10), at(10));
+        assert_eq!(watched.calm_since, Some(at(5)));
     }
 }

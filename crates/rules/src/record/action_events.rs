@@ -14,6 +14,12 @@ use jiff::Timestamp;
 
 use crate::cluster::sickness;
 
+/// Whether the reason cites a finding about a sick member.
+fn is_remedy(because: &Reason, status: &Status) -> bool {
+    let evidence = status.sickness.reason(|_| true);
+    because.facts().iter().any(|fact| evidence.facts().iter().any(|found| found.name() == fact.name()))
+}
+
 /// The event of `action`, which was done at `at` as `status` said what was, and `because` of something. None of what only
 /// prepares or tidies up, and of what a deletion does: its events go with the instance.
 pub fn of_action(
@@ -23,7 +29,8 @@ pub fn of_action(
     status: &Status,
     at: Timestamp,
 ) -> Option<Event> {
-    let event = |kind| Event::new(kind, at).reason(because.clone());
+    let level = if is_remedy(because, status) { Level::Warning } else { Level::Info };
+    let event = |kind| Event::new(kind, at).level(level).reason(because.clone());
     let about = |kind, ordinal| event(kind).member(ordinal);
     let warning = |kind| event(kind).level(Level::Warning);
     let several = |kind, ordinals: &[u32]| match ordinals {
