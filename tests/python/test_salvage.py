@@ -183,6 +183,9 @@ def test_recovery_fails_if_its_survivor_keeps_crashing(own_server: Server, versi
         squatter = socket.create_server((host, int(port)))
     with squatter:
         until("a recovery is suggested", lambda: next_command(server, instance) == f"cetcd recover {instance}", 60)
+        # That command is a dry run, which the status can suggest just before the loss is recorded.
+        dry_run = {"InstanceId": instance, "DryRun": True}
+        until("the recovery is possible", lambda: api.extension("RecoverEtcdInstance", dry_run)["Recoverable"], 60)
         api.extension("RecoverEtcdInstance", {"InstanceId": instance})
         until("the recovery ends", lambda: not tasks_of(api, instance, "process"), 60)
         steps = str(api.extension("DescribeEtcdTaskSteps", {"TaskID": tasks_of(api, instance)[0]["TaskID"]}))
