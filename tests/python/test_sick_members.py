@@ -239,7 +239,11 @@ def test_two_stalled_disks_are_named_and_recover_is_never_advised(cluster, milli
         seen.append(cluster.status())
         return time.monotonic() > begun + 40 and "Members are waiting for their disks" in seen[-1]
 
-    with SteadyWriter([cluster.endpoint], cluster.certificates, pause=0.05), slow_disk(stalled[0].pid, millis), slow_disk(stalled[1].pid, millis):
+    with (
+        SteadyWriter([cluster.endpoint], cluster.certificates, pause=0.05),
+        slow_disk(stalled[0].pid, millis),
+        slow_disk(stalled[1].pid, millis),
+    ):
         begun = time.monotonic()
         until("the disks are reported beyond the time for an election", has_lasted, FOUND_WITHIN)
 
@@ -273,7 +277,9 @@ def test_packet_loss_is_blamed_on_the_member_that_has_it(linked):
     links.cut(lossy, [cluster.leader, other], percent=30)
 
     def blamed():
-        return [one["Reason"] for one in (cluster.failing("PeersNear"), *cluster.events("HighLatency")) if one and "round-trip" in one["Reason"]]
+        return [
+            one["Reason"] for one in (cluster.failing("PeersNear"), *cluster.events("HighLatency")) if one and "round-trip" in one["Reason"]
+        ]
 
     for reason in until("the slow links are reported", blamed, 400):
         sentences = [part for part in reason.split(". ") if "round-trip" in part]
@@ -336,6 +342,10 @@ def test_healthy_cluster_gets_no_remedy_on_a_busy_host(version, tmp_path, e2e):
             cetcd(server, *command, cluster.instance)
         until("20 minutes have passed", lambda: watch(20), 1200, pause=5)
 
-        remedies = [one for kind in ("LeaderMoved", "MemberRestarted", "EndpointChanged") for one in cluster.events(kind) if not one["TaskId"]]
-        print(f"{sum(len(writer.times) for writer in writers)} writes, median gap {statistics.median(writers[0].gaps(0, time.monotonic())):.3f} s")
+        remedies = [
+            one for kind in ("LeaderMoved", "MemberRestarted", "EndpointChanged") for one in cluster.events(kind) if not one["TaskId"]
+        ]
+        print(
+            f"{sum(len(writer.times) for writer in writers)} writes, median gap {statistics.median(writers[0].gaps(0, time.monotonic())):.3f} s"
+        )
         assert (findings, [one for one in remedies if one["Reason"]]) == ([], [])
