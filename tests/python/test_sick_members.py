@@ -3,6 +3,7 @@
 import contextlib
 import os
 import socket
+import ssl
 import statistics
 import subprocess
 import sys
@@ -218,7 +219,15 @@ def test_member_without_free_files_gets_no_new_clients(version, tmp_path):
         full = cluster.followers[0]
         full_id = cluster.id_of(full)
         host, port = client_url(full).removeprefix("https://").split(":")
-        for _ in range(50):
+        # Recent versions of etcd close a connection that does not complete its handshake.
+        tls = ssl.create_default_context(cafile=cluster.certificates / "ca.pem")
+        tls.load_cert_chain(cluster.certificates / "client.pem", cluster.certificates / "client.key")
+        tls.check_hostname = False
+        with pytest.raises(TimeoutError):
+            for _ in range(limit):
+                stack.enter_context(tls.wrap_socket(socket.create_connection((host, int(port)), timeout=5)))
+        # These take the place of any connection that ends.
+        for _ in range(30):
             stack.enter_context(socket.create_connection((host, int(port))))
 
         # The endpoint notices this by itself, long before the control plane does.
