@@ -67,8 +67,8 @@ with_sickness_facts! {
         "member {ordinal} is crash-looping ({times} crashes in a row): {error}"
         / "成员 {ordinal} 反复崩溃（已连续 {times} 次）：{error}",
     KeepsBeingEnded { ordinal: u32, times: u32 }
-        "member {ordinal} is crash-looping ({times} crashes in a row). Its log shows no error, so something else killed it. Check `journalctl -k` for out-of-memory kills"
-        / "成员 {ordinal} 反复崩溃（已连续 {times} 次）。日志中没有错误，应是被外部终止。可用 `journalctl -k` 查看是否因内存不足",
+        "member {ordinal} is crash-looping ({times} crashes in a row). Its log shows no error, so its disk is full or something killed it. Check `df`, and `journalctl -k` for out-of-memory kills"
+        / "成员 {ordinal} 反复崩溃（已连续 {times} 次）。日志中没有错误，应是磁盘已满或被外部终止。请用 `df` 检查磁盘，并用 `journalctl -k` 查看是否因内存不足",
     OomKilled { ordinal: u32, limit: u64 as Bytes }
         "member {ordinal} ran out of memory and was OOM-killed. Its memory limit is {limit}"
         / "成员 {ordinal} 因内存不足被 OOM killer 终止，其内存上限为 {limit}",
@@ -470,8 +470,8 @@ with_sickness_facts! {
     RecoveredAt { at: Timestamp } "a forced recovery finished at {at}" / "强制恢复已于 {at} 完成",
 
     NothingToRecover
-        "there is nothing to recover, because the cluster is serving requests or has not been created yet"
-        / "集群正在提供服务或尚未创建，无需恢复",
+        "there is nothing to recover, because cetcd has not seen the cluster lose quorum. If members have only just failed, try again in a few seconds"
+        / "cetcd 未发现集群失去法定人数，无需恢复。如果成员刚刚发生故障，请过几秒再试",
 
     // Restores.
     RestoreWanted { snapshot: String } "snapshot {snapshot} is being restored" / "正在恢复快照 {snapshot}",
