@@ -3,6 +3,7 @@
 use std::{path::Path, time::Instant};
 
 use anyhow::{Context, Result};
+use futures::future::try_join_all;
 use serde_json::json;
 
 use super::{Saved, Subject, data::FIRST_KEY, tools::Tools};
@@ -54,33 +55,51 @@ pub async fn compare(bench: &Bench, section: &mut Section, subject: &Subject<'_>
     Ok(())
 }
 
-/// Compares how long clients are down. By hand, the cluster is stopped before `etcdutl` runs for each of its members.
+/// Compares how long clients are down. By hand, `etcdutl` runs either before or after the old cluster is stopped.
 pub async fn compare_downtime(
     bench: &Bench,
     section: &mut Section,
     subject: &Subject<'_>,
     saved: &Saved,
 ) -> Result<()> {
-    let (mut ours, mut theirs) = (Vec::new(), Vec::new());
-    let members = subject.instance.members(subject.server);
+    let (mut ours, mut prepared, mut stopped_first) = (Vec::new(), Vec::new(), Vec::new());
+    let members: Vec<_> = subject.instance.members(subject.server).into_iter().map(without_corruption_check).collect();
     for round in 1..=subject.rounds {
         let down = downtime(subject, saved).await?;
-        let (by_hand, _) = time_by_hand(subject, saved, &members, round).await?;
+        let (by_hand, by_tool) = time_by_hand(subject, saved, &members, round).await?;
         bench.say(&format!(
-            "restore in place, turn {round} of {}: down for {down:.2} s, by hand {by_hand:.2} s",
+            "restore in place, turn {round} of {}: down for {down:.2} s, by hand {by_hand:.2} s ({by_tool:.2} s of it etcdutl)",
             subject.rounds
         ));
         ours.push(down);
-        theirs.push(by_hand);
+        prepared.push(by_hand - by_tool);
+        stopped_first.push(by_hand);
     }
+
     let measure = format!("restore in place, client downtime, 3 members, median of {}", subject.rounds);
-    let row = Row::new(measure, spread_seconds(&ours)).against(format!("by hand {}", spread_seconds(&theirs)));
-    let ratio = median(&ours) / median(&theirs);
+    let row = Row::new(measure, spread_seconds(&ours));
+    let row = row.against(format!("by hand, prepared beforehand {}", spread_seconds(&prepared)));
+    section.rows.push(row.ratio(median(&ours) / median(&prepared)));
+
+    let row = Row::new("the same", spread_seconds(&ours));
+    let row = row.against(format!("by hand, stopped first {}", spread_seconds(&stopped_first)));
+    let ratio = median(&ours) / median(&stopped_first);
     // The target is for 1 GB. With little data, starting the members takes most of the time.
     section.rows.push(if bench.quick { row.ratio(ratio) } else { row.ratio_to_hold(ratio, Target::AtMost(0.2)) });
+
     section.sample("in_place_downtime_seconds", &ours);
-    section.sample("by_hand_downtime_seconds", &theirs);
+    section.sample("by_hand_prepared_downtime_seconds", &prepared);
+    section.sample("by_hand_downtime_seconds", &stopped_first);
     Ok(())
+}
+
+/// Turns off etcd's initial corruption check. With it, members that start together wait 7 s for each peer.
+fn without_corruption_check(mut member: Process) -> Process {
+    member.arguments.retain(|argument| !argument.starts_with("--experimental-initial-corrupt-check"));
+    for argument in &mut member.arguments {
+        *argument = argument.replace("InitialCorruptCheck=true", "InitialCorruptCheck=false");
+    }
+    member
 }
 
 /// Restores in place. Returns the seconds between the last read from the old cluster and the first from the new one.
@@ -120,8 +139,8 @@ async fn restore(subject: &Subject<'_>, saved: &Saved) -> Result<(f64, Vec<Proce
     Ok((first, members))
 }
 
-/// From the start of the tool to the first linearizable read of the member that is started after it; and how long the
-/// tool took of that. Certificates are there before.
+/// Returns the seconds from the start of `etcdutl` to the first linearizable read, and the part of them that `etcdutl`
+/// took. It runs for all members at once. The certificates already exist.
 async fn time_by_hand(subject: &Subject<'_>, saved: &Saved, members: &[Process], round: usize) -> Result<(f64, f64)> {
     restore_by_hand(&subject.tools, &saved.file, members, &subject.file(&format!("restored-{round}"))).await
 }
@@ -136,14 +155,31 @@ pub async fn restore_by_hand(tools: &Tools, snapshot: &Path, members: &[Process]
     let flags_of = |ordinal| COMMON.into_iter().map(|name| flag(ordinal, name)).collect::<Result<Vec<String>>>();
     let flags: Vec<_> = (0..members.len()).map(flags_of).collect::<Result<_>>()?;
     let began = Instant::now();
-    let mut tool = 0.0;
-    for flags in &flags {
-        tool += tools.restore(snapshot, flags, dir).await?;
-    }
+    try_join_all(flags.iter().map(|flags| tools.restore(snapshot, flags, dir))).await?;
+    let tool = began.elapsed().as_secs_f64();
     let running = prepared.start()?;
     first_read(prepared.addresses[0], &prepared.credentials, FIRST_KEY).await?;
     let seconds = began.elapsed().as_secs_f64();
     drop(running);
     std::fs::remove_dir_all(dir)?;
     Ok((seconds, tool))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn baseline_drops_only_the_initial_corruption_check() {
+        let arguments = [
+            "--name=a",
+            "--experimental-initial-corrupt-check=true",
+            "--feature-gates=CompactHashCheck=true,InitialCorruptCheck=true",
+        ];
+        let arguments = arguments.map(str::to_owned).to_vec();
+        let member = Process { pid: 1, program: "etcd".into(), arguments, environment: Vec::new() };
+
+        let expected = ["--name=a", "--feature-gates=CompactHashCheck=true,InitialCorruptCheck=false"];
+        assert_eq!(without_corruption_check(member).arguments, expected);
+    }
 }
