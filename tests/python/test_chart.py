@@ -34,8 +34,8 @@ def service():
     kubectl("delete", "namespace", "cetcd", "etcd", "--ignore-not-found")
 
 
-def typed(kubectl, page):
-    lines = [line for line in commands(page) if line.startswith(ON_KUBERNETES)]
+def typed(kubectl, page, heading=None, without=()):
+    lines = [line for line in commands(page, heading, without) if line.startswith(ON_KUBERNETES)]
     assert lines
     for line in lines:
         print(line)
@@ -47,7 +47,7 @@ def test_the_quick_start_makes_clusters_that_outlive_the_chart(service, tmp_path
     secret = {name: base64.b64decode(text).decode() for name, text in instances.get("secret", "sessions-connection")["data"].items()}
     certificates = write_credentials({"CACert": secret["ca.crt"], "Cert": secret["tls.crt"], "Key": secret["tls.key"]}, tmp_path)
     typed(service, "docs/guides/kubernetes-resources.md")
-    typed(service, "docs/guides/kubernetes.md")
+    typed(service, "docs/guides/kubernetes.md", without=["High availability"])
     status = instances.get("etcdinstance", "sessions")["status"]
     assert len(instances.of(status["instanceId"], "pods", "cetcd/serving=true")) == 5
     instances("delete", "etcdinstance", "sessions")
@@ -91,7 +91,7 @@ def test_three_replicas_are_restarted_without_a_failed_request(service, request)
     storage = Storage(CONTROL)
     request.addfinalizer(storage.end)
     service.environment |= {name.removeprefix("CETCD_"): value for name, value in storage.settings().items()}
-    typed(service, "docs/guides/high-availability.md")
+    typed(service, "docs/guides/kubernetes.md", "High availability")
     cetcd = lambda *words: service("exec", "deploy/cetcd", "--", "cetcd", *words)
     instance = cetcd("create", "orders", "--size", "1").strip()
     pair = json.loads(cetcd("key", "create", "--output", "json"))

@@ -45,9 +45,11 @@ WITH_ARCHIVE = {
     "history": ("docs/guides/undo.md", None, ["Undo for your Kubernetes cluster"]),
     "load": ("docs/guides/troubleshoot.md", "Find out who loads a cluster"),
 }
-MOVED = ("host.md", "kubernetes.md")  # each has only links, in both languages
-PAGES = ["README.md", *sorted(str(page.relative_to(ROOT)) for page in ROOT.glob("docs/guides/*.md") if ".zh-CN" not in page.name)]
-REFERENCE = sorted(str(page.relative_to(ROOT)) for page in ROOT.glob("docs/reference/*.md") if ".zh-CN" not in page.name and page.name not in MOVED)
+# Each has only links, in both languages.
+MOVED = {"docs/reference/host.md", "docs/reference/kubernetes.md", "docs/guides/high-availability.md"}
+ENGLISH = sorted({str(page.relative_to(ROOT)) for page in ROOT.glob("docs/*/*.md") if ".zh-CN" not in page.name} - MOVED)
+PAGES = ["README.md", *(page for page in ENGLISH if page.startswith("docs/guides/"))]
+REFERENCE = [page for page in ENGLISH if page.startswith("docs/reference/")]
 
 
 class Shell:

@@ -50,5 +50,5 @@ spec:
             description: >-
               No replica is the leader, the metadata store is not writable, or no instance was checked for five minutes.
               Run `kubectl -n {{ .Release.Namespace }} logs deploy/{{ .Release.Name }}`.
-            runbook: docs/guides/high-availability.md#behavior-during-failures
+            runbook: docs/guides/kubernetes.md#when-a-replica-or-the-store-fails
 {{- end }}
