@@ -12,6 +12,7 @@ import pytest
 from support import archive
 from support.command import cetcd
 from support.moments import Archived
+from support.progress import caught_up
 from support.server import needs_own_members
 from support.sites import host
 from support.strict_bucket import StrictBucket
@@ -53,6 +54,13 @@ def test_scheduled_snapshot_is_downloaded_once(version, tmp_path):
         subject.put("key", os.urandom(300_000).hex())
         cetcd(server, "policy", "create", subject.id, "one", "--interval", "30d", "--keep", "1")
         schedule_one(subject, bucket)
+
+        def compare_first(request, name):
+            """Retention reads the snapshot again if its test ends before the comparison, as that of a tiny one can."""
+            if request.method == "GET" and name.startswith(f"{subject.id}/data/"):
+                caught_up(server, subject.id, "comparison")
+
+        bucket.fault = compare_first
         bucket.log.clear()
         schedule_one(subject, bucket)
 

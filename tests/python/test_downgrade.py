@@ -65,6 +65,8 @@ def test_minor_downgrade_keeps_writes_backups_and_the_archive(own_server, tmp_pa
         archive.archived(server, instance, client.put("after", "downgrade"))
     settled(server, instance, certificates, old, [1, 2, 3])
 
+    # The base of the earlier version can be stored before the last segment that leads up to it.
+    until("the archive has no gap", lambda: len(archive.describe(server, instance)["Spans"]) == 1)
     copy = cetcd(server, "restore", instance, "--revision", str(between), "--new", "copy", "--size", "1").strip()
     assert cetcd(server, "kv", "get", copy, "during").strip() == "downgrade"
     cetcd(server, "delete", copy)
