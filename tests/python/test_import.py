@@ -21,7 +21,7 @@ from support.life import refused, wait_until_gone, wait_until_running
 from support.members import problems
 from support.raw import REGION
 from support.replicas import but, leader, replicated
-from support.server import BINARY, NO_RATE_LIMIT, Server, newest_of_each_line
+from support.server import BINARY, NO_RATE_LIMIT, Server, installed, newest_of_each_line
 from support.storage import Storage
 from support.waiting import RESTORE_TEST_TIMEOUT, until
 from test_backups import one, taken
@@ -171,7 +171,8 @@ def test_users_are_kept_and_alarms_cleared_in_each_version(patient_server, versi
 
         result = imported(patient_server, with_auth)
         instance, reach = result["InstanceId"], expect_same_keys(api, result, keys, directory)
-        assert warnings(result) == {"AuthEnabled"} and result["Imported"]["EtcdVersion"] == each
+        newest_patch = installed(each.rsplit(".", 1)[0])
+        assert warnings(result) == {"AuthEnabled"} and result["Imported"]["EtcdVersion"] == newest_patch
         assert "value" in etcdctl(*reach, "--user", "app:secret", "get", "app/1").stdout
         assert "permission denied" in etcdctl(*reach, "--user", "app:secret", "put", "app/1", "x", check=False).stderr
         assert "reader" in etcdctl(*reach, "--user", "root:unknown-to-cetcd", "user", "get", "app").stdout

@@ -38,11 +38,16 @@ chapter('the charts move by what is written', async ({ page, etcdctl }) => {
   assert.ok(Number(before) < KEYS, `${before} keys`);
   for (let number = 0; number < KEYS; number++) etcdctl(`put orders/${number} '{"number":${number}}'`);
   await until('the new keys are in the chart', async () => Number(await shownNumber('Keys')) >= KEYS);
-  assert.equal(await page.locator('.chart').count(), 15);
+  assert.equal(await page.locator('.chart').count(), 17);
   // A chart is a picture: what it says is said in words, too.
   assert.match(await page.locator('[data-metric=Keys] [role=img]').getAttribute('aria-label'), /^Keys, latest values: .*-etcd-0 \d+/);
   await isSound(page, 'the charts');
   await picture(page, 'metrics', { fullPage: true });
+  await page.getByRole('button', { name: '7 days' }).click();
+  await page.waitForURL(/range=7d$/);
+  await page.reload();
+  await until('the week has a reading', () => shownNumber('Keys'));
+  await picture(page, 'metrics-week', { fullPage: true });
   await page.getByRole('button', { name: '2 hours' }).click();
   await page.waitForURL(/range=2h$/);
   await page.reload();
