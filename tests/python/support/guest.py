@@ -65,7 +65,7 @@ class Guest:
         self.boots += 1
         ports = {self.ssh_port: 22, self.public_port: PUBLIC_PORT}
         forwards = ",".join(f"hostfwd=tcp:127.0.0.1:{outer}-{ADDRESS}:{inner}" for outer, inner in ports.items())
-        accelerator = "kvm" if os.access("/dev/kvm", os.W_OK) else "tcg"
+        accelerator = os.environ.get("CETCD_TEST_ACCELERATOR") or ("kvm" if os.access("/dev/kvm", os.W_OK) else "tcg")
 
         # The host keeps running during a power cut, so its cache counts as the disk.
         command = (
