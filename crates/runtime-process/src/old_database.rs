@@ -1,4 +1,4 @@
-//! Frees a member's former database in steps, after a defragmentation or a transfer has replaced it.
+//! Frees a member's former database in steps, after a defragmentation or a raft snapshot has replaced it.
 //!
 //! The kernel frees a file when its last descriptor is closed. On a file system that is mounted with `discard`, a gigabyte
 //! at once keeps the disk so busy that the WAL fsync of every other member on it waits.
@@ -39,7 +39,7 @@ pub fn step(snap: &Path, held: Option<File>) -> io::Result<Option<File>> {
         return Ok(Some(file));
     }
 
-    // It was moved, or has a hard link.
+    // The old file was moved or has a hard link, so somebody may still need its data.
     if own.nlink() > 0 {
         return Ok(None);
     }
@@ -49,7 +49,7 @@ pub fn step(snap: &Path, held: Option<File>) -> io::Result<Option<File>> {
         return Ok(Some(file));
     }
 
-    // Otherwise a power cut could undo the replacement, and bring back the shortened file.
+    // Sync the rename first. Otherwise the truncated file could be the database again after a power cut.
     File::open(snap)?.sync_all()?;
     file.set_len(own.len() - STEP_BYTES)?;
     Ok(Some(file))

@@ -93,7 +93,7 @@ pub async fn compare_downtime(
     Ok(())
 }
 
-/// Turns off etcd's initial corruption check. With it, members that start together wait 7 s for each peer.
+/// Turns off etcd's initial corruption check, which makes members that start together wait 7 s for each peer.
 fn without_corruption_check(mut member: Process) -> Process {
     member.arguments.retain(|argument| !argument.starts_with("--experimental-initial-corrupt-check"));
     for argument in &mut member.arguments {
