@@ -115,9 +115,9 @@ def test_shared_slowness_is_a_notice_without_an_alert_or_a_remedy(version, tmp_p
             cluster = Cluster(server.start(), version, tmp_path)
             with cluster.writers(), slow_disks(cluster.members, 55):
                 reports_during(cluster, 45, lambda text: all(member.flag("data-dir") in text for member in cluster.members))
-                status = cluster.status()
-                assert "WAL fsync" in status and "Health    healthy" not in status, status
                 until("the instance is healthy", lambda: cluster.health()["Healthy"])
+                status = cluster.status()
+                assert "WAL fsync" in status and "Health    healthy" in status, status
                 assert len(cluster.given_to_new_clients()) == 3
 
                 [period] = cluster.events("HighLatency")
