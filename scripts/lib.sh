@@ -285,6 +285,13 @@ build_release() {
     cargo rustc --profile "${1:-release}" --locked -p cetcd --all-features --bin cetcd -- -C target-feature=+crt-static </dev/null
 }
 
+# unpack_release COMMIT FOLDER: writes the sources of an earlier release into an existing folder.
+unpack_release() {
+    git -C "$root" cat-file -e "$1^{commit}" 2>/dev/null ||
+        die "this checkout does not have the commit $1." 'Use a Git clone. In a shallow one, run: git fetch --unshallow'
+    git -C "$root" archive "$1" | tar -x -C "$2"
+}
+
 # Installs the recommended etcd of a new host, and prints its folder.
 recommended_etcd() {
     local version

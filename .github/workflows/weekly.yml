@@ -32,8 +32,13 @@ jobs:
       options: --privileged --init
     steps:
       - uses: actions/checkout@v5
+        with:
+          fetch-depth: 0
       - run: .ci/prepare
       - uses: ./.github/actions/setup
+      - name: Build the earlier releases that tests upgrade from
+        if: startsWith(matrix.command, 'make test-all FORM=')
+        run: scripts/release-binary 1114dc76 && scripts/release-binary 072b805c
       - run: ${{ matrix.command }}
 
   # The log names each seed that fails.

@@ -21,7 +21,7 @@ from support.members import health
 from support.minio import Minio
 from support.moments import Archived
 from support.release_1114dc76 import stored
-from support.server import BINARY, free_port, needs_own_members
+from support.server import BINARY, CACHE, free_port, needs_own_members
 from support.sites import host, rehearse, wait_for_loss
 from support.store import edit
 from support.waiting import until
@@ -438,14 +438,18 @@ def test_possible_clone_leaves_room_for_the_original(ends, version, tmp_path):
     until("its archive stops", lambda: "for the original's backups" in site.run("archive", "status", "orders"), PATIENCE, 1)
 
 
-@pytest.fixture
-def former_binary():
-    return os.environ.get("CETCD_TEST_FORMER_BIN") or pytest.skip("CETCD_TEST_FORMER_BIN names no binary of the last release")
+def binary_of(release):
+    """A build takes too long for a test, so the test is skipped unless the binary is cached."""
+    binary = CACHE / f"release-{release}" / "cetcd"
+    if not binary.exists():
+        pytest.skip(f"needs an earlier release: run `scripts/release-binary {release}`")
+    return binary
 
 
 @pytest.mark.variant
-def test_upgrade_uploads_what_a_yielded_service_kept(ends, version, tmp_path, former_binary):
-    site = Site(ends, version, tmp_path, binary=former_binary)
+def test_upgrade_uploads_what_a_yielded_service_kept(ends, version, tmp_path):
+    # Later releases back up to a prefix of their own when they yield, and keep nothing on the host.
+    site = Site(ends, version, tmp_path, binary=binary_of("1114dc76"))
     site.power_off()
     site.boot("second")
     until("it yields", lambda: "still running" in site.storage_problem(), PATIENCE, 0.5)
@@ -472,7 +476,9 @@ def test_upgrade_uploads_what_a_yielded_service_kept(ends, version, tmp_path, fo
 
 
 @pytest.mark.variant
-def test_last_release_keeps_working_beside_a_new_copy(ends, version, tmp_path, former_binary):
+@pytest.mark.parametrize("release", ["1114dc76", "072b805c"])
+def test_earlier_release_keeps_working_beside_a_new_copy(ends, version, tmp_path, release):
+    former_binary = binary_of(release)
     site = Site(ends, version, tmp_path, binary=former_binary)
     site.power_off()
     original = take_image(site.server, tmp_path / "original")
