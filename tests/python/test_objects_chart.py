@@ -322,13 +322,13 @@ def test_new_installation_offers_fixed_versions_and_upgrades_keep_theirs(kube):
         assert bug.get("rare") or not any(number(bug["from"]) <= number(version) < number(bug["fixed"]) for version in new), bug
     assert images("upgrade", "--reset-then-reuse-values") == new
 
-    # Earlier charts wrote no annotation.
-    kube("-n", "offers", "annotate", "configmap", "offers", "cetcd/default-versions-")
+    assert all(f"localhost/etcd:{version}" in render(kube, OWN_SECRETS) for version in new), "rendered as Argo CD does"
+
     earlier = FIRST_DEFAULTS["etcd"]["versions"]
+    kube("-n", "offers", "annotate", "--overwrite", "configmap", "offers", f"cetcd/default-versions={','.join(earlier)}")
     assert list(images("upgrade", "--reset-then-reuse-values")) == earlier
     assert images("upgrade", "-f", CHART / "values-quickstart.yaml") == {one: f"gcr.io/etcd-development/etcd:{one}" for one in earlier}
     assert list(images("upgrade", "--set=etcd.versions={v3.7.5}")) == ["v3.7.5"]
-    assert all(f"localhost/etcd:{version}" in render(kube, OWN_SECRETS) for version in earlier)
     assert store_image() == "localhost/etcd:v3.6.17"
     assert store_image("--set=store.version=v3.7.5") == "localhost/etcd:v3.7.5"
 

@@ -7,7 +7,7 @@ image: ""
 
 etcd:
   # The etcd versions that instances can use. Each needs the image REPOSITORY:VERSION.
-  # If null, a new installation gets [v3.5.37, v3.6.18], and an existing one keeps the default that it was installed with.
+  # If null, it is [v3.5.37, v3.6.18]. `helm upgrade` keeps the default that the release was installed with.
   # Set it if you render the chart without access to the cluster, as Argo CD does: see docs/guides/containers.md.
   # If you remove a version, the instances that run it keep their image.
   versions: null

@@ -85,19 +85,14 @@ subnets = [
 {{- end }}
 {{- end }}
 
-{{- /* An upgrade keeps these, because instances and snapshots need their images, and a private registry may lack newer ones.
-Charts up to 0.3.0 recorded no default. Without access to the cluster, such an installation may exist. */}}
+{{- /* An upgrade keeps the recorded versions, because a private registry may lack newer ones. */}}
 {{- define "cetcd.defaultVersions" }}
-{{- $existing := lookup "v1" "ConfigMap" .Release.Namespace .Release.Name }}
-{{- if or $existing .Release.IsUpgrade (not (include "cetcd.seesCluster" .)) }}
-{{- dig "metadata" "annotations" "cetcd/default-versions" "v3.5.30,v3.6.17" $existing }}
-{{- else }}
 {{- $recommended := list }}
 {{- range .Files.Lines "etcd-lines.txt" }}
 {{- if regexMatch "^[0-9].*chart" . }}{{ $recommended = append $recommended (index (regexSplit " +" . -1) 2) }}{{ end }}
 {{- end }}
-{{- join "," $recommended }}
-{{- end }}
+{{- $existing := lookup "v1" "ConfigMap" .Release.Namespace .Release.Name }}
+{{- dig "metadata" "annotations" "cetcd/default-versions" (join "," $recommended) $existing }}
 {{- end }}
 
 {{- define "cetcd.storeVersion" }}{{ .Values.store.version | default (include "cetcd.defaultVersions" . | splitList "," | last) }}{{ end }}
