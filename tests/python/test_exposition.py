@@ -96,8 +96,8 @@ def test_the_page_of_metrics_has_every_family_with_its_type_and_labels(with_inst
     cetcd(server, "archive", "enable", instance)
     page = (ROOT / "docs/metrics.md").read_text()
     listed = {}
-    for name, kind, labels, meaning in re.findall(r"^\| `(\w+)` \| (\w+) \|(.*?)\|(.*?)\|$", page, re.MULTILINE):
-        listed |= dict.fromkeys([name, *re.findall(r"Formerly `(\w+)`", meaning)], (kind, set(re.findall(r"\w+", labels))))
+    for name, kind, labels, _ in re.findall(r"^\| `(\w+)` \| (\w+) \|(.*?)\|(.*?)\|$", page, re.MULTILINE):
+        listed[name] = (kind, set(re.findall(r"\w+", labels)))
     served = {name: (kind, {label for _, labels in samples for label in re.findall(r'(\w+)="', labels)} - {"le"})
               for name, (kind, samples) in families(asked(server, "")[1]).items()}
     assert served == {name: listed.get(name) for name in served}

@@ -12,8 +12,6 @@ use prometheus_client::{
     registry::Registry,
 };
 
-use crate::world::metrics::DEPRECATED_METRIC_HELP;
-
 /// The metrics of backups. Each instance has three series: the times of its newest good backup, of its newest verified
 /// backup, and of the next one that is due. The other metrics have few series.
 #[derive(Clone)]
@@ -63,8 +61,6 @@ impl BackupMetrics {
         registry.register("snapshots", "Snapshot attempts, by outcome", self.snapshots.clone());
         registry.register("snapshot_bytes", "Total bytes of the snapshots taken", self.bytes.clone());
         registry.register("snapshot_duration_seconds", "Duration of snapshot attempts", self.seconds.clone());
-        registry.register("drills", DEPRECATED_METRIC_HELP, self.restore_tests.clone());
-        registry.register("drill_duration_seconds", DEPRECATED_METRIC_HELP, self.restore_test_seconds.clone());
         registry.register("restore_tests", "Restore tests of backups, by outcome", self.restore_tests.clone());
         registry.register(
             "restore_test_duration_seconds",

@@ -12,10 +12,6 @@ use prometheus_client::{
     registry::Registry,
 };
 
-/// The help text for the former name of a renamed metric.
-pub(crate) const DEPRECATED_METRIC_HELP: &str =
-    "Deprecated name, to be removed in the next release: see docs/metrics.md";
-
 /// The controller's metrics. Most labels are names of actions and phases, a small fixed set. Each instance also has
 /// series for its passes and for the first expiry among its certificates.
 #[derive(Clone)]
@@ -106,8 +102,6 @@ impl Metrics {
         registry.register("observation_duration_seconds", help, self.observations.clone());
         let help = "Passes over an instance after which its reconciler or its backup controller paused";
         registry.register("passes", help, self.passes.clone());
-        registry.register("turns", DEPRECATED_METRIC_HELP, self.reconciliations.clone());
-        registry.register("look_duration_seconds", DEPRECATED_METRIC_HELP, self.observations.clone());
     }
 
     pub(crate) fn record_action(&self, action: &'static str, good: bool, seconds: f64) {
