@@ -78,15 +78,10 @@ def unresolved(reference: str) -> str | None:
 
 def test_pages_named_in_code_charts_and_packages_exist() -> None:
     pattern = r'("[A-Z][^"]*" in )?docs/[[:alnum:]/.-]+\.md(#[[:alnum:]-]+)?'
-    search = ["git", "grep", "-IohE", pattern, "--", ".", ":!docs", ":!tests/python/test_docs.py", ":!tests/released-links.txt"]
+    search = ["git", "grep", "-IohE", pattern, "--", ".", ":!docs", ":!tests/python/test_docs.py"]
     references = set(subprocess.run(search, cwd=ROOT, check=True, capture_output=True, text=True).stdout.splitlines())
     assert len(references) > 100, f"only {len(references)} references were found"
     assert {reference: why for reference in references if (why := unresolved(reference))} == {}
-
-
-def test_pages_named_by_released_versions_exist() -> None:
-    references = [line for line in (ROOT / "tests/released-links.txt").read_text().splitlines() if not line.startswith("#")]
-    assert references and {reference: why for reference in references if (why := unresolved(reference))} == {}
 
 
 def dead_links(folder):

@@ -45,9 +45,7 @@ WITH_ARCHIVE = {
     "history": ("docs/guides/undo.md", None, ["Undo for your Kubernetes cluster"]),
     "load": ("docs/guides/troubleshoot.md", "Find out who loads a cluster"),
 }
-# Each has only links, in both languages.
-MOVED = {"docs/reference/host.md", "docs/reference/kubernetes.md", "docs/guides/high-availability.md"}
-ENGLISH = sorted({str(page.relative_to(ROOT)) for page in ROOT.glob("docs/*/*.md") if ".zh-CN" not in page.name} - MOVED)
+ENGLISH = sorted({str(page.relative_to(ROOT)) for page in ROOT.glob("docs/*/*.md") if ".zh-CN" not in page.name})
 PAGES = ["README.md", *(page for page in ENGLISH if page.startswith("docs/guides/"))]
 REFERENCE = [page for page in ENGLISH if page.startswith("docs/reference/")]
 
