@@ -51,8 +51,9 @@ def _go_on(earlier, prometheus, before, tmp_path):
         assert "before" in snapshots(api, instance)
         _await_only_a_refresh(api, instance)
     assert before == _running(earlier), "nothing was started anew"
-    reads = _watched(earlier, api, prometheus, found[3], tmp_path / "jobs")
-    assert reads() == "by the port for clients"
+    assert "an early build of cetcd 0.1.0 started" in health(api, found[3])["MembersRefreshed"]["Reason"]
+    serial = api.extension("IssueEtcdCertificate", {"InstanceId": found[3], "Days": 30})["SerialNumber"]
+    assert f"cetcd restart {found[3]}" in cetcd(earlier, "credentials", "revoke", found[3], serial, "--yes", code=3)
 
     for size, instance in found.items():
         with SteadyWriter([described(api, instance)["Endpoint"]], certificates[size]) as writer:
@@ -71,7 +72,8 @@ def _go_on(earlier, prometheus, before, tmp_path):
         # A member that is alone is away for a moment: its clients wait, some for longer than this one.
         assert size == 1 or writer.failures[unplanned:] == [], "a planned restart fails no put"
         writer.nothing_lost()
-    until("metrics are read by a certificate for nothing else", lambda: reads() == "by the proxy", 30)
+    cetcd(earlier, "credentials", "revoke", found[3], serial, "--yes")
+    _watch(earlier, api, prometheus, found[3], tmp_path / "jobs")
     _restarted_for_a_release(earlier, api, found, certificates)
     _old_backups_restore(earlier, api, found, certificates[1])
 
@@ -93,18 +95,14 @@ def _old_backups_restore(server, api, found, certificates):
         assert client.prefix("before/") == KEYS and client.prefix("steady/") == {}
 
 
-def _watched(server, api, prometheus, instance, jobs):
-    """Lets a Prometheus watch the instance. Answers a function that says by what its certificate is let in."""
+def _watch(server, api, prometheus, instance, jobs):
+    """Lets a Prometheus watch the instance. No member accepts its certificate."""
     members = member_processes(server, instance)
     prometheus.targets = [{"labels": {"instance": instance, "member": name}, "health": "up", "lastError": ""} for name in members]
     api.call("ModifyEtcdConfiguration", {"InstanceId": instance, "MonitorSettings": {"ExistedPrometheusInstanceId": ELSEWHERE}})
     until_idle(api, instance)
     pair = [jobs / "instances" / instance / name for name in ("client.pem", "client.key")]
-
-    def reads():
-        trusted = {lets_in(member, *pair, "client") for member in member_processes(server, instance).values()}
-        return {(True,): "by the port for clients", (False,): "by the proxy"}.get(tuple(trusted))
-    return reads
+    assert not any(lets_in(member, *pair, "client") for member in members.values())
 
 
 def _restarted_for_a_release(server, api, found, certificates):

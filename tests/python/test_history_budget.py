@@ -1,17 +1,15 @@
-"""The history budget of new instances, and the defaults that an upgraded installation keeps."""
+"""The history budget of new instances."""
 
 import contextlib
 import json
 import re
 import sqlite3
-import subprocess
 
 import pytest
 from support import archive
 from support.ageing import Instance
-from support.command import environment_of
 from support.life import DEFAULT_POLICY
-from support.server import BINARY, needs_own_members
+from support.server import needs_own_members
 from support.shifted_clock import HOUR, ShiftedServer
 from support.waiting import until
 
@@ -146,28 +144,27 @@ def test_explicit_setting_wins_and_copies_inherit_it(server, version):
     assert shop.has(2) and not shop.problem("HistoryBounded")
 
 
-def test_upgraded_installation_keeps_its_defaults_and_gets_notices(server, version):
-    def doctor():
-        environment = environment_of(server, **server.clock.environment)
-        done = subprocess.run([BINARY, "doctor", "-o", "json"], env=environment, capture_output=True, check=False)
-        return next(check for check in json.loads(done.stdout) if check["Name"] == "defaults")
+def test_stored_instance_keeps_its_history_and_a_new_one_gets_the_budget(server, version):
+    shop = costly(server, version)
 
-    # Earlier releases wrote no such record.
+    # The store as releases before 0.5.0 wrote it.
     server.stop()
     with contextlib.closing(sqlite3.connect(server.data_dir / "cetcd.db")) as store, store:
         assert store.execute("DELETE FROM entries WHERE key = '/defaults'").rowcount == 1
+        key, text = store.execute("SELECT key, value FROM entries WHERE key = ?", [f"/instances/{shop.id}"]).fetchone()
+        record = json.loads(text)
+        del record["spec"]["kept_history"]
+        store.execute("UPDATE entries SET value = ? WHERE key = ?", [json.dumps(record).encode(), key])
     server.start()
-    shop = costly(server, version)
+
     shop.run("snapshot create", "kept")
     let_pass(shop, 2 * HOUR)
     notice = eventually(shop, "the notice appears", lambda: shop.problem("HistoryBounded"))
     assert f"cetcd settings {shop.id} --keep-history auto" in notice["Advice"]
-    assert shop.has(2) and "upgrade.adopt_defaults" in doctor()["Finding"]
+    assert shop.has(2) and not has_budget(server, "shop")
 
-    server.stop()
-    server.settings["CETCD_UPGRADE_ADOPT_DEFAULTS"] = "true"
-    server.start()
-    assert doctor()["State"] == "ok" and not has_budget(server, "shop")
+    server.cetcd("create", "later", "--size", "1", "--version", version)
+    assert has_budget(server, "later")
 
     shop.run("settings", "--keep-history", "auto")
     eventually(shop, "the advice works", lambda: not shop.has(2) and not shop.problem("HistoryBounded"))

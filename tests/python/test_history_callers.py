@@ -231,7 +231,7 @@ def test_attached_cluster_needs_consent_and_then_names_the_person(server, versio
 
 
 @pytest.mark.variant
-def test_upgrade_widens_no_access_and_one_setting_allows_undo(version, tmp_path):
+def test_store_of_an_old_release_gets_the_default_access_to_keys(version, tmp_path):
     with Server(dict(NO_RATE_LIMIT)) as server:
         instance, _, _ = made(server.start(), version, tmp_path, 1)
         alice = person(server, "alice")
@@ -240,16 +240,9 @@ def test_upgrade_widens_no_access_and_one_setting_allows_undo(version, tmp_path)
             assert store.execute("DELETE FROM entries WHERE key = '/defaults'").rowcount == 1
         server.start()
 
-        undo = ["undo", instance, "/k", "--to", "1"]
-        assert "QcloudCetcdKeyReadOnlyAccess" in cetcd(server, "history", instance, code=REFUSED, **alice)
-        assert 'console.keys = "write"' in cetcd(server, *undo, code=REFUSED, **alice)
-        assert DIRECT in output_of(server, "kv", "put", instance, "/k", "v", **alice)
-
-        server.stop()
-        server.settings["CETCD_CONSOLE_KEYS"] = "write"
-        server.start()
-        cetcd(server, *undo, **alice)
-        assert callers(server, instance, "/k") == [None, "alice"]
+        assert DIRECT not in output_of(server, "kv", "put", instance, "/k", "v", **alice)
+        cetcd(server, "undo", instance, "/k", "--to", "1", **alice)
+        assert callers(server, instance, "/k") == ["alice", "alice"]
 
 
 @pytest.mark.variant

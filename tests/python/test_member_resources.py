@@ -6,9 +6,10 @@ import subprocess
 from pathlib import Path
 
 import pytest
+from support.clients import Sdk
 from support.command import cetcd, environment_of, output_of
 from support.etcd import Client
-from support.members import made
+from support.members import health, made, member_processes
 from support.server import BINARY, NO_RATE_LIMIT, Server
 from support.waiting import until
 
@@ -44,6 +45,53 @@ def test_limits_that_are_not_enforced_are_reported_everywhere(version, tmp_path)
 
         assert cetcd(server, "settings", instance, "--limits", "", "-o", "json")["LimitsEnforced"] is None
         assert member_limits(server)["State"] == "ok"
+
+
+def memory_limit(server, instance):
+    """The limit that the kernel applies to the instance's only member."""
+    (member,) = member_processes(server, instance).values()
+    groups = dict(line.split(":", 2)[1:] for line in Path(f"/proc/{member.pid}/cgroup").read_text().splitlines())
+    file = f"memory{groups['memory']}/memory.limit_in_bytes" if "memory" in groups else f"{groups['']}/memory.max"
+    text = Path(f"/sys/fs/cgroup/{file}").read_text().strip()
+    return None if text == "max" or int(text) > 1 << 40 else int(text)
+
+
+def test_memory_limit_that_never_applied_kills_no_member(version, tmp_path):
+    with Server({**NO_RATE_LIMIT, "CETCD_RUNTIME_ENFORCE_LIMITS": "false"}) as server:
+        server.start()
+        instances = {}
+        for name, limit in [("large", "64Mi"), ("confirmed", "256Mi"), ("small", "1Gi")]:
+            instances[name] = made(server, version, tmp_path / name, 1, Name=name)
+            cetcd(server, "settings", name, "--limits", f"memory={limit}")
+
+        # etcd keeps every key in memory.
+        keys = [f"{number}{'k' * (1 << 17)}" for number in range(640)]
+        for name in ("large", "confirmed"):
+            _, running, certificates = instances[name]
+            with Client(running["Endpoint"], certificates) as client:
+                for key in keys:
+                    client.put(key, "kept", timeout=60)
+
+        server.stop()
+        del server.settings["CETCD_RUNTIME_ENFORCE_LIMITS"]
+        server.start()
+        large, running, certificates = instances["large"]
+        until("the status is new", lambda: "turned off" not in health(Sdk(server), large)["ResourcesLimited"]["Reason"])
+        if "cgroup" in health(Sdk(server), large)["ResourcesLimited"]["Reason"]:
+            pytest.skip("needs writable cgroups")
+
+        assert "memory limit of 64 MiB has never applied" in " ".join(cetcd(server, "status", "large").split())
+        assert "has never applied" in member_limits(server)["Finding"]
+        until("the small one is limited", lambda: memory_limit(server, instances["small"][0]) == 1 << 30, 120)
+
+        cetcd(server, "restart", "large", "--yes")
+        assert memory_limit(server, large) is None
+        with Client(running["Endpoint"], certificates) as client:
+            assert client.get(keys[-1], timeout=60) == "kept"
+
+        assert memory_limit(server, instances["confirmed"][0]) is None
+        assert cetcd(server, "settings", "confirmed", "--limits", "memory=256Mi", "-o", "json")["LimitsEnforced"]
+        assert memory_limit(server, instances["confirmed"][0]) == 256 << 20
 
 
 @pytest.mark.e2e

@@ -146,9 +146,9 @@ def test_controllers_are_released_without_a_delegated_subgroup(tmp_path, leaf, s
     assert control.read_text() == ("-cpu -memory\n" if released else "cpu memory\n")
 
 
-@pytest.mark.parametrize(("systemd", "previous", "delegated"), [(257, "", True), (252, "", False), (257, "0.4.0", False)])
+@pytest.mark.parametrize(("systemd", "previous", "delegated"), [(257, "", True), (252, "", False), (257, "0.7.0", True)])
 @pytest.mark.variant
-def test_only_a_new_installation_gets_a_delegated_subgroup(tmp_path, systemd, previous, delegated):
+def test_installation_and_upgrade_delegate_a_subgroup_if_systemd_can(tmp_path, systemd, previous, delegated):
     shipped = tmp_path / "usr/share/cetcd"
     shipped.mkdir(parents=True)
     for name in ("cetcd.defaults.toml", "systemd/subgroup.conf"):

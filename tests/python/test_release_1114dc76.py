@@ -78,7 +78,7 @@ def test_history_names_the_recorded_callers(server):
     assert callers(server, "archived") == recorded
 
 
-def test_installation_keeps_the_defaults_of_its_first_start(server):
+def test_instance_keeps_its_budget_and_a_user_keeps_access_to_keys(server):
     assert cetcd(server, "settings", "archived", "-o", "json")["HistoryBudget"]
     cetcd(server, "kv", "put", "archived", "/later", "value", CETCD_ENDPOINT=server.url, **facts(server, "archived")["alice"])
 

@@ -8,7 +8,7 @@ mod storage;
 use std::{ops::RangeInclusive, sync::Arc};
 
 use cetcd_backup::{About, BackupKey, Contents, Manifest, ObjectStore, Repository, SnapshotId, store::LocalStore};
-use cetcd_core::{Entropy, EtcdVersion, InstanceId, base::clock::SystemClock, recorded::lineage::legacy};
+use cetcd_core::{Entropy, EtcdVersion, InstanceId, base::clock::SystemClock, recorded::lineage::derived};
 use jiff::Timestamp;
 
 use crate::{
@@ -315,7 +315,7 @@ fn a_base_follows_an_alarm_once_it_can_be_later() {
 async fn timeline_without_a_base_keeps_its_branch_after_it_ends() {
     let fixture = Fixture::with(&[1..=10]).await;
     let (listed, catalog) = aged(&fixture.timeline(&[]).await, 0);
-    let branch = Some(legacy::branch_from_derived_id(2, "1-0-0-1"));
+    let branch = Some(derived::branch_from_derived_id(2, "1-0-0-1"));
     let current = Current { branch: branch.clone(), ..listed.current.unwrap() };
     for listings_before_end in [&[&catalog][..], &[&Catalog::default()], &[]] {
         let mut record = ArchiveRecord { current: Some(current.clone()), ..ArchiveRecord::default() };

@@ -379,8 +379,7 @@ async fn record_cluster_id(world: &World, subject: &Subject<'_>, cluster_id: u64
 
 pub(crate) async fn create_backup_policy(world: &World, instance: &Instance) -> Result<()> {
     let now = world.clock.now();
-    let mut policy = SnapshotPolicy::new(DEFAULT_POLICY.to_owned(), instance.spec.cluster.backup.clone(), now);
-    policy.thins = cetcd_store::defaults::get(world.store.as_ref()).await?.thins_snapshots(&policy.name);
+    let policy = SnapshotPolicy::new(DEFAULT_POLICY.to_owned(), instance.spec.cluster.backup.clone(), now);
     let txn = Txn::new().if_instance_exists(&instance.id).create_policy(&instance.id, &policy);
     require_committed(world.store.txn(txn).await?.succeeded, "the backup policy")
 }

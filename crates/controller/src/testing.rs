@@ -37,6 +37,7 @@ pub fn member_record(served_at: Option<Timestamp>) -> MemberRecord {
         auto_compaction: None,
         quota_bytes: 0,
         resources: None,
+        limit_confirmations: 0,
         trust: 0,
         tuning: cetcd_core::desired::tuning::Tuning::default(),
         options: cetcd_core::desired::options::EtcdOptions::default(),

@@ -1,6 +1,5 @@
 //! The desired state, which the API writes. These types are stored, so every later release must read them.
 
-pub mod defaults;
 pub mod external;
 pub mod instance;
 pub mod kept_history;

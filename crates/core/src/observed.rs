@@ -289,6 +289,8 @@ pub struct ObservedMember {
     pub space: Option<DataSpace>,
     /// Why its CPU and memory limits are not enforced, if they were requested.
     pub unlimited: Option<String>,
+    /// Its memory limit in bytes, while that is held back because it never applied and may be too low.
+    pub held_memory_limit: Option<u64>,
     /// The OOM kill of its last process, also while the next one starts.
     pub oom_kill: Option<OomKill>,
     /// Whether none of the CAs that it was started with is still valid, so that it accepts neither clients nor peers.
@@ -474,6 +476,7 @@ impl ObservedMember {
             disk_bytes: 0,
             space: None,
             unlimited: None,
+            held_memory_limit: None,
             oom_kill: None,
             trusts_no_ca: false,
             last_error: None,

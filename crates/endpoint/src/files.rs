@@ -14,10 +14,6 @@ use serde::{Deserialize, Serialize};
 /// The maximum size of a route file. Real ones have a few hundred bytes.
 const MAX_ROUTE_FILE_BYTES: u64 = 64 * 1024;
 
-/// Route files named `{instance}@{ordinal}.json` are for an endpoint process that predates [`Route::members`]. Newer
-/// processes skip them.
-pub const ORDINAL_SEPARATOR: char = '@';
-
 /// The desired route of one instance, stored in `routes/{instance}.json`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Route {
@@ -108,7 +104,7 @@ impl Pause {
     }
 }
 
-/// The limits for all instances, stored in `limits.json`. Processes of earlier releases ignore the file.
+/// The limits for all instances, stored in `limits.json`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Limits {
     /// The maximum number of concurrent connections per instance.
@@ -120,14 +116,13 @@ pub struct Limits {
 pub struct Status {
     /// The process that wrote the file. Ignore a file from an earlier process.
     pub pid: u32,
-    /// Whether the process handles a connection that sends no data without contacting a member. If so, health checks
-    /// disturb no member. Earlier releases do not.
+    /// Always true. 0.7.0 reads it after a rollback.
     #[serde(default)]
     pub answers: bool,
-    /// Whether it reads [`Route::members`].
+    /// Whether it reads [`Route::members`]. The runtime replaces a process that does not.
     #[serde(default)]
     pub member_ports: bool,
-    /// The name of the abstract socket that lists its clients. Earlier releases have none.
+    /// The name of the abstract socket that lists its clients, unless that could not be opened.
     #[serde(default)]
     pub clients_socket: Option<String>,
     /// The status of each instance's route.
@@ -161,7 +156,7 @@ pub struct RouteStatus {
     /// The number of the pause that has quiesced. Judging by the traffic, all forwarded requests have been answered.
     #[serde(default, skip_serializing_if = "Option::is_none", rename = "rested")]
     pub quiesced: Option<u64>,
-    /// The last revocation whose older connections have been, or are being, closed. Earlier releases do not report it.
+    /// The last revocation whose older connections have been, or are being, closed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub revocations: Option<u64>,
     /// Why the route is not listening, or why its newest route file was rejected.
@@ -169,7 +164,7 @@ pub struct RouteStatus {
     pub error: Option<String>,
     /// The number of open connections.
     pub connections: u64,
-    /// The connection limit, or 0 from an earlier release.
+    /// The connection limit.
     #[serde(default)]
     pub limit: u64,
     /// Whether the route is close to its connection limit, or refused a connection in the last minute.
@@ -230,9 +225,10 @@ pub fn read_routes(dir: &Path) -> io::Result<BTreeMap<String, io::Result<Route>>
     let mut routes = BTreeMap::new();
     for entry in fs::read_dir(routes_dir(dir))? {
         let name = entry?.file_name();
-        // Skip temporary files (`.name.tmp`) and unrelated ones.
+        // Skip temporary files (`.name.tmp`), unrelated ones, and the `{instance}@{ordinal}.json` that releases up to
+        // 0.7.0 may have left. Those would take the members' ports.
         let Some(instance) = name.to_str().and_then(|name| name.strip_suffix(".json")) else { continue };
-        if instance.is_empty() || instance.starts_with('.') || instance.contains(ORDINAL_SEPARATOR) {
+        if instance.is_empty() || instance.starts_with('.') || instance.contains('@') {
             continue;
         }
         match read_route(dir, instance) {

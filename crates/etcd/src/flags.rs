@@ -213,6 +213,7 @@ mod tests {
                 auto_compaction: Some(AutoCompaction { mode: CompactionMode::Periodic, retention: "5m".to_owned() }),
                 quota_bytes: 8 * 1024 * 1024 * 1024,
                 resources: None,
+                limit_confirmations: 0,
                 trust: 0,
                 tuning: cetcd_core::desired::tuning::Tuning::default(),
                 options: cetcd_core::desired::options::EtcdOptions::default(),

@@ -75,6 +75,18 @@ fn is_traced_in_fsync(thread: &Path, state: char) -> bool {
             .is_some_and(|call| FSYNC_SYSCALL_NUMBERS.contains(&call))
 }
 
+/// Estimates the most memory that a process has used, without the mapped files that the kernel can reclaim. Blocks.
+pub fn peak_memory_bytes(pid: i32) -> Option<u64> {
+    let status = read_or_empty(Path::new(&format!("/proc/{pid}/status")));
+    let kib = |name: &str| {
+        let value = status.lines().find_map(|line| line.strip_prefix(name))?;
+        value.trim().strip_suffix(" kB")?.parse::<u64>().ok()
+    };
+
+    let resident = kib("VmHWM:")?.saturating_sub(kib("RssFile:")?);
+    Some((resident + kib("VmSwap:")?) << 10)
+}
+
 /// Returns the soft limit of open files of a process, if it has one. Blocks.
 pub fn open_file_limit(pid: i32) -> Option<u64> {
     let limits = read_or_empty(Path::new(&format!("/proc/{pid}/limits")));

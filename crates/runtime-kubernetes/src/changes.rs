@@ -30,10 +30,7 @@ use serde_json::Value;
 
 pub use self::{owned::with_foreign_ports, safeguards::with_any_address};
 use crate::{
-    manifests::{
-        MEMBER_ROLE, Manifests, PROXY_ROLE, SIZE_ANNOTATION, claim_size_spec, has_member_port, is_resizable,
-        object_name,
-    },
+    manifests::{MEMBER_ROLE, Manifests, PROXY_ROLE, SIZE_ANNOTATION, claim_size_spec, is_resizable, object_name},
     object::{
         AGENT_IMAGE_ANNOTATION, DATA_LABEL, IMAGE_ANNOTATION, Kind, NO_DATA, Nodes, Object, QUARANTINED,
         QUARANTINED_AT_LABEL, SERVING_LABEL, VALIDITY_ANNOTATION,
@@ -300,8 +297,7 @@ impl Manifests<'_> {
             differs(IMAGE_ANNOTATION) && !wanted.annotation(IMAGE_ANNOTATION).is_empty() && found.has_rewritten_image();
         let missed_rewrite = !differs(IMAGE_ANNOTATION) && !answers && found.cannot_pull_patched_image();
 
-        let needs_new_pod =
-            differs(AGENT_IMAGE_ANNOTATION) || !has_member_port(found) || may_have_version || needs_rewrite;
+        let needs_new_pod = differs(AGENT_IMAGE_ANNOTATION) || may_have_version || needs_rewrite;
         if missed_rewrite || (needs_new_pod && (answers || found.phase() == "Pending")) {
             return Some(Verb::Delete.into_change(found));
         }

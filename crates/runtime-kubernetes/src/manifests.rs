@@ -32,7 +32,6 @@ use k8s_openapi::{
 };
 
 pub use self::{
-    member_ports::has_member_port,
     pods::{
         INSTALL_CONTAINER, TRIAL_MEMBER_ANNOTATION, TRIAL_POD_SUFFIX, annotated_resources, cpu_and_memory,
         is_resizable, member_requests, use_ephemeral_volume,

@@ -11,15 +11,16 @@ use cetcd_core::desired::instance::Resources;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    delegation::{Enforcement, UnitCgroup},
+    delegation::UnitCgroup,
     files,
+    untried_limit::{MemoryLimit, UntriedLimit},
 };
 
 /// The CPU quota period in microseconds. This is the kernel's default.
 const CPU_PERIOD_MICROS: u64 = 100_000;
 
-const HOW_TO_ENFORCE: &str =
-    "To enforce them, set `runtime.enforce_limits = true` and restart the service. The members keep running";
+const TURNED_OFF: &str = "limits are turned off. To enforce them, set `runtime.enforce_limits = true` and restart the \
+    service. The members keep running";
 const HOW_TO_DELEGATE: &str = "The service needs its own cgroup. Run it with the package's systemd unit, or add \
     `Delegate=yes` and `DelegateSubgroup=serve` to your unit (systemd 254 or later)";
 
@@ -30,7 +31,8 @@ pub struct Cgroups {
     root: PathBuf,
     /// `cetcd/{hash}`, which is unique to this data directory.
     own: PathBuf,
-    enforcement: Enforcement,
+    /// The setting `runtime.enforce_limits`.
+    allows_limits: bool,
     /// The systemd unit below which v2 groups are created. Without one, they are at the top of the hierarchy.
     unit: Option<UnitCgroup>,
     /// Held while processes are moved, so that emptying the unit's group cannot move a member out of the member's own
@@ -48,9 +50,36 @@ pub struct Limits {
     /// The requested limits. Earlier releases did not record them.
     #[serde(default)]
     pub resources: Option<Resources>,
+    /// The confirmations that came with those limits.
+    #[serde(default)]
+    pub confirmations: u64,
+    /// The last memory limit that the member ran without. It stays while other limits apply, because their change may
+    /// be cancelled.
+    #[serde(default)]
+    pub untried: Option<UntriedLimit>,
 }
 
 impl Limits {
+    /// The requested memory limit.
+    pub fn memory_limit(&self) -> Option<MemoryLimit> {
+        let bytes = self.resources?.limits.memory_bytes?;
+        Some(MemoryLimit { bytes, confirmations: self.confirmations })
+    }
+
+    /// The requested memory limit, if it is held back.
+    pub fn held(&self) -> Option<UntriedLimit> {
+        self.untried.filter(|untried| Some(untried.limit) == self.memory_limit())
+    }
+
+    /// The limits to write to the cgroups.
+    pub fn enforced(&self) -> Option<Resources> {
+        let mut resources = self.resources?;
+        if self.held().is_some() {
+            resources.limits.memory_bytes = None;
+        }
+        Some(resources)
+    }
+
     /// Whether the process is in one of the groups.
     pub fn contains(&self, pid: i32) -> bool {
         self.groups.iter().any(|group| has_process(group, pid))
@@ -79,12 +108,12 @@ struct GroupSpec {
 
 impl Cgroups {
     /// Groups beneath `root` for the runtime whose folder is `runtime_root`.
-    pub fn new(root: &Path, runtime_root: &Path, enforcement: Enforcement) -> Self {
+    pub fn new(root: &Path, runtime_root: &Path, allows_limits: bool) -> Self {
         let hash = fnv1a(runtime_root.as_os_str().as_encoded_bytes());
         Self {
             root: root.to_owned(),
             own: Path::new("cetcd").join(format!("{hash:016x}")),
-            enforcement,
+            allows_limits,
             unit: UnitCgroup::of_this_process(root),
             moving: Mutex::default(),
         }
@@ -111,7 +140,7 @@ impl Cgroups {
         prepared: impl FnOnce(&[PathBuf]),
     ) -> Limits {
         let mut limits = Limits { resources: Some(resources), ..Limits::default() };
-        let wanted = match self.check_enforcement_enabled().and_then(|()| self.group_specs(member, resources)) {
+        let wanted = match self.group_specs(member, resources) {
             Ok(wanted) => wanted,
             Err(reason) => return Limits { unlimited: Some(reason), ..limits },
         };
@@ -130,20 +159,11 @@ impl Cgroups {
         limits
     }
 
-    /// Fails if limits must not be enforced. A memory limit that never applied may be too low, so an upgrade of cetcd
-    /// must not begin to enforce it.
-    fn check_enforcement_enabled(&self) -> Result<(), String> {
-        let needs_own_leaf = self.unit.as_ref().is_some_and(|unit| !unit.has_subgroup);
-        match self.enforcement {
-            Enforcement::Never => Err(format!("limits are turned off. {HOW_TO_ENFORCE}")),
-            Enforcement::AsBefore if needs_own_leaf => {
-                Err(format!("limits are off, as they were before cetcd was upgraded. {HOW_TO_ENFORCE}"))
-            }
-            Enforcement::AsBefore | Enforcement::Always => Ok(()),
-        }
-    }
-
     fn group_specs(&self, member: &str, resources: Resources) -> Result<Vec<GroupSpec>, String> {
+        if !self.allows_limits {
+            return Err(TURNED_OFF.to_owned());
+        }
+
         let quota = resources.limits.millicores.map(|millicores| millicores * CPU_PERIOD_MICROS / 1000);
         let weight = cpu_and_io_weight(resources);
         let bytes = resources.limits.memory_bytes;
@@ -315,7 +335,7 @@ mod tests {
     fn fractions_are_enforced_and_an_absent_limit_is_lifted() {
         let of_cpu = |cpu| cetcd_core::desired::instance::Quantities::parse(Some(cpu), None).unwrap();
         let (root, resources) = (version_2(), Resources::new(of_cpu("250m"), of_cpu("500m")).unwrap().unwrap());
-        let limits = Cgroups::new(root.path(), Path::new("/data/runtime"), Enforcement::Always).apply_limits(
+        let limits = Cgroups::new(root.path(), Path::new("/data/runtime"), true).apply_limits(
             "member",
             42,
             resources,
@@ -329,7 +349,7 @@ mod tests {
     #[test]
     fn a_process_is_put_into_a_group_with_its_limits() {
         let root = version_2();
-        let cgroups = Cgroups::new(root.path(), Path::new("/data/runtime"), Enforcement::Always);
+        let cgroups = Cgroups::new(root.path(), Path::new("/data/runtime"), true);
         let limits = limit(&cgroups);
         assert_eq!(limits.unlimited, None);
         let read = |file| fs::read_to_string(limits.groups[0].join(file)).unwrap();
@@ -338,20 +358,17 @@ mod tests {
     }
 
     #[test]
-    fn upgrade_enforces_limits_only_if_the_earlier_release_would() {
-        for (enforcement, has_subgroup, leaf) in [
-            (Enforcement::Always, false, Some("main")),
-            (Enforcement::AsBefore, false, None),
-            (Enforcement::AsBefore, true, Some("serve")),
-            (Enforcement::Never, true, None),
-        ] {
+    fn limits_are_enforced_below_the_unit_unless_turned_off() {
+        for (allows_limits, has_subgroup, leaf) in
+            [(true, false, Some("main")), (true, true, Some("serve")), (false, true, None)]
+        {
             let root = version_2();
             let group = root.path().join("cetcd.service");
             fs::create_dir(&group).unwrap();
             fs::write(group.join("cgroup.procs"), "7\n").unwrap();
 
             let unit = Some(UnitCgroup { group: group.clone(), has_subgroup });
-            let limits = limit(&Cgroups { unit, ..Cgroups::new(root.path(), Path::new("/data"), enforcement) });
+            let limits = limit(&Cgroups { unit, ..Cgroups::new(root.path(), Path::new("/data"), allows_limits) });
 
             if let Some(leaf) = leaf {
                 assert!(limits.contains(42) && limits.groups[0].starts_with(&group));
@@ -366,7 +383,7 @@ mod tests {
     #[test]
     fn frozen_group_is_thawed_for_the_next_process() {
         let root = version_2();
-        let cgroups = Cgroups::new(root.path(), Path::new("/data/runtime"), Enforcement::Always);
+        let cgroups = Cgroups::new(root.path(), Path::new("/data/runtime"), true);
         let freeze = limit(&cgroups).groups[0].join("cgroup.freeze");
         fs::write(&freeze, "1\n").unwrap();
         limit(&cgroups);
@@ -376,7 +393,7 @@ mod tests {
     #[test]
     fn a_member_has_a_share_of_processor_and_disk_by_its_cores() {
         let root = version_2();
-        let limits = limit(&Cgroups::new(root.path(), Path::new("/data/runtime"), Enforcement::Always));
+        let limits = limit(&Cgroups::new(root.path(), Path::new("/data/runtime"), true));
         let read = |file| fs::read_to_string(limits.groups[0].join(file)).unwrap();
         assert_eq!(["cpu.weight", "io.weight"].map(read), ["200", "200"]);
     }
@@ -386,7 +403,7 @@ mod tests {
         let root = version_2();
         let control = root.path().join("cgroup.subtree_control");
         fs::write(&control, "cpu io memory\n").unwrap();
-        assert_eq!(limit(&Cgroups::new(root.path(), Path::new("/data/runtime"), Enforcement::Always)).unlimited, None);
+        assert_eq!(limit(&Cgroups::new(root.path(), Path::new("/data/runtime"), true)).unlimited, None);
         assert_eq!(fs::read_to_string(control).unwrap(), "cpu io memory\n");
     }
 
@@ -397,7 +414,7 @@ mod tests {
             fs::create_dir(root.path().join(controller)).unwrap();
             fs::write(root.path().join(controller).join("cgroup.procs"), "").unwrap();
         }
-        let limits = limit(&Cgroups::new(root.path(), Path::new("/data/runtime"), Enforcement::Always));
+        let limits = limit(&Cgroups::new(root.path(), Path::new("/data/runtime"), true));
         assert_eq!(limits.unlimited, None);
         let read = |group: usize, file| fs::read_to_string(limits.groups[group].join(file)).unwrap();
         assert_eq!(read(0, "cpu.cfs_quota_us"), "200000");
@@ -408,16 +425,16 @@ mod tests {
     #[test]
     fn without_control_groups_the_reason_is_reported() {
         let root = tempfile::tempdir().unwrap();
-        let limits = limit(&Cgroups::new(root.path(), Path::new("/data/runtime"), Enforcement::Always));
+        let limits = limit(&Cgroups::new(root.path(), Path::new("/data/runtime"), true));
         assert!(limits.unlimited.unwrap().contains("not a cgroup hierarchy"));
     }
 
     #[test]
     fn the_group_is_removed_and_another_owners_is_not() {
         let root = tempfile::tempdir().unwrap();
-        let cgroups = Cgroups::new(root.path(), Path::new("/data/runtime"), Enforcement::Always);
+        let cgroups = Cgroups::new(root.path(), Path::new("/data/runtime"), true);
         let group = |own: &Cgroups| root.path().join(&own.own).join("member");
-        let another = Cgroups::new(root.path(), Path::new("/other/runtime"), Enforcement::Always);
+        let another = Cgroups::new(root.path(), Path::new("/other/runtime"), true);
         fs::create_dir_all(group(&cgroups)).unwrap();
         fs::create_dir_all(group(&another)).unwrap();
         let groups = vec![group(&cgroups), group(&another), root.path().join("cetcd")];

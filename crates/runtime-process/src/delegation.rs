@@ -21,17 +21,6 @@ const RELEASE_VARIABLE: &str = "_CETCD_RELEASES_CGROUPS";
 /// The maximum number of passes to empty the unit's group. A process can fork before it is moved.
 const MAX_MOVE_PASSES: usize = 10;
 
-/// Whether members get the CPU and memory limits that are set for them.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Enforcement {
-    /// Yes. The service prepares its unit's cgroup if necessary.
-    Always,
-    /// Only on hosts on which releases up to 0.4.0 enforced them: as root, on cgroup v1 or with `DelegateSubgroup`.
-    AsBefore,
-    /// No. Members that have limits report that they are not enforced.
-    Never,
-}
-
 /// The cgroup of the service's unit.
 #[derive(Debug, PartialEq, Eq)]
 pub struct UnitCgroup {

@@ -125,11 +125,15 @@ impl Endpoint {
     async fn check_health(&self, round: usize) -> Duration {
         let Some(pid) = self.process.pid() else { return CheckSchedule::NORMAL.every };
         let status = self.status(pid).await;
+        if status.as_ref().is_some_and(|status| !status.member_ports) {
+            self.stop_unsupported_process(pid).await;
+            return CheckSchedule::NORMAL.every;
+        }
+
         let rhythm = match &status {
             _ if cetcd_host::is_stopped(pid) => CheckSchedule::STOPPED,
             None => CheckSchedule::STARTING,
-            Some(status) if status.answers => CheckSchedule::NORMAL,
-            Some(_) => CheckSchedule::EARLIER_RELEASE,
+            Some(_) => CheckSchedule::NORMAL,
         };
         let begun = Instant::now();
         let answered = if let Some(status) = status {
@@ -164,6 +168,20 @@ impl Endpoint {
             }
         }
         Duration::ZERO
+    }
+
+    /// Stops a process that would ignore parts of its routes. It is then restarted like any that exits.
+    async fn stop_unsupported_process(&self, pid: i32) {
+        let _changing = self.changing.lock().await;
+        if self.process.pid() != Some(pid) {
+            return;
+        }
+
+        warn!(pid, "the endpoint process is from cetcd 0.1.0; restarting it, which makes all clients reconnect");
+        if let Err(error) = self.process.stop(self.grace).await {
+            warn!("{error}");
+        }
+        self.ended.notify_one();
     }
 
     /// The number of connections that the process reports as accepted for an instance.
@@ -308,13 +326,9 @@ impl Endpoint {
         let path = shared::route_path(&self.dir(), instance.as_str());
         let failed = Error::io(format!("remove {}", path.display()));
         let (dir, of) = (self.dir(), instance.clone());
-        blocking(move || {
-            member_ports::remove_separate_routes(&dir, &of)
-                .and_then(|()| peer_relays::write(&dir, &of, &[]))
-                .and_then(|()| files::remove(&path))
-        })
-        .await
-        .map_err(failed)?;
+        blocking(move || peer_relays::write(&dir, &of, &[]).and_then(|()| files::remove(&path)))
+            .await
+            .map_err(failed)?;
         if self.routed_instances().await?.is_empty() {
             self.process.stop(self.grace).await?;
             let dir = self.dir();
@@ -396,12 +410,8 @@ impl Endpoint {
         let (dir, path) = (self.dir(), shared::route_path(&self.dir(), instance.as_str()));
         let text = serde_json::to_vec(route).map_err(|error| Error::io("write a route")(error.into()))?;
         let failed = Error::io(format!("write {}", path.display()));
-        let (pid, instance, route) = (self.process.pid(), instance.clone(), route.clone());
         let write = move || {
             files::private_dir(&shared::routes_dir(&dir))?;
-            if pid.and_then(|pid| read_status_of_pid(&dir, pid)).is_some_and(|status| !status.member_ports) {
-                member_ports::write_separate_routes(&dir, &instance, &route)?;
-            }
             files::write_if_changed(&path, &text)
         };
         blocking(write).await.map_err(failed)
@@ -498,9 +508,7 @@ fn is_route_applied(status: &RouteStatus, route: &Route) -> bool {
 /// The message for a public address on which a running endpoint process has not reported.
 fn missing_public_status_message(status: Option<&RouteStatus>) -> Option<String> {
     status?;
-    let text = "the endpoint process has not reported on the public address yet. If it was started by a release without \
-         public address support, stop the process. cetcd restarts it automatically";
-    Some(text.to_owned())
+    Some("the endpoint process has not reported on the public address yet".to_owned())
 }
 
 fn restart_backoff(quick_exits: u32) -> Duration {

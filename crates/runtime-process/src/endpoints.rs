@@ -97,12 +97,9 @@ impl Endpoints for ProcessEndpoints {
     }
 
     async fn clients(&self, instance: &InstanceId, part: clients::Part) -> Result<Option<clients::Report>, Error> {
-        let report = match self.endpoint.running_status().map(|status| (status.clients_socket, status.pid)) {
-            Some((Some(socket), _)) => clients::request_report(&socket, instance.as_str(), part).await,
-            Some((None, pid)) => Err(io::Error::other(format!(
-                "it does not count clients, usually because an earlier release started it. After `kill {pid}` on its host, \
-                 cetcd restarts it, which interrupts the clients of all instances for some seconds"
-            ))),
+        let report = match self.endpoint.running_status().map(|status| status.clients_socket) {
+            Some(Some(socket)) => clients::request_report(&socket, instance.as_str(), part).await,
+            Some(None) => Err(io::Error::other("it has no socket for listing its clients; its log has the cause")),
             None => Err(io::Error::other("it is not running")),
         };
         report.map(Some).map_err(Error::io("ask the endpoint process"))

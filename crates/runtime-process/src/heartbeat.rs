@@ -29,18 +29,12 @@ pub struct CheckSchedule {
 }
 
 impl CheckSchedule {
-    /// For a process that handles checks without involving a member.
+    /// For a process that runs and has written its status.
     pub const NORMAL: Self = Self { every: Duration::from_secs(1), within: Duration::from_secs(1), misses: 10 };
     /// For a process that the kernel reports as stopped. More time would not help it.
     pub const STOPPED: Self = Self { misses: 3, ..Self::NORMAL };
     /// For a process that has written no status since its start, which can take long on a slow disk.
     pub const STARTING: Self = Self { misses: 60, ..Self::NORMAL };
-    /// For a process of an earlier release, which forwards each check to a member.
-    ///
-    /// A check also passes if the process's status shows that it accepted the connection, because the member may be the
-    /// one that hangs.
-    pub const EARLIER_RELEASE: Self =
-        Self { every: Duration::from_secs(20), within: Duration::from_secs(5), misses: 2 };
 }
 
 /// The recent health check results of one process.

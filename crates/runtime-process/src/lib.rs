@@ -50,6 +50,7 @@ mod routes;
 mod space;
 mod spawn;
 mod supervised;
+mod untried_limit;
 mod workloads;
 mod write_back;
 
@@ -71,7 +72,6 @@ use cetcd_core::{
 use self::member::blocking;
 pub use self::{
     addresses::{AddressMode, PublicRange},
-    delegation::Enforcement,
     disks::{MeasuredFolder, measure_disks},
     endpoint::endpoint_dir,
     endpoints::ProcessEndpoints,
@@ -113,8 +113,8 @@ pub struct Options {
     pub cgroup_root: PathBuf,
     /// Whether this runtime enforces limits. In a pod, Kubernetes does.
     pub enforces_limits: bool,
-    /// The administrator's setting for enforcing limits. It applies only if `enforces_limits` is true.
-    pub enforcement: Enforcement,
+    /// The setting `runtime.enforce_limits`. If it is off, members with limits report that those are not enforced.
+    pub allows_limits: bool,
 }
 
 impl Options {
@@ -133,7 +133,7 @@ impl Options {
             log_bytes: 16 * 1024 * 1024,
             cgroup_root: PathBuf::from("/sys/fs/cgroup"),
             enforces_limits: true,
-            enforcement: Enforcement::AsBefore,
+            allows_limits: true,
         }
     }
 }
@@ -146,7 +146,7 @@ pub fn members_dir(root: &Path) -> PathBuf {
 impl Options {
     /// Lifts the members' limits if systemd could not start the service again with them. Call it before exiting.
     pub fn release_cgroups(&self) -> std::io::Result<()> {
-        cgroup::Cgroups::new(&self.cgroup_root, &std::path::absolute(&self.root)?, self.enforcement).release_unit()
+        cgroup::Cgroups::new(&self.cgroup_root, &std::path::absolute(&self.root)?, self.allows_limits).release_unit()
     }
 
     /// Creates the root folder and returns its absolute path. Links are not resolved, so that it matches the endpoint's

@@ -31,9 +31,10 @@ use super::{
     files, kept,
     liveness::{INSPECTION_TIMEOUT, Sampler},
     logs,
-    member_limits::MemberLimits,
+    member_limits::{MemberLimits, Wanted},
     quarantine, replace, residents,
     supervised::SupervisedProcess,
+    untried_limit::UntriedLimit,
     write_back,
 };
 use cetcd_runtime::{Error, Fingerprint, MemberView};
@@ -75,6 +76,8 @@ pub struct StartContext<'a> {
     pub cgroups: Option<&'a Arc<Cgroups>>,
     /// The limits to use if the specification has none.
     pub default_resources: Option<Resources>,
+    /// The memory limit that is held back for a member of the instance.
+    pub held_limit: Option<UntriedLimit>,
 }
 
 impl Member {
@@ -212,7 +215,9 @@ impl Member {
             ));
         }
         if let (Some(pid), Some(cgroups)) = (pid, tools.cgroups.cloned()) {
-            self.with_limits(move |limits| limits.apply(pid, resources, &cgroups)).await;
+            let confirmations = spec.run.limit_confirmations;
+            let wanted = Wanted { resources, confirmations, held_elsewhere: tools.held_limit };
+            self.with_limits(move |limits| limits.apply(pid, wanted, &cgroups)).await;
         }
         Ok(())
     }
@@ -269,6 +274,20 @@ impl Member {
                 || std::fs::read_to_string(&started_with).is_ok_and(|line| resources.match_config_line(&line))
         };
         self.with_limits(move |limits| limits.adopt(pid, &cgroups, is_current)).await;
+    }
+
+    /// Its memory limit, if that is held back.
+    pub fn held_limit(&self) -> Option<UntriedLimit> {
+        self.limits.record().held()
+    }
+
+    /// See [`MemberLimits::review_held_limit`]. Does nothing during a change of the member.
+    pub async fn review_held_limit(&self, cgroups: &Arc<Cgroups>) {
+        let Some(_unchanged) = self.held_limit().and_then(|_| self.gone.try_lock().ok()) else { return };
+        let Some(pid) = self.process.pid() else { return };
+
+        let cgroups = Arc::clone(cgroups);
+        self.with_limits(move |limits| limits.review_held_limit(pid, &cgroups)).await;
     }
 
     async fn with_limits<T: Send + 'static>(
@@ -443,6 +462,7 @@ impl Member {
             disk_bytes,
             space,
             unlimited: self.limits.record().unlimited,
+            held_memory_limit: self.held_limit().map(|untried| untried.limit.bytes),
             oom_kill,
             last_words,
             damage,

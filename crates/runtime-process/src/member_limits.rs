@@ -10,11 +10,12 @@ use std::{
 use cetcd_core::{desired::instance::Resources, observed::OomKill};
 use cetcd_host::files::write_atomically;
 use tokio::time::Instant;
-use tracing::warn;
+use tracing::{info, warn};
 
 use super::{
     cgroup::{Cgroups, Limits},
     oom::OomWatch,
+    untried_limit::{Trial, UntriedLimit, Verdict},
 };
 
 /// How long after a restart the preceding OOM kill is still reported. The advice then stays the same during a crash
@@ -30,6 +31,42 @@ pub struct MemberLimits {
     oom: Mutex<Option<(i32, OomWatch)>>,
     /// The OOM kill of the previous process, and the time of the restart.
     previous_kill: Mutex<Option<(OomKill, Instant)>>,
+    /// The observations of the latest process, while its memory limit is held back.
+    trial: Mutex<Trial>,
+}
+
+/// The limits that a process should get.
+#[derive(Debug, Clone, Copy)]
+pub struct Wanted {
+    /// The requests and limits, if any.
+    pub resources: Option<Resources>,
+    /// See [`cetcd_core::desired::instance::RunConfig::limit_confirmations`].
+    pub confirmations: u64,
+    /// The memory limit that is held back for another member of the instance. A new member needs as much memory.
+    pub held_elsewhere: Option<UntriedLimit>,
+}
+
+impl Wanted {
+    /// The limits that `record` has.
+    fn again(record: &Limits) -> Self {
+        Self { resources: record.resources, confirmations: record.confirmations, held_elsewhere: None }
+    }
+
+    /// The record that follows `former`, before any cgroup is changed.
+    fn record_after(self, former: &Limits) -> Limits {
+        let next = Limits { resources: self.resources, confirmations: self.confirmations, ..Limits::default() };
+        let untried = if *former == Limits::default() {
+            self.held_elsewhere
+        } else if former.unlimited.is_some() && former.held().is_none() {
+            // A record without its limits is taken to have had the present ones.
+            let missed = if former.resources.is_some() { former.memory_limit() } else { next.memory_limit() };
+            missed.map(|limit| UntriedLimit { limit, was_approached: false }).or(former.untried)
+        } else {
+            former.untried
+        };
+
+        Limits { untried, ..next }
+    }
 }
 
 impl MemberLimits {
@@ -44,6 +81,7 @@ impl MemberLimits {
             record: Mutex::new(record.unwrap_or_default()),
             oom: Mutex::default(),
             previous_kill: Mutex::default(),
+            trial: Mutex::default(),
         }
     }
 
@@ -53,22 +91,29 @@ impl MemberLimits {
     }
 
     /// Gives a process its limits, or records that it has none.
-    pub fn apply(&self, pid: i32, resources: Option<Resources>, cgroups: &Cgroups) {
+    pub fn apply(&self, pid: i32, wanted: Wanted, cgroups: &Cgroups) {
         let former = self.record();
-        let Some(resources) = resources else {
+        let next = wanted.record_after(&former);
+        let Some(resources) = next.enforced() else {
             // The groups stay in the record, so that they are removed with the member.
-            self.store_if_changed(Limits { groups: former.groups, ..Limits::default() });
+            self.store_if_changed(Limits { groups: former.groups, ..next });
             return self.start_oom_watch(pid, cgroups);
         };
 
+        let to_record = |applied: &Limits| Limits {
+            groups: applied.groups.clone(),
+            unlimited: applied.unlimited.clone(),
+            ..next.clone()
+        };
         let mut watch = None;
-        let mut limits = cgroups.apply_limits(
+        let applied = cgroups.apply_limits(
             &self.name,
             pid,
             resources,
-            |limits| self.write_record_file(limits),
+            |applied| self.write_record_file(&to_record(applied)),
             |groups| watch = OomWatch::of_groups(groups, resources.limits.memory_bytes),
         );
+        let mut limits = to_record(&applied);
         if limits.groups.is_empty() {
             limits.groups = former.groups;
         }
@@ -83,6 +128,29 @@ impl MemberLimits {
         self.store_record(limits);
     }
 
+    /// Enforces a memory limit that was held back, once the process has been seen well below it.
+    pub fn review_held_limit(&self, pid: i32, cgroups: &Cgroups) {
+        let record = self.record();
+        let Some(untried) = record.held().filter(|_| record.unlimited.is_none()) else { return };
+        let Some(peak_bytes) = cetcd_host::peak_memory_bytes(pid) else { return };
+
+        let verdict = lock(&self.trial).observe(untried, peak_bytes, Instant::now());
+        match verdict {
+            Verdict::Undecided => {}
+            Verdict::Approached => {
+                self.store_if_changed(Limits {
+                    untried: Some(UntriedLimit { was_approached: true, ..untried }),
+                    ..record
+                });
+            }
+            Verdict::Fits => {
+                info!(member = self.name, peak_bytes, limit = untried.limit.bytes, "enforcing the memory limit");
+                lock(&self.record).untried = None;
+                self.apply(pid, Wanted::again(&record), cgroups);
+            }
+        }
+    }
+
     /// Sets the limits of an adopted process if they were dropped while the service was stopped, or were never
     /// enforced.
     ///
@@ -93,7 +161,7 @@ impl MemberLimits {
 
         match record.resources {
             Some(resources) if were_dropped || (record.unlimited.is_some() && is_current(resources)) => {
-                return self.apply(pid, Some(resources), cgroups);
+                return self.apply(pid, Wanted::again(&record), cgroups);
             }
             _ if were_dropped => {
                 let reason = "its limits were dropped when the service stopped; run `cetcd restart` to set them again";
@@ -118,12 +186,13 @@ impl MemberLimits {
         }
 
         let (kill, restarted) = (*lock(&self.previous_kill))?;
-        let limit = self.record().resources.and_then(|all| all.limits.memory_bytes);
+        let limit = self.record().enforced().and_then(|all| all.limits.memory_bytes);
         (restarted.elapsed() < OOM_REPORT_PERIOD && kill.limit_bytes == limit).then_some(kill)
     }
 
     /// Records that the process, which has exited, is about to be replaced.
     pub fn record_restart(&self) {
+        *lock(&self.trial) = Trial::default();
         let kill = lock(&self.oom).take().and_then(|(_, mut watch)| watch.kill_at_exit());
         *lock(&self.previous_kill) = kill.map(|kill| (kill, Instant::now()));
     }
@@ -137,7 +206,7 @@ impl MemberLimits {
     fn start_oom_watch(&self, pid: i32, cgroups: &Cgroups) {
         let record = self.record();
         let watch = if record.contains(pid) {
-            OomWatch::of_groups(&record.groups, record.resources.and_then(|all| all.limits.memory_bytes))
+            OomWatch::of_groups(&record.groups, record.enforced().and_then(|all| all.limits.memory_bytes))
         } else {
             OomWatch::of_process(cgroups.root(), pid)
         };

@@ -50,7 +50,7 @@ impl ProcessMembers {
         let marked = blocking(spawn::marked_processes).await.map_err(Error::io("list the processes"))?;
         let members = Arc::new(Self {
             addresses: AddressScheme::open_async(&root, options.addresses).await?,
-            cgroups: Arc::new(Cgroups::new(&options.cgroup_root, &root, options.enforcement)),
+            cgroups: Arc::new(Cgroups::new(&options.cgroup_root, &root, options.allows_limits)),
             changes: Arc::default(),
             members: Mutex::default(),
             launcher,
@@ -138,6 +138,7 @@ impl Members for ProcessMembers {
             session_wrapper: self.options.session_wrapper.as_ref(),
             cgroups: self.options.enforces_limits.then_some(&self.cgroups),
             default_resources: self.options.default_resources,
+            held_limit: self.known_members(&spec.instance).iter().find_map(|member| member.held_limit()),
         };
         loop {
             let member = self.member_handle(&spec.instance, spec.ordinal);
@@ -306,6 +307,7 @@ impl Members for ProcessMembers {
         let unlisted = self.find_new_members(instance).await?;
         let mut members = Vec::new();
         for member in self.known_members(instance) {
+            member.review_held_limit(&self.cgroups).await;
             members.push(member.observe(&self.launcher, &self.options.cgroup_root).await);
         }
         let (folder, root) = (self.quarantine_dir(instance), self.options.root.clone());

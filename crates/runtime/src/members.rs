@@ -276,6 +276,9 @@ pub struct MemberView {
     pub space: Option<DataSpace>,
     /// The reason why its requested CPU and memory limits are not enforced, if they are not.
     pub unlimited: Option<String>,
+    /// Its memory limit in bytes, while that is held back because it never applied and may be too low.
+    #[serde(default)]
+    pub held_memory_limit: Option<u64>,
     /// The OOM kill of its last process. It is still reported while the next process starts. An older agent never
     /// reports one.
     #[serde(default)]
@@ -319,6 +322,7 @@ impl MemberView {
             disk_bytes: 0,
             space: None,
             unlimited: None,
+            held_memory_limit: None,
             oom_kill: None,
             last_words: None,
             damage: None,

@@ -65,9 +65,7 @@ pub async fn run_on_host(
     let dir = settings.data_dir.canonicalize()?;
     let _members = state::claim_members(&dir)?;
     let software = HostSoftware::open(Arc::new(options::versions(settings)?), flags::command_arguments, &dir).await;
-    // An agent has no store, so it cannot tell a new installation from an upgraded one.
-    let defaults = cetcd_core::desired::defaults::Defaults::default();
-    let agent = open(runtime_options(settings, &dir, defaults)?, software, certificates).await?;
+    let agent = open(runtime_options(settings, &dir)?, software, certificates).await?;
     let listener = cetcd_endpoint::listen(listen).with_context(|| format!("cannot listen on {listen}"))?;
     cetcd_agent::serve(agent, listener, stop).await.context("the agent failed")
 }

@@ -209,8 +209,7 @@ pub async fn serve(settings: Settings, start: Start, reload: Arc<Notify>, stop: 
     let for_handlers =
         Arc::new(ApiBackupStorage::new(backups, ApiArchives::new(Arc::clone(&archives), &base.settings)));
     let service = build_service(&base, (world.clusters(), hosts), for_handlers, &monitor, &accounts)?;
-    let defaults = cetcd_store::defaults::get(base.store.as_ref()).await?;
-    let service = Service { sites: Some(sites), clients: Some(clients), defaults_at_start: defaults, ..service };
+    let service = Service { sites: Some(sites), clients: Some(clients), ..service };
     let past = cetcd_indexer::Pasts::new(histories.clone(), base.dir.join("undo"));
     let service = Service { past: Some(Arc::new(past.clone())), history: Some(Arc::new(histories.clone())), ..service };
     let streams = EventStreams::new(Arc::clone(&base.view), Arc::clone(&service.tickets), stop.clone());
@@ -449,7 +448,6 @@ async fn build_world(
         Some(candidate) => candidate,
         None => Arc::new(SoleLeader { incarnation: migrate::incarnation(&base.store).await? }),
     };
-    let defaults = cetcd_store::defaults::get(base.store.as_ref()).await?;
     let (members, endpoints, software): (Arc<dyn Members>, Arc<dyn Endpoints>, Arc<dyn Software>) =
         if let Some(Runtime { members, endpoints, software }) = runtime {
             (members, endpoints, software)
@@ -458,7 +456,7 @@ async fn build_world(
                 .context("`runtime.agent`")?;
             (Arc::clone(&remote) as _, Arc::clone(&remote) as _, remote)
         } else {
-            let options = runtime_options(settings, &base.dir, defaults)?;
+            let options = runtime_options(settings, &base.dir)?;
             let endpoints = ProcessEndpoints::open(options.clone(), endpoint_command(&options)?).await?;
             let software =
                 HostSoftware::open(Arc::clone(&base.versions) as _, flags::command_arguments, &base.dir).await;
@@ -494,7 +492,6 @@ async fn build_world(
         task_metrics,
         networks: Arc::clone(&base.networks),
         policies: Policies {
-            relieves_sick_members: defaults.relieves_sick_members(),
             admits_anonymous: settings.internet.anonymous,
             automatic_recovery: settings.recovery.policy == RecoveryPolicy::Automatic,
             window: settings.maintenance.window()?,
@@ -568,7 +565,6 @@ fn build_service(
         tickets: Arc::default(),
         timer: Arc::new(TokioTimer),
         clock: Arc::clone(&base.clock),
-        defaults_at_start: cetcd_core::desired::defaults::Defaults::default(),
         limits: Limits {
             instances_per_region: settings.limits.instances_per_region,
             public_ports: settings.internet.public_range()?.map_or(0, |range| range.capacity()),

@@ -68,11 +68,7 @@ pub(crate) async fn describe_start(
     let running = dir.canonicalize().and_then(|dir| find_data_dir_processes(&dir, &[])).unwrap_or_default();
 
     let machine = machine::describe_machine(settings, dir);
-    // An installation from an earlier release may fail over between machines, and an upgrade must not cut it off from
-    // its backups.
-    let is_checked =
-        !settings.backup.machine.is_empty() || cetcd_store::defaults::get(store.as_ref()).await?.detects_copies();
-    let recorded = ownership::get(store.as_ref()).await?.machine.filter(|_| is_checked);
+    let recorded = ownership::get(store.as_ref()).await?.machine;
     let is_copy = recorded.zip(machine.as_ref()).is_some_and(|(recorded, own)| machine::is_copy(&recorded, own));
 
     Ok(StartCircumstances {

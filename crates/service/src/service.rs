@@ -6,7 +6,7 @@ use cetcd_alert::Alertmanager;
 use cetcd_cluster::{Clusters, DataWriter};
 use cetcd_core::{
     Clock, Entropy, EtcdVersion,
-    desired::{defaults::Defaults, network::Networks, production::Setup},
+    desired::{network::Networks, production::Setup},
 };
 use cetcd_etcd::Installer;
 use cetcd_monitor::Monitor;
@@ -83,8 +83,6 @@ pub struct Service {
     pub buckets: AllowedBuckets,
     /// The setting `console.keys`. If it is unset, the defaults decide.
     pub key_access: Option<KeyAccess>,
-    /// The installation's defaults when this replica started, for decisions that cannot wait for the store.
-    pub defaults_at_start: Defaults,
     /// Reads earlier keys, and writes them back.
     pub past: Option<Arc<dyn crate::UndoPlanner>>,
     /// The requests for history and undo that clients are repeating.

@@ -47,26 +47,23 @@ enum Circumstance {
     /// The fault ends after 45 seconds, when it is found and no restart is due yet.
     Short,
     Paused,
-    /// The installation has the defaults of an earlier release.
-    EarlierDefaults,
     /// The owner gives the leadership back to the sick member.
     OwnerInsists,
 }
 
-const CIRCUMSTANCES: [Circumstance; 8] = [
+const CIRCUMSTANCES: [Circumstance; 7] = [
     Circumstance::Plain,
     Circumstance::Crashes,
     Circumstance::Blackout,
     Circumstance::Brief,
     Circumstance::Short,
     Circumstance::Paused,
-    Circumstance::EarlierDefaults,
     Circumstance::OwnerInsists,
 ];
 
 /// Runs the scenario of `seed`. The error names the seed and the first violation.
 pub fn run(seed: u64, counts: &mut Counts) -> Result<(), String> {
-    let setting = CIRCUMSTANCES[usize::try_from(seed / 12 % 8).unwrap_or_default()];
+    let setting = CIRCUMSTANCES[usize::try_from(seed / 12 % 7).unwrap_or_default()];
     let mut scenario = Scenario::begin(seed, setting).map_err(|error| format!("sickness seed {seed}: {error}"))?;
 
     let leader = scenario.leader().unwrap_or_default();
@@ -134,8 +131,7 @@ impl Scenario {
         let id = block_on(sim.client().create(&wanted)).map_err(|error| error.to_string())?;
 
         let metrics = Arc::new(SimVitals::default());
-        let mut world = World { vitals: Some(Arc::clone(&metrics) as _), ..sim.world() };
-        world.policies.relieves_sick_members = setting != Circumstance::EarlierDefaults;
+        let world = World { vitals: Some(Arc::clone(&metrics) as _), ..sim.world() };
 
         let mut scenario = Self {
             schedule: Scheduler::with_world(&sim, world),
@@ -244,7 +240,7 @@ impl Scenario {
     }
 
     fn allows_remedies(&self) -> bool {
-        !matches!(self.setting, Circumstance::Brief | Circumstance::Paused | Circumstance::EarlierDefaults)
+        !matches!(self.setting, Circumstance::Brief | Circumstance::Paused)
     }
 
     fn check_remedies(&self, fault: Fault) -> Result<(), String> {

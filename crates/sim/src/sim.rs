@@ -194,7 +194,6 @@ impl Sim {
             policies: Policies {
                 automatic_recovery,
                 isolate_expired: true,
-                relieves_sick_members: true,
                 window: Some(cetcd_core::base::window::Window::default()),
                 // Short enough to expire during a storm.
                 quarantine_retention: SignedDuration::from_secs(30),

@@ -1,23 +1,13 @@
-//! The record of the installation's defaults.
+//! The record `/defaults`, which is written for 0.7.0. That release shares the store during a rolling upgrade and after
+//! a rollback, and turns off several protections if the record is missing.
 
-use cetcd_core::desired::defaults::Defaults;
-
-use crate::{Result, Store, Txn, records};
+use crate::{Result, Store, Txn};
 
 const KEY: &str = "/defaults";
+const VALUE: &str = r#"{"generation":2}"#;
 
-impl records::Decode for Defaults {}
-
-/// Returns the installation's defaults.
-pub async fn get(store: &dyn Store) -> Result<Defaults> {
-    let record = records::get::<Defaults>(store, KEY).await?;
-    Ok(record.map(|record| record.value).unwrap_or_default())
-}
-
-/// Records this release's defaults, unless the store has them or later ones.
-pub async fn record_current(store: &dyn Store) -> Result<()> {
-    if get(store).await? < Defaults::CURRENT {
-        store.txn(Txn::new().put(KEY, records::encode(&Defaults::CURRENT))).await?;
-    }
-    Ok(())
+/// Writes the record of a new store. An existing store keeps what it has, because with this record 0.7.0 would enforce
+/// memory limits that never applied.
+pub async fn record(store: &dyn Store) -> Result<()> {
+    store.txn(Txn::new().put(KEY, VALUE)).await.map(drop)
 }

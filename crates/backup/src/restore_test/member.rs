@@ -73,6 +73,7 @@ impl TestMember {
                 auto_compaction: None,
                 quota_bytes: bytes.saturating_mul(2).max(8 << 30),
                 resources: None,
+                limit_confirmations: 0,
                 trust: 0,
                 tuning: cetcd_core::desired::tuning::Tuning::default(),
                 options: cetcd_core::desired::options::EtcdOptions::default(),

@@ -283,6 +283,7 @@ impl cetcd_runtime::Members for Members {
                 disk_bytes: 64 << 20,
                 space: None,
                 unlimited: None,
+                held_memory_limit: None,
                 oom_kill: None,
                 last_words: None,
                 stopped_by: None,

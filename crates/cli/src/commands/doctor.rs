@@ -1,7 +1,6 @@
 //! `cetcd doctor`: checks whether the host is suitable for etcd, and whether the service has what it needs.
 
 mod bucket;
-mod defaults;
 mod member_limits;
 mod production;
 mod screen;
@@ -122,7 +121,6 @@ pub fn checks(global: &Global, doctor: &Doctor) -> Result<Vec<Value>> {
         ("disk space", check_disk_space(&settings, on_disk)),
         ("disk speed", check_disk_speed(on_disk)),
         ("store", runtime.block_on(check_store(&dir))),
-        ("defaults", runtime.block_on(defaults::check(&dir))),
         ("policies", runtime.block_on(check_access_policies(&settings, &dir))),
         ("backups", runtime.block_on(check_backups(&settings, &dir))),
         (versions::CHECK_NAME, versions::check(&settings)),

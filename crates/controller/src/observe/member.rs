@@ -109,6 +109,7 @@ pub(super) async fn observe(
         unexplained_crash: crash.unexplained,
         liveness: view.as_ref().and_then(|view| view.liveness),
         oom_kill: view.as_ref().and_then(|view| view.oom_kill),
+        held_memory_limit: view.as_ref().and_then(|view| view.held_memory_limit),
         unlimited: view.and_then(|view| view.unlimited),
     };
     (seen, refused)

@@ -1,7 +1,7 @@
 //! Builds the scrape jobs of a Prometheus, with their client certificates.
 
 use cetcd_core::{
-    Instance, PrometheusId, Status,
+    Instance, PrometheusId,
     effects::member::KeyPair,
     recorded::prometheus::{Prometheus, is_scraped_via_proxy},
     report::reason::Holder,
@@ -16,9 +16,6 @@ use cetcd_store::{
 
 use super::PrometheusWorld;
 use crate::{Names, Request, Result};
-
-/// The user name that a Prometheus presents to members. That user has no permissions if etcd's authentication is on.
-const COMMON_NAME: &str = "cetcd-prometheus";
 
 /// Returns a job for each instance that `id` should scrape and that can already be scraped.
 pub(super) async fn scrape_jobs(
@@ -36,33 +33,21 @@ pub(super) async fn scrape_jobs(
         if status.as_ref().is_some_and(|status| status.is_expected_down()) {
             continue;
         }
-        jobs.extend(scrape_job(world, &instance, &status.unwrap_or_default(), proxy.as_ref()).await?);
+        jobs.extend(scrape_job(world, &instance, proxy.as_ref()).await?);
     }
     Ok(jobs)
 }
 
 /// Returns `None` while the job needs the metrics proxy or certificates that do not exist yet.
-async fn scrape_job(
-    world: &PrometheusWorld,
-    instance: &Instance,
-    status: &Status,
-    proxy: Option<&MetricsProxy>,
-) -> Result<Option<Job>> {
+async fn scrape_job(world: &PrometheusWorld, instance: &Instance, proxy: Option<&MetricsProxy>) -> Result<Option<Job>> {
     let id = instance.id.clone();
-    // The metrics port of a pod has no TLS.
-    if !instance.spec.cluster.security.https || instance.spec.hosting.kubernetes().is_some() {
+    if !is_scraped_via_proxy(instance) {
         return Ok(Some(Job { instance: id, tls: None }));
     }
-    let (authority, ca, common_name) = if is_scraped_via_proxy(instance, status) {
-        let Some(proxy) = proxy else { return Ok(None) };
-        (proxy.authority.clone(), proxy.authority.cert.clone(), id.as_str())
-    } else {
-        let all = records::certificates(world.store.as_ref(), &world.sealer, &id).await?;
-        let Some(all) = all.map(|record| record.value) else { return Ok(None) };
-        (all.authority.clone(), all.trusted_client_cas_pem(), COMMON_NAME)
-    };
-    let client = ensure_client_certificate(world, instance, &authority, common_name).await?;
-    let tls = client.map(|client| JobTls { ca, client });
+
+    let Some(proxy) = proxy else { return Ok(None) };
+    let client = ensure_client_certificate(world, instance, &proxy.authority).await?;
+    let tls = client.map(|client| JobTls { ca: proxy.authority.cert.clone(), client });
     Ok(tls.map(|tls| Job { instance: id, tls: Some(tls) }))
 }
 
@@ -71,7 +56,6 @@ async fn ensure_client_certificate(
     world: &PrometheusWorld,
     instance: &Instance,
     authority: &KeyPair,
-    common_name: &str,
 ) -> Result<Option<KeyPair>> {
     let store = world.store.as_ref();
     let present = records::prometheus_client(store, &world.sealer, &instance.id).await?;
@@ -88,7 +72,7 @@ async fn ensure_client_certificate(
     }
     let request = Request {
         holder: Holder::Client,
-        common_name: Some(common_name.to_owned()),
+        common_name: Some(instance.id.to_string()),
         names: Names::default(),
         keep_until,
     };

@@ -51,7 +51,7 @@ pub(super) async fn reconcile(world: &PrometheusWorld) -> Result<PrometheusOutco
 fn is_needed(world: &PrometheusWorld) -> bool {
     let watched =
         world.known_prometheus_ids().into_iter().flat_map(|prometheus| world.view.instances_scraped_by(&prometheus));
-    watched.into_iter().any(|(instance, status)| is_scraped_via_proxy(&instance, &status.unwrap_or_default()))
+    watched.into_iter().any(|(instance, _)| is_scraped_via_proxy(&instance))
 }
 
 fn new_proxy_record(world: &PrometheusWorld) -> Result<MetricsProxy> {

@@ -327,29 +327,6 @@ async fn members_are_read_through_a_proxy_by_certificates_that_they_do_not_trust
 }
 
 #[tokio::test]
-async fn a_member_of_an_earlier_release_is_asked_by_a_certificate_that_follows_its_ca() {
-    let bench = Bench::new(FakePrometheus::default()).await;
-    bench.watched().await;
-    let earlier = MemberRecord { metrics_socket: false, ..member_record(None) };
-    let status = Status { members: vec![earlier], ..Status::default() };
-    bench.write(Txn::new().then(records::put_status(&id(), &status))).await;
-    let mut controller = PrometheusController::new(bench.world.clone(), prom());
-    bench.reconciliations(&mut controller).await;
-    let first = bench.presented();
-    bench.reconciliations(&mut controller).await;
-    assert!(bench.presented() == first, "it is issued once");
-    let store = bench.world.store.as_ref();
-    let mut all = records::certificates(store, &bench.world.sealer, &id()).await.unwrap().unwrap().value;
-    assert_ne!(first.client.cert, all.client.cert, "it is not root's");
-    all.authority = bench.world.issuer.create_ca("next", bench.world.clock.now()).unwrap();
-    let key = records::certificates_key(&id());
-    bench.write(Txn::new().then(records::put_secret(&bench.world.sealer, &key, &records::encode(&all)))).await;
-    bench.reconciliations(&mut controller).await;
-    assert_ne!(bench.presented().client.cert, first.client.cert);
-    assert_eq!(bench.presented().ca, all.authority.cert);
-}
-
-#[tokio::test]
 async fn one_that_dies_is_said_to_be_abnormal_with_the_reason_until_it_serves_again() {
     let bench = Bench::new(FakePrometheus::default()).await;
     bench.watched().await;

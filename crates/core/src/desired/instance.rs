@@ -80,6 +80,10 @@ pub struct RunConfig {
     pub quota_bytes: u64,
     /// Limits of its process.
     pub resources: Option<Resources>,
+    /// How often the owner has set the memory limit while it was held back. A runtime holds back a limit that never
+    /// applied, and enforces it once this number changes.
+    #[serde(default, skip_serializing_if = "spec::is_zero")]
+    pub limit_confirmations: u64,
     /// The generation of the CAs that it trusts: [`crate::recorded::status::Rotation::trust`].
     #[serde(default)]
     pub trust: u32,
@@ -101,12 +105,16 @@ impl RunConfig {
         // Omitted for the first CA, so that the line equals that of releases without rotations.
         let trust = if self.trust == 0 { String::new() } else { format!(" trust={}", self.trust) };
         // Unset options are omitted for the same reason.
+        let confirmed = match self.limit_confirmations {
+            0 => String::new(),
+            count => format!(" confirmed={count}"),
+        };
         let tuning: Vec<String> = self.tuning.flags().map(|(flag, value)| format!(" {flag}={value}")).collect();
         let checkpoints = self.tuning.lease_checkpoints.map(|on| format!(" lease-checkpoints={on}"));
         let options: Vec<String> = self.options.iter().map(|(name, value)| format!(" {name}={value}")).collect();
         let tuning = tuning.concat() + &checkpoints.unwrap_or_default() + &options.concat();
         format!(
-            "{} https={} client-cert-auth={} compaction={compaction} quota={} limits={limits}{trust}{tuning}",
+            "{} https={} client-cert-auth={} compaction={compaction} quota={} limits={limits}{confirmed}{trust}{tuning}",
             self.version, self.security.https, self.security.client_cert_auth, self.quota_bytes
         )
     }

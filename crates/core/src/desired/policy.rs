@@ -52,16 +52,16 @@ fn every_one() -> u32 {
 }
 
 impl Policy {
-    /// A policy created at `now`, with a restore test for every snapshot.
+    /// A policy created at `now`, with a restore test for every snapshot. Only the default policy thins its snapshots.
     pub fn new(name: String, settings: BackupSettings, now: Timestamp) -> Self {
         Self {
+            thins: name == DEFAULT_POLICY,
             name,
             settings,
             created_at: Some(now),
             last_slot: None,
             tiers: Tiers::default(),
             test_every: every_one(),
-            thins: false,
             thinned_at: None,
         }
     }

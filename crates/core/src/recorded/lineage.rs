@@ -4,8 +4,8 @@
 //! rollback, and [`ancestry`] has the owner's choices between branches.
 
 pub mod ancestry;
+pub mod derived;
 pub mod detection;
-pub mod legacy;
 #[cfg(test)]
 mod tests;
 
@@ -20,7 +20,7 @@ const NUMBERS_PER_INCARNATION: u64 = 1_000_000;
 
 /// One history of an instance, in which revisions only rise.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(from = "legacy::Label")]
+#[serde(from = "derived::Label")]
 pub struct Branch {
     /// Later branches have higher numbers.
     pub number: u64,
@@ -134,7 +134,7 @@ impl ForkReason {
 impl Status {
     /// The cluster's branch, or `None` if there is no cluster yet.
     pub fn branch(&self) -> Option<Branch> {
-        self.recorded_branch.as_deref().cloned().or_else(|| legacy::unrecorded_branch(self))
+        self.recorded_branch.as_deref().cloned().or_else(|| derived::unrecorded_branch(self))
     }
 
     /// Whether the cluster has the history `branch`.

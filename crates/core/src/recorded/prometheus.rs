@@ -8,7 +8,7 @@ use std::{collections::BTreeMap, fmt, net::SocketAddr};
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use crate::{Entropy, Instance, InstanceId, ParseError, Status, report::reason::Reason};
+use crate::{Entropy, Instance, InstanceId, ParseError, report::reason::Reason};
 
 /// A Prometheus instance's ID: `prom-` and eight characters from a-z and 0-9.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -171,12 +171,9 @@ pub fn desired_prometheus(instance: &Instance) -> Option<&str> {
 
 /// Whether a Prometheus scrapes the instance's members through the metrics proxy.
 ///
-/// It scrapes them directly if they serve plain HTTP, or if an earlier release started one of them: such a member
-/// serves metrics only on its client port. Members in pods have their own metrics port.
-pub fn is_scraped_via_proxy(instance: &Instance, status: &Status) -> bool {
-    instance.spec.hosting.is_process()
-        && instance.spec.cluster.security.https
-        && status.members.iter().all(|member| member.metrics_socket)
+/// It scrapes them directly if they serve plain HTTP. Members in pods have their own metrics port.
+pub fn is_scraped_via_proxy(instance: &Instance) -> bool {
+    instance.spec.hosting.is_process() && instance.spec.cluster.security.https
 }
 
 #[cfg(test)]

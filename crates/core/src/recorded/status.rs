@@ -46,7 +46,7 @@ use crate::{
     report::{
         activity::Activity,
         condition::{self, Condition, ConditionKind},
-        reason::Reason,
+        reason::{Fact, Reason},
     },
 };
 
@@ -297,8 +297,8 @@ pub struct MemberRecord {
     /// How often its data was quarantined recently, because it was damaged or differed from the others'.
     #[serde(default)]
     pub replaced: Option<Replaced>,
-    /// Whether it also serves its metrics at [`METRICS_SOCKET`](crate::effects::member::METRICS_SOCKET). Members that
-    /// an earlier release started do not.
+    /// Whether it serves its metrics at [`METRICS_SOCKET`](crate::effects::member::METRICS_SOCKET). A member that does
+    /// not is too old to be supported, and reads no revocation list either.
     #[serde(default)]
     pub metrics_socket: bool,
     /// It is being replaced, for example because its machine is lost. It fills no place any more, even if it serves.
@@ -494,6 +494,12 @@ impl Status {
     pub fn unenforced_limits(&self) -> Option<&Reason> {
         let condition = self.conditions.iter().find(|one| one.kind == ConditionKind::ResourcesLimited)?;
         (!condition.holds).then_some(&condition.reason)
+    }
+
+    /// Whether a memory limit is held back, because it never applied and may be too low.
+    pub fn holds_memory_limit(&self) -> bool {
+        let mut facts = self.unenforced_limits().into_iter().flat_map(Reason::facts);
+        facts.any(|fact| matches!(fact, Fact::MemoryLimitHeld { .. }))
     }
 
     /// How many revocations the members enforce for new connections.

@@ -85,6 +85,7 @@ suggestions! {
     Recover "recover" "recover ID" loses Recovery,
     AcceptLoss "accept_loss" "accept-loss ID" loses Acceptance,
     Resume "resume" "resume ID",
+    Restart "restart" "restart ID",
     Wake "wake" "wake ID",
     Renew "renew" "renew ID --months 1",
     GrowDisk "grow_disk" "settings ID --disk-size GB",

@@ -19,8 +19,8 @@ use cetcd_core::{
         lineage::{
             Loss,
             ancestry::{Ancestry, LastLoss},
+            derived,
             detection::Fall,
-            legacy,
         },
         recovery::QuorumState,
         salvage::IntactDatabase,
@@ -96,7 +96,7 @@ impl Cluster {
         if let Some(LastLoss { branch, loss, fall }) =
             ancestry.last_loss.clone().filter(|_| self.state == State::Deleted)
         {
-            self.fallen = loss.or_else(|| legacy::branch_from_derived_id(0, &branch).loss);
+            self.fallen = loss.or_else(|| derived::branch_from_derived_id(0, &branch).loss);
             self.fall = fall;
         }
         Self { ancestry, ..self }

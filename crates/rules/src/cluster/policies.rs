@@ -27,8 +27,6 @@ pub struct Policies {
     pub isolate_expired: bool,
     /// Whether an instance that was created for clients without credentials may be open to private networks.
     pub admits_anonymous: bool,
-    /// Whether the leadership and clients are moved away from sick members.
-    pub relieves_sick_members: bool,
     /// The threshold for a nearly full disk, at which quarantined data is deleted early.
     pub low_disk: LowWatermark,
     /// The known issues of etcd versions.

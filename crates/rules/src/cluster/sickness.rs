@@ -22,9 +22,9 @@ pub(crate) fn allows_restart(inputs: &Inputs<'_>) -> bool {
     remedies_are_unblocked(inputs) && is_settled(inputs)
 }
 
-/// Whether remedies are turned on, and would interfere with no person, drain or operation.
+/// Whether remedies would interfere with no person, drain or operation.
 fn remedies_are_unblocked(inputs: &Inputs<'_>) -> bool {
-    let Inputs { instance, status, observed, policies, .. } = *inputs;
+    let Inputs { instance, status, observed, .. } = *inputs;
     let spec = &instance.spec;
 
     let is_replaced = status.hibernation.is_some()
@@ -35,10 +35,7 @@ fn remedies_are_unblocked(inputs: &Inputs<'_>) -> bool {
     let is_maintained =
         inputs.defragmenting_member().is_some() || !observed.out_of_space.is_empty() || observed.corrupt;
 
-    policies.relieves_sick_members
-        && spec.hosting.is_hosted()
-        && inputs.pause().is_none()
-        && !(is_replaced || is_drained || is_maintained)
+    spec.hosting.is_hosted() && inputs.pause().is_none() && !(is_replaced || is_drained || is_maintained)
 }
 
 /// Whether no change is open, and no member joins, leaves or restarts.

@@ -6,7 +6,7 @@ use futures::StreamExt;
 use k8s_openapi::api::core::v1::Namespace;
 use kube::{
     Api,
-    api::{DynamicObject, ListParams, Patch, PatchParams, PostParams, WatchEvent, WatchParams},
+    api::{DynamicObject, Patch, PatchParams, PostParams, WatchEvent, WatchParams},
     core::NamespaceResourceScope,
 };
 use serde::{Serialize, de::DeserializeOwned};
@@ -75,14 +75,7 @@ impl Client {
     pub async fn read(&self, key: &Key) -> Result<Option<DynamicObject>, RequestError> {
         let (namespace, name) = key.path.split_once('/').unwrap_or_default();
         let api = self.custom_resource_api(key.kind, Some(namespace));
-        let found = match self.send_request(format!("read {key}"), api.get(name)).await {
-            // The roles of earlier releases allow only `list`.
-            Err(error) if error.code == Some(403) => {
-                let by_name = ListParams::default().fields(&format!("metadata.name={name}"));
-                self.send_request(format!("read {key}"), api.list(&by_name)).await.map(|mut all| all.items.pop())
-            }
-            found => found.map(Some),
-        };
+        let found = self.send_request(format!("read {key}"), api.get(name)).await.map(Some);
         found.or_else(|error| if error.code == Some(404) { Ok(None) } else { Err(error) })
     }
 

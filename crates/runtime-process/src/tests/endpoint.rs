@@ -183,3 +183,23 @@ async fn a_removed_endpoint_listens_no_more_and_the_last_one_takes_the_process_a
     assert!(!endpoint_dir(&fixture.options.root).exists());
     fixture.endpoints().remove(&other).await.unwrap();
 }
+
+#[tokio::test]
+async fn process_that_predates_member_ports_is_replaced() {
+    let mut fixture = Fixture::new(RUNS).await;
+    let spec = endpoint_spec(&fixture, instance(), vec![backend(7)]).await;
+    fixture.endpoints().ensure(&spec).await.unwrap();
+    let old = only(&fixture.endpoint_pids());
+
+    // Stopping the process keeps it from correcting its status.
+    fixture.endpoints = None;
+    fixture.options.grace = Duration::from_millis(50);
+    kill_process(Pid::from_raw(old).unwrap(), Signal::STOP).unwrap();
+    let dir = endpoint_dir(&fixture.options.root);
+    fs::write(cetcd_endpoint::files::status_path(&dir), format!(r#"{{"pid":{old},"routes":{{}}}}"#)).unwrap();
+    fixture.reopen().await;
+
+    until(async || fixture.endpoint_pids().iter().any(|pid| *pid != old)).await;
+    fixture.endpoints().ensure(&spec).await.unwrap();
+    assert_eq!(greeting(spec.listen).await.unwrap(), 7);
+}

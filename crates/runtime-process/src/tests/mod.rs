@@ -3,6 +3,7 @@
 
 mod adoption;
 mod endpoint;
+mod limits;
 mod members;
 #[cfg(target_os = "linux")]
 mod strangers;
@@ -247,6 +248,7 @@ fn spec() -> MemberSpec {
             auto_compaction: None,
             quota_bytes: 1,
             resources: None,
+            limit_confirmations: 0,
             trust: 0,
             tuning: cetcd_core::desired::tuning::Tuning::default(),
             options: cetcd_core::desired::options::EtcdOptions::default(),

@@ -6,7 +6,7 @@ use std::{
 };
 
 use anyhow::{Context, Result, bail};
-use cetcd_core::desired::{defaults::Defaults, instance::Resources};
+use cetcd_core::desired::instance::Resources;
 use cetcd_etcd::versions::Versions;
 use cetcd_runtime_process::{self as process, AddressMode, CommandLine};
 use cetcd_service::{AuditOptions, HostRoutes};
@@ -55,7 +55,7 @@ pub(super) fn host_routes(settings: &Settings) -> Result<Option<Arc<dyn HostRout
 }
 
 /// How members and the endpoint are run as processes of this machine.
-pub fn runtime_options(settings: &Settings, dir: &Path, defaults: Defaults) -> Result<process::Options> {
+pub fn runtime_options(settings: &Settings, dir: &Path) -> Result<process::Options> {
     let mut options = process::Options::new(dir.join("runtime"), settings.networks.clone());
     options.session_wrapper = Some(cetcd_command(&["exec-session", "--"])?);
     if let Some(block) = settings.runtime.address_block {
@@ -63,7 +63,7 @@ pub fn runtime_options(settings: &Settings, dir: &Path, defaults: Defaults) -> R
     }
     options.internet = settings.internet.public_range()?;
     options.connections = settings.limits.connections_per_instance;
-    options.enforcement = settings.runtime.enforcement(defaults);
+    options.allows_limits = settings.runtime.enforce_limits;
     options.default_resources = match (settings.runtime.member_cpu, settings.runtime.member_memory_gib) {
         (Some(cpu), Some(memory_gib)) => Some(Resources::from_cores_and_gib(cpu, memory_gib)),
         (None, None) => None,

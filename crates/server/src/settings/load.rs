@@ -20,11 +20,13 @@ use super::{
     record::MergedToml,
     refusal::reword_serde_error,
     spelling::normalize,
+    upgrade,
     variables::{self, Setting},
 };
 
 /// A command may read the settings several times, and warns only once.
 static WARNED: Once = Once::new();
+static WARNED_OF_FILE: Once = Once::new();
 
 /// The settings from command-line flags.
 #[derive(Debug, Default)]
@@ -64,6 +66,10 @@ pub fn load(
 fn read_file(path: &Path) -> Result<Table> {
     let text = cetcd_text::read_toml(path)?;
     let mut table = text.parse::<Table>().map_err(|error| toml_syntax_error(path, &text, &error))?;
+    if upgrade::drop_adopt_defaults(&mut table) {
+        let warning = format!("warning: `upgrade.adopt_defaults` has no effect. Remove it from {}", path.display());
+        WARNED_OF_FILE.call_once(|| drop(writeln!(std::io::stderr().lock(), "{warning}")));
+    }
     check_file(path, &mut table)?;
     Ok(table)
 }

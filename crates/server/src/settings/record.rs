@@ -131,7 +131,8 @@ fn unseal(dir: &Path, sealed: &[u8]) -> Result<MergedToml> {
     };
     // The parser's full message quotes the line, which may contain a secret.
     let unreadable = |error: toml::de::Error| anyhow!("another release of cetcd wrote it: {}", error.message());
-    let table: Table = std::str::from_utf8(&plain)?.parse().map_err(unreadable)?;
+    let mut table: Table = std::str::from_utf8(&plain)?.parse().map_err(unreadable)?;
+    super::upgrade::drop_adopt_defaults(&mut table);
     table.clone().try_into::<Settings>().map_err(unreadable)?;
     Ok(MergedToml(table))
 }
@@ -164,6 +165,21 @@ mod tests {
 
     fn recorded(dir: &Path, environment: &[(&str, &str)]) -> Settings {
         load_with_overrides(read(dir).unwrap().unwrap(), pairs(environment), Flags::default()).unwrap()
+    }
+
+    #[test]
+    fn adopt_defaults_in_a_record_or_a_file_is_ignored() {
+        let text = "[upgrade]\nadopt_defaults = true\nconcurrency = 4\n";
+        let dir = served(&[], Flags::default());
+        let sealer = Sealer::new(&MasterKey::load_existing(dir.path().join(KEY_FILE)).unwrap());
+        let mut settings = load(None, pairs(&[]), Flags::default()).unwrap();
+        settings.source = MergedToml(text.parse().unwrap());
+        write(dir.path(), &sealer, &settings, |_| None).unwrap();
+        assert_eq!(recorded(dir.path(), &[]).upgrade.concurrency.get(), 4);
+
+        let file = dir.path().join("cetcd.toml");
+        fs::write(&file, text).unwrap();
+        assert_eq!(load(Some(&file), pairs(&[]), Flags::default()).unwrap().upgrade.concurrency.get(), 4);
     }
 
     #[test]

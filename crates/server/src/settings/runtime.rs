@@ -3,12 +3,10 @@
 use std::{net::SocketAddr, path::PathBuf};
 
 use anyhow::{Result, bail};
-use cetcd_core::desired::defaults::Defaults;
-use cetcd_runtime_process::Enforcement;
 use serde::Deserialize;
 
 /// How members are run.
-#[derive(Debug, Clone, Default, Deserialize)]
+#[derive(Debug, Clone, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Runtime {
     /// The second octet of the 127.x.0.0/16 block for members' addresses. If unset, it is chosen once at random.
@@ -17,24 +15,28 @@ pub struct Runtime {
     pub member_cpu: Option<u32>,
     /// Memory in GiB that each member may use. Unlimited if unset.
     pub member_memory_gib: Option<u32>,
-    /// Whether CPU and memory limits are enforced. If unset, the installation's defaults decide.
-    pub enforce_limits: Option<bool>,
+    /// Whether CPU and memory limits are enforced.
+    pub enforce_limits: bool,
     /// The address of the agent (`cetcd agent`) that runs the members. If unset, this process runs them.
     pub agent: Option<SocketAddr>,
     /// The control plane's side of the agent's certificates: `ca.pem`, `tls.pem` and `tls.key`.
     pub agent_certificates: Option<PathBuf>,
 }
 
-impl Runtime {
-    /// How limits are enforced in an installation with these defaults.
-    pub fn enforcement(&self, defaults: Defaults) -> Enforcement {
-        match self.enforce_limits {
-            Some(false) => Enforcement::Never,
-            None if !defaults.enforces_limits() => Enforcement::AsBefore,
-            Some(true) | None => Enforcement::Always,
+impl Default for Runtime {
+    fn default() -> Self {
+        Self {
+            address_block: None,
+            member_cpu: None,
+            member_memory_gib: None,
+            enforce_limits: true,
+            agent: None,
+            agent_certificates: None,
         }
     }
+}
 
+impl Runtime {
     /// The address of the agent that runs the members, and the certificates for connecting to it.
     pub fn remote_agent(&self) -> Result<Option<(SocketAddr, &PathBuf)>> {
         match (self.agent, &self.agent_certificates) {

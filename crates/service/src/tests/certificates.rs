@@ -168,14 +168,21 @@ async fn only_what_was_issued_for_a_program_can_be_revoked() {
 }
 
 #[tokio::test]
-async fn members_that_cannot_refuse_a_single_certificate_are_reported() {
+async fn only_a_member_that_is_too_old_prevents_a_revocation() {
     let bench = Bench::new().await;
     let (id, _) = certified(&bench).await;
     let serial = issued(&bench, &id, None).await.serial_number;
     let outdated = Condition::new(ConditionKind::MembersRefreshed, false, String::new(), at(1));
-    bench.set_status(&id, &Status { conditions: vec![outdated], ..Status::default() }).await;
+    let mut status = Status { conditions: vec![outdated], revocations: 1, ..super::running(3) };
+
+    status.members[1].metrics_socket = false;
+    bench.set_status(&id, &status).await;
     let text = refusal(revoked(&bench, &id, &serial).await, Code::OperationDenied);
-    assert!(text.contains("RotateEtcdCredentials"), "{text}");
+    assert!(text.contains(&id.member_name(1)), "{text}");
+
+    status.members[1].metrics_socket = true;
+    bench.set_status(&id, &status).await;
+    assert_eq!(revoked(&bench, &id, &serial).await.unwrap().state, "revoked");
 }
 
 /// Reads the credentials, and returns the stored certificates afterwards.

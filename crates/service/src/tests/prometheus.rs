@@ -311,18 +311,6 @@ async fn a_prometheus_learns_the_members_of_what_it_watches_and_of_nothing_else(
     assert_eq!(reported[2]["targets"], json!(["127.0.0.1:4711"]));
     let path = format!("/{id}/2/metrics");
     assert_eq!(reported[2]["labels"], json!({ "instance": id, "member": id.member_name(2), "__metrics_path__": path }));
-    let mut earlier = running(3);
-    earlier.members[1].metrics_socket = false;
-    bench.set_status(&id, &earlier).await;
-    let reported = ask(OURS, &id, token).await.unwrap();
-    assert_eq!(
-        reported[2],
-        json!({
-            "targets": [earlier.members[2].client.to_string()],
-            "labels": { "instance": id, "member": id.member_name(2) },
-        }),
-        "one of its members serves no metrics but at its port for clients"
-    );
     assert_eq!(ask(OURS, &unwatched, "token of prom-abcd1234").await, Some(json!([])));
     assert_eq!(ask(OTHER, &id, "token of prom-bbbb2222").await, Some(json!([])), "it watches another");
     for (prometheus, token) in [(OURS, "token of prom-bbbb2222"), (OURS, ""), ("prom-00000000", "token"), ("x", "y")] {

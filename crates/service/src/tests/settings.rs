@@ -81,6 +81,36 @@ async fn configuration_reports_cpu_and_memory_limits() {
 }
 
 #[tokio::test]
+async fn only_repeating_a_held_memory_limit_confirms_it() {
+    use cetcd_core::{
+        desired::instance::Resources,
+        report::{
+            condition::{Condition, ConditionKind},
+            reason::{Fact, Reason},
+        },
+    };
+
+    for (is_held, cpu, size, confirmations) in [(true, 2, 3, 1), (false, 2, 3, 0), (true, 1, 3, 0), (true, 2, 5, 0)] {
+        let (bench, id) = settled().await;
+        let mut instance = bench.instance(&id).await;
+        instance.spec.cluster.resources = Some(Resources::from_cores_and_gib(2, 4));
+        bench.write(Txn::new().then(records::put_instance(&instance))).await;
+
+        let reason = Reason::from(Fact::MemoryLimitHeld { ordinals: vec![0], limit: 4 << 30 });
+        let conditions = vec![Condition::new(ConditionKind::ResourcesLimited, !is_held, reason, at(1))];
+        bench.set_status(&id, &Status { conditions, ..running(3) }).await;
+
+        let request = ModifyEtcdConfigurationRequest {
+            instance_id: id.to_string(),
+            instance_config: Some(InstanceConfig { cpu, mem: 4, size }),
+            ..Default::default()
+        };
+        bench.ask::<ModifyEtcdConfiguration>(request).await.unwrap();
+        assert_eq!(bench.instance(&id).await.spec.cluster.limit_confirmations, confirmations, "{is_held} {cpu} {size}");
+    }
+}
+
+#[tokio::test]
 async fn storage_never_shrinks_and_an_election_takes_five_heartbeats() {
     let (bench, id) = settled().await;
     let before = bench.everything().await;

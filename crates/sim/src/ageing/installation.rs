@@ -7,7 +7,7 @@ use cetcd_api::actions as api;
 use cetcd_controller::{PkiIssuer, TaskRetention, World};
 use cetcd_core::{InstanceId, desired::instance::BackupSettings};
 use cetcd_driver::Task;
-use cetcd_store::{Store, defaults, events};
+use cetcd_store::{Store, events};
 use futures::executor::block_on;
 use jiff::Timestamp;
 
@@ -31,7 +31,6 @@ impl Installation {
     pub fn new(size: u8) -> Outcome<Self> {
         let sim = Sim::new(1, PlantedFlaw::None, false);
         let world = World { issuer: Arc::new(PkiIssuer::default()), ..sim.world() };
-        block_on(defaults::record_current(world.store.as_ref()))?;
         let client = sim.client();
         let retention = TaskRetention {
             store: Arc::clone(&world.store),

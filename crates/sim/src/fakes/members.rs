@@ -574,6 +574,7 @@ impl State {
                 has_leftovers: member.has_leftovers,
             }),
             unlimited: None,
+            held_memory_limit: None,
             oom_kill: None,
             last_words: None,
             intact_database: None,

@@ -20,5 +20,5 @@ fn each_fault_is_relieved_and_equally_slow_members_are_left_alone() {
 #[test]
 #[ignore = "second tier"]
 fn remedies_keep_their_rules_in_all_circumstances() {
-    run(12..204);
+    run(12..180);
 }

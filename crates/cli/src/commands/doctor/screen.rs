@@ -67,7 +67,7 @@ mod tests {
         let rows = [
             ["host", "ok", ""],
             [REMOTE_BACKUPS_CHECK, "notice", ""],
-            ["defaults", "warning", NO_STORE_SUFFIX],
+            ["member limits", "warning", NO_STORE_SUFFIX],
             ["backups", "warning", backups],
             ["store", "failed", ""],
         ];

@@ -11,7 +11,7 @@ use cetcd_core::{
 };
 use cetcd_rules::backups::space::{SnapshotAttempt, SpaceDecision, restore_bytes};
 use cetcd_store::{
-    Compare, Txn, defaults,
+    Compare, Txn,
     records::{self, Record},
 };
 
@@ -61,12 +61,9 @@ impl BackupController {
         match attempt.decide(self.now()) {
             SpaceDecision::Take => Ok(true),
             SpaceDecision::Reserved { needed } => {
-                let is_reserved = defaults::get(self.world.store.as_ref()).await?.reserves_restore_space();
-                if is_reserved {
-                    let reason = Fact::SpaceKeptForRestore { needed, free: folder.free };
-                    record_refused_attempt(&self.world, snapshot.clone(), reason.english()).await?;
-                }
-                Ok(!is_reserved)
+                let reason = Fact::SpaceKeptForRestore { needed, free: folder.free };
+                record_refused_attempt(&self.world, snapshot.clone(), reason.english()).await?;
+                Ok(false)
             }
             SpaceDecision::Thin { surplus, successor } => {
                 if self.check_stored_snapshots(seen).await? {

@@ -123,6 +123,9 @@ pub struct ClusterSpec {
     pub skipped_patch: Option<EtcdVersion>,
     /// CPU and memory limits of each member.
     pub resources: Option<Resources>,
+    /// See [`RunConfig::limit_confirmations`].
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub limit_confirmations: u64,
     /// etcd's own authentication.
     #[serde(default)]
     pub auth: Auth,
@@ -188,7 +191,7 @@ pub struct Requests {
 }
 
 #[allow(clippy::trivially_copy_pass_by_ref, reason = "serde passes a reference")]
-fn is_zero(count: &u64) -> bool {
+pub(super) fn is_zero(count: &u64) -> bool {
     *count == 0
 }
 
@@ -292,6 +295,7 @@ impl ClusterSpec {
             options: EtcdOptions::default(),
             skipped_patch: None,
             resources: None,
+            limit_confirmations: 0,
             auth: Auth::default(),
             internet: None,
             operation: None,
@@ -369,6 +373,7 @@ impl Spec {
             auto_compaction: self.cluster.auto_compaction.clone(),
             quota_bytes: self.quota_bytes(),
             resources: self.cluster.resources,
+            limit_confirmations: self.cluster.limit_confirmations,
             trust,
             tuning: self.cluster.tuning,
             options: self.cluster.options.clone(),

@@ -4,7 +4,7 @@ use super::{Contents, Origin, Policy, Position, Snapshot};
 use crate::{
     EtcdVersion,
     desired::instance::BackupSettings,
-    recorded::lineage::{Branch, legacy},
+    recorded::lineage::{Branch, derived},
     testing::{at, instance},
 };
 
@@ -44,7 +44,7 @@ pub fn stored_snapshot(policy: &str, second: i64) -> Snapshot {
 
 /// The branch with this number. Its cluster has the number as its ID.
 pub fn branch(number: u64) -> Branch {
-    legacy::branch_from_derived_id(number, &number.to_string())
+    derived::branch_from_derived_id(number, &number.to_string())
 }
 
 /// Gives a snapshot a position. Its index is ten times its revision.

@@ -2,7 +2,7 @@
 
 #![allow(clippy::unwrap_used)]
 
-use super::{legacy, *};
+use super::{derived, *};
 use crate::{
     recorded::recovery::{Recovered, Survivor},
     report::reason::{Fact, Reason},
@@ -70,7 +70,7 @@ fn labels_of_earlier_releases_are_converted() {
 
 #[test]
 fn raised_branch_is_never_before_a_known_one() {
-    let branch = legacy::branch_from_derived_id;
+    let branch = derived::branch_from_derived_id;
     for (known, expected) in [
         (vec![], 1),
         (vec![branch(1, "a"), branch(2, "live")], 2),

@@ -128,6 +128,9 @@ with_container_facts! {
         "member {ordinal} uses {bytes} of disk space, and its limit is {limit}"
         / "成员 {ordinal} 占用 {bytes} 磁盘空间，上限为 {limit}",
     ResourcesUnlimited { ordinal: u32, error: String } "member {ordinal}: {error}" / "成员 {ordinal}：{error}",
+    MemoryLimitHeld { ordinals: Vec<u32>, limit: u64 as Bytes }
+        "{ordinals}: the memory limit of {limit} has never applied, and stays off until a member is seen to use less than half of it. To enforce it with a rolling restart, set it again with `cetcd settings --limits`"
+        / "成员 {ordinals}：{limit} 的内存上限从未生效过，确认成员的用量低于其一半后才会生效。如需通过滚动重启使其生效，请用 `cetcd settings --limits` 重新设置一次",
 
     // Orchestrators and their nodes.
     ObjectsDiffer { objects: String }
@@ -261,6 +264,9 @@ with_container_facts! {
         "member {ordinal} is running with outdated settings" / "成员 {ordinal} 的运行参数与期望不符",
     StartedByEarlierRelease { ordinals: Vec<u32> }
         "the configuration of an earlier cetcd release is still in use on {ordinals}" / "成员 {ordinals} 仍在使用旧版 cetcd 的配置",
+    MembersTooOld { ordinals: Vec<u32> }
+        "an early build of cetcd 0.1.0 started {ordinals}, so revoked certificates are not checked and Prometheus gets no metrics until a restart"
+        / "成员 {ordinals} 由 cetcd 0.1.0 的早期版本启动，重启之前不会检查证书是否已吊销，Prometheus 也无法获取其指标",
     StillRefreshing
         "some members still run with the configuration of an earlier cetcd release" / "仍有成员使用旧版 cetcd 的配置运行",
     RestartsNow "a rolling restart is in progress" / "正在滚动重启成员",

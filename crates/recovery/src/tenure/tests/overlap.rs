@@ -9,7 +9,7 @@ use cetcd_archive::{
     record::{self, ArchiveRecord, Current, Place},
 };
 use cetcd_backup::{About, Contents, Manifest, SnapshotId};
-use cetcd_core::{EtcdVersion, InstanceId, recorded::lineage::legacy};
+use cetcd_core::{EtcdVersion, InstanceId, recorded::lineage::derived};
 use cetcd_rules::backups::restorable::{Cluster, Restorable, RestorePoint, Sources, State};
 
 use super::*;
@@ -105,7 +105,7 @@ impl Archive {
         };
         let manifest = Manifest {
             format: 1,
-            about: about.with_branch(Some(&legacy::branch_from_derived_id(1, "7-0-0-0"))),
+            about: about.with_branch(Some(&derived::branch_from_derived_id(1, "7-0-0-0"))),
             contents: Contents { revision, consistent_index: index, ..Contents::default() },
             compressed_bytes: 0,
             stored_bytes: 0,
@@ -186,7 +186,7 @@ impl Run {
             cluster_id: CLUSTER_ID,
             recovered_at: None,
             start: None,
-            branch: Some(legacy::branch_from_derived_id(1, "7-0-0-0")),
+            branch: Some(derived::branch_from_derived_id(1, "7-0-0-0")),
         };
         let place = Place { name: self.new.location.clone(), bucket: None };
         self.record.start_timeline(record::TimelineStart {

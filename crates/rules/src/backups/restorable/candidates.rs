@@ -5,7 +5,7 @@ use cetcd_core::recorded::{
         Snapshot,
         timeline::{Point, Span, TimelineSummary, is_fed_by_watch},
     },
-    lineage::{Branch, Loss, legacy},
+    lineage::{Branch, Loss, derived},
 };
 
 use super::{
@@ -34,7 +34,7 @@ impl<'a> Candidates<'a> {
         let is_open = |branch: &&Branch| {
             cluster.state != State::Serving
                 && cluster.ancestry.branches().all(|chosen| chosen.number < branch.number)
-                && legacy::losses_accepted_before(branch).is_none_or(|accepted| accepted >= cluster.accepted)
+                && derived::losses_accepted_before(branch).is_none_or(|accepted| accepted >= cluster.accepted)
         };
         let stored = stored.into_iter().rev().take_while(is_open).map_while(|branch| branch.loss.as_deref());
 
@@ -112,7 +112,7 @@ impl<'a> Candidates<'a> {
         let (fall, is_down) = (cluster.fall.as_ref(), cluster.state.is_down());
         let branch = place.branch.filter(|branch| branch.loss.is_none())?;
         let loss = self.losses.first()?;
-        let is_parent = branch.id == loss.parent.id || legacy::loss_id(branch).as_ref() == Some(&loss.id);
+        let is_parent = branch.id == loss.parent.id || derived::loss_id(branch).as_ref() == Some(&loss.id);
         let is_accepted_loss = |chosen: &Branch| chosen.loss.is_some() && chosen.cluster_id == branch.cluster_id;
         let has_sibling = cluster.ancestry.branches().any(is_accepted_loss);
         (is_parent && (fall.is_some() || is_down)).then_some(Rollback { fall, is_down, has_sibling })

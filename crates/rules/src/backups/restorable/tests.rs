@@ -11,7 +11,7 @@ use cetcd_core::{
             testing::{branch, stored_snapshot, with_position},
             timeline::{Need, TimelineSummary},
         },
-        lineage::legacy,
+        lineage::derived,
     },
     report::condition::Condition,
 };
@@ -31,7 +31,7 @@ fn snapshot(second: i64, number: u64, revision: i64) -> Snapshot {
 
 fn renamed(mut snapshot: Snapshot, id: &str) -> Snapshot {
     let branch = &mut snapshot.contents.as_mut().unwrap().position.as_mut().unwrap().branch;
-    *branch = legacy::branch_from_derived_id(branch.number, id);
+    *branch = derived::branch_from_derived_id(branch.number, id);
     snapshot
 }
 
@@ -205,7 +205,7 @@ fn rollback_offers_the_data_from_before_it() {
         let found = of(
             &all,
             &ArchiveSummary::default(),
-            &Cluster { fallen: legacy::branch_from_derived_id(2, FALLEN).loss, ..Cluster::new(state) },
+            &Cluster { fallen: derived::branch_from_derived_id(2, FALLEN).loss, ..Cluster::new(state) },
         );
         assert_eq!([verdict(&found), short(found.alternatives().next())], [expected, "p-9"]);
     }
@@ -213,9 +213,10 @@ fn rollback_offers_the_data_from_before_it() {
 
 #[test]
 fn data_from_after_a_rollback_does_not_hide_unusable_data_from_before_it() {
-    let cluster = Cluster { fallen: legacy::branch_from_derived_id(2, FALLEN).loss, ..Cluster::new(State::RolledBack) };
+    let cluster =
+        Cluster { fallen: derived::branch_from_derived_id(2, FALLEN).loss, ..Cluster::new(State::RolledBack) };
     let mut log = archive(&[(1, &[], 9), (2, &[(1, 2)], 2)]);
-    log.timelines[1].branch = Some(legacy::branch_from_derived_id(2, FALLEN));
+    log.timelines[1].branch = Some(derived::branch_from_derived_id(2, FALLEN));
     assert_eq!(verdict(&of(&[], &log, &cluster)), "2@2 gap");
     let mut all = [snapshot(5, 1, 101), renamed(snapshot(9, 2, 2), FALLEN)];
     all[0].record_check(Finding::Unusable(TroubleKind::Missing, String::new()), at(9));

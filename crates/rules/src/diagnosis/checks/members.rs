@@ -229,8 +229,15 @@ pub fn check_observed(evidence: &Evidence<'_>, _: u64) -> Finding {
 }
 
 pub fn check_resources_limited(evidence: &Evidence<'_>, _: u64) -> Finding {
-    let unlimited = evidence.inputs.observed.members.iter().filter_map(|member| {
+    let members = &evidence.inputs.observed.members;
+    let unlimited = members.iter().filter_map(|member| {
         Some(Fact::ResourcesUnlimited { ordinal: member.ordinal, error: member.unlimited.clone()? })
     });
-    Finding::from_problems(unlimited.collect::<Reason>())
+
+    let held = || members.iter().filter(|member| member.unlimited.is_none() && member.held_memory_limit.is_some());
+    let ordinals = held().map(|member| member.ordinal).collect();
+    let limit = held().find_map(|member| member.held_memory_limit);
+    let held = limit.map(|limit| Fact::MemoryLimitHeld { ordinals, limit });
+
+    Finding::from_problems(unlimited.chain(held).collect::<Reason>())
 }

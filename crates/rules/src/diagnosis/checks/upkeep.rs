@@ -38,7 +38,12 @@ pub fn check_members_refreshed(evidence: &Evidence<'_>) -> Finding {
 fn describe_pending_restarts(inputs: &Inputs<'_>) -> Reason {
     let Inputs { status, observed, .. } = *inputs;
     let ordinals: Vec<u32> = observed.members.iter().filter(|m| m.outdated).map(|m| m.ordinal).collect();
-    let what = if !ordinals.is_empty() {
+    let is_too_old = |ordinal: &u32| status.member(*ordinal).is_some_and(|record| !record.metrics_socket);
+    let too_old: Vec<u32> = ordinals.iter().copied().filter(is_too_old).collect();
+
+    let what = if !too_old.is_empty() {
+        Fact::MembersTooOld { ordinals: too_old }
+    } else if !ordinals.is_empty() {
         Fact::StartedByEarlierRelease { ordinals }
     } else if observed.issued.peers_trust_clients {
         Fact::PeersShareAuthority

@@ -14,7 +14,6 @@ use cetcd_core::{
 
 use super::healing::{NOW, well};
 use crate::{
-    cluster::policies::Policies,
     diagnosis::{
         next_step::NextStep,
         situation::{RestoreOutlook, Situation},
@@ -28,15 +27,8 @@ type World = (Instance, Status, Observed);
 const TO_FIRST: Step = Step::Act(Action::MoveLeader { from: 2, to: 0, id: 0 });
 const TO_SECOND: Step = Step::Act(Action::MoveLeader { from: 2, to: 1, id: 1 });
 
-fn given() -> PlannerFixture {
-    PlannerFixture {
-        policies: Policies { relieves_sick_members: true, ..Policies::default() },
-        ..PlannerFixture::default()
-    }
-}
-
 fn step((instance, status, observed): &World) -> Step {
-    given().plan(instance, status, observed, at(NOW))
+    PlannerFixture::default().plan(instance, status, observed, at(NOW))
 }
 
 fn slow_disk(ordinal: u32) -> Ailment {
@@ -124,7 +116,11 @@ fn requested_transfer_does_not_wait_for_a_member_but_a_defragmentation_does() {
 #[test]
 fn requested_transfer_converges_while_a_member_is_down() {
     let (instance, status, observed) = requested(cut_off(), OperationKind::MoveLeader, Some(2));
-    assert_eq!(status_while_waiting(&given().inputs(&instance, &status, &observed, at(NOW))).observed_generation, 2);
+    assert_eq!(
+        status_while_waiting(&PlannerFixture::default().inputs(&instance, &status, &observed, at(NOW)))
+            .observed_generation,
+        2
+    );
 }
 
 #[test]
@@ -198,7 +194,9 @@ fn transfer_that_is_held_back_is_recorded_with_its_obstacle() {
     let held_back = |change: fn(&mut World)| {
         let mut world = with(&[slow_disk(2)]);
         change(&mut world);
-        status_while_waiting(&given().inputs(&world.0, &world.1, &world.2, at(NOW))).sickness.findings[0].held_back
+        status_while_waiting(&PlannerFixture::default().inputs(&world.0, &world.1, &world.2, at(NOW))).sickness.findings
+            [0]
+        .held_back
     };
     let transfer = |obstacle| Some(HeldBack { remedy: Remedy::Transfer(2), obstacle });
 
@@ -221,7 +219,12 @@ fn one_read_proves_a_quorum_and_slow_members_never_lead_to_a_recovery() {
         }
         observed.membership.take_if(|_| slow == 3);
         for second in [0, 600] {
-            status = status_while_waiting(&given().inputs(&instance, &status, &observed, at(NOW + second)));
+            status = status_while_waiting(&PlannerFixture::default().inputs(
+                &instance,
+                &status,
+                &observed,
+                at(NOW + second),
+            ));
         }
 
         let outlook = RestoreOutlook::default();

@@ -45,7 +45,6 @@ impl Handler<CreateEtcdSnapshotPolicy> for Service {
         check_bucket(request.backup_settings.as_ref(), "BackupSettings")?;
         let (settings, password) = request.backup_settings.map_or_else(Default::default, parse_backup_settings);
         self.require_allowed_bucket(context, settings.cos_bucket_name.as_deref())?;
-        let thins = self.defaults().await?.thins_snapshots(&name);
         self.change_policy(context, &request.instance_id, &name, |instance, present| {
             let id = &instance.id;
             if present.is_some() {
@@ -61,7 +60,7 @@ impl Handler<CreateEtcdSnapshotPolicy> for Service {
             if self.view.snapshots_of(id).iter().any(|one| one.is_stored() && one.policy() == Some(name.as_str())) {
                 context.require_effect(Effect::ADOPTS_BACKUPS, &context.instance_resource(id.as_str()))?;
             }
-            let policy = Policy { thins, ..Policy::new(name.clone(), settings.clone(), context.now) };
+            let policy = Policy::new(name.clone(), settings.clone(), context.now);
             let mut changes = vec![records::put_policy(id, &policy)];
             changes.extend(password.as_ref().map(|password| self.put_password(id, &name, password)));
             Ok(changes)

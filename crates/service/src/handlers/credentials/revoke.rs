@@ -110,16 +110,20 @@ impl Service {
         .await
     }
 
-    /// Refuses a revocation while members that an earlier release started still run, because they read no revocation
-    /// list.
+    /// Refuses a revocation that members would ignore, because they are too old to read the revocation list.
     fn require_revocation_support(&self, instance: &Instance) -> Result<(), Error> {
         let id = &instance.id;
-        let status = self.view.status(id);
-        let mut conditions = status.iter().flat_map(|status| &status.conditions);
-        if conditions.any(|condition| condition.kind == ConditionKind::MembersRefreshed && !condition.holds) {
-            return Err(revocation_unsupported_error(id));
+        let Some(status) = self.view.status(id) else { return Ok(()) };
+
+        // The record of a stopped member stays as it was, but that member gets the list when it starts.
+        let is_refreshed = status
+            .conditions
+            .iter()
+            .all(|condition| condition.kind != ConditionKind::MembersRefreshed || condition.holds);
+        match status.members.iter().find(|member| !is_refreshed && !member.metrics_socket) {
+            Some(member) => Err(member_too_old_error(id, member.ordinal)),
+            None => Ok(()),
         }
-        Ok(())
     }
 }
 
@@ -140,11 +144,12 @@ fn issued_elsewhere_error(id: &InstanceId, serial: &str) -> Error {
     )
 }
 
-fn revocation_unsupported_error(id: &InstanceId) -> Error {
+fn member_too_old_error(id: &InstanceId, ordinal: u32) -> Error {
+    let member = id.member_name(ordinal);
     refusal!(
         OperationDenied,
-        "A single certificate cannot be revoked yet: members of the instance `{id}` were started by an earlier cetcd release and do not check for revocation. Wait until they restart in the maintenance window, or replace all certificates now with RotateEtcdCredentials.",
-        "暂时无法吊销单个证书：实例 `{id}` 的成员由旧版本 cetcd 启动，不检查吊销状态。请等待成员在维护时段内重启，或通过 RotateEtcdCredentials 立即更换全部证书。"
+        "Nothing was revoked: an early build of cetcd 0.1.0 started the member `{member}`, which therefore reads no revocation list. Restart the members with RestartEtcdMembers, and revoke the certificate again.",
+        "未吊销任何证书：成员 `{member}` 由 cetcd 0.1.0 的早期版本启动，不读取吊销列表。请通过 RestartEtcdMembers 重启成员，然后重新吊销该证书。"
     )
-    .with_suggested_action(Suggestion::RotateCredentials, "RotateEtcdCredentials")
+    .with_suggested_action(Suggestion::Restart, "RestartEtcdMembers")
 }

@@ -53,21 +53,19 @@ impl Handler<ModifyEtcdKeyAccess> for Service {
 
 impl Service {
     /// The caller's access to the keys of the instance `id`. If neither the setting nor the owner decides, the caller gets
-    /// the access that it could get anyway by downloading the instance's credentials. With the defaults of an earlier
-    /// release, only a root user does. Any other caller needs the preset for readers.
+    /// the access that it could get anyway by downloading the instance's credentials. Any other caller needs the
+    /// preset for readers.
     pub(crate) fn key_access_to(&self, context: &Context, id: &str) -> KeyAccess {
         let instance = self.find_instance(context, id);
         let chosen = instance.as_ref().and_then(|instance| instance.spec.allowed_keys());
         KeyAccess::combined(self.key_access, chosen).unwrap_or_else(|| {
-            let is_eligible = context.user == context.account || self.defaults_at_start.opens_keys_by_policy();
             let may_download = context.may_call(DescribeEtcdCredentials::INFO, &context.instance_resource(id));
             // The account's root user needs no password, because it could set the password of etcd's `root` anyway.
-            let needs_no_password =
-                context.user == context.account && self.defaults_at_start.opens_password_instances_to_root();
+            let needs_no_password = context.user == context.account;
             let is_open = |instance: &Instance| {
                 credentials_suffice(instance) || (needs_no_password && instance.spec.hosting.is_hosted())
             };
-            if is_eligible && may_download && instance.as_deref().is_some_and(is_open) {
+            if may_download && instance.as_deref().is_some_and(is_open) {
                 KeyAccess::Write
             } else if instance.as_deref().is_some_and(|instance| allowed_by_reader_preset(context, instance)) {
                 KeyAccess::Read
@@ -135,15 +133,10 @@ impl Service {
         let Text { en: limit, zh: chinese_limit } = if !instance.is_some_and(|instance| credentials_suffice(&instance))
         {
             Text::new("existing instances that need no password", "现存且无需密码的实例")
-        } else if self.defaults_at_start.opens_keys_by_policy() || context.user == context.account {
+        } else {
             Text::new(
                 "callers whose policies also allow `cetcd:DescribeEtcdCredentials`",
                 "同时拥有 `cetcd:DescribeEtcdCredentials` 权限的调用者",
-            )
-        } else {
-            Text::new(
-                "the root user, because this installation has the defaults of an earlier release",
-                "主账号，因为此安装沿用早期版本的默认值",
             )
         };
         // Do not suggest `read`: it would take edits and undo away from callers who have them now.

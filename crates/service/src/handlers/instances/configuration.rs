@@ -10,7 +10,7 @@ use cetcd_api::{
 use cetcd_core::{
     Instance,
     desired::{
-        instance::{Quantities, Resources},
+        instance::{Quantities, Resources, Spec},
         lease,
         task::TaskKind,
     },
@@ -83,6 +83,7 @@ impl Handler<ModifyEtcdConfiguration> for Service {
                 }
             }
             let alter = |instance: &mut Instance| {
+                let before = instance.spec.clone();
                 let spec = &mut instance.spec;
                 if let Some(compaction) = &compaction {
                     spec.cluster.auto_compaction.clone_from(compaction);
@@ -96,6 +97,11 @@ impl Handler<ModifyEtcdConfiguration> for Service {
                 if let Some(monitor) = &monitor {
                     spec.cluster.monitor.clone_from(monitor);
                 }
+
+                let is_held = self.view.status(&instance.id).is_some_and(|status| status.holds_memory_limit());
+                if is_held && resources.is_some() && confirms_memory_limit(&before, spec) {
+                    spec.cluster.limit_confirmations += 1;
+                }
                 Ok(())
             };
             let is_written = self.try_change_desired_state(context, id, kind, &alter, with).await?;
@@ -103,6 +109,13 @@ impl Handler<ModifyEtcdConfiguration> for Service {
         })
         .await
     }
+}
+
+/// Whether a request with resources is about the memory limit. One that changes anything else repeats the limit only
+/// because its structure requires that.
+fn confirms_memory_limit(before: &Spec, after: &Spec) -> bool {
+    let limit = |spec: &Spec| spec.cluster.resources.and_then(|resources| resources.limits.memory_bytes);
+    limit(before) != limit(after) || before == after
 }
 
 fn parse_resources(wanted: &EtcdResources) -> Result<Option<Resources>, Error> {

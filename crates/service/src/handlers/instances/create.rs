@@ -8,8 +8,8 @@ use cetcd_api::{
 use cetcd_core::{
     EtcdVersion, Instance, InstanceId, Task,
     desired::{
-        defaults::Defaults,
         instance::{ClusterSpec, DEFAULT_DISK_SIZE_GB, Hosting, Meta, Requests, Spec},
+        kept_history::KeptHistory,
         network::{Networks, Vpc},
         options::EtcdOptions,
         task::TaskKind,
@@ -147,7 +147,7 @@ impl Handler<CreateEtcdInstance> for Service {
         };
         self.require_allowed_bucket(context, wanted.spec.cluster.backup.cos_bucket_name.as_deref())?;
         if wanted.spec.meta.kept_history.is_unstated() {
-            wanted.spec.meta.kept_history = self.defaults().await?.kept_history();
+            wanted.spec.meta.kept_history = KeptHistory::Budget;
         }
         let id = self.create_instance(context, &wanted, TaskKind::CreateInstance).await?;
         Ok(CreateEtcdInstanceResponse { instance_id: id.into() })
@@ -164,11 +164,6 @@ pub(crate) fn creation_conflict_error() -> Error {
 }
 
 impl Service {
-    /// The installation's defaults. They are read each time, because another replica may have adopted newer ones.
-    pub(crate) async fn defaults(&self) -> Result<Defaults, Error> {
-        cetcd_store::defaults::get(self.store.as_ref()).await.map_err(|error| store_error("read the defaults", &error))
-    }
-
     /// Accepts a new instance. `kind` is the kind of the task that shows its progress.
     pub(crate) async fn create_instance(
         &self,

@@ -58,7 +58,7 @@ impl StoredTargets {
             return None;
         }
         let status = self.view.status(&instance.id).filter(|status| !status.is_expected_down())?;
-        let proxy = if is_scraped_via_proxy(&instance, &status) {
+        let proxy = if is_scraped_via_proxy(&instance) {
             let record = metrics_proxy::read(self.store.as_ref(), &self.sealer).await;
             let record =
                 record.inspect_err(|error| tracing::warn!(%error, "cannot read the address of the metrics proxy"));

@@ -2,8 +2,8 @@
 
 use cetcd_core::recorded::lineage::{
     ancestry::{Decision, Kept, Source},
+    derived,
     detection::{ArchivedSpan, History},
-    legacy,
 };
 
 use super::*;
@@ -92,7 +92,7 @@ fn accepted_loss_rejects_the_lost_writes() {
 
 #[test]
 fn branch_of_an_acceptance_hides_no_further_copy() {
-    let fallen = legacy::branch_from_derived_id(2, "3-0-0-1");
+    let fallen = derived::branch_from_derived_id(2, "3-0-0-1");
     let cluster = lost(&[&Decision { incarnation: 0, branch: fallen.clone(), kept: Kept::Revision(5) }]);
     let all = [snapshot(7, 3, 7)];
     let judge = |stored, reached| {
@@ -184,7 +184,7 @@ fn snapshot_from_before_the_loss_was_noticed_is_not_latest() {
 /// A cluster that was rolled back between two revisions. The rollback was noticed at second `noticed`.
 fn rolled_back([from, to]: [i64; 2], noticed: i64) -> Cluster {
     let fall = serde_json::from_value(serde_json::json!({"from": from, "to": to, "noticed_at": at(noticed)})).unwrap();
-    Cluster { fallen: legacy::branch_from_derived_id(2, "1-0-0-1").loss, fall, ..Cluster::new(State::RolledBack) }
+    Cluster { fallen: derived::branch_from_derived_id(2, "1-0-0-1").loss, fall, ..Cluster::new(State::RolledBack) }
 }
 
 /// The same, after the controller has seen it at each of `revisions` beside a timeline that ends at 40.
@@ -207,7 +207,7 @@ fn after_rollback(snapshots: &[Snapshot], archive: ArchiveSummary, fall: [i64; 2
 /// The verdict and the first alternative, if all copies have the branch before the loss.
 fn choices(snapshots: &[Snapshot], mut archive: ArchiveSummary, cluster: &Cluster) -> String {
     for timeline in &mut archive.timelines {
-        timeline.branch = Some(legacy::branch_from_derived_id(1, "1-0-0-0"));
+        timeline.branch = Some(derived::branch_from_derived_id(1, "1-0-0-0"));
     }
     let snapshots: Vec<_> = snapshots.iter().map(|one| renamed(one.clone(), "1-0-0-0")).collect();
     let found = of(&snapshots, &archive, cluster);
@@ -251,7 +251,7 @@ fn wrong_clock_does_not_hide_a_continued_timeline() {
 
 #[test]
 fn forced_recovery_does_not_hide_a_continued_timeline() {
-    let cluster = Cluster { fallen: legacy::branch_from_derived_id(2, "1-ab-0-1").loss, ..rolled_back([20, 10], 30) };
+    let cluster = Cluster { fallen: derived::branch_from_derived_id(2, "1-ab-0-1").loss, ..rolled_back([20, 10], 30) };
     assert_eq!(choices(&[snapshot(20, 1, 20)], archive(&[(1, &[(1, 40)], 40)]), &cluster), "p-20 conflict, or 1@40");
 }
 
@@ -259,7 +259,7 @@ fn forced_recovery_does_not_hide_a_continued_timeline() {
 fn lost_store_does_not_hide_a_continued_timeline() {
     let mut log = archive(&[(1, &[(1, 40)], 40), (2, &[(41, 50)], 50)]);
     for (timeline, id) in log.timelines.iter_mut().zip(["1-0-0-0", "1-0-0-1"]) {
-        timeline.branch = timeline.branch.as_ref().map(|own| legacy::branch_from_derived_id(own.number, id));
+        timeline.branch = timeline.branch.as_ref().map(|own| derived::branch_from_derived_id(own.number, id));
     }
     for state in [State::Lost, State::Deleted] {
         let found = of(&[renamed(snapshot(20, 1, 20), "1-0-0-0")], &log, &Cluster::new(state));

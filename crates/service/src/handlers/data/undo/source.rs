@@ -174,7 +174,7 @@ mod tests {
         backup::timeline::{ArchiveSummary, Point},
         lineage::{
             ancestry::{Decision, Kept},
-            legacy,
+            derived,
         },
     };
     use cetcd_rules::backups::restorable::{Cluster, Sources, State};
@@ -188,7 +188,7 @@ mod tests {
         let timeline = |id: &str, number, branch: &str| TimelineSummary {
             id: id.to_owned(),
             cluster_id: None,
-            branch: Some(legacy::branch_from_derived_id(number, branch)),
+            branch: Some(derived::branch_from_derived_id(number, branch)),
             start: point(1),
             reached: point(30),
             needs: Vec::new(),
@@ -229,7 +229,7 @@ mod tests {
 
     #[test]
     fn an_abandoned_host_makes_no_revision_ambiguous() {
-        let (mut ancestry, branch) = (Ancestry::default(), legacy::branch_from_derived_id(1, "b"));
+        let (mut ancestry, branch) = (Ancestry::default(), derived::branch_from_derived_id(1, "b"));
         ancestry.add(Decision { incarnation: 2, branch, kept: Kept::Cluster { since: 1, head: None } });
         let histories = histories("2-b", RunningCluster { ancestry, ..RunningCluster::default() });
         assert_eq!(histories.source_for_revision(None, 15).ok(), Some(Source::Cluster));
