@@ -183,15 +183,6 @@ const backups = createRoute({
   component: Backups,
 })
 
-// For bookmarks from earlier releases.
-const snapshots = createRoute({
-  getParentRoute: () => instance,
-  path: 'snapshots',
-  beforeLoad: ({ params }) => {
-    throw redirect({ to: '/instances/$id/backups', params, replace: true })
-  },
-})
-
 const instanceTasks = createRoute({
   getParentRoute: () => instance,
   path: 'tasks',
@@ -247,7 +238,7 @@ const tree = root.addChildren([
     home,
     instances,
     create,
-    instance.addChildren([overview, connect, metrics, changes, load, configuration, access, keys, space, backups, snapshots, instanceTasks, events, logs]),
+    instance.addChildren([overview, connect, metrics, changes, load, configuration, access, keys, space, backups, instanceTasks, events, logs]),
     tasks,
     audit,
     device,

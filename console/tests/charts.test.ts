@@ -2,7 +2,7 @@ import { describe, expect, test } from 'vitest'
 import { CHARTS, CHIEF, perSecond, seconds } from '../src/charts/list'
 import { beginning, staleSince, summarize, tabulate } from '../src/charts/series'
 import { rangeOf } from '../src/pages/instance/ranges'
-import { digest, takenAt } from '../src/pages/snapshots/backups'
+import { digest, type Snapshot, takenAt } from '../src/pages/snapshots/backups'
 
 const series = (Member: string, points: [number, number][], MetricName = 'Requests') => ({
   MetricName,
@@ -80,12 +80,12 @@ test('the newest restore test is one that ended', () => {
     { Name: 'c', State: 'running', RequestedAt: '2026-01-03', StoredSize: null },
     { Name: 'b', State: 'done', RequestedAt: '2026-01-02', StoredSize: 5 },
     { Name: 'a', State: 'done', RequestedAt: '2026-01-01', StoredSize: 7, ProvedAt: '2026-01-02', ProofState: 'failed' },
-  ]
+  ] as Snapshot[]
   const { proved, stored } = digest(snapshots)
   expect([proved?.Name, stored]).toEqual(['a', 12])
   expect(digest([])).toEqual({ stored: 0 })
 })
 
 test('a late backup counts from its start, not from its scheduled time', () => {
-  expect(takenAt({ Name: 'late', RequestedAt: '2026-01-01', StartedAt: '2026-01-03' })).toBe('2026-01-03')
+  expect(takenAt({ Name: 'late', RequestedAt: '2026-01-01', StartedAt: '2026-01-03' } as Snapshot)).toBe('2026-01-03')
 })

@@ -27,7 +27,7 @@ test('a problem counts the members that are down', () => {
   expect(title('Unknown')).toBe('A member is down')
 })
 
-test('a condition from a newer server still gets a title', () =>
+test('an unknown condition still gets a title', () =>
   expect(problemTitle(en, 'Unheard')).toBe('The Unheard check failed'))
 
 test('a reason has one sentence per line and does not repeat its title', () => {

@@ -27,8 +27,7 @@ chapter('a click on the timeline restores that moment', async ({ page }) => {
   await signIn(page, `/instances/${id}`);
   await page.getByRole('region', { name: 'Backups' }).getByText('Archive, revision 4').waitFor();
   await look(page, 'overview');
-  await page.goto(`${ORIGIN}/instances/${id}/snapshots`);
-  await page.waitForURL(/\/backups$/);
+  await page.goto(`${ORIGIN}/instances/${id}/backups`);
   await clickAt(slider('Archive'), middle);
   const chosen = Date.parse(await page.locator('[data-chosen]').getAttribute('data-chosen'));
   assert.ok(Math.abs(chosen - middle) < 1500, `${chosen} is not near ${middle}`);

@@ -35,11 +35,6 @@ export class ApiError extends Error {
     ].includes(this.code)
   }
 
-  /** This server does not carry the action out (yet). */
-  get isUnsupported(): boolean {
-    return this.code === 'UnsupportedOperation' || this.code === 'InvalidAction'
-  }
-
   /** A policy or a setting of the server refuses the request. */
   get isUnauthorized(): boolean {
     return this.code.split('.').includes('UnauthorizedOperation')
@@ -147,7 +142,7 @@ export async function call<A extends ActionName>(
   return (await callNamed(action, request, signal)) as unknown as ResponseOf<A>
 }
 
-/** Calls any action of the server's schema: it may be newer than this page. */
+/** Calls an action whose name is known only at run time. */
 export async function callNamed(
   action: string,
   request: unknown,

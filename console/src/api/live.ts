@@ -6,7 +6,6 @@ import { useEffect } from 'react'
 import { currentSession, useSession } from '../session'
 import { BASE } from './base'
 import { callNamed, NetworkError } from './client'
-import { useHasAction } from './schema'
 import { parser, type Message } from './sse'
 
 /** Milliseconds between two looks at a record while the stream says when it changes. */
@@ -80,14 +79,13 @@ class Refresher {
 export function useLive(): void {
   const queries = useQueryClient()
   const session = useSession()
-  const hasStream = useHasAction('OpenEtcdEventStream')
   const who = session && `${session.secretId} ${session.region}`
   useEffect(() => {
-    if (!hasStream || !who) return
+    if (!who) return
     const stop = new AbortController()
     void follow(new Refresher(queries), stop.signal)
     return () => stop.abort()
-  }, [queries, hasStream, who])
+  }, [queries, who])
 }
 
 async function follow(refresher: Refresher, stop: AbortSignal): Promise<void> {

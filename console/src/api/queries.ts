@@ -4,7 +4,6 @@ import { keepPreviousData, useQuery, useQueryClient, type UseQueryResult } from 
 import { useSession } from '../session'
 import { call, callNamed, type ActionName, type RequestOf, type ResponseOf } from './client'
 import { paced } from './live'
-import { useHasAction } from './schema'
 import type { Etcd, EtcdTaskInfo, TaskStepInfo } from './types'
 
 /** The longest page that DescribeEtcdInstances answers with. */
@@ -41,7 +40,7 @@ export function useRead<A extends ActionName>(
 
 /** The live state of an instance's members. */
 export function useMemberStates({ InstanceId, Members }: Etcd): UseQueryResult<ResponseOf<'DescribeEtcdMembers'>> {
-  const enabled = useHasAction('DescribeEtcdMembers') && (Members?.length ?? 0) > 0
+  const enabled = (Members?.length ?? 0) > 0
   return useRead('DescribeEtcdMembers', { InstanceId }, { enabled, interval: 3000 })
 }
 

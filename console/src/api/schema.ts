@@ -59,11 +59,6 @@ export function useSchema(file: 'forms.schema.json' | 'schema.json' = 'forms.sch
   return useQuery({ queryKey: ['schema', file], queryFn: () => load(file), staleTime: Infinity, gcTime: Infinity }).data
 }
 
-/** Whether this server has the action; until the schema is there, not. */
-export function useHasAction(name: string): boolean {
-  return useSchema()?.['x-actions'][name] !== undefined
-}
-
 /** The node that a node stands for: references followed, "or null" left out. */
 export function resolve(schema: Schema, node: Node): Node {
   const target = node.anyOf?.find((choice) => choice.type !== 'null') ?? node

@@ -1,12 +1,10 @@
-// Where instances can be. Older servers do not tell: then the IDs are typed.
+// Where instances can be. A user who may not list subnets gets none, and types their IDs.
 
-import { useHasAction } from './schema'
 import { useRead } from './queries'
 import type { EtcdSubnet } from './types'
 
 export function useSubnets(): EtcdSubnet[] {
-  const isListed = useHasAction('DescribeEtcdSubnets')
-  return useRead('DescribeEtcdSubnets', {}, { enabled: isListed, staleTime: 300_000 }).data?.Subnets ?? []
+  return useRead('DescribeEtcdSubnets', {}, { staleTime: 300_000 }).data?.Subnets ?? []
 }
 
 export function vpcsOf(subnets: EtcdSubnet[]): string[] {

@@ -2,7 +2,7 @@
 
 import { useInfiniteQuery } from '@tanstack/react-query'
 import { Link, useNavigate, useSearch } from '@tanstack/react-router'
-import { ApiError, call } from '../api/client'
+import { call } from '../api/client'
 import type { EtcdAuditRecord } from '../api/types'
 import { useHasRegions } from '../api/features'
 import { useT } from '../i18n'
@@ -37,7 +37,6 @@ export function AuditPage() {
     enabled: session !== undefined,
   })
   const records = log.data?.pages.flatMap((page) => page.Records ?? []) ?? []
-  const unsupported = log.error instanceof ApiError && log.error.isUnsupported
   return (
     <>
       <div className="heading">
@@ -65,8 +64,7 @@ export function AuditPage() {
         </Checkbox>
       </div>
       {log.isPending && <Waiting />}
-      {unsupported && <Empty title={t('audit.unsupported')} />}
-      {log.error && !unsupported && <Failure error={log.error} retry={() => void log.refetch()} />}
+      {log.error && <Failure error={log.error} retry={() => void log.refetch()} />}
       {log.data && records.length === 0 && !log.hasNextPage && (
         <Empty title={t('audit.none')} action={<Link to="/instances">{t('instances.back')}</Link>}>
           {t('audit.noneHint')}

@@ -1,7 +1,6 @@
 // The fields that choose which Prometheus watches an instance: none, one that exists, or a new one.
 
 import { useRead } from '../api/queries'
-import { useHasAction } from '../api/schema'
 import type { Problem } from '../api/validate'
 import { useT } from '../i18n'
 import { Field } from '../ui/Field'
@@ -10,9 +9,9 @@ import { Select } from '../ui/Select'
 import { Failure } from '../ui/States'
 import { lacksGrafana, NEW, NONE, type Watch } from './prometheus'
 
-/** The Prometheus instances of the region. A server that does not list them can still make one. */
+/** The Prometheus instances of the region. */
 export function usePrometheus() {
-  return useRead('DescribeEtcdPrometheus', {}, { enabled: useHasAction('DescribeEtcdPrometheus'), interval: 5000 })
+  return useRead('DescribeEtcdPrometheus', {}, { interval: 5000 })
 }
 
 interface Props {

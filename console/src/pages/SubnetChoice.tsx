@@ -9,7 +9,7 @@ import { Input } from '../ui/Input'
 import { Checkbox } from '../ui/td'
 
 interface Props {
-  /** Those to choose from; none where the server does not tell. */
+  /** The subnets to choose from. Empty if the user may not list them. */
   subnets: EtcdSubnet[]
   value: string[]
   onChange: (value: string[]) => void

@@ -1,8 +1,7 @@
-// Tasks, newest first. Their steps are asked for when a row is opened; older servers tell those of creations alone.
+// Tasks, newest first. Their steps are asked for when a row is opened.
 
 import { useState } from 'react'
-import { useCreation, useTaskSteps } from '../api/queries'
-import { useHasAction } from '../api/schema'
+import { useTaskSteps } from '../api/queries'
 import type { EtcdTaskInfo } from '../api/types'
 import { useT } from '../i18n'
 import { Status } from '../ui/Status'
@@ -21,14 +20,13 @@ export function TaskTable({ tasks, names }: { tasks: EtcdTaskInfo[]; names?: Map
   const t = useT()
   const [open, setOpen] = useState<string>()
   const [all, setAll] = useState(false)
-  const hasSteps = useHasAction('DescribeEtcdTaskSteps')
   const rows = all ? tasks : tasks.slice(0, ROWS)
   return (
     <Scrolling label={t('tasks.title')}>
       <Table
         rows={rows}
         id={(task) => task.TaskID}
-        below={(task) => open === task.TaskID && <StepsOf task={task} />}
+        below={(task) => open === task.TaskID && <TaskSteps task={task.TaskID} />}
         columns={[
           {
             title: t('column.task'),
@@ -52,18 +50,16 @@ export function TaskTable({ tasks, names }: { tasks: EtcdTaskInfo[]; names?: Map
               duration(task.CreatedAt, task.LifeState === 'process' ? undefined : task.UpdatedAt, Date.now()),
           },
         ]}
-        actions={(task) =>
-          (hasSteps || task.TaskType === 'create_instance') && (
-            <Button
-              size="small"
-              variant="text"
-              aria-expanded={open === task.TaskID}
-              onClick={() => setOpen(open === task.TaskID ? undefined : task.TaskID)}
-            >
-              {t('tasks.steps')}
-            </Button>
-          )
-        }
+        actions={(task) => (
+          <Button
+            size="small"
+            variant="text"
+            aria-expanded={open === task.TaskID}
+            onClick={() => setOpen(open === task.TaskID ? undefined : task.TaskID)}
+          >
+            {t('tasks.steps')}
+          </Button>
+        )}
       />
       {rows.length < tasks.length && (
         <div className="pages">
@@ -76,20 +72,8 @@ export function TaskTable({ tasks, names }: { tasks: EtcdTaskInfo[]; names?: Map
   )
 }
 
-function StepsOf({ task }: { task: EtcdTaskInfo }) {
-  const hasSteps = useHasAction('DescribeEtcdTaskSteps')
-  return hasSteps ? <TaskSteps task={task.TaskID} /> : <CreationSteps id={task.ResourceID} />
-}
-
 export function TaskSteps({ task }: { task: string }) {
   const steps = useTaskSteps(task, true)
-  if (steps.isPending) return <Waiting />
-  if (steps.error) return <Failure error={steps.error} />
-  return <Steps steps={steps.data} />
-}
-
-function CreationSteps({ id }: { id: string }) {
-  const steps = useCreation(id, true)
   if (steps.isPending) return <Waiting />
   if (steps.error) return <Failure error={steps.error} />
   return <Steps steps={steps.data} />

@@ -31,7 +31,7 @@ export function toMonitorSettings({ by, retention, user, password }: Watch, subn
   return { PrometheusCreationParam: made } as EtcdMonitorSettings
 }
 
-/** Whether a region's feature gates say that the server runs no Grafana. An earlier release does not say. */
+/** Whether a region's feature gates say that the server runs no Grafana. */
 export function lacksGrafana(featureGates: string | null | undefined): boolean {
   return (JSON.parse(featureGates ?? '{}') as { Grafana?: boolean }).Grafana === false
 }

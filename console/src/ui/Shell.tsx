@@ -7,6 +7,7 @@ import { useHasRegions } from '../api/features'
 import { NetworkError } from '../api/client'
 import { useLive } from '../api/live'
 import { useInstances, useRead } from '../api/queries'
+import { useSchema } from '../api/schema'
 import { setLanguage, useT } from '../i18n'
 import { setRegion, signOut, useSession } from '../session'
 import { setTheme, useTheme, type Theme } from '../theme'
@@ -66,6 +67,8 @@ export function Shell() {
   const session = useSession()
   const hasRegions = useHasRegions()
   useLive()
+  // Loaded early, so that a form can check its input as soon as it opens.
+  useSchema()
   useTitle()
   const identity = useIdentity()
   const permissions = usePermissions()

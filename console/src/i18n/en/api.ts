@@ -17,7 +17,6 @@ export const api = {
   'audit.outcome': 'Result',
   'audit.title': 'Audit log',
   'audit.truncated': 'Long parameters were shortened.',
-  'audit.unsupported': 'This server does not provide an audit log',
   'audit.user': 'User name or email address',
   'audit.userId': 'User ID',
   'audit.when': 'Time',

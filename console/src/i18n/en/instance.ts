@@ -39,7 +39,6 @@ export const instance = {
   'topology.quorum':
     'Voting members up: {running} of {voters}. Needed for quorum: {quorum}. Further member failures tolerated: {spare}.',
   'progress.creation': 'Creation progress',
-  'progress.hint': 'Members are updated one at a time, with the leader last. The cluster keeps serving clients.',
   'progress.title': 'Current task',
   'steps.label': 'Steps',
   'health.advice': 'What to do:',
@@ -125,5 +124,4 @@ export const instance = {
   'events.none': 'No events',
   'events.noneHint': 'New events appear here as they happen.',
   'events.title': 'Events',
-  'events.unsupported': 'This server does not provide events',
 }

@@ -77,8 +77,6 @@ export const keys = {
   'keys.notBase64': 'This is not valid base64.',
   'keys.title': 'Keys',
   'keys.truncated': 'The value is {size}. Only its beginning is shown.',
-  'keys.unsupported': 'This server does not support key browsing',
-  'keys.unsupportedHint': 'Use etcdctl get with the connection options on the Connect tab.',
   'keys.value': 'Value',
   'keys.version': 'Version (number of writes)',
   'keys.cbor': 'A Kubernetes object in CBOR, which cetcd does not decode.',

@@ -23,8 +23,6 @@ export const snapshots = {
   'snapshots.noneYet': 'None yet',
   'snapshots.proved': 'Latest restore test',
   'snapshots.stored': 'Storage used',
-  'snapshots.unsupported': 'This server does not support snapshots',
-  'snapshots.unsupportedHint': 'Use etcdctl snapshot save with the connection options on the Connect tab.',
   'snapshots.verify': 'Test restore',
   'snapshots.verifyHint':
     'cetcd restores the snapshot into a temporary etcd member and checks the data. The instance is not affected.',

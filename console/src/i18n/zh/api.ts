@@ -18,7 +18,6 @@ export const api: Record<keyof typeof en, string> = {
   'audit.outcome': '结果',
   'audit.title': '审计日志',
   'audit.truncated': '过长的参数已被截断。',
-  'audit.unsupported': '此服务器不提供审计日志',
   'audit.user': '用户名或邮箱',
   'audit.userId': '用户 ID',
   'audit.when': '时间',

@@ -38,7 +38,6 @@ export const instance: Record<keyof typeof en, string> = {
   'topology.none': '此实例还没有成员。',
   'topology.quorum': '{voters} 个投票成员中有 {running} 个正常，法定人数为 {quorum}，还可容忍 {spare} 个成员故障。',
   'progress.creation': '创建进度',
-  'progress.hint': '成员会逐个更新，最后更新 Leader。期间集群照常服务。',
   'progress.title': '当前任务',
   'steps.label': '步骤',
   'health.advice': '处理建议：',
@@ -115,5 +114,4 @@ export const instance: Record<keyof typeof en, string> = {
   'events.none': '暂无事件',
   'events.noneHint': '新事件发生后会立即显示在这里。',
   'events.title': '事件',
-  'events.unsupported': '此服务器不提供事件',
 }

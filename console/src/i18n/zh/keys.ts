@@ -79,8 +79,6 @@ export const keys: Record<keyof typeof en, string> = {
   'keys.notBase64': '这不是有效的 base64 编码。',
   'keys.title': '键',
   'keys.truncated': '该值共 {size}，仅显示开头部分。',
-  'keys.unsupported': '此服务器不支持浏览键',
-  'keys.unsupportedHint': '请使用 etcdctl get，连接参数见“连接”页。',
   'keys.value': '值',
   'keys.version': '版本（写入次数）',
   'keys.cbor': '这是 CBOR 格式的 Kubernetes 对象，cetcd 无法解码。',

@@ -23,8 +23,6 @@ export const snapshots: Record<keyof typeof en, string> = {
   'snapshots.noneYet': '暂无',
   'snapshots.proved': '最近一次恢复测试',
   'snapshots.stored': '占用存储',
-  'snapshots.unsupported': '此服务器不支持快照',
-  'snapshots.unsupportedHint': '请使用 etcdctl snapshot save，连接参数见“连接”页。',
   'snapshots.verify': '恢复测试',
   'snapshots.verifyHint': 'cetcd 会将快照恢复到一个临时 etcd 成员并检查数据。实例不受影响。',
   'snapshots.verifyTitle': '对 {name} 进行恢复测试',

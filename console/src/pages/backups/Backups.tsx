@@ -1,8 +1,6 @@
 // The Backups page: the data that can be restored, then the archive, the snapshots and their policies.
 
 import { useState } from 'react'
-import { ApiError } from '../../api/client'
-import { useHasAction } from '../../api/schema'
 import { useT } from '../../i18n'
 import { Empty, Failure, Waiting } from '../../ui/States'
 import { Time } from '../../ui/Time'
@@ -58,25 +56,15 @@ function Snapshots({ id, onRestore }: { id: string; onRestore: (name: string) =>
   const t = useT()
   const backups = useBackups(id)
   const [doing, setDoing] = useState<Doing>()
-  const can = {
-    restore: useHasAction('RestoreEtcdSnapshot'),
-    verify: useHasAction('VerifyEtcdSnapshot'),
-    share: useHasAction('ShareEtcdSnapshot'),
-    delete: useHasAction('DeleteEtcdSnapshot'),
-    deletePolicy: useHasAction('DeleteEtcdSnapshotPolicy'),
-    retention: useHasAction('ModifyEtcdSnapshotRetention'),
-  }
   const close = () => setDoing(undefined)
   if (backups.isPending) return <Waiting />
-  if (backups.error instanceof ApiError && backups.error.isUnsupported)
-    return <Empty title={t('snapshots.unsupported')}>{t('snapshots.unsupportedHint')}</Empty>
   if (!backups.data) return <Failure error={backups.error} retry={() => void backups.refetch()} />
   const { snapshots, policies, total } = backups.data
   const actions: SnapshotActions = {
-    ...(can.restore ? { restore: (snapshot) => onRestore(snapshot.Name) } : {}),
-    ...(can.verify ? { verify: (snapshot) => setDoing({ what: 'verify', snapshot }) } : {}),
-    ...(can.share ? { share: (snapshot) => setDoing({ what: 'share', snapshot }) } : {}),
-    ...(can.delete ? { remove: (snapshot) => setDoing({ what: 'delete', snapshot }) } : {}),
+    restore: (snapshot) => onRestore(snapshot.Name),
+    verify: (snapshot) => setDoing({ what: 'verify', snapshot }),
+    share: (snapshot) => setDoing({ what: 'share', snapshot }),
+    remove: (snapshot) => setDoing({ what: 'delete', snapshot }),
   }
   return (
     <>
@@ -94,9 +82,7 @@ function Snapshots({ id, onRestore }: { id: string; onRestore: (name: string) =>
             {t('snapshots.create')}
           </Button>
         </div>
-        {snapshots.some((snapshot) => snapshot.State !== undefined) && (
-          <Glance snapshots={snapshots} policies={policies} />
-        )}
+        {snapshots.length > 0 && <Glance snapshots={snapshots} policies={policies} />}
         {snapshots.length === 0 ? (
           <Empty title={t('snapshots.none')}>{t('snapshots.noneHint')}</Empty>
         ) : (
@@ -122,8 +108,8 @@ function Snapshots({ id, onRestore }: { id: string; onRestore: (name: string) =>
           <PolicyTable
             policies={policies}
             edit={(policy) => setDoing({ what: 'editPolicy', policy })}
-            {...(can.retention ? { retain: (policy: Policy) => setDoing({ what: 'retention', policy }) } : {})}
-            {...(can.deletePolicy ? { remove: (policy: Policy) => setDoing({ what: 'deletePolicy', policy }) } : {})}
+            retain={(policy) => setDoing({ what: 'retention', policy })}
+            remove={(policy) => setDoing({ what: 'deletePolicy', policy })}
           />
         )}
       </section>
@@ -142,7 +128,7 @@ function Snapshots({ id, onRestore }: { id: string; onRestore: (name: string) =>
 function Glance({ snapshots, policies }: { snapshots: Snapshot[]; policies: Policy[] }) {
   const t = useT()
   const { proved, stored } = digest(snapshots)
-  const due = policies.flatMap((policy) => policy.NextSlot ?? []).sort()[0]
+  const due = policies.map((policy) => policy.NextSlot).sort()[0]
   return (
     <dl className="tiles snapshot-tiles">
       <div className="tile">

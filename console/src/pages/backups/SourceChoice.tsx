@@ -147,7 +147,7 @@ function SnapshotField({ id, known, value, onChange }: SnapshotProps) {
   const plain = (name: string) => ({ value: name, label: name })
   const choices =
     known?.map((point) => ({ value: point.SnapshotName ?? '', label: labelOf(t, point) })) ??
-    stored.filter(({ State = 'done' }) => State === 'done').map(({ Name }) => plain(Name))
+    stored.filter(({ State }) => State === 'done').map(({ Name }) => plain(Name))
   if (!value) choices.unshift({ value: '', label: t('restore.chooseSnapshot') })
   else if (!choices.some((choice) => choice.value === value)) choices.unshift(plain(value))
   return (

@@ -2,7 +2,6 @@
 
 import { useFeature } from '../../api/features'
 import { useRead } from '../../api/queries'
-import { useHasAction } from '../../api/schema'
 import { useDraft } from '../../drafts'
 import { useT } from '../../i18n'
 import { Field } from '../../ui/Field'
@@ -13,9 +12,8 @@ import { Editor, Setting, type State } from './Setting'
 
 export function Charge({ instance: { InstanceId: id } }: State) {
   const t = useT()
-  const isKnown = useHasAction('DescribeEtcdUsage')
-  const charge = useRead('DescribeEtcdCharge', { InstanceId: id }, { enabled: isKnown }).data
-  const usage = useRead('DescribeEtcdUsage', { InstanceIds: [id], Limit: 1 }, { enabled: isKnown }).data
+  const charge = useRead('DescribeEtcdCharge', { InstanceId: id }).data
+  const usage = useRead('DescribeEtcdUsage', { InstanceIds: [id], Limit: 1 }).data
   const hasBilling = useFeature('Billing')
   if (!charge || !(hasBilling || charge.ExpiresAt)) return null
   const total = usage?.Total

@@ -2,7 +2,6 @@
 
 import { useState } from 'react'
 import { useConfiguration, useInternet, useTasks } from '../../api/queries'
-import { useHasAction } from '../../api/schema'
 import { clusterSnippets, type Needs, needsOf, PASSWORD_VARIABLE } from '../../api/snippets'
 import { useT } from '../../i18n'
 import { Code } from '../../ui/Copy'
@@ -29,7 +28,6 @@ export function ConnectPage() {
   const rotation = useTasks(id).data?.find(
     (task) => task.TaskType === 'rotate_credentials' && task.LifeState === 'process',
   )
-  const rotates = useHasAction('RotateEtcdCredentials')
   if (!endpoint) return <Empty title={t('access.none')}>{t('access.noneHint')}</Empty>
   // The sample code must not show an address or a login that is replaced a moment later.
   if (internet.isPending || configuration.isPending) return <Waiting />
@@ -61,7 +59,7 @@ export function ConnectPage() {
       </div>
       <Snippets addresses={addresses} needs={needs} />
       {needs.certificate && <IssuedCertificates id={id} />}
-      {needs.ca && rotates && <Rotation />}
+      {needs.ca && <Rotation />}
     </div>
   )
 }

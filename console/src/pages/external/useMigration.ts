@@ -1,11 +1,9 @@
 import type { ResponseOf } from '../../api/client'
 import { useRead } from '../../api/queries'
-import { useHasAction } from '../../api/schema'
 import type { Etcd } from '../../api/types'
 import { isOpen } from './migration'
 
-export function useMigration(id: string, wanted = true): ResponseOf<'DescribeEtcdMigration'> | undefined {
-  const enabled = useHasAction('DescribeEtcdMigration') && wanted
+export function useMigration(id: string, enabled = true): ResponseOf<'DescribeEtcdMigration'> | undefined {
   const { data } = useRead('DescribeEtcdMigration', { InstanceId: id }, { enabled, interval: 3000 })
   return enabled ? data : undefined
 }

@@ -2,7 +2,6 @@
 
 import { useState } from 'react'
 import { useConfiguration, useRead } from '../../api/queries'
-import { useHasAction } from '../../api/schema'
 import type { DeleteEtcdUserResponse, EtcdPermission, EtcdRole, EtcdUser } from '../../api/types'
 import { useDraft, useOpened } from '../../drafts'
 import { useT } from '../../i18n'
@@ -21,13 +20,11 @@ const ROOT = 'root'
 export function ClusterUsers() {
   const t = useT()
   const { InstanceId: id } = useShownInstance()
-  const isKnown = useHasAction('DescribeEtcdUsers')
-  const users = useRead('DescribeEtcdUsers', { InstanceId: id }, { enabled: isKnown })
-  const roles = useRead('DescribeEtcdRoles', { InstanceId: id }, { enabled: isKnown })
+  const users = useRead('DescribeEtcdUsers', { InstanceId: id })
+  const roles = useRead('DescribeEtcdRoles', { InstanceId: id })
   const [user, setUser] = useOpened<EtcdUser | undefined>('user', undefined)
   const [role, setRole] = useOpened<EtcdRole | undefined>('role', undefined)
   const [serials, setSerials] = useState<string[]>([])
-  if (!isKnown) return null
   const allRoles = roles.data?.Roles ?? []
   const edit = (action: 'SetEtcdUser' | 'SetEtcdRole', open: () => void) => (
     <div>

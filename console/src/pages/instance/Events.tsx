@@ -2,7 +2,7 @@
 
 import { useInfiniteQuery } from '@tanstack/react-query'
 import { useNavigate, useSearch } from '@tanstack/react-router'
-import { ApiError, call } from '../../api/client'
+import { call } from '../../api/client'
 import { paced } from '../../api/live'
 import type { EtcdEvent } from '../../api/types'
 import { useT } from '../../i18n'
@@ -41,7 +41,6 @@ export function Events() {
     enabled: session !== undefined,
     refetchInterval: () => paced(5000),
   })
-  if (found.error instanceof ApiError && found.error.isUnsupported) return <Empty title={t('events.unsupported')} />
   // Pages move on by what happens between two of them: an event may come twice.
   const events = new Map(found.data?.pages.flatMap((page) => page.Events.map((event) => [event.EventId, event])) ?? [])
   return (

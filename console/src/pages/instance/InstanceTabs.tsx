@@ -1,7 +1,6 @@
 // An instance's tabs. A tab with several views shows them in a second row, and each view has its own address.
 
 import { Link, useLocation } from '@tanstack/react-router'
-import { useHasAction } from '../../api/schema'
 import { type Key, useT } from '../../i18n'
 import { placeOf } from '../keys/place'
 
@@ -19,7 +18,6 @@ interface View {
 export function InstanceTabs({ id, isHosted }: { id: string; isHosted: boolean }) {
   const t = useT()
   const { pathname } = useLocation()
-  const hasEvents = useHasAction('DescribeEtcdEvents')
   const all: { title?: Key; views: View[] }[] = [
     { views: [{ to: '/instances/$id', title: 'instance.overview' }] },
     {
@@ -48,7 +46,7 @@ export function InstanceTabs({ id, isHosted }: { id: string; isHosted: boolean }
       title: 'instance.activity',
       views: [
         { to: '/instances/$id/tasks', title: 'instance.tasks' },
-        { to: '/instances/$id/events', title: 'instance.events', shown: hasEvents },
+        { to: '/instances/$id/events', title: 'instance.events' },
       ],
     },
     { views: [{ to: '/instances/$id/configuration', title: 'instance.configuration' }] },

@@ -69,8 +69,6 @@ function Browser({ onEdit }: { onEdit: OnEdit }) {
   const isFolder = prefix !== '' && (showsTree || (isPart && prefix.endsWith('/')))
   if (found.error instanceof ApiError && found.error.isUnauthorized)
     return <Empty title={t('keys.off')}><Prose text={found.error.message} /></Empty>
-  if (found.error instanceof ApiError && found.error.isUnsupported)
-    return <Empty title={t('keys.unsupported')}>{t('keys.unsupportedHint')}</Empty>
   return (
     <div className="keys">
       <section className="card stack" aria-labelledby="keys">

@@ -21,7 +21,7 @@ export function ShareSnapshot({ id, snapshot, onClose }: Props) {
   const t = useT()
   const region = useSession()?.region ?? ''
   const hasRegions = useHasRegions()
-  const [accounts, setAccounts] = useState((snapshot.SharedWith ?? []).join(', '))
+  const [accounts, setAccounts] = useState(snapshot.SharedWith.join(', '))
   const form = useForm('ShareEtcdSnapshot', {
     InstanceId: id,
     SnapshotName: snapshot.Name,

@@ -1,58 +1,31 @@
-// Snapshots as the published API lists them (name and size), or, where the server has DescribeEtcdBackups, with all
-// that is known of them.
+// An instance's snapshots and their policies.
 
 import { useQuery } from '@tanstack/react-query'
-import { callNamed } from '../../api/client'
+import { call } from '../../api/client'
 import { paced } from '../../api/live'
-import { useSchema } from '../../api/schema'
-import type { EtcdBackup } from '../../api/types'
+import type { EtcdBackup, EtcdBackupPolicy } from '../../api/types'
 import { useSession } from '../../session'
 
-export type Snapshot = Pick<EtcdBackup, 'Name'> & Partial<EtcdBackup>
-
-export interface Policy {
-  Name: string
-  BackupInterval: number
-  MaxBackupCount: number
-  KeepHourly?: number
-  KeepDaily?: number
-  KeepWeekly?: number
-  ProveEvery?: number
-  LastSlot?: string | null
-  NextSlot?: string
-}
+export type Snapshot = EtcdBackup
+export type Policy = EtcdBackupPolicy
 
 export interface Backups {
   snapshots: Snapshot[]
   policies: Policy[]
   total: number
-  deletedWithInstance?: boolean
+  deletedWithInstance: boolean
 }
 
 /** How many snapshots are shown. */
 const PAGE = 100
 
-async function published(request: object, signal: AbortSignal): Promise<Backups> {
-  const [listed, kept] = await Promise.all([
-    callNamed('DescribeEtcdSnapshots', request, signal),
-    callNamed('DescribeEtcdSnapshotPolicies', request, signal),
-  ])
-  const snapshots = (listed['Snapshots'] ?? []) as Snapshot[]
-  const policies = (kept['SnapshotPolicies'] ?? []) as { Name: string; BackupSettings: Policy }[]
+async function backupsOf(id: string, signal: AbortSignal): Promise<Backups> {
+  const answer = await call('DescribeEtcdBackups', { InstanceId: id, Limit: PAGE }, signal)
   return {
-    snapshots,
-    policies: policies.map(({ Name, BackupSettings }) => ({ ...BackupSettings, Name })),
-    total: snapshots.length,
-  }
-}
-
-async function detailed(request: object, signal: AbortSignal): Promise<Backups> {
-  const answer = await callNamed('DescribeEtcdBackups', { ...request, Limit: PAGE }, signal)
-  return {
-    snapshots: answer['Backups'] as Snapshot[],
-    policies: answer['Policies'] as Policy[],
-    total: answer['TotalCount'] as number,
-    deletedWithInstance: answer['DeletedWithInstance'] === true,
+    snapshots: answer.Backups,
+    policies: answer.Policies,
+    total: answer.TotalCount,
+    deletedWithInstance: answer.DeletedWithInstance === true,
   }
 }
 
@@ -60,21 +33,19 @@ const UNDER_WAY = ['pending', 'running', 'deleting']
 
 export function useBackups(id: string, enabled = true) {
   const session = useSession()
-  const schema = useSchema()
-  const details = schema?.['x-actions']['DescribeEtcdBackups'] !== undefined
   return useQuery({
-    queryKey: [session?.region, 'backups', id, details],
-    queryFn: ({ signal }) => (details ? detailed : published)({ InstanceId: id }, signal),
-    enabled: enabled && session !== undefined && schema !== undefined,
+    queryKey: [session?.region, 'backups', id],
+    queryFn: ({ signal }) => backupsOf(id, signal),
+    enabled: enabled && session !== undefined,
     refetchInterval: (query) =>
       query.state.error
         ? false
-        : query.state.data?.snapshots.some((snapshot) => UNDER_WAY.includes(snapshot.State ?? '')) ? paced(1500) : paced(5000),
+        : query.state.data?.snapshots.some((snapshot) => UNDER_WAY.includes(snapshot.State)) ? paced(1500) : paced(5000),
   })
 }
 
 /** The time of a snapshot's data. A late backup was scheduled for an earlier time. */
-export function takenAt(snapshot: Snapshot): string | undefined {
+export function takenAt(snapshot: Snapshot): string {
   return snapshot.StartedAt ?? snapshot.RequestedAt
 }
 

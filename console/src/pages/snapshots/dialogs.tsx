@@ -114,10 +114,10 @@ export function EditPolicy({ id, policy, onClose }: Props & { policy?: Policy })
 export function EditRetention({ id, policy, onClose }: Props & { policy: Policy }) {
   const t = useT()
   const [fields, setFields] = useState({
-    KeepHourly: String(policy.KeepHourly ?? 0),
-    KeepDaily: String(policy.KeepDaily ?? 0),
-    KeepWeekly: String(policy.KeepWeekly ?? 0),
-    ProveEvery: String(policy.ProveEvery ?? 1),
+    KeepHourly: String(policy.KeepHourly),
+    KeepDaily: String(policy.KeepDaily),
+    KeepWeekly: String(policy.KeepWeekly),
+    ProveEvery: String(policy.ProveEvery),
   })
   const form = useForm('ModifyEtcdSnapshotRetention', {
     InstanceId: id,

@@ -9,16 +9,14 @@ import { duration, Time } from '../../ui/Time'
 import { bytes, interval, type Policy, type Snapshot, takenAt } from './backups'
 
 export interface SnapshotActions {
-  restore?: (snapshot: Snapshot) => void
-  verify?: (snapshot: Snapshot) => void
-  share?: (snapshot: Snapshot) => void
-  remove?: (snapshot: Snapshot) => void
+  restore: (snapshot: Snapshot) => void
+  verify: (snapshot: Snapshot) => void
+  share: (snapshot: Snapshot) => void
+  remove: (snapshot: Snapshot) => void
 }
 
 export function SnapshotTable({ snapshots, actions }: { snapshots: Snapshot[]; actions: SnapshotActions }) {
   const t = useT()
-  // The published list has names and sizes alone; then the other columns would be empty.
-  const details = snapshots.some((snapshot) => snapshot.State !== undefined)
   const { isOpen, disclose } = useDisclosure()
   return (
     <Scrolling label={t('snapshots.title')}>
@@ -32,28 +30,22 @@ export function SnapshotTable({ snapshots, actions }: { snapshots: Snapshot[]; a
             title: t('column.snapshot'),
             cell: (snapshot) => (
               <>
-                {details ? disclose(snapshot.Name, snapshot.Name) : snapshot.Name}
-                {snapshot.Origin && (
-                  <div className="quiet small">
-                    {t.word('origin', snapshot.Origin)}
-                    {snapshot.Policy && ` · ${snapshot.Policy}`}
-                    {snapshot.Version && ` · ${snapshot.Version}`}
-                  </div>
-                )}
+                {disclose(snapshot.Name, snapshot.Name)}
+                <div className="quiet small">
+                  {t.word('origin', snapshot.Origin)}
+                  {snapshot.Policy && ` · ${snapshot.Policy}`}
+                  {snapshot.Version && ` · ${snapshot.Version}`}
+                </div>
                 {snapshot.FailedMsg && <div className="problem"><Prose text={snapshot.FailedMsg} /></div>}
                 {snapshot.StorageMsg && <div className="problem"><Prose text={snapshot.StorageMsg} /></div>}
               </>
             ),
           },
-          {
-            title: t('column.state'),
-            shown: details,
-            cell: (snapshot) => <Status of="state" value={snapshot.State ?? ''} />,
-          },
+          { title: t('column.state'), cell: (snapshot) => <Status of="state" value={snapshot.State} /> },
           { title: t('column.size'), cell: (snapshot) => bytes(snapshot.Size) },
-          { title: t('column.keyRevisions'), shown: details, cell: (snapshot) => snapshot.Keys ?? '–' },
-          { title: t('column.taken'), shown: details, cell: (snapshot) => <Time at={takenAt(snapshot)} /> },
-          { title: t('column.proof'), shown: details, cell: (snapshot) => <Proof snapshot={snapshot} /> },
+          { title: t('column.keyRevisions'), cell: (snapshot) => snapshot.Keys ?? '–' },
+          { title: t('column.taken'), cell: (snapshot) => <Time at={takenAt(snapshot)} /> },
+          { title: t('column.proof'), cell: (snapshot) => <Proof snapshot={snapshot} /> },
         ]}
         actions={(snapshot) => <SnapshotButtons snapshot={snapshot} actions={actions} />}
       />
@@ -91,62 +83,38 @@ function Details({ snapshot }: { snapshot: Snapshot }) {
         </>
       )}
       <dt>{t('snapshots.attempts')}</dt>
-      <dd>{snapshot.Attempts ?? '–'}</dd>
-      {snapshot.SharedWith && (
-        <>
-          <dt>{t('share.with')}</dt>
-          <dd>{snapshot.SharedWith.join(', ') || t('share.nobody')}</dd>
-        </>
-      )}
+      <dd>{snapshot.Attempts}</dd>
+      <dt>{t('share.with')}</dt>
+      <dd>{snapshot.SharedWith.join(', ') || t('share.nobody')}</dd>
     </dl>
   )
 }
 
 function SnapshotButtons({ snapshot, actions }: { snapshot: Snapshot; actions: SnapshotActions }) {
   const t = useT()
-  const ready = snapshot.State === undefined || snapshot.State === 'done'
+  const ready = snapshot.State === 'done'
   const { restore, verify, share, remove } = actions
   return (
     <>
-      {restore && (
-        <Button
-          needs="RestoreEtcdSnapshot"
-          size="small"
-          variant="text"
-          disabled={!ready}
-          onClick={() => restore(snapshot)}
-        >
-          {t('snapshots.restore')}
-        </Button>
-      )}
-      {verify && (
-        <Button
-          needs="VerifyEtcdSnapshot"
-          size="small"
-          variant="text"
-          disabled={!ready}
-          onClick={() => verify(snapshot)}
-        >
-          {t('snapshots.verify')}
-        </Button>
-      )}
-      {share && (
-        <Button needs="ShareEtcdSnapshot" size="small" variant="text" disabled={!ready} onClick={() => share(snapshot)}>
-          {t('share.action')}
-        </Button>
-      )}
-      {remove && (
-        <Button needs="DeleteEtcdSnapshot" size="small" variant="text" theme="danger" onClick={() => remove(snapshot)}>
-          {t('delete.action')}
-        </Button>
-      )}
+      <Button needs="RestoreEtcdSnapshot" size="small" variant="text" disabled={!ready} onClick={() => restore(snapshot)}>
+        {t('snapshots.restore')}
+      </Button>
+      <Button needs="VerifyEtcdSnapshot" size="small" variant="text" disabled={!ready} onClick={() => verify(snapshot)}>
+        {t('snapshots.verify')}
+      </Button>
+      <Button needs="ShareEtcdSnapshot" size="small" variant="text" disabled={!ready} onClick={() => share(snapshot)}>
+        {t('share.action')}
+      </Button>
+      <Button needs="DeleteEtcdSnapshot" size="small" variant="text" theme="danger" onClick={() => remove(snapshot)}>
+        {t('delete.action')}
+      </Button>
     </>
   )
 }
 
 function Proof({ snapshot }: { snapshot: Snapshot }) {
   const t = useT()
-  const state = snapshot.ProofState ?? 'none'
+  const state = snapshot.ProofState
   const tone = { passed: 'good', failed: 'bad' }[state] ?? 'idle'
   return (
     <div>
@@ -166,13 +134,12 @@ function Proof({ snapshot }: { snapshot: Snapshot }) {
 interface PolicyProps {
   policies: Policy[]
   edit: (policy: Policy) => void
-  retain?: (policy: Policy) => void
-  remove?: (policy: Policy) => void
+  retain: (policy: Policy) => void
+  remove: (policy: Policy) => void
 }
 
 export function PolicyTable({ policies, edit, retain, remove }: PolicyProps) {
   const t = useT()
-  const details = policies.some((policy) => policy.NextSlot !== undefined)
   return (
     <Scrolling label={t('policies.title')}>
       <Table
@@ -183,31 +150,27 @@ export function PolicyTable({ policies, edit, retain, remove }: PolicyProps) {
           { title: t('column.policy'), cell: (policy) => policy.Name },
           { title: t('column.every'), cell: (policy) => interval(policy.BackupInterval) },
           { title: t('column.kept'), cell: (policy) => t('policies.newest', { count: policy.MaxBackupCount }) },
-          { title: t('column.alsoKept'), shown: details, cell: (policy) => tiers(policy, t) },
-          { title: t('column.proof'), shown: details, cell: (policy) => proving(policy.ProveEvery ?? 0, t) },
-          { title: t('column.due'), shown: details, cell: (policy) => <Time at={policy.NextSlot} /> },
+          { title: t('column.alsoKept'), cell: (policy) => tiers(policy, t) },
+          { title: t('column.proof'), cell: (policy) => proving(policy.ProveEvery, t) },
+          { title: t('column.due'), cell: (policy) => <Time at={policy.NextSlot} /> },
         ]}
         actions={(policy) => (
           <>
             <Button needs="ModifyEtcdSnapshotPolicy" size="small" variant="text" onClick={() => edit(policy)}>
               {t('policies.edit')}
             </Button>
-            {retain && (
-              <Button needs="ModifyEtcdSnapshotRetention" size="small" variant="text" onClick={() => retain(policy)}>
-                {t('policies.retention')}
-              </Button>
-            )}
-            {remove && (
-              <Button
-                needs="DeleteEtcdSnapshotPolicy"
-                size="small"
-                variant="text"
-                theme="danger"
-                onClick={() => remove(policy)}
-              >
-                {t('delete.action')}
-              </Button>
-            )}
+            <Button needs="ModifyEtcdSnapshotRetention" size="small" variant="text" onClick={() => retain(policy)}>
+              {t('policies.retention')}
+            </Button>
+            <Button
+              needs="DeleteEtcdSnapshotPolicy"
+              size="small"
+              variant="text"
+              theme="danger"
+              onClick={() => remove(policy)}
+            >
+              {t('delete.action')}
+            </Button>
           </>
         )}
       />
