@@ -72,18 +72,21 @@ export function missing(known, served) {
   return problems
 }
 
-/** Which service has an action, and the version of each. */
+/** Which service has an action, the version of each, and which actions are changes. */
 function services(schemas) {
   const versions = schemas.map((schema) => `  ${schema['x-service']}: '${schema['x-version']}',\n`)
   const [first, ...others] = schemas
   const lines = others.flatMap((schema) =>
     Object.keys(schema['x-actions']).sort().map((name) => `  ${name}: '${schema['x-service']}',\n`),
   )
+  const actions = schemas.flatMap((schema) => Object.entries(schema['x-actions']))
+  const changes = actions.filter(([, action]) => action['x-changes']).map(([name]) => `  '${name}',\n`).sort()
   return [
     HEAD,
     `/** The version of each service. */\nexport const VERSIONS = {\n${versions.join('')}} as const\n`,
     'export type Service = keyof typeof VERSIONS\n',
     `/** The service of an action, where it is not ${first['x-service']}. */\nexport const SERVICE_OF: Record<string, Service | undefined> = {\n${lines.join('')}}\n`,
+    `/** The actions that change something. */\nexport const CHANGES: ReadonlySet<string> = new Set([\n${changes.join('')}])\n`,
   ].join('\n')
 }
 

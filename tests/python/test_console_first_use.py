@@ -19,6 +19,11 @@ def test_from_the_link_to_an_edited_key_and_back_from_a_deletion(server, version
 
 
 @pytest.mark.timeout(600)
+def test_taken_names_and_replies_of_a_proxy_are_refused(server: Server, version: str) -> None:
+    visit(server, version, "refusals.test.js", CETCD_BIN=str(BINARY))
+
+
+@pytest.mark.timeout(600)
 @pytest.mark.variant
 @needs_own_members
 def test_archive_history_undo_and_load(server, version):

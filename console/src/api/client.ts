@@ -3,7 +3,8 @@
 import { language } from '../i18n'
 import { currentSession, signOut } from '../session'
 import { BASE } from './base'
-import { SERVICE_OF, VERSIONS } from './services.gen'
+import { type Fields, fetchReply, isObject, NetworkError, type Reply, rethrowAs } from './reply'
+import { CHANGES, SERVICE_OF, VERSIONS } from './services.gen'
 import { sign, type Signature } from './sign'
 import type { Actions } from './types'
 
@@ -42,14 +43,6 @@ export class ApiError extends Error {
 
   get isGone(): boolean {
     return this.code.startsWith('ResourceNotFound')
-  }
-}
-
-/** No answer came: the server is away, or something between is. */
-export class NetworkError extends Error {
-  constructor(cause: unknown) {
-    super('no answer', { cause })
-    this.name = 'NetworkError'
   }
 }
 
@@ -116,7 +109,8 @@ function commonHeaders(action: string, region: string): Record<string, string> {
 export async function callUnsigned(action: string, request: unknown): Promise<Record<string, unknown>> {
   const timestamp = String(Math.floor(Date.now() / 1000) + clockOffset)
   const headers = { ...commonHeaders(action, ''), 'X-TC-Timestamp': timestamp, Authorization: 'SKIP' }
-  return result(await post({ headers, body: JSON.stringify(request) }))
+  // These actions only sign in, so a failure leaves nothing for the user to check.
+  return resultOf(await post({ headers, body: JSON.stringify(request) }))
 }
 
 /** Calls an action as `caller`. */
@@ -126,11 +120,8 @@ export async function callAs(
   request: unknown,
   signal?: AbortSignal,
 ): Promise<Record<string, unknown>> {
-  const first = await send(caller, action, request, signal)
-  const late = first.error?.code === 'AuthFailure.SignatureExpire' && first.date !== undefined
-  if (!late) return result(first)
-  clockOffset = Math.round((first.date! - Date.now()) / 1000)
-  return result(await send(caller, action, request, signal))
+  const isChange = CHANGES.has(action) && !(isObject(request) && request['DryRun'] === true)
+  return send(caller, action, request, signal).catch(rethrowAs(isChange ? 'change' : 'read'))
 }
 
 /** Calls an action of the page's own types as who is signed in. */
@@ -160,46 +151,34 @@ export async function callNamed(
   }
 }
 
-interface Answer {
-  response: Record<string, unknown>
-  error?: ApiError
-  /** The server's clock, milliseconds since 1970. */
-  date?: number
-}
-
-async function send(caller: Caller, action: string, request: unknown, signal?: AbortSignal): Promise<Answer> {
-  return post(await prepare(caller, action, request), signal)
-}
-
-async function post(prepared: Pick<SignedRequest, 'headers' | 'body'>, signal?: AbortSignal): Promise<Answer> {
-  let answer: Response
-  let envelope: { Response?: Record<string, unknown> }
+/** Sends a call, and once more with the server's time if its signature has expired. */
+async function send(caller: Caller, action: string, request: unknown, signal?: AbortSignal): Promise<Fields> {
+  const first = await post(await prepare(caller, action, request), signal)
   try {
-    answer = await fetch(BASE, {
-      method: 'POST',
-      headers: prepared.headers,
-      body: prepared.body,
-      credentials: 'omit',
-      cache: 'no-store',
-      redirect: 'error',
-      ...(signal ? { signal } : {}),
-    })
-    envelope = (await answer.json()) as typeof envelope
-  } catch (cause) {
-    if (signal?.aborted) throw cause
-    throw new NetworkError(cause)
+    return resultOf(first)
+  } catch (error) {
+    const isLate = error instanceof ApiError && error.code === 'AuthFailure.SignatureExpire'
+    if (!isLate || Number.isNaN(first.date)) throw error
   }
-  const response = envelope.Response ?? {}
-  const refused = response['Error'] as { Code: string; Message: string } | undefined
-  const date = Date.parse(answer.headers.get('date') ?? '')
-  return {
-    response,
-    ...(refused ? { error: new ApiError(refused.Code, refused.Message, String(response['RequestId'] ?? '')) } : {}),
-    ...(Number.isNaN(date) ? {} : { date }),
-  }
+
+  clockOffset = Math.round((first.date - Date.now()) / 1000)
+  return resultOf(await post(await prepare(caller, action, request), signal))
 }
 
-function result(answer: Answer): Record<string, unknown> {
-  if (answer.error) throw answer.error
-  return answer.response
+function post({ headers, body }: Pick<SignedRequest, 'headers' | 'body'>, signal?: AbortSignal): Promise<Reply> {
+  return fetchReply(BASE, { method: 'POST', headers, body, cache: 'no-store', redirect: 'error', signal })
+}
+
+/** Returns the result in the API's envelope, or throws its error. Any other reply is a `NetworkError`. */
+export function resultOf({ status, fields }: Pick<Reply, 'status' | 'fields'>): Fields {
+  const response = fields['Response']
+  if (!isObject(response) || typeof response['RequestId'] !== 'string') throw new NetworkError({ status })
+
+  const error = response['Error']
+  if (isObject(error) && typeof error['Code'] === 'string' && typeof error['Message'] === 'string') {
+    throw new ApiError(error['Code'], error['Message'], response['RequestId'])
+  }
+  if (error !== undefined || status !== 200) throw new NetworkError({ status })
+
+  return response
 }

@@ -5,7 +5,8 @@ import { useQueryClient, type QueryClient } from '@tanstack/react-query'
 import { useEffect } from 'react'
 import { currentSession, useSession } from '../session'
 import { BASE } from './base'
-import { callNamed, NetworkError } from './client'
+import { callNamed } from './client'
+import { NetworkError } from './reply'
 import { parser, type Message } from './sse'
 
 /** Milliseconds between two looks at a record while the stream says when it changes. */
@@ -129,7 +130,8 @@ async function stream(stop: AbortSignal, take: (message: Message) => void): Prom
       redirect: 'error',
       signal: AbortSignal.any([stop, silent.signal]),
     })
-    if (!answer.ok || !answer.body) throw new Error(`${Path}: ${answer.status}`)
+    const isStream = answer.ok && answer.headers.get('Content-Type')?.startsWith('text/event-stream')
+    if (!isStream || !answer.body) throw new NetworkError({ status: answer.status })
     const feed = parser(take)
     const reader = answer.body.pipeThrough(new TextDecoderStream()).getReader()
     for (;;) {
@@ -141,6 +143,8 @@ async function stream(stop: AbortSignal, take: (message: Message) => void): Prom
     }
   } finally {
     clearTimeout(timer)
+    // Closes a reply that was not read to its end.
+    silent.abort()
   }
 }
 

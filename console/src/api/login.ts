@@ -4,6 +4,7 @@
 import type { Session } from '../session'
 import { BASE } from './base'
 import { callUnsigned, type ResponseOf } from './client'
+import { fetchReply, NetworkError } from './reply'
 
 /** A provider by which people sign in. */
 export interface Provider {
@@ -45,10 +46,11 @@ const PLACE = `${BASE}console/sign-in`
 
 const redirectUri = () => `${location.origin}${BASE}sign-in`
 
-/** The providers that this server has; none where it cannot be asked. */
+/** The providers that this server has. */
 export async function providers(): Promise<Provider[]> {
-  const answer = await fetch(PLACE, { credentials: 'omit', headers: { Accept: 'application/json' } })
-  return answer.ok ? ((await answer.json()) as { Providers: Provider[] }).Providers : []
+  const { status, fields } = await fetchReply(PLACE, { headers: { Accept: 'application/json' } })
+  if (status !== 200 || !Array.isArray(fields['Providers'])) throw new NetworkError({ status })
+  return fields['Providers']
 }
 
 /** Sends the browser to the provider. With `asAnother`, the provider asks who signs in, even if somebody is signed in there. */
@@ -100,9 +102,8 @@ export async function finish(search: string): Promise<Login> {
   if (!begun || begun.state !== back.get('state')) throw new Error()
   const refused = back.get('error')
   if (refused) throw new Error(back.get('error_description') ?? refused)
-  const answer = await fetch(PLACE, {
+  const { status, fields } = await fetchReply(PLACE, {
     method: 'POST',
-    credentials: 'omit',
     headers: { 'Content-Type': 'application/json' },
     body: JSON.stringify({
       Provider: begun.provider,
@@ -111,13 +112,14 @@ export async function finish(search: string): Promise<Login> {
       RedirectUri: redirectUri(),
     }),
   })
-  const given = (await answer.json()) as { Token?: string; Error?: string }
-  if (!given.Token) throw new Error(given.Error ?? String(answer.status))
+  const token = fields['Token']
+  if (typeof fields['Error'] === 'string') throw new Error(fields['Error'])
+  if (status !== 200 || typeof token !== 'string') throw new NetworkError({ status })
 
-  const request = { ProviderId: begun.provider, WebIdentityToken: given.Token }
+  const request = { ProviderId: begun.provider, WebIdentityToken: token }
   const { Roles, LoginName, Subject } = (await callUnsigned('ListWebIdentityRoles', request)) as unknown as RoleList
   const roles = Roles.sort((a, b) => Number(b.RoleArn === begun.role) - Number(a.RoleArn === begun.role))
-  return { provider: begun.provider, token: given.Token, name: LoginName ?? Subject, region: begun.region, roles }
+  return { provider: begun.provider, token, name: LoginName ?? Subject, region: begun.region, roles }
 }
 
 export async function assume(login: Login, roleArn: string): Promise<Session> {

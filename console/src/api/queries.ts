@@ -3,11 +3,11 @@
 import { keepPreviousData, useQuery, useQueryClient, type UseQueryResult } from '@tanstack/react-query'
 import { useSession } from '../session'
 import { call, callNamed, type ActionName, type RequestOf, type ResponseOf } from './client'
+import { everyInstance, PAGE, refuseTakenName } from './instances'
 import { paced } from './live'
+import { rethrowAs } from './reply'
 import type { Etcd, EtcdTaskInfo, TaskStepInfo } from './types'
 
-/** The longest page that DescribeEtcdInstances answers with. */
-const PAGE = 50
 /** Milliseconds between two looks while something is changing, while all is quiet, and where the list is long. */
 export const LIVELY = 1500
 export const CALM = 5000
@@ -47,15 +47,6 @@ export function useMemberStates({ InstanceId, Members }: Etcd): UseQueryResult<R
 /** Instances that are on their way to another state. */
 export function isChanging(status: string): boolean {
   return !['running', 'abnormal', 'isolated', 'hibernated'].includes(status)
-}
-
-async function everyInstance(signal: AbortSignal): Promise<Etcd[]> {
-  const found: Etcd[] = []
-  for (;;) {
-    const page = await call('DescribeEtcdInstances', { Offset: found.length, Limit: PAGE }, signal)
-    found.push(...(page.Etcds ?? []))
-    if (!page.Etcds?.length || found.length >= page.TotalCount) return found
-  }
 }
 
 /** Every instance of the region. */
@@ -160,6 +151,7 @@ export function useTaskSteps(task: string, enabled: boolean, open = false): UseQ
 export function useChange() {
   const queries = useQueryClient()
   return async (action: string, request: unknown): Promise<Record<string, unknown>> => {
+    await refuseTakenName(action, request)
     const answer = await callNamed(action, request)
     await queries.invalidateQueries()
     return answer
@@ -180,7 +172,9 @@ export function useBegin() {
     if (!id) return { answer: await change(action, request) }
     const before = (await tasksOf(id)).map((task) => task.TaskID)
     const answer = await change(action, request)
-    return { answer, task: (await tasksOf(id)).find((task) => !before.includes(task.TaskID))?.TaskID }
+    // The change was accepted, but only its task can show whether it took effect.
+    const after = await tasksOf(id).catch(rethrowAs('change'))
+    return { answer, task: after.find((task) => !before.includes(task.TaskID))?.TaskID }
   }
 }
 

@@ -3,15 +3,23 @@
 import { language } from '../i18n'
 import { currentSession } from '../session'
 import { BASE } from './base'
-import { ApiError, call, NetworkError } from './client'
+import { call, resultOf } from './client'
+import { fieldsOf, NetworkError, rethrowAs } from './reply'
 import { tar } from './tar'
-import { ProxyRefusal } from './upload'
 
-type Envelope = { Response?: { RequestId: string; Error?: { Code: string; Message: string } } } | undefined
+/** The magic number of a bbolt database, and its offset. */
+const MAGIC = 0xed0cdaed
+const MAGIC_OFFSET = 16
+/** A snapshot consists of whole sectors, followed by their SHA-256. */
+const SECTOR_BYTES = 512
+const CHECKSUM_BYTES = 32
+/** The most bytes of a reply that are read as an error. */
+const MAX_ERROR_BYTES = 1 << 20
 
 /** Changes nothing. The checksum confirms the release once the archive is saved. */
 export async function prepareRelease(id: string): Promise<{ archive: Blob; checksum: string }> {
-  const { Files, Checksum, SnapshotPath, Ticket } = await call('ReleaseEtcdInstance', { InstanceId: id })
+  const prepared = await call('ReleaseEtcdInstance', { InstanceId: id }).catch(rethrowAs('read'))
+  const { Files, Checksum, SnapshotPath, Ticket } = prepared
   const files = (Files ?? []).map(({ Path, Content }) => ({
     path: `${id}/${Path}`,
     content: new Blob([Uint8Array.from(atob(Content), (character) => character.charCodeAt(0))]),
@@ -24,12 +32,20 @@ async function fetchSnapshot(path: string, ticket: string): Promise<Blob> {
   const headers = new Headers({ 'X-Cetcd-Ticket': ticket, 'X-TC-Language': language() === 'zh' ? 'zh-CN' : 'en-US' })
   const token = currentSession()?.token
   if (token) headers.set('X-TC-Token', token)
-  const interrupted = (cause: unknown) => Promise.reject(new NetworkError(cause))
+  const interrupted = (cause: unknown) => Promise.reject(new NetworkError({ cause }))
   const response = await fetch(`${BASE}${path.replace(/^\/+/, '')}`, { headers }).catch(interrupted)
-  if (response.ok && response.headers.get('Content-Type') === 'application/octet-stream') {
-    return response.blob().catch(interrupted)
-  }
-  const refusal = ((await response.json().catch(() => undefined)) as Envelope)?.Response
-  if (refusal?.Error) throw new ApiError(refusal.Error.Code, refusal.Error.Message, refusal.RequestId)
-  throw new ProxyRefusal(response.status)
+  const { status } = response
+  const body = await response.blob().catch(interrupted)
+  if (status === 200 && (await looksLikeSnapshot(body))) return body
+
+  // Throws the server's error, if the reply has one.
+  resultOf({ status, fields: fieldsOf(await body.slice(0, MAX_ERROR_BYTES).text()) })
+  throw new NetworkError({ status })
+}
+
+/** The content type proves nothing, because a proxy may send its own text as `application/octet-stream`. */
+async function looksLikeSnapshot(file: Blob): Promise<boolean> {
+  if (file.size % SECTOR_BYTES !== CHECKSUM_BYTES) return false
+  const start = new DataView(await file.slice(0, SECTOR_BYTES).arrayBuffer())
+  return start.getUint32(MAGIC_OFFSET, true) === MAGIC
 }

@@ -1,8 +1,9 @@
 // The API's own description, from the server that serves this page: forms are checked by it, and the explorer is
 // made from it, so that both know what this very server can do.
 
-import { useQuery } from '@tanstack/react-query'
+import { useQuery, type UseQueryResult } from '@tanstack/react-query'
 import { BASE } from './base'
+import { fetchReply, isObject, NetworkError } from './reply'
 
 /** A node of the schema: the part of JSON Schema that the API uses. */
 export interface Node {
@@ -48,15 +49,17 @@ export interface Schema {
   $defs: Record<string, Node>
 }
 
-async function load(file: string): Promise<Schema> {
-  const answer = await fetch(`${BASE}${file}`, { credentials: 'omit' })
-  if (!answer.ok) throw new Error(`${file}: ${answer.status}`)
-  return (await answer.json()) as Schema
+/** Only `schema.json` has descriptions and examples. It is several times as large. */
+type SchemaFile = 'forms.schema.json' | 'schema.json'
+
+export async function loadSchema(file: SchemaFile): Promise<Schema> {
+  const { status, fields } = await fetchReply(`${BASE}${file}`)
+  if (status !== 200 || !isObject(fields['x-actions']) || !isObject(fields['$defs'])) throw new NetworkError({ status })
+  return fields as unknown as Schema
 }
 
-/** Only `schema.json` has descriptions and examples. It is several times as large. */
-export function useSchema(file: 'forms.schema.json' | 'schema.json' = 'forms.schema.json'): Schema | undefined {
-  return useQuery({ queryKey: ['schema', file], queryFn: () => load(file), staleTime: Infinity, gcTime: Infinity }).data
+export function useSchema(file: SchemaFile = 'forms.schema.json'): UseQueryResult<Schema> {
+  return useQuery({ queryKey: ['schema', file], queryFn: () => loadSchema(file), staleTime: Infinity, gcTime: Infinity })
 }
 
 /** The node that a node stands for: references followed, "or null" left out. */

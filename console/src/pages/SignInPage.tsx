@@ -1,6 +1,7 @@
 import { useNavigate, useSearch } from '@tanstack/react-router'
 import { useEffect, useState, type FormEvent, type ReactNode } from 'react'
-import { ApiError, callAs, NetworkError } from '../api/client'
+import { ApiError, callAs } from '../api/client'
+import { NetworkError } from '../api/reply'
 import { linkFailure } from '../api/link'
 import { assume, begin, destination, finish, isReturn, type Login } from '../api/login'
 import { canSign } from '../api/sign'

@@ -1,7 +1,10 @@
 // What a page shows while there is nothing to show: loading, empty, failed; each says the next step.
 
+import { Link } from '@tanstack/react-router'
 import type { ReactNode } from 'react'
-import { ApiError, NetworkError } from '../api/client'
+import { ApiError } from '../api/client'
+import { NameTaken } from '../api/instances'
+import { NetworkError } from '../api/reply'
 import { useT, type Key } from '../i18n'
 import { Alert } from './Notice'
 import { Prose } from './Prose'
@@ -69,12 +72,34 @@ export function Failure({ error, retry }: { error: unknown; retry?: () => void }
       } />
     )
   }
-  const away = error instanceof NetworkError
+  if (error instanceof NameTaken) {
+    return (
+      <Alert theme="error" role="alert" message={t('error.nameTaken', { name: error.instanceName })} operation={
+        <div className="inline">
+          {error.ids.map((id) => (
+            <Link key={id} to="/instances/$id" params={{ id }} className="mono">
+              {id}
+            </Link>
+          ))}
+        </div>
+      } />
+    )
+  }
+  if (error instanceof NetworkError) {
+    return (
+      <Alert theme="error" role="alert" operation={again} message={
+        <>
+          <div>{t(error.isOutcomeUnknown ? 'error.unknownOutcome' : 'error.away')}</div>
+          {error.status !== undefined && <div>{t('error.foreignReply', { status: error.status })}</div>}
+        </>
+      } />
+    )
+  }
   return (
     <Alert theme="error" role="alert" operation={again} message={
       <>
-        <div>{t(away ? 'error.away' : 'error.unexpected')}</div>
-        {!away && <div className="quiet mono small">{String(error)}</div>}
+        <div>{t('error.unexpected')}</div>
+        <div className="quiet mono small">{String(error)}</div>
       </>
     } />
   )

@@ -23,7 +23,7 @@ export function useForm(
   request: Record<string, unknown>,
   onDone?: (answer: Record<string, unknown>, task: string | undefined) => void,
 ): Form {
-  const schema = useSchema()
+  const schema = useSchema().data
   const begin = useBegin()
   const [tried, setTried] = useState(false)
   const [busy, setBusy] = useState(false)

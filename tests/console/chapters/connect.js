@@ -91,16 +91,16 @@ chapter('removing a network warns, and the public address can be closed', async 
   assert.equal(await publicAddress().count(), 0);
 });
 
-chapter('the create form warns if the name is taken', async ({ page, id }) => {
+chapter('the create form refuses a name that is taken', async ({ page, id }) => {
   await page.goto(`${ORIGIN}/instances/new`);
-  const warning = page.getByRole('status').filter({ hasText: `An instance named "${NAME}" already exists` });
+  const refusal = page.getByRole('alert').filter({ hasText: `An instance named "${NAME}" already exists` });
   await page.getByLabel('Name').fill(` ${NAME} `);
-  await warning.getByRole('link', { name: id }).waitFor();
+  await refusal.getByRole('link', { name: id }).waitFor();
   await isSound(page, 'a duplicate name');
   await page.getByLabel('Name').fill(`${NAME}-2`);
-  await warning.waitFor({ state: 'detached' });
+  await refusal.waitFor({ state: 'detached' });
   await page.getByLabel('Name').fill(NAME);
-  await warning.getByRole('link', { name: id }).click();
+  await refusal.getByRole('link', { name: id }).click();
   await page.getByRole('heading', { name: NAME }).waitFor();
 });
 

@@ -78,8 +78,12 @@ export const common = {
   'signIn.link': 'Run `cetcd console` to get a link that signs you in, or sign in below.',
   'error.away':
     'Cannot reach the cetcd server. Clusters keep serving, but they are not repaired while the server is down. Run cetcd doctor on the server. This page may be out of date and will keep retrying.',
+  'error.foreignReply': 'The reply (HTTP {status}) is not one that cetcd sends. Check any proxy in front of the server.',
+  'error.nameTaken': 'An instance named "{name}" already exists. Choose another name.',
   'error.noPage': 'Page not found',
   'error.unexpected': 'An unexpected error occurred on this page',
+  'error.unknownOutcome':
+    'The outcome of this change is unknown, because a reply from cetcd did not arrive. Reload the page and check whether it took effect before you repeat it.',
   'next.auth': 'Check your key and its permissions, or sign in with another key.',
   'next.denied': "Check the instance's status and tasks, then try again.",
   'next.gone': 'Check the name or ID. The resource may have been deleted.',

@@ -44,8 +44,6 @@ export const instances = {
   'create.diskHint': "The database quota is half the disk size, by default up to 8 GiB. Leave empty to use the server's default.",
   'create.domainsHint': 'These names are added to the server certificate. Wildcards such as *.example.com are allowed.',
   'create.downloaded': '{version} (needs a download)',
-  'create.duplicate':
-    'An instance named "{name}" already exists. If you create another, you will need their IDs to tell them apart.',
   'create.full': 'This account has reached its instance limit ({limit}). Delete an instance before you create another.',
   'create.fullRegion':
     'This account has reached its instance limit in this region ({limit}). Delete an instance before you create another.',

@@ -72,7 +72,7 @@ export const snapshots = {
   'import.sameVersion': 'Same minor version as the file',
   'import.submit': 'Import',
   'import.progress': 'Uploaded {sent} of {total}',
-  'import.proxy': 'A proxy answered the upload with HTTP {status}. It must allow large PUT requests to `/import`.',
+  'import.proxy': 'A proxy must allow large PUT requests to `/import`.',
   'import.done': 'Imported {keys} keys ({size}) at revision {revision}. The instance is starting with etcd {version}.',
   'import.open': 'Open instance',
   'import.leftOut': 'Files that were not imported ({count}): {files}',

@@ -43,7 +43,6 @@ export const instances: Record<keyof typeof en, string> = {
   'create.diskHint': '数据库配额为磁盘大小的一半，默认最多 8 GiB。留空则使用服务器的默认值。',
   'create.domainsHint': '这些域名会加入服务端证书。支持 *.example.com 这样的通配符。',
   'create.downloaded': '{version}（需先下载）',
-  'create.duplicate': '已有名为“{name}”的实例。若再创建一个，之后只能通过 ID 区分它们。',
   'create.full': '此账号的实例数已达上限（{limit} 个）。请先删除一个实例再创建。',
   'create.fullRegion': '此账号在该地域的实例数已达上限（{limit} 个）。请先删除一个实例再创建。',
   'create.ipsHint': '这些地址会加入服务端证书。',

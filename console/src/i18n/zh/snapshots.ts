@@ -68,7 +68,7 @@ export const snapshots: Record<keyof typeof en, string> = {
   'import.sameVersion': '与文件相同的次版本',
   'import.submit': '导入',
   'import.progress': '已上传 {sent}，共 {total}',
-  'import.proxy': '代理对上传返回了 HTTP {status}。代理必须允许发往 `/import` 的大型 PUT 请求。',
+  'import.proxy': '代理必须允许发往 `/import` 的大型 PUT 请求。',
   'import.done': '已导入 {keys} 个键（{size}），修订版本为 {revision}。实例正在以 etcd {version} 启动。',
   'import.open': '打开实例',
   'import.leftOut': '未导入的文件（{count} 个）：{files}',

@@ -27,11 +27,12 @@ function NamesEditor({ instance }: { instance: Etcd }) {
   const t = useT()
   const [name, setName] = useDraft('name', instance.Name)
   const [description, setDescription] = useDraft('description', instance.Description ?? '')
-  const changed = name !== instance.Name || description !== (instance.Description ?? '')
-  // An empty description is sent, because it removes the old one.
-  const request = { ...given({ Name: name }), Description: description }
+  const isRenamed = name !== instance.Name && name.trim() !== instance.Name
+  const changed = isRenamed || description !== (instance.Description ?? '')
+  // An unchanged name is left out, because it may be a duplicate already. An empty description removes the old one.
+  const request = { ...(isRenamed ? given({ Name: name.trim() }) : {}), Description: description }
   return (
-    <Editor action="ModifyEtcdAttribute" request={request} hint={t('names.hint')} disabled={!changed || !name}>
+    <Editor action="ModifyEtcdAttribute" request={request} hint={t('names.hint')} disabled={!changed || !name.trim()}>
       {(form) => (
         <>
           <Field label={t('form.name')} problem={form.problem('Name')}>

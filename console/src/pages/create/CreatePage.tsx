@@ -1,6 +1,7 @@
 import { Link, useNavigate } from '@tanstack/react-router'
-import { type FormEvent } from 'react'
+import { type FormEvent, useState } from 'react'
 import { useFeature, useHasRegions } from '../../api/features'
+import { nameConflict } from '../../api/instances'
 import { useInstances, useRead } from '../../api/queries'
 import { useSchema } from '../../api/schema'
 import { useSubnets } from '../../api/subnets'
@@ -17,7 +18,9 @@ import { EMPTY, isAdvanced, toRequest, type Draft } from './request'
 
 /** Waits for the schema, which validates the form. */
 export function CreatePage() {
-  return useSchema() ? <CreateForm /> : <Waiting />
+  const { data, error, refetch } = useSchema()
+  if (data) return <CreateForm />
+  return error ? <Failure error={error} retry={() => void refetch()} /> : <Waiting />
 }
 
 /** Empties the CA's key and the passwords, so that the form asks for them again. */
@@ -32,9 +35,11 @@ function CreateForm() {
   const versions = useRead('DescribeEtcdAvailableVersions', {}, { staleTime: 60_000 })
   const isLoading = useRead('DescribeEtcdSubnets', {}, { staleTime: 300_000 }).isPending || versions.isPending
   const quota = useRead('DescribeEtcdQuota', {}, { staleTime: 60_000 }).data?.QuotaLimit
-  const count = useInstances().data?.length
+  const instances = useInstances().data
+  const count = instances?.length
   const [touched, setTouched] = useDraft<Partial<Draft>>('instance', {}, withoutSecrets)
   const [showsAdvanced, setShowsAdvanced] = useOpened('advanced', false)
+  const [isCreated, setCreated] = useState(false)
   const hasNetworks = useFeature('CustomNetworks')
   const hasRegions = useHasRegions()
 
@@ -68,6 +73,7 @@ function CreateForm() {
       return next
     })
   const form = useForm('CreateEtcdInstance', { ...toRequest(draft) }, (answer) => {
+    setCreated(true)
     void navigate({ to: '/instances/$id', params: { id: String(answer['InstanceId']) } })
   })
   const submit = (event: FormEvent) => {
@@ -76,6 +82,8 @@ function CreateForm() {
   }
   // The API takes an empty list for no public address.
   const lacksNetworks = toRequest(draft).AllowedNetworks?.length === 0
+  // The new instance appears in the list before the form is left.
+  const conflict = form.busy || isCreated ? undefined : nameConflict(instances ?? [], draft.name.trim())
   const fields = { draft, set, problem: form.problem }
 
   return (
@@ -91,7 +99,7 @@ function CreateForm() {
       )}
       <form className="create card stack" onSubmit={submit} noValidate>
         {versions.error && <Failure error={versions.error} retry={() => void versions.refetch()} />}
-        <BasicFields {...fields} />
+        <BasicFields {...fields} conflict={conflict} />
         <details open={showsAdvanced} onToggle={(event) => setShowsAdvanced(event.currentTarget.open)}>
           <summary>{t('create.advanced')}</summary>
           {showsAdvanced && (
@@ -110,7 +118,7 @@ function CreateForm() {
             type="submit"
             theme="primary"
             loading={form.busy}
-            disabled={isLoading || lacksNetworks}
+            disabled={isLoading || lacksNetworks || conflict !== undefined}
           >
             {t('create.submit')}
           </Button>

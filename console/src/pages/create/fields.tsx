@@ -1,6 +1,7 @@
 // The fields of the form that creates an instance. The server's schema validates them.
 
 import { useFeature } from '../../api/features'
+import type { NameTaken } from '../../api/instances'
 import { hasZones, vpcsOf } from '../../api/subnets'
 import type { EtcdSubnet } from '../../api/types'
 import type { Problem } from '../../api/validate'
@@ -11,12 +12,12 @@ import { Input, Textarea } from '../../ui/Input'
 import { Alert } from '../../ui/Notice'
 import { Prose } from '../../ui/Prose'
 import { Select } from '../../ui/Select'
+import { Failure } from '../../ui/States'
 import { Checkbox } from '../../ui/td'
 import { allowsEveryone, parseNetworks } from '../connect/networks'
 import { OwnCa } from '../OwnCa'
 import { PrometheusChoice } from '../PrometheusChoice'
 import { SubnetChoice } from '../SubnetChoice'
-import { DuplicateName } from './DuplicateName'
 import { CLIENT_AUTHS, type ClientAuth, type Draft, SIZES } from './request'
 
 interface Props {
@@ -30,7 +31,7 @@ interface Offered {
   installed: boolean
 }
 
-export function BasicFields({ draft, set, problem }: Props) {
+export function BasicFields({ draft, set, problem, conflict }: Props & { conflict: NameTaken | undefined }) {
   const t = useT()
   const hasNetworks = useFeature('CustomNetworks')
   const canOpen = useFeature('PublicAddress')
@@ -39,7 +40,7 @@ export function BasicFields({ draft, set, problem }: Props) {
       <Field label={t('form.name')} hint={t('create.nameHint')} problem={problem('Name')} required>
         {(control) => <Input {...control} value={draft.name} onChange={(name) => set({ name })} autoFocus />}
       </Field>
-      <DuplicateName name={draft.name} />
+      {conflict && <Failure error={conflict} />}
       <Field label={t('form.size')} hint={t('create.sizeHint')} problem={problem('Size')} required>
         {(control) => (
           <Select

@@ -2,15 +2,15 @@ import { Link, useParams } from '@tanstack/react-router'
 import { useState } from 'react'
 import { useSchema, type Schema } from '../../api/schema'
 import { useT } from '../../i18n'
-import { Empty, Waiting } from '../../ui/States'
+import { Empty, Failure, Waiting } from '../../ui/States'
 import { Input } from '../../ui/Input'
 import { ActionPanel } from './ActionPanel'
 
 export function ExplorerPage() {
   const t = useT()
-  const schema = useSchema('schema.json')
+  const { data: schema, error, refetch } = useSchema('schema.json')
   const { action } = useParams({ strict: false })
-  if (!schema) return <Waiting />
+  if (!schema) return error ? <Failure error={error} retry={() => void refetch()} /> : <Waiting />
   const info = action ? schema['x-actions'][action] : undefined
   return (
     <>

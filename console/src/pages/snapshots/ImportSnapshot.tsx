@@ -4,9 +4,10 @@ import { useQueryClient } from '@tanstack/react-query'
 import { Link } from '@tanstack/react-router'
 import { type FormEvent, useEffect, useId, useRef, useState } from 'react'
 import { useRead } from '../../api/queries'
+import { NetworkError } from '../../api/reply'
 import { useSubnets, vpcsOf } from '../../api/subnets'
 import type { EtcdImport, ImportEtcdSnapshotResponse } from '../../api/types'
-import { importSnapshot, ProxyRefusal } from '../../api/upload'
+import { importSnapshot } from '../../api/upload'
 import { useT } from '../../i18n'
 import { Dialog } from '../../ui/Dialog'
 import { Field } from '../../ui/Field'
@@ -122,10 +123,9 @@ export function ImportSnapshot({ onClose }: { onClose: () => void }) {
             {(control) => <progress id={control.id} value={sent} max={file.size} />}
           </Field>
         )}
-        {error instanceof ProxyRefusal ? (
-          <Alert theme="error" role="alert" message={<Prose text={t('import.proxy', { status: error.status })} />} />
-        ) : (
-          error !== undefined && <Failure error={error} />
+        {error !== undefined && <Failure error={error} />}
+        {error instanceof NetworkError && error.isOutcomeUnknown && error.status !== undefined && (
+          <Alert theme="info" message={<Prose text={t('import.proxy')} />} />
         )}
       </form>
     </Dialog>

@@ -18,7 +18,7 @@ import { given } from '../../ui/useForm'
 export function Tester() {
   const t = useT()
   const users = useRead('ListUsers', {})
-  const actions = Object.keys(useSchema()?.['x-actions'] ?? {}).sort()
+  const actions = Object.keys(useSchema().data?.['x-actions'] ?? {}).sort()
   const [fields, setFields] = useState({ user: '', action: 'DeleteEtcdInstance', instance: '', from: '' })
   const [answer, setAnswer] = useState<TestUserAccessResponse>()
   const [error, setError] = useState<unknown>()
