@@ -20,7 +20,7 @@ pub(super) static FILES: &[File] = &[
     File {
         path: "/assets/index.js",
         content_type: "text/javascript; charset=utf-8",
-        etag: r#"W/"5a5443cf195545dcb9af9212d9b163d6""#,
+        etag: r#"W/"c398fd3016fecd8cf84c0486fa7e6cfb""#,
         brotli: include_bytes!("assets/index.js.br"),
         gzip: include_bytes!("assets/index.js.gz"),
     },
@@ -48,7 +48,7 @@ pub(super) static FILES: &[File] = &[
     File {
         path: "/assets/texts.js",
         content_type: "text/javascript; charset=utf-8",
-        etag: r#"W/"0c0bfa2353cf3e592435f7a1a928de42""#,
+        etag: r#"W/"a5ff3b9ec7149951fdb3d5684c211da2""#,
         brotli: include_bytes!("assets/texts.js.br"),
         gzip: include_bytes!("assets/texts.js.gz"),
     },
