@@ -23,8 +23,6 @@ export const snapshots = {
   'snapshots.noneYet': 'None yet',
   'snapshots.proved': 'Latest restore test',
   'snapshots.stored': 'Storage used',
-  'snapshots.unsupported': 'This server does not support snapshots',
-  'snapshots.unsupportedHint': 'Use etcdctl snapshot save with the connection options on the Connect tab.',
   'snapshots.verify': 'Test restore',
   'snapshots.verifyHint':
     'cetcd restores the snapshot into a temporary etcd member and checks the data. The instance is not affected.',
@@ -74,7 +72,7 @@ export const snapshots = {
   'import.sameVersion': 'Same minor version as the file',
   'import.submit': 'Import',
   'import.progress': 'Uploaded {sent} of {total}',
-  'import.proxy': 'A proxy answered the upload with HTTP {status}. It must allow large PUT requests to `/import`.',
+  'import.proxy': 'A proxy must allow large PUT requests to `/import`.',
   'import.done': 'Imported {keys} keys ({size}) at revision {revision}. The instance is starting with etcd {version}.',
   'import.open': 'Open instance',
   'import.leftOut': 'Files that were not imported ({count}): {files}',
