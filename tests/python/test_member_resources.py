@@ -58,40 +58,46 @@ def memory_limit(server, instance):
 
 def test_memory_limit_that_never_applied_kills_no_member(version, tmp_path):
     with Server({**NO_RATE_LIMIT, "CETCD_RUNTIME_ENFORCE_LIMITS": "false"}) as server:
-        server.start()
-        instances = {}
-        for name, limit in [("large", "64Mi"), ("confirmed", "256Mi"), ("small", "1Gi")]:
-            instances[name] = made(server, version, tmp_path / name, 1, Name=name)
-            cetcd(server, "settings", name, "--limits", f"memory={limit}")
+        large, running, certificates = made(server.start(), version, tmp_path / "large", 1, name="large")
+        small, _, _ = made(server, version, tmp_path / "small", 1, name="small")
+        cetcd(server, "settings", large, "--limits", "memory=64Mi")
+        cetcd(server, "settings", small, "--limits", "memory=1Gi")
 
         # etcd keeps every key in memory.
         keys = [f"{number}{'k' * (1 << 17)}" for number in range(640)]
-        for name in ("large", "confirmed"):
-            _, running, certificates = instances[name]
+        with Client(running["Endpoint"], certificates) as client:
+            for key in keys:
+                client.put(key, "kept", timeout=60)
+
+        def reason():
+            return health(Sdk(server), large)["ResourcesLimited"]["Reason"]
+
+        def status():
+            return " ".join(cetcd(server, "status", large).split())
+
+        def assert_serves_without_the_limit():
+            cetcd(server, "wait", large, "--for", "serving")
+            assert memory_limit(server, large) is None
             with Client(running["Endpoint"], certificates) as client:
-                for key in keys:
-                    client.put(key, "kept", timeout=60)
+                assert client.get(keys[-1], timeout=60) == "kept"
 
         server.stop()
         del server.settings["CETCD_RUNTIME_ENFORCE_LIMITS"]
         server.start()
-        large, running, certificates = instances["large"]
-        until("the status is new", lambda: "turned off" not in health(Sdk(server), large)["ResourcesLimited"]["Reason"])
-        if "cgroup" in health(Sdk(server), large)["ResourcesLimited"]["Reason"]:
-            pytest.skip("needs writable cgroups")
+        until("the status is new", lambda: "turned off" not in reason())
+        if "cgroup" in reason() or len(Path("/proc/swaps").read_text().splitlines()) > 1:
+            pytest.skip("needs writable cgroups and no swap")
 
-        assert "memory limit of 64 MiB has never applied" in " ".join(cetcd(server, "status", "large").split())
+        cetcd(server, "restart", large, "--yes")
+        assert_serves_without_the_limit()
+        assert "memory limit of 64 MiB has never applied" in status()
         assert "has never applied" in member_limits(server)["Finding"]
-        until("the small one is limited", lambda: memory_limit(server, instances["small"][0]) == 1 << 30, 120)
+        until("the small one is limited", lambda: memory_limit(server, small) == 1 << 30, 120)
 
-        cetcd(server, "restart", "large", "--yes")
-        assert memory_limit(server, large) is None
-        with Client(running["Endpoint"], certificates) as client:
-            assert client.get(keys[-1], timeout=60) == "kept"
-
-        assert memory_limit(server, instances["confirmed"][0]) is None
-        assert cetcd(server, "settings", "confirmed", "--limits", "memory=256Mi", "-o", "json")["LimitsEnforced"]
-        assert memory_limit(server, instances["confirmed"][0]) == 256 << 20
+        cetcd(server, "settings", large, "--limits", "memory=64Mi", "--no-wait")
+        until("the limit that was set again applies", lambda: "OOM-killed. Its memory limit is 64 MiB" in status(), 120)
+        cetcd(server, *re.search(r"`cetcd (cancel .*?)`", status())[1].split())
+        assert_serves_without_the_limit()
 
 
 @pytest.mark.e2e
