@@ -298,6 +298,12 @@ impl ClusterReader for ClusterClient {
         self.run_data_request(through, ask).await
     }
 
+    async fn count_keys_at(&self, target: &Target, revision: i64) -> Result<u64> {
+        let first = || KeyRange::page(Vec::new(), None, 1);
+        let page = self.run_on_member(target, |member| async move { member.read_page_at(first(), revision).await });
+        Ok(page.await?.count)
+    }
+
     async fn search_keys(&self, through: &[Target], search: &Search) -> Result<Matches> {
         self.run_data_request(through, |member| async move { member.search_keys(search).await }).await
     }

@@ -123,6 +123,11 @@ pub trait ClusterReader: Send + Sync + 'static {
     /// Reads keys linearizably. Returns fewer than the limit if a full page is too large or times out.
     async fn keys(&self, through: &[Target], range: &KeyRange) -> Result<KeyPage, Error>;
 
+    /// Counts the keys that existed at `revision`. The member makes one pass over its index, and loads one value.
+    async fn count_keys_at(&self, _target: &Target, _revision: i64) -> Result<u64, Error> {
+        Err(Error::NoMemberToAsk)
+    }
+
     /// Examines a bounded number of keys, and returns those whose names match.
     async fn search_keys(&self, _through: &[Target], _search: &Search) -> Result<Matches, Error> {
         Err(Error::NoMemberToAsk)

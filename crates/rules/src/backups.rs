@@ -7,6 +7,7 @@
 //!   now ──────┘        └ retention::surplus, Policy::due
 //! ```
 
+pub mod only_copy;
 pub mod plan;
 #[cfg(test)]
 mod rebuilt_tests;

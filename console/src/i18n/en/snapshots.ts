@@ -3,6 +3,10 @@
 export const snapshots = {
   'snapshots.adopted': 'Adopted from backup storage, and kept until you delete it',
   'snapshots.create': 'Take snapshot',
+  'snapshots.keptUntil': 'Kept at least until',
+  'snapshots.keys': 'Keys',
+  'snapshots.keysVanished': 'The last snapshot before most keys vanished',
+  'snapshots.replacedWrites': 'The last snapshot of data that a restore replaced',
   'snapshots.lost': 'The snapshot will be deleted. This cannot be undone.',
   'snapshots.newName': 'Name of the new instance',
   'snapshots.none': 'No snapshots yet',

@@ -5,6 +5,10 @@ import type { snapshots as en } from '../en/snapshots'
 export const snapshots: Record<keyof typeof en, string> = {
   'snapshots.adopted': '从备份存储中重新登记，保留到手动删除为止',
   'snapshots.create': '创建快照',
+  'snapshots.keptUntil': '至少保留到',
+  'snapshots.keys': '键数',
+  'snapshots.keysVanished': '大部分键消失之前的最后一份快照',
+  'snapshots.replacedWrites': '被恢复操作替换的数据的最后一份快照',
   'snapshots.lost': '该快照将被删除。此操作无法撤销。',
   'snapshots.newName': '新实例名称',
   'snapshots.none': '还没有快照',

@@ -5,7 +5,7 @@ import { Prose } from '../../ui/Prose'
 import { Status } from '../../ui/Status'
 import { Scrolling, Table, useDisclosure } from '../../ui/Table'
 import { Button } from '../../ui/td'
-import { duration, Time } from '../../ui/Time'
+import { duration, ExactTime, Time } from '../../ui/Time'
 import { bytes, interval, type Policy, type Snapshot, takenAt } from './backups'
 
 export interface SnapshotActions {
@@ -59,6 +59,8 @@ function Details({ snapshot }: { snapshot: Snapshot }) {
     <dl className="facts facts-wide">
       <dt>{t('column.revision')}</dt>
       <dd>{snapshot.Revision ?? '–'}</dd>
+      <dt>{t('snapshots.keys')}</dt>
+      <dd>{snapshot.LiveKeys ?? '–'}</dd>
       <dt>{t('snapshots.stored')}</dt>
       <dd>{bytes(snapshot.StoredSize)}</dd>
       <dt>{t('snapshots.location')}</dt>
@@ -69,6 +71,16 @@ function Details({ snapshot }: { snapshot: Snapshot }) {
         <>
           <dt>{t('policies.retention')}</dt>
           <dd>{t('snapshots.adopted')}</dd>
+        </>
+      )}
+      {snapshot.KeptFor && (
+        <>
+          <dt>{t('policies.retention')}</dt>
+          <dd>{t(snapshot.KeptFor === 'keys_vanished' ? 'snapshots.keysVanished' : 'snapshots.replacedWrites')}</dd>
+          <dt>{t('snapshots.keptUntil')}</dt>
+          <dd>
+            <ExactTime at={snapshot.KeptUntil} />
+          </dd>
         </>
       )}
       {snapshot.FromArchive ? (

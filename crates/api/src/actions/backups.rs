@@ -38,7 +38,7 @@ action! {
             "DeletedWithInstance" deleted_with_instance: Option<bool> => example("false");
         }
         example_request: r#"{"InstanceId":"etcd-abcd1234"}"#,
-        example_response: r#"{"Response":{"Backups":[{"Name":"test","State":"done","Origin":"manual","Policy":null,"Version":"v3.5.16","Revision":4711,"Keys":1200,"Size":1048576,"StoredSize":204800,"Sha256":"","TransferredBytes":null,"ExpectedBytes":null,"RequestedAt":"2026-11-23T10:00:00Z","StartedAt":"2026-11-23T10:00:00Z","EndedAt":"2026-11-23T10:00:02Z","SharedWith":[],"Attempts":1,"FailedMsg":"","ProofState":"passed","ProvedAt":"2026-11-23T10:00:09Z","ProofMillis":4200,"ProofMsg":"","Location":"s3://backups/cetcd","StorageMsg":"","ProofBlockedMsg":"","FromArchive":false,"Adopted":false}],"TotalCount":1,"Policies":[],"Restoring":null,"StorageMsg":"","DeletedWithInstance":false,"RequestId":"51abd77d-f503-41e7-ab28-010083e02a78"}}"#,
+        example_response: r#"{"Response":{"Backups":[{"Name":"test","State":"done","Origin":"manual","Policy":null,"Version":"v3.5.16","Revision":4711,"Keys":1200,"Size":1048576,"StoredSize":204800,"Sha256":"","TransferredBytes":null,"ExpectedBytes":null,"RequestedAt":"2026-11-23T10:00:00Z","StartedAt":"2026-11-23T10:00:00Z","EndedAt":"2026-11-23T10:00:02Z","SharedWith":[],"Attempts":1,"FailedMsg":"","ProofState":"passed","ProvedAt":"2026-11-23T10:00:09Z","ProofMillis":4200,"ProofMsg":"","Location":"s3://backups/cetcd","StorageMsg":"","ProofBlockedMsg":"","FromArchive":false,"Adopted":false,"LiveKeys":800,"KeptFor":null,"KeptUntil":null}],"TotalCount":1,"Policies":[],"Restoring":null,"StorageMsg":"","DeletedWithInstance":false,"RequestId":"51abd77d-f503-41e7-ab28-010083e02a78"}}"#,
     }
 }
 

@@ -67,6 +67,13 @@ structure! {
         /// Whether the snapshot was adopted, or was put back into storage after it had expired. Retention neither
         /// deletes nor counts it.
         "Adopted" adopted: bool => example("false");
+        /// Number of keys that exist in the snapshot. Null if they were not counted.
+        "LiveKeys" live_keys: Option<u64> => example("800");
+        /// Why retention keeps the snapshot whatever its count says. `keys_vanished`: it is the last one before most keys
+        /// vanished. `replaced_writes`: it is the last one of data that a restore replaced. Null otherwise.
+        "KeptFor" kept_for: Option<String> => values(&["keys_vanished", "replaced_writes"]), example("keys_vanished");
+        /// When KeptFor ends, RFC 3339 in UTC. Null without KeptFor.
+        "KeptUntil" kept_until: Option<String> => example("2026-11-30T11:00:00Z");
     }
 }
 

@@ -293,18 +293,27 @@ fn retry_notice(ui: &Ui, backup: &EtcdBackup) -> Option<String> {
     ))
 }
 
-const HEADINGS: [&str; 10] =
-    ["name", "state", "origin", "taken", "revision", "size", "stored", "restore test", "location", ""];
+const HEADINGS: [&str; 11] =
+    ["name", "state", "origin", "taken", "revision", "size", "stored", "restore test", "location", "", "keys"];
 
-fn row(backup: &Reply<EtcdBackup>) -> [String; 10] {
+fn row(ui: &Ui, backup: &Reply<EtcdBackup>) -> [String; 11] {
     let [name, state, origin, taken, revision] = cells!(backup; name, state, origin, started_at, revision);
     let [full, stored] = [backup.size, backup.stored_size].map(|bytes| bytes.map(format_bytes).unwrap_or_default());
     let [test, location] = cells!(backup; proof_state, location);
     let notes = cells!(backup; storage_msg, failed_msg, proof_msg, proof_blocked_msg);
     let source = backup.from_archive.then(|| "from the archive".to_owned());
     let adopted = backup.adopted.then(|| "adopted, kept until deleted".to_owned());
-    let note = notes.into_iter().find(|note| !note.is_empty()).or(source).or(adopted).unwrap_or_default();
-    [name, state, origin, taken, revision, full, stored, test, location, note]
+    let note = notes.into_iter().find(|note| !note.is_empty()).or(source).or(adopted);
+    let note = note.or_else(|| why_kept(ui, backup)).unwrap_or_default();
+    [name, state, origin, taken, revision, full, stored, test, location, note, cell!(backup.live_keys)]
+}
+
+fn why_kept(ui: &Ui, backup: &EtcdBackup) -> Option<String> {
+    let event = match backup.kept_for.as_deref()? {
+        "keys_vanished" => "most keys vanished",
+        _ => "a restore",
+    };
+    Some(format!("the last before {event}, kept until {} at least", ui.format_time(backup.kept_until.as_deref()?)))
 }
 
 fn list(client: &Client, id: Option<&str>) -> Result<()> {
@@ -313,11 +322,11 @@ fn list(client: &Client, id: Option<&str>) -> Result<()> {
     if let Some(id) = id {
         names::include_deleted(client, id)?;
         let all = backups(id)?;
-        let mut chosen = vec!["name", "state", "taken", "revision", "size", "restore test", ""];
+        let mut chosen = vec!["name", "state", "taken", "revision", "keys", "size", "restore test", ""];
         let mut locations: Vec<_> = all.iter().filter_map(|backup| backup.location.as_ref()).collect();
         locations.dedup();
         chosen.extend((locations.len() > 1).then_some("location"));
-        let rows = all.iter().map(|backup| row(backup).into()).collect();
+        let rows = all.iter().map(|backup| row(ui, backup).into()).collect();
         return ui.print_wide(&serde_json::to_value(&all)?, &HEADINGS, rows, &chosen);
     }
     let mut owners: Vec<_> =
@@ -328,7 +337,7 @@ fn list(client: &Client, id: Option<&str>) -> Result<()> {
     let (mut data, mut rows) = (Vec::new(), Vec::new());
     for (id, name) in owners {
         for backup in backups(&id)? {
-            rows.push([id.clone(), name.clone()].into_iter().chain(row(&backup)).collect());
+            rows.push([id.clone(), name.clone()].into_iter().chain(row(ui, &backup)).collect());
             let mut with_id = backup.json().clone();
             with_id[names::INSTANCE_ID] = id.as_str().into();
             data.push(with_id);

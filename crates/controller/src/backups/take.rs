@@ -87,6 +87,9 @@ pub(crate) async fn take_now(
     if !cluster.instance.value.spec.hosting.is_hosted() {
         snapshot.fingerprint = read_fingerprint(world, serving.as_ref().filter(|_| taken.is_ok())).await;
     }
+    if let (Ok(taken), Some(source)) = (&taken, &serving) {
+        snapshot.live_keys = count_keys(world, source, taken).await;
+    }
     let recorded = record_attempt_outcome(world, &snapshot, taken.as_ref()).await?;
     match taken {
         Ok(_) => Ok(recorded),
@@ -149,6 +152,18 @@ async fn record_attempt_start(
 async fn read_fingerprint(world: &World, source: Option<&Source>) -> Option<Box<Fingerprint>> {
     let reading = world.reader.history_fingerprint(&source?.target, source?.cluster_id, &[]).await.ok()??;
     Some(Box::new(reading.fingerprint()))
+}
+
+/// Counts the keys of a snapshot at its source. The snapshot's own pages arrive in an order that does not show which keys
+/// were deleted.
+async fn count_keys(world: &World, source: &Source, taken: &TakenSnapshot) -> Option<u64> {
+    // The objects of an earlier attempt may be from a history that the source no longer has.
+    if taken.earlier_start.is_some() {
+        return None;
+    }
+
+    let counted = world.reader.count_keys_at(&source.target, taken.contents.revision).await;
+    counted.inspect_err(|error| tracing::info!(%error, "cannot count the keys of a snapshot")).ok()
 }
 
 /// The instance that a snapshot is taken of, with its last observation.
@@ -241,6 +256,7 @@ async fn record_attempt_outcome(
                 snapshot.started_at = earlier_start.or(snapshot.started_at);
                 snapshot.succeed(contents.clone(), now);
                 snapshot.location = Some(location.clone());
+                snapshot.live_keys = tried.live_keys;
                 snapshot.fingerprint = tried.fingerprint.clone().filter(|_| earlier_start.is_none());
             }
             // A manual snapshot fails at once, because a user is waiting for it. Scheduled snapshots are retried, in

@@ -22,7 +22,7 @@ use cetcd_core::{
 };
 use jiff::Timestamp;
 
-use crate::backups::retention;
+use crate::backups::{only_copy, retention};
 
 /// Retention waits for a restore test with up to this many surplus snapshots. A backlog of tests must not fill the storage.
 const MAX_SURPLUS_AWAITING_TEST: usize = 3;
@@ -78,6 +78,11 @@ pub enum Next {
         /// The snapshot's name.
         name: String,
     },
+    /// Record that this snapshot is the last before most keys vanished.
+    RecordKeyDrop {
+        /// The snapshot's name.
+        name: String,
+    },
     /// Restore this snapshot into a temporary member, and compare the data.
     RestoreTest {
         /// The snapshot's name.
@@ -100,6 +105,10 @@ pub fn next_step(observation: &Observation<'_>, now: Timestamp) -> Next {
     let released = observation.snapshots.iter().filter_map(|snapshot| snapshot.removable_at(now)).min();
     if !observation.ready {
         return Next::Wait { until: released };
+    }
+    // This comes before a new snapshot, which may delete others to make room.
+    if let Some(snapshot) = only_copy::unrecorded_key_drop(observation.snapshots) {
+        return Next::RecordKeyDrop { name: snapshot.name.clone() };
     }
     if observation.hibernating {
         // A pending snapshot of a member would wait until the instance wakes, and then have later data than was
@@ -185,6 +194,7 @@ fn collect_surplus(observation: &Observation<'_>, now: Timestamp) -> Option<Next
     let mut surplus = retention::surplus(observation.policies, observation.snapshots);
     surplus.extend(retention::cold_surplus(observation.policies, observation.snapshots));
     surplus.retain(|snapshot| !observation.unconfirmed.contains(&snapshot.object));
+    surplus.retain(|one| only_copy::protection(one, observation.snapshots, observation.policies, now).is_none());
     let may_wait = surplus.len() <= MAX_SURPLUS_AWAITING_TEST;
     let oldest = surplus.into_iter().find(|snapshot| snapshot.removable_at(now).is_none())?;
 

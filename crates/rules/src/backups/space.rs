@@ -13,6 +13,7 @@ use cetcd_core::{
 use jiff::Timestamp;
 
 pub use self::forecast::{SpaceDemand, retention_fits_finding};
+use super::only_copy;
 
 /// The free space that every large write leaves for the running members.
 pub const RESERVE_BYTES: u64 = 100_000_000;
@@ -134,10 +135,15 @@ impl<'a> SnapshotAttempt<'a> {
         let available: u64 = own.iter().filter(|one| !kept.contains(&*one.name)).map(|one| stored_bytes(one)).sum();
         let goal = goals.filter(|goal| *goal <= freed + available).max();
 
+        let is_only_copy = |one: &Snapshot| only_copy::protection(one, self.snapshots, [self.policy], now).is_some();
+        let mut kept_at_first = kept.clone();
+        kept_at_first.extend(own.iter().filter(|one| is_only_copy(one)).map(|one| one.name.as_str()));
+
         let mut remaining = own;
         let mut surplus = Vec::new();
         while Some(freed) < goal
-            && let Some(index) = least_valuable(&remaining, &kept)
+            && let Some(index) =
+                least_valuable(&remaining, &kept_at_first).or_else(|| least_valuable(&remaining, &kept))
         {
             freed += stored_bytes(remaining[index]);
             surplus.push(remaining.remove(index));

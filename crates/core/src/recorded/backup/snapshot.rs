@@ -57,6 +57,12 @@ pub struct Snapshot {
     pub trouble: Option<Trouble>,
     /// Its contents, once it is stored.
     pub contents: Option<Contents>,
+    /// The number of keys at its revision. Absent if the member could not be asked.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub live_keys: Option<u64>,
+    /// Whether it is the last snapshot before most keys vanished.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub precedes_key_drop: bool,
     /// The cluster's history at about the time of the snapshot.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub fingerprint: Option<Box<crate::recorded::fingerprint::Fingerprint>>,
@@ -254,6 +260,8 @@ impl Snapshot {
             test_error: String::new(),
             record_only: false,
             contents: None,
+            live_keys: None,
+            precedes_key_drop: false,
             fingerprint: None,
             restore_test: None,
             test_wanted: false,

@@ -266,6 +266,7 @@ impl World {
                 let restore_test = RestoreTestReport { at: now, passed: luck > 1, message: String::new(), millis: 1 };
                 snapshot.restore_test = Some(restore_test);
             }
+            Next::RecordKeyDrop { name } => panic!("{name} has no count of keys"),
             Next::Wait { until } => {
                 let until = until.expect("a policy is always due some time").as_second();
                 assert!(until > self.now, "it waits for what has come");

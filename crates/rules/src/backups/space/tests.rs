@@ -110,6 +110,22 @@ fn backups_continue_and_a_restore_always_fits() {
 }
 
 #[test]
+fn thinning_takes_the_last_snapshot_before_a_key_drop_last() {
+    let mut disk = Disk::new(1000);
+    disk.take_many(5);
+    disk.snapshots[1].precedes_key_drop = true;
+    let is_kept = |disk: &Disk| disk.snapshots.iter().any(|one| one.precedes_key_drop);
+
+    assert_eq!(disk.take_many(100), 100);
+    assert!(is_kept(&disk));
+
+    // This leaves room for the oldest snapshot, the newest and the next one.
+    disk.size = 520 * MB;
+    disk.archive_reserve = Some(360 * MB);
+    assert!(disk.take(SIZE) && !is_kept(&disk));
+}
+
+#[test]
 fn thinning_keeps_the_archive_running() {
     let reserve = 600 * MB;
     let mut disk = Disk { archive_reserve: Some(reserve), ..Disk::new(2400) };

@@ -1,5 +1,7 @@
 //! DescribeEtcdBackups: the details of an instance's backups and backup policies.
 
+use std::sync::Arc;
+
 use cetcd_api::{
     Error,
     actions::{DescribeEtcdBackups, DescribeEtcdBackupsRequest, DescribeEtcdBackupsResponse},
@@ -11,6 +13,7 @@ use cetcd_core::{
     recorded::backup::{MemoryShortage, Origin, Snapshot},
     report::reason::Fact,
 };
+use cetcd_rules::backups::only_copy::{self, OnlyCopy};
 use jiff::Timestamp;
 
 use crate::{
@@ -32,7 +35,8 @@ impl Handler<DescribeEtcdBackups> for Service {
         for (index, filter) in filters.iter().enumerate() {
             conditions.push((filter_attribute(filter, index)?, filter.values.as_slice()));
         }
-        let mut found = self.visible_snapshots(context, &request.instance_id)?;
+        let all = self.visible_snapshots(context, &request.instance_id)?;
+        let mut found = all.clone();
         found.retain(|snapshot| {
             conditions.iter().all(|(attribute, values)| values.iter().any(|value| value == attribute(snapshot)))
         });
@@ -44,12 +48,18 @@ impl Handler<DescribeEtcdBackups> for Service {
             DEFAULT_AND_MAX_PAGE_SIZE.0,
             DEFAULT_AND_MAX_PAGE_SIZE.1,
         );
-        let backups =
-            page.map(|snapshot| to_api_backup(&snapshot, self.storage.transfer_progress(&snapshot.object))).collect();
         let instance = self.find_instance(context, &request.instance_id);
+        let stored_policies = instance.as_ref().map_or_else(Vec::new, |instance| self.view.policies_of(&instance.id));
+        let backups = page.map(|snapshot| {
+            let others = all.iter().map(Arc::as_ref);
+            let kept = only_copy::protection(&snapshot, others, stored_policies.iter().map(Arc::as_ref), context.now);
+            // Retention deletes nothing of a deleted instance.
+            let kept = kept.filter(|_| instance.is_some());
+            to_api_backup(&snapshot, self.storage.transfer_progress(&snapshot.object), kept)
+        });
+        let backups = backups.collect();
         let policies = instance.as_ref().map_or_else(Vec::new, |instance| {
-            let policies = self.view.policies_of(&instance.id);
-            policies.iter().map(|policy| to_api_policy(instance, policy, context.now)).collect()
+            stored_policies.iter().map(|policy| to_api_policy(instance, policy, context.now)).collect()
         });
         let restore = instance.as_ref().and_then(|instance| instance.spec.requests.restore.as_ref());
         let restoring = restore.and_then(|restore| {
@@ -96,7 +106,11 @@ fn state_name(snapshot: &Snapshot) -> &str {
     }
 }
 
-fn to_api_backup(snapshot: &Snapshot, transferred: Option<TransferProgress>) -> EtcdBackup {
+fn to_api_backup(snapshot: &Snapshot, transferred: Option<TransferProgress>, kept: Option<OnlyCopy>) -> EtcdBackup {
+    let kept_for = kept.map(|kept| match kept.reason {
+        only_copy::Reason::KeysVanished => "keys_vanished",
+        only_copy::Reason::ReplacedWrites => "replaced_writes",
+    });
     let origin = match snapshot.origin {
         Origin::Manual => "manual",
         Origin::Policy { .. } => "policy",
@@ -144,6 +158,9 @@ fn to_api_backup(snapshot: &Snapshot, transferred: Option<TransferProgress>) -> 
         proof_blocked_msg: untested_reason(snapshot),
         from_archive: snapshot.rebuilt,
         adopted: snapshot.adopted,
+        live_keys: snapshot.live_keys,
+        kept_for: kept_for.map(str::to_owned),
+        kept_until: kept.map(|kept| format_api_time(kept.until)),
     }
 }
 
