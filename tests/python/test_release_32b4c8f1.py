@@ -40,7 +40,7 @@ def server():
     """The built server on the release's data directory, as after a reboot."""
     if not (VERSIONS / VERSION / "etcd").exists():
         pytest.skip(f"needs etcd {VERSION}; run scripts/versions {VERSION}")
-    with Earlier(ARCHIVE, {**SETTINGS, "CETCD_CONSOLE_KEYS": "read"}) as server:
+    with Earlier(ARCHIVE, SETTINGS) as server:
         preserve_archives(server)
         server.start()
         until("the running instance's segments are merged", lambda: is_merged(server, moments_of(server)["second-unmerged"]), 120)

@@ -7,7 +7,7 @@ import pytest
 from support.changes import until_idle, window_in
 from support.clients import Sdk
 from support.command import cetcd
-from support.earlier import KEYS, VERSION, Earlier
+from support.earlier import KEYS, VERSION, Earlier, restricted_to
 from support.etcd import Client, etcdctl
 from support.life import credentials_of, described, wait_until_running
 from support.members import member_processes
@@ -17,8 +17,6 @@ from support.waiting import until
 
 ARCHIVE = Path(__file__).parent / "fixtures/release-7abda6c.tar.xz"
 DENIED = "AuthFailure.UnauthorizedOperation"
-# These change with time.
-VOLATILE = {"RequestId", "LastSlot", "NextSlot", "ProvedAt", "ProofMillis"}
 
 
 @pytest.fixture(scope="module")
@@ -57,18 +55,10 @@ def with_key(key):
     return {"TENCENTCLOUD_SECRET_ID": key["SecretId"], "TENCENTCLOUD_SECRET_KEY": key["SecretKey"]}
 
 
-def restricted_to(old, new):
-    """`new` without the fields that were added since `old`, and with the old values of volatile fields."""
-    if isinstance(old, dict) and isinstance(new, dict):
-        return {name: old[name] if name in VOLATILE else restricted_to(old[name], value) for name, value in new.items() if name in old}
-    if isinstance(old, list) and isinstance(new, list) and len(old) == len(new):
-        return [restricted_to(*pair) for pair in zip(old, new, strict=True)]
-    return new
-
-
 def test_listings_are_unchanged(server, facts):
     for command, old in facts["outputs"].items():
-        assert restricted_to(old, cetcd(server, *command.split(), "-o", "json")) == old, command
+        words = command.replace("policy list orders", "backup-policy list orders").split()
+        assert restricted_to(old, cetcd(server, *words, "-o", "json")) == old, command
 
 
 def test_members_are_adopted_without_a_restart(server, facts):

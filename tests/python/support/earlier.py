@@ -15,12 +15,14 @@ import tarfile
 import tempfile
 from pathlib import Path
 
+import pytest
+
 from . import processes, server
 from .clients import Sdk
 from .etcd import Client
 from .life import SUBNETS
 from .members import made
-from .server import BINARY, VERSIONS, Server
+from .server import BINARY, CACHE, VERSIONS, Server
 from .waiting import until
 
 BLOCK = 253  # of 127.0.0.0/8: above those that a server draws from, so that no other test gets it
@@ -30,6 +32,9 @@ KEYS = {f"before/{number:03}": f"written under the earlier release, {number}" fo
 DATA, ETCD = "@DATA_DIR@", "@VERSIONS_DIR@"
 COMMANDS = "commands.json"
 LONG_LIVED = {"CETCD_CERTIFICATES_LEAF_DAYS": "36500", "CETCD_CERTIFICATES_AUTHORITY_DAYS": "36501"}
+# Fields of listings that change with time, with the machine, with new patches of etcd, or with better wording.
+VOLATILE = {"RequestId", "LastSlot", "NextSlot", "ProvedAt", "ProofMillis", "LimitsEnforced", "Warnings", "Summary",
+            "UpgradeVersions", "DefaultUpgradeVersion", "DowngradeVersions"}
 
 
 class Earlier(Server):
@@ -69,6 +74,23 @@ class Earlier(Server):
             for process in self.started:  # children of ours, which nobody else can take off the list
                 process.kill()
                 process.wait()
+
+
+def binary_of(release):
+    """A build takes too long for a test, so the test is skipped unless the binary is cached."""
+    binary = CACHE / f"release-{release}" / "cetcd"
+    if not binary.exists():
+        pytest.skip(f"needs an earlier release: run `scripts/release-binary {release}`")
+    return binary
+
+
+def restricted_to(old, new):
+    """`new` without the fields that were added since `old`, and with the old values of volatile fields."""
+    if isinstance(old, dict) and isinstance(new, dict):
+        return {name: old[name] if name in VOLATILE else restricted_to(old[name], value) for name, value in new.items() if name in old}
+    if isinstance(old, list) and isinstance(new, list) and len(old) == len(new):
+        return [restricted_to(*pair) for pair in zip(old, new, strict=True)]
+    return new
 
 
 def snapshots(api, instance):
