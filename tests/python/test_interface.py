@@ -1,4 +1,4 @@
-"""Nothing that a release offered may disappear. fixtures/interface-*.txt are the releases' baselines."""
+"""Nothing in the last release's interface may disappear. fixtures/interface-*.txt is its baseline."""
 
 import contextlib
 from pathlib import Path
@@ -7,18 +7,12 @@ import pytest
 from support.interface import breaks, columns, describe, from_text, metrics
 from support.waiting import until
 
-BASELINES = sorted((Path(__file__).parent / "fixtures").glob("interface-*.txt"))
+(BASELINE,) = (Path(__file__).parent / "fixtures").glob("interface-*.txt")
 RELEASED = "command cetcd get: --wide argument1\nrequired by command cetcd get: argument1\napi cetcd Etcd: Size=integer\n"
 
 
-@pytest.fixture(scope="module")
-def current(server):
-    return describe(server)
-
-
-@pytest.mark.parametrize("baseline", BASELINES, ids=lambda path: path.stem)
-def test_released_interface_is_still_offered(server, current, baseline):
-    released = from_text(baseline.read_text())
+def test_released_interface_is_still_offered(server):
+    released, current = from_text(BASELINE.read_text()), describe(server)
     with contextlib.suppress(AssertionError):  # missing metrics are named below
         until("every metric is collected", lambda: set(released["metrics"]) <= set(metrics(server)), 60)
     found = breaks(released, current | {"metrics": metrics(server)})

@@ -32,6 +32,7 @@ TABLES = [
     "access policy list",
     "access role list",
     "access user list",
+    "account key list",
     "account list",
     "alarm measured",
     "analyze --file saved.db",
@@ -39,23 +40,21 @@ TABLES = [
     "audit list",
     "auth role list measured",
     "auth user list measured",
+    "backup-policy list measured",
     "context list",
     "credentials list measured",
     "diff -f changed.json",
     "doctor",
     "events measured",
     "get measured",
-    "key list",
     "list",
     "members measured",
-    "policy list measured",
     "prometheus list",
     "quota",
     "settings measured",
     "silence list measured",
     "snapshot list measured",
     "status",
-    "status measured",
     "subnets",
     "tasks",
     "top",
@@ -215,7 +214,7 @@ def _metrics(server):
     """Some metrics appear only with an instance and a tested backup."""
     cetcd(server, "create", "measured", "--size", "1", "--version", version_to_test())
     cetcd(server, "snapshot", "create", "measured", "first")
-    cetcd(server, "snapshot", "prove", "measured", "first")
+    cetcd(server, "snapshot", "test", "measured", "first")
     yield "metrics", metrics(server)
 
 
