@@ -38,7 +38,7 @@ jobs:
       - uses: ./.github/actions/setup
       - name: Build the earlier releases that tests upgrade from
         if: startsWith(matrix.command, 'make test-all FORM=')
-        run: scripts/release-binary 1114dc76 && scripts/release-binary 072b805c
+        run: scripts/release-binary && scripts/release-binary 1114dc76
       - run: ${{ matrix.command }}
 
   # The log names each seed that fails.

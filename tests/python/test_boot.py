@@ -90,35 +90,25 @@ def doctor(guest):
     return re.search(r"member limits +(.*)", report)[1]
 
 
-def test_upgrade_does_not_begin_to_enforce_limits(guest):
+def test_upgrade_keeps_the_members_and_their_limits(guest):
     start_service(guest, "dpkg -i former.deb")
     guest.run(f"cetcd create orders --size 1 --timeout 14m; {SET_LIMITS}")
     (pid,) = members(guest)
-    assert limits(guest, pid) == ["max", "100000", "max"]
+    assert limits(guest, pid) == LIMITS
 
     start_service(guest, "dpkg -i new.deb")
     assert members(guest) == [pid]
-    assert limits(guest, pid) == ["max", "100000", "max"]
-    assert guest.cetcd("settings orders")["LimitsEnforced"] is False
+    assert limits(guest, pid) == LIMITS
+    assert guest.cetcd("settings orders")["LimitsEnforced"] is True
+    assert doctor(guest).startswith("ok")
     assert guest.run("systemctl is-active cetcd-shutdown") == "active"
 
 
-def test_advice_of_doctor_enforces_limits_while_members_run(guest):
+def test_going_back_keeps_the_members_and_their_limits(guest):
     (pid,) = members(guest)
-    finding = doctor(guest)
-    assert finding.startswith("warning"), finding
-    setting = re.search(r"set `(.*?)` and restart the service", finding)[1]
-
-    start_service(guest, f"sed -i '1i {setting}' /etc/cetcd/cetcd.toml; systemctl restart cetcd")
+    start_service(guest, "dpkg -i former.deb")
     assert members(guest) == [pid]
     assert limits(guest, pid) == LIMITS
-    assert doctor(guest).startswith("ok")
-
-
-def test_earlier_release_starts_beside_limited_members(guest):
-    before = members(guest)
-    start_service(guest, "sed -i 1d /etc/cetcd/cetcd.toml; dpkg -i former.deb")
-    assert members(guest) == before
 
 
 def test_new_installation_enforces_limits(guest):

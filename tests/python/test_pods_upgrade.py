@@ -1,4 +1,6 @@
-"""Upgrades the last release's chart and image while a client writes, opens the maintenance window, and drains every node."""
+"""Upgrades the last release's chart and image while a client writes.
+
+Then revokes a certificate, opens the maintenance window, and drains every node."""
 
 import contextlib
 import json
@@ -11,7 +13,7 @@ import pytest
 from support import processes
 from support.bed import CONTROL, DIST, bed, needs_bed
 from support.changes import SteadyWriter, window_in
-from support.etcd import write_credentials
+from support.etcd import Client, write_credentials
 from support.kubectl import CHART, Kubectl
 from support.lines import CHART_VERSIONS
 from support.resources import Resources
@@ -22,7 +24,7 @@ pytestmark = needs_bed
 service, etcd = Kubectl("cetcd"), Resources("etcd")
 NODES = ("node1", "node2", "node3")
 FORMER_IMAGE = "localhost/cetcd:former"
-# The chart's default in earlier releases, which an upgraded installation keeps.
+# An older patch than the chart's, which instances keep after the upgraded chart stops offering it.
 FORMER_VERSION = "v3.5.30"
 ALARMS = re.compile(r"spec\.resources|lost quorum|cetcd\.io/recover|is down|abnormal")
 
@@ -122,6 +124,42 @@ def wait_until_settled():
     wait_until_running()
 
 
+def call(action, **parameters):
+    return json.loads(cetcd("api", "call", action, "--json", json.dumps(parameters), "-o", "json"))
+
+
+def issue(instance, user, folder):
+    """Returns the serial number of a new client certificate, and the folder of its files."""
+    issued = call("IssueEtcdCertificate", InstanceId=instance, CommonName=user, Days=30)
+    return issued["SerialNumber"], write_credentials(issued["Credential"], folder / user)
+
+
+def is_admitted(certificates):
+    """Whether a new connection can read."""
+    with Client(etcd.status("orders")["endpoint"], certificates) as client:
+        return client.answers(5)
+
+
+def awaits_refresh(instance):
+    health = call("DescribeEtcdHealth", InstanceId=instance)
+    return any(one["Type"] == "MembersRefreshed" and not one["Holds"] for one in health["Conditions"])
+
+
+def revoke_before_the_refresh(instance, serial, leaked, kept):
+    """The members still run under the last release's agent."""
+    until("the members wait for the maintenance window", lambda: awaits_refresh(instance), 120, 2)
+    until("the certificate works", lambda: is_admitted(leaked), 60, 1)
+
+    # A refusal fails at once. On a busy machine, the response may come before the members have the new list.
+    until("it is revoked", lambda: call("RevokeEtcdCertificate", InstanceId=instance, SerialNumber=serial)["State"] == "revoked", 120, 2)
+
+    # The Service chooses a member for each connection.
+    for _ in range(12):
+        assert not is_admitted(leaked)
+        until("the other certificate works", lambda: is_admitted(kept), 60, 1)
+    assert awaits_refresh(instance)
+
+
 def drain(node, instance, writer):
     (evicted,) = [pod["metadata"]["uid"] for pod in members(instance) if pod["spec"]["nodeName"] == node]
     service("drain", node, "--delete-emptydir-data", "--timeout=3m")
@@ -142,6 +180,8 @@ def test_chart_upgrade_and_drains_lose_no_write(former_release, tmp_path):
     assert images(instance, "initContainers") == [FORMER_IMAGE] * 3
     secret = etcd.secret("orders-connection")
     certificates = write_credentials({"CACert": secret["ca.crt"], "Cert": secret["tls.crt"], "Key": secret["tls.key"]}, tmp_path)
+    serial, leaked = issue(instance, "leaked", tmp_path)
+    _, kept = issue(instance, "kept", tmp_path)
 
     before = {each: running(each) for each in (instance, single)}
     assert [len(pids) for _, pids in before.values()] == [3, 1]
@@ -155,6 +195,7 @@ def test_chart_upgrade_and_drains_lose_no_write(former_release, tmp_path):
             image = service.get("deployment", "cetcd")["spec"]["template"]["spec"]["containers"][0]["image"]
             assert image != FORMER_IMAGE
             wait_until_settled()
+            revoke_before_the_refresh(instance, serial, leaked, kept)
             for each in (instance, single):
                 # The task ends only when the new control plane has nothing left to do for the instance.
                 cetcd("settings", each, "--custom-ips", "192.0.2.1")

@@ -14,14 +14,15 @@ from pathlib import Path
 import pytest
 from support import archive
 from support.clients import Sdk
-from support.clones import PATIENCE, moving, reboot, take_image
+from support.clones import PATIENCE, moving, reboot
 from support.command import cetcd, output_of
 from support.disk import leave_free, mount
+from support.earlier import binary_of
 from support.members import health
 from support.minio import Minio
 from support.moments import Archived
 from support.release_1114dc76 import stored
-from support.server import BINARY, CACHE, free_port, needs_own_members
+from support.server import BINARY, free_port, needs_own_members
 from support.sites import host, rehearse, wait_for_loss
 from support.store import edit
 from support.waiting import until
@@ -438,14 +439,6 @@ def test_possible_clone_leaves_room_for_the_original(ends, version, tmp_path):
     until("its archive stops", lambda: "for the original's backups" in site.run("archive", "status", "orders"), PATIENCE, 1)
 
 
-def binary_of(release):
-    """A build takes too long for a test, so the test is skipped unless the binary is cached."""
-    binary = CACHE / f"release-{release}" / "cetcd"
-    if not binary.exists():
-        pytest.skip(f"needs an earlier release: run `scripts/release-binary {release}`")
-    return binary
-
-
 @pytest.mark.variant
 def test_upgrade_uploads_what_a_yielded_service_kept(ends, version, tmp_path):
     # Later releases back up to a prefix of their own when they yield, and keep nothing on the host.
@@ -473,32 +466,6 @@ def test_upgrade_uploads_what_a_yielded_service_kept(ends, version, tmp_path):
         cetcd(new, "snapshot", "verify", "orders", name)
     cetcd(new, "snapshot", "restore", "orders", f"--timeline={kept_timeline}", f"--revision={revision}", "--new", "earlier")
     assert cetcd(new, "kv", "get", "earlier", "key").strip() == "archived on the host"
-
-
-@pytest.mark.variant
-@pytest.mark.parametrize("release", ["1114dc76", "072b805c"])
-def test_earlier_release_keeps_working_beside_a_new_copy(ends, version, tmp_path, release):
-    former_binary = binary_of(release)
-    site = Site(ends, version, tmp_path, binary=former_binary)
-    site.power_off()
-    original = take_image(site.server, tmp_path / "original")
-    site.server.binary = BINARY
-    site.boot("second")
-    site.orders.put("key", "copy")
-    site.run("snapshot", "create", "orders", "of-the-copy")
-    site.power_off()
-    of_copy = {path for path in site.bucket.glob("_clones/**/*") if path.is_file()}
-
-    shutil.rmtree(site.server.data_dir)
-    original.rename(site.server.data_dir)
-    site.server.binary = former_binary
-    site.boot("first")
-    site.orders.put("key", "production")
-    site.run("snapshot", "create", "orders", "later")
-    assert not site.storage_problem() and "of-the-copy" not in site.run("snapshot", "list", "orders")
-    site.run("settings", "orders", "--delete-backups", "on")
-    site.run("delete", "orders", "--discard-data")
-    assert of_copy and all(path.exists() for path in of_copy)
 
 
 def readdress(site, minio):
