@@ -224,15 +224,13 @@ def test_untrusted_certificate_suggests_ca_file(server, tmp_path):
     assert "--ca-file" in error and "cetcd serve" not in error
 
 
-def test_ctl_works_with_a_server_that_refuses_temporary(server, orders):
-    refused = []
-
-    class EarlierRelease(http.server.BaseHTTPRequestHandler):
+@pytest.mark.parametrize(("parameter", "flags"), [("Unconditional", []), ("Purpose", ["--address", "private"])])
+def test_unknown_parameter_leads_to_no_write_as_root(server, orders, parameter, flags):
+    class Refusing(http.server.BaseHTTPRequestHandler):
         def do_POST(self):
             body = self.rfile.read(int(self.headers["Content-Length"]))
-            if "Temporary" in json.loads(body):
-                refused.append(body)
-                error = {"Code": "UnknownParameter", "Message": "The parameter `Temporary` is not recognized."}
+            if parameter in json.loads(body):
+                error = {"Code": "UnknownParameter", "Message": f"The parameter `{parameter}` is not recognized."}
                 response = json.dumps({"Response": {"Error": error, "RequestId": "1"}}).encode()
             else:
                 with contextlib.closing(http.client.HTTPConnection(server.host, timeout=30)) as upstream:
@@ -244,6 +242,7 @@ def test_ctl_works_with_a_server_that_refuses_temporary(server, orders):
             self.end_headers()
             self.wfile.write(response)
 
-    with serving(EarlierRelease) as port:
-        assert cetcd(server, "ctl", orders, "--endpoint", f"http://127.0.0.1:{port}", "--", "put", "a", "b").strip() == "OK"
-    assert len(refused) == 1
+    with serving(Refusing) as port:
+        refusal = cetcd(server, "kv", "put", orders, parameter, "value", *flags, "--endpoint", f"http://127.0.0.1:{port}", code=3)
+    assert "is not recognized" in refusal
+    assert cetcd(server, "ctl", orders, "--", "get", parameter) == ""

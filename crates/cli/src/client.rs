@@ -242,7 +242,7 @@ pub fn not_found(message: String, request_id: &str) -> anyhow::Error {
     .into()
 }
 
-/// Turns the service's refusal into `None`, for an optional lookup that a policy may deny or an older service may lack.
+/// Turns the service's refusal into `None`, for an optional lookup that a policy may deny.
 pub fn unless_refused<T>(result: Result<T>) -> Result<Option<T>> {
     match result {
         Err(error) if matches!(error.downcast_ref(), Some(Error::Refused { .. })) => Ok(None),

@@ -9,7 +9,7 @@ use cetcd_core::base::shell::quote;
 
 use crate::client::{Client, unless_refused};
 
-/// Looks up how clients authenticate. Assumes certificates if the request is denied or the server is too old.
+/// Looks up how clients authenticate. Assumes certificates if the request is denied.
 pub fn fetch_client_auth(client: &Client, id: &str) -> Result<ClientAuth> {
     let configuration = unless_refused(client.call(&DescribeEtcdConfigurationRequest { instance_id: id.into() }))?;
     Ok(configuration.and_then(|found| found.client_auth).unwrap_or(ClientAuth::Certificate))

@@ -97,8 +97,7 @@ fn list(
         let found = page.items(|f| f.records);
         let is_past = !found.last().is_none_or(is_wanted);
         records.extend(found.into_iter().filter(is_wanted));
-        // A server of an earlier release may return the same `Next` for ever.
-        if is_past || page.next.is_none() || page.next == request.before || records.len() >= limit {
+        if is_past || page.next.is_none() || records.len() >= limit {
             break (page, !is_past);
         }
         request.before.clone_from(&page.next);

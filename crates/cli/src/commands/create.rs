@@ -237,7 +237,7 @@ pub fn fill_in_defaults(
         parameters.set(|f| f.service_subnet_id, first);
     }
     if parameters.get(|f| f.etcd_version).is_null() {
-        // A caller who names the subnets needs no permission to list them, and an earlier server names no default.
+        // A caller who names the subnets needs no permission to list them.
         let all = subnets().unwrap_or_default();
         let subnet = all.iter().find(|subnet| *parameters.get(|f| f.vpc_id) == subnet.vpc_id);
         let default = subnet.and_then(|subnet| subnet.default_version.clone());

@@ -11,7 +11,6 @@ use std::{
 
 use anyhow::{Context, Result, ensure};
 use cetcd_api::{
-    Code,
     actions::{
         DescribeEtcdCertificatesRequest, DescribeEtcdCredentialsRequest, DescribeEtcdCredentialsResponse,
         IssueEtcdCertificateRequest, RevokeEtcdCertificateRequest, RotateEtcdCredentialsRequest,
@@ -31,7 +30,7 @@ use crate::{
     address::{Addresses, Choice},
     ca_files::CaFiles,
     change::{Wait, request_and_wait},
-    client::{Client, Error},
+    client::Client,
     client_needs::{self, Connection},
     confirm,
     declaration::{CalledElsewhere, Common, Examples, InstanceName, Rare},
@@ -323,9 +322,10 @@ fn list(client: &Client, id: &str) -> Result<()> {
 fn show_ca(client: &Client, id: &str) -> Result<()> {
     let ui = client.ui();
     let answer = client.call(&DescribeEtcdCertificatesRequest { instance_id: id.into() })?;
-    let ca = answer.client_ca.as_ref().with_context(|| {
-        format!("{id} has no client CA to show: it does not use TLS, is still being created, or the server is too old")
-    })?;
+    let ca = answer
+        .client_ca
+        .as_ref()
+        .with_context(|| format!("{id} has no client CA to show: it does not use TLS, or is still being created"))?;
     if ui.format != Format::Table {
         return ui.print_data(answer.json_of(|f| f.client_ca));
     }
@@ -374,11 +374,6 @@ pub fn write_temporary(client: &Client, id: &str, endpoint: String, dir: &Path) 
 
 /// Downloads the credentials. A `temporary` download does not count for the expiry warning.
 pub fn fetch(client: &Client, id: &str, temporary: bool) -> Result<Reply<DescribeEtcdCredentialsResponse>> {
-    let request = DescribeEtcdCredentialsRequest { instance_id: id.into(), ..Default::default() };
-    let call = |temporary| client.call(&DescribeEtcdCredentialsRequest { temporary, ..request.clone() });
-    call(temporary.then_some(true)).or_else(|error| match error.downcast_ref() {
-        // A server of an earlier release does not know `Temporary`.
-        Some(Error::Refused { code, .. }) if temporary && code == Code::UnknownParameter.as_str() => call(None),
-        _ => Err(error),
-    })
+    let temporary = temporary.then_some(true);
+    client.call(&DescribeEtcdCredentialsRequest { instance_id: id.into(), temporary, ..Default::default() })
 }

@@ -142,9 +142,7 @@ fn summary_cells(client: &Client, all: &[Reply<Etcd>]) -> Result<SummaryCells> {
         };
         let public = summary.and_then(|summary| summary.public_endpoint.clone());
         let addresses = Addresses::from_summary(instance, public, is_on_server);
-        // A server of an earlier release does not send the field.
-        let is_reported = summary.is_some_and(|one| one.json().get(one.name_of(|f| f.public_endpoint)).is_some());
-        let public = addresses.public().unwrap_or(if is_reported { "-" } else { "unknown" });
+        let public = addresses.public().unwrap_or(if summary.is_some() { "-" } else { "unknown" });
         // An informational condition, such as a pause, does not make the instance unhealthy.
         let has_notice = summary.is_some_and(|one| one.healthy && !one.trouble.is_empty());
         let health = if has_notice { format!("healthy ({health})") } else { health.to_owned() };

@@ -133,8 +133,7 @@ fn with_credentials(global: &Global, login: &Login, name: &str, context: Context
             provider::sign_in_with_token(unsigned.api(), file, login.provider.as_deref(), login.role.as_deref())
         }
         None => provider::sign_in_with_browser(ui, unsigned.api(), !login.no_open),
-    };
-    let given = given.map_err(provider::explain_old_server)?;
+    }?;
     Ok(Context {
         secret_id: given.tmp_secret_id,
         secret_key: given.tmp_secret_key,

@@ -236,8 +236,7 @@ fn peer_credentials(start: &Start, ca: &Path) -> Result<EtcdPeerCredentials> {
 fn fetch_migration(client: &Client, id: &str, counts_clients: bool) -> Result<Reply<DescribeEtcdMigrationResponse>> {
     let request =
         DescribeEtcdMigrationRequest { instance_id: id.to_owned(), count_clients: counts_clients.then_some(true) };
-    // An earlier release does not know the parameter.
-    client.call(&request).or_else(|error| if counts_clients { fetch_migration(client, id, false) } else { Err(error) })
+    client.call(&request)
 }
 
 /// Reads a PEM file. An empty one is refused, because the service would treat it as left out.
@@ -263,7 +262,7 @@ fn report_next_steps(client: &Client, id: &str, outcome: Result<()>) -> Result<(
     outcome
 }
 
-/// Describes an open migration for `cetcd status`. An earlier release or a policy may refuse the lookup.
+/// Describes an open migration for `cetcd status`. A policy may refuse the lookup.
 pub fn summary(client: &Client, id: &str) -> Option<String> {
     let reply = fetch_migration(client, id, false).ok()?;
     let is_open = !["none", "finished", "aborted"].contains(&reply.state.as_str());

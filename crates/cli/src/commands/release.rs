@@ -72,11 +72,11 @@ pub fn run(global: &Global, release: &Release) -> Result<()> {
     let readme = quote(&dir.join("README.md").to_string_lossy());
     change::await_tasks(client, &id, &release.wait, &before)
         .with_context(|| format!("the release of {id} was accepted. Keep {}", dir.display()))?;
-    // A leader of an earlier release finishes the task without releasing anything.
+    // A finished task alone does not prove that cetcd has let go of the instance.
     ensure!(
         release.wait.no_wait || client.instance(&id).is_err(),
-        "the release of {id} was accepted, but cetcd still manages it. Upgrade all control planes, and wait until \
-         `cetcd list` no longer shows it. Keep {}",
+        "the release of {id} was accepted, but cetcd still manages it. Wait until `cetcd list` no longer shows it. \
+         Keep {}",
         dir.display()
     );
     ui.set_outcome(json!({ "InstanceId": id, "Directory": dir.to_string_lossy() }));

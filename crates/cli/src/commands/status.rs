@@ -51,9 +51,6 @@ const SEVERITIES: [&str; 4] = ["critical", "warning", "info", ""];
 /// The maximum number of instances whose cause and next command are printed below the table.
 const MAX_EXPLAINED_INSTANCES: usize = 10;
 
-/// The last sentence of a version notice that needs no action, as earlier releases send it, in English and Chinese.
-const NO_ACTION_SUFFIXES: [&str; 2] = ["No action is needed.", "无需处理。"];
-
 const QUORUM_CONDITION: &str = "Quorum";
 
 pub fn run(global: &Global, status: &Status) -> Result<()> {
@@ -190,11 +187,7 @@ pub fn status_cell<'a>(ui: &Ui, instance: &'a Etcd, state: Option<&str>) -> &'a 
 
 /// The notice about the etcd version, if it asks for an action. `doctor` and `versions` name the other known bugs.
 pub fn version_notice(health: &DescribeEtcdHealthResponse) -> Option<&str> {
-    let notice = health.version_notice.as_deref()?;
-    // A server of an earlier release sends only the notice's text.
-    let needs_action =
-        health.version_needs_action.unwrap_or_else(|| !NO_ACTION_SUFFIXES.iter().any(|end| notice.ends_with(end)));
-    needs_action.then_some(notice)
+    health.version_notice.as_deref().filter(|_| health.version_needs_action != Some(false))
 }
 
 /// Describes the last change if it failed.
@@ -238,8 +231,8 @@ fn print_activity(ui: &Ui, health: &DescribeEtcdHealthResponse) -> Result<()> {
 pub(super) fn problems(health: &DescribeEtcdHealthResponse) -> Vec<&EtcdCondition> {
     let mut all: Vec<_> =
         health.conditions.iter().flatten().filter(|one| !one.holds && one.caused_by.is_none()).collect();
-    // A server of an earlier release sends no `VersionNotice`.
-    all.retain(|one| one.kind != "VersionSupported" || !(health.healthy || health.version_notice.is_some()));
+    // A notice about the version is shown apart from the problems.
+    all.retain(|one| one.kind != "VersionSupported" || health.version_notice.is_none());
     let main = health.main_condition.as_deref().unwrap_or(QUORUM_CONDITION);
     all.sort_by_key(|one| one.kind != main);
     all
@@ -293,6 +286,5 @@ mod tests {
         let rare = "etcd v3.6.18 has a rare bug that is fixed in v3.7.0. No action is needed.";
 
         assert!(is_shown(rare, Some(true)) && !is_shown("Any other words.", Some(false)));
-        assert!(!is_shown(rare, None) && is_shown("etcd v3.5.1 has a serious bug.", None));
     }
 }

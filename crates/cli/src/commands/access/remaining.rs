@@ -157,10 +157,7 @@ fn revoke_command(entry: &RemainingAccess) -> Option<String> {
 /// The CA rotation that revokes all these entries of one instance.
 fn combined_rotation(entries: &[&RemainingAccess]) -> RequiredRotation {
     let mut all = RequiredRotation::default();
-    for entry in entries {
-        // A server of an earlier release does not describe the rotation.
-        let unknown = RequiredRotation { replace: true, user_ca: entry.kind == CA, ..RequiredRotation::default() };
-        let one = entry.rotation.clone().unwrap_or(unknown);
+    for one in entries.iter().filter_map(|entry| entry.rotation.clone()) {
         all.end_overlap |= one.end_overlap;
         all.replace |= one.replace;
         all.user_ca |= one.user_ca;

@@ -15,7 +15,7 @@ use super::{
 use crate::{
     address::{Addresses, Choice},
     client::{Client, Error, is_refusal},
-    commands::{credentials, ctl},
+    commands::ctl,
     output::{Ui, inform},
 };
 
@@ -54,8 +54,10 @@ impl DirectReason {
     /// Turns the API's refusal into a reason to connect directly. Any other error is returned.
     pub fn from_refusal(error: anyhow::Error) -> Result<Self> {
         let Some(Error::Refused { message, .. }) = error.downcast_ref() else { return Err(error) };
-        if is_refusal(&error, Code::UnknownParameter) || is_refusal(&error, Code::MissingParameter) {
-            return Ok(Self::new("The server is of an earlier release."));
+        // A server that did not understand the request has not checked it.
+        let misunderstood = [Code::InvalidAction, Code::UnknownParameter, Code::MissingParameter];
+        if misunderstood.into_iter().any(|code| is_refusal(&error, code)) {
+            return Err(error);
         }
 
         let reason = format!("The API would refuse it: {message}");
@@ -128,10 +130,6 @@ fn download_credential(client: &Client, purpose: Purpose<'_>) -> Result<Option<E
         purpose_preview: purpose.is_preview.then_some(true),
     };
 
-    let reply = match client.call(&request) {
-        // A server of an earlier release does not know `Purpose`.
-        Err(error) if is_refusal(&error, Code::UnknownParameter) => credentials::fetch(client, purpose.id, true)?,
-        reply => reply?,
-    };
+    let reply = client.call(&request)?;
     Ok(reply.credentials.iter().flatten().next().cloned())
 }

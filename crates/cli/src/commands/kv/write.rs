@@ -113,8 +113,7 @@ pub fn put(client: &Client, target: &Target, value: Vec<u8>, ttl: Option<i64>) -
     let expiry = changed.ttl_seconds.map(|seconds| format!(" It expires in {seconds} s.")).unwrap_or_default();
     inform!(ui, "Wrote {}{revision}.{expiry}", escape_key(key));
 
-    // For an attached cluster, the output stays the API's whole response, as in earlier releases. The client has
-    // already recorded it.
+    // For an attached cluster, the output is the API's whole response. The client has already recorded it.
     if is_attached { Ok(()) } else { changed.report(ui) }
 }
 

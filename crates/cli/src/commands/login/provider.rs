@@ -18,10 +18,7 @@ use cetcd_client::{Client, Error};
 use cetcd_text::limits;
 
 use super::browser;
-use crate::{
-    client::is_refusal,
-    output::{Ui, inform, one_line},
-};
+use crate::output::{Ui, inform, one_line};
 
 /// Shows a link and a code, and waits until a person approves the code in the console.
 pub fn sign_in_with_browser(ui: &Ui, api: &Client, may_open: bool) -> Result<Credentials> {
@@ -50,15 +47,6 @@ pub fn sign_in_with_browser(ui: &Ui, api: &Client, may_open: bool) -> Result<Cre
         }
     }
     bail!("the code expired before it was approved. Run the command again")
-}
-
-/// Adds a hint that the server may be too old. A server without the sign-in actions only reports that the request is
-/// unsigned.
-pub fn explain_old_server(error: anyhow::Error) -> anyhow::Error {
-    if is_refusal(&error, Code::AuthFailureInvalidAuthorization) {
-        return error.context("the server may be too old for this way of signing in. Upgrade it, or use a key pair");
-    }
-    error
 }
 
 fn is_transient(error: &Error) -> bool {

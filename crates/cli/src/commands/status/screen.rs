@@ -92,7 +92,7 @@ pub(super) fn print(client: &Client, found: &StatusResponses) -> Result<()> {
 /// The words after the instance's name.
 fn verdict(instance: &Etcd, health: &DescribeEtcdHealthResponse, has_failed_change: bool) -> String {
     let status = instance.status.as_str();
-    let state = health.state.as_deref().and_then(Health::from_name).unwrap_or_else(|| health_from_older_server(health));
+    let state = health.state.as_deref().and_then(Health::from_name).unwrap_or(Health::Unknown);
     let state = if status == "abnormal" { state.for_abnormal_status() } else { state };
 
     if health.stale_since.is_some() {
@@ -119,22 +119,6 @@ fn verdict(instance: &Etcd, health: &DescribeEtcdHealthResponse, has_failed_chan
     if is_changing { format!("{verdict} ({status})") } else { verdict.to_owned() }
 }
 
-/// The health if the server is of an earlier release, and sends no `State`.
-fn health_from_older_server(health: &DescribeEtcdHealthResponse) -> Health {
-    let all = problems(health);
-    if health.data_lost {
-        Health::DataLost
-    } else if all.iter().any(|one| one.kind == QUORUM_CONDITION && one.planned != Some(true)) {
-        Health::NotServing
-    } else if all.first().is_some_and(|main| main.planned == Some(true)) {
-        Health::Planned
-    } else if health.healthy {
-        Health::Healthy
-    } else {
-        Health::NeedsAttention
-    }
-}
-
 /// The number of members, and whether they fail together.
 fn describe_placement(
     instance: &Etcd,
@@ -159,8 +143,6 @@ fn describe_placement(
 
 #[cfg(test)]
 mod tests {
-    use cetcd_api::structures::EtcdCondition;
-
     use super::*;
 
     #[test]
@@ -170,6 +152,9 @@ mod tests {
             ("abnormal", "data_lost", "has lost data"),
             ("abnormal", "healthy", "needs attention"),
             ("resizing", "not_serving", "is not serving (resizing)"),
+            ("resizing", "healthy", "is healthy (resizing)"),
+            ("creating", "not_serving", "is being created"),
+            ("upgrading", "planned", "is upgrading"),
         ] {
             let instance = Etcd { status: status.to_owned(), ..Default::default() };
             let health = DescribeEtcdHealthResponse { state: Some(state.to_owned()), ..Default::default() };
@@ -178,32 +163,17 @@ mod tests {
     }
 
     #[test]
-    fn verdict_on_a_released_server_is_never_better_than_its_health() {
-        for (status, failing, is_stale, expected) in [
-            ("running", None, false, "is healthy"),
-            ("resizing", None, false, "is healthy (resizing)"),
-            ("running", None, true, "is in an unknown state"),
-            ("abnormal", Some("MembersHealthy"), false, "needs attention"),
-            ("running", Some("SpaceLeft"), false, "needs attention"),
-            ("abnormal", Some(QUORUM_CONDITION), false, "is not serving"),
-            ("creating", Some(QUORUM_CONDITION), false, "is being created"),
-        ] {
-            let instance = Etcd { status: status.to_owned(), ..Default::default() };
-            let health = DescribeEtcdHealthResponse {
-                healthy: failing.is_none(),
-                conditions: failing.map(|kind| vec![EtcdCondition { kind: kind.to_owned(), ..Default::default() }]),
-                stale_since: is_stale.then(String::new),
-                ..Default::default()
-            };
-            assert_eq!(verdict(&instance, &health, false), expected);
-        }
-    }
+    fn stale_or_missing_state_is_never_healthy() {
+        let instance = Etcd { status: "running".to_owned(), ..Default::default() };
+        let missing = DescribeEtcdHealthResponse { healthy: true, ..Default::default() };
+        let stale = DescribeEtcdHealthResponse {
+            state: Some("healthy".to_owned()),
+            stale_since: Some(String::new()),
+            ..missing.clone()
+        };
 
-    #[test]
-    fn planned_stop_is_no_fault() {
-        let instance = Etcd { status: "upgrading".to_owned(), ..Default::default() };
-        let planned = EtcdCondition { kind: QUORUM_CONDITION.to_owned(), planned: Some(true), ..Default::default() };
-        let health = DescribeEtcdHealthResponse { conditions: Some(vec![planned]), ..Default::default() };
-        assert_eq!(verdict(&instance, &health, false), "is upgrading");
+        for health in [missing, stale] {
+            assert_eq!(verdict(&instance, &health, false), "is in an unknown state");
+        }
     }
 }

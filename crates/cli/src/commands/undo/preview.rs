@@ -49,8 +49,7 @@ impl Preview {
         loop {
             let page = call_until_ready(client, &request, |page| (page.preparing, page.progress.clone()))?;
             shown.extend(page.changes.iter().take(show - shown.len()).cloned());
-            let totals =
-                summary.take().or_else(|| page.summary.clone()).context("the server is older than this command")?;
+            let totals = summary.take().or_else(|| page.summary.clone()).context("the preview has no totals")?;
             (request.time, request.revision, request.preview_revision) =
                 (None, Some(page.revision), Some(page.preview_revision));
             request.timeline.clone_from(&page.timeline);
