@@ -164,6 +164,6 @@ def test_reused_name_warns_and_asks_a_person(server, instance):
     assert at_terminal(server, [BINARY, *create], "y") == 0
     (second,) = set(cetcd(server, "list", "-o", "name").split()) - {instance}
     # An ID takes precedence over a name.
-    cetcd(server, "modify", second, "--name", instance)
+    cetcd(server, "settings", second, "--name", instance)
     assert cetcd(server, "get", instance, "-o", "name").strip() == instance
     cetcd(server, "delete", second)

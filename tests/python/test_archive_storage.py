@@ -170,7 +170,7 @@ def test_import_counts_its_backup_copy(version, tmp_path):
         subject.ctl("snapshot", "save", str(file), "--command-timeout=25s")
         # Enough for the plain copy, one member with its WAL, and the reserve.
         leave_free(disk, 2 * file.stat().st_size + 245 * MB)
-        command = ("snapshot", "import", str(file), "--new", "imported", "--size", "1", "--version", version)
+        command = ("import", str(file), "--new", "imported", "--size", "1", "--version", version)
         refusal = cetcd(server, *command, code=REFUSED)
         assert "imported" not in cetcd(server, "list")
         leave_free(disk, sum(map(int, re.findall(r"(\d+) MB", refusal))) * MB + MB)

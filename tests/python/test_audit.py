@@ -93,7 +93,7 @@ def test_attempt_to_read_a_secret_is_recorded(server: Server, action: str) -> No
 
 def test_host_commands_are_recorded_also_while_the_server_is_stopped(own_server: Server) -> None:
     server = own_server
-    key = cetcd(server, "key", "create", "-o", "json", USER="ann", SUDO_USER=None)
+    key = cetcd(server, "account", "key", "create", "-o", "json", USER="ann", SUDO_USER=None)
     (created,) = records(server.raw(), "key create")
     assert created["UserName"] == "host/ann" and key["SecretId"] in created["Parameters"]
     assert server.stop() == 0
@@ -101,7 +101,7 @@ def test_host_commands_are_recorded_also_while_the_server_is_stopped(own_server:
     for command in ("disable", "enable", "sources"):
         cetcd(server, "account", command, account["Account"])
     for command in ("disable", "enable", "delete"):
-        cetcd(server, "key", command, key["SecretId"])
+        cetcd(server, "account", "key", command, key["SecretId"])
     cetcd(server, "store", "backup", str(server.home / "store.copy"))
     server.start()
 

@@ -56,11 +56,11 @@ def test_changes_during_a_kill_have_exactly_one_record(own_server: Server) -> No
 
 def test_killed_host_command_is_recorded_as_unknown(own_server: Server) -> None:
     server = own_server
-    key = cetcd(server, "key", "create", "-o", "json")["SecretId"]
+    key = cetcd(server, "account", "key", "create", "-o", "json")["SecretId"]
     with contextlib.closing(sqlite3.connect(server.data_dir / "cetcd.db", isolation_level=None, timeout=30)) as store:
         # The command waits for this lock.
         store.execute("BEGIN IMMEDIATE")
-        with subprocess.Popen([BINARY, "key", "disable", key], env=environment_of(server)) as command:
+        with subprocess.Popen([BINARY, "account", "key", "disable", key], env=environment_of(server)) as command:
             until("the attempt is noted", lambda: list(server.data_dir.glob("audit.inbox/*.attempt")), 10, 0.01)
             command.kill()
     [record] = records(server.raw(), "key disable")

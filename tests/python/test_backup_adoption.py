@@ -20,7 +20,7 @@ class Shelf:
         self.id, _, _ = made(server, version, directory, 1)
         self.folder = server.data_dir / "backups" / self.id
         quiet(Sdk(server), self.id)
-        cetcd(server, "policy", "create", self.id, "one", "--interval", "365d", "--keep", "1", "--test-every", "0")
+        cetcd(server, "backup-policy", "create", self.id, "one", "--interval", "365d", "--keep", "1", "--test-every", "0")
 
     def listed(self):
         return {one["Name"]: one for one in backups(Sdk(self.server), self.id)}

@@ -78,7 +78,7 @@ def test_snapshots_in_blocks_and_the_archive_are_restored(credential: str, conta
         cetcd(server, "snapshot", "create", "orders", "large")
         (blob,) = set(container.names(f"{subject.id}/data/")) - before
         assert container.request("GET", blob, comp="blocklist").count(b"<Block>") >= 2
-        cetcd(server, "snapshot", "prove", "orders", "large")
+        cetcd(server, "snapshot", "test", "orders", "large")
         cetcd(server, "snapshot", "delete", "orders", "large")
         until("the blob is deleted", lambda: blob not in container.names(), 60)
 
@@ -166,7 +166,7 @@ def test_a_missing_container_is_not_a_missing_blob(container: Container, relay: 
         assert "ContainerNotFound" in doctor(server, **gone.settings())
         before = container.names(f"{instance}/data/")
         cetcd(server, "snapshot", "create", instance, "kept")
-        cetcd(server, "snapshot", "prove", instance, "kept")
+        cetcd(server, "snapshot", "test", instance, "kept")
         misroute("GET", "HEAD")
         said = cetcd(server, "snapshot", "verify", instance, "kept", code=1)
         assert "ContainerNotFound" in said and "is missing" not in said

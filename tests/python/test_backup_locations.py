@@ -133,7 +133,7 @@ def test_half_moved_bucket_loses_nothing_and_recovers(service, minio):
     ]
     assert "missing" in service.cli("snapshot", "list", instance)
     assert "is missing" in service.cli("--dry-run", "snapshot", "restore", instance, "first", "--replace", code=3)
-    assert "is missing" in service.cli("snapshot", "prove", instance, "first", code=1)
+    assert "is missing" in service.cli("snapshot", "test", instance, "first", code=1)
     # Retention goes before restore tests, so it has had its turn once a later snapshot has passed.
     service.proved("later")
     assert set(data) <= set(minio.list(f"new/{instance}/data/"))
@@ -229,9 +229,9 @@ def test_mistyped_prefix_does_not_block_restores(service, minio):
     service.proved("first")
     service.start(minio.settings(prefix="cetdc"))
     service.proved("during-typo")
-    service.cli("snapshot", "prove", service.id, "first")
+    service.cli("snapshot", "test", service.id, "first")
     service.start(minio.settings())
-    service.cli("snapshot", "prove", service.id, "during-typo")
+    service.cli("snapshot", "test", service.id, "during-typo")
     service.assert_restores("first")
 
 
@@ -311,7 +311,7 @@ def test_wrong_credentials_are_reported_everywhere(service, minio):
     service.proved("first")
     service.start({**minio.settings(), "CETCD_BACKUP_SECRET_ACCESS_KEY": "not-the-secret"})
     assert cause in service.cli("--dry-run", "snapshot", "restore", instance, "first", "--new", "copy", code=3)
-    assert cause in service.cli("snapshot", "prove", instance, "first", code=1)
+    assert cause in service.cli("snapshot", "test", instance, "first", code=1)
     assert cause in service.failing("BackupStorageUsable")
     assert cause in service.run("status", instance).stdout
     assert service.doctor()["State"] == "failed" and cause in service.doctor()["Finding"]
@@ -331,7 +331,7 @@ def test_read_only_credentials_fail_the_probe_and_still_restore(service, minio):
     assert "AccessDenied" in service.failing("BackupStorageUsable")
     assert service.doctor()["State"] == "failed"
     assert "--skip-backup" in service.cli("--dry-run", "snapshot", "restore", service.id, "first", "--replace", code=3)
-    proved = service.run("snapshot", "prove", service.id, "first")
+    proved = service.run("snapshot", "test", service.id, "first")
     assert proved.returncode == 0 and "AccessDenied" in proved.stderr, proved.stderr
     service.assert_restores("first")
 
@@ -340,7 +340,7 @@ def test_read_only_credentials_fail_the_probe_and_still_restore(service, minio):
 def test_probe_notices_a_missing_bucket_and_its_creation(service, minio):
     service.create(minio.settings())
     assert service.condition("BackupStorageUsable")["Holds"]
-    service.cli("policy", "create", service.id, "elsewhere", "--interval", "86400", "--keep", "1", "--bucket", "not-there-yet")
+    service.cli("backup-policy", "create", service.id, "elsewhere", "--interval", "86400", "--keep", "1", "--bucket", "not-there-yet")
     assert "NoSuchBucket" in service.failing("BackupStorageUsable")
     minio.make_bucket("not-there-yet")
     until("the probe passes", lambda: service.condition("BackupStorageUsable")["Holds"], 90)

@@ -111,7 +111,7 @@ def test_an_immutable_container_is_usable(version: str, tmp_path: Path) -> None:
         assert health(subject.api, subject.id)[USABLE]["Holds"]
         cetcd(server, "snapshot", "create", "orders", "kept")
         for _ in range(2):
-            cetcd(server, "snapshot", "prove", "orders", "kept")
+            cetcd(server, "snapshot", "test", "orders", "kept")
         until("a probe that could not overwrite has ended", lambda: bucket.requests("DELETE", r"^probe/.*-\d{10}$"), 150, 0.5)
         assert re.match("warning: .*did not delete a test object.*BlobImmutableDueToPolicy", doctor(server))
         assert storage_events(server, subject.id) == {}

@@ -42,9 +42,9 @@ def wait_for_tests(subject, count):
 def schedule_one(subject, bucket):
     """Lets the policy take a snapshot. The next one is then a month away, however long this one's test takes."""
     before = len(bucket.requests("PUT", f"^{subject.id}/data/"))
-    cetcd(subject.server, "policy", "modify", subject.id, "one", "--interval", "60s")
+    cetcd(subject.server, "backup-policy", "modify", subject.id, "one", "--interval", "60s")
     until("a snapshot is stored", lambda: len(bucket.requests("PUT", f"^{subject.id}/data/")) > before, 180)
-    cetcd(subject.server, "policy", "modify", subject.id, "one", "--interval", "30d")
+    cetcd(subject.server, "backup-policy", "modify", subject.id, "one", "--interval", "30d")
     wait_for_tests(subject, 1)
 
 
@@ -52,7 +52,7 @@ def test_scheduled_snapshot_is_downloaded_once(version, tmp_path):
     with StrictBucket() as bucket, host(bucket.settings()) as server:
         subject = Archived(server.start(), version, tmp_path)
         subject.put("key", os.urandom(300_000).hex())
-        cetcd(server, "policy", "create", subject.id, "one", "--interval", "30d", "--keep", "1")
+        cetcd(server, "backup-policy", "create", subject.id, "one", "--interval", "30d", "--keep", "1")
         schedule_one(subject, bucket)
 
         def compare_first(request, name):

@@ -169,12 +169,12 @@ def test_policies_are_made_changed_and_deleted_and_the_first_comes_with_the_inst
     api.extension("DeleteEtcdSnapshotPolicy", {"InstanceId": instance, "SnapshotPolicyName": "default-backup-policy"})
     assert policies() == {}
     refused("ResourceNotFound", lambda: api.call("ModifyEtcdSnapshotPolicy", wanted))
-    cetcd(server, "policy", "create", instance, "often", "--interval", "60", "--keep", "2", "--keep-daily", "3", "--prove-every", "0")
-    listed, = cetcd(server, "policy", "list", instance, "--output", "json")
+    cetcd(server, "backup-policy", "create", instance, "often", "--interval", "60", "--keep", "2", "--keep-daily", "3", "--test-every", "0")
+    listed, = cetcd(server, "backup-policy", "list", instance, "--output", "json")
     assert (listed["BackupInterval"], listed["MaxBackupCount"], listed["KeepDaily"], listed["ProveEvery"]) == (60, 2, 3, 0)
     # Every minute, at a second of its own: the run comes by itself.
     until("the policy takes a snapshot", lambda: [b for b in backups(api, instance, policy="often") if b["State"] == "done"], 90, 0.5)
-    cetcd(server, "policy", "delete", instance, "often")
+    cetcd(server, "backup-policy", "delete", instance, "often")
 
 
 @pytest.mark.e2e

@@ -94,7 +94,7 @@ def test_three_replicas_are_restarted_without_a_failed_request(service, request)
     typed(service, "docs/guides/kubernetes.md", "High availability")
     cetcd = lambda *words: service("exec", "deploy/cetcd", "--", "cetcd", *words)
     instance = cetcd("create", "orders", "--size", "1").strip()
-    pair = json.loads(cetcd("key", "create", "--output", "json"))
+    pair = json.loads(cetcd("account", "key", "create", "--output", "json"))
     raw = Raw(service.get("service", "cetcd")["spec"]["clusterIP"] + ":8379", pair["SecretId"], pair["SecretKey"])
     trusted = ssl.create_default_context(cadata=base64.b64decode(service.get("secret", "cetcd-tls")["data"]["ca.crt"]).decode())
     trusted.check_hostname = False

@@ -128,7 +128,7 @@ def test_completions_are_printed(server, shell):
 
 
 def test_key_pairs_are_made_disabled_and_deleted_on_the_host(server):
-    new = cetcd(server, "key", "create", "--output", "json")
+    new = cetcd(server, "account", "key", "create", "--output", "json")
     client = Raw(server.host, new["SecretId"], new["SecretKey"])
 
     def code():
@@ -136,13 +136,13 @@ def test_key_pairs_are_made_disabled_and_deleted_on_the_host(server):
         return client.call("DescribeEtcdQuota").code
 
     until("the new pair is let in", lambda: code() is None, 5)
-    cetcd(server, "key", "create", code=1)  # a user has two at most
-    assert new["SecretKey"] not in cetcd(server, "key", "list", "--output", "yaml")
-    cetcd(server, "key", "disable", new["SecretId"])
+    cetcd(server, "account", "key", "create", code=1)  # a user has two at most
+    assert new["SecretKey"] not in cetcd(server, "account", "key", "list", "--output", "yaml")
+    cetcd(server, "account", "key", "disable", new["SecretId"])
     until("the disabled pair is refused", lambda: (code() or "").startswith("AuthFailure."), 5)
-    cetcd(server, "key", "enable", new["SecretId"])
+    cetcd(server, "account", "key", "enable", new["SecretId"])
     until("the enabled pair is let in again", lambda: code() is None, 5)
-    cetcd(server, "key", "delete", new["SecretId"])
+    cetcd(server, "account", "key", "delete", new["SecretId"])
     until("the deleted pair is unknown", lambda: code() == "AuthFailure.SecretIdNotFound", 5)
     client.close()
 

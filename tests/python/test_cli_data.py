@@ -96,17 +96,16 @@ def test_backup_list_yields_to_an_instance_of_that_name(server):
     assert "RESTORE TEST" in cetcd(server, "backup", "list", "data")
     cetcd(server, "settings", "data", "--name", "list")
     assert cetcd(server, "backup", "list", "taken").split() == ["taken"]
-    cetcd(server, "modify", "list", "--name", "data")
+    cetcd(server, "settings", "list", "--name", "data")
 
 
 def test_durations_take_units_and_refusals_name_the_typed_flag(server):
-    cetcd(server, "policy", "create", "data", "weekly", "--interval", "7d")
+    cetcd(server, "backup-policy", "create", "data", "weekly", "--interval", "7d")
     assert 7 * 86400 in [one["BackupInterval"] for one in cetcd(server, "backup-policy", "list", "data", "-o", "json")]
     assert "90s is rounded up to 1d" in output_of(server, "credentials", "issue", "data", "--days", "90s", "--write", "brief")
     for command in (
         "backup-policy modify data weekly --interval 30s",
         "backup-policy modify data weekly --test-every 9999",
-        "policy modify data weekly --prove-every 9999",
         "settings data --keep-history soon",
         "settings data --election-timeout 90s",
         "credentials issue data --days 99999d",
@@ -124,7 +123,6 @@ def test_settings_checks_all_options_before_it_changes_any(server):
     assert "edited" not in cetcd(server, "get", "data")
     now = cetcd(server, *options, "256", "-o", "json")
     assert now["MaxTxnOps"] == 256 and "168h" in json.dumps(now) and "edited" in cetcd(server, "get", "data")
-    cetcd(server, "modify", "data", code=2)
 
 
 @pytest.mark.variant

@@ -246,3 +246,42 @@ def test_unknown_parameter_leads_to_no_write_as_root(server, orders, parameter, 
         refusal = cetcd(server, "kv", "put", orders, parameter, "value", *flags, "--endpoint", f"http://127.0.0.1:{port}", code=3)
     assert "is not recognized" in refusal
     assert cetcd(server, "ctl", orders, "--", "get", parameter) == ""
+
+
+@pytest.mark.parametrize(
+    ("former", "arguments", "present"),
+    [
+        ("modify", "orders --description new", "`cetcd settings`"),
+        ("policy", "list orders", "`cetcd backup-policy`"),
+        ("key", "list", "`cetcd account key`"),
+        ("snapshot prove", "orders latest", "`cetcd snapshot test`"),
+        ("backup prove", "orders", "`cetcd snapshot test`"),
+        ("backup prove", "orders latest", "`cetcd snapshot test`"),
+        ("snapshot import", "saved.db --new copy", "`cetcd import`"),
+        ("backup import", "saved.db", "`cetcd import`"),
+        ("backup import", "saved.db --new copy", "`cetcd import`"),
+        ("backup-policy create orders nightly --prove-every", "3", "--test-every"),
+        ("backup-policy modify orders nightly --prove-every=3", "--keep 2", "--test-every"),
+        ("auth grant orders app --read-prefix /app/ --write", "app", "--out"),
+    ],
+)
+def test_error_for_a_former_name_gives_the_present_one(server, former, arguments, present):
+    lines = [former, f"{former} {arguments}", f"{former} --help", f"{former} {arguments} --help", f"-o json {former} {arguments}"]
+    if "--" not in former and not former.startswith("backup "):
+        lines.append(f"help {former}")
+    for line in lines:
+        error, _, _ = cetcd(server, *line.split(), code=2).partition("Usage:")
+        assert present in error, line
+
+
+def test_change_of_settings_needs_no_permission_to_read_them(server, orders):
+    statements = [{"effect": "allow", "action": ["cetcd:*"], "resource": ["*"]}]
+    statements.append({"effect": "deny", "action": ["cetcd:DescribeEtcdConfiguration"], "resource": ["*"]})
+    (server.home / "blind.json").write_text(json.dumps({"version": "2.0", "statement": statements}))
+    cetcd(server, "access", "policy", "create", "blind", "--file", "blind.json")
+    user = cetcd(server, "access", "user", "create", "blind", "--policy", "blind", "-o", "json")
+    pair = {"TENCENTCLOUD_SECRET_ID": user["SecretId"], "TENCENTCLOUD_SECRET_KEY": user["SecretKey"]}
+
+    cetcd(server, "settings", orders, "--description", "changed blindly", **pair)
+    assert cetcd(server, "get", orders, "-o", "json")["Description"] == "changed blindly"
+    cetcd(server, "settings", orders, code=3, **pair)

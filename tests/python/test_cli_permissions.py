@@ -34,7 +34,7 @@ def run(host, *arguments, versions="cache/versions", **options):
         )
 
 
-@pytest.mark.parametrize("command", ["list", "key list", "store backup copy", "snapshot verify a b", "versions import bundle"])
+@pytest.mark.parametrize("command", ["list", "account key list", "store backup copy", "snapshot verify a b", "versions import bundle"])
 def test_missing_permission_suggests_sudo(host, command):
     done = run(host, *command.split(), user=PERSON, group=PERSON)
     assert done.returncode == 1 and "sudo" in done.stderr, done.stderr

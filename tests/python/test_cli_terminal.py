@@ -23,7 +23,7 @@ ABOUT_AN_INSTANCE = {
     "restore orders first --replace --skip-backup": "NOT backed up",
     "compact orders": "earlier values of all keys",
     "protect orders --off": "turns off the deletion protection",
-    "policy delete orders nightly": "scheduled backups stop",
+    "backup-policy delete orders nightly": "scheduled backups stop",
     "auth user delete orders app": "etcd user app",
     "auth role delete orders app": "etcd role app",
     "release orders --write released": "no longer repairs",
@@ -45,7 +45,7 @@ IMPOSSIBLE = {
     "delete nothing": 4,
     "snapshot delete orders nothing": 4,
     "restore orders nothing --replace": 4,
-    "policy delete orders nothing": 4,
+    "backup-policy delete orders nothing": 4,
     "prometheus delete prom-abcd1234": 4,
     "access role delete ci": 4,
     "auth user delete orders root": 3,
@@ -62,7 +62,7 @@ IMPOSSIBLE = {
 def create(server, version, name):
     """One member with one key, and no scheduled backups."""
     instance = cetcd(server, "create", name, "--size", "1", "--version", version).strip()
-    cetcd(server, "policy", "delete", name, "default-backup-policy")
+    cetcd(server, "backup-policy", "delete", name, "default-backup-policy")
     cetcd(server, "ctl", name, "--", "put", "/key", name)
     return instance
 
@@ -88,13 +88,13 @@ def test_tables_keep_ids_and_urls_whole(server, orders, columns):
 @pytest.mark.parametrize("columns", WIDTHS)
 def test_each_destructive_prompt_says_what_is_lost(server, orders, columns):
     (key,) = cetcd(server, "access", "key", "list", "ann", "-o", "name").split()
-    cetcd(server, "policy", "create", orders, "nightly", "--interval", "30d")
+    cetcd(server, "backup-policy", "create", orders, "nightly", "--interval", "30d")
     for command, loss in {**OTHERS, **ABOUT_AN_INSTANCE}.items():
         screen = on_screen(server, *command.replace("KEY", key).split(), columns=columns, answers=["wrong"], code=1)
         assert loss in screen.text and "nothing was changed" in screen.text and not screen.too_wide
         assert "Etcd" not in screen.text
         assert command in OTHERS or (orders in screen.text and re.search(AGE, screen.text))
-    cetcd(server, "policy", "delete", orders, "nightly")
+    cetcd(server, "backup-policy", "delete", orders, "nightly")
     assert cetcd(server, "kv", "get", orders, "/key") == "orders"
 
 

@@ -84,7 +84,7 @@ def test_names_of_instances_are_completed(server, orders):
 
 
 def test_every_change_answers_a_program_with_data(server, orders):
-    for command in ("protect orders --off", "resize orders 1", "resume orders", "modify orders --description x", "quota", "top", "alarm orders"):
+    for command in ("protect orders --off", "resize orders 1", "resume orders", "settings orders --description x", "quota", "top", "alarm orders"):
         assert cetcd(server, *command.split(), "-o", "json"), command
 
 

@@ -177,11 +177,11 @@ def follow_the_guide(server, settings, version, tmp_path):
     with Client(etcd["Endpoint"], files) as client:
         assert client.get("after") == "the recovery"
         cetcd(server, "snapshot", "create", "orders", "good")
-        cetcd(server, "policy", "delete", "orders", "frequent")
+        cetcd(server, "backup-policy", "delete", "orders", "frequent")
     operator.follow("Restore one instance")
     assert member_processes(server, orders) != members
 
-    cetcd(server, "modify", "sessions", "--name", "invoices")
+    cetcd(server, "settings", "sessions", "--name", "invoices")
     cetcd(server, "delete", "invoices")
     (again,) = operator.follow("Restore a deleted or unknown instance").values()
     with Client(described(api, again.strip())["Endpoint"], credentials_of(api, again.strip(), tmp_path / "again")) as client:
@@ -226,7 +226,7 @@ def snapshot_of(server, instance, client, name):
     before = set(folder.glob("*"))
     client.put("state", name)
     cetcd(server, "snapshot", "create", instance, name)
-    cetcd(server, "snapshot", "prove", instance, name)
+    cetcd(server, "snapshot", "test", instance, name)
     (file,) = set(folder.glob("*")) - before
     return file
 

@@ -77,7 +77,7 @@ def assert_restored_like_the_original(server, new, directory):
 def test_a_deleted_instance_is_restored_by_its_last_name(own_server, version, tmp_path):
     server = own_server
     instance = with_a_snapshot(server, version, tmp_path)
-    cetcd(server, "modify", instance, "--name", "renamed")
+    cetcd(server, "settings", instance, "--name", "renamed")
     cetcd(server, "delete", instance)
     new = cetcd(server, "snapshot", "restore", instance, "last", "--new", "again").strip()
     assert_restored_like_the_original(server, new, tmp_path)
@@ -86,7 +86,7 @@ def test_a_deleted_instance_is_restored_by_its_last_name(own_server, version, tm
     assert "no instance is named orders" in cetcd(server, "snapshot", "verify", "orders", "last", code=1)
 
     cetcd(server, "snapshot", "create", new, "second")
-    cetcd(server, "modify", new, "--name", "renamed")
+    cetcd(server, "settings", new, "--name", "renamed")
     cetcd(server, "snapshot", "verify", "renamed", "second")
     cetcd(server, "delete", new)
     for command in (["verify", "renamed", "last"], ["list", "renamed"]):

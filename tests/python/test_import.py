@@ -135,7 +135,7 @@ def test_every_form_is_detected_by_content(patient_server, source, form, tmp_pat
 
 @pytest.mark.variant
 def test_standard_input_is_imported(patient_server, source, tmp_path):
-    command = [BINARY, "snapshot", "import", "-", "--new", "piped", "--size", "1", "--output", "json"]
+    command = [BINARY, "import", "-", "--new", "piped", "--size", "1", "--output", "json"]
     done = subprocess.run(
         command, input=source.snapshot.read_bytes(), capture_output=True, timeout=120, check=False, env=environment_of(patient_server)
     )
@@ -207,7 +207,7 @@ def test_bad_files_are_refused_and_leave_nothing(own_server, source, version, tm
     path = tmp_path / "bad.db"
     for data, message in cases:
         path.write_bytes(data)
-        assert message in cetcd(own_server, "snapshot", "import", str(path), "--new", "bad", code=REFUSED)
+        assert message in cetcd(own_server, "import", str(path), "--new", "bad", code=REFUSED)
         # The same without the hints that allow an early refusal.
         assert message in upload(own_server, ticket(own_server), data)["Error"]["Message"]
 
@@ -220,16 +220,16 @@ def test_bad_files_are_refused_and_leave_nothing(own_server, source, version, tm
         with path.open("wb") as file:
             file.write(good)
             file.truncate(size)
-        said = output_of(own_server, "snapshot", "import", str(path), "--new", "bad", *words, code=REFUSED)
+        said = output_of(own_server, "import", str(path), "--new", "bad", *words, code=REFUSED)
         assert message in said and "Uploading" not in said
     assert "limit of 16 GiB" in upload(own_server, ticket(own_server), good, 17 << 30)["Error"]["Message"]
-    assert "no member/snap/db" in cetcd(own_server, "snapshot", "import", str(tmp_path), "--new", "bad", code=1)
+    assert "no member/snap/db" in cetcd(own_server, "import", str(tmp_path), "--new", "bad", code=1)
     for older in newest_of_each_line()[:1]:
         if older.split(".")[1] != version.split(".")[1]:
             assert "cannot be restored with" in cetcd(
-                own_server, "snapshot", "import", str(source.snapshot), "--new", "bad", "--version", older, code=REFUSED
+                own_server, "import", str(source.snapshot), "--new", "bad", "--version", older, code=REFUSED
             )
-    cetcd(own_server, "snapshot", "import", str(source.snapshot), "--new", "dry", "--dry-run")
+    cetcd(own_server, "import", str(source.snapshot), "--new", "dry", "--dry-run")
     expect_nothing(own_server)
 
 
@@ -252,7 +252,7 @@ def test_interrupted_uploads_leave_nothing(own_server, source):
 def test_full_disk_refuses_the_import(source):
     with server_with_mount("2g", "backup-work", NO_RATE_LIMIT) as (server, folder):
         leave_free(folder, 1_000_000)
-        assert "not enough space" in cetcd(server, "snapshot", "import", str(source.snapshot), "--new", "full", code=REFUSED)
+        assert "not enough space" in cetcd(server, "import", str(source.snapshot), "--new", "full", code=REFUSED)
         expect_nothing(server)
 
 
@@ -282,7 +282,7 @@ def test_upload_needs_a_ticket_and_the_right_to_create(own_server, source):
         return {"TENCENTCLOUD_SECRET_ID": key[0], "TENCENTCLOUD_SECRET_KEY": key[1], "TENCENTCLOUD_REGION": REGION}
 
     _, key = user(own_server, "QcloudCetcdFullAccess", "CreateEtcdInstance")
-    said = output_of(own_server, "snapshot", "import", str(source.snapshot), "--new", "denied", code=REFUSED, **environment(key))
+    said = output_of(own_server, "import", str(source.snapshot), "--new", "denied", code=REFUSED, **environment(key))
     assert "cetcd:CreateEtcdInstance" in said
 
     name, key = user(own_server, "QcloudCetcdOperatorAccess")

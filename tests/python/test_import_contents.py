@@ -41,7 +41,7 @@ def made_by(command, source, folder):
 
 
 def try_import(server, path, code=0):
-    return output_of(server, "snapshot", "import", str(path), "--new", "new", "--size", "1", "--timeout", "100", code=code)
+    return output_of(server, "import", str(path), "--new", "new", "--size", "1", "--timeout", "100", code=code)
 
 
 def branches(data):

@@ -77,7 +77,7 @@ def test_advertised_url_outlives_its_member(own_server, version, tmp_path):
     cetcd(own_server, "wait", instance, "--for", "idle")
     # The first move leaves ordinal 0 empty, and the second gives it to a new member.
     for subnet in SUBNETS[1:3]:
-        cetcd(own_server, "modify", instance, "--subnet", subnet)
+        cetcd(own_server, "settings", instance, "--subnet", subnet)
         [(_, successor)] = advertised(version, url, certificates)
         assert successor != first
         etcdctl(version, url, certificates, "put", "subnet", subnet)

@@ -87,7 +87,7 @@ def test_wiped_source_with_a_higher_revision_is_noticed(tmp_path, version):
         server.start()
         assert "no longer lists" in reported_loss(api, instance)["Reason"]
         (path,) = re.findall(r"\S*members/\S+/data", cetcd(server, "migrate", "status", "prod"))
-        cetcd(server, "snapshot", "import", str(server.data_dir / path), "--new=rescued", "--size=1")
+        cetcd(server, "import", str(server.data_dir / path), "--new=rescued", "--size=1")
         assert has_newest(server, "rescued")
 
 

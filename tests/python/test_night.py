@@ -117,7 +117,7 @@ def test_an_expired_lease(server, night):
 @contextlib.contextmanager
 def failing_backup(server, instance, folder):
     """Makes a backup due and replaces `folder` with a file, so that the backup fails."""
-    [policy] = cetcd(server, "policy", "list", instance, "-o", "json")
+    [policy] = cetcd(server, "backup-policy", "list", instance, "-o", "json")
     assert server.stop() == 0
     edit(server, f"/policies/{instance}/{policy['Name']}", lambda record: record.update(created_at="2026-01-01T00:00:00Z"))  # due now
     folder.mkdir(parents=True, exist_ok=True)

@@ -84,7 +84,7 @@ def test_logs_events_and_the_list_are_followed(cluster):
         for lines in (log, events, lists):
             next(lines)
         cetcd(server, "restart", instance, "0")
-        cetcd(server, "modify", instance, "--name", "renamed")
+        cetcd(server, "settings", instance, "--name", "renamed")
         assert any("ready to serve client requests" in line for line in log)
         assert any(json.loads(line)["Type"] == "MemberRestarted" for line in events)
         assert any(json.loads(line)[0]["Name"] == "renamed" for line in lists)

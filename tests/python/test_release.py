@@ -136,7 +136,7 @@ def test_released_members_keep_serving_and_restart_from_the_files(own_server, ve
             member.kill()
         until("all members have exited", lambda: not member_processes(server, instance))
         server.start()
-        copy = cetcd(server, "snapshot", "import", str(written / "snapshot.db"), "--new", "copy", "--size", "1").strip()
+        copy = cetcd(server, "import", str(written / "snapshot.db"), "--new", "copy", "--size", "1").strip()
         assert not reserved & {described(Sdk(server), copy)["Endpoint"], *addresses(server, copy)}
         assert "steady/" in cetcd(server, "ctl", copy, "--", "get", "steady/", "--prefix", "--limit", "1")
         cetcd(server, "delete", copy)

@@ -83,7 +83,7 @@ def test_keys_authenticate_and_policies_apply(server, facts):
         return set(cetcd(server, "list", "-o", "name", **key).split())
 
     def modify(name, key, code):
-        return cetcd(server, "modify", ids[name], "--description", "changed", code=code, **key)
+        return cetcd(server, "settings", ids[name], "--description", "changed", code=code, **key)
 
     assert visible(keys["deployer"]) == {ids["orders"]}
     modify("orders", keys["deployer"], 0)

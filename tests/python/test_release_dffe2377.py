@@ -87,7 +87,7 @@ def test_store_is_recovered_from_its_encrypted_copy(facts):
             shutil.move(lost / name, host.data_dir)
         report = output_of(host, "store", "recover")
         assert "control-plane/store-" in report
-        assert secret_id in cetcd(host, "key", "list")
+        assert secret_id in cetcd(host, "account", "key", "list")
         assert (host.data_dir / "audit.log").read_text().startswith(audit_log)
         for name, instance in facts["instances"].items():
             assert instance in report

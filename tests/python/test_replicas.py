@@ -37,10 +37,10 @@ def test_what_one_replica_wrote_the_next_one_reads(three):
 
 def test_a_key_pair_counts_at_every_replica_at_once(three):
     first, second, _ = three.servers
-    pair = cetcd(first, "key", "create", "--output", "json")
+    pair = cetcd(first, "account", "key", "create", "--output", "json")
     ask = lambda: second.raw().call("DescribeEtcdQuota", secret_id=pair["SecretId"], secret_key=pair["SecretKey"]).code
     assert not ask()
-    cetcd(first, "key", "disable", pair["SecretId"])
+    cetcd(first, "account", "key", "disable", pair["SecretId"])
     assert ask().startswith("AuthFailure")
 
 

@@ -82,10 +82,10 @@ def test_request_denied_for_its_effect_records_no_allow_statement(server, instan
 def test_operator_can_raise_retention_but_not_lower_it_again(server, instance):
     _, (secret_id, secret_key) = user(server, OPERATOR)
     environment = {"TENCENTCLOUD_SECRET_ID": secret_id, "TENCENTCLOUD_SECRET_KEY": secret_key, "TENCENTCLOUD_REGION": REGION}
-    cetcd(server, "policy", "create", instance, "extra", "--interval", "86400", "--keep", "7", **environment)
+    cetcd(server, "backup-policy", "create", instance, "extra", "--interval", "86400", "--keep", "7", **environment)
     # The command resends the interval and the count.
-    cetcd(server, "policy", "modify", instance, "extra", "--keep-weekly", "4", **environment)
-    cetcd(server, "policy", "modify", instance, "extra", "--interval", "43200", "--keep", "14", **environment)
+    cetcd(server, "backup-policy", "modify", instance, "extra", "--keep-weekly", "4", **environment)
+    cetcd(server, "backup-policy", "modify", instance, "extra", "--interval", "43200", "--keep", "14", **environment)
     operator = As(server, secret_id, secret_key)
     refused(DENIED, operator.cetcd, "ModifyEtcdSnapshotRetention", InstanceId=instance, SnapshotPolicyName="extra", KeepWeekly=3)
     [policy] = [one for one in operator.cetcd("DescribeEtcdBackups", InstanceId=instance)["Policies"] if one["Name"] == "extra"]

@@ -106,10 +106,10 @@ def test_an_etcd_that_comes_back_empty_is_neither_led_nor_copied(bed):
 @pytest.mark.variant
 def test_an_etcd_restored_from_an_older_snapshot_is_refused(bed, options):
     server = bed.replica().start()
-    pair = cetcd(server, "key", "create", "--output", "json")
+    pair = cetcd(server, "account", "key", "create", "--output", "json")
     assert not code_for(server, pair)
     bed.ctl("snapshot", "save", str(bed.folder / "older.db"))
-    cetcd(server, "key", "disable", pair["SecretId"])
+    cetcd(server, "account", "key", "disable", pair["SecretId"])
     server.stop()
     server.start()
     bed.replace_data(bed.folder / "older.db", *options)

@@ -248,7 +248,7 @@ def run_policy(site):
 
 @pytest.mark.variant
 def test_snapshots_that_expired_before_the_claim_are_deleted(site):
-    site.run("policy", "create", "orders", "one", "--interval", "365d", "--keep", "1", "--test-every", "0")
+    site.run("backup-policy", "create", "orders", "one", "--interval", "365d", "--keep", "1", "--test-every", "0")
     before = set(site.bucket.glob("etcd-*/data/*"))
     run_policy(site)
     (expired,) = set(site.bucket.glob("etcd-*/data/*")) - before

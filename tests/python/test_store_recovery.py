@@ -124,7 +124,7 @@ def test_a_truncated_database_points_to_recovery(storage):
     server.stop()
     os.truncate(server.data_dir / "cetcd.db", 5000)
     assert "store recover" in cetcd(server, "serve", "--listen", server.host, code=1, **storage.settings)
-    assert "store recover" in cetcd(server, "key", "list", code=1)
+    assert "store recover" in cetcd(server, "account", "key", "list", code=1)
     storage.store(server, "recover")
     assert "alice" in users(server.start())
 
@@ -265,7 +265,7 @@ def test_a_rotation_that_was_interrupted_is_finished(storage):
     new = os.urandom(32)
     (server.data_dir / "master.key.next").touch(0o600)
     (server.data_dir / "master.key.next").write_bytes(new)
-    assert "rotate-key" in cetcd(server, "key", "list", code=1)
+    assert "rotate-key" in cetcd(server, "account", "key", "list", code=1)
     assert "alice" in users(server.start()) and key_of(server) == new
     server.stop()
     assert "Finishing an interrupted rotation" in storage.store(server, "rotate-key")

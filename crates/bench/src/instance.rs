@@ -76,12 +76,12 @@ impl Instance {
         Self::await_restored(server, id, key, requested, began).await
     }
 
-    /// Like [`Self::restore`], from a file, with `cetcd snapshot import`.
+    /// Like [`Self::restore`], from a file, with `cetcd import`.
     pub async fn import(server: &Server, cetcd: &Path, file: &Path, version: &str, key: &str) -> Result<Self> {
         let mut command = tokio::process::Command::new(cetcd);
         // Clear the caller's environment, which could point to another service.
         command.env_clear().env("HOME", server.data_dir()).env("CETCD_DATA_DIR", server.data_dir()).kill_on_drop(true);
-        command.args(["snapshot", "import", "--new=imported", "--size=1", "--no-wait", "--version", version]).arg(file);
+        command.args(["import", "--new=imported", "--size=1", "--no-wait", "--version", version]).arg(file);
         let requested = processes::uptime()?;
         let began = Instant::now();
         let output = command.output().await?;

@@ -68,10 +68,7 @@ mod wait;
 
 use anyhow::Result;
 
-use crate::{
-    Global,
-    declaration::{Alias, Group},
-};
+use crate::{Global, declaration::Group};
 
 /// Defines `Command` and its dispatch. A title is the heading under which the help lists those commands.
 macro_rules! commands {
@@ -204,15 +201,6 @@ commands! {
         Version(about::Version) => about::version,
     }
     hidden {
-        /// Same as `backup-policy`
-        #[command(subcommand, add = Alias)]
-        Policy(policy::Policies) => policy::run,
-        /// Same as `settings`
-        #[command(add = Alias)]
-        Modify(settings::Settings) => settings::modify,
-        /// Same as `account key`
-        #[command(subcommand, add = Alias)]
-        Key(keys::Keys) => keys::run,
         Manual(about::Manual) => about::manual,
         Reference(reference::Reference) => reference::print,
         Endpoint(background::Endpoint) => background::endpoint,

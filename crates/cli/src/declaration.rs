@@ -20,10 +20,6 @@ pub struct Common(pub u8);
 #[derive(Debug, Clone, Copy)]
 pub struct Examples(pub &'static [(&'static str, &'static str)]);
 
-/// A hidden command that is another name of a public one. Other hidden commands are internal.
-#[derive(Debug, Clone, Copy)]
-pub struct Alias;
-
 /// The command and its subcommands work on the service's files, so they ignore the flags that select an API.
 #[derive(Debug, Clone, Copy)]
 pub struct OnHost;
@@ -48,7 +44,6 @@ pub enum Refusals {
 impl CommandExt for Group {}
 impl CommandExt for Common {}
 impl CommandExt for Examples {}
-impl CommandExt for Alias {}
 impl CommandExt for OnHost {}
 impl CommandExt for AlwaysWaits {}
 impl CommandExt for Audited {}
@@ -62,7 +57,7 @@ pub struct InstanceName;
 #[derive(Debug, Clone, Copy)]
 pub struct Rare;
 
-/// The names that other commands give to this flag. They are not accepted, but their error names this flag.
+/// Former names of this flag, and its names in other commands. They are not accepted, but their error names this flag.
 #[derive(Debug, Clone, Copy)]
 pub struct CalledElsewhere(pub &'static [&'static str]);
 

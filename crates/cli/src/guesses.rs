@@ -28,18 +28,18 @@ pub fn parse(ui: &Ui, command: &Command, words: Vec<OsString>) -> Result<ArgMatc
     let Some((verb, rewritten)) = as_snapshot_command(command, &words) else {
         return parse(words).inspect(|matches| warn_about_late_verb(ui, command, matches));
     };
+    let meant = format!("snapshot {verb}");
+    let meant = unknown::present_name(&meant).unwrap_or(&meant);
+
     let (literal, guessed) = (parse(words), parse(rewritten));
-    match guessed.as_ref().or(literal.as_ref()).map(|matches| instance_exists(matches, verb)) {
+    match guessed.as_ref().or(literal.as_ref()).map(|matches| instance_exists(matches, &verb)) {
         Ok(Ok(true)) => {
-            inform!(ui, "`{verb}` is the name of an instance here. For the command, run `cetcd snapshot {verb}`.");
+            inform!(ui, "`{verb}` is the name of an instance here. For the command, run `cetcd {meant}`.");
             literal
         }
         // The instance may exist, so a valid command line keeps its meaning.
         Ok(Err(_)) if literal.is_ok() => {
-            inform!(
-                ui,
-                "It is unknown whether an instance is named `{verb}`. `cetcd snapshot {verb}` needs no such check."
-            );
+            inform!(ui, "It is unknown whether an instance is named `{verb}`. `cetcd {meant}` needs no such check.");
             literal
         }
         _ => guessed,
@@ -63,16 +63,21 @@ fn instance_exists(matches: &ArgMatches, name: &str) -> Result<bool> {
     Ok(unless_refused(names::ids_for_name(&client, name))?.is_some_and(|ids| !ids.is_empty()))
 }
 
-/// If `words` are `backup VERB …`, returns the verb and the words for `snapshot VERB …`.
-fn as_snapshot_command<'a>(root: &'a Command, words: &[OsString]) -> Option<(&'a str, Vec<OsString>)> {
+/// If `words` are `backup VERB …`, returns the verb and the words for `snapshot VERB …`. A former verb counts too, so
+/// that its error names the present command.
+fn as_snapshot_command(root: &Command, words: &[OsString]) -> Option<(String, Vec<OsString>)> {
     let options: Vec<&Arg> = root.get_arguments().chain(root.find_subcommand("backup")?.get_arguments()).collect();
     let backup = next_positional(&options, words, 1).filter(|at| words[*at] == "backup")?;
     let place = next_positional(&options, words, backup + 1)?;
-    let verb = snapshot_verb(root, words[place].to_str()?)?;
+    let is_verb = |word: &&str| {
+        snapshot_verb(root, word).is_some() || unknown::present_name(&format!("snapshot {word}")).is_some()
+    };
+    let verb = words[place].to_str().filter(is_verb)?;
+
     let mut rewritten = words.to_vec();
     rewritten.remove(place);
     rewritten.splice(backup..=backup, ["snapshot".into(), verb.into()]);
-    Some((verb, rewritten))
+    Some((verb.to_owned(), rewritten))
 }
 
 /// Returns `word` if it is a name of a subcommand of `cetcd snapshot`.

@@ -31,7 +31,7 @@ def following(server, *arguments):
 
 def cetcd(server, *arguments, code=0, stdin="", **environment):
     """Runs the command; answers with what it printed on stdout, decoded where that was asked for."""
-    timeout = RESTORE_TEST_TIMEOUT if arguments[:2] in (("snapshot", "test"), ("snapshot", "prove")) else 120
+    timeout = RESTORE_TEST_TIMEOUT if arguments[:2] == ("snapshot", "test") else 120
     done = subprocess.run([str(BINARY), *arguments], capture_output=True, text=True, timeout=timeout, check=False, cwd=server.home,
                           input=stdin, env=environment_of(server, **environment))
     assert done.returncode == code, f"cetcd {' '.join(arguments)} ended with {done.returncode}: {done.stdout}{done.stderr}"

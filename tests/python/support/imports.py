@@ -98,7 +98,7 @@ def keys_of(version, endpoint, certificates=None, *words):
 
 def imported(server, path, *words, **environment):
     """Imports into a one-member instance and waits until it runs. Returns the API's response."""
-    return cetcd(server, "snapshot", "import", str(path), "--new", path.name, "--size", "1", "--output", "json", *words, **environment)
+    return cetcd(server, "import", str(path), "--new", path.name, "--size", "1", "--output", "json", *words, **environment)
 
 
 def warnings(result):

@@ -15,7 +15,7 @@ use crate::{
     Global,
     backups::backup_overview,
     client::Client,
-    declaration::{Examples, InstanceName, Rare},
+    declaration::{CalledElsewhere, Examples, InstanceName, Rare},
     duration,
     output::{cells, inform},
 };
@@ -73,11 +73,8 @@ pub struct Settings {
     #[arg(long, value_name = "COUNT")]
     keep_weekly: Option<u64>,
     /// Run a restore test on one in every COUNT backups. 0 turns the tests off
-    #[arg(long, value_name = "COUNT")]
+    #[arg(long, value_name = "COUNT", add = CalledElsewhere(&["prove-every"]))]
     test_every: Option<u64>,
-    /// Same as --test-every
-    #[arg(long, hide = true, value_name = "COUNT", conflicts_with = "test_every")]
-    prove_every: Option<u64>,
     /// Bucket to store the backups in [default: the server's backup storage]
     #[arg(long, add = Rare)]
     bucket: Option<String>,
@@ -149,9 +146,7 @@ fn backup_settings(settings: &Settings, interval: u64, keep: u64) -> Result<Etcd
 }
 
 fn has_retention(settings: &Settings) -> bool {
-    [settings.keep_hourly, settings.keep_daily, settings.keep_weekly, settings.test_every, settings.prove_every]
-        .iter()
-        .any(Option::is_some)
+    [settings.keep_hourly, settings.keep_daily, settings.keep_weekly, settings.test_every].iter().any(Option::is_some)
 }
 
 /// Sends the retention and restore-test options, for which the published API's structure has no fields.
@@ -163,7 +158,7 @@ fn update_retention(client: &Client, settings: &Settings) -> Result<()> {
             keep_hourly: settings.keep_hourly,
             keep_daily: settings.keep_daily,
             keep_weekly: settings.keep_weekly,
-            prove_every: settings.test_every.or(settings.prove_every),
+            prove_every: settings.test_every,
         })?;
     }
     Ok(())

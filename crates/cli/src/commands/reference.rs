@@ -7,7 +7,7 @@ use cetcd_text::Text;
 use clap::Command;
 use serde_json::{Value, json};
 
-use crate::{Global, declaration::Alias, help, output::Format};
+use crate::{Global, help, output::Format};
 
 /// Print the data that the reference docs are generated from
 #[derive(Debug, clap::Args)]
@@ -21,7 +21,7 @@ pub fn print(global: &Global, _: &Reference) -> Result<()> {
         "Conditions": ConditionKind::ALL.map(condition).to_vec(),
         "Causes": CAUSES.iter().map(cause_to_json).collect::<Vec<_>>(),
         "Events": EventKind::ALL.iter().map(event).collect::<Vec<_>>(),
-        "Commands": command_help_entries(&help::command(), "cetcd", false),
+        "Commands": command_help_entries(&help::command(), "cetcd"),
     });
     global.ui.print_as(Format::Json, &all)
 }
@@ -39,16 +39,12 @@ fn cause_to_json(entry: &CauseEntry) -> Value {
 }
 
 /// The help of a command and of all its subcommands. Global options appear only in the top-level help.
-fn command_help_entries(command: &Command, path: &str, is_alias: bool) -> Vec<Value> {
+fn command_help_entries(command: &Command, path: &str) -> Vec<Value> {
     let own = command.clone().bin_name(path).term_width(100).disable_help_subcommand(true);
     let help = own
         .mut_args(|argument| if argument.get_env().is_some() { argument.hide_env_values(true) } else { argument })
         .render_help();
-    // A hidden alias is part of the interface, although the docs leave it out.
-    let is_public = |one: &&Command| !one.is_hide_set() || one.get::<Alias>().is_some();
-    let below = command.get_subcommands().filter(is_public);
-    let below = below.flat_map(|one| {
-        command_help_entries(one, &format!("{path} {}", one.get_name()), is_alias || one.is_hide_set())
-    });
-    std::iter::once(json!({ "Name": path, "Help": help.to_string(), "Alias": is_alias })).chain(below).collect()
+    let below = command.get_subcommands().filter(|one| !one.is_hide_set());
+    let below = below.flat_map(|one| command_help_entries(one, &format!("{path} {}", one.get_name())));
+    std::iter::once(json!({ "Name": path, "Help": help.to_string() })).chain(below).collect()
 }

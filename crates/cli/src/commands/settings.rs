@@ -13,7 +13,6 @@ use cetcd_api::{
     values::AutoCompactionMode,
 };
 use cetcd_core::desired::kept_history::AUTO;
-use clap::error::ErrorKind;
 
 use crate::{
     Global,
@@ -145,7 +144,7 @@ fn parse_amounts(text: &str) -> Result<ResourceAmounts, &'static str> {
 }
 
 /// Checks every change, then makes them one after another. Returns false if no change was named.
-fn apply(client: &Client, settings: &Settings) -> Result<bool> {
+pub fn apply(client: &Client, settings: &Settings) -> Result<bool> {
     let ui = client.ui();
     let id = &settings.id;
     let (attributes, resources, tuning) =
@@ -260,26 +259,21 @@ fn settings_request(ui: &Ui, settings: &Settings) -> Result<Option<ModifyEtcdSet
     Ok((request != unchanged).then_some(request))
 }
 
-/// `cetcd modify`, which needs a change and does not print the settings.
-pub fn modify(global: &Global, settings: &Settings) -> Result<()> {
-    let client = &Client::open(global)?;
-    if !apply(client, settings)? {
-        let message = "an option to change is required. `cetcd settings --help` lists them\n";
-        clap::Error::raw(ErrorKind::MissingRequiredArgument, message).exit();
-    }
-    Ok(())
-}
-
 /// Applies the given changes, waits for them, and prints the current settings.
 pub fn run(global: &Global, settings: &Settings) -> Result<()> {
     let ui = &global.ui;
     let client = &Client::open(global)?;
     let id = &settings.id;
+    let is_changed = apply(client, settings)?;
     // An attached cluster has no members' settings to print.
-    if apply(client, settings)? && client.instance(id).is_ok_and(|instance| crate::external::is_external(&instance)) {
+    if is_changed && client.instance(id).is_ok_and(|instance| crate::external::is_external(&instance)) {
         return Ok(());
     }
-    let answer = client.call(&DescribeEtcdConfigurationRequest { instance_id: id.into() })?;
+
+    let answer = client.call(&DescribeEtcdConfigurationRequest { instance_id: id.into() });
+    // A change has succeeded even if its caller may not read the settings.
+    let answer = if is_changed { unless_refused(answer)? } else { Some(answer?) };
+    let Some(answer) = answer else { return Ok(()) };
     let lacks_limits = answer.limits_enforced == Some(false);
     if settings.options.parameter_if_given().is_none() || lacks_limits {
         crate::recovery::print_warnings(ui, answer.warnings.as_deref().unwrap_or_default());

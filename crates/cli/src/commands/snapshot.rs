@@ -20,12 +20,12 @@ use cetcd_core::{
 };
 use clap::Subcommand;
 
-use super::{import, relocate, restore, stored};
+use super::{relocate, restore, stored};
 use crate::{
     Global,
     backups::{LATEST, backup_overview, get_by_name, resolve_latest},
     client::{Client, is_refusal, single_filter, unless_refused},
-    declaration::{Alias, Audited, Common, Examples, InstanceName, Rare},
+    declaration::{Audited, Common, Examples, InstanceName, Rare},
     ignored::{Ignores, WRITES_FILES},
     moment, names,
     output::{Ui, cell, cells, format_bytes, inform},
@@ -83,14 +83,8 @@ pub enum Snapshots {
         ("Return to an earlier moment (needs the archive)", "snapshot restore shop --at '10 minutes ago' --replace"),
     ]))]
     Restore(Box<restore::Restore>),
-    /// Same as `cetcd import`
-    #[command(hide = true, add = Alias)]
-    Import(import::Import),
     /// Run a restore test: restore a snapshot into a temporary member and check its data
     Test(Test),
-    /// Same as `test`
-    #[command(hide = true, add = Alias)]
-    Prove(Test),
     /// Save a snapshot as a decrypted file that etcdutl can restore (run on the server)
     #[command(add = Examples(&[("Save a snapshot for etcdutl", "snapshot download shop before-release --to shop.db")]))]
     #[command(add = Ignores(vec![WRITES_FILES]))]
@@ -202,10 +196,7 @@ pub fn run(global: &Global, command: &Snapshots) -> Result<()> {
         }
         Snapshots::Diff(wanted) => diff::run(&Client::open(global)?, wanted),
         Snapshots::Restore(wanted) => restore::run(global, wanted),
-        Snapshots::Import(wanted) => import::run(global, wanted),
-        Snapshots::Test(test) | Snapshots::Prove(test) => {
-            restore_test(&open(&test.id)?, &test.id, &test.name, test.timeout)
-        }
+        Snapshots::Test(test) => restore_test(&open(&test.id)?, &test.id, &test.name, test.timeout),
         Snapshots::Download(download) => stored::download(global, download),
         Snapshots::Verify(verify) => stored::verify(global, verify),
         Snapshots::Adopt(adopt) => stored::adopt(global, adopt),

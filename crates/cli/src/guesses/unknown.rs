@@ -6,7 +6,7 @@ use clap::{
 };
 
 use crate::{
-    declaration::{Alias, CalledElsewhere, Group},
+    declaration::{CalledElsewhere, Group},
     output::one_line,
     similar,
 };
@@ -47,6 +47,15 @@ const SYNONYMS: &[(&[&str], &[&str])] = &[
     (&["detach"], &["delete"]),
 ];
 
+/// Former commands, and their present names.
+const RENAMED_COMMANDS: [(&str, &str); 5] = [
+    ("modify", "settings"),
+    ("policy", "backup-policy"),
+    ("key", "account key"),
+    ("snapshot prove", "snapshot test"),
+    ("snapshot import", "import"),
+];
+
 /// If more commands than this have a flag, the flag does not show which command was meant.
 const MAX_COMMANDS_WITH_FLAG: usize = 2;
 
@@ -57,10 +66,10 @@ const SERVER_SETTING_WORDS: [&str; 8] =
 /// Replaces clap's suggestions. `words` are the positional words of the command line.
 pub fn explain(root: &Command, words: &[&str], mut error: clap::Error) -> clap::Error {
     let (mut above, mut parent, mut path) = (root, root, vec!["cetcd"]);
-    for word in words {
+    for word in words.iter().filter(|word| **word != "help") {
         let Some(below) = parent.find_subcommand(word) else { break };
         // A person who types the name of an internal command means something else.
-        if is_internal(below) && error.use_stderr() && synonym(parent, word).is_some() {
+        if below.is_hide_set() && error.use_stderr() && synonym(parent, word).is_some() {
             return unknown_command_error(parent, &path, word);
         }
         (above, parent) = (parent, below);
@@ -121,7 +130,18 @@ fn siblings_with_flag<'a>(parent: &'a Command, command: &'a Command, flag: &'a s
         .map(Command::get_name)
 }
 
+/// The present name of a former command. Both are the words after `cetcd`.
+pub fn present_name(former: &str) -> Option<&'static str> {
+    RENAMED_COMMANDS.iter().find(|(name, _)| *name == former).map(|(_, present)| *present)
+}
+
 fn unknown_command_error(parent: &Command, path: &[&str], typed: &str) -> clap::Error {
+    let command = [&path[1..], &[typed]].concat().join(" ");
+    if let Some(present) = present_name(&command) {
+        let message = format!("unknown command '{command}'. Use `cetcd {present}` instead.\n");
+        return clap::Error::raw(ErrorKind::InvalidSubcommand, message);
+    }
+
     let is_setting = path.len() == 1 && SERVER_SETTING_WORDS.contains(&typed.to_lowercase().as_str());
     let path = path.join(" ");
     let advice = match intended_command(parent, typed) {
@@ -154,10 +174,6 @@ fn synonym(parent: &Command, typed: &str) -> Option<&'static str> {
     let exists =
         |path: &&str| path.split(' ').try_fold(parent, |command, name| command.find_subcommand(name)).is_some();
     commands.iter().copied().find(exists)
-}
-
-fn is_internal(command: &Command) -> bool {
-    command.is_hide_set() && command.get::<Alias>().is_none()
 }
 
 #[cfg(test)]
@@ -193,6 +209,15 @@ mod tests {
         ] {
             let refusal = refusal(line);
             assert!(refusal.ends_with(&format!(". Did you mean `cetcd {command}`?\n")), "{line}: {refusal}");
+        }
+    }
+
+    #[test]
+    fn every_former_command_is_gone_and_its_successor_exists() {
+        let root = help::command();
+        let exists = |path: &str| path.split(' ').try_fold(&root, |above, name| above.find_subcommand(name)).is_some();
+        for (former, present) in RENAMED_COMMANDS {
+            assert!(!exists(former) && exists(present), "{former}");
         }
     }
 

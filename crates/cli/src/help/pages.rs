@@ -56,7 +56,7 @@ pub fn without_global_options(root: Command) -> Command {
 mod tests {
     use super::*;
     use crate::{
-        declaration::{self, Alias, Common, Invocation},
+        declaration::{self, Common, Invocation},
         help, ignored,
         output::Ui,
     };
@@ -84,12 +84,6 @@ mod tests {
         let root = help::command();
         let mut parser = root.clone();
         for (path, command) in declaration::all_subcommands(&root) {
-            let top_level = root.find_subcommand(path.split(' ').next().unwrap()).unwrap();
-            // An alias shows the examples of the command that it stands for.
-            if command.get::<Alias>().or(top_level.get::<Alias>()).is_some() {
-                continue;
-            }
-
             assert!(examples(command).len() <= 3, "{path}");
             for (purpose, line) in examples(command) {
                 assert!(format!("{line} ").starts_with(&format!("{path} ")), "{path}: {line}");

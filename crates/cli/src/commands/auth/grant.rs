@@ -63,7 +63,7 @@ pub struct Grant {
     escaped: Escaped,
     /// Write ca.crt, client.crt, client.key and endpoint (the address) to this directory. Without client certificates,
     /// the files user and password replace the client's two. New files get mode 0600
-    #[arg(long, value_name = "DIR", alias = "write")]
+    #[arg(long, value_name = "DIR")]
     #[arg(add = CalledElsewhere(&["write", "to"]))]
     out: PathBuf,
     /// Turn on authentication if it is off [default: ask at a terminal, otherwise leave it off and warn]

@@ -2,7 +2,7 @@
 
 use std::{thread, time::Duration};
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result, bail, ensure};
 use cetcd_api::{
     Code,
     actions::{DescribeEtcdConfigurationRequest, DescribeEtcdInternetRequest, ModifyEtcdAttributeRequest},
@@ -25,7 +25,7 @@ use super::{
 use crate::{
     Arguments, Global,
     client::{Client, is_refusal},
-    commands::{auth, create},
+    commands::{Command, auth, create, settings},
     names,
     output::inform,
     password,
@@ -241,9 +241,12 @@ impl FirstStart {
     /// Applies the limits and timers of etcd's variables.
     fn configure(&self, id: &str) -> Result<()> {
         let ui = &self.global.ui;
-        let modify = |flags: &[String]| {
-            let words = ["modify", id, "--timeout", STEP_TIMEOUT].into_iter().chain(flags.iter().map(String::as_str));
-            self.run_subcommand(&words.collect::<Vec<_>>())
+        let change_settings = |flags: &[String]| -> Result<()> {
+            let words = ["cetcd", "settings", id, "--timeout", STEP_TIMEOUT];
+            let parsed = Arguments::try_parse_from(words.into_iter().chain(flags.iter().map(String::as_str)))?;
+            // The command itself would print all settings into the container's log.
+            let Command::Settings(wanted) = &parsed.command else { bail!("`cetcd settings` was not recognized") };
+            settings::apply(&Client::open(&self.global)?, wanted).map(drop)
         };
         self.run_subcommand(&["wait", id, "--for", "idle", "--timeout", STEP_TIMEOUT])?;
 
@@ -255,10 +258,10 @@ impl FirstStart {
         if !limits.iter().any(|(_, change)| matches!(change, SettingChange::History(_))) {
             flags.push("--keep-history=auto".to_owned());
         }
-        modify(&flags).context("cannot apply the limits, and the next start will retry that")?;
+        change_settings(&flags).context("cannot apply the limits, and the next start will retry that")?;
 
         for (variable, option) in options {
-            match modify(&option.flags()) {
+            match change_settings(&option.flags()) {
                 // The etcd version of an imported instance may lack the option.
                 Err(error)
                     if is_refusal(&error, Code::InvalidParameterParam) || is_refusal(&error, Code::OperationDenied) =>
