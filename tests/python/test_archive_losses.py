@@ -148,7 +148,8 @@ def test_status_and_the_prompt_of_delete_name_the_newest_data(own_server, versio
     subject = Archived(own_server, version, tmp_path)
     revision = subject.put("key", "archived")
     status = cetcd(own_server, "status", subject.id)
-    assert f"Newest restorable data: revision {revision} " in status and "no usable backup" not in status
+    assert "any moment of the last" in status and "no usable backup" not in status
+    assert cetcd(own_server, "status", subject.id, "-o", "json")["Recovery"]["Newest"]["Revision"] == revision
 
     cetcd(own_server, "archive", "disable", subject.id)
     archive.wait(own_server, subject.id, "the archive has stopped", lambda found: found["State"] == "disabled")

@@ -79,8 +79,9 @@ def test_kubeadm_cluster_is_unchanged_by_faults_backups_and_detaching(elsewhere,
         until("all members are healthy", lambda: statuses(api, instance) == ["Running"] * 3 and not problems(api, instance))
         assert described(api, instance)["Version"] == patches[0]
         assert {"Quorum", "QuotaLeft", "CertificatesFresh", "ClientCertificatesValid"} <= set(health(api, instance))
-        for command in (["list"], ["status"], ["status", "kubeadm"], ["get", "kubeadm"]):
+        for command in (["list"], ["status"], ["get", "kubeadm"]):
             assert LABEL in cetcd(server, *command), command
+        assert "attached (not self-healing)" in cetcd(server, "status", "kubeadm")
         assert "node-2" in cetcd(server, "members", "kubeadm")
         assert [policy["Name"] for policy in api.call("DescribeEtcdSnapshotPolicies", {"InstanceId": instance})["SnapshotPolicies"]]
         assert [key["Key"] for key in api.extension("DescribeEtcdKeys", {"InstanceId": instance})["Keys"]] == ["/registry/pods/default/web"]

@@ -1,6 +1,7 @@
 """Steps that depend on a backup check its stored bytes, and not only its record."""
 
 import os
+import re
 
 import pytest
 from support.clients import Sdk
@@ -96,6 +97,8 @@ def test_backup_is_shown_with_the_time_of_its_data(own_server, version, tmp_path
     edit(server, f"/snapshots/{instance}/interrupted", lambda record: record.update(state="running", contents=None, ended_at=None))
     api = Sdk(server.start())
     until("the record is completed", lambda: one(api, instance, "interrupted")["State"] == "done")
-    assert f"snapshot late, taken at {late['StartedAt']}" in cetcd(server, "status", instance)
+    newest = cetcd(server, "status", instance, "-o", "json")["Recovery"]["Snapshots"][0]
+    assert (newest["SnapshotName"], newest["Time"]) == ("late", late["StartedAt"])
+    assert re.search(r"snapshot \d+ (second|minute)s? ago", cetcd(server, "status", instance))
     assert backups(api, instance)[0]["Name"] == "late"
     assert one(api, instance, "interrupted")["StartedAt"] <= first["EndedAt"]

@@ -163,8 +163,7 @@ def test_an_instance_is_found_by_its_name_unless_two_are_called_so(server, versi
     cetcd(server, "wait", "by-name", "--for", "healthy")
     assert cetcd(server, "get", "by-name", "--output", "json")["InstanceId"] == first
     told = cetcd(server, "status", "by-name")
-    assert told.startswith(f"by-name ({first}) is running")
-    assert "Health    healthy" in told, told
+    assert told.startswith("by-name is healthy"), told
     assert [one["InstanceId"] for one in cetcd(server, "status", "--output", "json")] == [first]
     cetcd(server, "protect", "by-name")
     assert "protect" in cetcd(server, "delete", "by-name", code=3)

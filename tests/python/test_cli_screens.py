@@ -223,12 +223,19 @@ def test_tables_have_units_unless_the_format_is_chosen(server, session):
 
 
 @pytest.mark.usefixtures("small")
-def test_piped_status_has_the_facts_of_the_screen(server):
-    piped, screen = cetcd(server, "status", "small"), on_screen(server, "status", "small", columns=300).text
+def test_piped_status_has_the_lines_of_the_screen(server):
+    def without_figures(text):
+        """Ages and sizes change between two commands, and a count of keys or a backup may arrive."""
+        return [re.sub(r"[\d.]+", "N", " ".join(line.split())) for line in text if not line.startswith(("Data", "Backups"))]
+
+    screen = on_screen(server, "status", "small", columns=300)
     endpoint = cetcd(server, "get", "small", "-o", "json")["Endpoint"]
-    for fact in (endpoint, "reachable only from this host", "full, for clients with a certificate", "of 8 GiB", "archive off"):
-        assert fact in piped and fact in screen, fact
-    assert "No problems found" not in piped and re.search(r"^MEMBER .* VERSION +ZONE$", piped, re.MULTILINE)
+    for flags in ([], ["-o", "table"]):
+        piped = cetcd(server, "status", "small", *flags)
+        assert piped.startswith("small is healthy · ")
+        assert without_figures(filter(None, piped.splitlines())) == without_figures(screen.lines)
+        for fact in (endpoint, "reachable only from this host", "full, for clients with a certificate", "of 8 GiB", "archive off"):
+            assert fact in piped and fact in screen.text, fact
 
 
 @pytest.mark.usefixtures("small")

@@ -36,7 +36,7 @@ def test_instance_sleeps_through_a_restart_and_wakes_unchanged(own_server, versi
     assert (report["Healthy"], report["FinalBackup"], report["FinalBackupComplete"]) == (False, final, True)
     assert not problems(api, instance) and not {"Quorum", "EndpointServing", "BackupsRecent"} & health(api, instance).keys()
     status = cetcd(server, "status", instance)
-    assert f"cetcd wake {instance}" in status and "Health    healthy" not in status, status
+    assert f"cetcd wake {instance}" in status and " is healthy" not in status, status
     assert "healthy" not in cetcd(server, "list")
     cetcd(server, "wait", instance, "--for", "hibernated")
     for refused in (["resize", instance, "5"], ["snapshot", "restore", instance, final, "--replace"]):

@@ -299,7 +299,7 @@ def ids_on_screen(store, *words):
 
 
 @both_sources
-def test_filters_select_lines_of_the_list_at_a_terminal(start, is_archived):
+def test_filters_select_the_same_lines_at_a_terminal_and_in_a_pipe(start, is_archived):
     store = start(is_archived)
     created = store.write({f"/shop/prices/{number}": "1" for number in range(30)})
     deleted = store.write(dict.fromkeys(store.keys))
@@ -311,7 +311,12 @@ def test_filters_select_lines_of_the_list_at_a_terminal(start, is_archived):
     assert ids_on_screen(store, "/other/", "--prefix") == [ids[other]]
     assert ids_on_screen(store, "--prefix", "/other/", "--deleted") == []
 
-    assert len(cetcd(store.server, "history", store.id, "--deleted").splitlines()) == 1 + 30
+    for words in (["--deleted"], ["--prefix", "/shop/prices/1"], ["--deleted", "-o", "table"]):
+        heading, *rows = cetcd(store.server, "history", store.id, *words).splitlines()
+        assert heading.split() == ["ID", "TIME", "BY", "CHANGE"] and "deleted 30 keys in /shop/prices/" in rows[0]
+        assert [row.split()[0] for row in rows] == ids_on_screen(store, *words)
+
+    assert len(store.history("--deleted", "-n", "100")["Changes"]) == 30
     assert len(store.history("--prefix", "/shop/", "-n", "100")["Changes"]) == 60
     values = on_screen(store.server, "history", store.id, "/other/a", "--values", columns=160).lines
     assert values[0].split() == ["TIME", "REVISION", "OPERATION", "CAUSE", "USER", "SIZE", "KEY"]

@@ -42,7 +42,7 @@ class Watcher(threading.Thread):
 
     def read_screens(self, step):
         screens = [on_screen(self.server, *command, columns=400).text for command in (["list"], ["status", "shop"])]
-        for line in "\n".join([*screens, cetcd(self.server, "status", "shop")]).splitlines():
+        for line in "\n".join(screens).splitlines():
             if ALARMS.search(line.lower()):
                 self.note(step, line)
 

@@ -120,6 +120,7 @@ def test_reboot_does_not_hide_missing_data(host: Host, version: str, size: int) 
     api = Sdk(server.start())
     until("the loss is reported", lambda: "missing" in health(api, instance).get("MembersHealthy", {}).get("Reason", ""), 60)
     status = cetcd(server, "status", instance)
-    assert "is abnormal" in status and "missing" in status, status
+    assert cetcd(server, "get", instance, "-o", "json")["Status"] == "abnormal"
+    assert " is healthy" not in status and "missing" in status, status
     assert ("lost quorum" in status) == (size == 1), status
     until("an alert fires", lambda: host.receiver.heard("MembersHealthy"), 60)

@@ -186,7 +186,7 @@ def expected(case):
 
 def plain(text):
     """Without line breaks, backticks and times. The end of a serving instance's archive moves on while it is idle."""
-    return " ".join(re.sub(r"\d{4}-\d\d-\d\dT[\d:.]+Z", "TIME", text).replace("`", "").split())
+    return " ".join(re.sub(r"\d{4}-\d\d-\d\d(T[\d:.]+Z| [\d:.]+ (UTC|[+-]\d\d:\d\d))", "TIME", text).replace("`", "").split())
 
 
 def says(text, sentences):
@@ -250,7 +250,13 @@ def check_cli_status(subject, case, _):
     if case.state != "deleted":
         response = subject.recovery()
         briefly = {"No usable backup yet.": "no backup yet", "No usable backup.": "no usable backup"}
-        says(run(subject, "status", subject.id).stdout, [briefly.get(response["Summary"], response["Summary"]), *messages(response)])
+        summary = briefly.get(response["Summary"], response["Summary"])
+        if case.newest and response["State"] == "serving":
+            # While the instance serves, its line of backups replaces the summary.
+            summary = ("any moment of" if response["Archiving"] else "of archive, up to") if case.newest[0] == ARCHIVE else " ago, "
+        status = run(subject, "status", subject.id).stdout
+        says(status, [summary, *messages(response)])
+        assert not case.newest or not any(words in status for words in briefly.values()), status
 
 
 def check_cli_delete_prompt(subject, case, _):

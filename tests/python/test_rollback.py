@@ -92,7 +92,7 @@ def test_rolled_back_host_is_reported_and_its_data_restored(server, version, tmp
 
     assert "fell from 101 to 1" in (reason := host.loss()["Reason"]) and reason.endswith("good")
     status = output_of(server, "status", host.id)
-    assert "Health    healthy" not in status and f"cetcd accept-loss {host.id}" in status
+    assert " is healthy" not in status and f"cetcd accept-loss {host.id}" in status
     taken(host.api, host.id, "empty")
     cetcd(server, *host.next_command())
     assert host.is_well() and host.has("old/99")

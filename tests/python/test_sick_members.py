@@ -110,7 +110,7 @@ def test_move_leader_does_not_wait_for_a_member_that_is_cut_off(linked):
 
     cetcd(cluster.server, "move-leader", cluster.instance)
     assert cluster.leads(middle)
-    assert "is abnormal" in cluster.status()
+    assert "is degraded" in cluster.status()
 
 
 @pytest.mark.variant

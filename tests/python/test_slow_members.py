@@ -117,7 +117,7 @@ def test_shared_slowness_is_a_notice_without_an_alert_or_a_remedy(version, tmp_p
                 reports_during(cluster, 45, lambda text: all(member.flag("data-dir") in text for member in cluster.members))
                 until("the instance is healthy", lambda: cluster.health()["Healthy"])
                 status = cluster.status()
-                assert "WAL fsync" in status and "Health    healthy" in status, status
+                assert "WAL fsync" in status and " is healthy" in status, status
                 assert len(cluster.given_to_new_clients()) == 3
 
                 [period] = cluster.events("HighLatency")

@@ -48,7 +48,7 @@ def test_without_a_leader_nothing_looks_healthy(version, tmp_path):
             assert not conditions["MembersObserved"]["Holds"] and "Quorum" not in conditions
             for command in (["status"], ["status", "orders"], ["get", "orders"]):
                 shown = cetcd(follower, *command)
-                assert "no control plane has been the leader" in shown and "Health    healthy" not in shown and "Running" not in shown
+                assert "no control plane has been the leader" in shown and " is healthy" not in shown and "Running" not in shown
             assert "0/1" in cetcd(follower, "list") and "the state of the members is unknown" in cetcd(follower, "list")
             assert "no control plane" in cetcd(follower, "wait", "orders", "--for", "healthy", "--timeout", "1", code=1)
             check = service_check(follower)

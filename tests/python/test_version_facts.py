@@ -54,7 +54,7 @@ def notice_of(server, name):
         assert not re.search(r"upgrade|etcd version|bug|info", output_of(server, command)), command
     status = cetcd(server, "status", name)
     notices = [line for line in status.splitlines() if re.search(r"upgrade|bug", line)]
-    assert len(notices) <= 1 and all(line.startswith("Version ") for line in notices) and "Health    healthy" in status
+    assert len(notices) <= 1 and all(line.startswith("Version ") for line in notices) and " is healthy" in status
     return "".join(notices)
 
 

@@ -111,9 +111,9 @@ pub fn run(global: &Global, history: &History) -> Result<()> {
     let ui = &global.ui;
     let client = &Client::open(global)?;
     let (key, prefix) = key_or_prefix(history.key.as_ref(), history.prefix.as_ref())?;
-    // A pipe gets a row for each write that these filters match.
+    // With values, and for programs, these filters select single writes instead of lines of the list.
     let is_filtered = history.deleted || prefix.is_some();
-    let wants_writes = is_filtered && (history.values || !ui.is_terminal());
+    let wants_writes = is_filtered && (history.values || ui.format != Format::Table);
     if !wants_writes && [&key, &history.namespace, &history.change].iter().all(|one| one.is_none()) {
         return list::run(client, history, prefix);
     }

@@ -65,25 +65,20 @@ impl Unit {
     }
 }
 
-pub fn print_members(ui: &Ui, answer: &Reply<DescribeEtcdMembersResponse>) -> Result<()> {
-    let (headings, rows) = member_table(ui, answer);
-    ui.print(answer.json_of(|f| f.members), &headings, rows)
-}
-
 /// `cetcd members`. A terminal gets the zones only if they separate the members.
 pub fn list(global: &Global, Members { id }: &Members) -> Result<()> {
     let ui = &global.ui;
     let client = &Client::open(global)?;
     let answer = client.call(&DescribeEtcdMembersRequest { instance_id: id.into() })?;
+    let (headings, rows) = member_table(ui, &answer);
     if !ui.is_terminal() {
-        return print_members(ui, &answer);
+        return ui.print(answer.json_of(|f| f.members), &headings, rows);
     }
 
     let health = unless_refused(client.call(&DescribeEtcdHealthRequest { instance_id: id.into() }))?;
     let zones: Vec<&str> = answer.members.iter().flatten().map(|member| member.zone.as_str()).collect();
     let has_zones = spans_distinct_zones(&zones, health.as_deref());
 
-    let (headings, rows) = member_table(ui, &answer);
     let chosen: Vec<&str> = headings.into_iter().filter(|name| has_zones || *name != "zone").collect();
     ui.print_wide(&Value::Null, &headings, rows, &chosen)
 }

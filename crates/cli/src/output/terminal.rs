@@ -1,4 +1,4 @@
-//! Formatting that applies only at a terminal. A pipe, and `-o table`, keep the columns and values of earlier releases.
+//! Formatting that applies only at a terminal. A pipe, and `-o table`, get stable columns and values.
 
 use console::{Term, measure_text_width};
 use jiff::{Timestamp, tz::TimeZone};
@@ -24,7 +24,7 @@ pub(super) fn simplify_table<'a>(headings: &[&'a str], rows: &[Vec<String>]) -> 
     let kept: Vec<usize> = (0..headings.len()).filter(|at| rows.iter().any(|row| is_filled(row, *at))).collect();
 
     let heading = |at: &usize| {
-        let replacement = HEADING_REPLACEMENTS.iter().find(|(released, _)| *released == headings[*at]);
+        let replacement = HEADING_REPLACEMENTS.iter().find(|(piped, _)| *piped == headings[*at]);
         replacement.map_or(headings[*at], |(_, heading)| *heading)
     };
     let cell = |row: &[String], at: usize| {

@@ -31,6 +31,8 @@ struct State {
     /// The subjects of the warnings that appear only once.
     warned: BTreeSet<&'static str>,
     is_quiet: bool,
+    /// Whether a pipe gets the output of a terminal.
+    has_one_layout: bool,
 }
 
 /// The result that a command prints as JSON or YAML when it finishes, unless it has printed data itself.
@@ -51,10 +53,15 @@ impl Ui {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Whether stdout is formatted for a terminal. A pipe, and `-o table`, keep the columns and values of earlier
-    /// releases.
+    /// Whether stdout is formatted for a terminal. A pipe, and `-o table`, get stable columns and values instead.
     pub fn is_terminal(&self) -> bool {
-        self.format == Format::Table && !self.is_format_chosen && io::stdout().is_terminal()
+        let is_screen = !self.is_format_chosen && io::stdout().is_terminal();
+        self.format == Format::Table && (is_screen || self.state().has_one_layout)
+    }
+
+    /// Formats all later output as for a terminal, also in a pipe. This is for a report that only people read.
+    pub fn use_terminal_layout(&self) {
+        self.state().has_one_layout = true;
     }
 
     /// Prints data on stdout, without adding a newline. Control characters other than line ends and tabs are escaped.

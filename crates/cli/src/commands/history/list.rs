@@ -49,11 +49,11 @@ pub fn run(client: &Client, history: &History, prefix: Option<String>) -> Result
         print_large_deletions(client, request.clone(), next)?;
     }
     if reply.hidden_count > 0 {
-        inform!(ui, "Routine writes hidden: {}. --prefix '' -o table lists every write.", reply.hidden_count);
+        inform!(ui, "Routine writes hidden: {}. --prefix '' --values lists every write.", reply.hidden_count);
     } else if history.deleted || history.prefix.is_some() {
         inform!(
             ui,
-            "Routine writes, such as those of keys with leases, are hidden. To list every write, add -o table."
+            "Routine writes, such as those of keys with leases, are hidden. To list every write, add --values."
         );
     }
     for changes in reply.changes.chunk_by(|a, b| a.timeline == b.timeline).skip(1) {

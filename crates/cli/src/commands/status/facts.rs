@@ -24,13 +24,7 @@ const MAX_KEY_COUNT_AGE_SECONDS: u64 = 120;
 
 /// Returns the labels with their facts. A fact that the caller may not read is left out, or called unknown if it is a
 /// risk.
-///
-/// A terminal gets ages. A pipe may be read much later, so it gets the times of the backups instead.
-pub(super) fn labelled_lines(
-    client: &Client,
-    found: &StatusResponses,
-    is_terminal: bool,
-) -> Result<Vec<(&'static str, Vec<String>)>> {
+pub(super) fn labelled_lines(client: &Client, found: &StatusResponses) -> Result<Vec<(&'static str, Vec<String>)>> {
     let ui = client.ui();
     let instance_id = found.instance.instance_id.clone();
     let is_hosted = !is_external(&found.instance);
@@ -70,10 +64,10 @@ pub(super) fn labelled_lines(
         ("Public", public.unwrap_or_default()),
         ("Access", access_facts(security, found.serves.then_some(found.auth_enabled))),
         ("Data", data),
-        ("Backups", backup_facts(recovery.as_ref(), &stored, is_terminal)),
+        ("Backups", backup_facts(recovery.as_ref(), &stored)),
     ];
     if let Some(recovery) = &recovery {
-        let is_summarized = recovery.newest.is_some() && (!is_terminal || recovery.state != "serving");
+        let is_summarized = recovery.newest.is_some() && recovery.state != "serving";
         let summary = is_summarized.then(|| recovery.summary.clone());
         let omissions = recovery.omissions.iter().map(|omission| omission.message.clone());
         let sentences = summary.into_iter().chain(omissions).chain(stale_archive_notice(recovery));
@@ -146,13 +140,8 @@ struct BackupRecords<'a> {
     host: &'a str,
 }
 
-fn backup_facts(
-    recovery: Option<&DescribeEtcdRecoveryResponse>,
-    stored: &BackupRecords<'_>,
-    is_terminal: bool,
-) -> Vec<String> {
+fn backup_facts(recovery: Option<&DescribeEtcdRecoveryResponse>, stored: &BackupRecords<'_>) -> Vec<String> {
     let Some(recovery) = recovery else { return vec!["unknown, because the server refused to list them".to_owned()] };
-    let when = |time: &str| if is_terminal { ago(time) } else { time.to_owned() };
     let mut facts = Vec::new();
 
     // Earlier ranges may be cut off by a gap or a restore.
@@ -164,16 +153,15 @@ fn backup_facts(
         facts.push(if recovery.archiving {
             format!("any moment of the last {length}")
         } else {
-            format!("{length} of archive, up to {}", when(&range.to))
+            format!("{length} of archive, up to {}", ago(&range.to))
         });
     }
 
     let last = recovery.snapshots.first();
     let record = last.and_then(|last| stored.snapshots.iter().find(|one| one.name == last.snapshot_name));
     if let Some(last) = last {
-        let name = if is_terminal { String::new() } else { format!("{}, taken at ", last.snapshot_name) };
         let test = if record.is_some_and(|one| one.proof_state == "passed") { "tested" } else { "not tested yet" };
-        facts.push(format!("snapshot {name}{}, {test}", when(&last.time)));
+        facts.push(format!("snapshot {}, {test}", ago(&last.time)));
     }
 
     if facts.is_empty() {
@@ -215,11 +203,7 @@ mod tests {
             location: "$DATA_DIR/backups".to_owned(),
             ..Default::default()
         };
-        backup_facts(
-            Some(recovery),
-            &BackupRecords { archive: Some(&archive), snapshots: &[], host: "this host" },
-            true,
-        )
+        backup_facts(Some(recovery), &BackupRecords { archive: Some(&archive), snapshots: &[], host: "this host" })
     }
 
     #[test]
@@ -235,7 +219,7 @@ mod tests {
         recovery.archiving = false;
         let facts = facts_with(&recovery, "disabled");
         assert!(facts[0].starts_with("2 days of archive, up to ") && facts[1] == "archive off", "{facts:?}");
-        assert!(backup_facts(None, &BackupRecords::default(), true)[0].starts_with("unknown"));
+        assert!(backup_facts(None, &BackupRecords::default())[0].starts_with("unknown"));
     }
 
     #[test]

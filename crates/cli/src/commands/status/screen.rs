@@ -1,6 +1,6 @@
 //! The status of one instance: the verdict, then the faults with their next steps, then the facts.
 //!
-//! A pipe gets the same facts as a terminal, but keeps the first line and the table of members of earlier releases.
+//! A pipe gets the same lines as a terminal. Programs read `-o json`.
 
 use anyhow::Result;
 use cetcd_api::{
@@ -16,12 +16,8 @@ use super::{
 };
 use crate::{
     client::Client,
-    commands::{
-        hibernate,
-        members::{print_compact_members, print_members},
-        migrate,
-    },
-    external::{is_external, with_attached_label},
+    commands::{hibernate, members::print_compact_members, migrate},
+    external::is_external,
     output::{
         say,
         terminal::{count_with_noun, labelled_line},
@@ -33,26 +29,17 @@ const LABEL_WIDTH: usize = 10;
 
 pub(super) fn print(client: &Client, found: &StatusResponses) -> Result<()> {
     let ui = client.ui();
+    ui.use_terminal_layout();
+
     let StatusResponses { instance, health, members, .. } = found;
     let id = &instance.instance_id;
     let is_outage = problems(health).iter().any(|one| one.kind == QUORUM_CONDITION);
     let failure = if is_outage { None } else { describe_failed_change(client, id)? };
 
-    let is_terminal = ui.is_terminal();
     let verdict = verdict(instance, health, failure.is_some());
     let placement = describe_placement(instance, health, members);
-    if is_terminal {
-        let version = format!("etcd {}", instance.version.trim_start_matches('v'));
-        say!(ui, "{}", labelled_line("", 0, &[format!("{} {verdict}", instance.name), version, placement.clone()]))?;
-    } else {
-        say!(
-            ui,
-            "{} ({id}) is {}, {}",
-            instance.name,
-            instance.status,
-            with_attached_label(instance, &instance.version)
-        )?;
-    }
+    let version = format!("etcd {}", instance.version.trim_start_matches('v'));
+    say!(ui, "{}", labelled_line("", 0, &[format!("{} {verdict}", instance.name), version, placement]))?;
 
     if print_outage(ui, health)? {
         print_other_problems(ui, health)?;
@@ -68,21 +55,15 @@ pub(super) fn print(client: &Client, found: &StatusResponses) -> Result<()> {
     }
     migrate::summary(client, id).iter().try_for_each(|text| print_paragraph(ui, text))?;
 
-    let mut lines = facts::labelled_lines(client, found, is_terminal)?;
-    if !is_terminal {
-        lines.insert(0, ("Health", vec![verdict.trim_start_matches("is ").to_owned(), placement]));
-    }
+    let mut lines = facts::labelled_lines(client, found)?;
     lines.extend(version_notice(health).filter(|_| !is_outage).map(|notice| ("Version", vec![ui.with_names(notice)])));
     say!(ui, "")?;
     for (label, facts) in lines.iter().filter(|(_, facts)| !facts.is_empty()) {
         say!(ui, "{}", labelled_line(label, LABEL_WIDTH, facts))?;
     }
 
-    if !is_terminal {
-        say!(ui, "")?;
-        print_members(ui, members)?;
-    } else if instance.status != "hibernated" {
-        // The members of a hibernated instance are all stopped, and report nothing.
+    // The members of a hibernated instance are all stopped, and report nothing.
+    if instance.status != "hibernated" {
         say!(ui, "")?;
         print_compact_members(ui, members)?;
     }

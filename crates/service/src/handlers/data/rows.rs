@@ -262,8 +262,8 @@ impl PageBuilder<'_> {
         let is_settled = matches!(self.leases.unhide_explicit_deletions(writes).await, Ok(true));
         let warning = self.language.select(text!(
             "Some removed keys are not listed, because their leases could not be checked. They may have expired. \
-             `--deleted -o table` lists every removal.",
-            "部分已移除的键未列出，因为无法检查其租约，它们可能是过期的。`--deleted -o table` 可列出所有移除。"
+             `--deleted --values` lists every removal.",
+            "部分已移除的键未列出，因为无法检查其租约，它们可能是过期的。`--deleted --values` 可列出所有移除。"
         ));
         if !is_settled && !self.response.coverage.warnings.contains(&warning) {
             self.response.coverage.warnings.push(warning);
