@@ -103,19 +103,14 @@ def test_command_that_would_be_refused_asks_nothing(server, orders):
         assert on_screen(server, *command.split(), code=code).lines[-1].startswith("cetcd: "), command
 
 
-@pytest.mark.parametrize("wrapper", ["runuser -u root --", "timeout 100 runuser -u root --", "su root -c", "runuser root -c"])
-@pytest.mark.skipif(os.geteuid() != 0, reason="runuser and su need root")
-def test_person_is_asked_through_wrappers_and_script_is_not(server, orders, wrapper, tmp_path):
-    def wrapped(*words):
-        return [*wrapper.split(), *([shlex.join(words)] if wrapper.endswith("-c") else words)]
+def test_script_at_a_terminal_is_asked_unless_it_has_yes_or_other_input(server, orders):
+    def run(ending, **expected):
+        (server.home / "script").write_text(f"{shlex.join([str(BINARY), 'auth', 'role', 'delete', orders, 'absent'])} {ending}\nexit $?\n")
+        return on_screen(server, wrapper=["sh", "script"], **expected).text
 
-    typed = wrapped(str(BINARY), "delete", orders, "--no-final-snapshot")
-    assert "nothing was changed" in on_screen(server, wrapper=typed, answers=["wrong"], code=1).text
-    harmless = [str(BINARY), "auth", "role", "delete", orders, "absent"]
-    (tmp_path / "inner").write_text(f"{shlex.join(harmless)}\nexit $?\n")
-    (tmp_path / "outer").write_text(f"{shlex.join(wrapped(*harmless))}\nexit $?\n")
-    on_screen(server, wrapper=wrapped("sh", str(tmp_path / "inner")))
-    on_screen(server, wrapper=["sh", tmp_path / "outer"])
+    assert "nothing was changed" in run("", answers=["wrong"], code=1)
+    run("--yes")
+    run("</dev/null")
 
 
 @pytest.mark.parametrize("redirection", ["2>&1 | cat", "2>/dev/null", ">log 2>&1"])
@@ -125,8 +120,6 @@ def test_person_is_asked_although_the_output_is_redirected(server, orders, redir
 
     typed = line("delete", orders, "--no-final-snapshot") + "; exit ${PIPESTATUS[0]}"
     assert "and all its keys" in on_screen(server, wrapper=["bash", "--norc", "-ic", typed], answers=["wrong"], code=1).text
-    # As `ssh -t` runs a command.
-    on_screen(server, wrapper=["bash", "-c", "exec " + line("auth", "role", "delete", orders, "absent")])
 
 
 def test_deletion_takes_a_final_snapshot_by_default(server, version):

@@ -51,15 +51,6 @@ def test_at_a_terminal_what_destroys_takes_the_name(server, orders, typed, optio
     assert (exited, len(cetcd(server, "tasks", "-o", "name").split()) - before) == (code, 1 - code)
 
 
-@pytest.mark.parametrize("shell", ["sh", "bash"])
-def test_script_started_from_a_terminal_is_not_prompted(server, orders, shell, tmp_path):
-    before = len(cetcd(server, "tasks", "-o", "name").split())
-    (tmp_path / "script").write_text(f"'{BINARY}' compact {orders}\n")
-    # A prompt would read this wrong answer and fail.
-    assert at_terminal(server, [shell, tmp_path / "script"], "no") == 0
-    assert len(cetcd(server, "tasks", "-o", "name").split()) == before + 1
-
-
 @pytest.mark.parametrize("exported", [False, True])
 def test_stray_token_is_not_sent_with_the_long_term_key(server, orders, exported):
     key = server.credentials() if exported else {}

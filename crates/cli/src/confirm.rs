@@ -3,9 +3,12 @@
 
 pub mod choice;
 mod losses;
-mod person;
 
-use std::io;
+use std::{
+    fs::File,
+    io::{self, IsTerminal, Write},
+    os::fd::AsFd,
+};
 
 use anyhow::{Result, ensure};
 use cetcd_api::{
@@ -41,9 +44,9 @@ pub fn is_needed(action: &ActionInfo, parameters: &Map<String, Value>) -> bool {
     is_drastic && *get(DRY_RUN.name) != true
 }
 
-/// Whether to ask for confirmation: `--yes` or an earlier answer has not given it, and a person typed the command.
+/// Whether to ask for confirmation: `--yes` or an earlier answer has not given it, and the input is a terminal.
 pub fn should_prompt(is_confirmed: bool) -> bool {
-    !is_confirmed && person::typed_the_command()
+    !is_confirmed && io::stdin().is_terminal()
 }
 
 /// Warns if another instance has `name` already, and asks a person whether to continue once `check` has accepted the
@@ -139,7 +142,15 @@ pub fn explain_loss(client: &Client, loss: &str) {
         wrap_for_terminal(&format!("{loss}\nServer: {}\n{account}", client.endpoint()), &console::Term::stderr());
     ui.erase_progress();
     // If the terminal is gone, the question fails.
-    let _ = person::write_to_terminal(&format!("{}\n", ui.format_message(&text)));
+    let _ = write_to_terminal(&format!("{}\n", ui.format_message(&text)));
+}
+
+/// Shows a part of a question. If stderr is redirected, the text goes to the terminal that the answer is read from.
+fn write_to_terminal(text: &str) -> io::Result<()> {
+    if io::stderr().is_terminal() {
+        return io::stderr().lock().write_all(text.as_bytes());
+    }
+    File::from(io::stdin().as_fd().try_clone_to_owned()?).write_all(text.as_bytes())
 }
 
 /// Prints sentences at the terminal's width.
@@ -150,7 +161,7 @@ pub fn print_wrapped(ui: &Ui, text: &str) {
 /// Asks, and returns the typed line.
 pub fn read_answer(ui: &Ui, question: &str) -> Result<String> {
     ui.erase_progress();
-    person::write_to_terminal(&format!("{} ", one_line(question)))?;
+    write_to_terminal(&format!("{} ", one_line(question)))?;
     let mut typed = String::new();
     io::stdin().read_line(&mut typed)?;
     ensure!(!typed.is_empty(), "there was no answer, so nothing was changed");
@@ -176,7 +187,7 @@ pub fn ask_yes_no(ui: &Ui, question: &str) -> bool {
 pub fn ask_yes_no_with_account(client: &Client, question: &str) -> bool {
     let ui = client.ui();
     ui.erase_progress();
-    person::write_to_terminal(&format!("{}\n", one_line(&super::caller::account_line(client)))).is_ok()
+    write_to_terminal(&format!("{}\n", one_line(&super::caller::account_line(client)))).is_ok()
         && ask_yes_no(ui, question)
 }
 

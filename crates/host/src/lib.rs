@@ -4,7 +4,6 @@
 //! searches for processes belong in this crate, because they are easy to get wrong. `/proc` shows a new process only in
 //! part, and an overlooked process would run for ever or be started twice.
 
-mod ancestry;
 mod connections;
 mod directory;
 pub mod files;
@@ -14,7 +13,6 @@ mod open_files;
 mod processes;
 mod usage;
 
-pub use ancestry::{Ancestor, ancestry};
 pub use connections::peer_idle_times;
 pub use directory::sync_directory;
 pub use marked::Marked;

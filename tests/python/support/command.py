@@ -49,7 +49,7 @@ def output_of(server, *arguments, code=0, stdin="", **environment):
 
 
 def at_terminal(server, command, typed):
-    """Runs the command as the leader of a terminal's foreground process group, as an interactive shell does."""
+    """Runs the command at a terminal at which one line has been typed, and returns its exit code."""
     keyboard, terminal = pty.openpty()
     with open(keyboard, "wb", buffering=0) as keys, open(terminal) as screen:
         keys.write(f"{typed}\n".encode())

@@ -38,7 +38,7 @@ def on_screen(server, *arguments, columns=80, answers=(), code=0, wrapper=(BINAR
     with contextlib.ExitStack() as cleanup:
         cleanup.callback(os.close, keyboard)
         streams = dict.fromkeys(("stdin", "stdout", "stderr"), terminal)
-        # Like an interactive shell, setsid makes the command the leader of the foreground process group.
+        # setsid makes it the command's controlling terminal.
         command = ["setsid", "--ctty", *wrapper, *arguments]
         variables = environment_of(server, TERM="xterm", **environment)
         process = cleanup.enter_context(subprocess.Popen(command, cwd=server.home, env=variables, **streams))

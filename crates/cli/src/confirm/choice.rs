@@ -3,7 +3,7 @@
 use anyhow::{Context, Result};
 use console::Term;
 
-use super::{person, read_answer, should_prompt};
+use super::{read_answer, should_prompt, write_to_terminal};
 use crate::{
     Global,
     output::{self, Ui, inform},
@@ -24,7 +24,7 @@ pub fn ask(ui: &Ui, question: &str, headings: &[&str], rows: Vec<Vec<String>>) -
     let count = rows.len();
     let numbered = rows.into_iter().zip(1_usize..).map(|(row, number)| [vec![number.to_string()], row].concat());
     let table = output::table(&[&["#"], headings].concat(), numbered.collect(), &Term::stderr());
-    person::write_to_terminal(&format!("{}\n", ui.format_message(&table)))?;
+    write_to_terminal(&format!("{}\n", ui.format_message(&table)))?;
 
     let typed = read_answer(ui, &format!("{question} Type its number:"))?;
     parse_choice_index(&typed, count)
