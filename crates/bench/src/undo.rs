@@ -75,7 +75,7 @@ impl UndoFixture<'_> {
         let deleted = client.delete(prefix, Some(DeleteOptions::new().with_prefix())).await?;
         let deleted_at = deleted.header().context("etcd sent no header")?.revision();
         let mut undo = Command::new(&self.bench.cetcd);
-        undo.args(["undo", &self.instance.id, "--prefix", prefix, "--to", &(deleted_at - 1).to_string()]);
+        undo.args(["undo", &self.instance.id, "--yes", "--prefix", prefix, "--to", &(deleted_at - 1).to_string()]);
         // Clear the caller's environment, which could point to another service.
         undo.env_clear().env("HOME", self.server.data_dir()).env("CETCD_DATA_DIR", self.server.data_dir());
         let began = Instant::now();
