@@ -156,13 +156,18 @@ def test_printed_text_stays_text(server, instance, tmp_path):
     assert "\\u001b[2J" in cetcd(server, "diff", "-f", "a\x1b[2J", code=1)
 
 
-def test_reused_name_warns_and_asks_a_person(server, instance):
+def test_name_of_another_instance_is_refused(server, instance):
     create = ["create", NAME, "--size", "1", "--no-wait"]
-    assert at_terminal(server, [BINARY, *create], "") == 1
+    for flags in ([], ["--yes"], ["--dry-run"]):
+        assert f"already used by {instance}" in cetcd(server, *create, *flags, code=1)
+    assert at_terminal(server, [BINARY, *create], "y") == 1
+    cetcd(server, "backup", instance, "copied")
+    assert "already used" in cetcd(server, "restore", instance, "copied", "--new", NAME, "--yes", code=1)
     assert cetcd(server, "list", "-o", "name").split() == [instance]
-    assert f"already used by {instance}" in output_of(server, *create, "--dry-run")
-    assert at_terminal(server, [BINARY, *create], "y") == 0
-    (second,) = set(cetcd(server, "list", "-o", "name").split()) - {instance}
+
+    second = cetcd(server, "create", "second", "--size", "1").strip()
+    assert "already used" in cetcd(server, "settings", second, "--name", NAME, "--yes", code=1)
+    cetcd(server, "settings", second, "--name", "second")
     # An ID takes precedence over a name.
     cetcd(server, "settings", second, "--name", instance)
     assert cetcd(server, "get", instance, "-o", "name").strip() == instance

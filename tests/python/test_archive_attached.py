@@ -190,6 +190,7 @@ def test_migration_keeps_the_earlier_moments(version, tmp_path):
         cetcd(server, "migrate", "start", "prod", *peer_flags(source, None), "--size=1")
         subject.put("key", "migrating")
         migrating = subject.time()
+        until("no client is left", lambda: "streams" not in cetcd(server, "migrate", "status", "prod"))
         cetcd(server, "migrate", "finish", "prod", "--yes")
         hosted = archive.wait(
             server, subject.id, "the WAL is archived", lambda it: it["State"] == "archiving" and "watch" not in it["Timeline"]

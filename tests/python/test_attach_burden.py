@@ -52,4 +52,5 @@ def test_watch_of_the_archive_is_not_a_client(version, tmp_path):
         until("no client is shown", lambda: "streams" not in cetcd(server, "migrate", "status", "prod"))
         with watch(source, source.urls, tmp_path / "watch"):
             until("one client is shown", lambda: "watch streams: 1," in cetcd(server, "migrate", "status", "prod"))
+        until("no client is left", lambda: "streams" not in cetcd(server, "migrate", "status", "prod"))
         cetcd(server, "migrate", "finish", "prod", "--yes")

@@ -97,6 +97,8 @@ def test_grant_checks_its_directory_and_prefixes_first(server, version):
     assert "key of the user root." in grant("guarded", "second", "roots", code=1)
     assert "of another instance" in grant("neighbour", "first", "kept", code=1)
     assert "nothing was changed" in on_screen(server, "credentials", "guarded", "--write", "kept", answers=["n"], code=1).text
+    for command in (["credentials", "guarded"], ["credentials", "issue", "guarded"], ["env", "guarded"]):
+        assert "--replace" in cetcd(server, *command, "--write", "kept", "--yes", code=1)
     assert (server.home / "kept/client.key").read_bytes() == key
 
     (server.home / "blocked/client.key").mkdir(parents=True)
@@ -107,7 +109,8 @@ def test_grant_checks_its_directory_and_prefixes_first(server, version):
     assert len(cetcd(server, "credentials", "list", "guarded", "-o", "json")) == 1
 
     assert r"read /l/\xff*" in grant("guarded", "second", "new", "--read-prefix", r"/l/\xff", "--escaped")
-    assert "This command replaces them" in output_of(server, "credentials", "guarded", "--write", "kept")
+    cetcd(server, "credentials", "guarded", "--write", "kept", "--replace")
+    assert (server.home / "kept/client.key").read_bytes() == (server.home / "roots/client.key").read_bytes()
 
 
 @pytest.mark.variant

@@ -85,8 +85,12 @@ def test_an_upgrade_without_a_version_goes_as_far_as_one_step_leads(server):
     if not all(step):
         pytest.skip("no etcd 3.6 and 3.7 here: scripts/versions --all")
     instance = cetcd(server, "create", "behind", "--size", "1", "--version", *step[0]).strip()
-    for _ in range(2):  # the second has nothing left to do
-        cetcd(server, "upgrade", instance)
+    for flags in ([], ["--yes"], ["--dry-run"]):
+        assert f"`cetcd upgrade {instance} {step[1][0]}`" in cetcd(server, "upgrade", instance, *flags, code=1)
+    assert [cetcd(server, "get", instance, "--output", "json")["Version"]] == step[0]
+
+    for named in (step[1], []):  # the second has nothing left to do
+        cetcd(server, "upgrade", instance, *named)
         assert [cetcd(server, "get", instance, "--output", "json")["Version"]] == step[1]
     cetcd(server, "delete", instance)
 
@@ -169,7 +173,9 @@ def test_an_instance_is_found_by_its_name_unless_two_are_called_so(server, versi
     assert "protect" in cetcd(server, "delete", "by-name", code=3)
     cetcd(server, "protect", "by-name", "--off")
     assert "cannot recover by-name" in cetcd(server, "recover", "by-name", code=1)
-    second = cetcd(server, "create", "by-name", "--size", "1", "--version", version).strip()
+    second = cetcd(server, "create", "other", "--size", "1", "--version", version).strip()
+    # Only the API accepts a name twice.
+    cetcd(server, "api", "call", "ModifyEtcdAttribute", "--json", json.dumps({"InstanceId": second, "Name": "by-name"}))
     told = cetcd(server, "get", "by-name", code=1)
     assert first in told and second in told
     cetcd(server, "delete", second)

@@ -51,7 +51,8 @@ def test_prefix_covers_all_pages_and_no_neighbour(server, etcd):
         etcd.put(key, "v")
     cetcd(server, "kv", "del", "data", "/p/", "--prefix", "--dry-run")
     cetcd(server, "kv", "put", "data", "/p/new", "v", "--dry-run")
-    assert "--yes" in cetcd(server, "kv", "del", "data", "", "--prefix", code=1)
+    for flags in ([], ["--yes"]):
+        assert "--all" in cetcd(server, "kv", "del", "data", "", "--prefix", *flags, code=1)
     assert cetcd(server, "kv", "get", "data", "/p/", "--prefix", "--keys-only").split() == keys
     assert cetcd(server, "kv", "get", "data", "/p/", "--prefix", "--limit", "20").split()[::2] == keys[:20]
     assert cetcd(server, "kv", "del", "data", "/p/", "--prefix", "-o", "json")["Deleted"] == len(keys)

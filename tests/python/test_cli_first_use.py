@@ -122,7 +122,7 @@ def test_create_reads_values_as_other_commands_do(server, orders, version):
 
     assert "`DiskSize` appears twice" in dry_run("twice", "--json", '{"DiskSize": 20, "DiskSize": 30}', code=1)
     assert "would succeed" in dry_run("listed", "--allow", "127.0.0.0/8, 10.0.0.0/8\r")
-    assert f"already used by {orders}" in dry_run(" orders\u200b")
+    assert f"already used by {orders}" in dry_run(" orders\u200b", code=1)
 
 
 def test_near_miss_of_a_name_is_pointed_out(server, orders):
@@ -278,7 +278,7 @@ def test_change_of_settings_needs_no_permission_to_read_them(server, orders):
     statements = [{"effect": "allow", "action": ["cetcd:*"], "resource": ["*"]}]
     statements.append({"effect": "deny", "action": ["cetcd:DescribeEtcdConfiguration"], "resource": ["*"]})
     (server.home / "blind.json").write_text(json.dumps({"version": "2.0", "statement": statements}))
-    cetcd(server, "access", "policy", "create", "blind", "--file", "blind.json")
+    cetcd(server, "access", "policy", "write", "blind", "blind.json")
     user = cetcd(server, "access", "user", "create", "blind", "--policy", "blind", "-o", "json")
     pair = {"TENCENTCLOUD_SECRET_ID": user["SecretId"], "TENCENTCLOUD_SECRET_KEY": user["SecretKey"]}
 

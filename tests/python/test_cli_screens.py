@@ -134,7 +134,8 @@ def test_ten_everyday_jobs(server, session):
     session.shows("upgrade")
     assert cetcd(server, "get", "shop", "-o", "json")["Version"] == NEW
 
-    cetcd(server, "upgrade", "copy")  # A script is not asked.
+    assert f"`cetcd upgrade copy {NEW}`" in cetcd(server, "upgrade", "copy", code=1)
+    cetcd(server, "upgrade", "copy", NEW)
     assert cetcd(server, "get", "copy", "-o", "json")["Version"] == NEW
     session.type("resize copy 3")
     session.shows("resize")

@@ -188,7 +188,7 @@ def test_names_stay_with_their_timeline_after_a_restore(server, version, tmp_pat
     cetcd(server, "snapshot", "create", instance, "empty")
     cetcd(server, "kv", "put", instance, "/r/a", "1", **alice)
     cetcd(server, "kv", "put", instance, "/r/b", "1", **bob)
-    cetcd(server, "kv", "del", instance, "", "--prefix", "--yes", **alice)
+    cetcd(server, "kv", "del", instance, "", "--prefix", "--all", **alice)
     rows = history(server, instance)["Changes"]
     assert [(row["Users"], row["Callers"]) for row in rows] == [(["root"], [name]) for name in ("alice", "bob", "alice")]
 

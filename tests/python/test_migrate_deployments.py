@@ -86,7 +86,9 @@ def moved(source, server, instance, flags):
             last = json.loads(source.etcdctl("get", early[-1], "-w", "json").stdout)["kvs"][0]["mod_revision"]
             after = stack.enter_context(watching(last + 1))
             writer.makes_progress()
-            cetcd(server, "migrate", "finish", "prod")
+            # Some sources have no metrics, so their clients cannot be counted.
+            assert migration(api, instance)["State"] == "ready"
+            cetcd(server, "migrate", "finish", "prod", "--force")
             writer.makes_progress()
         keys = run(client, "get", "--prefix", "key/", "--sort-by=MODIFY", "--keys-only").stdout.split()
         assert {f"key/{number}" for number in writer.acknowledged} <= set(keys)
@@ -176,7 +178,7 @@ def test_k3s_source_moves_beside_its_supervisor(elsewhere, tmp_path, version):
         assert "is healthy" in cetcd(server, "migrate", "start", "prod", *flags[:-2], code=3)
         with moved(source, server, instance, flags):
             assert roles(api, instance, "hosted") == ["pending", "voter", "voter"] and len(promoter.acknowledged) <= 2
-            assert "cannot be counted" in cetcd(server, "migrate", "finish", "prod", "--refuse-if-clients", code=3)
+            assert "cannot be counted" in cetcd(server, "migrate", "finish", "prod", code=3)
 
 
 @pytest.mark.variant

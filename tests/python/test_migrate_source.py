@@ -12,6 +12,7 @@ from support.members import health, member_processes, problems
 from support.migration import migration, peer_flags, watch, words_of
 from support.server import VERSIONS, free_port, installed_versions
 from support.source import ENVIRONMENT, Source
+from support.terminal import on_screen
 from support.waiting import until
 from test_attach_data_loss import kill_all, local_source, put, rebuild, reported_loss
 from test_migrate import WITH_LEARNERS
@@ -102,19 +103,21 @@ def test_quota_warning_and_alarm_of_the_source_are_reported(tmp_path, version):
         until("the migration is ready", lambda: migration(api, instance)["State"] == "ready" and not problems(api, instance))
 
 
-def test_finish_reports_the_clients_of_the_source(tmp_path, version):
+def test_finish_disconnects_clients_only_if_that_is_accepted(tmp_path, version):
     with migrating(tmp_path, version, 1) as (source, server, _, _):
         lock = [VERSIONS / version / "etcdctl", f"--endpoints={source.urls[0]}", *source.pki.flags(), "lock", "name"]
         counted, finish = "watch streams: 1, lease streams: 1", ["migrate", "finish", "prod"]
         with watch(source, source.urls, tmp_path / "watch"), words_of(lock, tmp_path / "lock", ENVIRONMENT):
             until("the clients are shown", lambda: counted in cetcd(server, "migrate", "status", "prod"))
-            assert counted in output_of(server, *finish, "--dry-run")
-            assert counted in cetcd(server, *finish, "--refuse-if-clients", code=3)
+            for flags in ([], ["--yes"], ["--dry-run"], ["--force", "--refuse-if-clients"]):
+                refusal = cetcd(server, *finish, *flags, code=3)
+                assert counted in refusal and "--force" in refusal
+            assert counted in on_screen(server, *finish, answers=["wrong"], code=1).text
         until("the clients are gone", lambda: "streams" not in cetcd(server, "migrate", "status", "prod"))
-        cetcd(server, *finish, "--refuse-if-clients", "--dry-run")
+        cetcd(server, *finish, "--dry-run")
         with watch(source, source.urls, tmp_path / "watch"):
             until("the client is shown", lambda: "streams" in cetcd(server, "migrate", "status", "prod"))
-            assert "still connected" in output_of(server, *finish)
+            assert "still connected" in output_of(server, *finish, "--force")
 
 
 @pytest.mark.alone

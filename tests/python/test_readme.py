@@ -94,7 +94,7 @@ class Shell:
             if not line.startswith(f"cetcd create {name}"):
                 self.instance(name)
             elif earlier := self.instances().get(name):
-                cetcd(self.server, "settings", earlier, "--name", f"earlier-{name}")
+                cetcd(self.server, "settings", earlier, "--name", f"earlier-{earlier}")
 
     def task(self):
         """One that can be cancelled: adding two members takes longer than asking for it."""
@@ -121,6 +121,10 @@ class Shell:
             line = f"{line.rpartition(' ')[0]} {self.first_version}"
         if line.startswith("cetcd upgrade"):
             self.first_version = described(Sdk(self.server), self.instance(line.split()[2]))["Version"]
+            # Only a person is asked about a new minor version.
+            words = shlex.split(line, comments=True)[1:]
+            is_asked = "new minor version" in on_screen(self.server, *words, "--dry-run").text
+            return on_screen(self.server, *words, answers=["y"] * is_asked).text
         if line.startswith("cetcd versions import"):  # on another host
             line = f"CETCD_ETCD_VERSIONS_DIR=elsewhere/versions {line}"
         if line.startswith("cetcd import"):  # the line before it saves the file from the old cluster

@@ -10,7 +10,7 @@ use std::{
     os::fd::AsFd,
 };
 
-use anyhow::{Result, ensure};
+use anyhow::{Result, bail, ensure};
 use cetcd_api::{
     Action, ActionInfo, Class, DRY_RUN, Record,
     actions::{
@@ -49,36 +49,32 @@ pub fn should_prompt(is_confirmed: bool) -> bool {
     !is_confirmed && io::stdin().is_terminal()
 }
 
-/// Warns if another instance has `name` already, and asks a person whether to continue once `check` has accepted the
-/// command. `renamed` is the name or ID of the instance that gets the name, if that instance exists.
+/// Refuses a name that another instance has, because no command could then use it. The errors of `check` come first.
+/// `renamed` is the name or ID of the instance that gets the name, if that instance exists.
 pub fn check_name_reuse(
     client: &Client,
     name: &str,
     renamed: Option<&str>,
     check: impl FnOnce() -> Result<()>,
 ) -> Result<()> {
-    let ui = client.ui();
     let own = renamed.and_then(|renamed| client.instance_id_cache().get(renamed).cloned());
     let mut others = unless_refused(names::ids_for_name(client, name))?.unwrap_or_default();
     if renamed.is_some() || !others.is_empty() {
-        ui.disable_name_substitution();
+        client.ui().disable_name_substitution();
     }
     if others.is_empty() || own.is_some_and(|own| others.contains(&own)) {
         return Ok(());
     }
+
+    check()?;
     others.sort();
-    inform!(
-        ui,
-        "warning: the name {name} is already used by {}. Commands need an ID to tell such instances apart.",
-        others.join(" and ")
-    );
-    if is_interactive(client) {
-        check()?;
-        ensure!(
-            ask_yes_no(ui, "Use the name again? [y/N]"),
-            "nothing was changed. Choose another name, or use --yes to skip this prompt"
-        );
-    }
+    bail!("the name {name} is already used by {}, so nothing was changed. Choose another name", others.join(" and "))
+}
+
+/// Refuses a risk that the user may not know of, unless a person can be asked about it. `--yes` does not accept such a
+/// risk. `step` says how to accept it on the command line.
+pub fn require_person(client: &Client, step: &str) -> Result<()> {
+    ensure!(should_prompt(client.is_confirmed()), "nothing was changed. {step}");
     Ok(())
 }
 

@@ -76,6 +76,9 @@ struct Shown {
     /// Give the files to the user that a container runs as, which needs root. With :GID alone, that group can read them
     #[arg(long, value_name = "UID[:GID]", requires = "write", value_parser = Owner::parse)]
     owner: Option<Owner>,
+    /// Replace the certificate and the key of another user or instance in the directory of --write
+    #[arg(long, requires = "write", add = Rare)]
+    replace: bool,
 }
 
 impl Shown {
@@ -191,7 +194,9 @@ pub fn run(global: &Global, show: &Credentials) -> Result<()> {
         return ui.print_data(answer.json_of(|f| f.credentials));
     };
     let place = CredentialsDir::prepare(client, id, show.shown.address, dir, show.shown.owner)?;
-    confirm_replacing(client, id, Some("root"), dir)?;
+    if !show.shown.replace {
+        confirm_replacing(client, id, Some("root"), dir)?;
+    }
     let answer = fetch(client, id, false)?;
     let credential = answer.credentials.iter().flatten().next();
     let saved = place.save(ui, credential)?;
@@ -269,7 +274,7 @@ fn issue(client: &Client, issue: &Issue) -> Result<()> {
     );
     let prepare = |dir| CredentialsDir::prepare(client, &issue.id, issue.shown.address, dir, issue.shown.owner);
     let place = issue.write.as_deref().map(prepare).transpose()?;
-    if let Some(dir) = issue.write.as_deref().filter(|_| !client.is_dry_run()) {
+    if let Some(dir) = issue.write.as_deref().filter(|_| !client.is_dry_run() && !issue.shown.replace) {
         confirm_replacing(client, &issue.id, issue.user.as_deref().filter(|user| !user.is_empty()), dir)?;
     }
     let answer = client.call(&request)?;

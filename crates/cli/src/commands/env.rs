@@ -28,6 +28,9 @@ pub struct Env {
     /// Directory for the certificate files [default: ~/.config/cetcd/credentials/ID]
     #[arg(long, value_name = "DIR")]
     write: Option<PathBuf>,
+    /// Replace the certificate and the key of another user or instance in that directory
+    #[arg(long, add = Rare)]
+    replace: bool,
     /// Address of the instance to connect to [default: the one that this machine can reach]
     #[arg(long, value_enum, add = Rare)]
     address: Option<Choice>,
@@ -42,7 +45,9 @@ pub fn run(global: &Global, env: &Env) -> Result<()> {
     let endpoint = Addresses::fetch(client, &instance)?.for_connecting(ui, env.address)?;
     let dir = env.write.clone().or_else(|| Some(context::config_dir()?.join("credentials").join(id.as_str())));
     let dir = dir.context("HOME is not set. Choose a directory for the certificate files with --write")?;
-    credentials::confirm_replacing(client, id.as_str(), Some("root"), &dir)?;
+    if !env.replace {
+        credentials::confirm_replacing(client, id.as_str(), Some("root"), &dir)?;
+    }
     let saved = credentials::write_temporary(client, id.as_str(), endpoint, &dir)?;
     if saved.files.is_some() && address::command_prefix() != "cetcd" {
         inform!(ui, "Only root can read the files in {}. Run `sudo -E etcdctl`.", dir.display());

@@ -103,7 +103,13 @@ pub enum Kv {
         ("Delete a key", "kv del shop /config/mode"),
         ("Delete all keys with a prefix", "kv del shop /config/ --prefix"),
     ]))]
-    Del(Keys),
+    Del {
+        #[command(flatten)]
+        keys: Keys,
+        /// Allow an empty prefix, which deletes every key
+        #[arg(long, requires = "prefix", add = Rare)]
+        all: bool,
+    },
     /// Print changes until interrupted. After a lost connection, the watch continues where it stopped
     #[command(add = Examples(&[("Print the changes in a folder", "kv watch shop /config/ --prefix")]))]
     #[command(
@@ -240,7 +246,7 @@ pub fn run(global: &Global, command: &Kv) -> Result<()> {
     let client = &Client::open(global)?;
     let mut command = command.clone();
     match &mut command {
-        Kv::Get(Get { keys, .. }) | Kv::Del(keys) | Kv::Watch { keys, .. } => keys.target.unescape_key()?,
+        Kv::Get(Get { keys, .. }) | Kv::Del { keys, .. } | Kv::Watch { keys, .. } => keys.target.unescape_key()?,
         Kv::Put { target, .. } => target.unescape_key()?,
         Kv::Ls(_) | Kv::Export(_) | Kv::Import(_) => {}
     }
@@ -253,7 +259,7 @@ pub fn run(global: &Global, command: &Kv) -> Result<()> {
         Kv::Ls(list) => folder::list(client, list),
         Kv::Export(export) => folder::export(client, export),
         Kv::Import(import) => import::run(client, import),
-        Kv::Del(keys) => write::delete(client, keys),
+        Kv::Del { keys, all } => write::delete(client, keys, *all),
         Kv::Watch { keys, rev } => {
             let purpose = keys.target.purpose(KeyCommand::Watch, false);
             let id = quote(&keys.target.id);

@@ -22,6 +22,7 @@ use crate::{
     ca_files::CaFiles,
     change::{PriorTasks, Wait, await_tasks, change_or_join},
     client::Client,
+    confirm,
     declaration::{Examples, InstanceName, Rare},
     ignored::{Ignores, With, refuse, warn},
     options::OptionFlags,
@@ -54,10 +55,11 @@ pub enum Migrate {
         /// Name or ID of the instance
         #[arg(add = InstanceName)]
         id: String,
-        /// Finish although the migration is not ready, such as when a member of the source is lost
+        /// Finish although clients may still use the source, or the migration is not ready, as after the loss of a member
         #[arg(long)]
         force: bool,
-        /// Refuse if the source has open watch or lease streams, or if they cannot be counted
+        /// Refuse if the source has open watch or lease streams, or if they cannot be counted [default: refuse, unless
+        /// you add --force or confirm at a terminal]
         #[arg(long)]
         refuse_if_clients: bool,
         /// Finish although the source has v2 data, which hosted members do not serve
@@ -167,6 +169,10 @@ pub fn run(global: &Global, command: &Migrate) -> Result<()> {
         Migrate::Start(arguments) => start(client, arguments),
         Migrate::Status { id } => status(client, id),
         Migrate::Finish { id, force, discard_v2_data, refuse_if_clients, wait } => {
+            // Only a person at the prompt reads the warnings in time.
+            let is_accepted = *force || confirm::should_prompt(client.is_confirmed());
+            let refuse_if_clients = *refuse_if_clients || !is_accepted;
+
             // Print the warnings before the prompt, and also in a dry run. A policy may refuse the lookup.
             if !refuse_if_clients && let Ok(reply) = fetch_migration(client, id, true) {
                 for warning in reply.warnings.iter().flatten() {

@@ -2,7 +2,10 @@
 
 use anyhow::{Result, ensure};
 use cetcd_api::actions::{DowngradeEtcdInstanceRequest, UpgradeEtcdInstanceRequest};
-use cetcd_core::{EtcdVersion, base::upgrade::recommended_prior_patch};
+use cetcd_core::{
+    EtcdVersion,
+    base::{shell::quote, upgrade::recommended_prior_patch},
+};
 
 use crate::{
     Global,
@@ -26,7 +29,7 @@ pub struct Upgrade {
     #[arg(add = InstanceName)]
     id: String,
     /// Version to upgrade to, such as v3.5.30 or 3.5. Must be in the same or the next minor version [default: the newest such
-    /// version that is installed. A person is asked before a new minor version]
+    /// version that is installed. A script must name a new minor version]
     version: Option<String>,
     /// The same as VERSION, as `create` takes it
     #[arg(long = "version", value_name = "VERSION", conflicts_with = "version", hide = true)]
@@ -74,13 +77,13 @@ pub fn upgrade(global: &Global, upgrade: &Upgrade) -> Result<()> {
         etcd_version: version,
         discard_v2_data: upgrade.discard_v2_data.then_some(true),
     };
-    if let Some(instance) = hosted.filter(|_| typed.is_none() && confirm::is_interactive(client)) {
+    if let Some(instance) = hosted.filter(|_| typed.is_none()) {
         confirm_new_minor(client, &instance.version, &request)?;
     }
     request_and_wait(client, &upgrade.id, &request, &upgrade.wait)
 }
 
-/// Asks before an upgrade to another minor version that the person did not name.
+/// Fails if the upgrade leads to another minor version, unless a person agrees to that.
 fn confirm_new_minor(client: &Client, from: &str, request: &UpgradeEtcdInstanceRequest) -> Result<()> {
     let from: EtcdVersion = from.parse().map_err(anyhow::Error::msg)?;
     let to: EtcdVersion = request.etcd_version.parse().map_err(anyhow::Error::msg)?;
@@ -97,7 +100,12 @@ fn confirm_new_minor(client: &Client, from: &str, request: &UpgradeEtcdInstanceR
             from.minor
         ),
     );
-    ensure!(confirm::ask_yes_no_with_account(client, &format!("Upgrade to {to}? [y/N]")), "nothing was changed");
+
+    let command = format!("cetcd upgrade {} {to}", quote(&request.instance_id));
+    confirm::require_person(client, &format!("To upgrade to {to}, run `{command}`"))?;
+
+    let question = format!("Upgrade to {to}? [y/N]");
+    ensure!(client.is_dry_run() || confirm::ask_yes_no_with_account(client, &question), "nothing was changed");
     Ok(())
 }
 

@@ -177,16 +177,14 @@ pub fn describe_other_users_login(user: &str, dir: &Path) -> Result<Option<Strin
     Ok(is_foreign.then(|| format!("{} has the name or the password of another user", dir.display())))
 }
 
-/// Warns before another client's files are replaced, and asks a person.
+/// Fails if `dir` has another client's files, unless a person agrees to replace them.
 pub fn confirm_replacing(client: &Client, id: &str, user: Option<&str>, dir: &Path) -> Result<()> {
     let ui = client.ui();
-    if let Some(foreign) = describe_foreign_certificate(client, id, user, dir)? {
-        inform!(ui, "warning: {foreign}. This command replaces them.");
-        ensure!(
-            !confirm::is_interactive(client) || confirm::ask_yes_no(ui, "Replace them? [y/N]"),
-            "nothing was changed"
-        );
-    }
+    let Some(foreign) = describe_foreign_certificate(client, id, user, dir)? else { return Ok(()) };
+
+    inform!(ui, "{foreign}.");
+    confirm::require_person(client, "Choose another directory, or add --replace")?;
+    ensure!(confirm::ask_yes_no(ui, "Replace them? [y/N]"), "nothing was changed");
     Ok(())
 }
 

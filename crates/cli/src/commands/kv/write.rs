@@ -117,11 +117,16 @@ pub fn put(client: &Client, target: &Target, value: Vec<u8>, ttl: Option<i64>) -
     if is_attached { Ok(()) } else { changed.report(ui) }
 }
 
-pub fn delete(client: &Client, keys: &Keys) -> Result<()> {
+/// Deletes keys. `may_delete_all` allows an empty prefix, which an unset shell variable also gives.
+pub fn delete(client: &Client, keys: &Keys, may_delete_all: bool) -> Result<()> {
     let ui = client.ui();
     let target = &keys.target;
     let key = target.key.as_bytes();
     ensure!(keys.prefix || !key.is_empty(), "the key is empty");
+    if key.is_empty() && !may_delete_all {
+        confirm::require_person(client, "An empty prefix deletes every key. To do that, add --all")?;
+    }
+
     let mut request = DeleteEtcdKeyRequest {
         instance_id: target.id.clone(),
         key: STANDARD.encode(key),
@@ -158,8 +163,6 @@ pub fn delete(client: &Client, keys: &Keys) -> Result<()> {
             return Changed { deleted: Some(0), found: Some(count), ..Changed::default() }.report(ui);
         }
         confirm_deletion(client, target, count)?;
-    } else if key.is_empty() {
-        ensure!(client.is_confirmed(), "an empty prefix deletes every key. Add --yes to confirm");
     }
 
     let changed = match writer {

@@ -51,14 +51,16 @@ impl Handler<FinishEtcdMigration> for Service {
             match migration.goal {
                 Goal::Finish => {}
                 _ if !difference.is_empty() => return Err(data_differs_error(id, &difference)),
-                _ if request.refuse_if_clients == Some(true) && !clients.is_empty() => {
-                    return Err(clients_connected_error(&clients));
-                }
                 Goal::Join if stage == Some(Stage::Ready) => {}
                 Goal::Join | Goal::Abort | Goal::Abandon if !is_forced => return Err(not_ready_error(id)),
                 Goal::Join | Goal::Abort | Goal::Abandon if progress.is_some_and(can_finish) => {}
                 Goal::Join | Goal::Abort | Goal::Abandon => return Err(no_member_reached_error(id)),
             }
+
+            if request.refuse_if_clients == Some(true) && migration.goal != Goal::Finish && !clients.is_empty() {
+                return Err(clients_connected_error(&clients));
+            }
+
             migration.goal = Goal::Finish;
             Ok(())
         };
@@ -157,8 +159,8 @@ fn clients_connected_error(clients: &[Text]) -> Error {
     });
     refusal!(
         OperationDenied,
-        "The migration was not finished. {en} Move the clients, or leave out `RefuseIfClients`.",
-        "未完成迁移。{zh}请先切换客户端，或不要使用 `RefuseIfClients`。"
+        "The migration was not finished. {en} Move the clients first. To disconnect them, use `Force` without `RefuseIfClients`.",
+        "未完成迁移。{zh}请先切换客户端。如需断开它们，请使用 `Force`，并且不要使用 `RefuseIfClients`。"
     )
 }
 
