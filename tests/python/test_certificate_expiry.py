@@ -41,7 +41,8 @@ def test_a_downloaded_certificate_warns_until_it_is_downloaded_again(version):
         instance = cetcd(server.start(), "create", "old", "--size", "1", "--version", version, **in_the_past).strip()
         printed = output_of(server, "credentials", instance, "--write", "first", **in_the_past)
         expires = printed.split("expires at ")[1].split(".")[0]
-        assert expires not in json.dumps(cetcd(server, "status", instance, "-o", "json", **in_the_past))
+        as_shown = expires.replace("T", " ").replace("Z", " UTC")
+        assert as_shown not in output_of(server, "status", instance, TZ="UTC", **in_the_past)
         server.stop()
         server.settings = settings
         api = Sdk(server.start())
