@@ -45,7 +45,7 @@ const PARAMETER_ARGUMENTS: &[(&str, &[&str])] = &[
     ("PointInTime.Time", &["at"]),
     ("PolicyName", &["name"]),
     ("PrometheusCreationParam", &["new"]),
-    ("ProveEvery", &["test_every", "prove_every"]),
+    ("ProveEvery", &["test_every"]),
     ("ResourceId", &["resource"]),
     ("RoleArn", &["arn"]),
     ("RoleName", &["name", "role"]),
