@@ -85,8 +85,12 @@ def test_an_upgrade_without_a_version_goes_as_far_as_one_step_leads(server):
     if not all(step):
         pytest.skip("no etcd 3.6 and 3.7 here: scripts/versions --all")
     instance = cetcd(server, "create", "behind", "--size", "1", "--version", *step[0]).strip()
-    for _ in range(2):  # the second has nothing left to do
-        cetcd(server, "upgrade", instance)
+    for flags in ([], ["--yes"], ["--dry-run"]):
+        assert f"`cetcd upgrade {instance} {step[1][0]}`" in cetcd(server, "upgrade", instance, *flags, code=1)
+    assert [cetcd(server, "get", instance, "--output", "json")["Version"]] == step[0]
+
+    for named in (step[1], []):  # the second has nothing left to do
+        cetcd(server, "upgrade", instance, *named)
         assert [cetcd(server, "get", instance, "--output", "json")["Version"]] == step[1]
     cetcd(server, "delete", instance)
 
@@ -128,7 +132,7 @@ def test_completions_are_printed(server, shell):
 
 
 def test_key_pairs_are_made_disabled_and_deleted_on_the_host(server):
-    new = cetcd(server, "key", "create", "--output", "json")
+    new = cetcd(server, "account", "key", "create", "--output", "json")
     client = Raw(server.host, new["SecretId"], new["SecretKey"])
 
     def code():
@@ -136,13 +140,13 @@ def test_key_pairs_are_made_disabled_and_deleted_on_the_host(server):
         return client.call("DescribeEtcdQuota").code
 
     until("the new pair is let in", lambda: code() is None, 5)
-    cetcd(server, "key", "create", code=1)  # a user has two at most
-    assert new["SecretKey"] not in cetcd(server, "key", "list", "--output", "yaml")
-    cetcd(server, "key", "disable", new["SecretId"])
+    cetcd(server, "account", "key", "create", code=1)  # a user has two at most
+    assert new["SecretKey"] not in cetcd(server, "account", "key", "list", "--output", "yaml")
+    cetcd(server, "account", "key", "disable", new["SecretId"])
     until("the disabled pair is refused", lambda: (code() or "").startswith("AuthFailure."), 5)
-    cetcd(server, "key", "enable", new["SecretId"])
+    cetcd(server, "account", "key", "enable", new["SecretId"])
     until("the enabled pair is let in again", lambda: code() is None, 5)
-    cetcd(server, "key", "delete", new["SecretId"])
+    cetcd(server, "account", "key", "delete", new["SecretId"])
     until("the deleted pair is unknown", lambda: code() == "AuthFailure.SecretIdNotFound", 5)
     client.close()
 
@@ -163,14 +167,15 @@ def test_an_instance_is_found_by_its_name_unless_two_are_called_so(server, versi
     cetcd(server, "wait", "by-name", "--for", "healthy")
     assert cetcd(server, "get", "by-name", "--output", "json")["InstanceId"] == first
     told = cetcd(server, "status", "by-name")
-    assert told.startswith(f"by-name ({first}) is running")
-    assert "Health    healthy" in told, told
+    assert told.startswith("by-name is healthy"), told
     assert [one["InstanceId"] for one in cetcd(server, "status", "--output", "json")] == [first]
     cetcd(server, "protect", "by-name")
     assert "protect" in cetcd(server, "delete", "by-name", code=3)
     cetcd(server, "protect", "by-name", "--off")
     assert "cannot recover by-name" in cetcd(server, "recover", "by-name", code=1)
-    second = cetcd(server, "create", "by-name", "--size", "1", "--version", version).strip()
+    second = cetcd(server, "create", "other", "--size", "1", "--version", version).strip()
+    # Only the API accepts a name twice.
+    cetcd(server, "api", "call", "ModifyEtcdAttribute", "--json", json.dumps({"InstanceId": second, "Name": "by-name"}))
     told = cetcd(server, "get", "by-name", code=1)
     assert first in told and second in told
     cetcd(server, "delete", second)

@@ -122,7 +122,7 @@ def test_create_reads_values_as_other_commands_do(server, orders, version):
 
     assert "`DiskSize` appears twice" in dry_run("twice", "--json", '{"DiskSize": 20, "DiskSize": 30}', code=1)
     assert "would succeed" in dry_run("listed", "--allow", "127.0.0.0/8, 10.0.0.0/8\r")
-    assert f"already used by {orders}" in dry_run(" orders\u200b")
+    assert f"already used by {orders}" in dry_run(" orders\u200b", code=1)
 
 
 def test_near_miss_of_a_name_is_pointed_out(server, orders):
@@ -224,15 +224,13 @@ def test_untrusted_certificate_suggests_ca_file(server, tmp_path):
     assert "--ca-file" in error and "cetcd serve" not in error
 
 
-def test_ctl_works_with_a_server_that_refuses_temporary(server, orders):
-    refused = []
-
-    class EarlierRelease(http.server.BaseHTTPRequestHandler):
+@pytest.mark.parametrize(("parameter", "flags"), [("Unconditional", []), ("Purpose", ["--address", "private"])])
+def test_unknown_parameter_leads_to_no_write_as_root(server, orders, parameter, flags):
+    class Refusing(http.server.BaseHTTPRequestHandler):
         def do_POST(self):
             body = self.rfile.read(int(self.headers["Content-Length"]))
-            if "Temporary" in json.loads(body):
-                refused.append(body)
-                error = {"Code": "UnknownParameter", "Message": "The parameter `Temporary` is not recognized."}
+            if parameter in json.loads(body):
+                error = {"Code": "UnknownParameter", "Message": f"The parameter `{parameter}` is not recognized."}
                 response = json.dumps({"Response": {"Error": error, "RequestId": "1"}}).encode()
             else:
                 with contextlib.closing(http.client.HTTPConnection(server.host, timeout=30)) as upstream:
@@ -244,6 +242,46 @@ def test_ctl_works_with_a_server_that_refuses_temporary(server, orders):
             self.end_headers()
             self.wfile.write(response)
 
-    with serving(EarlierRelease) as port:
-        assert cetcd(server, "ctl", orders, "--endpoint", f"http://127.0.0.1:{port}", "--", "put", "a", "b").strip() == "OK"
-    assert len(refused) == 1
+    with serving(Refusing) as port:
+        refusal = cetcd(server, "kv", "put", orders, parameter, "value", *flags, "--endpoint", f"http://127.0.0.1:{port}", code=3)
+    assert "is not recognized" in refusal
+    assert cetcd(server, "ctl", orders, "--", "get", parameter) == ""
+
+
+@pytest.mark.parametrize(
+    ("former", "arguments", "present"),
+    [
+        ("modify", "orders --description new", "`cetcd settings`"),
+        ("policy", "list orders", "`cetcd backup-policy`"),
+        ("key", "list", "`cetcd account key`"),
+        ("snapshot prove", "orders latest", "`cetcd snapshot test`"),
+        ("backup prove", "orders", "`cetcd snapshot test`"),
+        ("backup prove", "orders latest", "`cetcd snapshot test`"),
+        ("snapshot import", "saved.db --new copy", "`cetcd import`"),
+        ("backup import", "saved.db", "`cetcd import`"),
+        ("backup import", "saved.db --new copy", "`cetcd import`"),
+        ("backup-policy create orders nightly --prove-every", "3", "--test-every"),
+        ("backup-policy modify orders nightly --prove-every=3", "--keep 2", "--test-every"),
+        ("auth grant orders app --read-prefix /app/ --write", "app", "--out"),
+    ],
+)
+def test_error_for_a_former_name_gives_the_present_one(server, former, arguments, present):
+    lines = [former, f"{former} {arguments}", f"{former} --help", f"{former} {arguments} --help", f"-o json {former} {arguments}"]
+    if "--" not in former and not former.startswith("backup "):
+        lines.append(f"help {former}")
+    for line in lines:
+        error, _, _ = cetcd(server, *line.split(), code=2).partition("Usage:")
+        assert present in error, line
+
+
+def test_change_of_settings_needs_no_permission_to_read_them(server, orders):
+    statements = [{"effect": "allow", "action": ["cetcd:*"], "resource": ["*"]}]
+    statements.append({"effect": "deny", "action": ["cetcd:DescribeEtcdConfiguration"], "resource": ["*"]})
+    (server.home / "blind.json").write_text(json.dumps({"version": "2.0", "statement": statements}))
+    cetcd(server, "access", "policy", "write", "blind", "blind.json")
+    user = cetcd(server, "access", "user", "create", "blind", "--policy", "blind", "-o", "json")
+    pair = {"TENCENTCLOUD_SECRET_ID": user["SecretId"], "TENCENTCLOUD_SECRET_KEY": user["SecretKey"]}
+
+    cetcd(server, "settings", orders, "--description", "changed blindly", **pair)
+    assert cetcd(server, "get", orders, "-o", "json")["Description"] == "changed blindly"
+    cetcd(server, "settings", orders, code=3, **pair)

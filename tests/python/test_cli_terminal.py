@@ -23,7 +23,7 @@ ABOUT_AN_INSTANCE = {
     "restore orders first --replace --skip-backup": "NOT backed up",
     "compact orders": "earlier values of all keys",
     "protect orders --off": "turns off the deletion protection",
-    "policy delete orders nightly": "scheduled backups stop",
+    "backup-policy delete orders nightly": "scheduled backups stop",
     "auth user delete orders app": "etcd user app",
     "auth role delete orders app": "etcd role app",
     "release orders --write released": "no longer repairs",
@@ -45,7 +45,7 @@ IMPOSSIBLE = {
     "delete nothing": 4,
     "snapshot delete orders nothing": 4,
     "restore orders nothing --replace": 4,
-    "policy delete orders nothing": 4,
+    "backup-policy delete orders nothing": 4,
     "prometheus delete prom-abcd1234": 4,
     "access role delete ci": 4,
     "auth user delete orders root": 3,
@@ -62,7 +62,7 @@ IMPOSSIBLE = {
 def create(server, version, name):
     """One member with one key, and no scheduled backups."""
     instance = cetcd(server, "create", name, "--size", "1", "--version", version).strip()
-    cetcd(server, "policy", "delete", name, "default-backup-policy")
+    cetcd(server, "backup-policy", "delete", name, "default-backup-policy")
     cetcd(server, "ctl", name, "--", "put", "/key", name)
     return instance
 
@@ -88,13 +88,13 @@ def test_tables_keep_ids_and_urls_whole(server, orders, columns):
 @pytest.mark.parametrize("columns", WIDTHS)
 def test_each_destructive_prompt_says_what_is_lost(server, orders, columns):
     (key,) = cetcd(server, "access", "key", "list", "ann", "-o", "name").split()
-    cetcd(server, "policy", "create", orders, "nightly", "--interval", "30d")
+    cetcd(server, "backup-policy", "create", orders, "nightly", "--interval", "30d")
     for command, loss in {**OTHERS, **ABOUT_AN_INSTANCE}.items():
         screen = on_screen(server, *command.replace("KEY", key).split(), columns=columns, answers=["wrong"], code=1)
         assert loss in screen.text and "nothing was changed" in screen.text and not screen.too_wide
         assert "Etcd" not in screen.text
         assert command in OTHERS or (orders in screen.text and re.search(AGE, screen.text))
-    cetcd(server, "policy", "delete", orders, "nightly")
+    cetcd(server, "backup-policy", "delete", orders, "nightly")
     assert cetcd(server, "kv", "get", orders, "/key") == "orders"
 
 
@@ -103,19 +103,14 @@ def test_command_that_would_be_refused_asks_nothing(server, orders):
         assert on_screen(server, *command.split(), code=code).lines[-1].startswith("cetcd: "), command
 
 
-@pytest.mark.parametrize("wrapper", ["runuser -u root --", "timeout 100 runuser -u root --", "su root -c", "runuser root -c"])
-@pytest.mark.skipif(os.geteuid() != 0, reason="runuser and su need root")
-def test_person_is_asked_through_wrappers_and_script_is_not(server, orders, wrapper, tmp_path):
-    def wrapped(*words):
-        return [*wrapper.split(), *([shlex.join(words)] if wrapper.endswith("-c") else words)]
+def test_script_at_a_terminal_is_asked_unless_it_has_yes_or_other_input(server, orders):
+    def run(ending, **expected):
+        (server.home / "script").write_text(f"{shlex.join([str(BINARY), 'auth', 'role', 'delete', orders, 'absent'])} {ending}\nexit $?\n")
+        return on_screen(server, wrapper=["sh", "script"], **expected).text
 
-    typed = wrapped(str(BINARY), "delete", orders, "--no-final-snapshot")
-    assert "nothing was changed" in on_screen(server, wrapper=typed, answers=["wrong"], code=1).text
-    harmless = [str(BINARY), "auth", "role", "delete", orders, "absent"]
-    (tmp_path / "inner").write_text(f"{shlex.join(harmless)}\nexit $?\n")
-    (tmp_path / "outer").write_text(f"{shlex.join(wrapped(*harmless))}\nexit $?\n")
-    on_screen(server, wrapper=wrapped("sh", str(tmp_path / "inner")))
-    on_screen(server, wrapper=["sh", tmp_path / "outer"])
+    assert "nothing was changed" in run("", answers=["wrong"], code=1)
+    run("--yes")
+    run("</dev/null")
 
 
 @pytest.mark.parametrize("redirection", ["2>&1 | cat", "2>/dev/null", ">log 2>&1"])
@@ -125,8 +120,6 @@ def test_person_is_asked_although_the_output_is_redirected(server, orders, redir
 
     typed = line("delete", orders, "--no-final-snapshot") + "; exit ${PIPESTATUS[0]}"
     assert "and all its keys" in on_screen(server, wrapper=["bash", "--norc", "-ic", typed], answers=["wrong"], code=1).text
-    # As `ssh -t` runs a command.
-    on_screen(server, wrapper=["bash", "-c", "exec " + line("auth", "role", "delete", orders, "absent")])
 
 
 def test_deletion_takes_a_final_snapshot_by_default(server, version):

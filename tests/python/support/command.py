@@ -31,7 +31,7 @@ def following(server, *arguments):
 
 def cetcd(server, *arguments, code=0, stdin="", **environment):
     """Runs the command; answers with what it printed on stdout, decoded where that was asked for."""
-    timeout = RESTORE_TEST_TIMEOUT if arguments[:2] in (("snapshot", "test"), ("snapshot", "prove")) else 120
+    timeout = RESTORE_TEST_TIMEOUT if arguments[:2] == ("snapshot", "test") else 120
     done = subprocess.run([str(BINARY), *arguments], capture_output=True, text=True, timeout=timeout, check=False, cwd=server.home,
                           input=stdin, env=environment_of(server, **environment))
     assert done.returncode == code, f"cetcd {' '.join(arguments)} ended with {done.returncode}: {done.stdout}{done.stderr}"
@@ -49,7 +49,7 @@ def output_of(server, *arguments, code=0, stdin="", **environment):
 
 
 def at_terminal(server, command, typed):
-    """Runs the command as the leader of a terminal's foreground process group, as an interactive shell does."""
+    """Runs the command at a terminal at which one line has been typed, and returns its exit code."""
     keyboard, terminal = pty.openpty()
     with open(keyboard, "wb", buffering=0) as keys, open(terminal) as screen:
         keys.write(f"{typed}\n".encode())

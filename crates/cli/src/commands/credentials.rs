@@ -11,7 +11,6 @@ use std::{
 
 use anyhow::{Context, Result, ensure};
 use cetcd_api::{
-    Code,
     actions::{
         DescribeEtcdCertificatesRequest, DescribeEtcdCredentialsRequest, DescribeEtcdCredentialsResponse,
         IssueEtcdCertificateRequest, RevokeEtcdCertificateRequest, RotateEtcdCredentialsRequest,
@@ -31,7 +30,7 @@ use crate::{
     address::{Addresses, Choice},
     ca_files::CaFiles,
     change::{Wait, request_and_wait},
-    client::{Client, Error},
+    client::Client,
     client_needs::{self, Connection},
     confirm,
     declaration::{CalledElsewhere, Common, Examples, InstanceName, Rare},
@@ -77,6 +76,9 @@ struct Shown {
     /// Give the files to the user that a container runs as, which needs root. With :GID alone, that group can read them
     #[arg(long, value_name = "UID[:GID]", requires = "write", value_parser = Owner::parse)]
     owner: Option<Owner>,
+    /// Replace the certificate and the key of another user or instance in the directory of --write
+    #[arg(long, requires = "write", add = Rare)]
+    replace: bool,
 }
 
 impl Shown {
@@ -192,7 +194,9 @@ pub fn run(global: &Global, show: &Credentials) -> Result<()> {
         return ui.print_data(answer.json_of(|f| f.credentials));
     };
     let place = CredentialsDir::prepare(client, id, show.shown.address, dir, show.shown.owner)?;
-    confirm_replacing(client, id, Some("root"), dir)?;
+    if !show.shown.replace {
+        confirm_replacing(client, id, Some("root"), dir)?;
+    }
     let answer = fetch(client, id, false)?;
     let credential = answer.credentials.iter().flatten().next();
     let saved = place.save(ui, credential)?;
@@ -270,7 +274,7 @@ fn issue(client: &Client, issue: &Issue) -> Result<()> {
     );
     let prepare = |dir| CredentialsDir::prepare(client, &issue.id, issue.shown.address, dir, issue.shown.owner);
     let place = issue.write.as_deref().map(prepare).transpose()?;
-    if let Some(dir) = issue.write.as_deref().filter(|_| !client.is_dry_run()) {
+    if let Some(dir) = issue.write.as_deref().filter(|_| !client.is_dry_run() && !issue.shown.replace) {
         confirm_replacing(client, &issue.id, issue.user.as_deref().filter(|user| !user.is_empty()), dir)?;
     }
     let answer = client.call(&request)?;
@@ -323,9 +327,10 @@ fn list(client: &Client, id: &str) -> Result<()> {
 fn show_ca(client: &Client, id: &str) -> Result<()> {
     let ui = client.ui();
     let answer = client.call(&DescribeEtcdCertificatesRequest { instance_id: id.into() })?;
-    let ca = answer.client_ca.as_ref().with_context(|| {
-        format!("{id} has no client CA to show: it does not use TLS, is still being created, or the server is too old")
-    })?;
+    let ca = answer
+        .client_ca
+        .as_ref()
+        .with_context(|| format!("{id} has no client CA to show: it does not use TLS, or is still being created"))?;
     if ui.format != Format::Table {
         return ui.print_data(answer.json_of(|f| f.client_ca));
     }
@@ -374,11 +379,6 @@ pub fn write_temporary(client: &Client, id: &str, endpoint: String, dir: &Path) 
 
 /// Downloads the credentials. A `temporary` download does not count for the expiry warning.
 pub fn fetch(client: &Client, id: &str, temporary: bool) -> Result<Reply<DescribeEtcdCredentialsResponse>> {
-    let request = DescribeEtcdCredentialsRequest { instance_id: id.into(), ..Default::default() };
-    let call = |temporary| client.call(&DescribeEtcdCredentialsRequest { temporary, ..request.clone() });
-    call(temporary.then_some(true)).or_else(|error| match error.downcast_ref() {
-        // A server of an earlier release does not know `Temporary`.
-        Some(Error::Refused { code, .. }) if temporary && code == Code::UnknownParameter.as_str() => call(None),
-        _ => Err(error),
-    })
+    let temporary = temporary.then_some(true);
+    client.call(&DescribeEtcdCredentialsRequest { instance_id: id.into(), temporary, ..Default::default() })
 }

@@ -1,6 +1,6 @@
 //! The status of one instance: the verdict, then the faults with their next steps, then the facts.
 //!
-//! A pipe gets the same facts as a terminal, but keeps the first line and the table of members of earlier releases.
+//! A pipe gets the same lines as a terminal. Programs read `-o json`.
 
 use anyhow::Result;
 use cetcd_api::{
@@ -16,12 +16,8 @@ use super::{
 };
 use crate::{
     client::Client,
-    commands::{
-        hibernate,
-        members::{print_compact_members, print_members},
-        migrate,
-    },
-    external::{is_external, with_attached_label},
+    commands::{hibernate, members::print_compact_members, migrate},
+    external::is_external,
     output::{
         say,
         terminal::{count_with_noun, labelled_line},
@@ -33,26 +29,17 @@ const LABEL_WIDTH: usize = 10;
 
 pub(super) fn print(client: &Client, found: &StatusResponses) -> Result<()> {
     let ui = client.ui();
+    ui.use_terminal_layout();
+
     let StatusResponses { instance, health, members, .. } = found;
     let id = &instance.instance_id;
     let is_outage = problems(health).iter().any(|one| one.kind == QUORUM_CONDITION);
     let failure = if is_outage { None } else { describe_failed_change(client, id)? };
 
-    let is_terminal = ui.is_terminal();
     let verdict = verdict(instance, health, failure.is_some());
     let placement = describe_placement(instance, health, members);
-    if is_terminal {
-        let version = format!("etcd {}", instance.version.trim_start_matches('v'));
-        say!(ui, "{}", labelled_line("", 0, &[format!("{} {verdict}", instance.name), version, placement.clone()]))?;
-    } else {
-        say!(
-            ui,
-            "{} ({id}) is {}, {}",
-            instance.name,
-            instance.status,
-            with_attached_label(instance, &instance.version)
-        )?;
-    }
+    let version = format!("etcd {}", instance.version.trim_start_matches('v'));
+    say!(ui, "{}", labelled_line("", 0, &[format!("{} {verdict}", instance.name), version, placement]))?;
 
     if print_outage(ui, health)? {
         print_other_problems(ui, health)?;
@@ -68,21 +55,15 @@ pub(super) fn print(client: &Client, found: &StatusResponses) -> Result<()> {
     }
     migrate::summary(client, id).iter().try_for_each(|text| print_paragraph(ui, text))?;
 
-    let mut lines = facts::labelled_lines(client, found, is_terminal)?;
-    if !is_terminal {
-        lines.insert(0, ("Health", vec![verdict.trim_start_matches("is ").to_owned(), placement]));
-    }
+    let mut lines = facts::labelled_lines(client, found)?;
     lines.extend(version_notice(health).filter(|_| !is_outage).map(|notice| ("Version", vec![ui.with_names(notice)])));
     say!(ui, "")?;
     for (label, facts) in lines.iter().filter(|(_, facts)| !facts.is_empty()) {
         say!(ui, "{}", labelled_line(label, LABEL_WIDTH, facts))?;
     }
 
-    if !is_terminal {
-        say!(ui, "")?;
-        print_members(ui, members)?;
-    } else if instance.status != "hibernated" {
-        // The members of a hibernated instance are all stopped, and report nothing.
+    // The members of a hibernated instance are all stopped, and report nothing.
+    if instance.status != "hibernated" {
         say!(ui, "")?;
         print_compact_members(ui, members)?;
     }
@@ -92,7 +73,7 @@ pub(super) fn print(client: &Client, found: &StatusResponses) -> Result<()> {
 /// The words after the instance's name.
 fn verdict(instance: &Etcd, health: &DescribeEtcdHealthResponse, has_failed_change: bool) -> String {
     let status = instance.status.as_str();
-    let state = health.state.as_deref().and_then(Health::from_name).unwrap_or_else(|| health_from_older_server(health));
+    let state = health.state.as_deref().and_then(Health::from_name).unwrap_or(Health::Unknown);
     let state = if status == "abnormal" { state.for_abnormal_status() } else { state };
 
     if health.stale_since.is_some() {
@@ -119,22 +100,6 @@ fn verdict(instance: &Etcd, health: &DescribeEtcdHealthResponse, has_failed_chan
     if is_changing { format!("{verdict} ({status})") } else { verdict.to_owned() }
 }
 
-/// The health if the server is of an earlier release, and sends no `State`.
-fn health_from_older_server(health: &DescribeEtcdHealthResponse) -> Health {
-    let all = problems(health);
-    if health.data_lost {
-        Health::DataLost
-    } else if all.iter().any(|one| one.kind == QUORUM_CONDITION && one.planned != Some(true)) {
-        Health::NotServing
-    } else if all.first().is_some_and(|main| main.planned == Some(true)) {
-        Health::Planned
-    } else if health.healthy {
-        Health::Healthy
-    } else {
-        Health::NeedsAttention
-    }
-}
-
 /// The number of members, and whether they fail together.
 fn describe_placement(
     instance: &Etcd,
@@ -159,8 +124,6 @@ fn describe_placement(
 
 #[cfg(test)]
 mod tests {
-    use cetcd_api::structures::EtcdCondition;
-
     use super::*;
 
     #[test]
@@ -170,6 +133,9 @@ mod tests {
             ("abnormal", "data_lost", "has lost data"),
             ("abnormal", "healthy", "needs attention"),
             ("resizing", "not_serving", "is not serving (resizing)"),
+            ("resizing", "healthy", "is healthy (resizing)"),
+            ("creating", "not_serving", "is being created"),
+            ("upgrading", "planned", "is upgrading"),
         ] {
             let instance = Etcd { status: status.to_owned(), ..Default::default() };
             let health = DescribeEtcdHealthResponse { state: Some(state.to_owned()), ..Default::default() };
@@ -178,32 +144,17 @@ mod tests {
     }
 
     #[test]
-    fn verdict_on_a_released_server_is_never_better_than_its_health() {
-        for (status, failing, is_stale, expected) in [
-            ("running", None, false, "is healthy"),
-            ("resizing", None, false, "is healthy (resizing)"),
-            ("running", None, true, "is in an unknown state"),
-            ("abnormal", Some("MembersHealthy"), false, "needs attention"),
-            ("running", Some("SpaceLeft"), false, "needs attention"),
-            ("abnormal", Some(QUORUM_CONDITION), false, "is not serving"),
-            ("creating", Some(QUORUM_CONDITION), false, "is being created"),
-        ] {
-            let instance = Etcd { status: status.to_owned(), ..Default::default() };
-            let health = DescribeEtcdHealthResponse {
-                healthy: failing.is_none(),
-                conditions: failing.map(|kind| vec![EtcdCondition { kind: kind.to_owned(), ..Default::default() }]),
-                stale_since: is_stale.then(String::new),
-                ..Default::default()
-            };
-            assert_eq!(verdict(&instance, &health, false), expected);
-        }
-    }
+    fn stale_or_missing_state_is_never_healthy() {
+        let instance = Etcd { status: "running".to_owned(), ..Default::default() };
+        let missing = DescribeEtcdHealthResponse { healthy: true, ..Default::default() };
+        let stale = DescribeEtcdHealthResponse {
+            state: Some("healthy".to_owned()),
+            stale_since: Some(String::new()),
+            ..missing.clone()
+        };
 
-    #[test]
-    fn planned_stop_is_no_fault() {
-        let instance = Etcd { status: "upgrading".to_owned(), ..Default::default() };
-        let planned = EtcdCondition { kind: QUORUM_CONDITION.to_owned(), planned: Some(true), ..Default::default() };
-        let health = DescribeEtcdHealthResponse { conditions: Some(vec![planned]), ..Default::default() };
-        assert_eq!(verdict(&instance, &health, false), "is upgrading");
+        for health in [missing, stale] {
+            assert_eq!(verdict(&instance, &health, false), "is in an unknown state");
+        }
     }
 }
