@@ -156,7 +156,7 @@ def test_a_write_whose_response_is_lost_is_not_repeated(server, shop, alice):
         threading.Thread(target=proxy.serve_forever, daemon=True).start()
         behind_proxy = {**alice, "CETCD_ENDPOINT": f"http://127.0.0.1:{proxy.server_port}"}
         try:
-            assert "may have been made" in cetcd(server, "kv", "put", "shop", "/once", "v", code=5, **behind_proxy)
+            assert "outcome is unknown" in cetcd(server, "kv", "put", "shop", "/once", "v", code=5, **behind_proxy)
         finally:
             proxy.shutdown()
     assert callers(server, "shop", "/once") == ["alice"]

@@ -183,7 +183,7 @@ impl Client {
     }
 
     fn observe_response<T>(&self, response: Result<T, Error>) -> Result<T> {
-        if !matches!(response, Err(Error::Unreachable { .. })) {
+        if !response.as_ref().is_err_and(Error::is_unanswered) {
             self.has_responded.store(true, Ordering::Relaxed);
         }
         clock::warn_if_skewed(&self.ui, self.api.clock_offset().unwrap_or(0));

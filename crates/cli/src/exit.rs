@@ -35,7 +35,7 @@ impl Exit {
         (Self::Usage, "The command line is invalid"),
         (Self::Refused, "The server refused the request"),
         (Self::NotFound, "The named resource does not exist"),
-        (Self::Unreachable, "The server is unreachable"),
+        (Self::Unreachable, "The server is unreachable, or its response did not arrive"),
         (Self::Differs, "`diff` found differences, `apply` left networks open, or a `doctor` check failed"),
     ];
 
@@ -45,7 +45,12 @@ impl Exit {
             Some(Error::Refused { code, .. }) if code.starts_with("ResourceNotFound") => Self::NotFound,
             Some(Error::Refused { .. }) => Self::Refused,
             Some(Error::DryRun { .. }) => Self::Done,
-            Some(Error::Unreachable { .. } | Error::Interrupted { .. } | Error::Untrusted { .. }) => Self::Unreachable,
+            Some(
+                Error::Unreachable { .. }
+                | Error::NoResponse { .. }
+                | Error::Interrupted { .. }
+                | Error::Untrusted { .. },
+            ) => Self::Unreachable,
             None if error.is::<NotFound>() => Self::NotFound,
             None if error.is::<UsageError>() => Self::Usage,
             Some(Error::Mismatch { .. }) | None => Self::Failed,

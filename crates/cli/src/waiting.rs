@@ -78,6 +78,7 @@ pub fn poll_until<T>(
             Ok(Poll::Pending(_)) => {}
             Ok(Poll::Advancing) => since = Instant::now(),
             Err(error) if !is_unreachable(&error) || !client.has_responded() => return Err(error),
+            Err(error) if reports_unknown_outcome(&error) => return Err(error),
             Err(error) if !has_only_read => {
                 return Err(error.context("the request may have taken effect, so check before you repeat the command"));
             }
@@ -110,5 +111,10 @@ pub fn follow(client: &Client, follows: bool, mut show: impl FnMut() -> Result<(
 /// Whether a request got no response. A poll that tolerates other errors must return these, so that the wait
 /// reconnects.
 pub fn is_unreachable(error: &anyhow::Error) -> bool {
-    matches!(error.downcast_ref(), Some(Error::Unreachable { .. }))
+    error.downcast_ref().is_some_and(Error::is_unanswered)
+}
+
+/// Whether the error's own message says that a change may have been made.
+fn reports_unknown_outcome(error: &anyhow::Error) -> bool {
+    matches!(error.downcast_ref(), Some(Error::NoResponse { is_change: true, .. }))
 }

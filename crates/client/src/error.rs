@@ -21,7 +21,7 @@ pub enum Error {
         /// The service's warnings about the request.
         warnings: Vec<String>,
     },
-    /// No response of the API arrived.
+    /// No connection was established, so nothing was sent.
     #[error(
         "cannot reach the service at {endpoint}: {reason}\nStart it with `cetcd serve` (or `systemctl start cetcd` \
          if you installed the package), or select another service with --endpoint"
@@ -32,10 +32,21 @@ pub enum Error {
         /// The cause.
         reason: String,
     },
+    /// The request may have arrived, but no response of the API did. A proxy may have responded instead.
+    #[error("no response from the API at {endpoint}: {reason}\n{}", no_response_advice(*.is_change))]
+    NoResponse {
+        /// The URL of the API.
+        endpoint: String,
+        /// The cause.
+        reason: String,
+        /// Whether the request can change something. Its outcome is then unknown.
+        is_change: bool,
+    },
     /// An upload got no response of the API.
     #[error(
-        "the upload to {endpoint} failed: {reason}\nIf a proxy is in front of the service, it must allow large PUT \
-         requests to /import. Check with `cetcd list` that no instance was created, then import the file again"
+        "the upload to {endpoint} failed: {reason}\nIts outcome is unknown, so check with `cetcd list` that no instance \
+         was created before you import the file again. If a proxy is in front of the service, it must allow large PUT \
+         requests to /import"
     )]
     Interrupted {
         /// The URL of the API.
@@ -63,6 +74,21 @@ pub enum Error {
         /// The name of the action.
         action: &'static str,
     },
+}
+
+impl Error {
+    /// Whether no response of the API arrived, although a later attempt may get one.
+    pub fn is_unanswered(&self) -> bool {
+        matches!(self, Self::Unreachable { .. } | Self::NoResponse { .. } | Self::Interrupted { .. })
+    }
+}
+
+fn no_response_advice(is_change: bool) -> &'static str {
+    if is_change {
+        "The outcome is unknown: the change may have taken effect, so check before you repeat it"
+    } else {
+        "Check that the service runs at that URL, and that any proxy in front of it can reach it"
+    }
 }
 
 /// Why CA certificates cannot be used.

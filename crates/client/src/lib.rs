@@ -38,6 +38,9 @@ pub use reply::{List, Reply};
 pub use transport::Chunks;
 use transport::Transport;
 
+/// The limit for a body that is not the requested file. An error of the API is far shorter.
+const MAX_MESSAGE_BYTES: usize = 1 << 16;
+
 /// A key pair that signs requests.
 #[derive(Debug, Clone)]
 pub struct Key {
@@ -126,15 +129,23 @@ impl Client {
         if self.dry_run && info.is_none_or(ActionInfo::takes_dry_run) {
             parameters.insert(DRY_RUN.name.to_owned(), true.into());
         }
+        let is_dry_run = parameters.get(DRY_RUN.name) == Some(&Value::Bool(true));
+        let is_change = !is_dry_run && info.is_none_or(|info| info.changes);
+
         let (product, body) = (info.map_or(Product::Cetcd, |info| info.product), Value::Object(parameters).to_string());
-        match self.send(action, product, body.as_bytes()) {
+        let result = match self.send(action, product, body.as_bytes()) {
             // The rate limit resets each second, and a refused request has had no effect.
             Err(Error::Refused { code, .. }) if code.starts_with(Code::RequestLimitExceeded.as_str()) => {
                 std::thread::park_timeout(Duration::from_secs(1));
                 self.send(action, product, body.as_bytes())
             }
             result => result,
-        }
+        };
+
+        result.map_err(|error| match error {
+            Error::NoResponse { endpoint, reason, .. } => Error::NoResponse { endpoint, reason, is_change },
+            other => other,
+        })
     }
 
     /// Uploads the file of an import with the ticket that `ImportEtcdSnapshot` returned. `chunks` add up to `size`.
@@ -154,11 +165,11 @@ impl Client {
         headers.extend(size.as_deref().map(|size| ("Content-Length", size)));
         headers.extend(self.optional_headers());
         let http = self.transport.put((&self.endpoint, path), &headers, chunks)?;
-        let envelope = serde_json::from_slice(&http.body).map_err(|_| Error::Interrupted {
+        let response = open_envelope(&http.body).ok_or_else(|| Error::Interrupted {
             endpoint: cetcd_http::redact(&self.endpoint),
-            reason: format!("the response is HTTP {}", http.status),
+            reason: foreign_reply_reason(&http.status),
         })?;
-        parse_reply::<ImportEtcdSnapshot>(unwrap_envelope(envelope)?)
+        parse_reply::<ImportEtcdSnapshot>(require_success(response)?)
     }
 
     /// Downloads the snapshot of a release with the ticket that `ReleaseEtcdInstance` returned.
@@ -174,20 +185,20 @@ impl Client {
         if download.is_binary {
             return Ok(download.chunks);
         }
-        // An error of the API is far shorter than this.
-        let body: Vec<u8> = download.chunks.map_while(Result::ok).flatten().take(1 << 16).collect();
-        if let Ok(envelope) = serde_json::from_slice(&body) {
-            unwrap_envelope(envelope)?;
+        if let Some(response) = open_envelope(&read_message(download.chunks)) {
+            require_success(response)?;
         }
-        Err(Error::Unreachable {
-            endpoint: cetcd_http::redact(&self.endpoint),
-            reason: format!("the response to GET {path} (HTTP {}) is not a snapshot", download.status),
-        })
+        Err(self.no_response(format!("the response to GET {path} (HTTP {}) is not a snapshot", download.status)))
     }
 
     /// Whether the service is ready. Until then, it may report the instances' states from before its start.
     pub fn is_ready(&self) -> Result<bool, Error> {
-        Ok(self.transport.get((&self.endpoint, "/readyz"), &[])?.status.starts_with("200"))
+        let reply = self.transport.get((&self.endpoint, "/readyz"), &[])?;
+        Ok(reply.status.starts_with("200") && read_message(reply.chunks).trim_ascii() == b"ready")
+    }
+
+    fn no_response(&self, reason: String) -> Error {
+        Error::NoResponse { endpoint: cetcd_http::redact(&self.endpoint), reason, is_change: false }
     }
 
     fn optional_headers(&self) -> impl Iterator<Item = (&str, &str)> {
@@ -230,17 +241,28 @@ impl Client {
         if let Some(date) = http.date {
             self.clock_offset.get_or_init(|| date.as_second() - jiff::Timestamp::now().as_second());
         }
-        let envelope = serde_json::from_slice(&http.body).map_err(|_| Error::Unreachable {
-            endpoint: self.endpoint.clone(),
-            reason: format!("the response (HTTP {}) is not JSON, so this may not be a cetcd service", http.status),
-        })?;
-        unwrap_envelope(envelope)
+        let response = open_envelope(&http.body).ok_or_else(|| self.no_response(foreign_reply_reason(&http.status)))?;
+        require_success(response)
     }
 }
 
-/// Returns the JSON under `Response`, or the error in it.
-fn unwrap_envelope(mut envelope: Value) -> Result<Value, Error> {
-    let response = envelope.get_mut("Response").map(Value::take).unwrap_or_default();
+fn read_message(chunks: Chunks) -> Vec<u8> {
+    chunks.map_while(Result::ok).flatten().take(MAX_MESSAGE_BYTES).collect()
+}
+
+fn foreign_reply_reason(status: &str) -> String {
+    format!("the reply (HTTP {status}) came from a proxy or another server")
+}
+
+/// Returns the JSON under `Response`, or `None` if the API did not write `body`. Each of its responses has a request ID.
+fn open_envelope(body: &[u8]) -> Option<Value> {
+    let mut envelope: Value = serde_json::from_slice(body).ok()?;
+    let response = envelope.get_mut("Response")?.take();
+    response[REQUEST_ID.name].is_string().then_some(response)
+}
+
+/// Turns a response that reports an error into that error.
+fn require_success(response: Value) -> Result<Value, Error> {
     let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
     match response.get("Error") {
         None => Ok(response),

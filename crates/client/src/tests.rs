@@ -18,8 +18,17 @@ use serde_json::{Value, json};
 
 use crate::{Client, Document, Error, Key, Reply};
 
-/// Serves one response for each request. The receiver gets the requests' bodies.
+/// Serves one response of the API for each request. The receiver gets the requests' bodies.
 fn serve(responses: Vec<Value>) -> (Client, mpsc::Receiver<Value>) {
+    let wrap = |mut response: Value| {
+        response["RequestId"] = "r-1".into();
+        json!({ "Response": response })
+    };
+    serve_bodies(responses.into_iter().map(wrap).collect())
+}
+
+/// Like [`serve`], with whole bodies.
+fn serve_bodies(responses: Vec<Value>) -> (Client, mpsc::Receiver<Value>) {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let endpoint = format!("http://{}", listener.local_addr().unwrap());
     let (sender, bodies) = mpsc::channel();
@@ -34,8 +43,8 @@ fn serve(responses: Vec<Value>) -> (Client, mpsc::Receiver<Value>) {
             }
             let mut body = vec![0; length];
             stream.read_exact(&mut body).unwrap();
-            sender.send(serde_json::from_slice(&body).unwrap()).unwrap();
-            let body = json!({ "Response": response }).to_string();
+            sender.send(serde_json::from_slice(&body).unwrap_or_default()).unwrap();
+            let body = response.to_string();
             let head = format!("HTTP/1.1 200 OK\r\nconnection: close\r\ncontent-length: {}", body.len());
             write!(stream.get_mut(), "{head}\r\n\r\n{body}").unwrap();
         }
@@ -45,7 +54,7 @@ fn serve(responses: Vec<Value>) -> (Client, mpsc::Receiver<Value>) {
 }
 
 fn refusal(code: &str) -> Value {
-    json!({ "Error": { "Code": code, "Message": "No." }, "RequestId": "r-1" })
+    json!({ "Error": { "Code": code, "Message": "No." } })
 }
 
 #[test]
@@ -119,4 +128,18 @@ fn rate_limited_request_is_retried_once() {
     let error = client.call(&DescribeEtcdQuotaRequest {}).unwrap_err();
     assert_eq!(error.to_string(), "RequestLimitExceeded: No. (request r-1)");
     assert_eq!(bodies.try_iter().count(), 2);
+}
+
+#[test]
+fn reply_without_the_envelope_is_no_success() {
+    for body in [json!({ "message": "no upstream" }), json!([]), json!({ "Response": "ok" }), json!({ "Response": {} })]
+    {
+        let (client, _bodies) = serve_bodies(vec![body; 4]);
+        let delete = DeleteEtcdInstanceRequest::default();
+
+        assert!(matches!(client.call(&DescribeEtcdQuotaRequest {}), Err(Error::NoResponse { is_change: false, .. })));
+        assert!(matches!(client.check_with_dry_run(&delete), Err(Error::NoResponse { is_change: false, .. })));
+        assert!(matches!(client.call(&delete), Err(Error::NoResponse { is_change: true, .. })));
+        assert!(!client.is_ready().unwrap());
+    }
 }

@@ -67,7 +67,8 @@ impl Transport {
         Ok(Self(client, trust))
     }
 
-    /// Posts `body` to the root of `endpoint`. A failure is [`Error::Untrusted`] or [`Error::Unreachable`].
+    /// Posts `body` to the root of `endpoint`. A failure is [`Error::Untrusted`], [`Error::Unreachable`] or
+    /// [`Error::NoResponse`].
     pub fn post(&self, endpoint: &str, headers: &[(&str, &str)], body: &[u8]) -> Result<Response, Error> {
         let unreachable = |error| to_client_error(endpoint, error);
         let mut request = Request::post(format!("{endpoint}/"));
@@ -113,7 +114,7 @@ impl Transport {
         let request = request.body(()).map_err(|error| to_client_error(endpoint, error.into()))?;
         let response = self.0.upload(request, chunks.map(Bytes::from), UPLOAD_STALL_TIMEOUT);
         let response = response.map_err(|error| match to_client_error(endpoint, error) {
-            Error::Unreachable { endpoint, reason } => Error::Interrupted { endpoint, reason },
+            Error::NoResponse { endpoint, reason, .. } => Error::Interrupted { endpoint, reason },
             other => other,
         })?;
         Ok(response.into())
@@ -124,7 +125,10 @@ fn to_client_error(endpoint: &str, error: cetcd_http::Error) -> Error {
     let endpoint = cetcd_http::redact(endpoint);
     match error {
         cetcd_http::Error::Certificate(reason) => Error::Untrusted { endpoint, reason },
-        error => Error::Unreachable { endpoint, reason: error.to_string() },
+        cetcd_http::Error::InvalidRequest(_) | cetcd_http::Error::Connect(_) | cetcd_http::Error::Tls(_) => {
+            Error::Unreachable { endpoint, reason: error.to_string() }
+        }
+        error => Error::NoResponse { endpoint, reason: error.to_string(), is_change: false },
     }
 }
 

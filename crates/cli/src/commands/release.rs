@@ -20,7 +20,7 @@ use serde_json::json;
 use crate::{
     Global,
     change::{self, Wait},
-    client::{Client, Error},
+    client::{Client, Error, unless_refused},
     declaration::InstanceName,
     output::{format_bytes, inform},
 };
@@ -70,11 +70,11 @@ pub fn run(global: &Global, release: &Release) -> Result<()> {
         return Err(error.context(advice));
     }
     let readme = quote(&dir.join("README.md").to_string_lossy());
-    change::await_tasks(client, &id, &release.wait, &before)
-        .with_context(|| format!("the release of {id} was accepted. Keep {}", dir.display()))?;
+    let accepted = || format!("the release of {id} was accepted. Keep {}", dir.display());
+    change::await_tasks(client, &id, &release.wait, &before).with_context(accepted)?;
     // A leader of an earlier release finishes the task without releasing anything.
     ensure!(
-        release.wait.no_wait || client.instance(&id).is_err(),
+        release.wait.no_wait || unless_refused(client.instance(&id)).with_context(accepted)?.is_none(),
         "the release of {id} was accepted, but cetcd still manages it. Upgrade all control planes, and wait until \
          `cetcd list` no longer shows it. Keep {}",
         dir.display()

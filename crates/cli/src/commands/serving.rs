@@ -47,8 +47,7 @@ impl ServingProbe {
 fn is_transient(error: &anyhow::Error) -> bool {
     let codes = [Code::RequestLimitExceeded, Code::ResourceUnavailable, Code::InternalError];
     match error.downcast_ref() {
-        Some(Error::Unreachable { .. } | Error::Interrupted { .. }) => true,
         Some(Error::Refused { code, .. }) => codes.iter().any(|known| code.starts_with(known.as_str())),
-        _ => false,
+        other => other.is_some_and(Error::is_unanswered),
     }
 }

@@ -85,7 +85,6 @@ pub fn send<A: Action>(client: &Client, request: &impl RequestOf<A>) -> Result<R
     let of_etcd = [Code::OperationDenied.as_str(), Code::ResourceUnavailable.as_str()];
     retry_if_rate_limited(|| client.call(request)).map_err(|error| match error.downcast_ref() {
         Some(Error::Refused { code, message, .. }) if of_etcd.contains(&code.as_str()) => anyhow!("{message}"),
-        Some(Error::Refused { .. }) => error,
-        _ => error.context("the change may have been made, so read the keys before you repeat it"),
+        _ => error,
     })
 }

@@ -64,8 +64,7 @@ pub fn explain_old_server(error: anyhow::Error) -> anyhow::Error {
 fn is_transient(error: &Error) -> bool {
     match error {
         Error::Refused { code, .. } => code.starts_with(Code::RequestLimitExceeded.as_str()),
-        Error::Unreachable { .. } | Error::Interrupted { .. } => true,
-        _ => false,
+        other => other.is_unanswered(),
     }
 }
 
