@@ -14,7 +14,15 @@ type Files = BTreeMap<PathBuf, Vec<u8>>;
 /// changed or deleted.
 ///
 /// Each file is replaced atomically. Deletions come last, so a reader of one file finds the files that it refers to.
+/// Only for a directory that cetcd has to itself.
 pub fn sync_directory(dir: &Path, wanted: &Files) -> io::Result<BTreeSet<PathBuf>> {
+    let mut changed = write_files(dir, wanted)?;
+    remove_unwanted_files(dir, Path::new(""), wanted, &mut changed)?;
+    Ok(changed)
+}
+
+/// Like [`sync_directory`], but deletes nothing.
+pub fn write_files(dir: &Path, wanted: &Files) -> io::Result<BTreeSet<PathBuf>> {
     files::private_dir(dir)?;
     let mut changed = BTreeSet::new();
     // Write deeper files first, because a file at the top refers to those below it.
@@ -31,7 +39,6 @@ pub fn sync_directory(dir: &Path, wanted: &Files) -> io::Result<BTreeSet<PathBuf
         // Call this even for unchanged content, because it also corrects the mode.
         files::write_if_changed(&path, &wanted[name])?;
     }
-    remove_unwanted_files(dir, Path::new(""), wanted, &mut changed)?;
     Ok(changed)
 }
 

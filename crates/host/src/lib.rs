@@ -16,7 +16,7 @@ mod usage;
 
 pub use ancestry::{Ancestor, ancestry};
 pub use connections::peer_idle_times;
-pub use directory::sync_directory;
+pub use directory::{sync_directory, write_files};
 pub use marked::Marked;
 pub use memory::{SharedMemoryLimit, exceeded_memory_limit, memory_limit_shared_with};
 pub use open_files::{FileId, OpenFile, find_open_file, is_systemd_service, processes_with_file_open};

@@ -9,6 +9,18 @@ pub struct Asset {
     pub text: &'static str,
 }
 
+impl Asset {
+    /// Whether `text` is this file as any release has it. The dashboard's UID or the name of the first group of rules
+    /// shows that.
+    pub fn is_version(&self, text: &str) -> bool {
+        let identity = |text: &str| {
+            let content: serde_json::Value = serde_json::from_str(text).or_else(|_| serde_yaml::from_str(text)).ok()?;
+            content["uid"].as_str().or(content["groups"][0]["name"].as_str()).map(str::to_owned)
+        };
+        identity(text).is_some_and(|found| Some(found) == identity(self.text))
+    }
+}
+
 macro_rules! assets {
     ($folder:literal: $($name:literal),* $(,)?) => {
         &[$(Asset { name: $name, text: include_str!(concat!("../../../deploy/", $folder, "/", $name)) }),*]

@@ -19,6 +19,12 @@ pub const MAIN_CONFIG_FILE: &str = "prometheus.yml";
 /// The web configuration file, which has the user for basic authentication.
 pub const WEB_CONFIG_FILE: &str = "web.yml";
 
+/// The file with the token for service discovery.
+pub const TOKEN_FILE: &str = "token";
+
+/// The file with the CA of the service's certificate.
+pub const SERVICE_CA_FILE: &str = "service-ca.pem";
+
 /// The job of the service's own metrics.
 const SERVICE_JOB: &str = "cetcd";
 
@@ -43,9 +49,9 @@ pub fn files_for_managed(
         files.insert(Path::new("rules").join(rules.name), rules.text.into());
     }
     if let Some(ca) = &service.ca {
-        files.insert("service-ca.pem".into(), ca.clone().into());
+        files.insert(SERVICE_CA_FILE.into(), ca.clone().into());
     }
-    files.insert("token".into(), wanted.token.clone().into());
+    files.insert(TOKEN_FILE.into(), wanted.token.clone().into());
     let interval = format!("{seconds}s");
     let timeout = format!("{}s", seconds.min(10));
     let main = json!({
@@ -66,16 +72,16 @@ pub fn files_for_external(wanted: &DesiredPrometheus, service: &ApiTarget, dir: 
     for job in &wanted.jobs {
         add_tls_files(&mut files, job);
         let text = yaml(&json!({ "scrape_configs": [scrape_job(job, wanted, service, dir)] }));
-        files.insert(format!("{}.yml", job.instance).into(), text);
+        files.insert(job_file(&job.instance), text);
     }
     if let Some(ca) = &service.ca {
-        files.insert("service-ca.pem".into(), ca.clone().into());
+        files.insert(SERVICE_CA_FILE.into(), ca.clone().into());
     }
-    files.insert("token".into(), wanted.token.clone().into());
+    files.insert(TOKEN_FILE.into(), wanted.token.clone().into());
     files
 }
 
-/// The instances that have a job in the files in `dir`, of our own or an external Prometheus.
+/// The instances that have a job or certificates in `dir`, the configuration folder of a Prometheus that cetcd runs.
 pub fn configured_instances(dir: &Path) -> BTreeSet<InstanceId> {
     let names = |dir: &Path| -> Vec<String> {
         let entries = std::fs::read_dir(dir).into_iter().flatten().flatten();
@@ -83,7 +89,6 @@ pub fn configured_instances(dir: &Path) -> BTreeSet<InstanceId> {
     };
     let mut found: BTreeSet<_> =
         names(&dir.join("instances")).iter().filter_map(|name| InstanceId::parse(name)).collect();
-    found.extend(names(dir).iter().filter_map(|name| InstanceId::parse(name.strip_suffix(".yml")?)));
     let main = std::fs::read(dir.join(MAIN_CONFIG_FILE)).ok();
     let main: Option<Value> = main.and_then(|text| serde_yaml::from_slice(&text).ok());
     let jobs = main.iter().filter_map(|main| main["scrape_configs"].as_array()).flatten();
@@ -103,17 +108,22 @@ pub fn arguments(listen: SocketAddr, retention_days: u32, dir: &Path, config: &P
     ]
 }
 
-fn add_tls_files(files: &mut Files, job: &Job) {
-    let Some(tls) = &job.tls else { return };
-    let dir = tls_dir(job);
-    files.insert(dir.join("ca.pem"), tls.ca.clone().into());
-    files.insert(dir.join("client.pem"), tls.client.cert.clone().into());
-    files.insert(dir.join("client.key"), tls.client.key.clone().into());
+/// The file with an instance's job for an external Prometheus.
+pub fn job_file(instance: &InstanceId) -> PathBuf {
+    format!("{instance}.yml").into()
 }
 
-/// The folder of a job's certificates.
-fn tls_dir(job: &Job) -> PathBuf {
-    Path::new("instances").join(job.instance.as_str())
+fn add_tls_files(files: &mut Files, job: &Job) {
+    let Some(tls) = &job.tls else { return };
+    let [ca, cert, key] = tls_files(&job.instance);
+    files.insert(ca, tls.ca.clone().into());
+    files.insert(cert, tls.client.cert.clone().into());
+    files.insert(key, tls.client.key.clone().into());
+}
+
+/// The files with the CA, the certificate and the key of an instance's job.
+pub fn tls_files(instance: &InstanceId) -> [PathBuf; 3] {
+    ["ca.pem", "client.pem", "client.key"].map(|name| Path::new("instances").join(instance.as_str()).join(name))
 }
 
 /// Service discovery supplies the labels `instance` and `member`. `job` is always `etcd`, as rules and dashboards for
@@ -123,9 +133,9 @@ fn scrape_job(job: &Job, wanted: &DesiredPrometheus, service: &ApiTarget, dir: &
     let mut discovery = json!({
         "url": format!("{}/sd/{}/{}", service.url, wanted.id, job.instance),
         "refresh_interval": "5s",
-        "authorization": { "type": "Bearer", "credentials_file": path("token".into()) },
+        "authorization": { "type": "Bearer", "credentials_file": path(TOKEN_FILE.into()) },
     });
-    if let Some(tls) = service.tls_config(&dir.join("service-ca.pem")) {
+    if let Some(tls) = service.tls_config(&dir.join(SERVICE_CA_FILE)) {
         discovery["tls_config"] = tls;
     }
     let mut config = json!({
@@ -135,10 +145,9 @@ fn scrape_job(job: &Job, wanted: &DesiredPrometheus, service: &ApiTarget, dir: &
         "relabel_configs": [{ "target_label": "job", "replacement": "etcd" }],
     });
     if job.tls.is_some() {
-        let file = |name: &str| path(tls_dir(job).join(name));
+        let [ca, cert, key] = tls_files(&job.instance).map(path);
         config["scheme"] = json!("https");
-        config["tls_config"] =
-            json!({ "ca_file": file("ca.pem"), "cert_file": file("client.pem"), "key_file": file("client.key") });
+        config["tls_config"] = json!({ "ca_file": ca, "cert_file": cert, "key_file": key });
     }
     config
 }
@@ -158,7 +167,7 @@ fn service_job(jobs: &[Job], service: &ApiTarget) -> Value {
             { "source_labels": ["instance"], "regex": kept.join("|"), "action": "keep" },
         ],
     });
-    if let Some(tls) = service.tls_config(Path::new("service-ca.pem")) {
+    if let Some(tls) = service.tls_config(Path::new(SERVICE_CA_FILE)) {
         config["tls_config"] = tls;
     }
     config

@@ -19,6 +19,12 @@ pub enum Error {
         /// Its ID.
         id: String,
     },
+    /// A job needs the name of a file that belongs to the user.
+    #[error("cannot write {}, because a file that cetcd did not write has that name; move it, or choose another `jobs_dir`", path.display())]
+    ForeignFile {
+        /// The file.
+        path: std::path::PathBuf,
+    },
     /// Another process uses the metrics proxy's address.
     #[error("the metrics proxy cannot listen on {address}: the address is in use")]
     AddressInUse {

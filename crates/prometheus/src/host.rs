@@ -2,7 +2,6 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    io,
     net::{Ipv4Addr, SocketAddr, TcpListener},
     path::{Path, PathBuf},
     sync::{Arc, Mutex, MutexGuard, PoisonError},
@@ -17,7 +16,7 @@ use tokio::sync::watch;
 
 use crate::{
     DesiredPrometheus, Error, ManagedSettings, Observation, PrometheusRuntime, Proxy, Result, USER, client::Client,
-    config, grafana, proxy,
+    config, grafana, jobs_dir, proxy,
 };
 
 /// The default ports of Prometheus and Grafana.
@@ -147,17 +146,15 @@ impl ProcessPrometheusRuntime {
         };
         let service = self.options.service.borrow().clone();
         let files = config::files_for_external(wanted, &service, &dir);
-        let failed = cetcd_runtime::Error::io(format!("write the files of {}", dir.display()));
-        let written = cetcd_driver::spawn_blocking(move || cetcd_host::sync_directory(&dir, &files)).await;
-        let changed = written.map_err(io::Error::from).flatten().map_err(failed)?;
-        if !changed.is_empty() {
+        let is_changed = blocking(move || jobs_dir::update(&dir, files)).await?;
+        if is_changed {
             let client = client_of(external);
             let reloaded = blocking(move || client.reload()).await;
             if let Err(error) = reloaded {
                 tracing::info!(prometheus = %wanted.id, %error, "could not ask Prometheus to reload its jobs; reload it yourself unless it reloads automatically");
             }
         }
-        Ok(!changed.is_empty())
+        Ok(is_changed)
     }
 }
 
@@ -193,7 +190,8 @@ impl PrometheusRuntime for ProcessPrometheusRuntime {
                 };
             }
         };
-        let jobs = blocking(move || Ok(config::configured_instances(&dir))).await.unwrap_or_default();
+        let read_jobs = if ours.is_some() { config::configured_instances } else { jobs_dir::configured_instances };
+        let jobs = blocking(move || Ok(read_jobs(&dir))).await.unwrap_or_default();
         if let Some(why) = down {
             return Observation { problem: Some(why), jobs, ..Observation::default() };
         }

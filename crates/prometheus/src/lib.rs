@@ -17,6 +17,7 @@ mod config;
 mod error;
 mod grafana;
 mod host;
+mod jobs_dir;
 mod programs;
 mod proxy;
 

@@ -10,6 +10,8 @@ use super::{ObjectInfo, ObjectStore};
 use crate::{Error, Result};
 
 pub(super) const FOLDER: &str = "probe/";
+/// Ends the name of a storage trial's object.
+pub(super) const TRIAL_SUFFIX: &str = "-multipart";
 const CONTENT: &[u8] = b"cetcd storage probe; safe to delete\n";
 /// Covers the retries of one request that fails fast.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(15);
@@ -43,13 +45,23 @@ pub async fn probe(store: &dyn ObjectStore, token: &str, now: Timestamp) -> Resu
     }
 
     // The oldest object is the first whose retention period ends.
-    let oldest = present.iter().min_by_key(|object| object.modified_at);
+    let oldest = present.iter().filter(|object| is_own(object)).min_by_key(|object| object.modified_at);
     if let Some(stale) = oldest.filter(|object| now.duration_since(object.modified_at) > STALE_AFTER)
         && let Err(error) = with_timeout(store.delete(&stale.name)).await
     {
         tracing::debug!(%error, "cannot delete an old probe object");
     }
     Ok(())
+}
+
+/// Whether a probe, a storage trial or the question for an earlier service left this object. The storage may have had a
+/// folder of the same name before.
+fn is_own(object: &ObjectInfo) -> bool {
+    let Some(name) = object.name.strip_prefix(FOLDER).filter(|name| !name.contains('/')) else { return false };
+    match name.split_once('.') {
+        None => object.bytes == CONTENT.len() as u64 || name.ends_with(TRIAL_SUFFIX),
+        Some((_, kind)) => kind == "question" || kind.starts_with("question-") || kind.starts_with("answer-"),
+    }
 }
 
 /// Repeats a probe that has passed, with fewer billed listings. `unfenced` is `store` without the check before each change.

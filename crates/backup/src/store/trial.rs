@@ -8,7 +8,7 @@ use jiff::Timestamp;
 
 use super::{
     ObjectStore,
-    probe::{FOLDER, STALE_AFTER, put, read_back},
+    probe::{FOLDER, STALE_AFTER, TRIAL_SUFFIX, put, read_back},
     remote::UPLOAD_PART_BYTES,
     wait_for_aborts,
 };
@@ -27,7 +27,7 @@ pub struct TrialWarnings {
 
 /// Uploads an object in two parts, lists it, reads it whole and in part, and deletes it. `token` must be new.
 pub async fn run_storage_trial(store: &dyn ObjectStore, token: &str, now: Timestamp) -> Result<TrialWarnings> {
-    let name = format!("{FOLDER}{token}-multipart");
+    let name = format!("{FOLDER}{token}{TRIAL_SUFFIX}");
     let outcome = tokio::time::timeout(TRIAL_TIMEOUT, round_trip(store, &name)).await;
     wait_for_aborts().await;
     let Ok(outcome) = outcome else {

@@ -5,7 +5,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 use cetcd_api::{
     Record,
     actions::{
@@ -221,7 +221,23 @@ fn delete(client: &Client, id: &str) -> Result<()> {
     Ok(())
 }
 
+/// Fails if `folder` has a file of the asset's name that is not an earlier export of it.
+fn require_replaceable(folder: &Path, asset: &Asset) -> Result<()> {
+    const MAX_ASSET_BYTES: u64 = 4 << 20;
+
+    let path = folder.join(asset.name);
+    let is_own =
+        || cetcd_text::read(&path, MAX_ASSET_BYTES).is_ok_and(|text| text.is_empty() || asset.is_version(&text));
+    ensure!(
+        !path.exists() || is_own(),
+        "nothing was written, because {} is not one of cetcd's files. Move it, or give --write another directory",
+        path.display()
+    );
+    Ok(())
+}
+
 fn write_dashboards(ui: &Ui, folder: &Path) -> Result<()> {
+    DASHBOARDS.iter().chain(RULES).try_for_each(|asset| require_replaceable(folder, asset))?;
     files::create_dir(folder).with_context(|| format!("cannot create {}", folder.display()))?;
     for Asset { name, text } in DASHBOARDS.iter().chain(RULES) {
         let path = folder.join(name);

@@ -100,10 +100,8 @@ fn which_instances_are_named_is_read_back_from_the_files() {
     let dir = tempfile::tempdir().unwrap();
     assert!(configured_instances(dir.path()).is_empty());
     let here = files_for_managed(&wanted(), &ours(), &service(), 15).unwrap();
-    for files in [here, files_for_external(&wanted(), &service(), dir.path())] {
-        cetcd_host::sync_directory(dir.path(), &files).unwrap();
-        assert_eq!(configured_instances(dir.path()), both);
-    }
+    cetcd_host::sync_directory(dir.path(), &here).unwrap();
+    assert_eq!(configured_instances(dir.path()), both);
     cetcd_host::sync_directory(dir.path(), &Files::new()).unwrap();
     assert!(configured_instances(dir.path()).is_empty());
 }
