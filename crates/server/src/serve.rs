@@ -126,7 +126,6 @@ pub async fn serve(settings: Settings, start: Start, reload: Arc<Notify>, stop: 
     cetcd_endpoint::raise_descriptor_limit();
     // The lock is held until everything else is closed.
     let dir = DataDir::claim(&settings.data_dir)?;
-    start.warn_of_dropped_config(&dir.path);
     let _members = settings.runtime.remote_agent()?.is_none().then(|| state::claim_members(&dir.path)).transpose()?;
     let mut state =
         state::open(&dir.path, &settings).await.map_err(|error| state::with_chart_advice(error, &settings))?;
@@ -244,7 +243,7 @@ pub async fn serve(settings: Settings, start: Start, reload: Arc<Notify>, stop: 
         tracing::warn!("the settings could not be recorded, so commands on this host need --config: {error:#}");
     }
     if let Err(error) = start.record(&base.dir) {
-        tracing::warn!("`cetcd shutdown` may print an outdated command for the next start: {error:#}");
+        tracing::warn!("this start could not be recorded, so pass the same --config at the next one: {error:#}");
     }
     let url = announce_api_url(&base.dir, address, tls.is_some())?;
     if base.view.instance_count() == 0 && !base.settings.container.is_enabled() {

@@ -25,7 +25,10 @@ use crate::{
 };
 use cetcd_server::{
     log, serve,
-    settings::{Flags, RecoveryPolicy, start::Start},
+    settings::{
+        Flags, RecoveryPolicy, Settings,
+        start::{Start, last_config},
+    },
 };
 
 /// How long a stopped service waits for blocking work, such as indexing a large revision. That work is repeated after a
@@ -65,7 +68,7 @@ pub struct Serve {
     /// Address to listen on. Addresses other than loopback require HTTPS [default: 127.0.0.1:8379]
     #[arg(long)]
     listen: Option<SocketAddr>,
-    /// The server's configuration file
+    /// The server's configuration file, or /dev/null for none [default: the file of the last start]
     #[arg(long, value_name = "FILE")]
     config: Option<PathBuf>,
     /// How recovery starts after a cluster loses quorum [default: manual]
@@ -100,9 +103,13 @@ fn restart_with_fixed_malloc_thresholds() {
 /// Runs the service until SIGTERM or SIGINT, or until its terminal is closed.
 pub fn run(global: &Global, wanted: &Serve) -> Result<()> {
     global.reject_api_only_options()?;
-    let config = wanted.config.as_deref();
+    let dir = global.data_dir.clone().unwrap_or_else(|| Settings::default().data_dir);
+    let recorded = if wanted.config.is_none() { last_config(&dir)? } else { None };
+    let config = wanted.config.as_deref().or(recorded.as_deref());
+
     let flags = Flags {
-        data_dir: global.data_dir.clone(),
+        // The recorded file must not select another directory than the one that names it.
+        data_dir: if recorded.is_some() { Some(dir) } else { global.data_dir.clone() },
         listen: wanted.listen,
         recovery_policy: wanted.recovery_policy,
         store: wanted.store.clone(),
@@ -120,6 +127,10 @@ pub fn run(global: &Global, wanted: &Serve) -> Result<()> {
     container::conversion::warn_if_off(&global.ui, &settings);
 
     let _log = log::start(&settings.log)?;
+    if let Some(file) = &recorded {
+        tracing::info!(file = %file.display(), "using the settings file of the last start");
+    }
+
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().thread_name("cetcd").build()?;
     let result = runtime.block_on(async {
         let (stop, reload) = (CancellationToken::new(), Arc::new(Notify::new()));

@@ -82,7 +82,7 @@ pub fn run(global: &Global, shutdown: &Shutdown) -> Result<()> {
 }
 
 /// Prints the full start command if the service of the data directory is unreachable. A bare `cetcd serve`, which the
-/// error suggests, would drop its settings.
+/// error suggests, would drop its flags and variables.
 pub fn suggest_start(global: &Global, error: &anyhow::Error) {
     let Some(Error::Unreachable { endpoint, .. }) = error.downcast_ref() else { return };
     let dir = global.data_dir();

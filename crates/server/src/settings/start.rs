@@ -1,23 +1,28 @@
-//! Records how `serve` was last started. `shutdown` prints that command, and a start without the previous settings file
-//! logs a warning.
+//! Records how `serve` was last started. `shutdown` prints that command, and a start without `--config` uses its
+//! settings file.
 //!
 //! The record is not sealed: it has flags and the names of variables, and no secret.
 
 use std::{
     fs,
+    io::ErrorKind,
     path::{Path, PathBuf},
 };
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 use cetcd_core::base::shell::quote;
-use cetcd_host::files::write_private;
+use cetcd_host::files::{private_dir, write_private};
+use cetcd_store::state::recover::COPY_DIR;
 use clap::ValueEnum;
 use serde::{Deserialize, Serialize};
 
 use super::{Flags, variables};
 
-/// The record, in the data directory.
+/// The record, in the data directory and beside the copy of the store.
 pub const FILE: &str = "serve.json";
+
+/// The value of `--config` that starts without a settings file.
+const NO_CONFIG: &str = "/dev/null";
 
 /// The sources of the settings of one start.
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -35,6 +40,43 @@ pub struct Start {
 
 fn absolute(path: &Path) -> String {
     std::path::absolute(path).as_deref().unwrap_or(path).to_string_lossy().into_owned()
+}
+
+fn record_paths(dir: &Path) -> [PathBuf; 2] {
+    [dir.join(FILE), dir.join(COPY_DIR).join(FILE)]
+}
+
+/// The settings file of the last start in `dir`. Fails if that is unknown or the file is gone, because a start without
+/// it could send backups elsewhere and lift restrictions.
+pub fn last_config(dir: &Path) -> Result<Option<PathBuf>> {
+    let advice = format!("Pass --config FILE, or --config {NO_CONFIG} to start without a settings file");
+    let last = Start::read(dir).with_context(|| format!("the settings file of the last start is unknown. {advice}"))?;
+    let Some(file) = last.and_then(|last| last.config).map(PathBuf::from) else { return Ok(None) };
+
+    ensure!(
+        is_stable_file(&file),
+        "the last start used the settings file {}, which cannot be read any more. {advice}",
+        file.display()
+    );
+    Ok(Some(file))
+}
+
+/// Makes the next start in `dir` use `config`, unless a settings file is recorded already.
+pub fn record_config_if_none(dir: &Path, config: &Path) -> Result<()> {
+    let last = Start::read_last(dir).unwrap_or_default();
+    if last.config.is_some() {
+        return Ok(());
+    }
+    Start { config: recorded_path(config), ..last }.record(dir)
+}
+
+/// Whether another process finds the same file at this absolute path, unlike at /dev/stdin.
+pub(super) fn is_stable_file(file: &Path) -> bool {
+    file.is_file() && !["/dev/stdin", "/dev/fd", "/proc"].iter().any(|start| file.starts_with(start))
+}
+
+fn recorded_path(config: &Path) -> Option<String> {
+    (config != Path::new(NO_CONFIG)).then(|| absolute(config))
 }
 
 fn is_setting_variable(variable: &str) -> bool {
@@ -63,7 +105,7 @@ impl Start {
         variables.sort();
 
         Self {
-            config: config.map(absolute),
+            config: config.and_then(recorded_path),
             flags: flags.into_iter().filter_map(|(flag, value)| Some((flag.to_owned(), value?))).collect(),
             variables,
             by_systemd: i32::try_from(std::process::id()).is_ok_and(cetcd_host::is_systemd_service),
@@ -72,13 +114,34 @@ impl Start {
 
     /// The last start in `dir`. Returns `None` if its record is missing or unreadable, as after an earlier release.
     pub fn read_last(dir: &Path) -> Option<Self> {
-        serde_json::from_slice(&fs::read(dir.join(FILE)).ok()?).ok()
+        Self::read(dir).ok()?
+    }
+
+    /// Reads the record in `dir`, or its copy. Returns `None` if neither exists.
+    fn read(dir: &Path) -> Result<Option<Self>> {
+        let mut failure = None;
+        for file in record_paths(dir) {
+            let parsed: Result<Self> = match fs::read(&file) {
+                Err(error) if matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory) => continue,
+                Err(error) => Err(error.into()),
+                Ok(bytes) => serde_json::from_slice(&bytes).map_err(Into::into),
+            };
+            match parsed {
+                Ok(start) => return Ok(Some(start)),
+                Err(error) => failure = failure.or(Some(error.context(format!("cannot read {}", file.display())))),
+            }
+        }
+        failure.map_or(Ok(None), Err)
     }
 
     /// Records this start in `dir`.
     pub fn record(&self, dir: &Path) -> Result<()> {
-        let file = dir.join(FILE);
-        write_private(&file, &serde_json::to_vec(self)?).with_context(|| format!("cannot write {}", file.display()))
+        let record = serde_json::to_vec(self)?;
+        for file in record_paths(dir) {
+            let written = file.parent().map_or(Ok(()), private_dir).and_then(|()| write_private(&file, &record));
+            written.with_context(|| format!("cannot write {}", file.display()))?;
+        }
+        Ok(())
     }
 
     /// The arguments of `cetcd` that repeat this start for `dir`, quoted for a shell.
@@ -89,18 +152,6 @@ impl Start {
         words.extend(self.flags.iter().flat_map(|(flag, value)| [flag.as_str(), value.as_str()]));
 
         words.into_iter().map(quote).collect::<Vec<_>>().join(" ")
-    }
-
-    /// Warns if the last start in `dir` had a settings file and this one has none.
-    pub fn warn_of_dropped_config(&self, dir: &Path) {
-        let Some(last) = Self::read_last(dir).filter(|_| self.config.is_none()) else { return };
-        let Some(file) = &last.config else { return };
-
-        tracing::warn!(
-            "started without --config, but the last start used {file}. Its settings, such as backup storage and alert \
-             webhooks, no longer apply. To keep them, stop this server and run `cetcd {}`",
-            last.arguments(dir)
-        );
     }
 }
 

@@ -88,6 +88,8 @@ struct Recovery {
     /// The command's name in the audit log.
     command: &'static str,
     dir: PathBuf,
+    /// The file that `settings` were read from.
+    config: Option<PathBuf>,
     settings: Settings,
     storage: Arc<dyn ObjectStore>,
     keys: Vec<PathBuf>,
@@ -215,6 +217,7 @@ impl Recovery {
         let work = tempfile::tempdir_in(&dir).with_context(|| format!("cannot write to {}", dir.display()))?;
         Ok(Self {
             command,
+            config: config.map(Path::to_owned),
             storage: storage::open_object_store(&settings, &dir)?,
             settings,
             keys,
@@ -358,6 +361,10 @@ impl Recovery {
         let stamp = format!("{}-{:03}", now.strftime("%Y%m%dT%H%M%SZ"), now.subsec_millisecond());
         let quarantined = self.dir.join("lost-stores").join(stamp);
         let replaced = choice.map_or(0, |choice| choice.replaced).max(shared::last_incarnation(&self.dir)?);
+        if let Some(config) = &self.config {
+            cetcd_server::settings::start::record_config_if_none(&self.dir, config)?;
+        }
+
         let mut original = None;
         let prepare = async |store, sealer| {
             let noted = self.record_recovery(Arc::new(store), &sealer, from.unwrap_or_default()).await;

@@ -120,8 +120,7 @@ fn read_credentials_file(file: &Path, url: Option<&str>) -> io::Result<Option<Cr
 pub(in crate::settings) fn set_default_credentials_file(file: &Path, settings: &mut Table) {
     let Some(backup) = settings.get_mut("backup").and_then(Value::as_table_mut) else { return };
     let Ok(file) = std::path::absolute(file) else { return };
-    // A path such as /dev/stdin means something else to each process.
-    let is_stable = file.is_file() && !["/dev/stdin", "/dev/fd", "/proc"].iter().any(|start| file.starts_with(start));
+    let is_stable = crate::settings::start::is_stable_file(&file);
     if let Some(path) = file.to_str().filter(|_| is_stable && backup.contains_key("secret_access_key")) {
         backup.entry("credentials_file").or_insert_with(|| path.into());
     }
