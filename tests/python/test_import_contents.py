@@ -92,15 +92,25 @@ def test_zeros_after_the_database_are_refused(own_server, source, tmp_path):
     expect_nothing(own_server)
 
 
-@pytest.mark.variant
-def test_wal_entries_that_the_database_lacks_are_counted(own_server, version, tmp_path):
+def test_writes_that_only_the_wal_has_are_kept_or_given_up_by_name(own_server, version, tmp_path):
     with Source(tmp_path, version) as cluster, Client(cluster.url, None) as client:
         client.put("committed", "yes")
         committed = cluster.save(tmp_path / "saved.db").read_bytes()[:-32]
         for number in range(12):
             client.put(f"late/{number}", "yes")
     cluster.database.write_bytes(committed)
-    result = imported(own_server, cluster.data_dir)
+    archive = shutil.make_archive(tmp_path / "packed", "gztar", cluster.data_dir)
+    for path in (cluster.data_dir, cluster.database, archive):
+        refusal = try_import(own_server, path, REFUSED)
+        assert all(words in refusal for words in ("12 entries ahead", "`etcd --data-dir COPY`", "--accept-loss")), refusal
+    expect_nothing(own_server)
+
+    shutil.copytree(cluster.data_dir, tmp_path / "copy/source")
+    with Source(tmp_path / "copy", version) as copy:
+        complete = copy.save(tmp_path / "complete.db")
+    assert imported(own_server, complete)["Imported"]["Keys"] == 13
+
+    result = imported(own_server, cluster.data_dir, "--accept-loss")
     assert warnings(result) == {"MayLackLastWrites", "WalAhead"}
     assert "12 entries ahead" in str(result) and "old keys may be missing" in str(result)
     assert (result["Imported"]["Keys"], result["Imported"]["FilesLeftOut"]) == (1, [])

@@ -36,6 +36,9 @@ action! {
             "RootPassword" root_password: Option<String> => length(1, 72), sensitive(), example("123");
             /// Whether clients connect with TLS. Default: true. False needs `ClientAuth` set to `password` or `none`.
             "Https" https: Option<bool> => example("true");
+            /// Imports a data directory although its WAL has writes that its database lacks. Those writes are left out.
+            /// Default: false, which refuses such an upload.
+            "AcceptLoss" accept_loss: Option<bool> => example("false");
         }
         response: ImportEtcdSnapshotResponse {
             /// URL path for the upload. Null in the response to the upload.

@@ -61,6 +61,9 @@ pub struct Import {
     /// Serve plain HTTP. Data and passwords then cross the network unencrypted. This cannot be changed later
     #[arg(long, requires = "client_auth")]
     no_tls: bool,
+    /// Import a data directory without the writes that only its WAL has, as after a killed member
+    #[arg(long)]
+    accept_loss: bool,
     #[command(flatten)]
     options: OptionFlags,
     #[command(flatten)]
@@ -79,6 +82,7 @@ struct UploadSource {
 
 impl UploadSource {
     fn open(path: &Path) -> Result<Self> {
+        let path = member_dir_of(path).unwrap_or(path);
         let mut packed = None;
         let file = if path == Path::new("-") {
             File::from(io::stdin().as_fd().try_clone_to_owned()?)
@@ -117,6 +121,13 @@ impl UploadSource {
     }
 }
 
+/// The member's directory, if `database` is still in it. The WAL there shows whether the database has every write.
+fn member_dir_of(database: &Path) -> Option<&Path> {
+    let member = database.ancestors().nth(2).filter(|_| database.ends_with("snap/db"))?;
+    let member = if member.as_os_str().is_empty() { Path::new(".") } else { member };
+    member.join("wal").is_dir().then_some(member)
+}
+
 /// Uploads the file, and waits until the instance runs.
 pub fn run(global: &Global, import: &Import) -> Result<()> {
     let ui = &global.ui;
@@ -149,6 +160,7 @@ pub fn run(global: &Global, import: &Import) -> Result<()> {
         client_auth,
         root_password: (client_auth == Some(ClientAuth::Password)).then(root_password).transpose()?,
         https: import.no_tls.then_some(false),
+        accept_loss: import.accept_loss.then_some(true),
     };
     crate::confirm::check_name_reuse(&client, &import.new, None, || client.check_with_dry_run(&request))?;
     let ticket = client.api().call(&request)?;

@@ -232,6 +232,8 @@ impl FirstStart {
         let quota = requested_quota(&self.review).map(|bytes| SettingChange::Quota(bytes).flags()).unwrap_or_default();
         let mut words = vec!["import", &path, "--new", &self.name, "--timeout", STEP_TIMEOUT];
         words.extend(["--size", "1", "--no-tls", "--client-auth", self.settings.container.client_auth.as_str()]);
+        // `ImportSource::check` has refused each loss that the settings do not accept.
+        words.push("--accept-loss");
         words.extend(version.iter().chain(&quota).map(String::as_str));
         self.run_subcommand(&words).context("the import failed, and the next start will retry it")?;
 

@@ -259,6 +259,9 @@ impl Service {
         if summary.auth_enabled && permit.request.client_auth == Some(ClientAuth::None) {
             return Err(messages::needs_password());
         }
+        if let Some(entries) = summary.wal_entries_ahead().filter(|_| permit.request.accept_loss != Some(true)) {
+            return Err(messages::wal_ahead(entries));
+        }
 
         // The upload may have taken hours, and the caller's access may have ended meanwhile.
         let context = permit

@@ -166,6 +166,15 @@ pub(super) fn unknown_version() -> Error {
     )
 }
 
+pub(super) fn wal_ahead(entries: u64) -> Error {
+    let start = "etcd --data-dir COPY";
+    refusal!(
+        OperationDenied,
+        "Nothing was imported, because the WAL is {entries} entries ahead of the database, and their writes would be lost. To keep them, run `{start}` on a copy of the data directory, save a snapshot of that etcd with `etcdctl snapshot save`, and import the snapshot. If the source had several members, start a majority of them instead, or add `--force-new-cluster`, which can drop the very last writes. To import without those writes, set `AcceptLoss`.",
+        "未导入任何数据：WAL 比数据库多 {entries} 个条目，其中的写入将会丢失。若要保留它们，请对数据目录的副本运行 `{start}`，用 `etcdctl snapshot save` 保存该 etcd 的快照，再导入这个快照。若源集群有多个成员，请改为启动其中的多数成员，或加上 `--force-new-cluster`（它可能丢弃最后几次写入）。若要放弃这些写入并继续导入，请设置 `AcceptLoss`。"
+    )
+}
+
 pub(super) fn unsupported_version(major: u16, minor: u16) -> Error {
     refusal!(
         InvalidParameterValue,
@@ -209,12 +218,11 @@ pub(super) fn warnings(summary: &Summary, spec: &Spec, language: Language) -> Ve
         );
     }
     if let Some(entries) = summary.wal_entries_ahead() {
-        let start = "etcd --data-dir COPY --force-new-cluster";
         warn(
             "WalAhead",
             text!(
-                "The WAL is {entries} entries ahead of the database, and their writes were not imported. To keep them, run `{start}` on a copy of the data directory, and import a snapshot of that etcd instead. If the source had only one member, leave out `--force-new-cluster`, which can drop the very last writes.",
-                "WAL 比数据库多 {entries} 个条目，其中的写入未被导入。若要保留它们，请对数据目录的副本运行 `{start}`，并改为导入该 etcd 的快照。若源集群只有一个成员，请去掉 `--force-new-cluster`，因为它可能丢弃最后几次写入。"
+                "The WAL is {entries} entries ahead of the database, and their writes were not imported.",
+                "WAL 比数据库多 {entries} 个条目，其中的写入未被导入。"
             ),
         );
     }
