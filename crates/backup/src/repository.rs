@@ -126,6 +126,7 @@ impl Repository {
         }
         let subject = SnapshotIdentity { key: key.clone(), instance: instance.clone(), id: id.clone() };
         let mut object = self.store.create(&SnapshotPart::Data.object_name(instance, id)).await?;
+        object.expect_size(source.announced_bytes());
         let taken =
             pipeline::write_sealed(&subject, source, object.as_mut(), Arc::clone(&self.entropy), progress).await;
         let WrittenSnapshot { info, compressed_bytes, stored_bytes } = match taken {

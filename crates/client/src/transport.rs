@@ -14,7 +14,7 @@ const UPLOAD_STALL_TIMEOUT: Duration = Duration::from_mins(10);
 /// The limit for a whole download.
 const DOWNLOAD_TIMEOUT: Duration = Duration::from_hours(6);
 /// The limit for a download's size: twice the largest backend quota.
-const MAX_DOWNLOAD_BYTES: u64 = 16 << 30;
+const MAX_DOWNLOAD_BYTES: u64 = 256 << 30;
 /// The limit for a response's body.
 const MAX_RESPONSE_BYTES: u64 = 50 * 1024 * 1024;
 /// How long an idle connection is kept for reuse.

@@ -29,12 +29,24 @@ const MAX_QUEUED_CHUNKS: usize = 32;
 pub struct SnapshotStream {
     parts: BoxStream<'static, Result<Bytes>>,
     pacer: Throttle,
+    announced_bytes: u64,
 }
 
 impl SnapshotStream {
     /// Wraps any stream of chunks.
     pub fn new(parts: BoxStream<'static, Result<Bytes>>) -> Self {
-        Self { parts, pacer: Throttle::default() }
+        Self { parts, pacer: Throttle::default(), announced_bytes: 0 }
+    }
+
+    /// Sets the size that the sender has announced.
+    #[must_use]
+    pub fn with_announced_bytes(self, announced_bytes: u64) -> Self {
+        Self { announced_bytes, ..self }
+    }
+
+    /// The size that the sender has announced, or 0.
+    pub fn announced_bytes(&self) -> u64 {
+        self.announced_bytes
     }
 
     /// Throttles the stream to `pace`, which may change during the transfer.
@@ -84,6 +96,8 @@ pub async fn stream(member: Session) -> Result<SnapshotStream> {
         Ok((stream, first))
     };
     let (stream, first) = member.call(STALL_TIMEOUT, begin).await?;
+    let bytes = first.as_ref().map_or(0, |first| first.remaining_bytes().saturating_add(first.blob().len() as u64));
+
     // The stream owns the session, which keeps the connection open.
     let parts = futures::stream::try_unfold((stream, first, member), move |(mut stream, part, member)| async move {
         let Some(part) = part else { return Ok(None) };
@@ -97,7 +111,7 @@ pub async fn stream(member: Session) -> Result<SnapshotStream> {
         let next = next.await.map_err(stalled)?.map_err(|error| Failure::new(address, &error))?;
         Ok(Some((part, (stream, next, member))))
     });
-    Ok(SnapshotStream::new(parts.boxed()))
+    Ok(SnapshotStream::new(parts.boxed()).with_announced_bytes(bytes))
 }
 
 /// Streams a snapshot to a temporary file, verifies it, and renames it to `into`.

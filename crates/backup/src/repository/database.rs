@@ -35,6 +35,7 @@ impl Repository {
         let reading = || Error::io(format!("read {}", path.display()));
         let file = File::options().read(true).append(true).open(path).map_err(reading())?;
         let mut object = self.store.create(&SnapshotPart::Data.object_name(&instance, &id)).await?;
+        object.expect_size(file.metadata().map_err(reading())?.len());
         let (to_seal, batches) = mpsc::channel(MAX_QUEUED_BATCHES);
         let (sealed, mut pieces) = mpsc::channel::<Bytes>(MAX_QUEUED_PIECES);
         let checking =

@@ -91,6 +91,7 @@ impl Repository {
         let allocated = file.try_clone().map_err(writing_plain())?;
         let written_copy = file.try_clone().map_err(writing_plain())?;
         let mut object = self.store.create(&SnapshotPart::Data.object_name(instance, id)).await?;
+        object.expect_size(limits.database_bytes);
 
         let (to_unpack, queue) = mpsc::channel(MAX_QUEUED_CHUNKS);
         let (to_seal, batches) = mpsc::channel(MAX_QUEUED_BATCHES);

@@ -98,6 +98,7 @@ impl Repository {
         target.abort_uploads(instance, id).await;
         let mut source = self.store.read(&name, 0).await?;
         let mut copy = target.store.create(&name).await?;
+        copy.expect_size(manifest.stored_bytes);
         while let Some(bytes) = source.try_next().await? {
             copy.write(bytes).await?;
         }

@@ -10,7 +10,11 @@ use opendal::{
 
 pub(super) use self::response::{is_success, parse_error_response};
 pub(crate) use self::secret::{Secret, Token};
-use super::{Credentials, http::Transport, remote::configure_operator};
+use super::{
+    Credentials,
+    http::Transport,
+    remote::{REQUEST_TIMEOUT, configure_operator},
+};
 use crate::{Error, Result, location::Bucket};
 
 /// The most bytes of an error response that are read.
@@ -52,7 +56,8 @@ pub(super) fn open(container: &Bucket, credentials: Option<&Credentials>) -> Res
     let unusable = |reason: String| Error::Url { url: container.name.clone(), reason };
     let operator = Operator::new(builder).map_err(|error| unusable(error.message().to_owned()))?;
     let http = Transport::new(container).map_err(|error| unusable(error.to_string()))?;
-    Ok(configure_operator(operator, HttpTransporter::new(AzureTransport { http, token: secret.token() })))
+    let transport = HttpTransporter::new(AzureTransport { http, token: secret.token() });
+    Ok(configure_operator(operator, transport, REQUEST_TIMEOUT))
 }
 
 /// Adds the SAS token to requests, and turns unsuccessful responses into errors. opendal never sees the token, so it

@@ -17,8 +17,10 @@ pub async fn copy(source: &dyn ObjectStore, target: &dyn ObjectStore, name: &str
         Err(Error::NotFound { .. }) => {}
         Err(error) => return Err(error),
     }
+    let bytes = source.stat(name).await?.bytes;
     let (mut parts, mut sent) = (source.read(name, 0).await?, Sha256::new());
     let mut object = target.create(name).await?;
+    object.expect_size(bytes);
     while let Some(part) = parts.try_next().await? {
         sent.update(&part);
         object.write(part).await?;

@@ -21,6 +21,7 @@ mod rotating;
 mod rules;
 mod trial;
 mod uploads;
+mod writes;
 
 use std::{fmt, sync::Arc};
 
@@ -84,6 +85,10 @@ pub trait ObjectStore: Send + Sync + 'static {
 /// An object that is being written. Dropping the writer abandons it.
 #[async_trait]
 pub trait ObjectWriter: Send {
+    /// Announces the object's largest size before compression and encryption. Call it before the first write if the
+    /// object may be as large as a database, because a bucket limits the number of parts.
+    fn expect_size(&mut self, _bytes: u64) {}
+
     /// Appends bytes.
     async fn write(&mut self, bytes: Bytes) -> Result<()>;
 

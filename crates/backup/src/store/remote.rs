@@ -23,17 +23,22 @@ use super::{
     options::EncryptionHeaderTransport,
     uploads::{BucketClient, BucketSigner, spawn_abort},
     validate_object_name,
+    writes::{MERGE_TIMEOUT, WriteTransport},
 };
 use crate::{Error, Result, location::Bucket};
 
 /// The timeout for a request without data, and for each piece of data.
-const REQUEST_TIMEOUT: Duration = Duration::from_mins(1);
+pub(super) const REQUEST_TIMEOUT: Duration = Duration::from_mins(1);
 /// The number of retries. The delay doubles each time.
 const MAX_RETRIES: usize = 4;
 const MIN_RETRY_DELAY: Duration = Duration::from_millis(300);
 const MAX_RETRY_DELAY: Duration = Duration::from_secs(10);
-/// The part size of multipart uploads. S3 allows 10,000 parts, which makes 80 GB.
+/// The usual part size of multipart uploads.
 pub(super) const UPLOAD_PART_BYTES: usize = 8 << 20;
+/// S3 and COS allow 10,000 parts. The others are spare, because data that does not compress grows a little.
+const MAX_PLANNED_PARTS: u64 = 9_500;
+/// Bounds the memory that an announced size can claim.
+const MAX_PART_BYTES: usize = 64 << 20;
 
 /// A bucket.
 #[derive(Debug, Clone)]
@@ -130,11 +135,23 @@ fn build_client(
     } else {
         http.clone()
     };
-    Ok(BucketClient { operator: configure_operator(operator, transport), signing, http, root: bucket.prefix.clone() })
+
+    // Finishing an upload sends its last two parts, and then merges all of them.
+    let finish_timeout = MERGE_TIMEOUT + 2 * REQUEST_TIMEOUT;
+    let writing =
+        configure_operator(operator.clone(), HttpTransporter::new(WriteTransport(transport.clone())), finish_timeout);
+    let operator = configure_operator(operator, transport, REQUEST_TIMEOUT);
+    Ok(BucketClient { operator, writing, signing, http, root: bucket.prefix.clone() })
 }
 
-/// Gives an operator its transport, timeouts and retries.
-pub(super) fn configure_operator(operator: Operator, transport: HttpTransporter) -> Operator {
+/// The part size for an object of at most `bytes`. It is chosen in advance, because R2 requires parts of equal size.
+fn part_bytes(bytes: u64) -> usize {
+    let needed = bytes.div_ceil(MAX_PLANNED_PARTS).next_multiple_of(1 << 20);
+    usize::try_from(needed).unwrap_or(usize::MAX).clamp(UPLOAD_PART_BYTES, MAX_PART_BYTES)
+}
+
+/// Gives an operator its transport, timeouts and retries. `io_timeout` applies to each call of a reader or a writer.
+pub(super) fn configure_operator(operator: Operator, transport: HttpTransporter, io_timeout: Duration) -> Operator {
     let context = operator.base_context().with_http_transport(transport);
     let retry = RetryLayer::new()
         .with_max_times(MAX_RETRIES)
@@ -143,7 +160,7 @@ pub(super) fn configure_operator(operator: Operator, transport: HttpTransporter)
         .with_factor(2.0)
         .with_jitter();
     // The timeout applies to each attempt.
-    let limit = TimeoutLayer::new().with_timeout(REQUEST_TIMEOUT).with_io_timeout(REQUEST_TIMEOUT);
+    let limit = TimeoutLayer::new().with_timeout(REQUEST_TIMEOUT).with_io_timeout(io_timeout);
     operator.with_context(context).layer(limit).layer(retry)
 }
 
@@ -151,9 +168,15 @@ pub(super) fn configure_operator(operator: Operator, transport: HttpTransporter)
 impl ObjectStore for RemoteStore {
     async fn create(&self, name: &str) -> Result<Box<dyn ObjectWriter>> {
         let doing = format!("write {}", validate_object_name(name)?);
-        let writer = self.operator.writer_with(name).chunk(UPLOAD_PART_BYTES).await;
-        let writer = writer.map_err(|error| classify(&doing, &error))?;
-        let upload = Upload { writer, name: name.to_owned(), bytes: 0, uploads: self.uploads.clone() };
+        let operator = self.uploads.as_ref().map_or(&self.operator, |uploads| &uploads.writing);
+        let upload = Upload {
+            operator: operator.clone(),
+            writer: None,
+            name: name.to_owned(),
+            part_bytes: UPLOAD_PART_BYTES,
+            bytes: 0,
+            uploads: self.uploads.clone(),
+        };
         Ok(Box::new(Writer { upload: Some(upload), doing }))
     }
 
@@ -221,23 +244,34 @@ struct Writer {
 }
 
 struct Upload {
-    writer: opendal::Writer,
+    operator: Operator,
+    /// `None` until the first write, which fixes the part size.
+    writer: Option<opendal::Writer>,
     name: String,
+    part_bytes: usize,
     bytes: usize,
     uploads: Option<BucketClient>,
 }
 
 #[async_trait]
 impl ObjectWriter for Writer {
+    fn expect_size(&mut self, bytes: u64) {
+        if let Some(upload) = self.upload.as_mut().filter(|upload| upload.writer.is_none()) {
+            upload.part_bytes = part_bytes(bytes);
+        }
+    }
+
     async fn write(&mut self, bytes: Bytes) -> Result<()> {
         let Some(upload) = &mut self.upload else { return Ok(()) };
         upload.bytes += bytes.len();
-        upload.writer.write(bytes).await.map_err(|error| classify(&self.doing, &error))
+        let failed = |error: opendal::Error| classify(&self.doing, &error);
+        upload.open().await.map_err(failed)?.write(bytes).await.map_err(failed)
     }
 
     async fn finish(mut self: Box<Self>) -> Result<()> {
         let Some(upload) = &mut self.upload else { return Ok(()) };
-        upload.writer.close().await.map_err(|error| classify(&self.doing, &error))?;
+        let closed = async { upload.open().await?.close().await }.await;
+        closed.map_err(|error| classify(&self.doing, &error))?;
         self.upload = None;
         Ok(())
     }
@@ -259,13 +293,19 @@ impl Drop for Writer {
 }
 
 impl Upload {
+    async fn open(&mut self) -> opendal::Result<&mut opendal::Writer> {
+        let writer = match self.writer.take() {
+            Some(writer) => writer,
+            None => self.operator.writer_with(&self.name).chunk(self.part_bytes).await?,
+        };
+        Ok(self.writer.insert(writer))
+    }
+
     async fn abort(&mut self) {
         // A smaller object is sent in one request, so the storage has nothing of it.
-        if self.bytes < UPLOAD_PART_BYTES {
-            return;
-        }
+        let Some(writer) = self.writer.as_mut().filter(|_| self.bytes >= self.part_bytes) else { return };
         // opendal's writer cannot abort once one of its calls was cancelled. The upload is then found by its name.
-        if self.writer.abort().await.is_err()
+        if writer.abort().await.is_err()
             && let Some(uploads) = &self.uploads
             && let Err(error) = uploads.abort_unfinished_uploads(&self.name, Timestamp::MAX).await
         {
@@ -281,4 +321,19 @@ pub(super) fn object_info(name: String, metadata: &opendal::Metadata, doing: &st
     };
     let modified_at = metadata.last_modified().ok_or_else(untold)?.into();
     Ok(ObjectInfo { name, bytes: metadata.content_length(), modified_at })
+}
+
+#[cfg(test)]
+mod tests {
+    use cetcd_core::desired::{instance::MAX_RECOMMENDED_QUOTA_BYTES, options::MAX_QUOTA_BYTES};
+
+    use super::*;
+
+    #[test]
+    fn parts_reach_the_largest_quota_and_stay_small_for_the_usual_one() {
+        let capacity = part_bytes(MAX_QUOTA_BYTES) as u64 * 10_000;
+        assert!(capacity > MAX_QUOTA_BYTES + MAX_QUOTA_BYTES / 20);
+        assert_eq!([0, MAX_RECOMMENDED_QUOTA_BYTES].map(part_bytes), [UPLOAD_PART_BYTES; 2]);
+        assert_eq!(part_bytes(u64::MAX), MAX_PART_BYTES);
+    }
 }

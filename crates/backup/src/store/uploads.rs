@@ -89,6 +89,8 @@ impl BucketSigner {
 #[derive(Debug, Clone)]
 pub(super) struct BucketClient {
     pub operator: Operator,
+    /// The operator for uploads, which gives a merge of parts more time.
+    pub writing: Operator,
     pub http: HttpTransporter,
     pub signing: BucketSigner,
     /// The location's prefix, without a slash at either end.
