@@ -97,5 +97,5 @@ def test_recovery_offers_both_services_and_reads_their_copies(server, tmp_path):
     assert facts(server)[UNCLAIMED] in refusal and facts(server)[CLAIMED] not in refusal
     assert "orders" in cetcd(server, *recover, f"--from={BUCKET}", **new_host)
 
-    report, _ = rehearse(server, SETTINGS, tmp_path / "work", f"--from={prefix(server, UNCLAIMED)}")
+    report, _ = rehearse(server, SETTINGS, tmp_path / "work", f"--from={prefix(server, UNCLAIMED)}", "--max-age=36500d")
     assert report["orders"]["Revision"] == facts(server)["on-the-clone"]["revision"]

@@ -17,6 +17,7 @@ from support.members import made
 from support.minio import Minio
 from support.moments import Archived
 from support.server import VERSIONS, free_port, needs_own_members
+from support.shifted_clock import DAY, ShiftedServer
 from support.sites import contents, host, lose, rehearsal, rehearse
 from support.waiting import until
 
@@ -61,6 +62,21 @@ def test_newest_data_is_restored_with_read_only_credentials(version, tmp_path):
         lines, said = rehearse(server, minio.settings(), tmp_path / "work", "plain", "--max-age", "1s", code=1)
         assert (list(lines), lines["plain"]["Result"]) == (["plain"], "incomplete") and "--max-age" in said
         assert contents(minio) == before
+
+
+def test_backup_that_is_overdue_under_its_policy_is_incomplete(version, tmp_path):
+    settings = {"CETCD_BACKUP_URL": str(tmp_path / "bucket")}
+    with ShiftedServer(30 * DAY, settings) as server:
+        server.on_exit.callback(lose, server)
+        server.start().cetcd("create", "orders", "--size", "1", "--version", version)
+        server.cetcd("backup-policy", "create", "orders", "hourly", "--interval", "1h", "--keep", "3")
+        server.cetcd("snapshot", "create", "orders", "only")
+        assert server.stop() == 0
+        lose(server)
+
+        lines, said = rehearse(server, settings, tmp_path / "work", code=1)
+        assert lines["orders"]["Result"] == "incomplete" and "takes a backup every" in said, said
+        assert rehearse(server, settings, tmp_path / "work", "--max-age", "31d")[0]["orders"]["Result"] == "passed"
 
 
 def test_store_without_instances_fails(tmp_path):

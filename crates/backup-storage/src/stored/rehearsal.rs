@@ -12,12 +12,13 @@ use cetcd_archive::{Catalog, Unreadable, record};
 use cetcd_backup::{Progress, jobs::JobFolder};
 use cetcd_core::{
     EtcdVersion, Instance, InstanceId, Status,
-    desired::{external::reader_version, instance::Moment},
+    desired::{external::reader_version, instance::Moment, policy::Policy},
     recorded::backup::{Origin, RestoreFindings, RestoreTest, Snapshot, buckets_in_use, timeline::ArchiveSummary},
 };
 use cetcd_rules::backups::restorable::{self, Cluster, Restorable, RestorePoint, Sources, State};
 use cetcd_runtime::Software;
 use cetcd_store::{Txn, ownership, records};
+use jiff::Timestamp;
 
 use super::{RecoveredFrom, StoredBackups, object_id, remove_file, write_error};
 use crate::{
@@ -43,6 +44,7 @@ pub struct BackupExamination {
     /// An estimate of the disk space that the test needs.
     pub needed_bytes: u64,
     snapshots: Vec<Snapshot>,
+    policies: Vec<Policy>,
 }
 
 /// The data that a temporary member served.
@@ -106,6 +108,7 @@ impl StoredBackups {
         let policies: Vec<_> = records::policies(store, id).await?.into_iter().map(|one| one.value).collect();
         let mut buckets = buckets_in_use(instance, &policies);
         buckets.extend(recorded.iter().map(|snapshot| snapshot.bucket.clone()));
+        found.policies = policies;
         let mut listed = BTreeMap::new();
         for bucket in &buckets {
             match self.list_snapshots(id, bucket.as_deref()).await {
@@ -278,6 +281,16 @@ impl StoredBackups {
 }
 
 impl BackupExamination {
+    /// The policy with the shortest interval, if it should have stored a newer backup by `now`.
+    pub fn overdue_policy(&self, now: Timestamp) -> Option<&Policy> {
+        let policy = self.policies.iter().min_by_key(|policy| policy.interval())?;
+        // The newest data of an idle cluster can be older than its newest snapshot.
+        let taken = self.snapshots.iter().filter(|snapshot| snapshot.is_good()).map(Snapshot::taken_at);
+        let newest = taken.filter(|time| *time <= now).chain(self.newest.as_ref().map(RestorePoint::time)).max()?;
+
+        (now.duration_since(newest).as_secs() >= policy.max_backup_age()).then_some(policy)
+    }
+
     fn chosen_snapshot(&self, choice: &RestorePoint) -> Option<&Snapshot> {
         let RestorePoint::Snapshot { name, time, .. } = choice else { return None };
         self.snapshots.iter().find(|snapshot| snapshot.name == *name && snapshot.taken_at() == *time)

@@ -8,6 +8,9 @@ use crate::{InstanceId, desired::instance::BackupSettings};
 /// The first runs of policies that were created together are spread over at most this many seconds.
 const SPREAD_SECONDS: u64 = 3600;
 
+/// The shortest time that a run may be late. A quarter of the interval applies if that is longer.
+const MIN_GRACE_SECONDS: i64 = 300;
+
 /// When an instance is backed up, and how much is kept.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Policy {
@@ -69,6 +72,11 @@ impl Policy {
     /// Seconds between two runs; at least one.
     pub fn interval(&self) -> i64 {
         i64::try_from(self.settings.interval_seconds.max(1)).unwrap_or(i64::MAX)
+    }
+
+    /// The age in seconds at which the newest backup is overdue.
+    pub fn max_backup_age(&self) -> i64 {
+        self.interval().saturating_add((self.interval() / 4).max(MIN_GRACE_SECONDS))
     }
 
     /// The first slot. Each policy of each instance has its own offset within the interval, up to an hour, so that

@@ -49,7 +49,8 @@ pub struct Rehearse {
     /// Store ID or location to test, if several installations or clones share the storage and the master key
     #[arg(long, value_name = "STORE_ID")]
     from: Option<String>,
-    /// Fail if an instance's newest data is older than this, such as 2h. Hibernated instances are exempt
+    /// Fail if an instance's newest data is older than this, such as 2h. Hibernated instances are exempt [default: the
+    /// age at which its backup is overdue]
     #[arg(long, value_name = "DURATION", value_parser = duration::seconds)]
     max_age: Option<u64>,
     /// Directory for temporary files, which are decrypted [default: the system's]
@@ -244,9 +245,8 @@ async fn test_instance(
             RestorePoint::Snapshot { name, .. } => format!("snapshot {name}"),
             RestorePoint::Archive { .. } => "archive".to_owned(),
         });
-        if max_age.is_some_and(|most| age > most) && !status.is_asleep() {
-            line.problems
-                .push(format!("The newest data is {} old, which exceeds --max-age.", duration::format_rounded(age)));
+        if !status.is_asleep() {
+            line.problems.extend(age_problem(&examined, age, max_age));
         }
     }
 
@@ -269,6 +269,22 @@ async fn test_instance(
         }
     }
     line
+}
+
+/// Explains why data of this age is too old, if it is.
+fn age_problem(examined: &BackupExamination, age: u64, max_age: Option<u64>) -> Option<String> {
+    let shown = duration::format_rounded(age);
+    if let Some(most) = max_age {
+        return (age > most).then(|| format!("The newest data is {shown} old, which exceeds --max-age."));
+    }
+
+    let policy = examined.overdue_policy(Timestamp::now())?;
+    let interval = duration::format_rounded(policy.settings.interval_seconds);
+    Some(format!(
+        "The newest data is {shown} old, but the policy {} takes a backup every {interval}. Check that backups still \
+         reach this storage, or allow that age with --max-age.",
+        policy.name
+    ))
 }
 
 fn report(global: &Global, lines: &[Line]) -> Result<()> {

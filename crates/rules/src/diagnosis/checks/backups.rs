@@ -17,9 +17,6 @@ use jiff::{SignedDuration, Timestamp};
 
 use crate::changes::patching;
 
-/// The shortest time that a run may be late before it is reported. A quarter of the interval applies if that is longer.
-const MIN_GRACE_SECS: i64 = 300;
-
 /// How long a snapshot may wait for its restore test. The tests of all instances run one at a time, and yield to load.
 const RESTORE_TEST_TIMEOUT_SECS: i64 = 6 * 3600;
 
@@ -130,7 +127,7 @@ fn check_recent(instance: &Instance, policies: &[&Policy], snapshots: &[&Snapsho
         return Finding::new(true, Fact::NoPolicyTakesBackups).since(instance.created_at);
     };
     let interval = policy.interval();
-    let limit = interval.saturating_add((interval / 4).max(MIN_GRACE_SECS));
+    let limit = policy.max_backup_age();
     // The age of a backup that was taken in the future is unknown.
     let dated = snapshots.iter().copied().filter(|snapshot| snapshot.is_good() && snapshot.taken_at() <= now);
     let newest = dated.max_by_key(|snapshot| snapshot.taken_at());
