@@ -100,7 +100,7 @@ def test_every_field_is_named_only_if_it_differs(server: Server, version: str, t
         "ServiceAnnotations": ("", '{"a":"b"}', REFUSED),
         "ClientAuth": (None, "certificate", NOT_COMPARED),
         "RootPassword": (None, "hunter2", NOT_COMPARED),
-        "Archive": (False, True, NOT_APPLIED),
+        "Archive": (False, True, APPLIED),
         "Options": ({"metrics": "basic"}, {}, APPLIED),
         "MaxRequestBytes": (1572864, 2 << 20, APPLIED),
         "MaxTxnOps": (128, 256, APPLIED),
@@ -123,22 +123,33 @@ def test_every_field_is_named_only_if_it_differs(server: Server, version: str, t
         if outcome == REFUSED:
             assert done.returncode in (1, 3) and (name in done.stderr or str(value) in done.stderr), (path, done.stderr)
             continue
-        assert done.returncode == (6 if outcome == APPLIED else 0), (path, done.stderr)
+        assert done.returncode == (0 if outcome == NOT_COMPARED else 6), (path, done.stderr)
         (found,) = json.loads(done.stdout)
         assert found[outcome] and all(name in json.dumps(one) for one in found[outcome] + found.get(NOT_APPLIED, [])), (path, found)
         assert not re.search("hunter2|PRIVATE KEY", done.stdout + done.stderr)
         if outcome == NOT_APPLIED:
-            said = output_of(server, "apply", "-f", "-", stdin=json.dumps(document))
+            said = output_of(server, "apply", "-f", "-", stdin=json.dumps(document), code=6)
             assert name in said and found[outcome][0]["Command"] in said and "No differences" not in said
     assert run(server, "diff", base).stderr == "No differences.\n"
 
-    followed = ["Archive", f"{BACKUP}.BackupInterval", f"{BACKUP}.MaxBackupCount", "ChargePrepaid.Period", "ClientCa"]
+    followed = [f"{BACKUP}.BackupInterval", f"{BACKUP}.MaxBackupCount", "ChargePrepaid.Period", "ClientCa"]
     blanks = dict.fromkeys(["Description", "Options", "MaintenanceWindow"])
     follow_advice(server, edited(base, {path: fields[path][1] for path in followed} | blanks), other.folder)
     assert cetcd(server, "settings", "walked", "-o", "json")["Options"] == []
     cetcd(server, "backup-policy", "delete", "walked", "default-backup-policy")
     follow_advice(server, edited({"Name": "walked", "Archive": False}, {BACKUP: {"BackupInterval": 600, "MaxBackupCount": 2}}))
     cetcd(server, "delete", "walked")
+
+
+def test_archive_is_turned_on_and_off(server: Server, version: str) -> None:
+    cetcd(server, "create", "archived", "--size", "1", "--version", version)
+    for wanted, state in ((True, "archiving"), (False, "disabled")):
+        document = {"Name": "archived", "Archive": wanted}
+        done = run(server, "apply", document)
+        assert done.returncode == 0, done.stderr
+        assert cetcd(server, "archive", "status", "archived", "-o", "json")["State"] == state
+        assert run(server, "diff", document).stderr == "No differences.\n"
+    cetcd(server, "delete", "archived")
 
 
 def test_emptied_networks_differ_and_close_nothing(server: Server, version: str) -> None:

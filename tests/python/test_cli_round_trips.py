@@ -71,7 +71,7 @@ def test_printed_attached_cluster_and_empty_list_are_accepted(server: Server, ve
         for command in ("list", "get theirs"):
             printed = cetcd(server, *command.split(), "-o", "yaml")
             assert "No differences." in output_of(server, "apply", "-f", "-", stdin=printed)
-        assert "`cetcd protect theirs`" in output_of(server, "diff", "-f", "-", stdin="{Name: theirs, DeletionProtection: true}")
+        assert "`cetcd protect theirs`" in output_of(server, "diff", "-f", "-", stdin="{Name: theirs, DeletionProtection: true}", code=6)
         cetcd(server, "delete", "theirs")
     assert "cetcd attach" in cetcd(server, "apply", "-f", "-", stdin=printed, code=1)
 

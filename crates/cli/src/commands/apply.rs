@@ -22,10 +22,10 @@ use cetcd_api::{
     Action, Code, Record,
     actions::{
         CreateEtcdInstance, CreateEtcdInstanceRequest, DescribeEtcdChargeRequest, DescribeEtcdConfigurationRequest,
-        DescribeEtcdConfigurationResponse, DescribeEtcdQuotaRequest, DescribeEtcdSubnetsRequest,
-        DisableEtcdInstanceDeletionProtection, DisableEtcdInternet, EnableEtcdInstanceDeletionProtection,
-        EnableEtcdInternet, ModifyEtcdAttribute, ModifyEtcdConfiguration, ModifyEtcdSettings, ResizeEtcdInstance,
-        UpgradeEtcdInstance,
+        DescribeEtcdConfigurationResponse, DescribeEtcdQuotaRequest, DescribeEtcdSubnetsRequest, DisableEtcdArchive,
+        DisableEtcdInstanceDeletionProtection, DisableEtcdInternet, EnableEtcdArchive,
+        EnableEtcdInstanceDeletionProtection, EnableEtcdInternet, ModifyEtcdAttribute, ModifyEtcdConfiguration,
+        ModifyEtcdSettings, ResizeEtcdInstance, UpgradeEtcdInstance,
     },
     structures::Etcd,
 };
@@ -37,10 +37,10 @@ use serde_json::{Map, Value};
 pub use self::manifest::fits_file_limits;
 use self::{
     manifest::DesiredInstance,
-    plan::{Difference, NAME_FIELD, Plan, Update, VERSION_FIELD, compare, split_creation_and_settings},
+    plan::{ARCHIVE_FIELD, Difference, NAME_FIELD, Plan, Update, VERSION_FIELD, compare, split_creation_and_settings},
     unapplied::{Comparison, Unapplied},
 };
-use super::create;
+use super::{archive, create};
 use crate::{
     Exit, Global,
     change::{Wait, request_and_wait},
@@ -118,7 +118,8 @@ pub fn diff(global: &Global, Diff { file: apply }: &Diff) -> Result<()> {
     if let Some(error) = over_quota {
         inform!(ui, "warning: `cetcd apply` would refuse this file: {error}");
     }
-    exit::with_code(if all.iter().all(|one| one.plan.differences.is_empty()) { Exit::Done } else { Exit::Differs })
+    let differs = all.iter().any(|one| !one.plan.differences.is_empty() || one.plan.unapplied.has_differences());
+    exit::with_code(if differs { Exit::Differs } else { Exit::Done })
 }
 
 /// Checks every document, then makes the changes one after another.
@@ -128,7 +129,8 @@ pub fn apply(global: &Global, Apply { file: apply }: &Apply) -> Result<()> {
     let (all, over_quota) = check_manifest(client, apply)?;
     over_quota.map_or(Ok(()), Err).context("nothing was changed")?;
     print_differences(ui, &all)?;
-    let is_left_open = all.iter().any(|one| !one.plan.left_open.is_empty());
+    let mut still_differs =
+        all.iter().any(|one| !one.plan.left_open.is_empty() || one.plan.unapplied.has_differences());
     let wait = Wait::at_most(apply.timeout);
     let run = |plan: &Plan| {
         plan.requests.iter().try_for_each(|(update, request)| send_update(client, *update, request, Some(&wait)))
@@ -144,6 +146,7 @@ pub fn apply(global: &Global, Apply { file: apply }: &Apply) -> Result<()> {
                 Comparison { client, id: &id, name: &id, found: &mut found }
                     .compare_dependent_fields(&document, &current)?;
                 found.warn(ui, &name);
+                still_differs |= found.has_differences();
                 id
             }
             Target::Existing(id) => {
@@ -162,7 +165,7 @@ pub fn apply(global: &Global, Apply { file: apply }: &Apply) -> Result<()> {
             &current_settings(client, &client.instance(&id)?)?,
         )?)?;
     }
-    exit::with_code(if is_left_open { Exit::Differs } else { Exit::Done })
+    exit::with_code(if still_differs { Exit::Differs } else { Exit::Done })
 }
 
 /// Makes a change and waits. Without `wait`, only checks the change.
@@ -175,6 +178,8 @@ fn send_update(client: &Client, update: Update, parameters: &Map<String, Value>,
         }
     }
     let send = match update {
+        Update::ArchiveOff => send_typed::<DisableEtcdArchive>,
+        Update::ArchiveOn => send_typed::<EnableEtcdArchive>,
         Update::Attribute => send_typed::<ModifyEtcdAttribute>,
         Update::Close => send_typed::<DisableEtcdInternet>,
         Update::Open => send_typed::<EnableEtcdInternet>,
@@ -185,7 +190,15 @@ fn send_update(client: &Client, update: Update, parameters: &Map<String, Value>,
         Update::Unprotect => send_typed::<DisableEtcdInstanceDeletionProtection>,
         Update::Upgrade => send_typed::<UpgradeEtcdInstance>,
     };
-    send(client, parameters, wait)
+    send(client, parameters, wait)?;
+
+    // No task shows the progress of the archive.
+    let id = text(&parameters[names::INSTANCE_ID]);
+    match (update, wait.map(|wait| Duration::from_secs(wait.timeout))) {
+        (Update::ArchiveOff, Some(timeout)) => archive::await_stop(client, &id, timeout),
+        (Update::ArchiveOn, Some(timeout)) => archive::await_archiving(client, &id, timeout),
+        _ => Ok(()),
+    }
 }
 
 fn print_differences(ui: &Ui, all: &[CheckedDocument]) -> Result<()> {
@@ -391,12 +404,19 @@ fn check_existing(
         Comparison { client, id, name, found: &mut plan.unapplied }.compare_attached(document, instance)?;
         return Ok((Target::Existing(id.clone()), plan));
     }
-    let in_force = current_settings(client, instance)?;
+    let mut in_force = current_settings(client, instance)?;
     ensure!(
         in_force[DescribeEtcdConfigurationResponse::FIELD.applied.name] == true,
         "another change is in progress. Wait for it with `cetcd wait {id} --for task`"
     );
-    let mut plan = compare(document, &in_force)?;
+
+    let mut unapplied = Unapplied::default();
+    if let Some(wanted) = document[ARCHIVE_FIELD].as_bool() {
+        let is_archived = Comparison { client, id, name, found: &mut unapplied }.is_archived()?;
+        in_force[ARCHIVE_FIELD] = is_archived.unwrap_or(wanted).into();
+    }
+
+    let mut plan = Plan { unapplied, ..compare(document, &in_force)? };
     networks::compare(client, id, name, desired, updates_networks, &mut plan)?;
     Comparison { client, id, name, found: &mut plan.unapplied }.compare_hosted(desired, &in_force)?;
     if plan.differences.iter().any(|one| one.field == plan::OPTIONS_FIELD) {

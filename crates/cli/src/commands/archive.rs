@@ -171,7 +171,8 @@ fn print_limits(ui: &Ui, limits: Option<&[String]>) {
     }
 }
 
-fn await_stop(client: &Client, id: &str, timeout: Duration) -> Result<()> {
+/// Returns once the archiver has stopped.
+pub fn await_stop(client: &Client, id: &str, timeout: Duration) -> Result<()> {
     let next =
         format!("Archiving stops once the earlier writes are uploaded; see `cetcd archive status {}`", quote(id));
     let mut failing_since = None;

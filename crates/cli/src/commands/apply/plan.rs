@@ -20,6 +20,8 @@ use crate::names::INSTANCE_ID;
 /// The action that changes an existing instance.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Update {
+    ArchiveOff,
+    ArchiveOn,
     Attribute,
     Close,
     Configuration,
@@ -39,6 +41,7 @@ const SECURITY_FIELDS: <EtcdSecuritySettings as Record>::Fields = EtcdSecuritySe
 /// The field that identifies a document's instance.
 pub const NAME_FIELD: &str = CREATE_FIELDS.name.name;
 pub const VERSION_FIELD: &str = CREATE_FIELDS.etcd_version.name;
+pub const ARCHIVE_FIELD: &str = CREATE_FIELDS.archive.name;
 
 pub const OPTIONS_FIELD: &str = CREATE_FIELDS.options.name;
 
@@ -57,7 +60,7 @@ enum ChangeMethod {
 
 /// The paths of the compared fields, in the order in which they are changed. The current settings are a flat object,
 /// whose keys are the last parts of these paths.
-const COMPARED_FIELDS: [(&[&str], ChangeMethod); 26] = [
+const COMPARED_FIELDS: [(&[&str], ChangeMethod); 27] = [
     (&[CREATE_FIELDS.vpc_id.name], ChangeMethod::Never),
     (&[CREATE_FIELDS.service_subnet_id.name], ChangeMethod::Never),
     (
@@ -96,6 +99,7 @@ const COMPARED_FIELDS: [(&[&str], ChangeMethod); 26] = [
         ChangeMethod::By(Update::Configuration),
     ),
     (&[CREATE_FIELDS.charge_type.name], ChangeMethod::By(Update::Configuration)),
+    (&[ARCHIVE_FIELD], ChangeMethod::Switch(Update::ArchiveOn, Update::ArchiveOff)),
     (&[CREATE_FIELDS.etcd_version.name], ChangeMethod::By(Update::Upgrade)),
 ];
 
@@ -258,7 +262,7 @@ mod tests {
         for (path, how) in COMPARED_FIELDS {
             let name = *path.last().unwrap();
             let is_in = |table: &[FieldInfo]| table.iter().any(|field| field.name == name);
-            assert!(name == VERSION_FIELD || is_in(&shown), "{name}");
+            assert!([VERSION_FIELD, ARCHIVE_FIELD].contains(&name) || is_in(&shown), "{name}");
             let request = match how {
                 ChangeMethod::By(Update::Attribute) => actions::ModifyEtcdAttributeRequest::TABLE,
                 ChangeMethod::By(Update::Configuration) => actions::ModifyEtcdConfigurationRequest::TABLE,

@@ -19,7 +19,7 @@ use serde_json::{Value, json};
 
 use super::{
     manifest::{self, DesiredInstance},
-    plan::{NAME_FIELD, OPTIONS_FIELD, VERSION_FIELD, lacks_lease_checkpoints, parse_options},
+    plan::{ARCHIVE_FIELD, NAME_FIELD, OPTIONS_FIELD, VERSION_FIELD, lacks_lease_checkpoints, parse_options},
 };
 use crate::{
     client::{Client, unless_refused},
@@ -38,7 +38,7 @@ const CLEARABLE_FIELDS: [(&str, &str); 7] = [
 ];
 const UNREADABLE_REASON: &str = "credentials are not read back";
 
-/// The fields of a document that may still differ after `apply`. They do not affect the exit code.
+/// The fields of a document that may still differ after `apply`.
 #[derive(Debug, Default, Serialize)]
 #[serde(rename_all = "PascalCase")]
 pub struct Unapplied {
@@ -125,7 +125,7 @@ impl Comparison<'_> {
                 &format!("resize {} {count}", self.name),
             );
         }
-        let CreateEtcdInstanceRequest { archive, client_ca, client_auth, root_password, advanced_settings, .. } =
+        let CreateEtcdInstanceRequest { client_ca, client_auth, root_password, advanced_settings, .. } =
             manifest::create_request(&desired.document)?;
         if client_auth.is_some() {
             self.found.record_not_compared("ClientAuth", "it applies only to a new instance");
@@ -134,7 +134,6 @@ impl Comparison<'_> {
             self.found.record_not_compared("RootPassword", UNREADABLE_REASON);
         }
         let advanced = advanced_settings.unwrap_or_default();
-        archive.map_or(Ok(()), |wanted| self.compare_archive(wanted))?;
         advanced.backup_settings.map_or(Ok(()), |wanted| self.compare_backups(wanted))?;
         advanced.monitor_settings.map_or(Ok(()), |wanted| self.compare_monitoring(wanted))?;
         client_ca.map_or(Ok(()), |wanted| self.compare_ca(&wanted, in_force))
@@ -148,7 +147,7 @@ impl Comparison<'_> {
             match field.as_str() {
                 NAME_FIELD => {}
                 _ if from == *to => {}
-                "Archive" => self.compare_archive(*to == true)?,
+                ARCHIVE_FIELD => self.compare_archive(*to == true)?,
                 "Description" => {
                     let command = format!("settings {name} --description={}", quote(&text(to)));
                     self.found.record_if_different(field, from, to.clone(), &command);
@@ -218,11 +217,16 @@ impl Comparison<'_> {
         Ok(reply)
     }
 
+    /// Whether the archive is on. `None` if the service does not tell.
+    pub fn is_archived(&mut self) -> Result<Option<bool>> {
+        let archive = self.look_up(ARCHIVE_FIELD, &DescribeEtcdArchiveRequest { instance_id: self.id.into() })?;
+        Ok(archive.map(|archive| !["disabled", "stopping", "deleting"].contains(&archive.state.as_str())))
+    }
+
     fn compare_archive(&mut self, wanted: bool) -> Result<()> {
-        if let Some(archive) = self.look_up("Archive", &DescribeEtcdArchiveRequest { instance_id: self.id.into() })? {
-            let is_on = !["disabled", "stopping", "deleting"].contains(&archive.state.as_str());
+        if let Some(is_on) = self.is_archived()? {
             let verb = if wanted { "enable" } else { "disable" };
-            self.found.record_if_different("Archive", is_on, wanted, &format!("archive {verb} {}", self.name));
+            self.found.record_if_different(ARCHIVE_FIELD, is_on, wanted, &format!("archive {verb} {}", self.name));
         }
         Ok(())
     }
