@@ -1,7 +1,9 @@
 """Releasing an instance whose members are processes."""
 
+import base64
 import contextlib
 import json
+import re
 import shlex
 import ssl
 import subprocess
@@ -60,6 +62,20 @@ def knows_version(url, certificates):
     context.load_cert_chain(certificates / "client.pem", certificates / "client.key")
     with urllib.request.urlopen(f"{url}/version", timeout=10, context=context) as response:
         return json.load(response)["etcdcluster"] not in ("not_decided", "3.0.0")
+
+
+def test_released_members_compact_unless_the_owner_keeps_all_history(own_server, version):
+    instance = cetcd(own_server, "create", "orders", "--size", "1", "--version", version, "-o", "json")["InstanceId"]
+
+    def retentions():
+        files = Sdk(own_server).extension("ReleaseEtcdInstance", {"InstanceId": instance})["Files"]
+        texts = [base64.b64decode(file["Content"]).decode() for file in files if file["Path"].endswith(("/flags", "-etcd-0.service"))]
+        return re.findall(r"--auto-compaction-retention=(\w+)", "\n".join(texts))
+
+    assert retentions() == ["1h", "1h"]
+    for kept, expected in (("all", []), ("2h", ["2h", "2h"])):
+        cetcd(own_server, "settings", instance, "--keep-history", kept)
+        assert retentions() == expected
 
 
 @pytest.mark.timeout(240)

@@ -9,7 +9,7 @@ use std::{
 use anyhow::{Context, Result, anyhow, ensure};
 use base64::{Engine, engine::general_purpose::STANDARD};
 use cetcd_api::{
-    actions::{DescribeEtcdConfigurationRequest, ReleaseEtcdInstanceRequest, ReleaseEtcdInstanceResponse},
+    actions::{ReleaseEtcdInstanceRequest, ReleaseEtcdInstanceResponse},
     structures::EtcdReleaseFile,
 };
 use cetcd_core::base::shell::quote;
@@ -46,8 +46,6 @@ pub fn run(global: &Global, release: &Release) -> Result<()> {
     let client = &Client::open(global)?;
     let dir = &release.write;
     require_empty(dir)?;
-    let settings = client.call(&DescribeEtcdConfigurationRequest { instance_id: release.id.clone() });
-    let had_budget = settings.is_ok_and(|settings| settings.history_budget == Some(true));
     let request = ReleaseEtcdInstanceRequest { instance_id: release.id.clone(), checksum: None };
     let prepared = client.call(&request)?;
     // Otherwise `--output json` would print the private keys.
@@ -85,9 +83,6 @@ pub fn run(global: &Global, release: &Release) -> Result<()> {
     } else {
         inform!(ui, "Released {id}. Its members are running, but cetcd no longer restarts, monitors or backs them up.");
         inform!(ui, "Next: follow {readme} to put them under systemd or Kubernetes.");
-    }
-    if had_budget {
-        inform!(ui, "The history budget ends too. Unless a client compacts, give etcd --auto-compaction-retention=1h.");
     }
     Ok(())
 }

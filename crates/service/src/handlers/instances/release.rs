@@ -16,7 +16,10 @@ use cetcd_api::{
 };
 use cetcd_core::{
     Instance, InstanceId, Status, Task,
-    desired::task::TaskKind,
+    desired::{
+        instance::{AutoCompaction, CompactionMode, RunConfig},
+        task::TaskKind,
+    },
     effects::{
         member::{MemberSpec, Start},
         release::Site,
@@ -40,6 +43,9 @@ use crate::{
 
 /// The longest wait for a runtime to describe one member.
 const SITE_LOOKUP_TIMEOUT: Duration = Duration::from_secs(20);
+
+/// The history that released members keep, if the owner has chosen none. The history budget keeps at least this much.
+const RELEASED_RETENTION: &str = "1h";
 
 /// Asks the runtimes where members run.
 #[async_trait]
@@ -146,7 +152,7 @@ impl Service {
             let spec = MemberSpec {
                 instance: id.clone(),
                 ordinal: record.ordinal,
-                run: record.run.clone(),
+                run: released_run_config(instance, &record.run),
                 client: record.client,
                 peer: record.peer,
                 // The gateway that replaces the endpoint has no member ports.
@@ -177,6 +183,17 @@ impl Service {
             .await
             .ok_or(SiteError::Timeout)?
     }
+}
+
+/// Lets etcd take over the compaction from cetcd, unless the owner has chosen how much history to keep. Without any, the
+/// history would fill the quota.
+fn released_run_config(instance: &Instance, run: &RunConfig) -> RunConfig {
+    let mut run = run.clone();
+    if instance.spec.measures_history() {
+        let retention = RELEASED_RETENTION.to_owned();
+        run.auto_compaction = Some(AutoCompaction { mode: CompactionMode::Periodic, retention });
+    }
+    run
 }
 
 /// Refuses an instance that deletion protection or a custom resource keeps in cetcd.

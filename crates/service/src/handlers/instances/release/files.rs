@@ -11,7 +11,7 @@ use cetcd_core::{
 use cetcd_store::records::InstanceCertificates;
 use sha2::{Digest, Sha256};
 
-use super::{pods, systemd};
+use super::{RELEASED_RETENTION, pods, systemd};
 
 /// The start of `renew.sh`.
 const RENEW_SCRIPT_HEADER: &str = r#"#!/bin/sh
@@ -69,6 +69,13 @@ impl ReleaseFiles {
              The members and the endpoint keep running after the release, but they are not supervised until you finish \
              the steps below. Run the commands in this directory.\n"
         )];
+
+        if instance.spec.measures_history() {
+            readme.push(format!(
+                "cetcd no longer compacts the history. Once restarted, the members do that themselves, and keep \
+                 {RELEASED_RETENTION} of it. If clients need older revisions, first change `--auto-compaction-retention`.\n"
+            ));
+        }
 
         files.add_ca_files(issued);
         let mut server_ca = "client-ca";
