@@ -155,6 +155,23 @@ def test_a_deleted_key_returns_with_its_last_value(start, is_archived):
     assert store.history()["Changes"][0]["Summary"] == "deleted 150 keys in /services/"
 
 
+def test_a_reversal_keeps_a_restored_object_that_was_edited(start):
+    def value(kind, uid, **fields):
+        return json.dumps({"apiVersion": "v1", "kind": kind, "metadata": {"uid": uid}, **fields})
+
+    store, folder = start(False), "/registry/configmaps/kube-system/"
+    store.write({"/registry/namespaces/kube-system": value("Namespace", "1")})
+    target = store.write({f"{folder}edited": value("ConfigMap", "2", data="old"), f"{folder}observed": value("ConfigMap", "3")})
+    store.delete(folder)
+    output = store.undo("--prefix", folder, "--to", str(target))
+    edit = {f"{folder}edited": value("ConfigMap", "2", data="new")}
+    store.write({**edit, f"{folder}observed": value("ConfigMap", "3", status="ready")})
+
+    said = output_of(store.server, *reversal(output))
+    assert store.client.prefix(folder) == edit
+    assert "has changed since" in said
+
+
 @both_sources
 def test_an_edit_is_undone_without_the_work_around_it(start, is_archived):
     store, policy = start(is_archived), "/vault/policy/ops"

@@ -142,10 +142,11 @@ impl<'a> PlanBuilder<'a> {
     /// wrote.
     pub fn add_reversal(&mut self, step: Step, current: Option<State>) -> Result<()> {
         let uid = |state: Option<&State>| Some(Object::parse(&state?.value)?.uid()?.to_owned());
+        let written = step.edited_value().or_else(|| Some(step.wanted.as_ref()?.value.clone()));
         // Controllers update an object's status at once, so compare only the content.
-        let has_content =
-            |value: Vec<u8>| current.as_ref().is_some_and(|now| content::digest(&now.value) == content::digest(&value));
-        let is_same_object = (step.current.is_none() || step.edited_value().is_some_and(has_content))
+        let current_content = current.as_ref().and_then(|now| content::digest(&now.value));
+        let is_same_object = current_content.is_some()
+            && current_content == written.and_then(|value| content::digest(&value))
             && uid(current.as_ref()).is_some_and(|now| Some(now) == uid(step.wanted.as_ref()));
         let is_own = is_same_object
             || step.value_and_lease_to_write() == current.as_ref().map(|state| (state.value.as_slice(), state.lease));

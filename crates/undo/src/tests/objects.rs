@@ -341,3 +341,22 @@ fn a_rescued_claim_keeps_its_later_size() {
     assert_eq!(undo(&etcd, &returning_to(target)).summary.edited.names, [claim]);
     assert_eq!(get(&etcd, claim), resized);
 }
+
+#[test]
+fn a_reversal_keeps_an_object_that_was_edited_and_its_namespace() {
+    let etcd = cluster();
+    let rig = UndoHarness::new().unwrap();
+    create(&etcd, WEB, "Deployment", json!({"spec": {"image": "old"}}));
+    let request = shop_at(create(&etcd, SETTINGS, "ConfigMap", json!({"data": {"mode": "old"}})));
+    for key in [WEB, SETTINGS, SHOP] {
+        etcd.delete(key);
+    }
+    let preview = rig.undo(&etcd, &request).unwrap().summary.preview;
+    set(&etcd, WEB, "status", "ready");
+    set(&etcd, SETTINGS, "data.mode", "edited");
+
+    let report = rig.undo(&etcd, &Request { reverse: Some(preview), ..request }).unwrap();
+    assert!(left_out(&report).contains(&format!("{SETTINGS} changed")));
+    assert_eq!(get(&etcd, SETTINGS)["data"]["mode"], "edited");
+    assert_eq!([WEB, SHOP].map(|key| get(&etcd, key).is_null()), [true, false]);
+}
