@@ -52,8 +52,7 @@ pub fn sign_in_with_browser(ui: &Ui, api: &Client, may_open: bool) -> Result<Cre
 fn is_transient(error: &Error) -> bool {
     match error {
         Error::Refused { code, .. } => code.starts_with(Code::RequestLimitExceeded.as_str()),
-        Error::Unreachable { .. } | Error::Interrupted { .. } => true,
-        _ => false,
+        other => other.is_unanswered(),
     }
 }
 
