@@ -94,6 +94,17 @@ def test_restored_copy_and_authentication_end_the_choice(server, version):
 
 
 @pytest.mark.variant
+def test_copy_of_a_password_instance_is_known_to_need_a_password(server, version):
+    create(server.start(), version, "--client-auth=password", "--no-tls", CETCD_ROOT_PASSWORD="secret")
+    cetcd(server, "kv", "put", "app", "/private", "value")
+    cetcd(server, "snapshot", "create", "app", "first")
+    cetcd(server, "snapshot", "restore", "app", "first", "--new", "copy")
+
+    assert cetcd(server, "settings", "copy", "-o", "json")["ClientAuth"] == "password"
+    assert "value" in cetcd(server, "ctl", "copy", "--", "get", "/private", CETCD_ROOT_PASSWORD="secret")
+
+
+@pytest.mark.variant
 def test_saved_credentials_go_to_a_containers_user_or_group(server, version, tmp_path):
     if os.geteuid():
         pytest.skip("giving files away takes root")

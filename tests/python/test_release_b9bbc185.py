@@ -58,10 +58,9 @@ def server():
 
 def restored_keys(server, source, *words):
     """Restores into a new instance, and returns its keys."""
-    login = ["--user", f"root:{ROOT_PASSWORD['CETCD_ROOT_PASSWORD']}"] if source == "guarded" else []
     cetcd(server, "restore", source, *words, "--new", "copy", "--size", "1", "--version", VERSION)
     try:
-        return keys(server, "copy", *login)
+        return keys(server, "copy")
     finally:
         cetcd(server, "delete", "copy", "--no-final-snapshot")
 

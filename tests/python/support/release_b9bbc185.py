@@ -42,9 +42,9 @@ LISTINGS = [
 ]
 
 
-def keys(server: Server, name: str, *flags: str) -> list[dict[str, Any]]:
+def keys(server: Server, name: str) -> list[dict[str, Any]]:
     """Returns every key with its value, revisions and version."""
-    answer = cetcd(server, "ctl", name, "--", *flags, "get", "", "--prefix", "-w", "json", **ROOT_PASSWORD)
+    answer = cetcd(server, "ctl", name, "--", "get", "", "--prefix", "-w", "json", **ROOT_PASSWORD)
     return list(answer["kvs"])
 
 

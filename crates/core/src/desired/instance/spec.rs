@@ -348,6 +348,11 @@ impl Spec {
         self.hosting.external().or_else(|| self.requests.migration.as_ref().map(|migration| &migration.source))
     }
 
+    /// Whether etcd's authentication should be on: the owner has turned it on, or the source of a restore had it on.
+    pub fn should_have_auth(&self) -> bool {
+        self.cluster.auth.enabled == Some(true) || self.requests.expects_auth
+    }
+
     /// Whether passwords of root may be stored. A restored copy can have some that its owner never set.
     pub fn may_have_root_passwords(&self) -> bool {
         let is_restored_without_certificates =

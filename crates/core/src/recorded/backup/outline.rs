@@ -75,7 +75,7 @@ impl Extras {
             archive_max_mib: spec.meta.archive_max_mib,
             policies: None,
             internet: spec.cluster.internet.clone(),
-            auth: spec.cluster.auth.enabled == Some(true) || spec.requests.expects_auth,
+            auth: spec.should_have_auth(),
             user_ca: spec.requests.credentials.user_ca,
             prometheus: spec.cluster.monitor.as_ref().and_then(|monitor| monitor.prometheus.clone()),
             window: spec.meta.window.clone(),

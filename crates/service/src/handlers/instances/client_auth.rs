@@ -17,7 +17,7 @@ const MAX_PASSWORD_BYTES: usize = 72;
 pub(crate) fn required_credentials(spec: &Spec) -> ClientAuth {
     if requires_client_certificates(spec.cluster.security) {
         ClientAuth::Certificate
-    } else if spec.cluster.auth.enabled == Some(true) {
+    } else if spec.should_have_auth() {
         ClientAuth::Password
     } else {
         ClientAuth::None
