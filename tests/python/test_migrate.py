@@ -101,7 +101,7 @@ def test_three_members_move_without_losing_a_write_or_an_event(elsewhere, tmp_pa
             endpoints[:] = [endpoint]
             writer.makes_progress()
             # The watch knows both sides, and may be connected to the source.
-            cetcd(server, "migrate", "finish", "prod", "--force", "--no-wait")
+            cetcd(server, "migrate", "finish", "prod", "--ignore-clients", "--no-wait")
             assert "cannot be aborted" in cetcd(server, "migrate", "abort", "prod", code=3)
             kill_serve_at_every_change(server, api, instance, "finished")
             until("the instance runs", lambda: described(api, instance)["Status"] == "running", 90)

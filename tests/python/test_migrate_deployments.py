@@ -87,8 +87,7 @@ def moved(source, server, instance, flags):
             after = stack.enter_context(watching(last + 1))
             writer.makes_progress()
             # Some sources have no metrics, so their clients cannot be counted.
-            assert migration(api, instance)["State"] == "ready"
-            cetcd(server, "migrate", "finish", "prod", "--force")
+            cetcd(server, "migrate", "finish", "prod", "--ignore-clients")
             writer.makes_progress()
         keys = run(client, "get", "--prefix", "key/", "--sort-by=MODIFY", "--keys-only").stdout.split()
         assert {f"key/{number}" for number in writer.acknowledged} <= set(keys)

@@ -111,13 +111,13 @@ def test_finish_disconnects_clients_only_if_that_is_accepted(tmp_path, version):
             until("the clients are shown", lambda: counted in cetcd(server, "migrate", "status", "prod"))
             for flags in ([], ["--yes"], ["--dry-run"], ["--force", "--refuse-if-clients"]):
                 refusal = cetcd(server, *finish, *flags, code=3)
-                assert counted in refusal and "--force" in refusal
+                assert counted in refusal and "--ignore-clients" in refusal
             assert counted in on_screen(server, *finish, answers=["wrong"], code=1).text
         until("the clients are gone", lambda: "streams" not in cetcd(server, "migrate", "status", "prod"))
         cetcd(server, *finish, "--dry-run")
         with watch(source, source.urls, tmp_path / "watch"):
             until("the client is shown", lambda: "streams" in cetcd(server, "migrate", "status", "prod"))
-            assert "still connected" in output_of(server, *finish, "--force")
+            assert "still connected" in output_of(server, *finish, "--ignore-clients")
 
 
 @pytest.mark.alone

@@ -39,8 +39,7 @@ def test_api_server_keeps_its_objects_and_its_watch(version, tmp_path):
             with words_of(watch, tmp_path / "watch", kubectl.environment) as watched:
                 with Writer(lambda number: not run("create", "configmap", f"number-{number}").returncode) as writer:
                     writer.makes_progress()
-                    assert cetcd(server, "migrate", "status", "kubeadm", "-o", "json")["State"] == "ready"
-                    cetcd(server, "migrate", "finish", "kubeadm", "--force")
+                    cetcd(server, "migrate", "finish", "kubeadm", "--ignore-clients")
                     writer.makes_progress()
                 stored = run("get", "configmaps", "--output=name").stdout.split()
                 assert {f"configmap/number-{number}" for number in writer.acknowledged} <= set(stored)

@@ -55,11 +55,14 @@ pub enum Migrate {
         /// Name or ID of the instance
         #[arg(add = InstanceName)]
         id: String,
-        /// Finish although clients may still use the source, or the migration is not ready, as after the loss of a member
+        /// Finish although the migration is not ready, such as when a member of the source is lost. Implies --ignore-clients
         #[arg(long)]
         force: bool,
+        /// Finish although clients may still use the source. Those that know only the source are cut off
+        #[arg(long, conflicts_with = "refuse_if_clients")]
+        ignore_clients: bool,
         /// Refuse if the source has open watch or lease streams, or if they cannot be counted [default: refuse, unless
-        /// you add --force or confirm at a terminal]
+        /// you add --ignore-clients or confirm at a terminal]
         #[arg(long)]
         refuse_if_clients: bool,
         /// Finish although the source has v2 data, which hosted members do not serve
@@ -168,9 +171,9 @@ pub fn run(global: &Global, command: &Migrate) -> Result<()> {
     match command {
         Migrate::Start(arguments) => start(client, arguments),
         Migrate::Status { id } => status(client, id),
-        Migrate::Finish { id, force, discard_v2_data, refuse_if_clients, wait } => {
+        Migrate::Finish { id, force, ignore_clients, discard_v2_data, refuse_if_clients, wait } => {
             // Only a person at the prompt reads the warnings in time.
-            let is_accepted = *force || confirm::should_prompt(client.is_confirmed());
+            let is_accepted = *force || *ignore_clients || confirm::should_prompt(client.is_confirmed());
             let refuse_if_clients = *refuse_if_clients || !is_accepted;
 
             // Print the warnings before the prompt, and also in a dry run. A policy may refuse the lookup.

@@ -58,7 +58,7 @@ impl Handler<FinishEtcdMigration> for Service {
             }
 
             if request.refuse_if_clients == Some(true) && migration.goal != Goal::Finish && !clients.is_empty() {
-                return Err(clients_connected_error(&clients));
+                return Err(clients_connected_error(&request.instance_id, &clients));
             }
 
             migration.goal = Goal::Finish;
@@ -153,14 +153,14 @@ fn data_differs_error(id: &InstanceId, difference: &Reason) -> Error {
     )
 }
 
-fn clients_connected_error(clients: &[Text]) -> Error {
+fn clients_connected_error(id: &str, clients: &[Text]) -> Error {
     let Text { en, zh } = Text::from_fn(|language| {
         clients.iter().map(|texts| language.select(texts.as_ref()).as_str()).collect::<Vec<_>>().join(" ")
     });
     refusal!(
         OperationDenied,
-        "The migration was not finished. {en} Move the clients first. To disconnect them, use `Force` without `RefuseIfClients`.",
-        "未完成迁移。{zh}请先切换客户端。如需断开它们，请使用 `Force`，并且不要使用 `RefuseIfClients`。"
+        "The migration was not finished. {en} Move the clients first. To finish while they are connected, run `cetcd migrate finish {id} --ignore-clients`.",
+        "未完成迁移。{zh}请先切换客户端。如需在它们仍然连接时完成迁移，请执行 `cetcd migrate finish {id} --ignore-clients`。"
     )
 }
 
