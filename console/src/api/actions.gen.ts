@@ -1499,6 +1499,7 @@ export interface ImportEtcdSnapshotRequest {
   ClientAuth?: string | null
   RootPassword?: string | null
   Https?: boolean | null
+  AcceptLoss?: boolean | null
   DryRun?: boolean | null
 }
 

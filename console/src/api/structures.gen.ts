@@ -155,6 +155,9 @@ export interface EtcdBackup {
   ProofBlockedMsg: string
   FromArchive: boolean
   Adopted: boolean
+  LiveKeys?: number | null
+  KeptFor?: string | null
+  KeptUntil?: string | null
 }
 
 export interface EtcdBackupPolicy {

@@ -293,6 +293,8 @@ impl StoredBackups {
                 adopted: false,
                 moment: None,
                 fingerprint: about.labels.get(FINGERPRINT_LABEL).and_then(|text| serde_json::from_str(text).ok()),
+                live_keys: None,
+                precedes_key_drop: false,
                 location: None,
                 trouble: None,
                 test_error: String::new(),

@@ -20,7 +20,7 @@ pub(super) static FILES: &[File] = &[
     File {
         path: "/assets/index.js",
         content_type: "text/javascript; charset=utf-8",
-        etag: r#"W/"c398fd3016fecd8cf84c0486fa7e6cfb""#,
+        etag: r#"W/"11675857b7e2737df332bf5169c4605d""#,
         brotli: include_bytes!("assets/index.js.br"),
         gzip: include_bytes!("assets/index.js.gz"),
     },
@@ -48,7 +48,7 @@ pub(super) static FILES: &[File] = &[
     File {
         path: "/assets/texts.js",
         content_type: "text/javascript; charset=utf-8",
-        etag: r#"W/"a5ff3b9ec7149951fdb3d5684c211da2""#,
+        etag: r#"W/"ee3f595e717cf7986faac10b5fcbd29f""#,
         brotli: include_bytes!("assets/texts.js.br"),
         gzip: include_bytes!("assets/texts.js.gz"),
     },
