@@ -90,7 +90,7 @@ def test_memory_limit_that_never_applied_kills_no_member(version, tmp_path):
 
         cetcd(server, "restart", large, "--yes")
         assert_serves_without_the_limit()
-        assert "memory limit of 64 MiB has never applied" in status()
+        until("the status has the advice", lambda: re.search(r"limit of 64 MiB has never applied.* has used about .* Raise it", status()))
         assert "has never applied" in member_limits(server)["Finding"]
         until("the small one is limited", lambda: memory_limit(server, small) == 1 << 30, 120)
 

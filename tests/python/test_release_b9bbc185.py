@@ -11,7 +11,7 @@ from support.command import cetcd, output_of
 from support.earlier import VERSION, Earlier, restricted_to
 from support.etcd import Client
 from support.release_1114dc76 import callers
-from support.release_b9bbc185 import ARCHIVED, BUCKET, FACTS, LATE_KEYS, ROOT_PASSWORD, SETTINGS, changes, keys
+from support.release_b9bbc185 import ARCHIVED, BUCKET, FACTS, LATE_KEYS, SETTINGS, changes, keys
 from support.server import installed, needs_own_members
 from support.sites import host
 from support.store import edit

@@ -253,6 +253,15 @@ pub struct OomKill {
     pub limit_bytes: Option<u64>,
 }
 
+/// A memory limit that is held back.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+pub struct HeldLimit {
+    /// The limit.
+    pub limit_bytes: u64,
+    /// The most memory that the member has used, if that is more than half of the limit.
+    pub used_bytes: Option<u64>,
+}
+
 /// One observation of a member.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[allow(clippy::struct_excessive_bools, reason = "each is an independent observation")]
@@ -289,8 +298,8 @@ pub struct ObservedMember {
     pub space: Option<DataSpace>,
     /// Why its CPU and memory limits are not enforced, if they were requested.
     pub unlimited: Option<String>,
-    /// Its memory limit in bytes, while that is held back because it never applied and may be too low.
-    pub held_memory_limit: Option<u64>,
+    /// Its memory limit, while that is held back because it never applied and may be too low.
+    pub held_memory_limit: Option<HeldLimit>,
     /// The OOM kill of its last process, also while the next one starts.
     pub oom_kill: Option<OomKill>,
     /// Whether none of the CAs that it was started with is still valid, so that it accepts neither clients nor peers.

@@ -15,7 +15,7 @@ use cetcd_core::{
     base::presence::{Doubt, Presence},
     desired::instance::Resources,
     effects::member::{KeyPair, MemberCertificates, MemberPaths, MemberSpec, Start},
-    observed::{Process, inspection::Inspection, liveness::Liveness},
+    observed::{HeldLimit, Process, inspection::Inspection, liveness::Liveness},
     security::certificates::Validity,
 };
 use cetcd_host::files::write_atomically;
@@ -462,7 +462,9 @@ impl Member {
             disk_bytes,
             space,
             unlimited: self.limits.record().unlimited,
-            held_memory_limit: self.held_limit().map(|untried| untried.limit.bytes),
+            held_memory_limit: self
+                .held_limit()
+                .map(|held| HeldLimit { limit_bytes: held.limit.bytes, used_bytes: held.used_bytes }),
             oom_kill,
             last_words,
             damage,

@@ -60,7 +60,7 @@ impl Wanted {
         } else if former.unlimited.is_some() && former.held().is_none() {
             // A record without its limits is taken to have had the present ones.
             let missed = if former.resources.is_some() { former.memory_limit() } else { next.memory_limit() };
-            missed.map(|limit| UntriedLimit { limit, was_approached: false }).or(former.untried)
+            missed.map(|limit| UntriedLimit { limit, used_bytes: None }).or(former.untried)
         } else {
             former.untried
         };
@@ -138,10 +138,7 @@ impl MemberLimits {
         match verdict {
             Verdict::Undecided => {}
             Verdict::Approached => {
-                self.store_if_changed(Limits {
-                    untried: Some(UntriedLimit { was_approached: true, ..untried }),
-                    ..record
-                });
+                self.store_if_changed(Limits { untried: Some(untried.with_peak(peak_bytes)), ..record });
             }
             Verdict::Fits => {
                 info!(member = self.name, peak_bytes, limit = untried.limit.bytes, "enforcing the memory limit");

@@ -18,6 +18,8 @@ const LONG_OBSERVATION_PERIOD: Duration = Duration::from_hours(1);
 /// A member that grows by this fraction of the limit within the period may still be loading its data.
 const GROWTH_DIVISOR: u64 = 20;
 
+const USE_GRANULARITY_BYTES: u64 = 32 << 20;
+
 /// A memory limit as the owner has set it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MemoryLimit {
@@ -32,8 +34,17 @@ pub struct MemoryLimit {
 pub struct UntriedLimit {
     /// The limit. Any other one is enforced at once.
     pub limit: MemoryLimit,
-    /// Whether the member has been seen above half of it.
-    pub was_approached: bool,
+    /// The most memory that the member has used, if that is more than half of the limit.
+    pub used_bytes: Option<u64>,
+}
+
+impl UntriedLimit {
+    /// Records a peak above half of the limit. It is rounded up, so that the record and the status rarely change.
+    #[must_use]
+    pub fn with_peak(self, peak_bytes: u64) -> Self {
+        let rounded = peak_bytes.next_multiple_of(USE_GRANULARITY_BYTES);
+        Self { used_bytes: self.used_bytes.max(Some(rounded)), ..self }
+    }
 }
 
 /// The result of one observation.
@@ -67,7 +78,7 @@ impl Trial {
         let start = self.start.filter(is_steady).unwrap_or((now, peak_bytes));
         self.start = Some(start);
 
-        let period = if untried.was_approached { LONG_OBSERVATION_PERIOD } else { OBSERVATION_PERIOD };
+        let period = if untried.used_bytes.is_some() { LONG_OBSERVATION_PERIOD } else { OBSERVATION_PERIOD };
         if now.duration_since(start.0) >= period { Verdict::Fits } else { Verdict::Undecided }
     }
 }
@@ -77,7 +88,10 @@ mod tests {
     use super::{Verdict::*, *};
 
     fn verdicts<const N: usize>(was_approached: bool, observations: [(u64, u64); N]) -> [Verdict; N] {
-        let untried = UntriedLimit { limit: MemoryLimit { bytes: 1000, confirmations: 0 }, was_approached };
+        let untried = UntriedLimit {
+            limit: MemoryLimit { bytes: 1000, confirmations: 0 },
+            used_bytes: was_approached.then_some(600),
+        };
         let start = Instant::now();
         let mut trial = Trial::default();
 

@@ -276,9 +276,9 @@ pub struct MemberView {
     pub space: Option<DataSpace>,
     /// The reason why its requested CPU and memory limits are not enforced, if they are not.
     pub unlimited: Option<String>,
-    /// Its memory limit in bytes, while that is held back because it never applied and may be too low.
+    /// Its memory limit, while that is held back because it never applied and may be too low.
     #[serde(default)]
-    pub held_memory_limit: Option<u64>,
+    pub held_memory_limit: Option<cetcd_core::observed::HeldLimit>,
     /// The OOM kill of its last process. It is still reported while the next process starts. An older agent never
     /// reports one.
     #[serde(default)]

@@ -14,10 +14,7 @@ use cetcd_core::{
     base::clock::SystemClock,
     desired::instance::{ClusterSpec, Hosting, Meta, MonitorSettings, Requests, Spec},
     effects::member::KeyPair,
-    recorded::{
-        prometheus::{Prometheus, PrometheusPhase, PrometheusStatus},
-        status::MemberRecord,
-    },
+    recorded::prometheus::{Prometheus, PrometheusPhase, PrometheusStatus},
 };
 use cetcd_prometheus::{DesiredPrometheus, JobTls, ManagedSettings, Observation, Proxy, Target};
 use cetcd_runtime::Placement;
@@ -30,7 +27,7 @@ use cetcd_store::{
 use tokio::sync::watch;
 
 use super::*;
-use crate::{CertificateDetails, PkiIssuer, Request, testing::member_record};
+use crate::{CertificateDetails, PkiIssuer, Request};
 
 const OURS: &str = "prom-abcd1234";
 

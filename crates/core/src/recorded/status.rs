@@ -499,7 +499,7 @@ impl Status {
     /// Whether a memory limit is held back, because it never applied and may be too low.
     pub fn holds_memory_limit(&self) -> bool {
         let mut facts = self.unenforced_limits().into_iter().flat_map(Reason::facts);
-        facts.any(|fact| matches!(fact, Fact::MemoryLimitHeld { .. }))
+        facts.any(|fact| matches!(fact, Fact::MemoryLimitHeld { .. } | Fact::MemoryLimitTooLow { .. }))
     }
 
     /// How many revocations the members enforce for new connections.

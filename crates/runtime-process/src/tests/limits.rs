@@ -1,7 +1,10 @@
 //! Tests of memory limits that never applied. A folder of plain files imitates cgroup v2.
 
+use cetcd_core::observed::HeldLimit;
+
 use super::*;
 
+const HELD: HeldLimit = HeldLimit { limit_bytes: 1 << 30, used_bytes: None };
 const GIB: &str = "1073741824";
 
 fn limited(ordinal: u32, memory_gib: u32, limit_confirmations: u64) -> MemberSpec {
@@ -47,7 +50,7 @@ async fn memory_limit_that_never_applied_stays_off_across_restarts() {
     assert_eq!(restart(&fixture, &limited(0, 1, 0)).await, "max");
 
     let view = fixture.view().await;
-    assert_eq!((view.unlimited, view.held_memory_limit), (None, Some(1 << 30)));
+    assert_eq!((view.unlimited, view.held_memory_limit), (None, Some(HELD)));
 }
 
 #[tokio::test]
@@ -81,7 +84,7 @@ async fn record_that_names_no_limit_holds_the_present_one() {
 async fn limit_is_enforced_once_the_member_was_seen_well_below_it() {
     let mut fixture = adopted().await;
     let pid = fixture.pid();
-    assert_eq!(fixture.view().await.held_memory_limit, Some(1 << 30));
+    assert_eq!(fixture.view().await.held_memory_limit, Some(HELD));
 
     tokio::time::pause();
     tokio::time::advance(Duration::from_secs(30)).await;

@@ -52,7 +52,7 @@ pub(super) async fn check(settings: &Settings, dir: &Path) -> Result<CheckOutcom
 fn unenforced_limits_cause(status: &Status) -> Option<String> {
     status.unenforced_limits()?.facts().iter().find_map(|fact| match fact {
         Fact::ResourcesUnlimited { error, .. } => Some(error.clone()),
-        Fact::MemoryLimitHeld { .. } => Some(fact.english()),
+        Fact::MemoryLimitHeld { .. } | Fact::MemoryLimitTooLow { .. } => Some(fact.english()),
         _ => None,
     })
 }

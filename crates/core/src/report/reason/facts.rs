@@ -129,8 +129,11 @@ with_container_facts! {
         / "成员 {ordinal} 占用 {bytes} 磁盘空间，上限为 {limit}",
     ResourcesUnlimited { ordinal: u32, error: String } "member {ordinal}: {error}" / "成员 {ordinal}：{error}",
     MemoryLimitHeld { ordinals: Vec<u32>, limit: u64 as Bytes }
-        "{ordinals}: the memory limit of {limit} has never applied, and stays off until a member is seen to use less than half of it. To enforce it with a rolling restart, set it again with `cetcd settings --limits`"
-        / "成员 {ordinals}：{limit} 的内存上限从未生效过，确认成员的用量低于其一半后才会生效。如需通过滚动重启使其生效，请用 `cetcd settings --limits` 重新设置一次",
+        "{ordinals}: the memory limit of {limit} has never applied, and stays off until a member is seen to use less than half of it"
+        / "成员 {ordinals}：{limit} 的内存上限从未生效过，确认成员的用量低于其一半后才会生效",
+    MemoryLimitTooLow { ordinals: Vec<u32>, limit: u64 as Bytes, used: u64 as Bytes, enough: u64 as Bytes }
+        "{ordinals}: the memory limit of {limit} has never applied, and stays off because a member has used about {used}. Raise it to {enough} or more with `cetcd settings`. Setting the same limit again enforces it, and may kill the members"
+        / "成员 {ordinals}：{limit} 的内存上限从未生效过，且因成员已用到约 {used} 而暂不生效。请用 `cetcd settings` 将其提高到 {enough} 或以上。重新设置相同的上限会使其生效，但可能导致成员被终止",
 
     // Orchestrators and their nodes.
     ObjectsDiffer { objects: String }

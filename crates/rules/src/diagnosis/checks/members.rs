@@ -236,8 +236,13 @@ pub fn check_resources_limited(evidence: &Evidence<'_>, _: u64) -> Finding {
 
     let held = || members.iter().filter(|member| member.unlimited.is_none() && member.held_memory_limit.is_some());
     let ordinals = held().map(|member| member.ordinal).collect();
-    let limit = held().find_map(|member| member.held_memory_limit);
-    let held = limit.map(|limit| Fact::MemoryLimitHeld { ordinals, limit });
+    let fullest = held().filter_map(|member| member.held_memory_limit).max_by_key(|held| held.used_bytes);
+    let held = fullest.map(|held| match held.used_bytes {
+        Some(used) => {
+            Fact::MemoryLimitTooLow { ordinals, limit: held.limit_bytes, used, enough: used.saturating_mul(2) }
+        }
+        None => Fact::MemoryLimitHeld { ordinals, limit: held.limit_bytes },
+    });
 
     Finding::from_problems(unlimited.chain(held).collect::<Reason>())
 }

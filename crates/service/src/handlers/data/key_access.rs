@@ -130,14 +130,14 @@ impl Service {
             );
         }
 
-        let Text { en: limit, zh: chinese_limit } = if !instance.is_some_and(|instance| credentials_suffice(&instance))
-        {
-            Text::new("existing instances that need no password", "现存且无需密码的实例")
-        } else {
+        let needs_no_password = instance.is_some_and(|instance| credentials_suffice(&instance));
+        let Text { en: limit, zh: chinese_limit } = if needs_no_password {
             Text::new(
                 "callers whose policies also allow `cetcd:DescribeEtcdCredentials`",
                 "同时拥有 `cetcd:DescribeEtcdCredentials` 权限的调用者",
             )
+        } else {
+            Text::new("existing instances that need no password", "现存且无需密码的实例")
         };
         // Do not suggest `read`: it would take edits and undo away from callers who have them now.
         text!(
