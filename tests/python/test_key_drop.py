@@ -60,7 +60,9 @@ def test_deletion_is_reported_and_a_restore_is_not(receiver: Receiver, version: 
         (event,) = until("the event is recorded", lambda: drops(server, instance), 60)
         assert re.search("from 20[01] to 10[01]", event["Reason"])
         command = re.findall(r"`cetcd (history .*)`", event["Reason"])[0]
-        until("the command lists the deletions", lambda: cetcd(server, *command.split(), "-n", "200").count("/app/") == 100)
+        until("the command lists the deletion", lambda: "deleted 100 keys in /app/" in cetcd(server, *command.split()))
+        writes = cetcd(server, *command.split(), "--values", "-n", "200")
+        assert len(set(re.findall(r"/app/0001\d+", writes))) == 100
         until("the alert fires", lambda: receiver.heard("KeysKept") == ["firing"])
         assert any(command in body["commonAnnotations"]["description"] for body in receiver.bodies)
         assert "KeysKept" not in health(Sdk(server), instance)
