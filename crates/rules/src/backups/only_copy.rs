@@ -58,7 +58,7 @@ pub fn protection<'a>(
 
 /// Whether `later` is a usable copy of the same history, with all the writes of `snapshot`.
 fn continues(later: &Snapshot, snapshot: &Snapshot) -> bool {
-    let is_same_branch = later.branch().zip(snapshot.branch()).is_some_and(|(one, other)| one.id == other.id);
+    let is_same_branch = branch_id(later).is_some() && branch_id(later) == branch_id(snapshot);
     is_same_branch && later.is_usable() && later.sort_key() > snapshot.sort_key()
 }
 
@@ -66,13 +66,21 @@ fn continues(later: &Snapshot, snapshot: &Snapshot) -> bool {
 /// snapshot that shows the drop may be deleted first.
 ///
 /// A gradual fall marks one snapshot each time the count has halved. Snapshots without a count are passed over.
+/// Only snapshots of one branch are compared: a restore has its safety backup, and a loss suspends retention until the
+/// owner accepts it.
 pub fn unrecorded_key_drop(snapshots: &[Snapshot]) -> Option<&Snapshot> {
     let usable = snapshots.iter().filter(|one| one.is_usable());
     let mut counted: Vec<(&Snapshot, u64)> = usable.filter_map(|one| Some((one, one.live_keys?))).collect();
     counted.sort_by_key(|&(one, _)| one.sort_key());
 
+    let mut branches = counted.chunk_by(|a, b| branch_id(a.0) == branch_id(b.0));
+    branches.find_map(unrecorded_drop_in_branch)
+}
+
+/// `counted` has the snapshots of one branch with their numbers of keys, oldest first.
+fn unrecorded_drop_in_branch<'a>(counted: &[(&'a Snapshot, u64)]) -> Option<&'a Snapshot> {
     let mut fewest = u64::MAX;
-    for (snapshot, keys) in counted.into_iter().rev() {
+    for &(snapshot, keys) in counted.iter().rev() {
         if snapshot.precedes_key_drop {
             fewest = keys;
         } else if keys > fewest.saturating_mul(2) {
@@ -82,6 +90,10 @@ pub fn unrecorded_key_drop(snapshots: &[Snapshot]) -> Option<&Snapshot> {
         }
     }
     None
+}
+
+fn branch_id(snapshot: &Snapshot) -> Option<&str> {
+    snapshot.branch().map(|branch| branch.id.as_str())
 }
 
 #[cfg(test)]
@@ -143,6 +155,16 @@ mod tests {
         assert_eq!(remaining([2000, 0, 3000, 3000, 3000, 3000].map(Some)), [0, 3, 4, 5]);
         assert_eq!(remaining([Some(2000), None, Some(5), Some(5), Some(5)]), [0, 2, 3, 4]);
         assert_eq!(remaining([2000, 1000, 1000, 1000, 1000].map(Some)), [2, 3, 4]);
+    }
+
+    #[test]
+    fn fewer_keys_on_a_new_branch_are_no_drop() {
+        let counted = |second, branch, keys| Snapshot {
+            live_keys: Some(keys),
+            ..with_position(stored_snapshot("p", second), branch, second)
+        };
+        assert_eq!(unrecorded_key_drop(&[counted(0, 1, 100), counted(1, 2, 0)]), None);
+        assert!(unrecorded_key_drop(&[counted(0, 1, 100), counted(1, 1, 0), counted(2, 2, 100)]).is_some());
     }
 
     #[test]
