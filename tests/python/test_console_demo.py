@@ -6,7 +6,7 @@ import shlex
 import pytest
 from support.command import cetcd
 from support.console import visit
-from support.server import BINARY, ROOT, Server, installed, needs_own_members
+from support.server import DEFAULT_ARCHIVE, BINARY, ROOT, Server, installed, needs_own_members
 
 
 @pytest.mark.timeout(600)
@@ -17,8 +17,8 @@ def test_the_console_after_make_up(version: str) -> None:
     assert [command.split()[0] for command in commands] == ["create", "ctl", "wait"]
     # A new machine has only the version that `scripts/versions --current` installs.
     commands[0] += f" --version {installed('v3.6')}"
-    with Server() as server:
-        server.config.write_text((ROOT / "deploy/cetcd.defaults.toml").read_text())
+    with Server(DEFAULT_ARCHIVE) as server:
+        server.config.write_text("")
         server.start()
         for command in commands:
             cetcd(server, *shlex.split(re.sub(r"\$(name|id)\b", "demo", command)))

@@ -71,7 +71,6 @@ def test_the_installed_program_runs_with_the_installed_settings(packed, tmp_path
     assert told.startswith("cetcd ")
     settings = (root / "etc/cetcd/cetcd.toml").read_text()
     assert "/var/cache/cetcd/versions" in settings
-    assert "archive = true" in (root / "usr/share/cetcd/cetcd.defaults.toml").read_text()
     assert "_cetcd" in (root / "usr/share/bash-completion/completions/cetcd").read_text()
     assert (root / "usr/share/man/man1/cetcd-snapshot-restore.1.gz").exists()
     sums = subprocess.run(["sha256sum", "--check", "SHA256SUMS"], cwd=packed[0], capture_output=True, text=True, check=False)
@@ -151,8 +150,7 @@ def test_controllers_are_released_without_a_delegated_subgroup(tmp_path, leaf, s
 def test_installation_and_upgrade_delegate_a_subgroup_if_systemd_can(tmp_path, systemd, previous, delegated):
     shipped = tmp_path / "usr/share/cetcd"
     shipped.mkdir(parents=True)
-    for name in ("cetcd.defaults.toml", "systemd/subgroup.conf"):
-        shutil.copy(ROOT / "deploy" / name, shipped)
+    shutil.copy(ROOT / "deploy/systemd/subgroup.conf", shipped)
     stubs = with_stubs(tmp_path / "bin", getent="true", systemctl=f"echo 'systemd {systemd}'", deb_systemd_helper="true", deb_systemd_invoke="true")
 
     for script, arguments, expected in [("postinst", ["configure", previous], delegated), ("postrm", ["purge"], False)]:

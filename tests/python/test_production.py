@@ -8,7 +8,7 @@ import pytest
 from support.clients import Sdk
 from support.command import cetcd, environment_of, new_account, output_of
 from support.receiver import Receiver
-from support.server import BINARY, ROOT, Server, free_port, needs_own_members
+from support.server import DEFAULT_ARCHIVE, BINARY, ROOT, Server, free_port, needs_own_members
 from test_package import with_stubs
 
 
@@ -39,7 +39,7 @@ def test_list_shrinks_as_its_advice_is_followed(version, tmp_path):
         assert "`alerts.webhooks`" in cetcd(server, "doctor", "--test-alert", code=1)
 
         server.stop()
-        shutil.copy(ROOT / "deploy/cetcd.defaults.toml", server.home)
+        server.settings |= DEFAULT_ARCHIVE
         server.settings["CETCD_ALERTS_WEBHOOKS"] = f"http://127.0.0.1:{receiver.port}"
         assert gaps(server.start()) == ["remote_backups", "archive"]
         assert f"`cetcd archive enable {instance}`" in checks(server)["archive"]["Finding"]
@@ -67,19 +67,3 @@ def test_each_receiver_gets_the_test_alert_or_is_reported():
     assert "hunter2" not in str(found)
     assert webhook.heard("Test") == ["firing", "resolved"] and set(webhook.tokens) == {"Bearer hunter2"}
     assert [alert["labels"]["alertname"] for (alert,) in alertmanager.bodies] == ["CetcdTestAlert"]
-
-
-@pytest.mark.parametrize(("previous", "has_data", "is_set"), [("", False, True), ("0.4.0", False, False), ("", True, False)])
-def test_only_a_first_installation_turns_on_the_archive(tmp_path, previous, has_data, is_set):
-    for folder in ("usr/share/cetcd", "var/lib/cetcd"):
-        (tmp_path / folder).mkdir(parents=True)
-    shutil.copy(ROOT / "deploy/cetcd.defaults.toml", tmp_path / "usr/share/cetcd")
-    if has_data:
-        (tmp_path / "var/lib/cetcd/cetcd.db").touch()
-    environment = with_stubs(tmp_path / "bin", getent="true", systemctl="true", deb_systemd_helper="true", deb_systemd_invoke="true")
-    environment["DPKG_ROOT"] = str(tmp_path)
-
-    defaults = tmp_path / "etc/cetcd/cetcd.defaults.toml"
-    for script, is_present in [(["postinst", "configure", previous], is_set), (["postrm", "remove"], is_set), (["postrm", "purge"], False)]:
-        subprocess.run([ROOT / "deploy/deb" / script[0], *script[1:]], env=environment, check=True)
-        assert defaults.exists() == is_present, script

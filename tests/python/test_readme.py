@@ -18,7 +18,7 @@ from support.imports import Source
 from support.life import described
 from support.members import made
 from support.prometheus import found
-from support.server import BINARY, ROOT, VERSIONS, Server, free_port, version_to_test
+from support.server import DEFAULT_ARCHIVE, BINARY, ROOT, VERSIONS, Server, free_port, version_to_test
 from support.terminal import on_screen
 from support.waiting import until
 from test_other_sdks import prepared
@@ -180,7 +180,7 @@ def test_every_command_works_as_it_stands(shell, page):
 
 @pytest.fixture
 def fresh_shell():
-    with Server(remote=False) as server:  # There is no archive with `runtime.agent`.
+    with Server(DEFAULT_ARCHIVE, remote=False) as server:  # There is no archive with `runtime.agent`.
         shell = Shell(server.start())
         shell.type(ENVIRONMENT)
         yield shell
@@ -191,7 +191,7 @@ def timeless_lines(text):
 
 
 def test_the_readme_example_prints_what_it_shows(fresh_shell):
-    fresh_shell.type("cetcd create demo --size 1 --archive && cetcd kv put demo hello world")  # as after `make up`
+    fresh_shell.type("cetcd create demo --size 1 && cetcd kv put demo hello world")  # as after `make up`
     for step in dict(blocks("README.md"))["console"].split("$ ")[1:]:
         command, _, shown = step.partition("\n")
         answers = re.findall(r"(?:its number:|\[y/N\]) (\w+)$", shown, re.M)

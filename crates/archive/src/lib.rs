@@ -38,7 +38,7 @@ pub use lineage::Lineage;
 pub use readable::{SpotCheckResult, SpotCheckSample, Unreadable};
 pub use reader::{Reader, SelectedEntryReader};
 pub use recent::{ArchiveLayout, Uploads};
-pub use refusal::{RefusalCause, UploadRefusal};
+pub use refusal::{RefusalCause, UploadRefusal, UploadTrial};
 pub use seal::{ArchiveKey, ConfigFileKey};
 pub use segment::{Mark, Segment};
 pub use shared::SharedArchiveState;

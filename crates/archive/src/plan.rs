@@ -93,7 +93,13 @@ pub enum Step {
 
 /// Whether the instance's new writes are to be archived.
 pub fn is_archived(instance: &Instance) -> bool {
-    instance.spec.meta.archive_days.is_some() && !instance.spec.requests.deleting
+    instance.spec.meta.archive_days.is_some() && !instance.spec.requests.deleting && !is_releasing_pods(instance)
+}
+
+/// Whether the instance's pods are being released. Their archivers must stop first, because cetcd cannot reach them
+/// afterwards.
+pub fn is_releasing_pods(instance: &Instance) -> bool {
+    instance.spec.requests.releasing && instance.spec.hosting.kubernetes().is_some()
 }
 
 /// Whether the instance's archive is fed by a watch instead of a WAL. That stays so until the end of a migration,

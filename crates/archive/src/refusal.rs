@@ -1,5 +1,12 @@
 //! The result of trying an archive's uploads before it is enabled.
 
+/// The storage has not refused a trial upload.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct UploadTrial {
+    /// Whether it refused to delete the uploaded object.
+    pub is_deletion_denied: bool,
+}
+
 /// The storage has refused a trial upload.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct UploadRefusal {

@@ -87,9 +87,16 @@ impl ProbeTask {
         let mut demand = SpaceDemand::default();
         for instance in instances {
             demand.add_instance(&instance.spec, &view.policies_of(&instance.id), &view.snapshots_of(&instance.id));
+            if instance.spec.meta.archive_days.is_some() {
+                let Ok(archive) = backups.archive_record(&instance.id).await else { return known };
+                demand.add_archive(&instance.spec, archive.at_base.0, archive.stored_bytes());
+            }
         }
         backups.set_demand(&demand);
-        backups.folder_space(None).await.map_or(known, |folder| demand.shortage(&folder, known, clock.now()))
+
+        let Some(folder) = backups.folder_space(None).await else { return known };
+        backups.keep_room_beside_archives(demand.room_beside_archives(&folder)).await;
+        demand.shortage(&folder, known, clock.now())
     }
 
     fn possible_clone(&self) -> Option<PossibleClone> {

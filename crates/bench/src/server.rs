@@ -46,6 +46,8 @@ impl Server {
             }
         }
         command.env("CETCD_LIMITS_REQUESTS_PER_SECOND", "0").env("CETCD_LIMITS_INSTANCES_PER_REGION", "50");
+        // The parts that measure the archive turn it on.
+        command.env("CETCD_BACKUP_ARCHIVE", "false");
         command.env("CETCD_CONSOLE_KEYS", "read").envs(settings.iter().copied());
         command.stdin(Stdio::null()).stdout(file.try_clone()?).stderr(file);
         // A separate process group shields the service from Ctrl-C, so that the benchmark can clean up first.

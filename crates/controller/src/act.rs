@@ -50,7 +50,7 @@ use cetcd_rules::{
 use cetcd_runtime::{ObjectInputs, Stop};
 use cetcd_store::{
     Txn, events,
-    records::{self, DEFAULT_POLICY, InstanceCertificates, Record, SnapshotPolicy},
+    records::{self, InstanceCertificates, Record, SnapshotPolicy},
 };
 use futures::future::join_all;
 use tokio::sync::broadcast;
@@ -379,7 +379,7 @@ async fn record_cluster_id(world: &World, subject: &Subject<'_>, cluster_id: u64
 
 pub(crate) async fn create_backup_policy(world: &World, instance: &Instance) -> Result<()> {
     let now = world.clock.now();
-    let policy = SnapshotPolicy::new(DEFAULT_POLICY.to_owned(), instance.spec.cluster.backup.clone(), now);
+    let policy = SnapshotPolicy::for_new_instance(&instance.spec, now);
     let txn = Txn::new().if_instance_exists(&instance.id).create_policy(&instance.id, &policy);
     require_committed(world.store.txn(txn).await?.succeeded, "the backup policy")
 }

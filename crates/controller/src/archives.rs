@@ -19,13 +19,13 @@ use std::{
 };
 
 use cetcd_archive::{
-    Archive, Catalog, VerificationResults,
+    Archive, Catalog, UploadRefusal, UploadTrial, VerificationResults,
     health::Health,
     plan::is_archived,
     record::{self, ArchiveRecord, Shipped},
 };
 use cetcd_backup_storage::StoredBackups;
-use cetcd_core::{Instance, InstanceId, report::finding};
+use cetcd_core::{Instance, InstanceId, desired::default_archive::Disk, report::finding};
 use cetcd_driver::{Driver, NextRun, OnStop, Queue, Task};
 use cetcd_rules::backups::restorable::predates_loss;
 use cetcd_runtime::{WorkloadPrograms, Workloads};
@@ -105,8 +105,13 @@ impl Archives {
     }
 
     /// See [`StoredBackups::try_archive_uploads`].
-    pub async fn try_uploads(&self, in_pods: bool, bucket: Option<&str>) -> Result<(), cetcd_archive::UploadRefusal> {
+    pub async fn try_uploads(&self, in_pods: bool, bucket: Option<&str>) -> Result<UploadTrial, UploadRefusal> {
         self.parts.backups.try_archive_uploads(in_pods, bucket).await
+    }
+
+    /// See [`StoredBackups::archive_disk`].
+    pub async fn disk(&self, bucket: Option<&str>) -> Option<Disk> {
+        self.parts.backups.archive_disk(bucket).await
     }
 
     /// The record from memory. On a replica that does not lead, it can be two seconds old.

@@ -5,13 +5,15 @@ mod programs;
 use std::{path::Path, sync::Arc, time::Duration};
 
 use anyhow::Result;
-use cetcd_archive::{Archive, Catalog, ConfigFileKey, VerificationResults, record::ArchiveRecord};
+use cetcd_archive::{
+    Archive, Catalog, ConfigFileKey, UploadRefusal, UploadTrial, VerificationResults, record::ArchiveRecord,
+};
 use cetcd_backup_storage::StoredBackups;
 use cetcd_controller::{
     World,
     archives::{Archives, Dependencies},
 };
-use cetcd_core::InstanceId;
+use cetcd_core::{InstanceId, desired::default_archive::Disk};
 use cetcd_runtime::{WorkloadPrograms, Workloads};
 use cetcd_runtime_process::{ProcessWorkloads, WorkloadOptions};
 use cetcd_service::VerificationError;
@@ -107,8 +109,12 @@ impl cetcd_service::Archives for ApiArchives {
         self.archives.can_run_archiver(in_pods)
     }
 
-    async fn try_uploads(&self, in_pods: bool, bucket: Option<&str>) -> Result<(), cetcd_archive::UploadRefusal> {
+    async fn try_uploads(&self, in_pods: bool, bucket: Option<&str>) -> Result<UploadTrial, UploadRefusal> {
         self.archives.try_uploads(in_pods, bucket).await
+    }
+
+    async fn disk(&self, bucket: Option<&str>) -> Option<Disk> {
+        self.archives.disk(bucket).await
     }
 
     fn is_enabled_by_default(&self) -> bool {

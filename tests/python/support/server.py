@@ -33,6 +33,8 @@ needs_own_members = pytest.mark.skipif(REMOTE, reason="members run under an agen
 VERSIONS = Path(os.environ.get("CETCD_ETCD_VERSIONS_DIR") or CACHE / "versions")
 # The use of each version that the tests are written for.
 PINNED = {f"v{row[0]}": row[2] for row in map(str.split, (ROOT / "tests/etcd-versions.txt").read_text().splitlines()) if row[0] != "#"}
+# An archiver costs CPU, so a server has none unless its test asks for one or passes this, which is the product's default.
+DEFAULT_ARCHIVE = {"CETCD_BACKUP_ARCHIVE": None}
 NO_RATE_LIMIT = {"CETCD_LIMITS_REQUESTS_PER_SECOND": "1000000"}
 
 # The document's own network, and a second VPC for the requests that mix the two up.
@@ -186,7 +188,9 @@ class Server:
         environment["CETCD_MONITOR_LOW_DISK_MIB"] = "256"  # nor is it how full the machine's disk is
         environment["CETCD_PROMETHEUS_BINARY"] = ""  # whether the machine has one is no matter, but for its own tests
         environment.setdefault("GOGC", "400")  # members with so little data would collect garbage all the time
+        environment["CETCD_BACKUP_ARCHIVE"] = "false"
         environment.update(self.settings)
+        environment = {name: value for name, value in environment.items() if value is not None}
         if self.remote:
             environment.update(self._run_agent(environment))
         session = {} if self.terminal is None else {

@@ -61,6 +61,7 @@ function CreateForm() {
     ...touched,
     vpc,
     archive: canArchive ? (touched.archive ?? true) : undefined,
+    archivesByDefault: subnets.some((subnet) => subnet.ArchiveByDefault),
   }
   const set = (change: Partial<Draft>) =>
     setTouched((before) => {

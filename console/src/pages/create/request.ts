@@ -36,6 +36,8 @@ export interface Draft {
   protection: boolean
   /** `undefined` if the instance cannot have a WAL archive. */
   archive: boolean | undefined
+  /** Whether the server turns the archive on by itself. That archive gets a size limit on a local disk. */
+  archivesByDefault?: boolean
 }
 
 export const EMPTY: Draft = {
@@ -95,7 +97,7 @@ export function toRequest(draft: Draft): CreateEtcdInstanceRequest {
     ...(draft.clientAuth === 'password' ? { RootPassword: draft.rootPassword } : {}),
     AdvancedSettings: advanced,
     DeletionProtection: draft.protection,
-    ...(draft.archive === undefined ? {} : { Archive: draft.archive }),
+    ...(draft.archive === undefined || (draft.archive && draft.archivesByDefault) ? {} : { Archive: draft.archive }),
   } as CreateEtcdInstanceRequest
 }
 

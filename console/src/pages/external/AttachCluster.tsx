@@ -2,6 +2,7 @@
 
 import { useNavigate } from '@tanstack/react-router'
 import { useState } from 'react'
+import { useSubnets } from '../../api/subnets'
 import { useT } from '../../i18n'
 import { Field } from '../../ui/Field'
 import { FormDialog } from '../../ui/FormDialog'
@@ -17,13 +18,14 @@ export function AttachCluster({ onClose }: { onClose: () => void }) {
   const [name, setName] = useState('')
   const [access, setAccess] = useState('')
   const [connection, setConnection] = useState(NO_CONNECTION)
-  const [archive, setArchive] = useState(false)
+  const [archive, setArchive] = useState<boolean>()
+  const isArchivedByDefault = !useSubnets().some((subnet) => subnet.ArchiveByDefault === false)
   const form = useForm(
     'AttachEtcdCluster',
     {
       ...given({ Name: name.trim(), AllowKeys: access }),
       ...parametersOf(connection),
-      ...(archive ? { Archive: true } : {}),
+      ...(archive === undefined || archive === isArchivedByDefault ? {} : { Archive: archive }),
     },
     ({ InstanceId }) => void navigate({ to: '/instances/$id', params: { id: String(InstanceId) } }),
   )
@@ -34,7 +36,7 @@ export function AttachCluster({ onClose }: { onClose: () => void }) {
         {(control) => <Input {...control} value={name} onChange={setName} />}
       </Field>
       <ConnectionFields form={form} value={connection} onChange={setConnection} />
-      <Checkbox checked={archive} onChange={setArchive}>
+      <Checkbox checked={archive ?? isArchivedByDefault} onChange={setArchive}>
         {t('archive.withAttach')}
       </Checkbox>
       <KeyAccessField value={access} onChange={setAccess} optional />

@@ -202,6 +202,7 @@ action! {
         effects: [
             COPIES_DATA by ["NewInstance"], CREATES_INSTANCE by ["NewInstance"], CHOOSES_CA by ["NewInstance.ClientCa"],
             READS_KEY_NAMES by ["PointInTime.BeforeDeleteOf"],
+            STARTS_ARCHIVE by ["NewInstance.Archive"], OMITS_ARCHIVE by ["NewInstance.Archive"],
         ],
         extension: true,
         errors: [

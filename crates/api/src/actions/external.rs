@@ -9,7 +9,7 @@ action! {
     /// DeleteEtcdInstance detaches the cluster and leaves it running.
     changes AttachEtcdCluster in "etcd" {
         access: Write on NewInstance,
-        effects: [OPENS_KEYS by ["AllowKeys"], STARTS_ARCHIVE by ["Archive"]],
+        effects: [OPENS_KEYS by ["AllowKeys"], STARTS_ARCHIVE by ["Archive"], OMITS_ARCHIVE by ["Archive"]],
         extension: true,
         errors: [
             FailedOperation,
@@ -43,7 +43,7 @@ action! {
             /// Password of that user.
             "Password" password: Option<String> => length(0, 1024), sensitive(), example("correct horse");
             /// Whether to archive every write for 7 days, as EnableEtcdArchive does. Requires etcd 3.4 or later.
-            /// Default: false.
+            /// Default: true if the archive can work, unless the server's setting `backup.archive` is off.
             "Archive" archive: Option<bool> => example("true");
         }
         response: AttachEtcdClusterResponse {

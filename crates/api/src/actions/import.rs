@@ -12,7 +12,10 @@ action! {
     /// or the size in the option `quota-backend-bytes`. The file may have twice that, also after unpacking.
     changes ImportEtcdSnapshot in "etcd" {
         access: Write on NewInstance,
-        effects: [CREATES_INSTANCE by ["NewInstance"], SETS_ROOT_PASSWORD by ["RootPassword"]],
+        effects: [
+            CREATES_INSTANCE by ["NewInstance"], SETS_ROOT_PASSWORD by ["RootPassword"],
+            STARTS_ARCHIVE by ["NewInstance.Archive"], OMITS_ARCHIVE by ["NewInstance.Archive"],
+        ],
         extension: true,
         errors: [
             InternalErrorUnexpectedInternal, InvalidParameterParam, InvalidParameterValue, LimitExceededQuotaEtcdLimit,

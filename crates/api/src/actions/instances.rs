@@ -67,8 +67,8 @@ action! {
             /// On Kubernetes: annotations of the Services that clients connect to, in the form that ModifyEtcdSettings
             /// takes. This parameter is a cetcd extension.
             "ServiceAnnotations" service_annotations: Option<String> => length(0, 16_384), multiline(), example("{}");
-            /// Whether to turn on the WAL archive, which keeps every write restorable for 7 days. Default: the server's
-            /// setting `backup.archive`. This parameter is a cetcd extension.
+            /// Whether to turn on the WAL archive, which keeps every write restorable for 7 days. Default: true if the
+            /// archive can work, unless the server's setting `backup.archive` is off. This parameter is a cetcd extension.
             "Archive" archive: Option<bool> => example("true");
             /// Options of etcd, at most 32, as in ModifyEtcdSettings. This parameter is a cetcd extension.
             "Options" options: Option<Vec<EtcdOption>> => items(0, 32);

@@ -153,6 +153,9 @@ structure! {
         /// Disk size per member in GB, 1 to 32000. The database quota is half the disk size, up to 8 GiB or the
         /// option `quota-backend-bytes`.
         "DiskSize" disk_size: Option<u64> => range(1, 32_000), example("50");
+        /// Whether to turn on the WAL archive. Default: true if the archive can work, unless the original has none and
+        /// the server's setting `backup.archive` is off.
+        "Archive" archive: Option<bool> => example("true");
         /// Additional domain names in the server certificate, comma-separated.
         "CustomDomains" custom_domains: Option<String> => format(Format::Domains), example("*.abc.com");
         /// Additional IP addresses in the server certificate, comma-separated.

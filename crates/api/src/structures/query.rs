@@ -53,6 +53,8 @@ structure! {
         "Zone" zone: String => example("ap-guangzhou-1");
         /// Whether the server can keep a WAL archive of an instance in this subnet.
         "ArchiveSupported" archive_supported: Option<bool> => example("true");
+        /// Whether the server's setting `backup.archive` gives new instances a WAL archive.
+        "ArchiveByDefault" archive_by_default: Option<bool> => example("true");
         /// The etcd version that the CLI and the console choose for a new instance in this subnet.
         "DefaultVersion" default_version: Option<String> => example("v3.6.18");
     }

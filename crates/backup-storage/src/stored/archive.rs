@@ -67,7 +67,7 @@ impl StoredBackups {
         self.open_archive(id, BackupKey::generate(self.dependencies.entropy.as_ref()), record).await
     }
 
-    pub(super) async fn archive_record(&self, id: &InstanceId) -> Result<record::ArchiveRecord, BackupError> {
+    pub(crate) async fn archive_record(&self, id: &InstanceId) -> Result<record::ArchiveRecord, BackupError> {
         Ok(record::get(self.dependencies.store.as_ref(), id).await?.map(|found| found.value).unwrap_or_default())
     }
 

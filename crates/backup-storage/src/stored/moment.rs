@@ -140,30 +140,31 @@ impl StoredBackups {
     }
 
     /// Rebuilds a moment, restores it into a temporary member, and compares that member's hash with the live cluster's.
+    /// Without a hash of the cluster, only the `revision` is compared.
     /// An error with [`Cause::Passing`] means that the test was inconclusive.
     pub async fn test_restore_of_moment(
         &self,
         instance: &Instance,
         moment: &Moment,
-        live: KvHash,
+        (revision, live): (i64, Option<KvHash>),
         software: &dyn Software,
     ) -> Result<(), BackupError> {
         let inconclusive = |reason: String| BackupError { reason, cause: Cause::Passing };
         let folder = JobFolder::create_for_instance(&self.restores_dir(), &instance.id)?;
         let file = folder.path().join("db");
         // Hashes agree only if both sides were compacted at the same revision.
-        let compacted_at = Some(live.compact_revision.max(0).unsigned_abs());
+        let compacted_at = live.map(|live| live.compact_revision.max(0).unsigned_abs());
         let log = OpenedTimeline { compacted_at, ..self.open_timeline(&instance.id, &moment.timeline).await? };
         let (about, rebuilt) =
             self.rebuild_database(&log, instance, moment, software, &file, &Progress::default()).await?;
         let path = file.clone();
         let (bytes, found) =
             read_database_blocking(move || Ok((path.metadata()?.len(), cetcd_etcd::database_contents(&path)?))).await?;
-        let wrong_keys = format!("the rebuilt keys differ from the cluster's at revision {}", live.revision);
-        if found.revision < live.revision {
+        let wrong_keys = format!("the rebuilt keys differ from the cluster's at revision {revision}");
+        if found.revision < revision {
             return Err(self.record_mismatch(&log, rebuilt.wrong_keys_mismatch(wrong_keys)).await);
         }
-        if found.compact_revision != live.compact_revision.max(0) {
+        if live.is_some_and(|live| found.compact_revision != live.compact_revision.max(0)) {
             return Err(inconclusive("the cluster was compacted while it was sampled".to_owned()));
         }
         let is_other_minor = about.etcd_version.minor != rebuilt.base.manifest.about.etcd_version.minor;
@@ -171,7 +172,7 @@ impl StoredBackups {
             instance: instance.id.clone(),
             version: about.etcd_version,
             bytes,
-            revision: live.revision,
+            revision: live.map_or(found.revision, |live| live.revision),
             // The checksums cover later revisions too, so the served history is compared by its hash only.
             compaction_pending: true,
             buckets: cetcd_backup::Contents::from(found).buckets,
@@ -179,7 +180,7 @@ impl StoredBackups {
         let findings = software.test_restore(&file, &test).await.map_err(|error| inconclusive(error.to_string()))?;
         match findings.failure {
             Some(reason) => Err(refusal_error(reason)),
-            None if findings.hash_kv == Some(live.hash) => Ok(()),
+            None if live.is_none_or(|live| findings.hash_kv == Some(live.hash)) => Ok(()),
             None if is_other_minor && is_fed_by_watch(&moment.timeline) => Err(inconclusive(
                 "the cluster's minor version of etcd is not available, and another may hash differently".to_owned(),
             )),

@@ -3,6 +3,7 @@
 use std::{os::unix::fs::MetadataExt, path::Path, sync::atomic::Ordering, time::Duration};
 
 use cetcd_backup::{Location, restore};
+use cetcd_core::desired::default_archive::Disk;
 use cetcd_rules::backups::space::{self, Folder, SpaceDemand};
 
 use super::StoredBackups;
@@ -24,6 +25,25 @@ impl StoredBackups {
     pub(crate) fn set_demand(&self, demand: &SpaceDemand) {
         self.largest_restore.store(demand.largest_restore, Ordering::Relaxed);
         self.has_archive.store(demand.has_archive, Ordering::Relaxed);
+    }
+
+    /// Tells the archives how much of the folder's disk they must leave to restores and defragmentations.
+    pub(crate) async fn keep_room_beside_archives(&self, bytes: u64) {
+        let Some(known) = self.known_folder() else { return };
+        if let Err(error) = known.set_room_beside_archives(bytes).await {
+            tracing::warn!(%error, "cannot record the space that archives must leave free");
+        }
+    }
+
+    /// The disk that an archive in `bucket` would use. `None` for object storage, or if it cannot be measured.
+    pub async fn archive_disk(&self, bucket: Option<&str>) -> Option<Disk> {
+        let Location::Folder(path) = self.location_for(bucket).ok()? else { return None };
+        let measure = move || {
+            // The folder is created at the first write.
+            let existing = path.ancestors().find(|one| one.exists())?;
+            Some(Disk { free: restore::free_bytes(existing)?, reserve: restore::archive_reserve(existing)? })
+        };
+        tokio::time::timeout(MEASURE_TIMEOUT, tokio::task::spawn_blocking(measure)).await.ok()?.ok()?
     }
 
     pub(super) async fn measure_folder(&self, bucket: Option<&str>) -> Option<Folder> {

@@ -2,7 +2,7 @@
 
 use std::{sync::Arc, time::Duration};
 
-use cetcd_archive::{RefusalCause, UploadRefusal};
+use cetcd_archive::{RefusalCause, UploadRefusal, UploadTrial};
 use cetcd_backup::{
     Error, Location, ObjectStore,
     store::{self, GrantUploader, UploadOptions},
@@ -28,9 +28,10 @@ enum Uploader {
 impl StoredBackups {
     /// Uploads a small object in each way that an archive in `bucket` would, and deletes it. Storage that does not
     /// respond counts as no refusal, because the archiver waits for it.
-    pub async fn try_archive_uploads(&self, in_pods: bool, bucket: Option<&str>) -> Result<(), UploadRefusal> {
+    pub async fn try_archive_uploads(&self, in_pods: bool, bucket: Option<&str>) -> Result<UploadTrial, UploadRefusal> {
+        let mut trial = UploadTrial::default();
         let location = self.location_for(bucket);
-        let Ok(location @ Location::Bucket(_)) = location else { return Ok(()) };
+        let Ok(location @ Location::Bucket(_)) = location else { return Ok(trial) };
         for uploader in [Uploader::Service].into_iter().chain(in_pods.then_some(Uploader::Pod)) {
             // An immutable bucket would refuse to overwrite the object of an earlier trial.
             let name = format!("{TEST_OBJECT_PREFIX}upload-{}", self.dependencies.entropy.lowercase_alphanumeric(8));
@@ -40,12 +41,12 @@ impl StoredBackups {
             }
 
             if let Ok(objects) = self.open_for_trial(bucket) {
-                // The error is ignored, because retention reports a bucket that allows no deletion.
-                let _ = timeout(STEP_TIMEOUT, objects.delete(&name)).await;
+                let deleted = timeout(STEP_TIMEOUT, objects.delete(&name)).await;
+                trial.is_deletion_denied |= matches!(deleted, Ok(Err(Error::Refused { .. })));
             }
             outcome?;
         }
-        Ok(())
+        Ok(trial)
     }
 
     /// Opens the storage that new backups for `bucket` go to, without its fence. Use it only for test objects.

@@ -22,6 +22,7 @@ use crate::{DATA_DIR_PLACEHOLDER, Error, Location, Result};
 const RECORDS_DIR: &str = "backup-folders";
 const ID_LENGTH: usize = 16;
 const MAX_FILE_BYTES: u64 = 64;
+const ROOM_STEP_BYTES: u64 = 4_000_000;
 
 /// A backup folder, and this host's record of it. Without a record, every folder at its path counts as the same one.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -156,6 +157,32 @@ impl KnownFolder {
         // Sync the marker first, so that the record's count is never higher than the marker's after a power cut.
         marker.sync_data()?;
         record.write_all_at(&next, 0)
+    }
+
+    /// The free bytes that archives must leave on the folder's disk. The service records them in the data directory,
+    /// so that they also bind the archivers, and while it is down.
+    pub(super) fn room_beside_archives(&self) -> u64 {
+        let text = fs::read_to_string(self.room_path()).unwrap_or_default();
+        text.parse().unwrap_or(0)
+    }
+
+    /// Records the free bytes that archives must leave, rounded up so that they rarely change.
+    pub async fn set_room_beside_archives(&self, bytes: u64) -> Result<()> {
+        let own = self.clone();
+        let bytes = bytes.next_multiple_of(ROOM_STEP_BYTES);
+        run_blocking(format!("write {}", self.room_path().display()), move || {
+            if own.room_beside_archives() == bytes {
+                return Ok(());
+            }
+            let path = own.room_path();
+            private_dir(path.parent().unwrap_or(&path))?;
+            write_atomically(&path, bytes.to_string().as_bytes(), false)
+        })
+        .await
+    }
+
+    fn room_path(&self) -> PathBuf {
+        self.record.with_extension("room")
     }
 
     /// Forgets the recorded folder, so that the service adopts the present one.

@@ -11,7 +11,7 @@ use std::{
 use async_trait::async_trait;
 use bytes::Bytes;
 use cetcd_core::recorded::backup::clone_prefix;
-use cetcd_host::files::{require_free_space, require_free_space_for_archive, require_free_space_for_clone};
+use cetcd_host::files::{free_bytes, require_free_space, require_free_space_for_archive, require_free_space_for_clone};
 use futures::{StreamExt, stream::BoxStream};
 use jiff::Timestamp;
 use tempfile::NamedTempFile;
@@ -86,7 +86,8 @@ impl ObjectStore for LocalStore {
             // Retry once: deleting the folder's last object may have removed the folder meanwhile.
             let file =
                 begin().or_else(|error| if error.kind() == io::ErrorKind::NotFound { begin() } else { Err(error) })?;
-            Ok(Writer { file: Some(file), path, written: 0, is_archive, is_of_clone, known })
+            let room = known.as_ref().filter(|_| is_archive).map_or(0, KnownFolder::room_beside_archives);
+            Ok(Writer { file: Some(file), path, written: 0, is_archive, room, is_of_clone, known })
         };
         Ok(Box::new(run_blocking(doing, begin).await?))
     }
@@ -198,6 +199,17 @@ impl ObjectStore for LocalStore {
     }
 }
 
+/// Fails if an archive's `bytes` would leave less than `room` free.
+fn require_room_for_restore(folder: &Path, bytes: u64, room: u64) -> io::Result<()> {
+    if room == 0 || free_bytes(folder).is_none_or(|free| free >= bytes.saturating_add(room)) {
+        return Ok(());
+    }
+    // This message is recorded, so it must not contain a number that keeps changing.
+    let text = "the archive leaves the rest of this disk free for a restore or a defragmentation \
+                (`cetcd archive enable --max-size` limits its size)";
+    Err(io::Error::new(io::ErrorKind::StorageFull, text))
+}
+
 struct Writer {
     /// `None` during a write, and after a failed one.
     file: Option<NamedTempFile>,
@@ -205,6 +217,8 @@ struct Writer {
     /// Bytes so far.
     written: u64,
     is_archive: bool,
+    /// The free bytes that an archive's object must leave for a restore or a defragmentation.
+    room: u64,
     is_of_clone: bool,
     known: Option<KnownFolder>,
 }
@@ -215,7 +229,7 @@ impl ObjectWriter for Writer {
         let doing = format!("write {}", self.path.display());
         let lost = || Error::io(doing.clone())(io::Error::other("an earlier part of the upload could not be written"));
         let mut file = self.file.take().ok_or_else(lost)?;
-        let Self { written: from, is_archive, is_of_clone, .. } = *self;
+        let Self { written: from, is_archive, room, is_of_clone, .. } = *self;
         let length = bytes.len() as u64;
         let write = move || {
             let folder = file.path().parent().unwrap_or(file.path());
@@ -224,6 +238,7 @@ impl ObjectWriter for Writer {
                 require_free_space_for_clone(folder, from + length)?;
             } else if is_archive {
                 require_free_space_for_archive(folder, length)?;
+                require_room_for_restore(folder, length, room)?;
             } else if is_large {
                 require_free_space(folder, length)?;
             }

@@ -13,7 +13,7 @@ use crate::{
     Global,
     change::Wait,
     client::Client,
-    declaration::{Examples, InstanceName},
+    declaration::{Examples, InstanceName, Rare},
     output::{Format, Ui, format_bytes, inform, one_line, say},
     waiting::{Poll, WaitLimit, poll_until},
 };
@@ -68,6 +68,38 @@ pub enum Archive {
         #[arg(add = InstanceName)]
         id: String,
     },
+}
+
+/// The flags that turn a new instance's archive on or off.
+#[derive(Debug, Clone, Copy, clap::Args)]
+pub struct ArchiveFlags {
+    /// Fail unless every write can be archived, and set no size limit [default: archive if possible]
+    #[arg(long, add = Rare)]
+    archive: bool,
+    /// Do not archive writes. A restore then loses those after the last snapshot
+    #[arg(long, conflicts_with = "archive")]
+    no_archive: bool,
+}
+
+impl ArchiveFlags {
+    /// The value of the parameter `Archive`.
+    pub fn choice(self) -> Option<bool> {
+        (self.archive || self.no_archive).then_some(self.archive)
+    }
+}
+
+/// Waits until a new instance's writes are archived, or says why they are not. The instance exists, so a failure is
+/// only a warning: an error could make a script create it again.
+pub fn await_start_of_new_instance(client: &Client, id: &str, timeout: Duration) {
+    let Ok(archive) = client.call(&DescribeEtcdArchiveRequest { instance_id: id.into() }) else { return };
+    let ui = client.ui();
+    if archive.state == "disabled" {
+        if !archive.message.is_empty() {
+            inform!(ui, "note: {}", one_line(&archive.message));
+        }
+    } else if let Err(error) = await_archiving(client, id, timeout) {
+        inform!(ui, "warning: the writes of {id} are not archived yet: {}", one_line(&format!("{error:#}")));
+    }
 }
 
 /// Parses a size into MiB, rounded down. `none` gives 0.
@@ -153,11 +185,6 @@ pub fn await_archiving(client: &Client, id: &str, timeout: Duration) -> Result<(
     })
 }
 
-/// Whether the instance's archive is on, as far as the user may see.
-pub fn is_enabled(client: &Client, id: &str) -> bool {
-    client.call(&DescribeEtcdArchiveRequest { instance_id: id.into() }).is_ok_and(|archive| archive.state != "disabled")
-}
-
 /// Prints the limitations of an archive that is fed by a watch, if the user may read its state.
 pub fn fetch_and_print_limits(client: &Client, id: &str) {
     if let Ok(archive) = client.call(&DescribeEtcdArchiveRequest { instance_id: id.into() }) {
@@ -215,6 +242,9 @@ fn status(client: &Client, id: &str) -> Result<()> {
                  searches backup storage for one.",
                 quote(id)
             );
+        }
+        if !archive.message.is_empty() {
+            return say!(ui, "{}", one_line(&archive.message));
         }
         return say!(ui, "The archive is turned off. Turn it on with `cetcd archive enable {}`.", quote(id));
     }

@@ -64,11 +64,10 @@ pub struct Attach {
     /// Description of the instance
     #[arg(long, conflicts_with = "update")]
     description: Option<String>,
-    /// Archive every write, for history, undo and restores to a point in time
-    #[arg(long, conflicts_with = "update")]
-    archive: bool,
+    #[command(flatten)]
+    archive: super::archive::ArchiveFlags,
     /// Replace all credentials of an attached cluster, and its endpoints if any are given
-    #[arg(long)]
+    #[arg(long, conflicts_with_all = ["archive", "no_archive"])]
     update: bool,
     /// Accept a different cluster ID or a lower revision, such as after the cluster was rebuilt or restored
     #[arg(long, requires = "update", add = Rare)]
@@ -154,7 +153,7 @@ pub fn attach(global: &Global, attach: &Attach) -> Result<()> {
     }
     ensure!(!endpoints.is_empty(), "the cluster's client URLs are missing. Pass --endpoints, or set ETCDCTL_ENDPOINTS");
     let (name, description) = (attach.name.clone(), attach.description.clone());
-    let (allow_keys, archive) = (attach.allow_keys.map(Access::to_api_value), attach.archive.then_some(true));
+    let (allow_keys, archive) = (attach.allow_keys.map(Access::to_api_value), attach.archive.choice());
     let request = AttachEtcdClusterRequest {
         name,
         allow_keys,
@@ -187,11 +186,7 @@ pub fn attach(global: &Global, attach: &Attach) -> Result<()> {
         "Attached {id} ({LABEL}). cetcd monitors it and backs it up every hour, and changes it only on request.\n{}",
         await_first_snapshot(client, id)
     );
-    if attach.archive
-        && let Err(error) = super::archive::await_archiving(client, id, FIRST_BASE_TIMEOUT)
-    {
-        inform!(ui, "warning: the archive has not started: {}", one_line(&format!("{error:#}")));
-    }
+    super::archive::await_start_of_new_instance(client, id, FIRST_BASE_TIMEOUT);
     inform!(ui, "Next: {} status {id}", command_prefix());
     Ok(())
 }

@@ -34,7 +34,7 @@ use crate::{
 #[command(add = Common(3))]
 #[command(add = Examples(&[
     ("Three members, for clients on this host", "create shop"),
-    ("Open to a network, with every moment restorable", "create shop --allow 10.0.0.0/8 --archive"),
+    ("Open to a network", "create shop --allow 10.0.0.0/8"),
     ("One member, for a program that takes only a password", "create dev --size 1 --client-auth password"),
 ]))]
 pub struct Create {
@@ -81,9 +81,8 @@ pub struct Create {
     /// Turn on deletion protection
     #[arg(long)]
     protect: bool,
-    /// Archive every write, so that any moment of the last 7 days can be restored [default: the server's `backup.archive`]
-    #[arg(long)]
-    archive: bool,
+    #[command(flatten)]
+    archive: super::archive::ArchiveFlags,
     #[command(flatten)]
     client_ca: CaFiles,
     #[command(flatten)]
@@ -120,12 +119,7 @@ pub fn run(global: &Global, create: &Create) -> Result<()> {
     if !create.no_wait {
         await_creation(client, id, Duration::from_secs(create.timeout))?;
         inform!(ui, "{id} is running after {:.1} s", began.elapsed().as_secs_f64());
-        // The instance exists, so an archive failure is only a warning. An error could make a script create it again.
-        if (create.archive || super::archive::is_enabled(client, id))
-            && let Err(error) = super::archive::await_archiving(client, id, Duration::from_secs(create.timeout))
-        {
-            inform!(ui, "warning: the writes of {id} are not archived yet: {error:#}");
-        }
+        super::archive::await_start_of_new_instance(client, id, Duration::from_secs(create.timeout));
     }
     match ui.format {
         Format::Table => say!(ui, "{id}")?,
@@ -182,8 +176,8 @@ fn build_request(client: &Client, create: &Create) -> Result<(Document<CreateEtc
     if create.protect {
         parameters.set(|f| f.deletion_protection, true);
     }
-    if create.archive {
-        parameters.set(|f| f.archive, true);
+    if let Some(is_on) = create.archive.choice() {
+        parameters.set(|f| f.archive, is_on);
     }
     if let Some(options) = create.options.parameter_if_given() {
         parameters.set(|f| f.options, serde_json::to_value(options)?);

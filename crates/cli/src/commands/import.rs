@@ -48,6 +48,9 @@ pub struct Import {
     /// quota-backend-bytes [default: 20]
     #[arg(long, value_name = "GB")]
     disk_size: Option<u64>,
+    /// Do not archive the new instance's writes
+    #[arg(long)]
+    no_archive: bool,
     /// VPC of the new instance [default: the region's first VPC]
     #[arg(long, add = Rare)]
     vpc: Option<String>,
@@ -142,6 +145,7 @@ pub fn run(global: &Global, import: &Import) -> Result<()> {
         size: import.size,
         etcd_version: crate::version::resolve_minor_flag(&client, import.version.as_deref())?,
         disk_size: import.disk_size,
+        archive: import.no_archive.then_some(false),
         options: import.options.parameter_with_warnings(ui),
         vpc_id: import.vpc.clone(),
         service_subnet_id: import.subnets.first().cloned(),

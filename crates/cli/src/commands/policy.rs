@@ -89,7 +89,10 @@ pub fn run(global: &Global, command: &Policies) -> Result<()> {
     match command {
         Policies::List { id } => list(client, id),
         Policies::Create(settings) => {
-            let backup_settings = Some(backup_settings(settings, 3600, 24)?);
+            let Settings { interval, keep, user, bucket, .. } = settings;
+            // The parameter always has a count, which would turn off the default policy's daily snapshots.
+            let has_any = interval.is_some() || keep.is_some() || user.is_some() || bucket.is_some();
+            let backup_settings = has_any.then(|| backup_settings(settings, 3600, 24)).transpose()?;
             let (instance_id, snapshot_policy_name) = (settings.id.clone(), settings.name.clone());
             client.call(&CreateEtcdSnapshotPolicyRequest { instance_id, snapshot_policy_name, backup_settings })?;
             update_retention(client, settings)?;

@@ -78,6 +78,9 @@ pub struct Restore {
     /// Number of members of the new instance [default: the same as the original instance, or 3]
     #[arg(long, requires = "new", conflicts_with = "all")]
     size: Option<u64>,
+    /// Do not archive the new instance's writes
+    #[arg(long, requires = "new", conflicts_with_all = ["all", "replace"], add = Rare)]
+    no_archive: bool,
     /// etcd version of the new instance
     #[arg(long, requires = "new", conflicts_with = "all")]
     version: Option<String>,
@@ -272,6 +275,7 @@ fn build_request(
         name: new.clone(),
         region: wanted.into_region.clone(),
         size: wanted.size,
+        archive: wanted.no_archive.then_some(false),
         vpc_id: wanted.vpc.clone(),
         storage_class: wanted.storage_class.clone(),
         pod_settings: wanted.pod_settings.clone(),

@@ -24,6 +24,15 @@ pub(super) async fn flush_before_deletion(world: &World, instance: &Instance) ->
     Ok(())
 }
 
+/// Waits until the archivers in the pods of a released instance are removed. An archiver that cannot be reached does not
+/// hold up the release, and its access to the storage expires.
+pub(super) async fn stop_before_release(world: &World, instance: &Instance) -> Result<()> {
+    if cetcd_archive::plan::is_releasing_pods(instance) {
+        await_archiver(world, instance, 2 * MAX_POLLS).await?;
+    }
+    Ok(())
+}
+
 /// Gives the archiver time to store the last writes before a hibernation. The endpoint is closed, so the archive can
 /// reach the cluster's revision.
 pub(super) async fn flush_before_hibernation(world: &World, instance: &Instance, status: &Status) -> Result<()> {

@@ -2,7 +2,7 @@
 
 use std::net::SocketAddr;
 
-use super::{Subject, endpoint, forget_instance};
+use super::{Subject, archive, endpoint, forget_instance};
 use crate::{Result, World};
 
 /// Leaves the endpoint routing to every member, then gives up the members and deletes the instance's records.
@@ -17,5 +17,6 @@ pub(super) async fn release(world: &World, subject: &Subject<'_>) -> Result<()> 
             tracing::warn!(instance = %subject.instance.value.id, %error, "cannot route the endpoint to all members; releasing the instance anyway");
         }
     }
+    archive::stop_before_release(world, &subject.instance.value).await?;
     forget_instance(world, subject).await
 }

@@ -46,7 +46,9 @@ struct Sample {
     cluster_id: u64,
     time: Timestamp,
     index: u64,
-    hash: KvHash,
+    revision: i64,
+    /// Absent if the cluster was not asked to hash its keys.
+    hash: Option<KvHash>,
     database_bytes: u64,
     /// Whether another follower has other keys at that revision. The sample then proves nothing about the archive.
     is_disputed: bool,
@@ -180,13 +182,17 @@ impl ArchiveTests {
 
         let test = async {
             if sample.is_disputed {
-                let (id, revision) = (&instance.id, sample.hash.revision);
+                let (id, revision) = (&instance.id, sample.revision);
                 return Ok(Some(format!(
                     "the members have different keys at revision {revision}; compare them with \
                      `cetcd ctl {id} -- endpoint hashkv --cluster`"
                 )));
             }
-            match self.backups.test_restore_of_moment(instance, &moment, sample.hash, software.as_ref()).await {
+            match self
+                .backups
+                .test_restore_of_moment(instance, &moment, (sample.revision, sample.hash), software.as_ref())
+                .await
+            {
                 Err(error) if error.cause == Cause::Passing => Err(error),
                 result => Ok(result.err().map(|error| format!("the moment {}: {error}", moment.time))),
             }
@@ -239,7 +245,8 @@ impl ArchiveTests {
             cluster_id: member.cluster_id,
             time,
             index,
-            hash,
+            revision: hash.revision,
+            hash: Some(hash),
             database_bytes: member.database_bytes,
             is_disputed,
         })
@@ -249,6 +256,20 @@ impl ArchiveTests {
         let (reader, voters) =
             (&self.world.reader, watched_voters(&self.world, instance, status).await.map_err(unavailable)?);
         let (target, member) = &voters[0];
+        let unhashed = Sample {
+            cluster_id: member.cluster_id,
+            time: self.world.clock.now(),
+            index: member.revision.unsigned_abs(),
+            revision: member.revision,
+            hash: None,
+            database_bytes: member.database_bytes,
+            is_disputed: false,
+        };
+        // Hashing reads the member's whole database, and this cluster's owner has not asked for that.
+        if instance.spec.meta.is_archive_unrequested {
+            return Ok(unhashed);
+        }
+
         let (hash, time) = (reader.hash_kv(target, member.revision).await?, self.world.clock.now());
         let is_peer =
             |other: &Serving| !other.leader && other.member_id != member.member_id && other.version == member.version;
@@ -257,14 +278,7 @@ impl ArchiveTests {
             None => None,
         };
         let is_disputed = second.is_some_and(|it| it.compact_revision == hash.compact_revision && it.hash != hash.hash);
-        Ok(Sample {
-            cluster_id: member.cluster_id,
-            time,
-            index: hash.revision.unsigned_abs(),
-            hash,
-            database_bytes: member.database_bytes,
-            is_disputed,
-        })
+        Ok(Sample { time, hash: Some(hash), is_disputed, ..unhashed })
     }
 
     async fn await_upload(&self, id: &InstanceId, sample: &Sample) -> Result<Moment> {
@@ -274,8 +288,7 @@ impl ArchiveTests {
             sleep(Duration::from_secs(seconds)).await;
             let catalog = archive.catalog().await?;
             let timeline = catalog.timelines.last().ok_or_else(|| unavailable("the archive has not started"))?;
-            let base =
-                timeline.bases.first().filter(|base| base.index <= index && base.revision <= sample.hash.revision);
+            let base = timeline.bases.first().filter(|base| base.index <= index && base.revision <= sample.revision);
             if base.is_none_or(|base| base.manifest.about.cluster_id != cluster_id) {
                 return Err(unavailable("a new timeline is starting"));
             }

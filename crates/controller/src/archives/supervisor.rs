@@ -17,7 +17,7 @@ use cetcd_core::{Backoff, Instance, InstanceId, Status, observed::Process, recor
 use cetcd_driver::{NextRun, Task};
 use cetcd_runtime::{Files, ManagedObjects, OnChange, Workload, WorkloadId, WorkloadSpec, Workloads};
 use cetcd_store::migrate;
-use jiff::Timestamp;
+use jiff::{SignedDuration, Timestamp};
 use tokio::time::Instant;
 
 use super::{Archives, POLL_INTERVAL, lock, unavailable, watch::WatcherSlot};
@@ -32,6 +32,8 @@ const ACCESS_RENEWAL_INTERVAL_ON_ERROR: Duration = Duration::from_secs(15);
 const REPORT_SAVE_INTERVAL: Duration = Duration::from_secs(10);
 /// How long the start of an archiver waits for a listing.
 const LISTING_TIMEOUT: Duration = Duration::from_secs(10);
+/// How long a release waits for the last uploads from pods. The members keep those writes.
+const MAX_RELEASE_DELAY: SignedDuration = SignedDuration::from_secs(10);
 
 /// A machine that runs an archiver, with the members on it.
 type ArchiverHost<'a> = (Result<Arc<dyn Workloads>>, &'a [MemberRecord]);
@@ -96,7 +98,9 @@ impl Supervisor {
         let status = archives.parts.view.status(&self.id).unwrap_or_default();
         let sites = self.archiver_hosts(instance.as_deref(), &status);
         let (is_enabled, now) = (instance.as_deref().is_some_and(is_archived), archives.parts.world.clock.now());
-        if record.is_discarded && !is_enabled {
+        let has_delayed_release = instance.as_deref().is_some_and(plan::is_releasing_pods)
+            && self.unwanted_since.is_some_and(|since| now.duration_since(since) >= MAX_RELEASE_DELAY);
+        if (record.is_discarded && !is_enabled) || has_delayed_release {
             return self.remove_archivers(sites).await;
         }
         let is_unwanted = !is_enabled || status.is_asleep();

@@ -3,7 +3,13 @@
 use jiff::{SignedDuration, Timestamp};
 use serde::{Deserialize, Serialize};
 
-use crate::{InstanceId, desired::instance::BackupSettings};
+use crate::{
+    InstanceId,
+    desired::instance::{BackupSettings, Spec},
+};
+
+/// The default count covers one day, and a fault that is noticed after a weekend needs an older snapshot.
+const DEFAULT_DAILY_SNAPSHOTS: u32 = 7;
 
 /// The first runs of policies that were created together are spread over at most this many seconds.
 const SPREAD_SECONDS: u64 = 3600;
@@ -67,6 +73,22 @@ impl Policy {
             test_every: every_one(),
             thinned_at: None,
         }
+    }
+
+    /// The policy that an instance is created with.
+    pub fn for_new_instance(spec: &Spec, now: Timestamp) -> Self {
+        let policy = Self::new(DEFAULT_POLICY.to_owned(), spec.cluster.backup.clone(), now);
+        policy.with_default_tiers(spec.meta.has_chosen_backup_count)
+    }
+
+    /// Lets a new default policy keep daily snapshots too, unless its count was chosen.
+    #[must_use]
+    pub fn with_default_tiers(mut self, has_chosen_count: bool) -> Self {
+        let has_default_count = !has_chosen_count && self.settings.max_count == BackupSettings::default().max_count;
+        if has_default_count && self.name == DEFAULT_POLICY {
+            self.tiers.daily = DEFAULT_DAILY_SNAPSHOTS;
+        }
+        self
     }
 
     /// Seconds between two runs; at least one.

@@ -48,7 +48,7 @@ impl Setup {
     }
 }
 
-/// Whether a hosted instance could have an archive and has none. A watch on an attached cluster is its owner's choice.
+/// Whether a hosted instance could have an archive and has none.
 pub fn lacks_archive(Instance { spec, .. }: &Instance) -> bool {
     let can_have_one = spec.hosting.is_hosted() && spec.cluster.version.at_least(3, 4) && !spec.requests.deleting;
     can_have_one && spec.meta.archive_days.is_none()

@@ -67,6 +67,8 @@ pub struct SnapshotAttempt<'a> {
     pub database_bytes: u64,
     /// The space to keep on this disk for a restore.
     pub restore_bytes: u64,
+    /// Whether the instance has an archive, which protects its writes if no snapshot is taken.
+    pub has_archive: bool,
     /// Whether an earlier attempt failed, perhaps because the data no longer compresses as well.
     pub is_retry: bool,
     /// Whether retention is suspended.
@@ -87,9 +89,9 @@ pub enum SpaceDecision<'a> {
         /// The snapshot that must be intact before they are deleted.
         successor: &'a Snapshot,
     },
-    /// Do not take the snapshot, because it would use the space that is reserved for a restore.
+    /// Do not take the snapshot, because it would use the space that a restore or the instance's archive needs.
     Reserved {
-        /// The free bytes that the snapshot and a restore need together.
+        /// The free bytes that the snapshot and that work need together.
         needed: u64,
     },
 }
@@ -110,34 +112,43 @@ impl<'a> SnapshotAttempt<'a> {
         let for_snapshot = RESERVE_BYTES + size;
         let for_restore = for_snapshot + self.restore_bytes;
         let with_safety_backup = for_restore + size;
+        let for_archives = self.folder.bytes_needed_for_archives(size);
+        let for_own_archive = for_archives.filter(|_| self.has_archive).map(|[least, _]| least);
         if !self.policy.thins || self.holds_retention {
             // A full policy replaces a snapshot, and so gives the space back.
             let grows = self.holds_retention || own.len() < self.policy.settings.max_count as usize;
             let older: u64 = own.iter().rev().skip(1).map(|one| stored_bytes(one)).sum();
-            let is_cause = free < with_safety_backup && free + older >= with_safety_backup;
-            return if grows && is_cause {
-                SpaceDecision::Reserved { needed: with_safety_backup }
-            } else {
-                SpaceDecision::Take
-            };
+            let is_cause = |needed: &u64| grows && free < *needed && free + older >= *needed;
+            let needed = for_own_archive.into_iter().chain([with_safety_backup]).filter(is_cause).max();
+            return needed.map_or(SpaceDecision::Take, |needed| SpaceDecision::Reserved { needed });
         }
 
-        let growth = if self.restore_bytes > 0 { GROWTH_BYTES } else { 0 };
-        let uncompressed = self.is_retry.then_some(RESERVE_BYTES + self.database_bytes);
-        let for_archives = self.folder.bytes_needed_for_archives(size).into_iter().flatten();
-        let goals = [with_safety_backup + growth, with_safety_backup, for_restore, for_snapshot];
-        let goals = goals.into_iter().chain(uncompressed).chain(for_archives);
+        let kept = self.protected_snapshots(&own, now);
+        let is_only_copy = |one: &Snapshot| only_copy::protection(one, self.snapshots, [self.policy], now).is_some();
+        let mut kept_at_first = kept.clone();
+        kept_at_first.extend(own.iter().filter(|one| is_only_copy(one)).map(|one| one.name.as_str()));
 
         // A deletion that the storage refuses must not cause further ones.
         let pending: u64 = self.snapshots_in_folder().filter(|one| one.deleting).map(stored_bytes).sum();
         let mut freed = free + pending;
-        let kept = self.protected_snapshots(&own, now);
-        let available: u64 = own.iter().filter(|one| !kept.contains(&*one.name)).map(|one| stored_bytes(one)).sum();
-        let goal = goals.filter(|goal| *goal <= freed + available).max();
+        let free_with_only = |kept: &BTreeSet<&str>| {
+            let others = own.iter().filter(|one| !kept.contains(&*one.name));
+            free + pending + others.map(|one| stored_bytes(one)).sum::<u64>()
+        };
+        let reachable = free_with_only(&kept);
 
-        let is_only_copy = |one: &Snapshot| only_copy::protection(one, self.snapshots, [self.policy], now).is_some();
-        let mut kept_at_first = kept.clone();
-        kept_at_first.extend(own.iter().filter(|one| is_only_copy(one)).map(|one| one.name.as_str()));
+        let is_archiving = self.folder.archive_reserve.is_some_and(|reserve| free >= reserve);
+        if let Some(needed) = for_own_archive.filter(|needed| is_archiving && *needed > reachable) {
+            return SpaceDecision::Reserved { needed };
+        }
+
+        let growth = if self.restore_bytes > 0 { GROWTH_BYTES } else { 0 };
+        let uncompressed = self.is_retry.then_some(RESERVE_BYTES + self.database_bytes);
+        // An archive that gets only its minimum stops at its next base, so it gets as much more as can be spared.
+        let with_spare_room = |[least, wanted]: [u64; 2]| least.max(wanted.min(free_with_only(&kept_at_first)));
+        let goals = [with_safety_backup + growth, with_safety_backup, for_restore, for_snapshot];
+        let goals = goals.into_iter().chain(uncompressed).chain(for_archives.map(with_spare_room));
+        let goal = goals.filter(|goal| *goal <= reachable).max();
 
         let mut remaining = own;
         let mut surplus = Vec::new();

@@ -383,6 +383,10 @@ impl<'a> Reconciler<'a> {
                            bucket, such as an `s3://` location, and for some also the chart value `backup.podSecret`."
                 .to_owned();
             report.notes.push(NoteCondition { kind: "ArchiveSupported", holds: false, reason: "NoBucket", message });
+        } else if let Some(obstacle) = instance.spec.meta.archive_off_because() {
+            let message = format!("The archive is off, because {}.", obstacle.cause().0);
+            let reason = if api.can_archive() { "StorageUnsuitable" } else { "NoBucket" };
+            report.notes.push(NoteCondition { kind: "ArchiveSupported", holds: false, reason, message });
         }
         changes.extend(self.unblocking_request(instance, progress));
         changes.extend(super::data_loss::accept_loss_request(self.resource, instance, &progress.status));

@@ -132,6 +132,8 @@ pub fn creation(
     let pod_settings = spec.pods.as_ref().map(Value::to_string);
     // With any other `clientAuth`, authentication is turned on by a later request.
     let root_password = root_password.filter(|_| spec.client_auth == Some(ClientAuth::Password));
+    // A later request turns the archive on, so that its refusal does not prevent the creation.
+    let archive = spec.archive.as_ref().filter(|archive| !archive.enabled).map(|_| false);
     let Some(data) = data else {
         let security_settings =
             spec.tls.enabled.map(|https| EtcdSecuritySettings { https: Some(https), client_cert_auth: None });
@@ -150,10 +152,15 @@ pub fn creation(
             client_auth: Some(spec.client_auth.unwrap_or(ClientAuth::Certificate)),
             root_password,
             client_ca: ca.cloned(),
+            archive,
             options: option_changes(spec, &EtcdOptions::default()),
             advanced_settings: Some(EtcdAdvancedSettings {
                 auto_compaction_settings: spec.compaction.as_ref().map(compaction_settings),
-                backup_settings: Some(backup_settings(&spec.backup, &BackupSettings::default())),
+                // The parameter always has a count, which would turn off the daily snapshots.
+                backup_settings: spec
+                    .backup
+                    .keep_last
+                    .map(|_| backup_settings(&spec.backup, &BackupSettings::default())),
                 custom_domains,
                 security_settings,
                 ..Default::default()
@@ -172,6 +179,7 @@ pub fn creation(
         storage_class: spec.storage_class.clone(),
         pod_settings,
         client_ca: ca.cloned(),
+        archive,
         custom_domains,
         max_request_bytes: spec.tuning.max_request_bytes,
         max_txn_ops: spec.tuning.max_txn_ops,
@@ -365,10 +373,11 @@ pub fn changes(spec: &InstanceSpec, current: CurrentState<'_>) -> Vec<Request> {
     }
     all.extend(member_changes(spec, instance));
     let max_size_mib = spec.archive.as_ref().and_then(|wanted| wanted.max_size_mib);
+    let is_unrequested = instance.spec.meta.is_archive_unrequested;
     let has_other_limit = max_size_mib.is_some_and(|mib| mib != instance.spec.meta.archive_max_mib.unwrap_or(0));
     match (spec.archive.as_ref().map(|wanted| (wanted.enabled, wanted.retention_days)), instance.spec.meta.archive_days)
     {
-        (Some((true, days)), kept) if kept.is_none() || days.or(kept) != kept || has_other_limit => {
+        (Some((true, days)), kept) if kept.is_none() || is_unrequested || days.or(kept) != kept || has_other_limit => {
             let request =
                 EnableEtcdArchiveRequest { instance_id: id(), retention_days: days.map(u64::from), max_size_mib };
             all.push(Request::for_field("archive", Timing::Any, &request));

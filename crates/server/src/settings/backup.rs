@@ -75,7 +75,7 @@ impl Default for Backup {
             pod_proxy: false,
             allowed_buckets: Vec::new(),
             machine: String::new(),
-            archive: false,
+            archive: true,
             archive_interval_ms: 750,
             archive_spool_mib: 256,
             archive_test_seconds: 86_400,

@@ -102,7 +102,6 @@ impl Container {
 
             [backup]
             url = "/backups"
-            archive = true
 
             [store]
             master_key = key

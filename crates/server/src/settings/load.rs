@@ -53,12 +53,7 @@ pub fn load(
     if let Some(file) = file {
         table = read_file(file)?;
         backup::set_default_credentials_file(file, &mut table);
-
-        // The package writes this file at a first installation. It cannot edit the main file, which dpkg manages.
-        let defaults = file.with_extension("defaults.toml");
-        if defaults.exists() {
-            add_missing(&mut table, read_file(&defaults)?);
-        }
+        refuse_file_of_defaults(&file.with_extension("defaults.toml"))?;
     }
     load_with_overrides(MergedToml(table), environment, flags)
 }
@@ -72,6 +67,18 @@ fn read_file(path: &Path) -> Result<Table> {
     }
     check_file(path, &mut table)?;
     Ok(table)
+}
+
+/// Refuses to drop the settings that an owner added to the file of defaults that 0.7.0 read.
+fn refuse_file_of_defaults(path: &Path) -> Result<()> {
+    let as_installed = toml::toml! {
+        [backup]
+        archive = true
+    };
+    if path.exists() && ![as_installed, Table::new()].contains(&read_file(path)?) {
+        anyhow::bail!("{} is not read. Move its settings to the main file, and delete it", path.display());
+    }
+    Ok(())
 }
 
 /// Adds the settings of `defaults` that `table` does not have.

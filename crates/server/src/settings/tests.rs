@@ -173,7 +173,7 @@ fn a_misspelt_setting_is_named() {
 }
 
 #[test]
-fn file_of_defaults_applies_unless_something_else_is_set() {
+fn archive_is_on_and_an_edited_file_of_defaults_is_refused() {
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("cetcd.toml");
     let defaults = dir.path().join("cetcd.defaults.toml");
@@ -181,7 +181,7 @@ fn file_of_defaults_applies_unless_something_else_is_set() {
         std::fs::write(&file, text).unwrap();
         load(Some(&file), environment(variables), Flags::default()).map(|settings| settings.backup.archive)
     };
-    assert!(!archives("", &[]).unwrap());
+    assert!(archives("", &[]).unwrap());
 
     std::fs::write(&defaults, "[backup]\narchive = true\n").unwrap();
     assert!(archives("", &[]).unwrap());
@@ -189,6 +189,6 @@ fn file_of_defaults_applies_unless_something_else_is_set() {
     assert!(!archives("[backup]\narchive = false\n", &[]).unwrap());
     assert!(!archives("", &[("CETCD_BACKUP_ARCHIVE", "false")]).unwrap());
 
-    std::fs::write(&defaults, "[backup]\nunknown = true\n").unwrap();
+    std::fs::write(&defaults, "[backup]\narchive = false\n").unwrap();
     assert!(archives("", &[]).unwrap_err().to_string().contains("cetcd.defaults.toml"));
 }

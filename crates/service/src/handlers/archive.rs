@@ -1,5 +1,6 @@
 //! Turning the WAL archive on and off, and describing, verifying and deleting it.
 
+pub(crate) mod default;
 mod uploads;
 pub(crate) mod watched;
 
@@ -19,12 +20,16 @@ use cetcd_api::{
     text,
 };
 use cetcd_archive::{
-    Archive, Catalog, Span, UploadRefusal, VerificationResults,
+    Archive, Catalog, Span, UploadRefusal, UploadTrial, VerificationResults,
     record::{self, ArchiveRecord},
 };
 use cetcd_core::{
     EtcdVersion, Instance, InstanceId,
-    desired::{instance::Spec, task::TaskKind},
+    desired::{
+        default_archive::{DEFAULT_RETENTION_DAYS, Disk, Obstacle},
+        instance::Spec,
+        task::TaskKind,
+    },
     report::reason::{Fact, Reason},
 };
 use jiff::{SignedDuration, Timestamp};
@@ -32,7 +37,6 @@ use jiff::{SignedDuration, Timestamp};
 use super::lookup::{format_api_time, parse_instance_id};
 use crate::{Context, Handler, Service, changes::commit::store_error, dry_run};
 
-pub(crate) const DEFAULT_RETENTION_DAYS: u32 = 7;
 /// The longest that a request waits for the storage.
 const STORAGE_TIMEOUT: Duration = Duration::from_secs(15);
 
@@ -62,7 +66,10 @@ pub trait Archives: Send + Sync + 'static {
     fn can_run_archiver(&self, in_pods: bool) -> bool;
 
     /// Tries the uploads of an archive in `bucket`. Succeeds unless the storage refuses them.
-    async fn try_uploads(&self, in_pods: bool, bucket: Option<&str>) -> Result<(), UploadRefusal>;
+    async fn try_uploads(&self, in_pods: bool, bucket: Option<&str>) -> Result<UploadTrial, UploadRefusal>;
+
+    /// The disk that an archive in `bucket` would use. `None` for object storage, or if it cannot be measured.
+    async fn disk(&self, bucket: Option<&str>) -> Option<Disk>;
 
     /// Whether new instances are archived.
     fn is_enabled_by_default(&self) -> bool;
@@ -101,17 +108,6 @@ fn still_archiving_error(id: &InstanceId) -> Error {
 }
 
 impl Service {
-    /// Fails while the instance's pods run archivers, because cetcd could no longer stop them once the instance is
-    /// released.
-    pub(crate) async fn require_no_archiver_in_pods(&self, instance: &Instance) -> Result<(), Error> {
-        if instance.spec.hosting.kubernetes().is_some()
-            && (instance.spec.meta.archive_days.is_some() || self.archive_state(&instance.id).await?.current.is_some())
-        {
-            return Err(still_archiving_error(&instance.id));
-        }
-        Ok(())
-    }
-
     /// Opens an instance's archive. The caller has checked that the request may see the instance.
     pub(crate) async fn open_archive(&self, id: &InstanceId) -> Result<Archive, Error> {
         let archives = self.storage.archives().ok_or_else(|| no_archive(id))?;
@@ -128,50 +124,42 @@ impl Service {
         Ok(record)
     }
 
-    /// The retention of a new instance's archive: that of the instance it is restored from, or the server's default.
-    pub(crate) fn default_archive_days(&self, spec: &Spec) -> Option<u32> {
-        let default = self.storage.archives()?.is_enabled_by_default().then_some(DEFAULT_RETENTION_DAYS);
-        spec.meta.archive_days.or(default).filter(|_| self.require_archiver(spec).is_ok())
-    }
-
-    /// The retention of a new instance's archive, if the request explicitly turns the archive on or off.
-    pub(crate) fn chosen_archive_days(
-        &self,
-        context: &Context,
-        spec: &Spec,
-        is_on: bool,
-    ) -> Result<Option<u32>, Error> {
-        let effect = if is_on { Effect::STARTS_ARCHIVE } else { Effect::OMITS_ARCHIVE };
-        context.require_effect(effect, &context.instance_resource("*"))?;
-        is_on.then(|| self.require_archiver(spec).map(|()| DEFAULT_RETENTION_DAYS)).transpose()
-    }
-
     /// Whether this server can archive instances in pods, or those that run as processes.
     pub fn can_archive(&self, in_pods: bool) -> bool {
         self.storage.archives().is_none_or(|archives| archives.can_run_archiver(in_pods))
     }
 
-    pub(crate) fn require_archiver(&self, spec: &Spec) -> Result<(), Error> {
+    /// Why no archiver can run for an instance with this desired state.
+    fn archiver_obstacle(&self, spec: &Spec) -> Option<Obstacle> {
         let in_pods = spec.hosting.kubernetes().is_some();
-        let text = if spec.cluster.version < EtcdVersion::new(3, 4, 0) {
-            Text::new(
+        if spec.cluster.version < EtcdVersion::new(3, 4, 0) {
+            Some(Obstacle::OldEtcd)
+        } else if !spec.hosting.is_hosted() || self.can_archive(in_pods) {
+            None
+        } else if in_pods {
+            Some(Obstacle::NoBucket)
+        } else {
+            Some(Obstacle::Agent)
+        }
+    }
+
+    fn require_archiver(&self, spec: &Spec) -> Result<(), Error> {
+        let text = match self.archiver_obstacle(spec) {
+            None => return Ok(()),
+            Some(Obstacle::OldEtcd) => Text::new(
                 "The WAL archive needs etcd 3.4 or later. Upgrade the instance first.",
                 "WAL 归档需要 etcd 3.4 或更高版本，请先升级实例。",
-            )
-        } else if !spec.hosting.is_hosted() || self.can_archive(in_pods) {
-            return Ok(());
-        } else if in_pods {
-            Text::new(
+            ),
+            Some(Obstacle::NoBucket) => Text::new(
                 "Pods cannot upload to the server's backup storage. Set `backup.url` to a bucket that they support, such \
                  as an `s3://` location. Some also need `backup.pod_credentials_dir` (the chart value `backup.podSecret`).",
                 "Pod 无法上传到服务器的备份存储。请将 `backup.url` 设置为 Pod 支持的存储桶，例如 `s3://` 地址。\
                  部分存储还需要设置 `backup.pod_credentials_dir`（chart 参数 `backup.podSecret`）。",
-            )
-        } else {
-            Text::new(
+            ),
+            Some(_) => Text::new(
                 "The WAL archive is not available for members that run under `runtime.agent`.",
                 "通过 `runtime.agent` 运行的成员不支持 WAL 归档。",
-            )
+            ),
         };
         Err(Error::new(Code::UnsupportedOperation, text))
     }
@@ -202,7 +190,8 @@ impl Handler<EnableEtcdArchive> for Service {
             if Some(days) < before || (is_smaller && before.is_some()) {
                 context.require_effect(Effect::SHORTENS_ARCHIVE, &context.instance_resource(id.as_str()))?;
             }
-            (instance.spec.meta.archive_days, instance.spec.meta.archive_max_mib) = (Some(days), limit);
+            instance.spec.meta.choose_archive(Some(days));
+            instance.spec.meta.archive_max_mib = limit;
             Ok(())
         })
         .await?;
@@ -217,7 +206,7 @@ impl Handler<DisableEtcdArchive> for Service {
         request: DisableEtcdArchiveRequest,
     ) -> Result<DisableEtcdArchiveResponse, Error> {
         self.change_desired_state(context, &request.instance_id, TaskKind::ModifyAttribute, |instance| {
-            instance.spec.meta.archive_days = None;
+            instance.spec.meta.choose_archive(None);
             Ok(())
         })
         .await?;
@@ -285,10 +274,11 @@ impl Handler<DescribeEtcdArchive> for Service {
             .map(|text| context.language.select(text))
             .collect();
         let limit = instance.as_ref().and_then(|instance| instance.spec.meta.archive_max_mib);
+        let obstacle = instance.as_deref().and_then(default::describe_obstacle).filter(|_| health.findings.is_empty());
         let days = instance.and_then(|instance| instance.spec.meta.archive_days).unwrap_or(record.retention_days);
         Ok(DescribeEtcdArchiveResponse {
             state: health.state.as_str().to_owned(),
-            message: context.localized_reason(&problems),
+            message: obstacle.map_or_else(|| context.localized_reason(&problems), |text| context.language.select(text)),
             source: Some(if is_watched { "watch" } else { "wal" }.to_owned()),
             limits: Some(limits),
             retention_days: days.into(),

@@ -215,6 +215,7 @@ async fn scenario(action: &str, effect: &Effect, parameter: &str) -> (World, Val
         "NewInstance" => json!({ "NewInstance": {} }),
         "AllowedNetworks" => networks,
         "Archive" => json!({ "Archive": effect == Effect::STARTS_ARCHIVE }),
+        "NewInstance.Archive" => json!({ "NewInstance": { "Archive": effect == Effect::STARTS_ARCHIVE } }),
         "PeerAddress" => json!({ "PeerAddress": "192.0.2.10" }),
         "ClientCa" => json!({ "ClientCa": user_ca::input() }),
         "NewInstance.ClientCa" => json!({ "NewInstance": { "ClientCa": user_ca::input() } }),

@@ -66,6 +66,8 @@ pub(super) fn labelled_lines(client: &Client, found: &StatusResponses) -> Result
         ("Data", data),
         ("Backups", backup_facts(recovery.as_ref(), &stored)),
     ];
+    let why_off = stored.archive.filter(|archive| archive.state == "disabled" && !archive.message.is_empty());
+    lines.extend(why_off.map(|archive| ("", vec![ui.with_names(&archive.message)])));
     if let Some(recovery) = &recovery {
         let is_summarized = recovery.newest.is_some() && recovery.state != "serving";
         let summary = is_summarized.then(|| recovery.summary.clone());

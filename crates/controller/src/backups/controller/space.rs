@@ -53,6 +53,7 @@ impl BackupController {
             folder: &folder,
             database_bytes,
             restore_bytes: if folder.is_shared && !follows_restore { reserved } else { 0 },
+            has_archive: instance.value.spec.meta.archive_days.is_some(),
             is_retry: snapshot.value.attempts > 0,
             holds_retention: seen.is_retention_suspended(&snapshots),
             spared: &seen.objects_exempt_from_retention(&snapshots),

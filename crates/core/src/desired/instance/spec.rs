@@ -47,6 +47,7 @@ pub struct Spec {
 
 /// Attributes that do not affect the members, so they can be changed while a task is open.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[expect(clippy::struct_excessive_bools, reason = "each is a stored setting")]
 pub struct Meta {
     /// The display name. It need not be unique.
     pub name: String,
@@ -77,6 +78,15 @@ pub struct Meta {
     /// The size above which the WAL archive deletes its oldest data. It stays set while the archive is off.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub archive_max_mib: Option<u64>,
+    /// Whether only the service's default has decided about the archive.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_archive_unrequested: bool,
+    /// Why the default archive is off, or will be after the open migration.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub archive_obstacle: Option<crate::desired::default_archive::Obstacle>,
+    /// Whether the request that created the instance named a number of snapshots to keep.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_chosen_backup_count: bool,
     /// The owner's choice of access to the keys of an attached cluster. Read it through [`Spec::allowed_keys`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub allowed_keys: Option<KeyAccess>,

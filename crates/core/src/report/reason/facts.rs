@@ -321,8 +321,8 @@ with_container_facts! {
     SnapshotsThinned { policy: String }
         "the policy {policy} deleted snapshots early to make room for a new one" / "策略 {policy} 提前删除了部分快照，以便为新快照腾出空间",
     SpaceKeptForRestore { needed: u64 as Bytes, free: u64 as Bytes }
-        "not enough disk space for this snapshot and a restore: {needed} is needed and {free} is free. Free up space, or keep fewer snapshots"
-        / "磁盘空间不足以同时容纳此快照和一次恢复：需要 {needed}，可用 {free}。请释放空间，或减少保留的快照",
+        "not enough disk space for this snapshot and a restore or the archive: {needed} is needed and {free} is free. Free up space, or keep fewer snapshots"
+        / "磁盘空间不足以同时容纳此快照和一次恢复（或归档）：需要 {needed}，可用 {free}。请释放空间，或减少保留的快照",
     SpaceIsBack "every member's database is below its quota again" / "所有成员的后端空间已恢复",
     SpaceNotFreed "not enough space could be freed, and cetcd will retry" / "未能释放足够的空间，将重试",
     Defragmenting { ordinal: u32 }

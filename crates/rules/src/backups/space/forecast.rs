@@ -34,6 +34,10 @@ pub struct SpaceDemand {
     pub largest_restore: u64,
     /// Whether any instance has an archive.
     pub has_archive: bool,
+    /// The largest database.
+    largest_database: u64,
+    /// The bytes of all archives.
+    archived: u64,
 }
 
 impl SpaceDemand {
@@ -45,7 +49,7 @@ impl SpaceDemand {
             return;
         };
         self.largest_snapshot = self.largest_snapshot.max(newest.stored_bytes);
-        self.largest_restore = self.largest_restore.max(restore_bytes(spec, newest.bytes));
+        self.add_database(spec, newest.bytes);
         if spec.cluster.hibernate.is_some() {
             return;
         }
@@ -57,6 +61,29 @@ impl SpaceDemand {
             self.snapshots += count;
             self.growth = self.growth.saturating_add(count.saturating_mul(newest.stored_bytes).saturating_sub(present));
         }
+    }
+
+    /// Adds an instance's archive. `database_bytes` is the size of the database in its newest base.
+    pub fn add_archive(&mut self, spec: &Spec, database_bytes: u64, stored_bytes: u64) {
+        self.archived += stored_bytes;
+        self.add_database(spec, database_bytes);
+    }
+
+    fn add_database(&mut self, spec: &Spec, bytes: u64) {
+        self.largest_database = self.largest_database.max(bytes);
+        self.largest_restore = self.largest_restore.max(restore_bytes(spec, bytes));
+    }
+
+    /// The free bytes that archives must leave for a restore, or else for a defragmentation. Nothing is kept for work
+    /// that would not fit without the archives either.
+    pub fn room_beside_archives(&self, folder: &Folder) -> u64 {
+        if !folder.is_shared || !self.has_archive {
+            return 0;
+        }
+        let for_restore = self.largest_restore + self.largest_snapshot;
+        let for_defragmentation = self.largest_database + self.largest_database / 10;
+        let goals = [for_restore, for_defragmentation].map(|bytes| bytes + RESERVE_BYTES);
+        goals.into_iter().filter(|goal| *goal <= folder.free + self.archived).max().unwrap_or(0)
     }
 
     /// Returns the shortage to record. `known` is the recorded one.

@@ -70,6 +70,7 @@ impl Disk {
             folder: &self.folder(),
             database_bytes: bytes,
             restore_bytes: restore_bytes(&instance(1).spec, bytes),
+            has_archive: self.archive_reserve.is_some(),
             is_retry: false,
             holds_retention: self.holds_retention,
             spared: &self.spared,
@@ -133,6 +134,40 @@ fn thinning_keeps_the_archive_running() {
         assert!(disk.take(SIZE));
         assert!(disk.folder().free >= reserve + SIZE + GROWTH_BYTES, "{} in hour {}", disk.folder().free, disk.hour);
     }
+}
+
+#[test]
+fn thinning_on_a_small_disk_leaves_the_archive_room_for_a_base() {
+    let reserve = 200 * MB;
+    let mut disk = Disk { archive_reserve: Some(reserve), ..Disk::new(280) };
+    for _ in 0..10 {
+        assert!(disk.take(18 * MB));
+        assert!(disk.folder().free >= reserve + 18 * MB, "{} in hour {}", disk.folder().free, disk.hour);
+    }
+}
+
+#[test]
+fn snapshots_of_any_policy_stop_before_the_archive_would() {
+    for thins in [false, true] {
+        let reserve = 900 * MB;
+        let mut disk = Disk { archive_reserve: Some(reserve), ..Disk::new(1030) };
+        disk.policy.thins = thins;
+        assert_eq!(disk.take_many(10), 2);
+        assert!(disk.folder().free >= reserve);
+    }
+}
+
+#[test]
+fn archives_leave_room_for_the_largest_work_that_can_fit() {
+    let spec = instance(3).spec;
+    let mut demand = SpaceDemand::default();
+    demand.has_archive = true;
+    demand.add_archive(&spec, 1000 * MB, 500 * MB);
+    let room = |free: u64| demand.room_beside_archives(&Folder { free: free * MB, ..Disk::new(0).folder() });
+
+    let for_restore = RESERVE_BYTES + restore_bytes(&spec, 1000 * MB);
+    assert_eq!([room(9000), room(4000), room(3000), room(600)], [for_restore, for_restore, 1200 * MB, 0]);
+    assert_eq!(demand.room_beside_archives(&Folder { is_shared: false, ..Disk::new(9000).folder() }), 0);
 }
 
 #[test]

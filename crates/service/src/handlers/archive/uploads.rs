@@ -8,12 +8,13 @@ use crate::Service;
 
 impl Service {
     /// Tries the uploads that the instance's archive would make, also in a dry run. The instance need not be stored yet.
-    pub(crate) async fn require_archive_uploads(&self, instance: &Instance) -> Result<(), Error> {
+    pub(super) async fn require_archive_uploads(&self, instance: &Instance) -> Result<(), Error> {
         let Some(archives) = self.storage.archives() else { return Ok(()) };
         let bucket = bucket_for_requests(instance, &self.view.policies_of(&instance.id));
         archives
             .try_uploads(instance.spec.hosting.kubernetes().is_some(), bucket.as_deref())
             .await
+            .map(drop)
             .map_err(upload_refused_error)
     }
 }

@@ -67,22 +67,4 @@ impl Service {
         }
         spec
     }
-
-    /// Refuses a migration after which the archive could not continue from the WAL. `hosted` is the instance's desired
-    /// state after the migration.
-    pub(crate) async fn require_archive_after_migration(&self, hosted: &Instance) -> Result<(), Error> {
-        if hosted.spec.meta.archive_days.is_none() {
-            return Ok(());
-        }
-        let checked = match self.require_archiver(&hosted.spec) {
-            Ok(()) => self.require_archive_uploads(hosted).await,
-            refused => refused,
-        };
-        let id = &hosted.id;
-        let way_out = text!(
-            "To migrate without an archive, run `cetcd archive disable {id}` first. Its moments stay restorable.",
-            "如需在不归档的情况下迁移，请先执行 `cetcd archive disable {id}`。已归档的时间点仍可恢复。"
-        );
-        checked.map_err(|error| append_to_error(&error, &way_out, " "))
-    }
 }

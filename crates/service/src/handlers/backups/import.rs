@@ -136,7 +136,7 @@ fn with_client_credentials(mut spec: Spec, request: &ImportEtcdSnapshotRequest) 
         watch: PrometheusChoice::Unwatched,
         client_ca: None,
         root_passwords: clients.root_passwords,
-        archive: None,
+        archive: request.new_instance.archive,
     })
 }
 

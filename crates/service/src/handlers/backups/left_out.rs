@@ -66,7 +66,7 @@ impl Service {
     ) -> Result<(InstanceId, Vec<Text>), Error> {
         let mut copy = wanted.spec.clone();
         copy.hosting = self.networks.vpc(&there.region, &copy.cluster.vpc_id).and_then(Vpc::on_kubernetes).into();
-        copy.meta.archive_days = self.default_archive_days(&copy);
+        copy.meta.archive_days = self.expected_archive_days(&copy, wanted.archive);
         copy.requests.credentials.user_ca = wanted.client_ca.is_some();
         copy.cluster.monitor.take_if(|_| !matches!(wanted.watch, PrometheusChoice::Existing(_)));
         let idle = copy.cluster.options.ineffective_options_warning(copy.cluster.security.https);
@@ -143,16 +143,17 @@ fn backup_warnings(original: &Extras, copy: &Spec, id: &str) -> Vec<Text> {
             "原实例的备份策略未知，新实例只有默认策略。可用 `cetcd backup-policy list {id}` 查看。"
         )
     });
-    let policies =
-        original.policies.iter().flatten().filter_map(|one| backup_policy_warning(one, &copy.cluster.backup, id));
+    let policies = original.policies.iter().flatten().filter_map(|one| backup_policy_warning(one, copy, id));
     archive.into_iter().chain(unknown).chain(policies).collect()
 }
 
-/// Returns `None` if the copy's default policy, which gets the settings `inherited`, is the same.
-fn backup_policy_warning(wanted: &Policy, inherited: &BackupSettings, id: &str) -> Option<Text> {
+/// Returns `None` if the copy's default policy is the same, or only adds daily snapshots.
+fn backup_policy_warning(wanted: &Policy, copy: &Spec, id: &str) -> Option<Text> {
     let Policy { name, settings, tiers, test_every, .. } = wanted;
     let is_default = name == DEFAULT_POLICY;
-    let base = if is_default { inherited.clone() } else { BackupSettings::default() };
+    let base = if is_default { copy.cluster.backup.clone() } else { BackupSettings::default() };
+    let base_daily =
+        if is_default { Policy::for_new_instance(copy, jiff::Timestamp::UNIX_EPOCH).tiers.daily } else { 0 };
     let changed = |own: &Option<String>, base: &Option<String>| own.as_deref().filter(|_| own != base).map(quote);
     let count = |count: u32, usual: u32| (count != usual).then(|| count.to_string());
     let interval = settings.interval_seconds;
@@ -160,7 +161,7 @@ fn backup_policy_warning(wanted: &Policy, inherited: &BackupSettings, id: &str) 
         ("interval", (interval != base.interval_seconds).then(|| format!("{interval}s"))),
         ("keep", count(settings.max_count, base.max_count)),
         ("keep-hourly", count(tiers.hourly, 0)),
-        ("keep-daily", count(tiers.daily, 0)),
+        ("keep-daily", count(tiers.daily, base_daily).filter(|_| tiers.daily > 0)),
         ("keep-weekly", count(tiers.weekly, 0)),
         ("test-every", count(*test_every, 1)),
         ("bucket", changed(&settings.cos_bucket_name, &base.cos_bucket_name)),

@@ -43,6 +43,7 @@ impl Handler<CreateEtcdSnapshotPolicy> for Service {
     ) -> Result<CreateEtcdSnapshotPolicyResponse, Error> {
         let name = request.snapshot_policy_name;
         check_bucket(request.backup_settings.as_ref(), "BackupSettings")?;
+        let has_chosen_count = request.backup_settings.as_ref().is_some_and(|one| one.max_backup_count > 0);
         let (settings, password) = request.backup_settings.map_or_else(Default::default, parse_backup_settings);
         self.require_allowed_bucket(context, settings.cos_bucket_name.as_deref())?;
         self.change_policy(context, &request.instance_id, &name, |instance, present| {
@@ -60,7 +61,7 @@ impl Handler<CreateEtcdSnapshotPolicy> for Service {
             if self.view.snapshots_of(id).iter().any(|one| one.is_stored() && one.policy() == Some(name.as_str())) {
                 context.require_effect(Effect::ADOPTS_BACKUPS, &context.instance_resource(id.as_str()))?;
             }
-            let policy = Policy::new(name.clone(), settings.clone(), context.now);
+            let policy = Policy::new(name.clone(), settings.clone(), context.now).with_default_tiers(has_chosen_count);
             let mut changes = vec![records::put_policy(id, &policy)];
             changes.extend(password.as_ref().map(|password| self.put_password(id, &name, password)));
             Ok(changes)

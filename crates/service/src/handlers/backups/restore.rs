@@ -260,7 +260,8 @@ impl Service {
             PrometheusChoice::Unwatched
         };
         let root_passwords = self.passwords_for_copy(context, &source, &spec, root_password).await?;
-        let wanted = CreateParams { spec, backup_password: None, watch, client_ca, root_passwords, archive: None };
+        let wanted =
+            CreateParams { spec, backup_password: None, watch, client_ca, root_passwords, archive: target.archive };
         self.create_copy(&there, &wanted, &self.original_settings(context, &source)).await
     }
 

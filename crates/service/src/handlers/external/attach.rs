@@ -25,7 +25,7 @@ use super::check::{CheckedAttachment, ConnectionParams};
 use crate::{
     Context, Handler, KeyAccess, Service,
     handlers::{
-        archive::DEFAULT_RETENTION_DAYS, data::key_access, instances::create::creation_conflict_error,
+        archive::default::archive_effect, data::key_access, instances::create::creation_conflict_error,
         lookup::format_api_time,
     },
     states::refusal::only_for_external,
@@ -54,9 +54,9 @@ impl Handler<AttachEtcdCluster> for Service {
         if allowed_keys > Some(KeyAccess::Off) {
             context.require_effect(Effect::OPENS_KEYS, &context.instance_resource("*"))?;
         }
-        let is_archived = request.archive == Some(true);
-        if is_archived {
-            context.require_effect(Effect::STARTS_ARCHIVE, &context.instance_resource("*"))?;
+        let archive = request.archive;
+        if let Some(is_on) = archive {
+            context.require_effect(archive_effect(is_on), &context.instance_resource("*"))?;
         }
         let AttachEtcdClusterRequest { name, description, endpoints, ca_cert, cert, key, user, password, .. } = request;
         self.require_quota(context).await?;
@@ -68,15 +68,11 @@ impl Handler<AttachEtcdCluster> for Service {
         spec.meta.allowed_keys = allowed_keys;
         // The size is only the default for an instance that is restored from this one's snapshots.
         (spec.cluster.vpc_id, spec.cluster.size) = (VPC_ID.to_owned(), DEFAULT_SIZE);
-        if is_archived {
-            self.require_archiver(&spec)?;
-            spec.meta.archive_days = Some(DEFAULT_RETENTION_DAYS);
-        }
 
         let attempts = self.limits.instances_per_region.saturating_add(MAX_CONFLICT_ATTEMPTS);
         let attached = retry(attempts, || async {
             let (quota_key, revision) = self.require_quota(context).await?;
-            let instance = Instance {
+            let mut instance = Instance {
                 id: InstanceId::generate(self.entropy.as_ref()),
                 account: context.account.as_ref().to_owned(),
                 region: context.region.as_ref().to_owned(),
@@ -84,9 +80,7 @@ impl Handler<AttachEtcdCluster> for Service {
                 generation: 1,
                 spec: spec.clone(),
             };
-            if is_archived {
-                self.require_archive_uploads(&instance).await?;
-            }
+            self.set_up_archive(context, &mut instance, archive).await?;
             let txn = Txn::new()
                 .create_instance(&instance)
                 .then(external::put(&self.sealer, &instance.id, &secrets))

@@ -22,7 +22,10 @@ pub(crate) fn require_allowed_change(current: &Instance, wanted: &Spec) -> Resul
     allowed.meta.description.clone_from(&wanted.meta.description);
     allowed.meta.delete_backups = wanted.meta.delete_backups;
     allowed.meta.deletion_protection = wanted.meta.deletion_protection;
-    (allowed.meta.archive_days, allowed.meta.archive_max_mib) = (wanted.meta.archive_days, wanted.meta.archive_max_mib);
+    allowed.meta.archive_days = wanted.meta.archive_days;
+    allowed.meta.archive_max_mib = wanted.meta.archive_max_mib;
+    allowed.meta.is_archive_unrequested = wanted.meta.is_archive_unrequested;
+    allowed.meta.archive_obstacle = wanted.meta.archive_obstacle;
     let operation = wanted.cluster.operation.as_ref();
     if operation
         .is_some_and(|one| matches!(one.kind, DefragmentMembers | CompactHistory | DisarmNoSpace | DisarmCorrupt))

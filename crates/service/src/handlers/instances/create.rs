@@ -76,6 +76,7 @@ impl CreateParams {
             .map(|wanted| selection::parse_prometheus_choice(wanted, Some(vpc)))
             .transpose()?;
         parameters::check_bucket(advanced.backup_settings.as_ref(), "AdvancedSettings.BackupSettings")?;
+        let has_chosen_backup_count = advanced.backup_settings.as_ref().is_some_and(|one| one.max_backup_count > 0);
         let (backup, backup_password) =
             advanced.backup_settings.map_or_else(Default::default, parameters::parse_backup_settings);
         let charge = parameters::parse_charge(request.charge_type, request.charge_prepaid, "ChargePrepaid")?;
@@ -86,6 +87,7 @@ impl CreateParams {
                 charge,
                 kept_history: kept_history.unwrap_or_default(),
                 deletion_protection: request.deletion_protection.unwrap_or(false),
+                has_chosen_backup_count,
                 ..Meta::default()
             },
             cluster: ClusterSpec {
@@ -241,19 +243,13 @@ impl Service {
             },
         };
         instance.spec.requests.credentials.user_ca = wanted.client_ca.is_some();
-        instance.spec.meta.archive_days = match wanted.archive {
-            Some(is_on) => self.chosen_archive_days(context, &instance.spec, is_on)?,
-            None => self.default_archive_days(&instance.spec),
-        };
         self.require_runtime_support(None, &instance.spec)?;
         self.require_pod_parameters(None, &instance)?;
         if let Some(internet) = &instance.spec.cluster.internet {
             self.require_public_client_auth(&instance, internet)?;
             self.require_public_address(&instance, internet)?;
         }
-        if wanted.archive == Some(true) {
-            self.require_archive_uploads(&instance).await?;
-        }
+        self.set_up_archive(context, &mut instance, wanted.archive).await?;
         let task = Task::start(self.entropy.uuid(), kind, &instance, context.now);
         let id = instance.id.clone();
         let mut txn = prepared

@@ -142,6 +142,7 @@ impl Handler<DescribeEtcdSubnets> for Service {
                 vpc_id: vpc.id.clone(),
                 subnet_id: subnet.id.clone(),
                 zone: format!("{}-{}", context.region, subnet.zone),
+                archive_by_default: Some(self.archives_by_default()),
                 archive_supported: Some(self.can_archive(vpc.on_kubernetes().is_some())),
                 default_version: default_version.as_ref().map(EtcdVersion::to_string),
             })

@@ -129,7 +129,6 @@ impl Service {
         let id = &instance.id;
         require_unprotected_and_unmanaged(instance)?;
         self.require_state_allows(context, instance, &[])?;
-        self.require_no_archiver_in_pods(instance).await?;
         let status_key = records::status_key(id);
         let status = records::get::<Status>(self.store.as_ref(), &status_key).await;
         let status = status.map_err(|error| store_error("read a status", &error))?;

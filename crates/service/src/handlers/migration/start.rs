@@ -3,14 +3,15 @@
 use std::net::IpAddr;
 
 use cetcd_api::{
-    Effect, Error,
+    Effect, Error, Text,
     actions::{StartEtcdMigration, StartEtcdMigrationRequest, StartEtcdMigrationResponse},
-    refusal,
+    refusal, text,
 };
 use cetcd_cluster::ClientUrl;
 use cetcd_core::{
     EtcdVersion, Instance, InstanceId, Task,
     desired::{
+        default_archive::Obstacle,
         external::network::AllowedNetworks,
         instance::{ClusterSpec, DEFAULT_DISK_SIZE_GB, DEFAULT_SIZE, Spec},
         migration::{Goal, Migration, options::Options},
@@ -73,7 +74,7 @@ impl Handler<StartEtcdMigration> for Service {
             ca.require_compatible(&wanted, None, &self.cluster_domain)?;
         }
         etcd_options::check(&wanted.spec)?;
-        self.require_archive_after_migration(&wanted).await?;
+        let archive_obstacle = self.check_archive_after_migration(&wanted).await?;
         source.require_quota(&wanted.spec)?;
         source.require_routable(attachment, in_pods)?;
         if !in_pods && !source.is_on_loopback() && peer_address.is_none_or(|address| address.is_loopback()) {
@@ -88,6 +89,7 @@ impl Handler<StartEtcdMigration> for Service {
 
         let mut warnings = source.warnings(&wanted.spec, &options, peers.until);
         warnings.extend(tokens::warning(&source.tokens, jwt_key.is_some()));
+        warnings.extend(archive_obstacle.map(archive_ends_warning));
         let warnings = warnings.into_iter().map(|texts| context.language.select(texts)).chain(about_v2).collect();
         let response = StartEtcdMigrationResponse { etcd_version: version.to_string(), warnings };
         if request.check_only == Some(true) {
@@ -106,6 +108,9 @@ impl Handler<StartEtcdMigration> for Service {
             let generation = current.value.generation + 1;
             let mut instance = Instance { generation, ..wanted.clone() };
             instance.spec.meta = current.value.spec.meta.clone();
+            if instance.spec.meta.archive_days.is_some() {
+                instance.spec.meta.archive_obstacle = archive_obstacle;
+            }
             let mut open = Migration {
                 generation,
                 source: attachment.clone(),
@@ -260,6 +265,14 @@ fn parse_metrics_urls(request: &StartEtcdMigrationRequest) -> Result<Vec<String>
         })
     };
     request.metrics_urls.iter().flatten().map(read).collect()
+}
+
+fn archive_ends_warning(obstacle: Obstacle) -> Text {
+    let (en, zh) = obstacle.cause();
+    text!(
+        "The archive stops when the migration is finished, because {en}. Its moments stay restorable until they expire.",
+        "迁移完成后归档将停止，原因是{zh}。已归档的时间点在过期前仍可恢复。"
+    )
 }
 
 fn require_effects(context: &Context, id: &InstanceId, request: &StartEtcdMigrationRequest) -> Result<(), Error> {

@@ -1,0 +1,150 @@
+"""The archive that every new instance gets, and the harm that it must not do."""
+
+import os
+import shutil
+
+import pytest
+from support import archive
+from support.ageing import Instance
+from support.clients import Sdk
+from support.command import cetcd, output_of
+from support.disk import leave_free, server_with_mount
+from support.migration import peer_flags
+from support.minio import Minio
+from support.server import DEFAULT_ARCHIVE, NO_RATE_LIMIT, Server, needs_own_members
+from support.shifted_clock import HOUR, ShiftedServer
+from support.source import Source
+from support.waiting import RESTORE_TEST_TIMEOUT, until
+from support.watched import Watched
+
+pytestmark = [needs_own_members, pytest.mark.timeout(600)]
+MB = 1_000_000
+SETTINGS = DEFAULT_ARCHIVE | NO_RATE_LIMIT
+
+
+def create(server, version, name, *flags):
+    return cetcd(server, "create", name, "--size", "1", "--version", version, *flags).strip()
+
+
+def state(server, name):
+    return cetcd(server, "archive", "status", name, "-o", "json")
+
+
+def daily_snapshots(server, name):
+    (policy,) = cetcd(server, "backup-policy", "list", name, "-o", "json")["Policies"]
+    return policy["KeepDaily"]
+
+
+def test_new_instances_and_copies_are_archived_within_a_limit(version):
+    with Server(SETTINGS) as server:
+        shop = create(server.start(), version, "shop")
+        found = state(server, "shop")
+        assert (found["State"], found["RetentionDays"]) == ("archiving", 7)
+        assert 64 <= found["MaxSizeMiB"] <= shutil.disk_usage(server.data_dir).total >> 22
+        assert daily_snapshots(server, "shop") == 7
+
+        cetcd(server, "archive", "enable", "shop", "--retention-days", "9")
+        assert archive.describe(server, shop)["MaxSizeMiB"] == found["MaxSizeMiB"]
+
+        settings = '{"AdvancedSettings": {"BackupSettings": {"BackupInterval": 3600, "MaxBackupCount": 24}}}'
+        create(server, version, "plain", "--no-archive", "--json", settings)
+        assert (state(server, "plain")["State"], state(server, "plain")["Message"]) == ("disabled", "")
+        assert daily_snapshots(server, "plain") == 0
+
+        cetcd(server, "snapshot", "create", "plain", "first")
+        cetcd(server, "restore", "plain", "first", "--new", "copy")
+        until("the copy is archived", lambda: state(server, "copy")["State"] == "archiving", 60)
+
+
+@pytest.mark.variant
+def test_imports_and_copies_can_leave_the_archive_off(version, tmp_path):
+    with Server(SETTINGS) as server:
+        create(server.start(), version, "shop")
+        cetcd(server, "snapshot", "create", "shop", "first")
+        cetcd(server, "ctl", "shop", "--", "snapshot", "save", str(tmp_path / "shop.db"))
+
+        cetcd(server, "restore", "shop", "first", "--new", "copy", "--no-archive")
+        cetcd(server, "import", str(tmp_path / "shop.db"), "--new", "without", "--size", "1", "--no-archive")
+        cetcd(server, "import", str(tmp_path / "shop.db"), "--new", "imported", "--size", "1")
+        assert [state(server, name)["State"] for name in ("copy", "without")] == ["disabled"] * 2
+        until("the import is archived", lambda: state(server, "imported")["State"] == "archiving", 60)
+
+
+@pytest.mark.variant
+def test_archive_stays_off_in_a_bucket_that_denies_deletion(version):
+    with Minio() as minio:
+        allowed = minio.credentials_for("s3:GetObject", "s3:PutObject", "s3:ListBucket")
+        with Server(SETTINGS | minio.settings() | allowed) as server:
+            said = output_of(server.start(), "create", "shop", "--size", "1", "--version", version)
+            for text in (said, output_of(server, "status", "shop"), output_of(server, "archive", "status", "shop")):
+                assert "would never expire" in text
+            assert state(server, "shop")["State"] == "disabled"
+
+        with Server(SETTINGS | minio.settings(prefix="other")) as server:
+            create(server.start(), version, "shop")
+            assert (state(server, "shop")["State"], state(server, "shop")["MaxSizeMiB"]) == ("archiving", 0)
+
+
+def requests_of(source, method):
+    return sum(float(line.split()[-1]) for line in source.metrics().splitlines() if f'started_total{{grpc_method="{method}"' in line)
+
+
+@pytest.mark.variant
+def test_attached_cluster_is_archived_and_tested_without_a_hash(version, tmp_path):
+    with Source(tmp_path / "source", version, ["127.0.0.1"]) as source, Server(SETTINGS | {"CETCD_BACKUP_ARCHIVE_TEST_SECONDS": "2"}) as server:
+        subject = Watched(server.start(), source, tmp_path, flags=())
+        assert subject.restored("key", Revision=subject.put("key", "value")) == "value"
+        until("the archive is tested", lambda: subject.describe()["TestedAt"], RESTORE_TEST_TIMEOUT)
+        assert (subject.describe()["TestError"], requests_of(source, "HashKV")) == ("", 0)
+
+        cetcd(server, "archive", "enable", "prod")
+        until("the owner's archive is compared", lambda: requests_of(source, "HashKV"), RESTORE_TEST_TIMEOUT)
+
+
+@pytest.mark.variant
+def test_archive_ends_with_a_migration_to_members_that_cannot_have_it(version, tmp_path):
+    with Source(tmp_path / "source", version, ["127.0.0.1"]) as source, Server(SETTINGS, remote=True) as server:
+        subject = Watched(server.start(), source, tmp_path, flags=())
+        said = output_of(server, "migrate", "start", "prod", *peer_flags(source, None), "--size=1")
+        assert "The archive stops when the migration is finished" in said
+        revision = subject.put("key", "migrating")
+
+        cetcd(server, "migrate", "finish", "prod", "--yes", "--ignore-clients")
+        found = archive.wait(server, subject.id, "the archive is off", lambda it: it["State"] == "disabled")
+        assert "runtime.agent" in found["Message"] and found["LatestRevision"] >= revision
+
+
+@pytest.mark.variant
+def test_scheduled_snapshots_leave_a_small_disk_to_the_archive(version):
+    with server_with_mount("300m", "backups", SETTINGS, make=lambda settings: ShiftedServer(24 * HOUR, settings)) as (server, disk):
+        shop = Instance(server, version, "shop")
+        shop.run("backup-policy modify", "default-backup-policy", "--test-every", "0")
+        for number in range(60):
+            shop.client.put(f"/key/{number}", os.urandom(200_000))
+
+        for hour in range(10):
+            assert shop.next_snapshot(HOUR)["State"] == "done"
+            revision = shop.client.put(f"/later/{hour}", os.urandom(600_000))
+            archive.archived(server, shop.id, revision)
+            assert shutil.disk_usage(disk).free > 200 * MB
+
+
+@pytest.mark.variant
+def test_archive_leaves_the_space_of_a_restore(version):
+    with server_with_mount("1200m", settings=SETTINGS) as (server, disk):
+        shop = cetcd(server, "create", "shop", "--version", version).strip()
+        cetcd(server, "kv", "put", "shop", "key", "good")
+        cetcd(server, "snapshot", "create", "shop", "good")
+
+        def room():
+            return max((int(path.read_text()) for path in disk.glob("backup-folders/*.room")), default=0)
+
+        # Three members need more than the quarter of the disk that an archive always leaves.
+        needed = until("the space of a restore is recorded", lambda: room() > 480 * MB and room(), 60)
+        ballast = disk / "backups/archive" / shop / "ballast"
+        ballast.write_bytes(b"")
+        leave_free(disk, needed + 8192)
+        until("the archive stops", lambda: cetcd(server, "kv", "put", "shop", "key", "bad") and "for a restore" in state(server, "shop")["Message"], 90)
+
+        cetcd(server, "restore", "shop", "good", "--replace")
+        assert cetcd(server, "kv", "get", "shop", "key").strip() == "good"
