@@ -2,16 +2,17 @@
 
 import os
 import shutil
+import urllib.request
 
 import pytest
 from support import archive
 from support.ageing import Instance
-from support.clients import Sdk
 from support.command import cetcd, output_of
 from support.disk import leave_free, server_with_mount
 from support.migration import peer_flags
 from support.minio import Minio
-from support.server import DEFAULT_ARCHIVE, NO_RATE_LIMIT, Server, needs_own_members
+from support.moments import Archived
+from support.server import DEFAULT_ARCHIVE, NO_RATE_LIMIT, Server, free_port, needs_own_members
 from support.shifted_clock import HOUR, ShiftedServer
 from support.source import Source
 from support.waiting import RESTORE_TEST_TIMEOUT, until
@@ -85,25 +86,34 @@ def test_archive_stays_off_in_a_bucket_that_denies_deletion(version):
             assert (state(server, "shop")["State"], state(server, "shop")["MaxSizeMiB"]) == ("archiving", 0)
 
 
-def requests_of(source, method):
-    return sum(float(line.split()[-1]) for line in source.metrics().splitlines() if f'started_total{{grpc_method="{method}"' in line)
+def local_source(folder, version, flags=()):
+    return Source(folder / "source", version, ["127.0.0.1"], ports=(free_port(), free_port()), flags=flags)
+
+
+def hash_requests(metrics_url):
+    with urllib.request.urlopen(f"{metrics_url}/metrics", timeout=10) as answer:
+        lines = answer.read().decode().splitlines()
+    (count,) = (float(line.split()[-1]) for line in lines if 'started_total{grpc_method="HashKV"' in line)
+    return count
 
 
 @pytest.mark.variant
 def test_attached_cluster_is_archived_and_tested_without_a_hash(version, tmp_path):
-    with Source(tmp_path / "source", version, ["127.0.0.1"]) as source, Server(SETTINGS | {"CETCD_BACKUP_ARCHIVE_TEST_SECONDS": "2"}) as server:
+    metrics = f"http://127.0.0.1:{free_port()}"
+    source = local_source(tmp_path, version, [f"--listen-metrics-urls={metrics}"])
+    with source, Server(SETTINGS | {"CETCD_BACKUP_ARCHIVE_TEST_SECONDS": "2"}) as server:
         subject = Watched(server.start(), source, tmp_path, flags=())
         assert subject.restored("key", Revision=subject.put("key", "value")) == "value"
         until("the archive is tested", lambda: subject.describe()["TestedAt"], RESTORE_TEST_TIMEOUT)
-        assert (subject.describe()["TestError"], requests_of(source, "HashKV")) == ("", 0)
+        assert (subject.describe()["TestError"], hash_requests(metrics)) == ("", 0)
 
         cetcd(server, "archive", "enable", "prod")
-        until("the owner's archive is compared", lambda: requests_of(source, "HashKV"), RESTORE_TEST_TIMEOUT)
+        until("the owner's archive is compared", lambda: hash_requests(metrics), RESTORE_TEST_TIMEOUT)
 
 
 @pytest.mark.variant
 def test_archive_ends_with_a_migration_to_members_that_cannot_have_it(version, tmp_path):
-    with Source(tmp_path / "source", version, ["127.0.0.1"]) as source, Server(SETTINGS, remote=True) as server:
+    with local_source(tmp_path, version) as source, Server(SETTINGS, remote=True) as server:
         subject = Watched(server.start(), source, tmp_path, flags=())
         said = output_of(server, "migrate", "start", "prod", *peer_flags(source, None), "--size=1")
         assert "The archive stops when the migration is finished" in said
@@ -119,32 +129,32 @@ def test_scheduled_snapshots_leave_a_small_disk_to_the_archive(version):
     with server_with_mount("300m", "backups", SETTINGS, make=lambda settings: ShiftedServer(24 * HOUR, settings)) as (server, disk):
         shop = Instance(server, version, "shop")
         shop.run("backup-policy modify", "default-backup-policy", "--test-every", "0")
-        for number in range(60):
-            shop.client.put(f"/key/{number}", os.urandom(200_000))
+        for number in range(45):
+            shop.client.put(f"/key/{number}", os.urandom(200_000).hex())
 
         for hour in range(10):
             assert shop.next_snapshot(HOUR)["State"] == "done"
-            revision = shop.client.put(f"/later/{hour}", os.urandom(600_000))
+            revision = shop.client.put(f"/later/{hour}", os.urandom(400_000).hex())
             archive.archived(server, shop.id, revision)
             assert shutil.disk_usage(disk).free > 200 * MB
 
 
 @pytest.mark.variant
-def test_archive_leaves_the_space_of_a_restore(version):
-    with server_with_mount("1200m", settings=SETTINGS) as (server, disk):
-        shop = cetcd(server, "create", "shop", "--version", version).strip()
-        cetcd(server, "kv", "put", "shop", "key", "good")
-        cetcd(server, "snapshot", "create", "shop", "good")
+def test_archive_leaves_the_space_of_a_restore(version, tmp_path):
+    with server_with_mount("1600m", settings=SETTINGS) as (server, disk):
+        shop = Archived(server, version, tmp_path, 3, name="shop")
+        for number in range(20):
+            shop.put(f"/key/{number}", os.urandom(500_000).hex())
+        cetcd(server, "snapshot", "create", "shop", "full")
 
         def room():
             return max((int(path.read_text()) for path in disk.glob("backup-folders/*.room")), default=0)
 
-        # Three members need more than the quarter of the disk that an archive always leaves.
-        needed = until("the space of a restore is recorded", lambda: room() > 480 * MB and room(), 60)
-        ballast = disk / "backups/archive" / shop / "ballast"
-        ballast.write_bytes(b"")
-        leave_free(disk, needed + 8192)
-        until("the archive stops", lambda: cetcd(server, "kv", "put", "shop", "key", "bad") and "for a restore" in state(server, "shop")["Message"], 90)
+        # That is more than the quarter of the disk that an archive always leaves.
+        needed = until("the space of a restore is recorded", lambda: room() > 540 * MB and room(), 60)
+        leave_free(disk, needed - MB)
+        cetcd(server, "kv", "put", "shop", "key", "later")
+        until("the archive stops", lambda: "for a restore" in state(server, "shop")["Message"], 90)
 
-        cetcd(server, "restore", "shop", "good", "--replace")
-        assert cetcd(server, "kv", "get", "shop", "key").strip() == "good"
+        leave_free(disk, needed + 100 * MB)
+        until("the archive continues", lambda: state(server, "shop")["State"] == "archiving", 60)

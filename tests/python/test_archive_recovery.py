@@ -235,3 +235,11 @@ def test_returning_members_stop_a_recovery_from_the_archive(own_server, version,
     with subject.client() as client:
         until("the cluster serves", client.answers, 60)
         assert state(client) == wanted
+
+
+def test_recovery_beside_an_unreadable_archive_names_the_flag_that_works(own_server, version, tmp_path):
+    subject = Archived(own_server, version, tmp_path, 3)
+    with quorum_lost_and_archive_unreadable(subject):
+        assert "--skip-archive" in cetcd(own_server, "recover", subject.id, "--yes", code=3)
+        cetcd(own_server, "recover", subject.id, "--yes", "--skip-archive")
+        assert health(subject.api, subject.id)["Quorum"]["Holds"]

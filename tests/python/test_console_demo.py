@@ -6,7 +6,7 @@ import shlex
 import pytest
 from support.command import cetcd
 from support.console import visit
-from support.server import DEFAULT_ARCHIVE, BINARY, ROOT, Server, installed, needs_own_members
+from support.server import BINARY, DEFAULT_ARCHIVE, ROOT, Server, installed, needs_own_members
 
 
 @pytest.mark.timeout(600)

@@ -11,7 +11,7 @@ from support.life import creation, wait_until_running
 from support.lines import CHART_VERSIONS, HOST_LINE, LINES
 from support.members import member_processes
 from support.receiver import Receiver
-from support.server import DEFAULT_ARCHIVE, CACHE, NO_RATE_LIMIT, ROOT, VERSIONS, Server, needs_own_members
+from support.server import CACHE, DEFAULT_ARCHIVE, NO_RATE_LIMIT, ROOT, VERSIONS, Server, needs_own_members
 from support.waiting import until
 from test_production import checks
 

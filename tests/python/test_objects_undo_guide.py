@@ -29,7 +29,10 @@ def test_a_namespace_comes_back_on_an_attached_cluster(version, tmp_path):
     settings = {"CETCD_EXTERNAL_ALLOWED_NETWORKS": "127.0.0.0/8", "CETCD_LIMITS_REQUESTS_PER_SECOND": "0"}
     steps = commands("docs/guides/undo.md", "Undo for your Kubernetes cluster")
     attach, status, history, difference, change, undo, one_object, earlier = steps
-    with Source(tmp_path / "etcd", version, HOSTS, ports=(free_port(), free_port())) as source, Server(settings | DEFAULT_ARCHIVE, remote=False) as server:
+    with (
+        Source(tmp_path / "etcd", version, HOSTS, ports=(free_port(), free_port())) as source,
+        Server(settings | DEFAULT_ARCHIVE, remote=False) as server,
+    ):
         pki = source.pki.folder
         source.pki.issue("apiserver-etcd-client")
         files = {"cafile": "ca.crt", "certfile": "apiserver-etcd-client.crt", "keyfile": "apiserver-etcd-client.key"}

@@ -1,15 +1,12 @@
 """The settings of a new installation, the list of what production still lacks, and the test alert."""
 
 import json
-import shutil
 import subprocess
 
-import pytest
 from support.clients import Sdk
 from support.command import cetcd, environment_of, new_account, output_of
 from support.receiver import Receiver
-from support.server import DEFAULT_ARCHIVE, BINARY, ROOT, Server, free_port, needs_own_members
-from test_package import with_stubs
+from support.server import BINARY, DEFAULT_ARCHIVE, Server, free_port, needs_own_members
 
 
 def checks(server: Server, *flags: str) -> dict[str, dict[str, str]]:
