@@ -39,14 +39,22 @@ pub async fn probe(store: &dyn ObjectStore, token: &str, now: Timestamp) -> Resu
     });
     let (name, present) = written.await.map_err(|error| ProbeFailure { error, writable: false })?;
 
+    // The oldest object is the first whose retention period ends.
+    let oldest = present.iter().filter(|object| is_own(object)).min_by_key(|object| object.modified_at);
+    let is_stale_at = |object: &ObjectInfo, time: Timestamp| time.duration_since(object.modified_at) > STALE_AFTER;
+    let mut stale = oldest.filter(|object| is_stale_at(object, now));
+    if stale.is_some() {
+        // If the storage's clock is behind, a question that still waits for its answer looks old by ours.
+        let written = with_timeout(store.stat(&name)).await.ok();
+        stale = stale.filter(|object| written.is_some_and(|written| is_stale_at(object, written.modified_at)));
+    }
+
     match with_timeout(store.delete(&name)).await {
         Ok(()) | Err(Error::Refused { .. }) => {}
         Err(error) => return Err(ProbeFailure { error, writable: true }),
     }
 
-    // The oldest object is the first whose retention period ends.
-    let oldest = present.iter().filter(|object| is_own(object)).min_by_key(|object| object.modified_at);
-    if let Some(stale) = oldest.filter(|object| now.duration_since(object.modified_at) > STALE_AFTER)
+    if let Some(stale) = stale
         && let Err(error) = with_timeout(store.delete(&stale.name)).await
     {
         tracing::debug!(%error, "cannot delete an old probe object");
@@ -124,4 +132,22 @@ async fn with_timeout<T>(work: impl Future<Output = Result<T>>) -> Result<T> {
         let reason = format!("no response within {} s", PROBE_TIMEOUT.as_secs());
         Err(Error::Unavailable { doing: "complete a probe".to_owned(), reason })
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::store::local::LocalStore;
+
+    #[tokio::test]
+    async fn question_survives_a_storage_whose_clock_is_behind() {
+        let dir = tempfile::tempdir().unwrap();
+        let store = LocalStore::new(dir.path());
+        let question = format!("{FOLDER}other.question");
+        put(&store, &question, Bytes::from_static(b"?")).await.unwrap();
+        let written = store.stat(&question).await.unwrap().modified_at;
+
+        probe(&store, "token", written + 3 * STALE_AFTER).await.unwrap();
+        assert!(store.stat(&question).await.is_ok());
+    }
 }
