@@ -24,7 +24,7 @@ use cetcd_archive::{
     record::{self, ArchiveRecord},
 };
 use cetcd_core::{
-    EtcdVersion, Instance, InstanceId,
+    EtcdVersion, InstanceId,
     desired::{
         default_archive::{DEFAULT_RETENTION_DAYS, Disk, Obstacle},
         instance::Spec,

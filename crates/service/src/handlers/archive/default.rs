@@ -24,7 +24,7 @@ pub(super) fn describe_obstacle(instance: &Instance) -> Option<Text> {
 }
 
 /// The effect of a request that turns a new instance's archive on or off.
-pub(crate) fn archive_effect(is_on: bool) -> Effect {
+pub(crate) fn archive_effect(is_on: bool) -> &'static Effect {
     if is_on { Effect::STARTS_ARCHIVE } else { Effect::OMITS_ARCHIVE }
 }
 
