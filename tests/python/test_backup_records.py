@@ -38,23 +38,22 @@ def flip_bit(file):
 
 @pytest.mark.timeout(300)
 @pytest.mark.variant
-def test_hibernated_instance_is_deleted_only_with_an_intact_backup(own_server, version, tmp_path):
+@pytest.mark.parametrize("damage", [None, truncate, flip_bit, os.remove])
+def test_hibernated_instance_is_deleted_only_with_an_intact_backup(own_server, version, tmp_path, damage):
     server, api = own_server, Sdk(own_server)
     instance, etcd, certificates = made(server, version, tmp_path, 1)
     quiet(api, instance)
     with Client(etcd["Endpoint"], certificates) as client:
         client.put("key", "kept")
-    for damage in (truncate, flip_bit, os.remove):
-        cetcd(server, "hibernate", instance)
-        until("the final backup is tested", lambda: backups(api, instance)[0]["ProofState"] == "passed", RESTORE_TEST_TIMEOUT)
-        damage(max(data_files(server, instance), key=os.path.getmtime))
-        assert "--discard-data" in cetcd(server, "delete", instance, code=3)
-        until("the status shows it", lambda: not api.extension("DescribeEtcdHealth", {"InstanceId": instance})["FinalBackupComplete"])
-        cetcd(server, "wake", instance)
-    with Client(etcd["Endpoint"], certificates) as client:
-        assert client.get("key") == "kept"
     cetcd(server, "hibernate", instance)
+    until("the final backup is tested", lambda: backups(api, instance)[0]["ProofState"] == "passed", RESTORE_TEST_TIMEOUT)
+    if damage:
+        damage(max(data_files(server, instance), key=os.path.getmtime))
+
     cetcd(server, "delete", instance)
+    assert backups(api, instance)[0]["Origin"] == ("before_deletion" if damage else "before_hibernation")
+    cetcd(server, "restore", instance, "--at", "latest", "--new", "copy")
+    assert cetcd(server, "kv", "get", "copy", "key") == "kept"
 
 
 @pytest.mark.timeout(300)

@@ -124,13 +124,13 @@ def test_person_is_asked_although_the_output_is_redirected(server, orders, redir
 
 def test_deletion_takes_a_final_snapshot_by_default(server, version):
     instance = create(server, version, "fresh")
-    screen = on_screen(server, "delete", "fresh", answers=["", "fresh"])
-    assert "There is no backup" in screen.text and "kept" not in screen.text and not screen.too_wide
+    screen = on_screen(server, "delete", "fresh", answers=["fresh"])
+    assert "A final snapshot is taken first" in screen.text and not screen.too_wide
     assert instance in cetcd(server, "list", "--deleted") and "list --deleted" in on_screen(server, "list").text
     cetcd(server, *re.search(r"cetcd (restore .* --new) NAME", screen.text)[1].split(), "again")
     assert cetcd(server, "kv", "get", "again", "/key") == "fresh"
     on_screen(server, "delete", "again", "--yes")
-    assert sum(name.startswith("final-") for name in cetcd(server, "backup", "list", "-o", "name").split()) == 1
+    assert sum(name.startswith("final-") for name in cetcd(server, "backup", "list", "again", "-o", "name").split()) == 1
 
 
 @pytest.mark.variant
@@ -154,10 +154,10 @@ def test_failed_final_snapshot_leaves_the_choice(server, version):
     (server.data_dir / "backups").mkdir(exist_ok=True)
     (server.data_dir / "backups" / instance).write_text("in the place of the instance's folder")
     cetcd(server, "protect", instance)
-    screen = on_screen(server, "delete", instance, "--unprotect", answers=["y", "blocked", ""], code=1)
+    screen = on_screen(server, "delete", instance, "--unprotect", "--final-snapshot", answers=["blocked", ""], code=1)
     assert "Nothing was deleted" in screen.text
     assert cetcd(server, "get", instance, "-o", "json")["DeletionProtection"]
-    on_screen(server, "delete", instance, "--unprotect", answers=["y", "blocked", "y"])
+    assert "quarantined until" in on_screen(server, "delete", instance, "--unprotect", "--final-snapshot", answers=["blocked", "y"]).text
     cetcd(server, "get", instance, code=4)
     (server.data_dir / "backups" / instance).unlink()
 

@@ -48,8 +48,8 @@ def test_instance_sleeps_through_a_restart_and_wakes_unchanged(own_server, versi
     with Client(described(api, copy)["Endpoint"], credentials_of(api, copy, tmp_path / "copy")) as client:
         assert client.get("key") == "kept"
     cetcd(server, "hibernate", copy, "--skip-backup")
-    assert "--discard-data" in cetcd(server, "delete", copy, code=3)
-    cetcd(server, "delete", copy, "--discard-data")
+    cetcd(server, "delete", copy)
+    assert "before_deletion" in [backup["Origin"] for backup in backups(api, copy)]
 
     wipe(first)
     until("the missing data is reported", lambda: problems(api, instance) == {"HibernatedDataPresent"})

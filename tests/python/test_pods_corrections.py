@@ -129,11 +129,11 @@ def test_a_hibernated_instance_is_backed_up_and_deleted(server, version, tmp_pat
         etcd.edit("orders", hibernate=True)
         last = write_until_refused(client)
     advice = etcd.condition("orders", "Hibernated")
-    uid = etcd.get("etcdinstance", "orders")["metadata"]["uid"]
     delete()
     assert "spec.hibernate: false" in advice
 
-    bootstrap = {"instanceId": instance, "snapshot": f"before-deletion-{uid[:8]}-1"}
+    newest = cetcd(server, "snapshot", "list", instance, "-o", "name").split()[0]
+    bootstrap = {"instanceId": instance, "snapshot": newest}
     copy = create(version, bootstrap=bootstrap)
     etcd.condition("orders", "Bootstrapped", type_="BootstrapApplied")
     with connect(tmp_path / "copy") as client:

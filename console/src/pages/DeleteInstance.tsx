@@ -1,7 +1,5 @@
 import { useState } from 'react'
-import { ApiError } from '../api/client'
-import { useChange, useHealth } from '../api/queries'
-import { useRepeat } from '../api/repeat'
+import { useChange } from '../api/queries'
 import type { Etcd } from '../api/types'
 import { useT } from '../i18n'
 import { Confirm } from '../ui/Confirm'
@@ -11,7 +9,6 @@ import { LastBackup } from './backups/NewestData'
 import { isExternal } from './external/external'
 import { useOpenMigration } from './external/useMigration'
 import { useBackups } from './snapshots/backups'
-import { proposedName } from './snapshots/dialogs'
 
 interface Props {
   instance: Etcd
@@ -24,17 +21,11 @@ export function DeleteInstance({ instance, onClose, onDeleted }: Props) {
   const t = useT()
   const change = useChange()
   const id = instance.InstanceId
-  const health = useHealth(id).data
-  // The deletion reads the final backup, and can find a fault that the health does not show yet.
-  const [wasRefused, setWasRefused] = useState(false)
-  const lacksBackup = health?.Hibernation === 'hibernated' && (!health.FinalBackupComplete || wasRefused)
   const isFinishing = useOpenMigration(instance) === 'finishing'
   const [discards, setDiscards] = useState(false)
-  const repeat = useRepeat()
   const backups = useBackups(id)
   const losesBackups = backups.data?.deletedWithInstance
   const [wantsFinal, setWantsFinal] = useState(true)
-  const [final, setFinal] = useState<'running' | 'failed'>()
   if (instance.DeletionProtection) {
     return (
       <Confirm
@@ -48,19 +39,12 @@ export function DeleteInstance({ instance, onClose, onDeleted }: Props) {
     )
   }
   const detaches = isExternal(instance)
-  const offersFinal = !detaches && !losesBackups && !health?.DataLost && instance.Status !== 'hibernated'
-  const takesFinal = offersFinal && wantsFinal
+  const offersFinal = !detaches && !losesBackups && !isFinishing
   const remove = async () => {
-    const request = { InstanceId: id, ...(discards ? { DiscardData: true } : {}) }
-    const withFinal = { ...request, FinalSnapshotName: proposedName('final') }
-    setFinal(takesFinal ? 'running' : undefined)
-    try {
-      await (takesFinal ? repeat(() => change('DeleteEtcdInstance', withFinal)) : change('DeleteEtcdInstance', request))
-    } catch (error) {
-      setWasRefused(true)
-      setFinal(takesFinal && error instanceof ApiError ? 'failed' : undefined)
-      throw error
-    }
+    const givesUp = offersFinal && !wantsFinal
+    // DiscardData would also lift the guard of a migration that this page does not know of yet.
+    const skips = instance.Status === 'hibernated' ? { DiscardData: true } : { SkipBackup: true }
+    await change('DeleteEtcdInstance', { InstanceId: id, ...(givesUp && skips), ...(discards && { DiscardData: true }) })
     onDeleted?.()
   }
   return (
@@ -77,17 +61,15 @@ export function DeleteInstance({ instance, onClose, onDeleted }: Props) {
       {losesBackups ? <p className="strong">{t('delete.backupsLost')}</p> : <LastBackup id={id} />}
       {offersFinal && (
         <div>
-          <Checkbox checked={wantsFinal} disabled={final === 'running'} onChange={setWantsFinal}>
+          <Checkbox checked={wantsFinal} onChange={setWantsFinal}>
             {t('delete.final')}
           </Checkbox>
           <div className="hint">{t('delete.finalHint')}</div>
         </div>
       )}
-      {final === 'running' && <Alert theme="info" role="status" message={t('delete.finalRunning')} />}
-      {final === 'failed' && takesFinal && <Alert theme="warning" role="status" message={t('delete.finalFailed')} />}
-      {(lacksBackup || isFinishing) && (
+      {isFinishing && (
         <Checkbox checked={discards} onChange={setDiscards}>
-          {t(isFinishing ? 'migration.discard' : 'delete.discard')}
+          {t('migration.discard')}
         </Checkbox>
       )}
     </Confirm>

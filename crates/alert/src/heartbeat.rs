@@ -79,7 +79,7 @@ impl Heartbeat {
             return Some("another service may be using the backup storage".to_owned());
         }
         let now = self.clock.now();
-        self.view.instances_where(|instance| !instance.spec.requests.deleting).iter().find_map(|instance| {
+        self.view.instances_where(|instance| !instance.spec.requests.is_being_deleted()).iter().find_map(|instance| {
             if self.monitor.staleness(&instance.id).is_some() {
                 return Some(format!("{}: the controller has not observed it recently", instance.id));
             }

@@ -47,7 +47,7 @@ impl Source for InstanceAlerts {
         let drops = if self.reports_key_drops { self.monitor.key_drops() } else { BTreeMap::new() };
         for id in self.view.instance_ids() {
             let Some(instance) = self.view.instance(&id).map(|record| record.value) else { continue };
-            if instance.spec.requests.deleting {
+            if instance.spec.requests.is_being_deleted() {
                 continue;
             }
             let all = self.monitor.all_conditions(&instance, now);
@@ -65,7 +65,7 @@ impl Source for InstanceAlerts {
 
     fn is_resolved(&self, alert: &Alert, now: Timestamp) -> bool {
         let Some(instance) = self.view.instance(&alert.instance).map(|record| record.value) else { return true };
-        if instance.spec.requests.deleting || alert.kind == ConditionKind::KeysKept {
+        if instance.spec.requests.is_being_deleted() || alert.kind == ConditionKind::KeysKept {
             return true;
         }
         if self.recent_lag.delays_resolution(alert, now) {

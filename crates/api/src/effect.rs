@@ -90,6 +90,8 @@ effects! {
         needs [DeleteEtcdSnapshot];
     DELETES_BACKUPS: "deletes the instance's backups (EnableDeleteCos is on)", "会删除该实例的备份（EnableDeleteCos 已开启）",
         blocked by [DeleteEtcdSnapshot];
+    DELETES_ALL_BACKUPS: "deletes the snapshots and the WAL archive", "会删除快照和 WAL 归档",
+        blocked by [DeleteEtcdSnapshot, DeleteEtcdArchive];
     SCHEDULES_EXPIRY: "makes the instance expire on a server that deletes expired instances", "会使实例到期，而此服务器会删除到期的实例",
         needs [DeleteEtcdInstance];
     SHORTENS_HISTORY: "makes automatic compaction keep less history", "会减少自动压缩保留的历史版本",

@@ -54,6 +54,7 @@ macro_rules! for_each_action {
             DefragmentEtcdMembers,
             DeleteAccessKey,
             DeleteEtcdArchive,
+            DeleteEtcdBackups,
             DeleteEtcdInstance,
             DeleteEtcdKey,
             DeleteEtcdPrometheus,

@@ -34,7 +34,7 @@ pub(super) fn initial(origin: &Origin) -> RateLimit {
 }
 
 fn is_urgent(origin: &Origin) -> bool {
-    matches!(origin, Origin::BeforeRestore { .. } | Origin::BeforeDrain)
+    matches!(origin, Origin::BeforeRestore { .. } | Origin::BeforeDrain | Origin::BeforeDeletion)
 }
 
 /// Keeps polling whether clients write, and adjusts `pace`.

@@ -289,6 +289,7 @@ impl StoredBackups {
                 held_for: BTreeMap::new(),
                 raised_to: 0,
                 final_for: None,
+                expires_at: None,
                 rebuilt: about.labels.contains_key(About::REBUILT_LABEL),
                 adopted: false,
                 moment: None,

@@ -121,7 +121,7 @@ impl Instance {
 
     /// Deletes it and waits until it is gone.
     pub async fn delete(self, server: &Server) -> Result<()> {
-        server.api.call("DeleteEtcdInstance", &json!({ "InstanceId": self.id })).await?;
+        server.api.call("DeleteEtcdInstance", &json!({ "InstanceId": self.id, "DiscardData": true })).await?;
         poll_until(&format!("the end of {}", self.id), async || {
             match server.api.call("DescribeEtcdInstances", &json!({ "InstanceIds": [self.id] })).await {
                 Ok(answer) => Ok((answer["TotalCount"] == 0).then_some(())),

@@ -164,19 +164,9 @@ pub fn read_answer(ui: &Ui, question: &str) -> Result<String> {
     Ok(typed.trim().to_owned())
 }
 
-/// Reads a yes or a no. Returns `None` for any other answer.
-pub fn parse_yes_no(typed: &str, default: bool) -> Option<bool> {
-    match cetcd_text::normalize_keyword(typed).as_str() {
-        "" => Some(default),
-        "y" | "yes" => Some(true),
-        "n" | "no" => Some(false),
-        _ => None,
-    }
-}
-
 /// Asks a question whose default is no.
 pub fn ask_yes_no(ui: &Ui, question: &str) -> bool {
-    read_answer(ui, question).is_ok_and(|typed| parse_yes_no(&typed, false) == Some(true))
+    read_answer(ui, question).is_ok_and(|typed| matches!(cetcd_text::normalize_keyword(&typed).as_str(), "y" | "yes"))
 }
 
 /// Like `ask_yes_no`, but first names the account whose instance is about to change.
@@ -189,11 +179,7 @@ pub fn ask_yes_no_with_account(client: &Client, question: &str) -> bool {
 
 /// Fails unless the person types `name`.
 pub fn require_typed_name(ui: &Ui, name: &str) -> Result<()> {
-    require_matching_name(&read_answer(ui, &format!("Type {name} to continue:"))?, name)
-}
-
-/// Fails unless `typed` is `name`.
-pub fn require_matching_name(typed: &str, name: &str) -> Result<()> {
+    let typed = read_answer(ui, &format!("Type {name} to continue:"))?;
     ensure!(
         typed == name.trim(),
         "the input does not match {name}, so nothing was changed. Use --yes to skip this prompt"

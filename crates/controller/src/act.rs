@@ -3,6 +3,7 @@
 mod archive;
 mod auth;
 mod budget;
+mod deletion;
 mod downgrade;
 mod endpoint;
 pub(crate) mod halt;
@@ -53,6 +54,7 @@ use cetcd_store::{
     records::{self, DEFAULT_POLICY, InstanceCertificates, Record, SnapshotPolicy},
 };
 use futures::future::join_all;
+use jiff::Timestamp;
 use tokio::sync::broadcast;
 
 use self::endpoint::Disruption;
@@ -157,6 +159,7 @@ pub(crate) async fn perform_action(world: &World, subject: &Subject<'_>, action:
         | Action::SalvageDatabase { .. }
         | Action::TakeUpgradeSnapshot
         | Action::TakeFinalBackup
+        | Action::SaveBeforeDeletion
         | Action::Compact
         | Action::Defragment { .. }
         | Action::FinishJob { .. } => Err(Error::WrongExecutor { action: action.name() }),
@@ -194,6 +197,9 @@ pub(crate) async fn perform_action(world: &World, subject: &Subject<'_>, action:
         Action::RecordHibernation { stage } => hibernation::record_stage(world, subject, *stage).await,
         Action::ShutDownMembers { ordinals } => hibernation::stop_members(world, subject, ordinals).await,
         Action::Migrate(step) => Box::pin(migration::run_step(world, subject, step)).await,
+        Action::CommitDeletion { unsaved } => deletion::commit(world, subject, unsaved.as_ref()).await,
+        Action::WithdrawDeletion { reason } => deletion::withdraw(world, subject, reason).await,
+        Action::KeepLastCopy => deletion::keep_last_copy(world, subject).await,
         Action::RemoveEndpoint => Ok(world.endpoints.remove(&instance.id).await?),
         Action::StopMembers { ordinals } => {
             archive::flush_before_deletion(world, instance).await?;
@@ -397,8 +403,12 @@ pub(crate) async fn forget_instance(world: &World, subject: &Subject<'_>) -> Res
         monitoring::require_not_scraped(world, subject).await?;
     }
     world.admin.forget_instance(id);
+    let expires_at = world.clock.now().saturating_add(world.policies.quarantine_retention).unwrap_or(Timestamp::MAX);
+    let remains = deletion::remains(subject, expires_at);
     if is_released {
         world.members.release(id).await?;
+    } else if remains.kept.is_some() {
+        world.members.clean_up_except_quarantine(id).await?;
     } else {
         world.members.clean_up_instance(id).await?;
     }
@@ -407,6 +417,7 @@ pub(crate) async fn forget_instance(world: &World, subject: &Subject<'_>) -> Res
     let outline = restore::final_instance_outline(world, &subject.instance.value).await?;
     let archive = archive::keep_or_discard(world, &subject.instance.value, &outline, deletes_backups).await?;
     let (kept, left) = forget_snapshots(world, id, deletes_backups).await?;
+    deletion::limit_final_snapshots(world, subject, expires_at).await?;
     restore::save_outline_in_snapshots(world, &subject.instance.value, outline).await?;
     let mut txn = subject
         .txn_if_unchanged()
@@ -422,6 +433,9 @@ pub(crate) async fn forget_instance(world: &World, subject: &Subject<'_>) -> Res
     if kept || archive.is_some() {
         let (instance, status) = (&subject.instance.value, &subject.status.value);
         txn = crate::backups::ancestry::add_last_loss(world.store.as_ref(), instance, status, txn).await?;
+    }
+    if let Some(data) = &remains.kept {
+        txn = txn.put(cetcd_store::kept_data::key(id), records::encode(data));
     }
     if let Some(archive) = archive {
         txn = txn.put(cetcd_store::kept_archive::key(id), records::encode(&archive));
@@ -445,7 +459,7 @@ pub(crate) async fn forget_instance(world: &World, subject: &Subject<'_>) -> Res
             TaskKind::DeleteInstance | TaskKind::ReleaseInstance => {
                 task.advance(task.steps.len(), now);
                 if let Some(last) = task.steps.last_mut() {
-                    last.failure = left.clone().into();
+                    last.failure = remains.note.clone().and(left.clone());
                 }
             }
             _ if is_released => task.fail(Fact::InstanceReleased, now),

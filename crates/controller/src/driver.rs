@@ -1,6 +1,7 @@
 //! Keeps a reconciler and a backup controller in a queue for each instance, and wakes them when the desired state changes
 //! or a process exits.
 
+pub(crate) mod kept_data;
 pub(crate) mod retention;
 mod tasks;
 
@@ -15,6 +16,7 @@ use tokio::sync::{broadcast::error::RecvError, oneshot};
 use tokio_util::sync::CancellationToken;
 
 use self::{
+    kept_data::KeptDataExpiry,
     retention::TaskRetention,
     tasks::{AnyReconciler, BackupControllerTask, HostingMode, ReconcilerTask, RequeuePolicy},
 };
@@ -96,8 +98,10 @@ impl Controller {
                 keep_for: self.pace.options.task_retention,
             };
             let retention = Driver::new("task retention", move || retention.clone()).on_stop(OnStop::Finish);
+            let expiry = KeptDataExpiry { world: Arc::clone(&self.world), view: Arc::clone(&self.view) };
+            let expiry = Driver::new("kept data", move || expiry.clone()).on_stop(OnStop::Cancel);
             let cancel = cancel.child_token();
-            tokio::join!(retention.run(cancel.clone()), self.run_queues(cancel, observed));
+            tokio::join!(retention.run(cancel.clone()), expiry.run(cancel.clone()), self.run_queues(cancel, observed));
         })
     }
 

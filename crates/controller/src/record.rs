@@ -68,7 +68,7 @@ pub(crate) async fn record_status(
     }
     let mut ended = Vec::new();
     for Record { value: mut task, revision } in tasks {
-        let mut passed = progress::finished_step_count(task.kind, &instance.value, &status.value, observed);
+        let mut passed = progress::finished_task_steps(&task, &instance.value, &status.value, observed);
         // The last step counts only when nothing is left to do: a task that is done stays done.
         if next.observed_generation < task.generation {
             passed = passed.min(task.steps.len() - 1);

@@ -1,5 +1,6 @@
 //! The desired state, which the API writes. These types are stored, so every later release must read them.
 
+pub mod deletion;
 pub mod external;
 pub mod instance;
 pub mod kept_history;

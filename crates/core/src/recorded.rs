@@ -1,6 +1,7 @@
 //! The facts that the controller records. These types are stored, so every later release must read them.
 
 pub mod backup;
+pub mod deletion;
 pub mod divergence;
 pub mod downgrade;
 pub mod external;

@@ -10,6 +10,7 @@ mod cordon;
 mod corrupt;
 mod creation;
 mod defragment;
+pub mod deletion;
 mod diverged;
 mod downgrade;
 mod endpoint;

@@ -107,6 +107,32 @@ impl Runtime {
         }
     }
 
+    /// Deletes the objects of the instance, or all but the claims that have quarantined data.
+    async fn delete_objects(&self, id: &InstanceId, keeps_quarantine: bool) -> Result<(), Error> {
+        let cluster = &self.shared.cluster;
+        let deleted = async {
+            for kind in Kind::INSTANCE_KINDS.into_iter().rev() {
+                // An admission webhook may overwrite a pod's `managed-by`.
+                let selector = match kind {
+                    Kind::Pod => format!("{INSTANCE_LABEL}={id},{ROLE_LABEL},!{RELEASED_LABEL}"),
+                    Kind::PersistentVolumeClaim if keeps_quarantine => {
+                        format!("{INSTANCE_LABEL}={id},app.kubernetes.io/managed-by=cetcd,!{QUARANTINED_AT_LABEL}")
+                    }
+                    _ => format!("{INSTANCE_LABEL}={id},app.kubernetes.io/managed-by=cetcd"),
+                };
+                for object in cluster.list(kind, &self.on.namespace, &selector).await? {
+                    cluster.delete(&object, kind == Kind::Pod).await?;
+                }
+            }
+            Ok(())
+        };
+        match deleted.await {
+            // Deleting the namespace removes the service's Role, and also the objects.
+            Err(_) if self.cached_objects()?.is_namespace_deleted() => Ok(()),
+            outcome => outcome,
+        }
+    }
+
     async fn stage_member_data(&self, from: &PlainSnapshot, new: &NewData) -> Result<(), Error> {
         let agent =
             self.wait_for_agent(&object_name(&self.id, new.ordinal), &from.version, RESTORE_POD_WAIT_TIMEOUT).await?;
@@ -260,25 +286,11 @@ impl Members for Runtime {
     }
 
     async fn clean_up_instance(&self, id: &InstanceId) -> Result<(), Error> {
-        let cluster = &self.shared.cluster;
-        let deleted = async {
-            for kind in Kind::INSTANCE_KINDS.into_iter().rev() {
-                // An admission webhook may overwrite a pod's `managed-by`.
-                let selector = match kind {
-                    Kind::Pod => format!("{INSTANCE_LABEL}={id},{ROLE_LABEL},!{RELEASED_LABEL}"),
-                    _ => format!("{INSTANCE_LABEL}={id},app.kubernetes.io/managed-by=cetcd"),
-                };
-                for object in cluster.list(kind, &self.on.namespace, &selector).await? {
-                    cluster.delete(&object, kind == Kind::Pod).await?;
-                }
-            }
-            Ok(())
-        };
-        match deleted.await {
-            // Deleting the namespace removes the service's Role, and also the objects.
-            Err(_) if self.cached_objects()?.is_namespace_deleted() => Ok(()),
-            outcome => outcome,
-        }
+        self.delete_objects(id, false).await
+    }
+
+    async fn clean_up_except_quarantine(&self, id: &InstanceId) -> Result<(), Error> {
+        self.delete_objects(id, true).await
     }
 
     async fn standalone_setup(&self, spec: &MemberSpec, subnet_id: &str) -> Result<Site, Error> {

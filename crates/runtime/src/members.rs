@@ -131,6 +131,12 @@ pub trait Members: Send + Sync + 'static {
     /// tests that are still running.
     async fn clean_up_instance(&self, instance: &InstanceId) -> Result<(), Error>;
 
+    /// Like [`clean_up_instance`](Self::clean_up_instance), but keeps the quarantined data, and may keep other files.
+    /// A later call of that method removes the rest.
+    async fn clean_up_except_quarantine(&self, _instance: &InstanceId) -> Result<(), Error> {
+        Ok(())
+    }
+
     /// Describes how to run the member, which is in this subnet, without cetcd. Changes nothing.
     ///
     /// A runtime that cannot release members fails here, before anything has been released.

@@ -34,7 +34,7 @@ impl StateInputs<'_> {
         match state {
             State::Hosted | State::External | State::Migrating | State::Finishing => self.hosting_state() == state,
             State::Releasing => spec.requests.releasing,
-            State::Deleting => spec.requests.deleting,
+            State::Deleting => spec.requests.is_being_deleted(),
             State::Expired => status.isolated_since.is_some(),
             State::Paused => spec.meta.pause.is_some(),
             State::Busy | State::Waking | State::Restoring => self.task_state() == Some(state),

@@ -305,12 +305,13 @@ impl Audit {
             let good = self.snapshots.values().filter(|snapshot| snapshot.instance == id && snapshot.is_good());
             good.max_by_key(|snapshot| snapshot.sort_key())
         };
-        if host.backups_observe && next.deleting && newest().is_some_and(|newest| newest.name == name) {
+        let is_retained = host.backups_observe && next.expires_at.is_none();
+        if is_retained && next.deleting && newest().is_some_and(|newest| newest.name == name) {
             self.record_violation(format!(
                 "the newest good snapshot of {id}, {name}, is given up though nobody asked for that"
             ));
         }
-        if host.backups_observe {
+        if is_retained {
             self.violations.extend(crate::storage::deletion_violation(self, host, &next));
         }
         self.snapshots.insert(place, next);

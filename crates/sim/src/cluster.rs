@@ -265,9 +265,11 @@ impl Host {
 
     /// Makes one write. All members that are up also receive the earlier ones.
     fn replicate_write(&mut self, id: &InstanceId, now: i64) {
+        let is_closed = self.being_deleted.contains(id) && !self.routes.contains_key(id);
+        let has_clients = !is_closed || self.clients_bypass_endpoint;
         let Some(cluster) = self.clusters.get_mut(id) else { return };
         let before = cluster.acknowledged;
-        let next = before + 1;
+        let next = before + u64::from(has_clients);
         let majority = quorum(cluster.voters());
         let (cluster_id, leader) = (cluster.id, cluster.leader);
         let listed: BTreeSet<u64> = cluster.peers.iter().map(|peer| peer.id).collect();

@@ -12,8 +12,11 @@
 //! all voters.
 //!
 //! A deleted pod keeps running for a while. cetcd must not start its member, nor stop another one meanwhile.
+//!
+//! Each seed also deletes a whole instance: see [`instances`].
 
 pub mod drains;
+pub mod instances;
 
 use std::{
     collections::BTreeMap,
@@ -65,6 +68,7 @@ pub fn run(seed: u64, bug: Option<Bug>, counts: &mut Counts) -> Result<(), Strin
         *counts.entry("emergency backup".to_owned()).or_default() += backups.count() as u64;
         Ok(())
     });
+    let outcome = outcome.and_then(|()| instances::run(seed, PlantedFlaw::None, counts));
     outcome.map_err(|violation| format!("deletions seed {seed}: {violation}"))
 }
 

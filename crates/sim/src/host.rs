@@ -82,6 +82,10 @@ pub(crate) struct Host {
     pub compacted_to: i64,
     /// The instances whose members are marked as released.
     pub released: BTreeSet<InstanceId>,
+    /// The instances whose deletion keeps the data. Their writes end when their endpoint closes.
+    pub being_deleted: BTreeSet<InstanceId>,
+    /// Whether those writes continue instead.
+    pub clients_bypass_endpoint: bool,
     pub violations: Vec<String>,
     /// No event is due before this time. 0 if that is unknown.
     pub quiet_until: i64,

@@ -8,7 +8,7 @@
 //! - `--upkeep`: expiry and patching
 //! - `--dead-ends`: a user who follows the suggested commands
 //! - `--jobs`: jobs that hang, and full disks
-//! - `--deletions`: deleted Kubernetes objects
+//! - `--deletions`: deleted Kubernetes objects and instances
 //! - `--unmanaged`: attached and released clusters
 //! - `--migrations`: migrations of attached clusters
 //! - `--divergence`: members that lack a write
@@ -78,7 +78,7 @@ fn main() -> ExitCode {
                 });
             }
             "--deletions" => {
-                return run_seeds(seeds, "deleted Kubernetes objects", |seed, counts| {
+                return run_seeds(seeds, "deleted Kubernetes objects and instances", |seed, counts| {
                     deletions::run(seed, None, counts)
                 });
             }

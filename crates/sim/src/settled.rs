@@ -40,7 +40,7 @@ impl State {
         if self.outdated.contains(id) {
             return None;
         }
-        if instance.spec.requests.deleting {
+        if instance.spec.requests.is_being_deleted() {
             return Some("is not gone".to_owned());
         }
         let Some(status) = self.audit.status.get(id) else { return Some("has no status".to_owned()) };

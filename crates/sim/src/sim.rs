@@ -66,6 +66,8 @@ pub enum PlantedFlaw {
     AbsenceIsDamage,
     /// Snapshots are assumed to be where their records say.
     TrustsSnapshotRecords,
+    /// The runtime removes the data that it is to quarantine.
+    QuarantineLosesData,
     /// A reconciler waits for its jobs, as if they were ordinary actions.
     AwaitsJobs,
     /// The runtime reports a busy process as frozen.
@@ -320,6 +322,10 @@ impl State {
 
     pub fn is_deleting(&self, id: &InstanceId) -> bool {
         self.audit.instances.get(id).is_some_and(|instance| instance.spec.requests.deleting)
+    }
+
+    pub fn is_closed_for_deletion(&self, id: &InstanceId) -> bool {
+        self.host.being_deleted.contains(id) && !self.host.routes.contains_key(id)
     }
 
     pub fn is_dormant(&self, id: &InstanceId) -> bool {

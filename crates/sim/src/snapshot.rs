@@ -57,12 +57,14 @@ impl Sim {
                 let word = if cluster.auth { "on" } else { "off" };
                 (id.to_string(), json!({ "auth": word, "password": cluster.root_password }))
             });
+        // The number of final snapshots depends on whether a write arrived while the first was taken.
+        let snapshots = audit.snapshots.values().filter(|snapshot| snapshot.expires_at.is_none());
         let mut tasks: Vec<Value> = audit.tasks.values().map(|task| mask_volatile_fields(json!(task))).collect();
         tasks.sort_by_key(ToString::to_string);
         json!({
             "instances": audit.instances.values().map(|instance| mask_volatile_fields(json!(instance))).collect::<Vec<_>>(),
             "status": audit.status.iter().map(|(id, status)| (id.to_string(), mask_volatile_fields(json!(status)))).collect::<Map<_, _>>(),
-            "snapshots": audit.snapshots.values().map(|snapshot| mask_volatile_fields(mask_attempt_details(json!(snapshot)))).collect::<Vec<_>>(),
+            "snapshots": snapshots.map(|snapshot| mask_volatile_fields(mask_attempt_details(json!(snapshot)))).collect::<Vec<_>>(),
             "tasks": tasks,
             "addresses": audit.addresses.keys().map(ToString::to_string).collect::<Vec<_>>(),
             "policies and secrets": audit.others.keys().collect::<Vec<_>>(),

@@ -72,7 +72,7 @@ impl Scenario {
         let since = self.let_lease_expire()?;
         self.run_with_faults_until("the instance is deleted", |state, id| {
             let instance = state.audit.instances.get(id);
-            if instance.is_some_and(|instance| !instance.spec.requests.deleting) {
+            if instance.is_some_and(|instance| !instance.spec.requests.is_being_deleted()) {
                 return Ok(false);
             }
             if state.clock().duration_since(since) < RETENTION_AFTER_EXPIRY {
@@ -179,6 +179,6 @@ impl Scenario {
 }
 
 fn require_live_instance<'a>(state: &'a State, id: &InstanceId) -> Result<&'a Instance, String> {
-    let kept = state.audit.instances.get(id).filter(|instance| !instance.spec.requests.deleting);
+    let kept = state.audit.instances.get(id).filter(|instance| !instance.spec.requests.is_being_deleted());
     kept.ok_or_else(|| "an instance that is paid for is deleted".to_owned())
 }

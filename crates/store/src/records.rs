@@ -10,6 +10,7 @@
 //! | `/backup-keys/{id}` | the encryption key of its backups, sealed; outlives its instance | the controller |
 //! | `/ancestry/{id}` | see [`crate::ancestry`]; outlives its instance | both |
 //! | `/kept-archives/{id}` | [`KeptArchive`](crate::kept_archive::KeptArchive) | the controller |
+//! | `/kept-data/{id}` | [`KeptData`](crate::kept_data::KeptData) | both |
 //! | `/backup-locations` | the backup locations that were used and their credentials, sealed | the controller |
 //! | `/backup-storage` | [`StorageHealth`](cetcd_core::recorded::backup::StorageHealth) | the controller |
 //! | `/events/{id}/{place}` | [`Event`](cetcd_core::Event)s, see [`crate::events`] | the controller |

@@ -30,6 +30,7 @@ use crate::{
     Entry, Error, Event, EventKind, Result, Selection, Store, ancestry,
     election::LEADER_KEY,
     kept_archive::{self, KeptArchive},
+    kept_data::{self, KeptData},
     records::{
         self, EVENTS_PREFIX, INSTANCES_PREFIX, POLICIES_PREFIX, PROMETHEUS_PREFIX, PROMETHEUS_STATUS_PREFIX, Record,
         SECRETS_PREFIX, SNAPSHOTS_PREFIX, STATUS_PREFIX, SnapshotPolicy, TASKS_PREFIX,
@@ -40,7 +41,7 @@ use crate::{
 const CHANGE_BUFFER_SIZE: usize = 1024;
 
 /// The records that the view loads. Events, usage and secrets are most of the store, and it needs none of their values.
-static LOADED_SELECTIONS: [Selection; 12] = [
+static LOADED_SELECTIONS: [Selection; 13] = [
     Selection::Entries(ancestry::PREFIX),
     Selection::Entries(LEADER_KEY),
     Selection::Entries(records::STORAGE_HEALTH_KEY),
@@ -50,6 +51,7 @@ static LOADED_SELECTIONS: [Selection; 12] = [
     Selection::Entries(POLICIES_PREFIX),
     Selection::Entries(SNAPSHOTS_PREFIX),
     Selection::Entries(kept_archive::PREFIX),
+    Selection::Entries(kept_data::PREFIX),
     Selection::Entries(PROMETHEUS_PREFIX),
     Selection::Entries(PROMETHEUS_STATUS_PREFIX),
     Selection::Keys(SECRETS_PREFIX),
@@ -112,6 +114,7 @@ struct Tables {
     snapshots: BTreeMap<(InstanceId, String), Arc<Snapshot>>,
     ancestries: BTreeMap<InstanceId, Ancestry>,
     kept_archives: BTreeMap<InstanceId, Arc<KeptArchive>>,
+    kept_data: BTreeMap<InstanceId, Arc<KeptData>>,
     backup_storage: Arc<StorageHealth>,
     prometheus: BTreeMap<PrometheusId, Arc<Prometheus>>,
     prometheus_status: BTreeMap<PrometheusId, Arc<PrometheusStatus>>,
@@ -435,6 +438,16 @@ impl View {
         self.read_tables().kept_archives.keys().cloned().collect()
     }
 
+    /// The record of a deleted instance's quarantined data.
+    pub fn kept_data(&self, id: &InstanceId) -> Option<Arc<KeptData>> {
+        self.read_tables().kept_data.get(id).cloned()
+    }
+
+    /// All such records.
+    pub fn all_kept_data(&self) -> Vec<Arc<KeptData>> {
+        self.read_tables().kept_data.values().cloned().collect()
+    }
+
     /// The owner's decisions about an instance's history.
     pub fn ancestry(&self, id: &InstanceId) -> Ancestry {
         self.read_tables().ancestries.get(id).cloned().unwrap_or_default()
@@ -446,11 +459,16 @@ impl View {
         kept.or_else(|| Outline::newest(self.snapshots_of(id).iter().map(AsRef::as_ref)).cloned())
     }
 
-    /// Every instance that is gone and has a snapshot or a WAL archive.
+    /// Every instance that is gone and has a snapshot, a WAL archive or quarantined data.
     pub fn deleted_ids_with_backups(&self) -> Vec<InstanceId> {
         let tables = self.read_tables();
-        let ids: BTreeSet<&InstanceId> =
-            tables.snapshots.keys().map(|(id, _)| id).chain(tables.kept_archives.keys()).collect();
+        let ids: BTreeSet<&InstanceId> = tables
+            .snapshots
+            .keys()
+            .map(|(id, _)| id)
+            .chain(tables.kept_archives.keys())
+            .chain(tables.kept_data.keys())
+            .collect();
         ids.into_iter().filter(|id| !tables.instances.contains_key(*id)).cloned().collect()
     }
 }
@@ -499,6 +517,8 @@ impl Tables {
             self.prometheus_status.insert(id, Arc::new(records::decode(entry)?.value));
         } else if let Some(id) = entry.key.strip_prefix(kept_archive::PREFIX).and_then(InstanceId::parse) {
             self.kept_archives.insert(id, Arc::new(records::decode(entry)?.value));
+        } else if let Some(id) = entry.key.strip_prefix(kept_data::PREFIX).and_then(InstanceId::parse) {
+            self.kept_data.insert(id, Arc::new(records::decode(entry)?.value));
         } else if let Some(id) = entry.key.strip_prefix(ancestry::PREFIX).and_then(InstanceId::parse) {
             self.ancestries.insert(id, records::decode(entry)?.value);
         } else if entry.key == records::STORAGE_HEALTH_KEY {
@@ -542,6 +562,8 @@ impl Tables {
             self.snapshots.remove(&id_and_name);
         } else if let Some(id) = key.strip_prefix(kept_archive::PREFIX).and_then(InstanceId::parse) {
             self.kept_archives.remove(&id);
+        } else if let Some(id) = key.strip_prefix(kept_data::PREFIX).and_then(InstanceId::parse) {
+            self.kept_data.remove(&id);
         } else if let Some(id) = key.strip_prefix(ancestry::PREFIX).and_then(InstanceId::parse) {
             self.ancestries.remove(&id);
         } else if let Some(id) = key.strip_prefix(PROMETHEUS_PREFIX).and_then(PrometheusId::parse) {

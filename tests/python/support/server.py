@@ -301,8 +301,7 @@ class Server:
             def listed(region=region):
                 return raw.call("DescribeEtcdInstances", {"Limit": 50}, region=region).response["Etcds"]
             for etcd in listed():
-                discard = {"DiscardData": True} if etcd["Status"] == "hibernated" else {}
-                self.request_deletion(etcd["InstanceId"], region, **discard)
+                self.request_deletion(etcd["InstanceId"], region, DiscardData=True)
             try:
                 until(f"no instance is listed in {region}", lambda listed=listed: not listed(), 60)
             except AssertionError as left:

@@ -270,6 +270,7 @@ export const words = {
   'problem.HistoryConfirmed': 'The attached cluster may have lost data',
   'problem.V2DataAbsent': 'The cluster has v2 data, which is not backed up',
   'origin.before_drain': 'Before a drain',
+  'origin.before_deletion': 'Before deletion',
   'origin.before_hibernation': 'Before hibernation',
   'origin.before_restore': 'Before a restore',
   'origin.import': 'Imported',

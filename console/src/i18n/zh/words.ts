@@ -272,6 +272,7 @@ export const words: Record<keyof typeof en, string> = {
   'problem.HistoryConfirmed': '已接入的集群可能丢失了数据',
   'problem.V2DataAbsent': '集群中有未被备份的 v2 数据',
   'origin.before_drain': '排空节点前',
+  'origin.before_deletion': '删除前',
   'origin.before_hibernation': '休眠前',
   'origin.before_restore': '恢复前',
   'origin.import': '导入',

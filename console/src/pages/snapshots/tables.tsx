@@ -73,7 +73,15 @@ function Details({ snapshot }: { snapshot: Snapshot }) {
           <dd>{t('snapshots.adopted')}</dd>
         </>
       )}
-      {snapshot.KeptFor && (
+      {snapshot.KeptFor === 'deletion' && (
+        <>
+          <dt>{t('deleted.keptUntil')}</dt>
+          <dd>
+            <ExactTime at={snapshot.KeptUntil} />
+          </dd>
+        </>
+      )}
+      {snapshot.KeptFor && snapshot.KeptFor !== 'deletion' && (
         <>
           <dt>{t('policies.retention')}</dt>
           <dd>{t(snapshot.KeptFor === 'keys_vanished' ? 'snapshots.keysVanished' : 'snapshots.replacedWrites')}</dd>

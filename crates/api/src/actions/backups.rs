@@ -43,7 +43,26 @@ action! {
 }
 
 action! {
-    /// Lists the deleted instances that still have backups or a WAL archive, sorted by ID.
+    /// Deletes everything that is left of a deleted instance: its snapshots, its WAL archive and its quarantined data. They
+    /// are removed in the background, and DescribeEtcdDeletedInstances lists the instance until then.
+    changes DeleteEtcdBackups in "etcd" {
+        access: Destroy on Instance("InstanceId"),
+        states: RECORDS,
+        effects: [DELETES_ALL_BACKUPS by ["InstanceId"]],
+        extension: true,
+        errors: [InternalErrorUnexpectedInternal, OperationDenied, ResourceNotFound],
+        request: DeleteEtcdBackupsRequest {
+            /// ID that the instance had.
+            "InstanceId" instance_id: String => example("etcd-abcd1234");
+        }
+        response: DeleteEtcdBackupsResponse {}
+        example_request: r#"{"InstanceId":"etcd-abcd1234"}"#,
+        example_response: r#"{"Response":{"RequestId":"51abd77d-f503-41e7-ab28-010083e02a78"}}"#,
+    }
+}
+
+action! {
+    /// Lists the deleted instances that still have backups, a WAL archive or quarantined data, sorted by ID.
     reads DescribeEtcdDeletedInstances in "etcd" {
         access: Read on Each,
         extension: true,
@@ -61,7 +80,7 @@ action! {
             "TotalCount" total_count: u64 => example("1");
         }
         example_request: r#"{"Limit":20}"#,
-        example_response: r#"{"Response":{"Instances":[{"InstanceId":"etcd-abcd1234","Name":"orders","LastBackupAt":"2026-11-23T10:00:00Z","Restore":{"SnapshotName":null,"Timeline":null,"Index":null,"AcceptLoss":false,"InPlace":false,"SkipBackup":false,"NewName":null}}],"TotalCount":1,"RequestId":"51abd77d-f503-41e7-ab28-010083e02a78"}}"#,
+        example_response: r#"{"Response":{"Instances":[{"InstanceId":"etcd-abcd1234","Name":"orders","LastBackupAt":"2026-11-23T10:00:00Z","Restore":{"SnapshotName":null,"Timeline":null,"Index":null,"AcceptLoss":false,"InPlace":false,"SkipBackup":false,"NewName":null},"KeptUntil":"2026-11-30T10:00:00Z","QuarantinedIn":null,"QuarantineMsg":""}],"TotalCount":1,"RequestId":"51abd77d-f503-41e7-ab28-010083e02a78"}}"#,
     }
 }
 

@@ -187,8 +187,10 @@ action! {
 }
 
 action! {
-    /// Deletes an instance with its members and their data. Backups are kept unless EnableDeleteCos is set. The request
-    /// is refused while deletion protection is on.
+    /// Deletes an instance with its members. First a verified snapshot gets every acknowledged write. If none is possible,
+    /// one member's data is quarantined, and the last step of the task says so. Both expire after the server's
+    /// `recovery.quarantine_days`. Earlier backups are kept. With EnableDeleteCos, nothing is kept. The request is refused
+    /// while deletion protection is on.
     changes DeleteEtcdInstance in "etcd" {
         access: Destroy on Instance("InstanceId"),
         // Before the finish of a migration, this could cost the source its quorum or split the cluster in two.
@@ -202,14 +204,15 @@ action! {
         request: DeleteEtcdInstanceRequest {
             /// ID of the instance.
             "InstanceId" instance_id: String => example("etcd-abcd1234");
-            /// Whether to delete a hibernated instance whose final backup is missing, damaged or lacks the last writes.
-            /// Default: false, which reads the backup from storage first. If that takes long, the request fails with
-            /// `ResourceUnavailable` and can be repeated.
-            /// An instance whose migration is still finishing also needs this, because the source can lose its quorum.
+            /// Whether to give up the data that no backup has: nothing new is kept. It also ends the wait of an earlier
+            /// request for its snapshot. An instance whose migration is still finishing needs this, because the source
+            /// can lose its quorum. Default: false.
             "DiscardData" discard_data: Option<bool> => example("false");
-            /// Takes a snapshot with this new name, verifies it, and only then deletes the instance. Writes made after
-            /// the snapshot starts are not in it. While it is in progress, the request fails with `ResourceUnavailable`:
-            /// repeat it with the same name. If the snapshot fails, nothing is deleted. Default: no snapshot.
+            /// Like DiscardData, but it has no effect on an instance that is hibernated or finishing a migration.
+            "SkipBackup" skip_backup: Option<bool> => example("false");
+            /// Takes a snapshot with this new name that does not expire, and only then accepts the deletion. While it is
+            /// in progress, the request fails with `ResourceUnavailable`: repeat it with the same name. Later writes get
+            /// a further snapshot, which does not expire either. If one of them fails, the instance keeps running.
             "FinalSnapshotName" final_snapshot_name: Option<String> => length(1, 128), example("final");
         }
         response: DeleteEtcdInstanceResponse {}

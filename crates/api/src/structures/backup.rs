@@ -13,7 +13,7 @@ structure! {
         "State" state: String => values(&["pending", "running", "done", "failed", "deleting", "missing"]),
             example("done");
         /// What triggered the backup. `before_upgrade` also stands for the snapshots before and after a downgrade.
-        "Origin" origin: String => values(&["manual", "policy", "before_upgrade", "before_restore", "before_hibernation", "import", "before_drain"]),
+        "Origin" origin: String => values(&["manual", "policy", "before_upgrade", "before_restore", "before_hibernation", "import", "before_drain", "before_deletion"]),
             example("manual");
         /// Name of the policy that took the backup. Null if no policy took it.
         "Policy" policy: Option<String> => example("default-backup-policy");
@@ -70,8 +70,9 @@ structure! {
         /// Number of keys that exist in the snapshot. Null if they were not counted.
         "LiveKeys" live_keys: Option<u64> => example("800");
         /// Why retention keeps the snapshot whatever its count says. `keys_vanished`: it is the last one before most keys
-        /// vanished. `replaced_writes`: it is the last one of data that a restore replaced. Null otherwise.
-        "KeptFor" kept_for: Option<String> => values(&["keys_vanished", "replaced_writes"]), example("keys_vanished");
+        /// vanished. `replaced_writes`: it is the last one of data that a restore replaced. `deletion`: the deletion of
+        /// the instance took it, and it is deleted at KeptUntil. Null otherwise.
+        "KeptFor" kept_for: Option<String> => values(&["keys_vanished", "replaced_writes", "deletion"]), example("keys_vanished");
         /// When KeptFor ends, RFC 3339 in UTC. Null without KeptFor.
         "KeptUntil" kept_until: Option<String> => example("2026-11-30T11:00:00Z");
     }
@@ -102,6 +103,14 @@ structure! {
         "LastBackupAt" last_backup_at: Option<String> => example("2026-11-23T10:00:00Z");
         /// The restore of that data. Null if nothing can be restored.
         "Restore" restore: Option<EtcdRestoreStep>;
+        /// When the final snapshots and the quarantined data expire that the deletion kept by itself, RFC 3339 in UTC.
+        /// Null if there are none.
+        "KeptUntil" kept_until: Option<String> => example("2026-11-30T10:00:00Z");
+        /// Where a member's data is quarantined, because it may have writes that no backup has: a path on the members'
+        /// machine, or on Kubernetes the namespace and the volume claim. Null if none is.
+        "QuarantinedIn" quarantined_in: Option<String> => example("/var/lib/cetcd/runtime/aside/etcd-abcd1234/20261123T100000Z-0");
+        /// Why it is quarantined. Empty without QuarantinedIn.
+        "QuarantineMsg" quarantine_msg: String => example("no member serves, so the final snapshot cannot be taken");
     }
 }
 

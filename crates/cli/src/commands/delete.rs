@@ -1,4 +1,4 @@
-//! `cetcd delete`, with its prompt and the final snapshot.
+//! `cetcd delete`, with its prompt and the report of what is kept.
 
 use std::time::Instant;
 
@@ -6,52 +6,53 @@ use anyhow::Result;
 use cetcd_api::{
     Code,
     actions::{
-        DeleteEtcdInstanceRequest, DescribeEtcdBackupsRequest, DescribeEtcdHealthRequest,
+        DeleteEtcdInstanceRequest, DescribeEtcdBackupsRequest, DescribeEtcdDeletedInstancesRequest,
         DisableEtcdInstanceDeletionProtectionRequest, EnableEtcdInstanceDeletionProtectionRequest,
     },
-    structures::Etcd,
+    structures::{Etcd, EtcdDeletedInstance},
 };
 
 use crate::{
-    Global, address,
+    Global, address, change,
     client::{Client, Error, is_refusal, single_filter},
     confirm::{self, BackupSummary},
     declaration::{Common, Examples, InstanceName, Rare},
     external::is_external,
-    output::{Ui, inform},
+    output::{Ui, inform, one_line},
+    steps,
     waiting::{Poll, TimedOut, WaitLimit, is_unreachable, poll_until},
 };
 
-/// Delete an instance. An attached cluster is only detached
+/// Delete an instance, after a final snapshot. An attached cluster is only detached
 #[derive(Debug, clap::Args)]
 #[expect(clippy::struct_excessive_bools, reason = "each is a flag")]
 #[command(add = Common(16))]
 #[command(add = Examples(&[
     ("Delete an instance", "delete shop"),
-    ("In a script, with a final snapshot", "delete shop --final-snapshot --yes"),
+    ("In a script, with a final snapshot that does not expire", "delete shop --final-snapshot --yes"),
 ]))]
 pub struct Delete {
     /// Name or ID of the instance
     #[arg(add = InstanceName)]
     id: String,
-    /// Take a final snapshot, and delete only if it succeeds [default: ask at a terminal, otherwise take none]
+    /// Keep the final snapshot until you delete it, and keep the instance if the snapshot fails [default: the snapshot
+    /// expires, and one member's data is quarantined if it fails]
     #[arg(long)]
     final_snapshot: bool,
-    /// Do not offer a final snapshot
+    /// Take no final snapshot. Writes that no backup has are lost
     #[arg(long, conflicts_with = "final_snapshot")]
     no_final_snapshot: bool,
     /// Turn off deletion protection first
     #[arg(long)]
     unprotect: bool,
-    /// Delete a hibernated instance even if its final backup is missing or lacks the last writes, or an instance whose
-    /// migration is still finishing
+    /// Like --no-final-snapshot, also for an instance that is hibernated or whose migration is still finishing
     #[arg(long, add = Rare)]
     discard_data: bool,
     /// Return as soon as the request is accepted
     #[arg(long, add = Rare)]
     no_wait: bool,
     /// How long to wait, such as 90s or 1h
-    #[arg(long, default_value = "2m", value_name = "DURATION", value_parser = crate::duration::seconds, add = Rare)]
+    #[arg(long, default_value = "10m", value_name = "DURATION", value_parser = crate::duration::seconds, add = Rare)]
     timeout: u64,
 }
 
@@ -67,13 +68,21 @@ pub fn delete(global: &Global, delete: &Delete) -> Result<()> {
         return Ok(());
     }
     let began = Instant::now();
-    poll_until(client, WaitLimit::from_secs(delete.timeout), |_| match client.instance(&delete.id) {
-        Err(error) if is_refusal(&error, Code::ResourceNotFound) => Ok(Poll::Done(())),
+    let id = poll_until(client, WaitLimit::from_secs(delete.timeout), |progress| match client.instance(&delete.id) {
+        Err(error) if is_refusal(&error, Code::ResourceNotFound) => {
+            Ok(Poll::Done(instance.as_ref().map_or(&delete.id, |one| &one.instance_id)))
+        }
         Err(error) => Err(error),
-        Ok(_) => Ok(Poll::Pending(format!(
-            "{} is still being deleted after {} s. Follow the deletion with `cetcd tasks`",
-            delete.id, delete.timeout
-        ))),
+        Ok(current) => {
+            if current.status != "deleting" {
+                fail_if_withdrawn(client, delete, instance.as_deref())?;
+            }
+            progress.show("deleting");
+            Ok(Poll::Pending(format!(
+                "{} is still being deleted after {} s. Follow the deletion with `cetcd tasks`",
+                delete.id, delete.timeout
+            )))
+        }
     })?;
 
     if is_detached {
@@ -86,7 +95,51 @@ pub fn delete(global: &Global, delete: &Delete) -> Result<()> {
         inform!(ui, "Deleted {} in {:.1} s", delete.id, began.elapsed().as_secs_f64());
     }
     report_backups_left(client, &delete.id);
+    // The caller may not be allowed to list deleted instances.
+    if let Ok(deleted) = client.list(&DescribeEtcdDeletedInstancesRequest::default()) {
+        report_kept_data(ui, deleted.iter().find(|one| one.instance_id == *id).map(|one| &**one));
+    }
     Ok(())
+}
+
+/// Fails if the service has withdrawn the deletion, because it could not save the writes after the final snapshot.
+fn fail_if_withdrawn(client: &Client, delete: &Delete, before: Option<&Etcd>) -> Result<()> {
+    let tasks = change::tasks(client, &delete.id)?;
+    let deletion = tasks.iter().find(|task| task.task_type == "delete_instance");
+    let Some(failed) = deletion.filter(|task| task.life_state == "failed") else { return Ok(()) };
+
+    if delete.unprotect && before.is_some_and(|instance| instance.deletion_protection == Some(true)) {
+        client.call(&EnableEtcdInstanceDeletionProtectionRequest { instance_id: delete.id.clone() })?;
+    }
+    anyhow::bail!("{}", change::describe_task_error(client, failed)?)
+}
+
+/// Says what is left of the instance, and ends with the restore of its newest data.
+fn report_kept_data(ui: &Ui, kept: Option<&EtcdDeletedInstance>) {
+    let Some(kept) = kept else { return inform!(ui, "It has no backup to restore.") };
+    let until = ui.format_time(kept.kept_until.as_deref().unwrap_or_default());
+    if let Some(place) = &kept.quarantined_in {
+        let why = one_line(&kept.quarantine_msg);
+        confirm::print_wrapped(ui, &format!("warning: the backups may lack writes: {why}."));
+        inform!(ui, "A member's data is quarantined until {until}, in:\n  {}", one_line(place));
+    } else if kept.kept_until.is_some() {
+        inform!(ui, "Its final snapshot is kept until {until}.");
+    }
+
+    let Some(step) = kept.restore.as_ref().map(steps::read_restore) else {
+        return inform!(ui, "It has no backup to restore.");
+    };
+    if step.accepts_loss() {
+        confirm::print_wrapped(ui, step.loss_warning().en.trim_start());
+    }
+    let time = ui.format_time(kept.last_backup_at.as_deref().unwrap_or_default());
+    let program = address::command_prefix();
+    inform!(
+        ui,
+        "To restore its newest backup, of {time}:\n  {program} restore {} {}",
+        kept.instance_id,
+        step.arguments()
+    );
 }
 
 fn confirm_and_request(client: &Client, delete: &Delete, instance: Option<&Etcd>) -> Result<()> {
@@ -96,28 +149,26 @@ fn confirm_and_request(client: &Client, delete: &Delete, instance: Option<&Etcd>
     let mut request = DeleteEtcdInstanceRequest {
         instance_id: delete.id.clone(),
         discard_data: delete.discard_data.then_some(true),
-        ..Default::default()
+        skip_backup: delete.no_final_snapshot.then_some(true),
+        final_snapshot_name: delete
+            .final_snapshot
+            .then(|| jiff::Timestamp::now().strftime("final-%Y%m%d-%H%M%S").to_string()),
     };
-    let final_name = || jiff::Timestamp::now().strftime("final-%Y%m%d-%H%M%S").to_string();
     // Check with a dry run first, so that the user is not asked to confirm a deletion that will be refused.
     if is_interactive && delete.unprotect && is_protected {
         client.check_with_dry_run(&DisableEtcdInstanceDeletionProtectionRequest { instance_id: delete.id.clone() })?;
     } else if is_interactive {
-        request.final_snapshot_name = delete.final_snapshot.then(final_name);
-        // The deletion waits for a backup that is still being verified.
-        client
-            .check_with_dry_run(&request)
-            .or_else(|error| is_refusal(&error, Code::ResourceUnavailable).then_some(()).ok_or(error))?;
+        client.check_with_dry_run(&request)?;
     }
-    let wants_snapshot =
-        if is_interactive { confirm_deletion(client, delete, instance)? } else { delete.final_snapshot };
-    request.final_snapshot_name = wants_snapshot.then(final_name);
+    if is_interactive {
+        confirm_deletion(client, delete, instance)?;
+    }
     if delete.unprotect {
         client.call(&DisableEtcdInstanceDeletionProtectionRequest { instance_id: delete.id.clone() })?;
     }
     if let Err(error) = request_deletion(client, &request, delete.timeout) {
         request.final_snapshot_name = None;
-        if !wants_snapshot || !matches!(error.downcast_ref(), Some(Error::Refused { .. })) {
+        if !delete.final_snapshot || !matches!(error.downcast_ref(), Some(Error::Refused { .. })) {
             return Err(error);
         }
         let is_asked = is_interactive && client.check_with_dry_run(&request).is_ok();
@@ -129,44 +180,22 @@ fn confirm_and_request(client: &Client, delete: &Delete, instance: Option<&Etcd>
         }
         return Err(if is_asked { anyhow::anyhow!("{} was not deleted", delete.id) } else { error });
     }
-    if let Some(name) = &request.final_snapshot_name
-        && let Ok(saved) = crate::backups::get_by_name(client, &delete.id, name)
-    {
-        let (program, id) = (address::command_prefix(), instance.map_or(&delete.id, |one| &one.instance_id));
-        inform!(ui, "Saved the final snapshot. To restore it:\n  {program} restore {id} {} --new NAME", saved.name);
+    if let Some(name) = request.final_snapshot_name.filter(|_| !client.is_dry_run()) {
+        inform!(ui, "Saved the final snapshot {name}.");
     }
     Ok(())
 }
 
-/// Gets a person's confirmation, and returns whether to take a final snapshot.
-fn confirm_deletion(client: &Client, delete: &Delete, instance: Option<&Etcd>) -> Result<bool> {
-    let ui = client.ui();
-    let name = instance.map_or(&delete.id, |instance| &instance.name);
-    let (backups, is_detached) = (BackupSummary::fetch(client, &delete.id), instance.is_some_and(is_external));
+fn confirm_deletion(client: &Client, delete: &Delete, instance: Option<&Etcd>) -> Result<()> {
     let subject = instance.map_or_else(|| delete.id.clone(), confirm::instance_label);
-    confirm::explain_loss(client, &confirm::describe_deletion(&subject, is_detached, &backups));
-    let health = client.call(&DescribeEtcdHealthRequest { instance_id: delete.id.clone() });
-    let is_pointless = is_detached
-        || backups.deleted_with_instance == Some(true)
-        || instance.is_some_and(|one| matches!(one.status.as_str(), "hibernated" | "deleting"))
-        || health.is_ok_and(|health| health.data_lost);
-    let mut wants_snapshot = delete.final_snapshot;
-    if is_pointless || delete.final_snapshot || delete.no_final_snapshot {
-        confirm::require_typed_name(ui, name)?;
-    } else {
-        inform!(ui, "A final snapshot saves the current data, but no writes made after it starts.");
-        let typed = confirm::read_answer(ui, "Take a final snapshot first? [Y/n]")?;
-        let answer = confirm::parse_yes_no(&typed, true);
-        wants_snapshot = answer.unwrap_or(true);
-        // Typing the instance's name at this prompt confirms the deletion, and selects the default: a final snapshot.
-        if answer.is_some() {
-            confirm::require_typed_name(ui, name)?;
-        } else {
-            confirm::require_matching_name(&typed, name)?;
-        }
-    }
+    let backups = BackupSummary::fetch(client, &delete.id);
+    let saves = delete.final_snapshot || !(delete.no_final_snapshot || delete.discard_data);
+    let loss = confirm::describe_deletion(&subject, instance.is_some_and(is_external), saves, &backups);
+
+    confirm::explain_loss(client, &loss);
+    confirm::require_typed_name(client.ui(), instance.map_or(&delete.id, |instance| &instance.name))?;
     client.set_confirmed();
-    Ok(wants_snapshot)
+    Ok(())
 }
 
 fn confirm_without_snapshot(ui: &Ui, error: &anyhow::Error) -> bool {
@@ -175,10 +204,10 @@ fn confirm_without_snapshot(ui: &Ui, error: &anyhow::Error) -> bool {
         ui,
         if code == "ResourceUnavailable" { "The final snapshot did not finish within --timeout." } else { message },
     );
-    confirm::ask_yes_no(ui, "Delete without a final snapshot? [y/N]")
+    confirm::ask_yes_no(ui, "Delete anyway, and quarantine a member's data if it fails again? [y/N]")
 }
 
-/// Repeats the request while the service takes or verifies the last backup. The timeout restarts while bytes arrive.
+/// Repeats the request while the service takes or verifies the requested snapshot. The timeout restarts while bytes arrive.
 fn request_deletion(client: &Client, request: &DeleteEtcdInstanceRequest, timeout: u64) -> Result<()> {
     const SNAPSHOT_PROGRESS_LABEL: &str = "Taking and verifying the final snapshot";
     let id = &request.instance_id;
@@ -199,8 +228,7 @@ fn request_deletion(client: &Client, request: &DeleteEtcdInstanceRequest, timeou
                 _ => progress.show(SNAPSHOT_PROGRESS_LABEL),
             },
             (Some(_), None) if !client.is_dry_run() => progress.show(SNAPSHOT_PROGRESS_LABEL),
-            (None, Some(_)) => progress.show(&format!("Still verifying the final backup of {id}")),
-            (_, None) => {}
+            _ => {}
         }
 
         match client.call(request) {

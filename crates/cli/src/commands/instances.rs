@@ -106,6 +106,14 @@ fn list_deleted(client: &Client) -> Result<()> {
     }
     let (program, mut usual) = (address::command_prefix(), None);
     for one in &all {
+        if let (Some(place), Some(until)) = (&one.quarantined_in, &one.kept_until) {
+            inform!(
+                ui,
+                "The newest data of {} may be only in {place}, until {}.",
+                one.instance_id,
+                ui.format_time(until)
+            );
+        }
         let (id, Some(step)) = (&one.instance_id, one.restore.as_ref().map(steps::read_restore)) else { continue };
         if step.accepts_loss() {
             inform!(

@@ -8,7 +8,7 @@ use anyhow::{Result, bail};
 use cetcd_api::{
     Code,
     actions::{
-        CreateEtcdSnapshotRequest, DeleteEtcdSnapshotRequest, DescribeEtcdBackupsRequest,
+        CreateEtcdSnapshotRequest, DeleteEtcdBackupsRequest, DeleteEtcdSnapshotRequest, DescribeEtcdBackupsRequest,
         DescribeEtcdDeletedInstancesRequest, ShareEtcdSnapshotRequest, VerifyEtcdSnapshotRequest,
     },
     structures::EtcdBackup,
@@ -55,13 +55,17 @@ pub enum Snapshots {
     /// List the keys that were added, changed and removed between two snapshots
     #[command(add = Examples(&[("List the keys that differ", "snapshot diff shop monday tuesday --prefix /config/")]))]
     Diff(diff::Diff),
-    /// Delete a snapshot
+    /// Delete a snapshot, or all backups of a deleted instance
     Delete {
         /// Name or ID of the instance
         #[arg(add = InstanceName)]
         id: String,
         /// Name of the snapshot
-        name: String,
+        #[arg(required_unless_present = "all")]
+        name: Option<String>,
+        /// Delete all snapshots, the WAL archive and the quarantined data of a deleted instance
+        #[arg(long, conflicts_with_all = ["name", "record_only"])]
+        all: bool,
         /// Delete only the record and leave the storage alone (use it if the storage is gone for good)
         #[arg(long, add = Rare)]
         record_only: bool,
@@ -177,7 +181,8 @@ pub fn run(global: &Global, command: &Snapshots) -> Result<()> {
     match command {
         Snapshots::Create(create) => take_snapshot(&Client::open(global)?, create),
         Snapshots::List { id } => list(&Client::open(global)?, id.as_deref()),
-        Snapshots::Delete { id, name, record_only } => {
+        Snapshots::Delete { id, name: None, .. } => delete_all(&open(id)?, id),
+        Snapshots::Delete { id, name: Some(name), record_only, .. } => {
             delete(&open(id)?, id, name, *record_only).inspect_err(|error| explain_latest(&global.ui, name, error))
         }
         Snapshots::Share { id, name, accounts } => {
@@ -301,6 +306,7 @@ fn row(ui: &Ui, backup: &Reply<EtcdBackup>) -> [String; 11] {
 
 fn why_kept(ui: &Ui, backup: &EtcdBackup) -> Option<String> {
     let event = match backup.kept_for.as_deref()? {
+        "deletion" => return Some(format!("expires {}", ui.format_time(backup.kept_until.as_deref()?))),
         "keys_vanished" => "most keys vanished",
         _ => "a restore",
     };
@@ -340,6 +346,27 @@ fn list(client: &Client, id: Option<&str>) -> Result<()> {
 }
 
 /// The service deletes the objects in the background, so this waits briefly for the outcome.
+fn delete_all(client: &Client, id: &str) -> Result<()> {
+    client.call(&DeleteEtcdBackupsRequest { instance_id: id.into() })?;
+    let request = DescribeEtcdBackupsRequest { instance_id: id.into(), limit: Some(1), ..Default::default() };
+    // A deleted instance is forgotten with the last of its data.
+    let waited = poll_until(client, WaitLimit::new(DELETION_TIMEOUT * 2), |_| match client.call(&request) {
+        Err(error) if is_refusal(&error, Code::ResourceNotFound) => Ok(Poll::Done(())),
+        listed => listed.map(|_| Poll::Pending(String::new())),
+    });
+
+    // The request was accepted, so a wait that fails does not fail the command.
+    if waited.is_ok() {
+        inform!(client.ui(), "{id}: deleted all backups");
+    } else {
+        inform!(
+            client.ui(),
+            "{id}: marked all backups for deletion. Some are still stored, and the service will keep trying. Check with `cetcd list --deleted`."
+        );
+    }
+    Ok(())
+}
+
 fn delete(client: &Client, id: &str, name: &str, record_only: bool) -> Result<()> {
     let ui = client.ui();
     let (instance_id, record_only) = (id.to_owned(), record_only.then_some(true));

@@ -91,8 +91,8 @@ impl BackupSummary {
     }
 }
 
-/// Describes the deletion of an instance.
-pub fn describe_deletion(subject: &str, is_external: bool, backups: &BackupSummary) -> String {
+/// Describes the deletion of an instance. `saves` is false if the request gives up the final snapshot.
+pub fn describe_deletion(subject: &str, is_external: bool, saves: bool, backups: &BackupSummary) -> String {
     let loss = if is_external {
         format!(
             "This detaches {subject}. The cluster and its data are not changed, but its monitoring and backups stop."
@@ -100,6 +100,9 @@ pub fn describe_deletion(subject: &str, is_external: bool, backups: &BackupSumma
     } else {
         format!("This deletes {subject} and all its keys. It cannot be undone.")
     };
+    if saves && !is_external && backups.deleted_with_instance != Some(true) {
+        return format!("{loss}\nA final snapshot is taken first, and its other backups are kept.");
+    }
     format!("{loss}\n{}", backups.describe_after_deletion())
 }
 
@@ -114,7 +117,13 @@ pub fn describe(
     let get = |name: &str| one_line(&parameters.get(name).map(text).unwrap_or_default());
     let (name, snapshot) = (get("Name"), get("SnapshotName"));
     let loss = match action {
-        "DeleteEtcdInstance" => return Some(describe_deletion(subject, is_external, backups)),
+        "DeleteEtcdInstance" => {
+            let saves = get("DiscardData") != "true" && get("SkipBackup") != "true";
+            return Some(describe_deletion(subject, is_external, saves, backups));
+        }
+        "DeleteEtcdBackups" => {
+            format!("This deletes all snapshots, the WAL archive and the quarantined data of {subject}, for good.")
+        }
         "DeleteEtcdSnapshot" => {
             let (dated, rest) = (backups.name_with_age(&snapshot), backups.describe_newest_except(Some(&snapshot)));
             return Some(if get("RecordOnly") == "true" {
@@ -277,6 +286,6 @@ mod tests {
 
     #[test]
     fn unlisted_backups_are_unknown_not_absent() {
-        assert!(describe_deletion("a", false, &BackupSummary::default()).contains("unknown whether one exists"));
+        assert!(describe_deletion("a", false, false, &BackupSummary::default()).contains("unknown whether one exists"));
     }
 }

@@ -6,7 +6,7 @@ use cetcd_core::{
 };
 use cetcd_rules::cluster::trim::budget_compaction;
 
-use super::{Subject, budget, hibernation, maintenance, salvage, staging, trim};
+use super::{Subject, budget, deletion, hibernation, maintenance, salvage, staging, trim};
 use crate::{Error, Result, World};
 
 /// The result of a job that succeeded.
@@ -15,6 +15,7 @@ pub(crate) enum Output {
     Nothing,
     Restore(staging::FinishedStep),
     Salvaged(Box<Snapshot>),
+    Deletion(deletion::Saved),
     Trimmed(trim::FinishedTrim),
     Budgeted(budget::FinishedCompaction),
     UpgradeSnapshot(UpgradeSnapshot),
@@ -47,6 +48,7 @@ pub(crate) async fn run(world: &World, subject: &Subject<'_>, action: &Action) -
         Action::InstallVersion => install_versions(world, subject).await,
         Action::TakeUpgradeSnapshot => maintenance::take_upgrade_snapshot(world, subject).await,
         Action::TakeFinalBackup => hibernation::take_final_backup(world, subject).await,
+        Action::SaveBeforeDeletion => deletion::save(world, subject).await.map(Output::Deletion),
         Action::TrimHistory => trim_history(world, subject).await,
         Action::SalvageDatabase { ordinal } => salvage::run(world, subject, *ordinal).await.map(Output::Salvaged),
         Action::AgeLog => maintenance::pad_raft_log(world, subject).await,
@@ -68,6 +70,8 @@ pub(crate) async fn finish(
         (Err(error), Action::FetchSnapshot | Action::StageRestore { .. }) => {
             staging::record_failure(world, subject, error).await
         }
+        (Ok(Output::Deletion(saved)), _) => deletion::record_saved(world, subject, saved).await,
+        (Err(error), Action::SaveBeforeDeletion) => deletion::record_failure(world, subject, error).await,
         (Ok(Output::Trimmed(done)), _) => trim::record_attempt(world, subject, Some(done)).await,
         (Ok(Output::Budgeted(done)), _) => budget::record_compaction(world, subject, done).await,
         (Err(_), Action::TrimHistory) => trim::record_attempt(world, subject, None).await,

@@ -14,6 +14,20 @@ use crate::{Result, World, backups::ancestry, error::require_committed};
 /// Uploads the member's database to backup storage as a snapshot, and returns it. The snapshot has no record in the
 /// store yet.
 pub(super) async fn run(world: &World, subject: &Subject<'_>, ordinal: u32) -> Result<Box<Snapshot>> {
+    let now = world.clock.now();
+    let name = format!("salvaged-{}-{}", now.strftime("%Y%m%d-%H%M%S"), world.entropy.lowercase_alphanumeric(6));
+    // The snapshot may be the only copy of the data, so it is marked as manual to keep retention from removing it.
+    store_database(world, subject, ordinal, name, Origin::Manual).await
+}
+
+/// Like [`run`], with the snapshot's name and origin.
+pub(super) async fn store_database(
+    world: &World,
+    subject: &Subject<'_>,
+    ordinal: u32,
+    name: String,
+    origin: Origin,
+) -> Result<Box<Snapshot>> {
     let (instance, status) = (&subject.instance.value, &subject.status.value);
     let cluster_id = required(status.cluster_id, "the cluster ID")?;
     let record = required(status.member(ordinal), &instance.id.member_name(ordinal))?;
@@ -28,15 +42,8 @@ pub(super) async fn run(world: &World, subject: &Subject<'_>, ordinal: u32) -> R
         )?,
     };
     let now = world.clock.now();
-    let name = format!("salvaged-{}-{}", now.strftime("%Y%m%d-%H%M%S"), world.entropy.lowercase_alphanumeric(6));
-    // The snapshot may be the only copy of the data, so it is marked as manual to keep retention from removing it.
-    let mut snapshot = Snapshot::new_pending(
-        instance,
-        name,
-        Origin::Manual,
-        now,
-        Snapshot::generate_object_id(world.entropy.as_ref()),
-    );
+    let mut snapshot =
+        Snapshot::new_pending(instance, name, origin, now, Snapshot::generate_object_id(world.entropy.as_ref()));
     snapshot.begin_attempt(now);
     let taken = world.backups.salvage_database(instance, &snapshot, &from).await?;
     snapshot.location = Some(taken.location);

@@ -181,6 +181,7 @@ impl BackupController {
             Next::Wait { until } => BackupOutcome::Waiting(until),
             Next::Delete { name } => self.remove_snapshot(&seen, &name).await?,
             Next::Collect { name } => self.mark_for_deletion(&seen, &name).await?,
+            Next::Expire { name } => self.mark_expired(&seen, &name).await?,
             Next::RecordKeyDrop { name } => self.record_key_drop(&seen, &name).await?,
             Next::Begin { policy, slot, name } => self.record_scheduled_snapshot(&seen, &policy, slot, name).await?,
             Next::Take { name } => self.take_snapshot(&seen, &name).await?,
@@ -263,6 +264,12 @@ impl BackupController {
         let txn =
             Txn::new().replace_snapshot(&Snapshot { deleting: true, ..snapshot.value.clone() }, snapshot.revision);
         self.commit_snapshot_change(txn, name).await
+    }
+
+    async fn mark_expired(&self, seen: &Records, name: &str) -> Result<BackupOutcome> {
+        let snapshot = snapshot_by_name(seen, name)?;
+        let marked = Snapshot { deleting: true, ..snapshot.value.clone() };
+        self.commit_snapshot_change(Txn::new().replace_snapshot(&marked, snapshot.revision), name).await
     }
 
     async fn record_key_drop(&self, seen: &Records, name: &str) -> Result<BackupOutcome> {
@@ -543,7 +550,7 @@ impl BackupController {
 
 fn preempts_restore_test(next: &Next, seen: &Records) -> bool {
     match next {
-        Next::Delete { .. } | Next::Wait { .. } => true,
+        Next::Delete { .. } | Next::Expire { .. } | Next::Wait { .. } => true,
         Next::Take { name } => snapshot_by_name(seen, name).is_ok_and(|record| record.value.policy().is_none()),
         Next::Begin { .. } | Next::Collect { .. } | Next::RecordKeyDrop { .. } | Next::RestoreTest { .. } => false,
     }

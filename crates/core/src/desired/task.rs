@@ -235,6 +235,9 @@ impl Task {
             _ if operation.is_some() => &[StepName::UpdateEtcd],
             // Detaching stops no member and removes no data.
             TaskKind::DeleteInstance if !instance.spec.hosting.is_hosted() => &[StepName::CleanEnv],
+            TaskKind::DeleteInstance if instance.spec.requests.deletion.is_some() => {
+                &[StepName::BackupEtcd, StepName::StopEtcd, StepName::RemoveData, StepName::CleanEnv]
+            }
             TaskKind::HibernateInstance if skips_backup => &[StepName::StopEtcd],
             _ => kind.steps(),
         };

@@ -270,6 +270,20 @@ pub enum Action {
     },
     /// Take one step of a migration.
     Migrate(MigrationStep),
+    /// Take a snapshot for a deletion, or commit the deletion if the last one has every write.
+    SaveBeforeDeletion,
+    /// Commit a deletion without a complete snapshot.
+    CommitDeletion {
+        /// Why the data could not be saved. `None` if nothing is to be kept.
+        unsaved: Option<Reason>,
+    },
+    /// Fail a deletion that may only go ahead with a complete snapshot. The instance serves again.
+    WithdrawDeletion {
+        /// Why.
+        reason: Reason,
+    },
+    /// Choose the stopped member that has data which no snapshot has, or quarantine the chosen one.
+    KeepLastCopy,
     /// Close the endpoint.
     RemoveEndpoint,
     /// Stop these members immediately, without regard to their data. They belong to no desired cluster.
@@ -345,6 +359,7 @@ impl Action {
         matches!(self, Self::InstallVersion | Self::TakeUpgradeSnapshot | Self::Compact | Self::Defragment { .. })
             || matches!(self, Self::FetchSnapshot | Self::BackUpReplaced | Self::StageRestore { .. })
             || matches!(self, Self::AgeLog | Self::TakeFinalBackup | Self::TrimHistory | Self::SalvageDatabase { .. })
+            || matches!(self, Self::SaveBeforeDeletion)
     }
 
     /// Whether the action's duration depends on the size of the data or on a download.
@@ -422,6 +437,10 @@ impl Action {
             Self::RecordHibernation { .. } => "record_hibernation",
             Self::ShutDownMembers { .. } => "shut_down_members",
             Self::Migrate(step) => step.name(),
+            Self::SaveBeforeDeletion => "save_before_deletion",
+            Self::CommitDeletion { .. } => "commit_deletion",
+            Self::WithdrawDeletion { .. } => "withdraw_deletion",
+            Self::KeepLastCopy => "keep_last_copy",
             Self::RemoveEndpoint => "remove_endpoint",
             Self::StopMembers { .. } => "stop_members",
             Self::RemoveMembers { .. } => "remove_members",

@@ -209,6 +209,9 @@ pub struct Status {
     /// The highest revision on the members' disks after they stopped for the hibernation.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub final_revision: Option<i64>,
+    /// The progress of a deletion that keeps the data. Read it with [`crate::desired::deletion::Deletion::progress`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub deletion: Option<Box<crate::recorded::deletion::DeletionProgress>>,
     /// When the last hibernation ended.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub woken_at: Option<Timestamp>,

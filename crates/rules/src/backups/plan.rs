@@ -35,7 +35,7 @@ pub struct Observation<'a> {
     /// When the instance was created.
     pub born: Timestamp,
     /// Whether the cluster can be backed up: it exists, and is not being deleted or restored. If not, only requested
-    /// deletions are carried out.
+    /// deletions and expiries are carried out.
     pub ready: bool,
     /// Whether its members are stopped for a hibernation, or are still waking. Only the archive yields snapshots then.
     pub hibernating: bool,
@@ -78,6 +78,11 @@ pub enum Next {
         /// The snapshot's name.
         name: String,
     },
+    /// Mark this final snapshot of a deleted instance for deletion, because its time is up.
+    Expire {
+        /// The snapshot's name.
+        name: String,
+    },
     /// Record that this snapshot is the last before most keys vanished.
     RecordKeyDrop {
         /// The snapshot's name.
@@ -104,7 +109,11 @@ pub fn next_step(observation: &Observation<'_>, now: Timestamp) -> Next {
     // A deletion that is held or refused must not block other steps.
     let released = observation.snapshots.iter().filter_map(|snapshot| snapshot.removable_at(now)).min();
     if !observation.ready {
-        return Next::Wait { until: released };
+        let kept = observation.snapshots.iter().filter(|snapshot| !snapshot.deleting);
+        return match kept.filter_map(|snapshot| Some((snapshot.expires_at?, snapshot.sort_key()))).min() {
+            Some((at, (_, _, name))) if at <= now => Next::Expire { name: name.to_owned() },
+            first => Next::Wait { until: first.map(|(at, _)| at).into_iter().chain(released).min() },
+        };
     }
     // This comes before a new snapshot, which may delete others to make room.
     if let Some(snapshot) = only_copy::unrecorded_key_drop(observation.snapshots) {

@@ -55,7 +55,7 @@ pub fn surplus<'a>(policies: &[Policy], snapshots: &'a [Snapshot]) -> Vec<&'a Sn
         done().filter(is_before_upgrade).filter(is_last_of_version).take(SNAPSHOTS_KEPT_PER_CHANGE_KIND).map(name),
     );
     kept.extend(done().filter(is_before_restore).take(SNAPSHOTS_KEPT_PER_CHANGE_KIND).map(name));
-    for origin in [Origin::BeforeHibernation, Origin::BeforeDrain] {
+    for origin in [Origin::BeforeHibernation, Origin::BeforeDrain, Origin::BeforeDeletion] {
         kept.extend(done().filter(|snapshot| snapshot.origin == origin).take(SNAPSHOTS_KEPT_PER_CHANGE_KIND).map(name));
     }
     let failed = |snapshot: &&&Snapshot| snapshot.state == SnapshotState::Failed;
@@ -67,6 +67,7 @@ pub fn surplus<'a>(policies: &[Policy], snapshots: &'a [Snapshot]) -> Vec<&'a Sn
         Origin::BeforeUpgrade { .. }
         | Origin::BeforeRestore { .. }
         | Origin::BeforeHibernation
+        | Origin::BeforeDeletion
         | Origin::BeforeDrain => true,
     };
     let mut surplus: Vec<&Snapshot> =

@@ -19,6 +19,8 @@ pub enum Purpose {
     Snapshot(String),
     /// The token of a restore, and the members that its data is staged for.
     Restore(String, Vec<Founder>),
+    /// The generation of a deletion, and whether the endpoint is open.
+    Deletion(u64, bool),
     /// Maintenance of a cluster.
     Maintenance {
         /// The ID of the cluster.
@@ -33,6 +35,11 @@ impl Purpose {
     pub fn for_action(action: &Action, instance: &Instance, status: &Status, observed: &Observed) -> Option<Self> {
         if instance.spec.requests.deleting {
             return None;
+        }
+        if let Some(deletion) = instance.spec.requests.pending_deletion() {
+            let purpose = Self::Deletion(deletion.generation, observed.endpoint.routed);
+            let is_wanted = instance.spec.deletion_keeping_data().is_some();
+            return (is_wanted && *action == Action::SaveBeforeDeletion).then_some(purpose);
         }
         let maintenance = |request| {
             let is_replaced = status.restore.in_progress().is_some_and(|begun| !begun.is_reversible())

@@ -4,7 +4,7 @@
 mod tests;
 
 use cetcd_core::{
-    Instance, Status,
+    Instance, Status, Task,
     desired::task::{StepName, TaskKind},
     observed::{Health, Observed, ObservedMember, Process},
     recorded::{
@@ -20,6 +20,14 @@ use crate::{
     cluster::{inputs::serves, slots::assign_slots},
     plan::{has_all_addresses, is_auth_converged, restore},
 };
+
+/// Like [`finished_step_count`], for a task that may have other steps than its kind: a deletion may begin with a backup.
+pub fn finished_task_steps(task: &Task, instance: &Instance, status: &Status, observed: &Observed) -> usize {
+    if task.kind != TaskKind::DeleteInstance {
+        return finished_step_count(task.kind, instance, status, observed);
+    }
+    task.steps.iter().take_while(|step| is_step_finished(step.name, instance, status, observed)).count()
+}
 
 /// The number of leading steps of a task that have finished.
 pub fn finished_step_count(kind: TaskKind, instance: &Instance, status: &Status, observed: &Observed) -> usize {
@@ -43,6 +51,7 @@ fn is_step_finished(step: StepName, instance: &Instance, status: &Status, observ
         }
         StepName::InstallMonitor => observed.monitored,
         StepName::CreateBackupPolicy => observed.backup_policy,
+        StepName::BackupEtcd if instance.spec.requests.is_being_deleted() => instance.spec.requests.deleting,
         StepName::BackupEtcd if instance.spec.cluster.hibernate.is_some() => status.is_dormant(),
         StepName::BackupEtcd => {
             status.has_upgrade_snapshot(&instance.spec)
@@ -114,7 +123,7 @@ const MAX_PLANNED_INTERRUPTION: SignedDuration = SignedDuration::from_secs(10);
 /// [planned stop](cetcd_core::recorded::planned_stop) is `updating`.
 pub fn phase(instance: &Instance, status: Option<&Status>, changing: Option<TaskKind>, now: Timestamp) -> Phase {
     let phase = match (changing, status) {
-        _ if instance.spec.requests.deleting => Phase::Deleting,
+        _ if instance.spec.requests.is_being_deleted() => Phase::Deleting,
         (Some(TaskKind::DeleteInstance), _) => Phase::Deleting,
         (Some(TaskKind::CreateInstance), _) | (None | Some(TaskKind::CreateSnapshot), None) => Phase::Creating,
         (Some(TaskKind::ResizeInstance), _) => Phase::Resizing,

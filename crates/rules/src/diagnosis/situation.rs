@@ -50,7 +50,7 @@ impl Situation<'_> {
     /// Returns the main cause and its step. `None` if no person needs to act, or if the general advice of the
     /// conditions applies.
     pub fn advice(&self) -> Option<Advice> {
-        if self.instance.spec.requests.deleting {
+        if self.instance.spec.requests.is_being_deleted() {
             return None;
         }
 

@@ -3,20 +3,18 @@
 use cetcd_core::{Instance, Status, recorded::status::Lack};
 
 use super::{
-    Action, Fact, Inputs, IntoPlan, Observed, ObservedMember, Plan, Process, certificates, internet, migration,
-    restart, unresponsive,
+    Action, Fact, Inputs, IntoPlan, Observed, ObservedMember, Plan, Process, certificates, deletion, internet,
+    migration, restart, unresponsive,
 };
 use crate::cluster::{membership::expected_cluster_id, slots::assign_slots};
 
 /// Removes the endpoint and stops the members before their data is deleted. The records are deleted last.
 pub(super) fn delete(inputs: &Inputs<'_>) -> Option<Plan> {
-    let next = || next_teardown_action(inputs.observed).because(Fact::IsDeleted);
-    inputs
-        .instance
-        .spec
-        .requests
-        .deleting
-        .then(|| migration::leave_source_cluster(inputs, Fact::IsDeleted).unwrap_or_else(next))
+    if !inputs.instance.spec.requests.deleting {
+        return None;
+    }
+    let earlier = migration::leave_source_cluster(inputs, Fact::IsDeleted).or_else(|| deletion::keep_last_copy(inputs));
+    Some(earlier.unwrap_or_else(|| next_teardown_action(inputs.observed).because(Fact::IsDeleted)))
 }
 
 /// The next step that removes the endpoint and the members, or [`Action::Forget`] once nothing is left.

@@ -5,9 +5,9 @@ use cetcd_core::desired::instance::Hosting;
 use cetcd_text::Text;
 
 use super::{
-    Action, Fact, Inputs, IntoPlan, Plan, auth, certificates, cordon, corrupt, creation, defragment, diverged,
-    downgrade, endpoint, external, hibernation, internet, jobs, maintenance, membership, migration, nodes, objects,
-    peer_urls, recovery, release, remedies, requested, restart, restore, rollback, rolling, shrink, space,
+    Action, Fact, Inputs, IntoPlan, Plan, auth, certificates, cordon, corrupt, creation, defragment, deletion,
+    diverged, downgrade, endpoint, external, hibernation, internet, jobs, maintenance, membership, migration, nodes,
+    objects, peer_urls, recovery, release, remedies, requested, restart, restore, rollback, rolling, shrink, space,
     unresponsive,
 };
 
@@ -116,6 +116,13 @@ pub const RULES: &[Rule] = &[
         "Recording the result of a background job, such as a download or a defragmentation.",
         "记录后台作业（如下载或碎片整理）的结果。",
         jobs::finish,
+    ),
+    rule(
+        "save-before-deletion",
+        Hosted,
+        "Preparing the deletion: taking the final snapshot, then closing the endpoint and checking that no write is missing.",
+        "准备删除：先创建最终快照，再关闭访问地址并确认没有遗漏写入。",
+        deletion::save_data,
     ),
     rule(
         "protect-volumes",

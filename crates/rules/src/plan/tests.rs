@@ -11,6 +11,7 @@ mod cancel;
 mod cluster;
 mod cordon;
 mod defragment;
+mod deletion;
 mod diverged;
 mod doubt;
 mod downgrade;

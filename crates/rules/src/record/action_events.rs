@@ -155,6 +155,10 @@ pub fn event_for_action(
         | Action::RecordHibernation { .. }
         | Action::ShutDownMembers { .. }
         | Action::Migrate(_)
+        | Action::SaveBeforeDeletion
+        | Action::CommitDeletion { .. }
+        | Action::WithdrawDeletion { .. }
+        | Action::KeepLastCopy
         | Action::RemoveEndpoint
         | Action::StopMembers { .. }
         | Action::RemoveMembers { .. }

@@ -52,6 +52,7 @@ fn update_change_progress(next: &mut Status, round: &Round<'_>) {
 
     next.cluster_domain = instance.spec.hosting.kubernetes().and(policies.cluster_domain.clone());
     next.halt = remaining_halt(&round.inputs).cloned();
+    next.deletion = crate::plan::deletion::progress_to_record(&round.inputs);
     next.defragmenting = status.defragmenting.filter(|running| running.may_still_run(observed, now));
     next.objects = objects::status_to_record(&instance.spec, status, observed);
     restore::update_records(next, observed);

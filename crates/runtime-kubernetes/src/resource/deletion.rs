@@ -14,10 +14,8 @@ use super::{
 /// Only resources with `deletionPolicy: Delete` have this finalizer. The others can be deleted while cetcd is not
 /// running.
 const FINALIZER: &str = "cetcd.io/instance";
-/// Annotation: `true` deletes a hibernated instance even if no backup has its last writes.
+/// Annotation: `true` deletes the instance without a final snapshot.
 const DISCARD_DATA_ANNOTATION: &str = "cetcd.io/discard-data";
-/// Annotation: the number of the attempt to take the snapshot that a woken instance needs before its deletion.
-const SNAPSHOT_ATTEMPT_ANNOTATION: &str = "cetcd.io/last-snapshot-attempt";
 
 const RETAIN_ADVICE: &str = "To remove only the resource and keep the instance, set `spec.deletionPolicy: Retain`.";
 
@@ -48,71 +46,30 @@ impl Reconciler<'_> {
             return self.release_ownership(instance).await;
         }
         let must_go = round.client.is_namespace_terminating(resource.namespace()).await.unwrap_or(false);
-        let outcome =
-            if instance.spec.requests.deleting { Ok(None) } else { self.advance_deletion(instance, !must_go).await };
+        let outcome = self.request_deletion(instance).await;
         // Any other failure may be temporary, and is retried.
         if must_go && outcome.as_ref().err().is_none_or(Error::is_denial) {
-            if let Some(error) = outcome.unwrap_or_else(|error| Some(error.to_string())) {
+            if let Err(error) = outcome {
                 let (instance, resource) = (&instance.id, resource.key());
                 tracing::warn!(%instance, resource, %error, "keeping an instance whose resource is deleted with its namespace");
             }
             return self.release_ownership(instance).await;
         }
         let mut report = Report { is_pending: true, ..self.observe(instance).await? };
-        match outcome {
-            Ok(waiting) => {
-                let discard =
-                    format!("To delete it without that, add the annotation `{DISCARD_DATA_ANNOTATION}: \"true\"`.");
-                report.advice = waiting.map(|why| format!("{why} {discard} {RETAIN_ADVICE}"));
-            }
-            Err(error) => report.refusal = Some(error.with_advice(RETAIN_ADVICE)),
+        if let Err(error) = outcome {
+            report.refusal = Some(error.with_advice(RETAIN_ADVICE));
         }
         self.write_status(report, memory).await
     }
 
-    /// Takes the next step of the deletion. Returns why it waits, or `None` once it is accepted.
-    async fn advance_deletion(self, instance: &Instance, may_wake: bool) -> Result<Option<String>, Error> {
-        let (Self { round, resource }, id) = (self, &instance.id);
-        if resource.annotation(DISCARD_DATA_ANNOTATION) == Some("true") {
-            return self.send_change(requests::deletion(id, true)).await.map(|()| None);
+    /// Asks for the deletion, unless it was accepted. The annotation also ends one that is saving the data.
+    async fn request_deletion(self, instance: &Instance) -> Result<(), Error> {
+        let discards = self.resource.annotation(DISCARD_DATA_ANNOTATION) == Some("true");
+        let asked = &instance.spec.requests;
+        if asked.is_being_deleted() && !(discards && asked.deletion.is_some()) {
+            return Ok(());
         }
-        let waits = |outcome: Result<(), Error>| {
-            let error = outcome.err().map(|error| format!(" {error}")).unwrap_or_default();
-            Some(format!(
-                "No backup is known to have the last writes, so the instance is woken for a snapshot before it is deleted.{error}"
-            ))
-        };
-        let (attempt, is_awake) =
-            (resource.annotation(SNAPSHOT_ATTEMPT_ANNOTATION), instance.spec.cluster.hibernate.is_none());
-        if let Some(attempt) = attempt.filter(|_| is_awake) {
-            let name = format!("before-deletion-{:.8}-{attempt}", resource.uid());
-            match round.api.snapshot(resource.namespace(), id, &name) {
-                None if round.api.progress(instance, round.now()).task.is_some() => return Ok(waits(Ok(()))),
-                None => return Ok(waits(self.send_change(requests::snapshot(id, &name)).await)),
-                Some(snapshot) if snapshot.is_unfinished() => return Ok(waits(Ok(()))),
-                Some(snapshot) if snapshot.is_good() => {}
-                Some(snapshot) => {
-                    return Ok(Some(format!(
-                        "The last snapshot of the instance failed: {}. To try again, raise the annotation `{SNAPSHOT_ATTEMPT_ANNOTATION}`.",
-                        snapshot.message
-                    )));
-                }
-            }
-        }
-        match self.send_change(requests::deletion(id, false)).await {
-            Err(error) if error.is_denial() && may_wake && !is_awake => {
-                // Dry-run a deletion that discards the data. If that is refused too, the cause is not the final backup.
-                round.dry_run(&resource.key(), &requests::deletion(id, true)).await?;
-                if attempt.is_none() {
-                    round
-                        .client
-                        .patch_metadata(resource, json!({ "annotations": { SNAPSHOT_ATTEMPT_ANNOTATION: "1" } }))
-                        .await?;
-                }
-                Ok(waits(self.send_change(requests::wake(id)).await))
-            }
-            outcome => outcome.map(|()| None),
-        }
+        self.send_change(requests::deletion(&instance.id, discards)).await
     }
 
     /// Gives up the resource's ownership of the instance, so that API users can manage it, and removes the resource's

@@ -100,7 +100,7 @@ impl<'a> Reconciler<'a> {
         }
         let policy = self.apply_deletion_policy().await?;
         let mut report = match self.find_instance(recorded).await {
-            Ok(Some(instance)) if instance.spec.requests.deleting && recorded.is_none() => {
+            Ok(Some(instance)) if instance.spec.requests.is_being_deleted() && recorded.is_none() => {
                 // This instance belongs to an earlier resource with the same name. A new one is created when it is
                 // gone.
                 Report { status: status_with_phase("creating"), ..Report::default() }
@@ -273,7 +273,7 @@ impl<'a> Reconciler<'a> {
                 .await?;
         }
         let mut report = self.observe(instance).await?;
-        if instance.spec.requests.deleting {
+        if instance.spec.requests.is_being_deleted() {
             return Ok(report);
         }
         let has_served = !["creating", "restoring"].contains(&report.status.phase.as_str());

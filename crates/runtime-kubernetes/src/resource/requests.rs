@@ -220,7 +220,7 @@ pub fn deletion(id: &InstanceId, discard_data: bool) -> Request {
     Request::new(&DeleteEtcdInstanceRequest { instance_id: id.to_string(), discard_data, ..Default::default() })
 }
 
-pub fn wake(id: &InstanceId) -> Request {
+fn wake(id: &InstanceId) -> Request {
     Request::for_field("hibernate", Timing::Any, &WakeEtcdInstanceRequest { instance_id: id.to_string() })
 }
 

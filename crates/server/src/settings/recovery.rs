@@ -10,7 +10,8 @@ pub struct Recovery {
     /// Who starts a recovery from a lost quorum.
     pub policy: RecoveryPolicy,
     /// Days that the data of a replaced member is kept in quarantine. It is deleted earlier if the disk is nearly full
-    /// (see `monitor.low_disk_mib`). It is never deleted if it may contain writes that the cluster has lost.
+    /// (see `monitor.low_disk_mib`). It stays as long as its instance if it may contain writes that the cluster has lost.
+    /// The final snapshot and the quarantined data of a deleted instance are kept for these days too.
     pub quarantine_days: u32,
 }
 

@@ -102,7 +102,7 @@ fn corrects_kubernetes_settings(task: &Task, current: &Spec, wanted: &Spec) -> b
             .as_ref()
             .is_some_and(|before| with_kubernetes_settings_from(current, before).cluster != current.cluster);
     sets_them
-        && !current.requests.deleting
+        && !current.requests.is_being_deleted()
         && with_kubernetes_settings_from(current, wanted).equals_ignoring_meta(wanted)
 }
 
@@ -111,7 +111,7 @@ fn corrects_resources(task: &Task, current: &Spec, wanted: &Spec) -> bool {
     let mut expected = current.clone();
     expected.cluster.resources = wanted.cluster.resources;
     let sets_them = task.before.as_ref().is_some_and(|before| before.cluster.resources != current.cluster.resources);
-    (sets_them || task.is_failing()) && !current.requests.deleting && expected.equals_ignoring_meta(wanted)
+    (sets_them || task.is_failing()) && !current.requests.is_being_deleted() && expected.equals_ignoring_meta(wanted)
 }
 
 impl Service {

@@ -33,7 +33,7 @@ pub(crate) fn describe_owner(instance: &Instance) -> Option<EtcdOwner> {
     Some(EtcdOwner {
         namespace: namespace_of(&owner.name).to_owned(),
         name: owner.resource_name().map(str::to_owned),
-        retained: owner.is_retained() && !instance.spec.requests.deleting,
+        retained: owner.is_retained() && !instance.spec.requests.is_being_deleted(),
     })
 }
 
@@ -77,7 +77,7 @@ pub(crate) fn require_owner(context: &Context, current: &Spec, wanted: &Spec) ->
             "Kubernetes 资源 EtcdInstance `{name}` 的 Service 需要域名 `{domain}`，请将其保留在 `CustomDomains` 中。"
         ));
     }
-    if wanted.requests.deleting != current.requests.deleting {
+    if wanted.requests.deleting != current.requests.deleting || wanted.requests.deletion != current.requests.deletion {
         return Err(refusal!(
             OperationDenied,
             "The Kubernetes resource EtcdInstance `{name}` manages this instance. Delete that resource first.",

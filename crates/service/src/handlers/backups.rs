@@ -2,6 +2,7 @@
 
 pub(crate) mod buckets;
 pub(crate) mod catalogue;
+mod delete_all;
 pub(crate) mod describe;
 pub(crate) mod import;
 mod left_out;

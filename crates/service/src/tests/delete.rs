@@ -54,7 +54,7 @@ async fn a_deletion_is_wanted_and_has_a_task_when_the_answer_is_there() {
     finish_creation(&bench, &id).await;
     delete(&bench, &id).await.unwrap();
     let instance = bench.instance(&id).await;
-    assert!(instance.spec.requests.deleting);
+    assert!(instance.spec.requests.pending_deletion().is_some(), "an older leader must not remove the members");
     assert_eq!(instance.generation, 2);
     let deletion = tasks(&bench, &id, TaskKind::DeleteInstance).remove(0);
     assert_eq!((deletion.state, deletion.generation, deletion.created_at), (TaskState::Process, 2, at(9)));
@@ -136,7 +136,7 @@ async fn a_deletion_that_loses_every_race_is_refused_for_now() {
     bench.store.losses.store(usize::MAX, Ordering::Relaxed);
     let error = delete(&bench, &id).await.unwrap_err();
     assert!(error.is_retryable() && error.code() == Code::ResourceInUse, "{error}");
-    assert!(!bench.instance(&id).await.spec.requests.deleting);
+    assert!(!bench.instance(&id).await.spec.requests.is_being_deleted());
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
@@ -155,8 +155,8 @@ async fn of_deletions_and_protections_at_once_the_instance_never_has_both() {
             call.unwrap();
         }
         let spec = bench.instance(&id).await.spec;
-        assert!(spec.requests.deleting != spec.meta.deletion_protection);
-        assert_eq!(tasks(&bench, &id, TaskKind::DeleteInstance).len(), usize::from(spec.requests.deleting));
+        assert!(spec.requests.is_being_deleted() != spec.meta.deletion_protection);
+        assert_eq!(tasks(&bench, &id, TaskKind::DeleteInstance).len(), usize::from(spec.requests.is_being_deleted()));
     }
 }
 

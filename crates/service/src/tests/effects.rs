@@ -190,6 +190,9 @@ async fn scenario(action: &str, effect: &Effect, parameter: &str) -> (World, Val
     if ["StartEtcdMigration", "ModifyEtcdKeyAccess"].contains(&action) {
         states::enter(&world, cetcd_api::State::External).await;
     }
+    if action == "DeleteEtcdBackups" {
+        world.bench.write(Txn::new().delete(records::instance_key(&world.id))).await;
+    }
     if parameter == "FinalSnapshotName" {
         // No controller runs, so the request repeats one whose snapshot is finished.
         let mut snapshot = snapshots::taken(&world.bench, &world.id, "final").await;

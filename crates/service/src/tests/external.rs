@@ -57,7 +57,7 @@ pub(super) async fn send(bench: &Bench, id: &InstanceId, action: &str, parameter
 /// The changing actions that are not refused outright. Add one only if it cannot change an external cluster, or if it is the
 /// owner's request for one specific change.
 const ACCEPTED_CHANGES: &str = "AbortEtcdMigration FinishEtcdMigration StartEtcdMigration \
-    DeleteEtcdArchive DisableEtcdArchive EnableEtcdArchive VerifyEtcdArchive \
+    DeleteEtcdArchive DeleteEtcdBackups DisableEtcdArchive EnableEtcdArchive VerifyEtcdArchive \
     CompactEtcdHistory CreateEtcdSilence CreateEtcdSnapshot CreateEtcdSnapshotPolicy \
     DefragmentEtcdMembers DeleteEtcdInstance DeleteEtcdKey DeleteEtcdSilence DeleteEtcdSnapshot DeleteEtcdSnapshotPolicy \
     DisableEtcdInstanceDeletionProtection DisarmEtcdAlarm EnableEtcdInstanceDeletionProtection ModifyEtcdAttachment \

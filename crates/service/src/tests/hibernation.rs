@@ -126,17 +126,15 @@ async fn hibernated_instance_is_neither_healthy_nor_failing() {
 }
 
 #[tokio::test]
-async fn deletion_needs_a_complete_final_backup_or_discard_data() {
+async fn only_discard_data_skips_the_check_of_the_final_backup() {
     let (bench, id) = hibernated().await;
-    let delete = || ask(&bench, &id, "DeleteEtcdInstance", json!({}));
-    assert!(refusal(delete().await, Code::OperationDenied).contains("no usable final backup"));
-    store_final_backup(&bench, &id, 6).await;
-    assert!(refusal(delete().await, Code::OperationDenied).contains("may lack the last writes"));
     store_final_backup(&bench, &id, 7).await;
-    delete().await.unwrap();
+    ask(&bench, &id, "DeleteEtcdInstance", json!({ "SkipBackup": true })).await.unwrap();
+    assert!(bench.instance(&id).await.spec.requests.pending_deletion().is_some());
 
-    let (bench, id) = hibernated().await;
     ask(&bench, &id, "DeleteEtcdInstance", json!({ "DiscardData": true })).await.unwrap();
+    let requests = bench.instance(&id).await.spec.requests;
+    assert!(requests.deleting && requests.deletion.is_none());
     assert_eq!(open_task(&bench, &id).kind, TaskKind::DeleteInstance);
 }
 

@@ -45,7 +45,7 @@ async fn protected(world: &World) -> Protected {
     let surplus = retention::surplus(&policies, &all);
     let kept = present.iter().filter(|one| one.is_stored() && surplus.iter().all(|gone| gone.name != one.name));
     let risks = [
-        ("deletes the instance", spec.requests.deleting),
+        ("deletes the instance", spec.requests.is_being_deleted()),
         ("deletes the backups with the instance", spec.meta.delete_backups),
         ("lets the instance expire", spec.meta.charge.renew_flag.is_some_and(|flag| flag != "NOTIFY_AND_AUTO_RENEW")),
         ("shares a backup", present.iter().any(|one| !one.shared_with.is_empty())),

@@ -27,6 +27,7 @@ const UNRELATED: &[&str] = &[
     "external.allowed_networks",
     "cannot be recovered by force:",
     "has no WAL archive",
+    "still exists, so its backups",
     "plain Kubernetes Service",
 ];
 

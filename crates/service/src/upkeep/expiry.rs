@@ -49,7 +49,7 @@ impl Service {
             let instance = instance.value;
             let meta = &instance.spec.meta;
             // Somebody is working on a paused instance, and may be changing its data by hand.
-            if instance.spec.requests.deleting || meta.deletion_protection || meta.pause.is_some() {
+            if instance.spec.requests.is_being_deleted() || meta.deletion_protection || meta.pause.is_some() {
                 continue;
             }
             if let Err(error) = self.back_up_then_delete(&instance, since, now).await {

@@ -185,6 +185,38 @@ impl Backups for SimBackups {
         self.effect("replay the archive of", &instance.id, apply, |_| {}).await
     }
 
+    async fn salvage_database(
+        &self,
+        instance: &Instance,
+        snapshot: &Snapshot,
+        from: &cetcd_backup_storage::StoppedMember<'_>,
+    ) -> Result<TakenSnapshot, BackupError> {
+        let apply = |state: &mut State| {
+            let location = state.configured_location()?;
+            let member = state.host.members.get(&(instance.id.clone(), from.ordinal));
+            let readable = member.filter(|member| !member.is_running() && !state.host.storage.is_full);
+            let data = readable.and_then(|member| member.data).ok_or_else(unavailable)?;
+            let contents = Contents {
+                version: from.version.clone(),
+                cluster_id: data.cluster,
+                revision: data.index.min(state.host.clusters[&instance.id].acknowledged).cast_signed(),
+                keys: data.index,
+                bytes: 20_512,
+                stored_bytes: 4000,
+                sha256: String::new(),
+                position: Some(cetcd_core::recorded::backup::Position {
+                    branch: from.branch.clone(),
+                    index: data.index,
+                }),
+            };
+            let whole =
+                StoredSnapshot { snapshot: snapshot.clone(), contents: Some(contents.clone()), at: Some(location) };
+            state.host.stored.insert(key(snapshot), whole);
+            Ok(TakenSnapshot { contents, location: location.to_owned(), earlier_start: None })
+        };
+        self.effect("store a member's database of", &instance.id, apply, |_| {}).await
+    }
+
     async fn fetched_file(&self, snapshot: &Snapshot, restore: &str) -> Result<PathBuf, BackupError> {
         let apply = |state: &mut State| state.fetch_for_restore(snapshot, restore).map(|_| PathBuf::from(restore));
         self.effect("look for what was fetched for", &snapshot.instance, apply, |_| {}).await

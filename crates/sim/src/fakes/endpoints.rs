@@ -104,6 +104,7 @@ impl Endpoints for SimEndpoints {
             let migration = state.audit.instances.get(instance).and_then(|one| one.spec.requests.migration.as_ref());
             let is_aborted = migration.is_some_and(|open| matches!(open.goal, Goal::Abort | Goal::Abandon));
             if !state.is_deleting(instance)
+                && !state.host.being_deleted.contains(instance)
                 && !state.is_restore_committed(instance)
                 && !state.is_dormant(instance)
                 && !is_aborted

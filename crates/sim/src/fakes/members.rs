@@ -116,7 +116,8 @@ impl Members for SimMembers {
         let apply = |state: &mut State| {
             let restored = state.audit.status.get(instance).and_then(|status| status.restored.as_ref());
             let is_left_behind = restored.is_some_and(|restored| restored.left_behind.contains(&ordinal));
-            let hibernates = state.is_dormant(instance) && stop == Stop::Gracefully;
+            let hibernates =
+                (state.is_dormant(instance) || state.is_closed_for_deletion(instance)) && stop == Stop::Gracefully;
             if !state.is_deleting(instance) && !state.is_restore_committed(instance) && !is_left_behind && !hibernates {
                 state.check_stop(instance, ordinal, stop);
             }
@@ -142,6 +143,7 @@ impl Members for SimMembers {
                 );
             }
             state.check_not_only_copy(instance, ordinal);
+            state.check_deletion_keeps(instance, ordinal);
             let runs = state.host.members.get(&key).is_some_and(Member::is_running);
             if runs { Err(Error::StillRunning { member: name.clone() }) } else { Ok(()) }
         };
@@ -208,7 +210,7 @@ impl Members for SimMembers {
                 return Err(Error::StillRunning { member: name.clone() });
             }
             (member.has_damaged_files, member.differs) = (false, false);
-            if let Some(data) = member.data.take() {
+            if let Some(data) = member.data.take().filter(|_| state.flaw != PlantedFlaw::QuarantineLosesData) {
                 let kept = state.host.quarantined.entry(instance.clone()).or_default();
                 kept.insert(format!("{label}-{ordinal}-{}", kept.len()), data);
             }

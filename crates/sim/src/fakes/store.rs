@@ -74,6 +74,8 @@ impl SimStore {
                 host.invalidate_observation(&id);
             }
             audit.commit(changes, host, trace, *now);
+            let keeping = audit.instances.values().filter(|instance| instance.spec.requests.deletion.is_some());
+            host.being_deleted = keeping.map(|instance| instance.id.clone()).collect();
         }
         Ok(outcome)
     }

@@ -1,6 +1,26 @@
-//! Kubernetes objects that are deleted at any moment.
+//! Instances and Kubernetes objects that are deleted at any moment.
 
-use cetcd_sim::deletions::{self, Bug, Counts};
+use cetcd_sim::{
+    PlantedFlaw,
+    deletions::{self, Bug, Counts},
+};
+
+#[test]
+fn deleting_an_instance_keeps_every_acknowledged_write() {
+    let mut counts = Counts::default();
+    for seed in 0..18 {
+        deletions::instances::run(seed, PlantedFlaw::None, &mut counts)
+            .unwrap_or_else(|error| panic!("{seed}: {error}"));
+    }
+    assert!(counts.contains_key("kept in a snapshot") && counts.contains_key("kept in quarantine"), "{counts:?}");
+}
+
+#[test]
+#[ignore = "second tier"]
+fn a_deletion_that_loses_the_last_copy_is_caught() {
+    let run = |seed| deletions::instances::run(seed, PlantedFlaw::QuarantineLosesData, &mut Counts::default());
+    assert!((0..18).any(|seed| run(seed).is_err_and(|error| error.contains("write"))));
+}
 
 #[test]
 #[ignore = "second tier"]

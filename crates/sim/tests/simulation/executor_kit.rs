@@ -622,6 +622,7 @@ fn the_kit_reaches_every_action() {
         "restore_members",
         "latch_restored",
         "check_restored",
+        "keep_last_copy",
         "remove_endpoint",
         "stop_members",
         "remove_members",

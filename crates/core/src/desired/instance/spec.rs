@@ -14,6 +14,7 @@ use crate::{
     EtcdVersion,
     base::window::OwnWindow,
     desired::{
+        deletion::Deletion,
         external::Attachment,
         kept_history::KeptHistory,
         key_access::KeyAccess,
@@ -182,7 +183,10 @@ pub struct Requests {
     /// The open migration from an attached cluster.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub migration: Option<Box<Migration>>,
-    /// The instance is being deleted.
+    /// The accepted deletion, if it keeps the data.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub deletion: Option<Box<Deletion>>,
+    /// The deletion is committed: the members and their data are being removed.
     pub deleting: bool,
     /// The owner has saved the files that releasing the instance hands over, and has confirmed the release. This does
     /// not set `deleting`, because a control plane that does not know this field would then delete the members.
@@ -198,7 +202,7 @@ pub(super) fn is_zero(count: &u64) -> bool {
 impl Requests {
     /// Whether the instance is being deleted or released.
     pub fn is_leaving(&self) -> bool {
-        self.deleting || self.releasing
+        self.is_being_deleted() || self.releasing
     }
 }
 

@@ -105,6 +105,9 @@ pub struct Snapshot {
     /// The generation of the instance, if a request to delete it asked for this snapshot.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub final_for: Option<u64>,
+    /// When it is deleted. Only a snapshot that a deletion took by itself has this, once the instance is gone.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub expires_at: Option<Timestamp>,
     /// Whether its data comes from the archive and not from a member. Such a snapshot says nothing about the cluster's
     /// present state or about scheduled backups. See `docs/design/archive.md#a-moment-as-a-snapshot`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -151,6 +154,8 @@ pub enum Origin {
     },
     /// The final backup of a hibernation.
     BeforeHibernation,
+    /// A final snapshot of a deletion.
+    BeforeDeletion,
     /// The node of the only member was cordoned.
     BeforeDrain,
     /// It was uploaded, and the instance was created from it. Only a request removes it.
@@ -274,6 +279,7 @@ impl Snapshot {
             held_for: BTreeMap::new(),
             raised_to: 0,
             final_for: None,
+            expires_at: None,
             rebuilt: false,
             adopted: false,
             moment: None,
@@ -291,9 +297,12 @@ impl Snapshot {
         self.moment.as_deref().filter(|_| self.is_unfinished() && !self.deleting)
     }
 
-    /// The name of the snapshot that belongs to the running restore, hibernation, upgrade or downgrade. The restore's
-    /// ID or the generation makes it unique.
+    /// The name of the snapshot that belongs to the running deletion, restore, hibernation, upgrade or downgrade. The
+    /// time of the request, the restore's ID or the generation makes it unique.
     pub fn name_before_change(instance: &Instance, status: &Status) -> String {
+        if let Some(deletion) = instance.spec.requests.pending_deletion() {
+            return deletion.snapshot_name(status);
+        }
         match status.pending_restore(instance) {
             Some(restore) => {
                 let short: String = restore.id.chars().take(8).collect();

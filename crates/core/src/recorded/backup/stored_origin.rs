@@ -1,5 +1,5 @@
-//! The stored form of a snapshot's origin. An earlier release reads the final backup of a hibernation, an imported
-//! snapshot and a snapshot before a drain as a manual snapshot.
+//! The stored form of a snapshot's origin. An earlier release reads the final backup of a hibernation or a deletion, an
+//! imported snapshot and a snapshot before a drain as a manual snapshot.
 
 use serde::{Deserialize, Serialize};
 
@@ -16,6 +16,8 @@ pub(super) enum StoredOrigin {
         imported: bool,
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         before_drain: bool,
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        before_deletion: bool,
     },
     Policy {
         policy: String,
@@ -31,10 +33,15 @@ pub(super) enum StoredOrigin {
 impl From<Origin> for StoredOrigin {
     fn from(origin: Origin) -> Self {
         match origin {
-            Origin::Manual | Origin::BeforeHibernation | Origin::Import | Origin::BeforeDrain => Self::Manual {
+            Origin::Manual
+            | Origin::BeforeHibernation
+            | Origin::Import
+            | Origin::BeforeDrain
+            | Origin::BeforeDeletion => Self::Manual {
                 before_hibernation: origin == Origin::BeforeHibernation,
                 imported: origin == Origin::Import,
                 before_drain: origin == Origin::BeforeDrain,
+                before_deletion: origin == Origin::BeforeDeletion,
             },
             Origin::Policy { policy } => Self::Policy { policy },
             Origin::BeforeUpgrade { version } => Self::BeforeUpgrade { version },
@@ -49,6 +56,7 @@ impl From<StoredOrigin> for Origin {
             StoredOrigin::Manual { before_hibernation: true, .. } => Self::BeforeHibernation,
             StoredOrigin::Manual { imported: true, .. } => Self::Import,
             StoredOrigin::Manual { before_drain: true, .. } => Self::BeforeDrain,
+            StoredOrigin::Manual { before_deletion: true, .. } => Self::BeforeDeletion,
             StoredOrigin::Manual { .. } => Self::Manual,
             StoredOrigin::Policy { policy } => Self::Policy { policy },
             StoredOrigin::BeforeUpgrade { version } => Self::BeforeUpgrade { version },
@@ -70,6 +78,7 @@ mod tests {
             (Origin::Manual, json!({"kind": "manual"})),
             (Origin::BeforeHibernation, json!({"kind": "manual", "before_hibernation": true})),
             (Origin::BeforeDrain, json!({"kind": "manual", "before_drain": true})),
+            (Origin::BeforeDeletion, json!({"kind": "manual", "before_deletion": true})),
             (Origin::Import, json!({"kind": "manual", "imported": true})),
         ] {
             assert_eq!(serde_json::to_value(&origin).unwrap(), stored);

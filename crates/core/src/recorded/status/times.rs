@@ -50,7 +50,8 @@ impl Status {
         let unresponsive = self.members.iter_mut().filter_map(|member| member.unresponsive_since.as_mut());
         let mut moved = false;
         let is_lost = self.quorum.loss().is_some();
-        for since in unresponsive.chain(self.quorum.timestamps_mut().filter(|_| is_lost)) {
+        let down = self.deletion.as_mut().and_then(|deletion| deletion.down_since.as_mut());
+        for since in unresponsive.chain(down).chain(self.quorum.timestamps_mut().filter(|_| is_lost)) {
             let counted = unwatched.and_then(|unwatched| since.saturating_add(unwatched).ok());
             let counted = counted.unwrap_or(now).min(now);
             moved |= std::mem::replace(since, counted) != counted;
@@ -95,6 +96,7 @@ impl Status {
         let own = own.chain(hibernation).chain(self.woken_at.as_mut()).chain(trimmed);
         let own = own.chain(self.rotation.retirement.as_mut().map(|retirement| &mut retirement.since));
         let own = own.chain(self.sickness.timestamps_mut());
+        let own = own.chain(self.deletion.as_mut().and_then(|deletion| deletion.down_since.as_mut()));
         members.chain(own).chain(defragmenting).chain(conditions).chain(strangers).chain(quarantined)
     }
 }

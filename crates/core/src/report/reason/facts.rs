@@ -6,6 +6,8 @@
 #[macro_use]
 mod container;
 #[macro_use]
+mod deletion;
+#[macro_use]
 mod external;
 #[macro_use]
 mod sickness;
@@ -20,7 +22,7 @@ use super::{
 };
 use crate::{EtcdVersion, base::presence::Doubt};
 
-with_container_facts! {
+with_deletion_facts! {
     Words { words: String } "{words}" / "{words}",
 
     // Charging.

@@ -266,6 +266,7 @@ impl World {
                 let restore_test = RestoreTestReport { at: now, passed: luck > 1, message: String::new(), millis: 1 };
                 snapshot.restore_test = Some(restore_test);
             }
+            Next::Expire { name } => panic!("{name} has no expiry"),
             Next::RecordKeyDrop { name } => panic!("{name} has no count of keys"),
             Next::Wait { until } => {
                 let until = until.expect("a policy is always due some time").as_second();
@@ -373,4 +374,23 @@ fn held_retention_collects_nothing() {
         let unconfirmed = std::slice::from_ref(&snapshots[0].object);
         assert_eq!(collect_surplus(&Observation { unconfirmed, ..observation }, at(300)), None);
     }
+}
+
+#[test]
+fn only_the_final_snapshot_of_a_deleted_instance_expires() {
+    let snapshots =
+        [stored_snapshot("p", 100), Snapshot { expires_at: Some(at(500)), ..stored_snapshot("final", 200) }];
+    let deleted = Observation {
+        instance: &id(),
+        born: at(0),
+        ready: false,
+        hibernating: false,
+        policies: &[],
+        snapshots: &snapshots,
+        before_change: "",
+        holds_retention: false,
+        unconfirmed: &[],
+    };
+    assert_eq!(next_step(&deleted, at(499)), Next::Wait { until: Some(at(500)) });
+    assert_eq!(next_step(&deleted, at(500)), Next::Expire { name: "final-200".to_owned() });
 }

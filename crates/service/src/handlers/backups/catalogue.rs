@@ -36,12 +36,21 @@ impl Handler<DescribeEtcdDeletedInstances> for Service {
         request: DescribeEtcdDeletedInstancesRequest,
     ) -> Result<DescribeEtcdDeletedInstancesResponse, Error> {
         let shown = |id: InstanceId| {
-            self.visible_snapshots(context, id.as_str()).ok()?;
+            let snapshots = self.visible_snapshots(context, id.as_str()).ok()?;
             let found = context
                 .is_allowed_on(&context.instance_resource(id.as_str()))
                 .then(|| self.restorable_from_records(&id))?;
+            let data = self.view.kept_data(&id);
+            let name = self.view.last_outline(&id).map(|outline| outline.name);
+            let expiries = snapshots.iter().filter_map(|snapshot| snapshot.expires_at);
             Some(EtcdDeletedInstance {
-                name: self.view.last_outline(&id).map(|outline| outline.name),
+                name: name.or_else(|| data.as_ref().map(|data| data.instance.spec.meta.name.clone())),
+                kept_until: expiries
+                    .chain(data.as_ref().map(|data| data.expires_at))
+                    .max()
+                    .map(lookup::format_api_time),
+                quarantined_in: data.as_ref().map(|data| data.place.clone()),
+                quarantine_msg: data.map(|data| context.language.select(data.reason.text())).unwrap_or_default(),
                 restore: self.restore_step(&id, &found).map(to_api_restore_step),
                 last_backup_at: found.newest.map(|newest| lookup::format_api_time(newest.time())),
                 instance_id: id.into(),

@@ -117,6 +117,7 @@ fn to_api_backup(snapshot: &Snapshot, transferred: Option<TransferProgress>, kep
         Origin::BeforeUpgrade { .. } => "before_upgrade",
         Origin::BeforeRestore { .. } => "before_restore",
         Origin::BeforeHibernation => "before_hibernation",
+        Origin::BeforeDeletion => "before_deletion",
         Origin::BeforeDrain => "before_drain",
         Origin::Import => "import",
     };
@@ -159,8 +160,8 @@ fn to_api_backup(snapshot: &Snapshot, transferred: Option<TransferProgress>, kep
         from_archive: snapshot.rebuilt,
         adopted: snapshot.adopted,
         live_keys: snapshot.live_keys,
-        kept_for: kept_for.map(str::to_owned),
-        kept_until: kept.map(|kept| format_api_time(kept.until)),
+        kept_for: kept_for.or(snapshot.expires_at.map(|_| "deletion")).map(str::to_owned),
+        kept_until: kept.map(|kept| kept.until).or(snapshot.expires_at).map(format_api_time),
     }
 }
 

@@ -224,7 +224,11 @@ impl Service {
             let archive = self.view.kept_archive(&parsed);
             let has_archive =
                 archive.is_some_and(|kept| kept.account == *context.account && kept.region == *context.region);
-            if snapshots.is_empty() && !has_archive {
+            let data = self.view.kept_data(&parsed);
+            let has_data = data.is_some_and(|kept| {
+                kept.instance.account == *context.account && kept.instance.region == *context.region
+            });
+            if snapshots.is_empty() && !has_archive && !has_data {
                 return Err(not_found());
             }
         }

@@ -1,4 +1,4 @@
-//! DeleteEtcdInstance: marks an instance for deletion. The controller removes it.
+//! DeleteEtcdInstance: marks an instance for deletion. The controller saves its data and removes it.
 
 use cetcd_api::{
     Code, Effect, Error,
@@ -8,6 +8,7 @@ use cetcd_api::{
 use cetcd_core::{
     Instance, Task,
     desired::{
+        deletion::Deletion,
         migration::Migration,
         task::{TaskKind, TaskState},
     },
@@ -24,6 +25,7 @@ use crate::{
     changes::{
         admission::{Intent, Rescue},
         commit::store_error,
+        ownership::require_owner,
     },
     steps::SuggestionExt,
 };
@@ -35,6 +37,9 @@ impl Handler<DeleteEtcdInstance> for Service {
         request: DeleteEtcdInstanceRequest,
     ) -> Result<DeleteEtcdInstanceResponse, Error> {
         if let Some(name) = &request.final_snapshot_name {
+            if request.skip_backup == Some(true) {
+                return Err(Error::mutually_exclusive("SkipBackup", "FinalSnapshotName"));
+            }
             context.require_effect(Effect::TAKES_SNAPSHOT, &context.instance_resource(&request.instance_id))?;
             // Do a dry run first, so that no snapshot is taken for a deletion that would be refused.
             let checked = crate::dry_run::run_handler(Box::pin(self.begin_deletion(context, &request))).await;
@@ -42,7 +47,7 @@ impl Handler<DeleteEtcdInstance> for Service {
                 return Err(checked);
             }
             let instance = self.load_instance_for_change(context, &request.instance_id).await?.value;
-            if !instance.spec.requests.deleting {
+            if !instance.spec.requests.is_being_deleted() {
                 Box::pin(self.take_final_snapshot(context, &instance, name)).await?;
             }
         }
@@ -61,8 +66,8 @@ impl Service {
         self.retry_on_conflict(&request.instance_id, || async {
             let _alone = self.queues.lock_instance(&request.instance_id).await;
             let current = self.load_instance_for_change(context, &request.instance_id).await?;
-            if current.value.spec.requests.deleting {
-                return Ok(Some(DeleteEtcdInstanceResponse {}));
+            if current.value.spec.requests.is_being_deleted() {
+                return self.repeat_deletion(context, &current, request).await;
             }
             if current.value.spec.meta.delete_backups {
                 context.require_effect(Effect::DELETES_BACKUPS, &context.instance_resource(&request.instance_id))?;
@@ -70,17 +75,25 @@ impl Service {
             if current.value.spec.meta.deletion_protection {
                 return Err(deletion_protected_error(&current.value));
             }
-            if request.discard_data != Some(true) {
-                let status = self.view.status(&current.value.id).unwrap_or_default();
-                if Migration::while_source_remains(&current.value, &status).is_some() {
-                    return Err(migration_unfinished_error(&current.value));
-                }
-                self.require_final_backup(&current.value).await?;
+            let status = self.view.status(&current.value.id).unwrap_or_default();
+            let is_migrating = Migration::while_source_remains(&current.value, &status).is_some();
+            if is_migrating && request.discard_data != Some(true) {
+                return Err(migration_unfinished_error(&current.value));
             }
+
             let mut instance = current.value.clone();
-            instance.spec.requests.deleting = true;
-            crate::changes::ownership::require_owner(context, &current.value.spec, &instance.spec)?;
             instance.generation += 1;
+            if is_migrating || !keeps_data(&instance, request) {
+                instance.spec.requests.deleting = true;
+            } else {
+                instance.spec.requests.deletion = Some(Box::new(Deletion {
+                    generation: instance.generation,
+                    requested_at: context.now,
+                    final_snapshot: request.final_snapshot_name.clone(),
+                }));
+            }
+            require_owner(context, &current.value.spec, &instance.spec)?;
+
             let gate = Box::pin(self.load_admission_state(context, &current, Intent::Rescue(Rescue::Delete))).await?;
             let (_, txn) = self.admit_change(context, *gate, &instance.spec)?;
             let txn = txn.then(records::put_instance(&instance));
@@ -90,6 +103,29 @@ impl Service {
             Ok(self.commit(txn).await?.then_some(DeleteEtcdInstanceResponse {}))
         })
         .await
+    }
+
+    /// A further request changes nothing, unless it gives up the data that the first one keeps. `None` after a conflict.
+    async fn repeat_deletion(
+        &self,
+        context: &Context,
+        current: &Record<Instance>,
+        request: &DeleteEtcdInstanceRequest,
+    ) -> Result<Option<DeleteEtcdInstanceResponse>, Error> {
+        let mut instance = current.value.clone();
+        let Some(accepted) = &instance.spec.requests.deletion else { return Ok(Some(DeleteEtcdInstanceResponse {})) };
+        if request.final_snapshot_name.is_some() && request.final_snapshot_name != accepted.final_snapshot {
+            return Err(already_deleting_error(&instance));
+        }
+        if keeps_data(&instance, request) {
+            return Ok(Some(DeleteEtcdInstanceResponse {}));
+        }
+
+        instance.spec.requests.deletion = None;
+        instance.spec.requests.deleting = true;
+        require_owner(context, &current.value.spec, &instance.spec)?;
+        let txn = Txn::new().if_instance_at(&instance.id, current.revision).then(records::put_instance(&instance));
+        Ok(self.commit(txn).await?.then_some(DeleteEtcdInstanceResponse {}))
     }
 
     /// Adds writes to `txn` that fail the open tasks which do not change the instance. Admission does not end those
@@ -118,6 +154,24 @@ impl Service {
         let tasks = range.entries.iter().map(records::decode::<Task>).collect::<Result<Vec<_>, _>>().map_err(failed)?;
         Ok(tasks.into_iter().filter(|task| task.value.state == TaskState::Process).collect())
     }
+}
+
+/// Whether the controller is to save the data before it deletes the instance.
+fn keeps_data(instance: &Instance, request: &DeleteEtcdInstanceRequest) -> bool {
+    let spec = &instance.spec;
+    // The owner of a hibernated instance may rely on its final backup, so that is still checked.
+    let skips_backup = request.skip_backup == Some(true) && spec.cluster.hibernate.is_none();
+    let gives_up = request.final_snapshot_name.is_none() && (skips_backup || request.discard_data == Some(true));
+    spec.hosting.is_hosted() && !spec.meta.delete_backups && !gives_up
+}
+
+fn already_deleting_error(instance: &Instance) -> Error {
+    let id = &instance.id;
+    refusal!(
+        OperationDenied,
+        "The instance `{id}` is already being deleted, so the final snapshot cannot get this name. `cetcd snapshot list {id}` shows the snapshots that the deletion takes.",
+        "实例 `{id}` 已在删除中，无法再为最终快照指定此名称。可用 `cetcd snapshot list {id}` 查看删除过程创建的快照。"
+    )
 }
 
 fn migration_unfinished_error(instance: &Instance) -> Error {

@@ -8,7 +8,7 @@ use cetcd_api::{
         HibernateEtcdInstance, HibernateEtcdInstanceRequest, HibernateEtcdInstanceResponse, WakeEtcdInstance,
         WakeEtcdInstanceRequest, WakeEtcdInstanceResponse,
     },
-    refusal, text,
+    refusal,
 };
 use cetcd_core::{
     Instance,
@@ -30,15 +30,6 @@ pub(crate) struct FinalBackup {
     pub snapshot: Arc<Snapshot>,
     /// Whether it is known to have the last revision that the members wrote.
     pub is_complete: bool,
-}
-
-fn still_verifying_error(instance: &Instance) -> Error {
-    let id = &instance.id;
-    refusal!(
-        ResourceUnavailable,
-        "The final backup of `{id}` is still being verified, so nothing was deleted. Repeat the request.",
-        "实例 `{id}` 的最终备份仍在校验中，尚未删除任何内容。请重新发送请求。"
-    )
 }
 
 impl Handler<HibernateEtcdInstance> for Service {
@@ -132,7 +123,7 @@ impl Service {
     pub(crate) fn hibernation_state(&self, instance: &Instance) -> Option<String> {
         let status = self.view.status(&instance.id)?;
         let state = match instance.spec.cluster.hibernate {
-            _ if instance.spec.requests.deleting => None,
+            _ if instance.spec.requests.is_being_deleted() => None,
             Some(_) if is_hibernated(instance, &status) => Some("hibernated"),
             Some(_) => Some("hibernating"),
             None => status.hibernation.map(|_| "waking"),
@@ -151,32 +142,5 @@ impl Service {
             snapshot: Arc::clone(snapshot),
             is_complete: status.final_revision.is_some_and(|last| revision >= last),
         })
-    }
-
-    /// Refuses to delete a hibernated instance whose members have the only copy of some data. The check is skipped if
-    /// the backups are deleted with the instance, because the owner then wants no copy.
-    pub(crate) async fn require_final_backup(&self, instance: &Instance) -> Result<(), Error> {
-        let id = &instance.id;
-        let is_stopped =
-            instance.spec.cluster.hibernate.is_some() && self.view.status(id).is_some_and(|status| status.is_dormant());
-        let Text { en: problem, zh: problem_zh } = match self.final_backup(instance) {
-            _ if !is_stopped || instance.spec.meta.delete_backups => return Ok(()),
-            Some(backup) if backup.is_complete => match self.verify_snapshot_objects(&backup.snapshot).await {
-                Some(Ok(())) => return Ok(()),
-                Some(Err(error)) => {
-                    text!("its final backup failed verification: {error}", "最终备份未通过校验：{error}")
-                }
-                None => return Err(still_verifying_error(instance)),
-            },
-            Some(_) => {
-                text!("its final backup may lack the last writes", "最终备份可能缺少最后的写入")
-            }
-            None => text!("it has no usable final backup", "没有可用的最终备份"),
-        };
-        Err(refusal!(
-            OperationDenied,
-            "The instance `{id}` is hibernated, and {problem}. To keep all data, run `cetcd wake {id}` and take a snapshot. To delete it anyway, run `cetcd delete {id} --discard-data` (DiscardData).",
-            "实例 `{id}` 正在休眠，且{problem_zh}。如需保留全部数据，请先执行 `cetcd wake {id}` 并创建快照。如仍要删除，请执行 `cetcd delete {id} --discard-data`（DiscardData）。"
-        ))
     }
 }

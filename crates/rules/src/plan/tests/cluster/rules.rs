@@ -244,6 +244,10 @@ fn rule(state: &State, plan: &Step) -> Result<(), &'static str> {
             Err("nobody asked to hibernate")
         }
         Action::EnableDowngrade | Action::EndDowngrade | Action::AssignVersion { .. } => Err("nothing is downgraded"),
+        Action::SaveBeforeDeletion
+        | Action::CommitDeletion { .. }
+        | Action::WithdrawDeletion { .. }
+        | Action::KeepLastCopy => Err("nobody asked to delete"),
         Action::AgeLog => Err("no member would replay the log"),
         Action::TrimHistory => Err("next to no history is in use"),
         Action::SalvageDatabase { .. } => Err("no database was found intact"),

@@ -1,0 +1,72 @@
+//! The progress of a deletion that keeps the data.
+
+use jiff::Timestamp;
+use serde::{Deserialize, Serialize};
+
+use crate::{Instance, Status, desired::deletion::Deletion, report::reason::Reason};
+
+/// The progress of a [`Deletion`].
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct DeletionProgress {
+    /// The generation of the request.
+    pub generation: u64,
+    /// The revision of each snapshot that was stored and read back, oldest first.
+    pub saved: Vec<i64>,
+    /// The failed attempts since the last of them.
+    pub failed: Option<FailedAttempts>,
+    /// Since when no snapshot can start, because no member serves.
+    pub down_since: Option<Timestamp>,
+    /// Why no snapshot has every write. Empty unless that is known.
+    pub unsaved: Reason,
+    /// The member whose data outlives the instance.
+    pub last_copy: LastCopy,
+}
+
+/// Consecutive failures to save the data.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FailedAttempts {
+    /// Their number.
+    pub times: u32,
+    /// When the last one ended.
+    pub at: Timestamp,
+    /// The error of the last one.
+    pub error: String,
+}
+
+/// Whether the data of a stopped member is quarantined instead of removed.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum LastCopy {
+    /// The members' disks have not been compared with the snapshots yet.
+    #[default]
+    Undecided,
+    /// No member has data that the snapshots lack.
+    NotNeeded,
+    /// The data of these members is to be quarantined.
+    Chosen(Vec<u32>),
+    /// The data of these members is in quarantine.
+    Kept(Vec<u32>),
+}
+
+impl Deletion {
+    /// The name of the next snapshot.
+    pub fn snapshot_name(&self, status: &Status) -> String {
+        let number = self.progress(status).saved.len() + 1;
+        format!("final-{}-{number}", self.requested_at.strftime("%Y%m%d-%H%M%S"))
+    }
+
+    /// Its progress. That of an earlier request does not count.
+    pub fn progress(&self, status: &Status) -> DeletionProgress {
+        let own = status.deletion.as_deref().filter(|progress| progress.generation == self.generation);
+        own.cloned().unwrap_or_else(|| DeletionProgress { generation: self.generation, ..DeletionProgress::default() })
+    }
+}
+
+impl Status {
+    /// Whether a client may have written to the instance. `is_routed` says whether its endpoint is open.
+    pub fn may_have_served(&self, instance: &Instance, is_routed: bool) -> bool {
+        let is_first_restore = self.observed_generation == 0 && self.pending_restore(instance).is_some();
+        is_routed || self.may_have_formed || (self.cluster_id.is_some() && !is_first_restore)
+    }
+}

@@ -1,0 +1,20 @@
+//! The facts about the data of an instance that is being deleted.
+
+/// Declares the facts that are passed in, together with those of this file.
+macro_rules! with_deletion_facts { ($($other:tt)+) => { with_container_facts! {
+    $($other)+
+
+    // Deletions.
+    DeletionNeedsSnapshot "a verified snapshot must have every write before the instance is deleted"
+        / "删除实例之前，必须有一份经过校验且包含全部写入的快照",
+    DeletionAwaitsMembers "no member serves, so the final snapshot cannot be taken" / "没有成员在提供服务，无法创建最终快照",
+    FinalSnapshotFailed { error: String } "the final snapshot failed: {error}" / "最终快照创建失败：{error}",
+    FinalSnapshotLacksWrites { ordinal: u32 }
+        "member {ordinal} has writes that arrived after the final snapshot" / "成员 {ordinal} 上有最终快照之后到达的写入",
+    EarlierQuarantineKept "data that was quarantined earlier may have writes that the cluster lost"
+        / "此前隔离的数据中可能有集群已丢失的写入",
+    DeletionWithdrawn "the instance was not deleted" / "实例未被删除",
+    DeletedDataQuarantined { place: String, until: Timestamp }
+        "a member's data is quarantined in {place} until {until}" / "一个成员的数据已隔离到 {place}，保留至 {until}",
+    DeletedWithoutData "no member had any data left to keep" / "所有成员都已没有可保留的数据",
+} } }
