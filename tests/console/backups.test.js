@@ -81,7 +81,7 @@ chapter('the pages work for a user who is denied DescribeEtcdRecovery', async ({
   assert.equal(await page.getByRole('alert').count(), 0);
   await look(page, 'denied');
   await page.locator('[data-snapshot=older]').getByRole('button', { name: 'Restore', exact: true }).click();
-  await page.getByRole('dialog').getByText('The latest archived write').waitFor();
+  await page.getByRole('dialog').getByText('The latest data').waitFor();
   assert.ok(await page.getByTestId('confirm').isEnabled());
   await page.context().close();
 });

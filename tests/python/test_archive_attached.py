@@ -94,7 +94,7 @@ def test_rolled_back_source_gets_a_new_timeline(version, tmp_path):
         second = archive.wait(server, subject.id, "a new timeline", lambda it: it["State"] == "archiving" and it["Timeline"] != first)
         assert [span["LastRevision"] for span in second["Spans"]] == [revision, revision + 19]
 
-        cetcd(server, "restore", "prod", "--latest", "--new", "latest", "--size", "1")
+        cetcd(server, "restore", "prod", "--at", "latest", "--new", "latest", "--size", "1")
         assert cetcd(server, "ctl", "latest", "--", "get", "key").split() == ["key", "lost"]
 
         # The running cluster has other data at the same revision.
@@ -117,7 +117,7 @@ def test_member_without_a_leader_is_not_a_quiet_cluster(version, tmp_path):
         assert datetime.fromisoformat(failing["Latest"]) <= datetime.fromisoformat(cut_at) + timedelta(seconds=1)
         assert "ArchiveCurrent" in problems(subject.api, subject.id)
         until("the loss of quorum is seen", lambda: {"Quorum", "ClusterAccessible"} & set(problems(subject.api, subject.id)))
-        cetcd(server, "restore", "prod", "--latest", "--new", "latest", "--size", "1")
+        cetcd(server, "restore", "prod", "--at", "latest", "--new", "latest", "--size", "1")
         assert cetcd(server, "ctl", "latest", "--", "get", "key").split() == ["key", "before"]
         source.start(1)
         with subject.client() as client:

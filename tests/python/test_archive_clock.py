@@ -5,7 +5,7 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 from support import archive
-from support.command import cetcd, output_of
+from support.command import cetcd
 from support.moments import Archived
 from support.server import NO_RATE_LIMIT, Server, needs_own_members
 from support.waiting import until
@@ -56,12 +56,12 @@ def test_snapshot_from_the_future_is_not_the_latest_data(version, tmp_path):
             cetcd(server, "snapshot", "create", subject.id, "misdated", **clock)
         subject.put("key", "newer")
         cetcd(server, "snapshot", "create", subject.id, "newer")
-        assert "snapshot newer" in output_of(server, "snapshot", "restore", subject.id, "--latest", "--replace", "--dry-run")
+        assert "newest snapshot, `newer`" in subject.restore("--at", "latest", "--replace", code=3)
 
         subject.put("key", "newest")
         lose_all_members(server)
         wait_for_loss(server.start(), subject.id)
-        subject.restore("--latest", "--replace")
+        subject.restore("--at", "latest", "--replace")
         assert value_of(subject) == "newest"
 
 

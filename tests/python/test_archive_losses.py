@@ -65,7 +65,7 @@ def test_missing_object_after_a_lost_host_needs_acceptance(lost, version, tmp_pa
         cetcd(new, "store", "recover", **settings)
         wait_for_loss(new.start(), subject.id)
 
-        refusal = cetcd(new, "snapshot", "restore", subject.id, "--latest", "--replace", code=3)
+        refusal = cetcd(new, "snapshot", "restore", subject.id, "--at", "latest", "--replace", code=3)
         assert "--accept-loss" in refusal and f"reached revision {revisions[-1]}" in refusal
         assert "gap" in output_of(new, "archive", "verify", subject.id, code=1).lower()
         assert archive.describe(new, subject.id)["Gaps"]
@@ -73,7 +73,7 @@ def test_missing_object_after_a_lost_host_needs_acceptance(lost, version, tmp_pa
         assert (lines["gap"]["Result"], lines["whole"]["Result"]) == ("failed", "restored")
         assert "--accept-loss" in lines["gap"]["Detail"]
 
-        cetcd(new, "snapshot", "restore", subject.id, "--latest", "--replace", "--accept-loss")
+        cetcd(new, "snapshot", "restore", subject.id, "--at", "latest", "--replace", "--accept-loss")
         with Client(described(Sdk(new), subject.id)["Endpoint"], subject.certificates) as client:
             assert client.get("key") == ("3" if lost == "segment" else "0")
         if lost == "segment":
@@ -85,7 +85,7 @@ def test_unreadable_archive_blocks_latest_only_after_a_loss(own_server, version,
     subject.put("key", "in the snapshot")
     cetcd(own_server, "snapshot", "create", subject.id, "older")
     subject.put("key", "in the archive")
-    assert "older" in output_of(own_server, "snapshot", "restore", subject.id, "--latest", "--replace", "--dry-run")
+    assert "older --replace" in subject.restore("--at", "latest", "--replace", "--dry-run", code=3)
 
     lose_all_members(own_server)
     folder, away = folder_of(subject), tmp_path / "away"
@@ -93,12 +93,12 @@ def test_unreadable_archive_blocks_latest_only_after_a_loss(own_server, version,
     folder.symlink_to(folder.name)
     wait_for_loss(own_server.start(), subject.id)
     for flags in ([], ["--dry-run"]):
-        refusal = subject.restore("--latest", "--replace", *flags, code=3)
+        refusal = subject.restore("--at", "latest", "--replace", *flags, code=3)
         assert "--accept-loss" in refusal and "newer data may exist" in refusal
 
     folder.unlink()
     away.rename(folder)
-    subject.restore("--latest", "--replace")
+    subject.restore("--at", "latest", "--replace")
     assert value_of(subject) == "in the archive"
 
 
@@ -128,8 +128,8 @@ def test_latest_includes_the_writes_that_waited_for_storage(is_reported, own_ser
         folder.unlink()
         away.rename(folder)
         if not is_reported:
-            assert "may have later writes" in subject.restore("--latest", "--replace", code=3)
-    subject.restore("--latest", "--replace")
+            assert "may have later writes" in subject.restore("--at", "latest", "--replace", code=3)
+    subject.restore("--at", "latest", "--replace")
     assert value_of(subject) == "spooled"
 
 

@@ -32,7 +32,7 @@ def test_lost_host_is_restored_with_read_only_credentials(version, tmp_path):
         with host(settings, key_of=old) as new:
             cetcd(new, "store", "recover", **settings)
             wait_for_loss(new.start(), subject.id)
-            cetcd(new, "snapshot", "restore", "--all", "--latest")
+            cetcd(new, "snapshot", "restore", "--all")
             assert value_in(new, "orders") == "newest"
             said = output_of(new, "snapshot", "restore", "orders", "--revision", str(earlier), "--new", "copy")
             assert "may not be kept as a snapshot" in said
@@ -78,16 +78,16 @@ def test_failed_replay_withdraws_the_damaged_moments(damaged, own_server, versio
     def offered():
         return subject.api.extension("DescribeEtcdRecovery", {"InstanceId": subject.id})["Newest"]["Revision"]
 
-    assert "damaged" in subject.restore("--latest", "--new", "failed", code=1)
+    assert "damaged" in subject.restore("--at", "latest", "--new", "failed", code=1)
     until("the moments are withdrawn", lambda: offered() == revisions[kept], 20)
-    assert "--accept-loss" in subject.restore("--latest", "--new", "partial", code=3)
-    subject.restore("--latest", "--new", "partial", "--accept-loss")
+    assert "--accept-loss" in subject.restore("--at", "latest", "--new", "partial", code=3)
+    subject.restore("--at", "latest", "--new", "partial", "--accept-loss")
     assert value_in(own_server, "partial") == str(kept)
 
     assert victim.read_bytes() == spoiled
     victim.write_bytes(intact)
     cetcd(own_server, "archive", "verify", subject.id)
-    subject.restore("--latest", "--new", "whole")
+    subject.restore("--at", "latest", "--new", "whole")
     assert value_in(own_server, "whole") == "3"
 
 
@@ -102,7 +102,7 @@ def test_archive_of_a_vendors_build_is_replayed_with_that_build(official, versio
         subject.put("key", "archived")
         lose_all_members(server)
         wait_for_loss(server.start(), subject.id)
-        subject.restore("--latest", "--replace")
+        subject.restore("--at", "latest", "--replace")
         with subject.client() as client:
             assert client.get("key") == "archived"
         if official == "absent":

@@ -77,7 +77,7 @@ def test_all_disks_lost_under_writes_gives_an_exact_prefix(own_server, line, tmp
     own_server.start()
     until("the loss is confirmed", lambda: subject.api.extension("DescribeEtcdHealth", {"InstanceId": subject.id})["DataLost"], 60)
     assert "--at latest --replace" in str(subject.api.extension("DescribeEtcdHealthSummary", {"InstanceIds": [subject.id]}))
-    subject.restore("--latest", "--replace")
+    subject.restore("--at", "latest", "--replace")
     restored = subject.state()
     kept = max(revision for _, revision, *_ in restored["keys"].values()) - 1
     print(f"{line}: {kept} of {len(history) - 1} acknowledged writes were restored")
@@ -98,7 +98,7 @@ def test_new_host_restores_the_archive(version, tmp_path):
         (new.data_dir / "master.key").touch(0o600)
         (new.data_dir / "master.key").write_bytes((old.data_dir / "master.key").read_bytes())
         cetcd(new, "store", "recover", **settings)
-        assert "from the archive" in cetcd(new.start(), "snapshot", "restore", "--all", "--latest")
+        assert "from the archive" in cetcd(new.start(), "snapshot", "restore", "--all")
         with Client(described(Sdk(new), subject.id)["Endpoint"], subject.certificates) as client:
             assert state(client) == wanted
 

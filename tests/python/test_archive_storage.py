@@ -267,6 +267,6 @@ def test_recipe_recovers_deleted_objects_from_their_versions(version, tmp_path):
             shutil.copy(old.data_dir / "master.key", new.data_dir)
             cetcd(new, "store", "recover", **recovered)
             new.start()
-            cetcd(new, "snapshot", "restore", "--all", "--latest", "--yes")
+            cetcd(new, "snapshot", "restore", "--all", "--yes")
             with subject.client() as client:
                 assert (client.get("k1"), client.get("k2")) == ("only in the archive", "after the deletion")

@@ -159,7 +159,7 @@ def test_deleted_instance_without_snapshots_keeps_its_archive(own_server, versio
         wait_until_gone(subject.api, subject.id)
     wait(subject, "the spool is uploaded", lambda found: found["State"] == "disabled" and found["LatestRevision"] == revision)
     assert "orders" in cetcd(server, "list", "--deleted")
-    cetcd(server, "snapshot", "restore", "orders", "--latest", "--new", "again")
+    cetcd(server, "snapshot", "restore", "orders", "--at", "latest", "--new", "again")
     # That restore has made a snapshot. The last one must not take the archive's key with it.
     delete_snapshots(subject)
     restart(server)

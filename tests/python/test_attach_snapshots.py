@@ -52,7 +52,7 @@ def test_cluster_without_quorum_is_backed_up(tmp_path, version):
         source.kill(1)
         until("quorum loss is reported", lambda: "Quorum" in problems(api, instance))
         assert taken(api, instance, "survivor", 40)["Revision"] == 2
-        assert "survivor" in output_of(server, "snapshot", "restore", "prod", "--latest", "--new", "copy", "--size", "1")
+        assert "survivor" in output_of(server, "snapshot", "restore", "prod", "--at", "latest", "--new", "copy", "--size", "1")
         assert "value" in cetcd(server, "ctl", "copy", "--", "get", "last")
 
 
@@ -78,7 +78,7 @@ def test_loss_is_noticed_after_the_revision_has_caught_up(tmp_path, version, los
             source.etcdctl("compaction", "5")
         server.start()
         assert "no longer has the history" in reported_loss(api, instance)["Reason"]
-        assert "may lack the data" in output_of(server, "snapshot", "restore", "prod", "--latest", "--new", "copy", "--dry-run")
+        assert "may lack the data" in output_of(server, "snapshot", "restore", "prod", "--at", "latest", "--new", "copy", "--dry-run")
         accept(server, source, instance)
 
 

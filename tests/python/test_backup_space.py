@@ -30,7 +30,8 @@ def stored(shop):
 
 def assert_restores(shop):
     shop.client.put("/config", "bad")
-    shop.run("snapshot restore", "--latest", "--replace", "--yes")
+    newest = max((one for one in shop.snapshots() if one["State"] == "done"), key=lambda one: one["Revision"])
+    shop.run("snapshot restore", newest["Name"], "--replace", "--yes")
     until("the cluster serves", shop.client.answers, 60)
     assert shop.client.get("/config") == "good"
 

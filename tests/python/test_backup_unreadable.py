@@ -75,7 +75,7 @@ def recovered_keys(bucket, subject):
         said = output_of(new, "store", "recover", **bucket.settings())
         assert ("audit log file is recovered only" in said) == bool(bucket.names(AUDIT) & bucket.cold), said
         wait_for_loss(new.start(), subject.id)
-        cetcd(new, "snapshot", "restore", "--all", "--latest")
+        cetcd(new, "snapshot", "restore", "--all")
         return cetcd(new, "ctl", "orders", "--", "get", "", "--prefix", "--keys-only").split()
 
 
@@ -94,7 +94,7 @@ def test_backups_continue_and_unreadable_snapshots_are_reported(version, tmp_pat
             assert REMEDY in reported(subject, "BackupsPresent", names)
             assert offered(subject) == ["denied", "cold"]
             assert REMEDY in subject.restore("old", "--new", "copy", "--dry-run", code=3)
-            subject.restore("--latest", "--new", "copy", "--dry-run")
+            subject.restore("--at", "latest", "--new", "copy", "--dry-run")
 
         bucket.cold = set()
         wait_until_holds(subject, "BackupsPresent")

@@ -10,7 +10,7 @@ import shlex
 from pathlib import Path
 
 import pytest
-from support.command import cetcd, output_of
+from support.command import cetcd
 from support.imports import Source
 from support.members import member_processes
 from support.server import BINARY, NO_RATE_LIMIT, VERSIONS, Server, installed, needs_own_members
@@ -305,7 +305,7 @@ def test_at_latest_is_the_newest_data_wherever_it_is(server):
     cetcd(server, "archive", "enable", "moving")
     put("in the archive")
     until("the write is archived", lambda: cetcd(server, "archive", "status", "moving", "-o", "json")["LatestRevision"] == 3)
-    assert "the snapshot first" in output_of(server, "restore", "moving", "--latest", "--new", "target", "--dry-run")
+    assert "first --replace" in cetcd(server, "restore", "moving", "--at", "latest", "--replace", "--dry-run", code=3)
     assert restored() == "in the archive"
 
     cetcd(server, "archive", "disable", "moving")

@@ -1,4 +1,4 @@
-"""Recovery from the loss of a host: the guide as written, and the corner cases of `snapshot restore --all --latest`."""
+"""Recovery from the loss of a host: the guide as written, and the corner cases of `snapshot restore --all`."""
 
 import contextlib
 import json
@@ -166,7 +166,7 @@ def follow_the_guide(server, settings, version, tmp_path):
     _, payments, files = instances["payments"]
     status = etcdctl(version, payments["Endpoint"], files, "--user", f"root:{PASSWORD}", "auth", "status").stdout
     assert "Authentication Status: true" in status
-    assert {line["Result"] for line in cetcd(server, "snapshot", "restore", "--all", "--latest", "-o", "json")} == {"skipped"}
+    assert {line["Result"] for line in cetcd(server, "snapshot", "restore", "--all", "-o", "json")} == {"skipped"}
 
     orders, etcd, files = instances["orders"]
     members = member_processes(server, orders)
@@ -197,7 +197,7 @@ def follow_the_guide(server, settings, version, tmp_path):
 def restore_all(server, *options, code=0, **environment):
     """The report's lines by instance name."""
     done = subprocess.run(
-        [BINARY, "snapshot", "restore", "--all", "--latest", "-o", "json", *options],
+        [BINARY, "snapshot", "restore", "--all", "-o", "json", *options],
         capture_output=True,
         text=True,
         timeout=300,
@@ -324,14 +324,15 @@ def test_all_keeps_a_survivor_and_latest_falls_back_for_a_new_instance(own_serve
     assert line["Result"] == "failed" and "newer data than any snapshot" in line["Detail"]
     assert list(member_processes(server, instance).values()) == [survivor]
 
-    copy = cetcd(server, "snapshot", "restore", "orders", "--latest", "--new", "copy", "--size", "1").strip()
+    copy = cetcd(server, "snapshot", "restore", "orders", "--at", "latest", "--new", "copy", "--size", "1").strip()
     with Client(described(api, copy)["Endpoint"], credentials_of(api, copy, tmp_path / "copy")) as client:
         assert client.get("state") == "good"
     until("the failed attempt is deleted", lambda: sorted(cetcd(server, "list", "-o", "name").split()) == sorted([instance, copy]))
 
 
 @pytest.mark.parametrize(
-    "arguments", ["", "orders", "--latest", "orders one --latest", "orders --all", "--all --new copy", "--all --size 1"]
+    "arguments",
+    ["", "orders", "--at latest", "orders one --at latest", "orders --latest", "orders --all", "--all --new copy", "--all --size 1"],
 )
 def test_contradictory_restore_arguments_are_refused(arguments):
     done = subprocess.run([BINARY, "snapshot", "restore", *arguments.split()], capture_output=True, text=True, check=False)

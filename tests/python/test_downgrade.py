@@ -1,5 +1,7 @@
 """`cetcd downgrade` on real etcd, and its effects on backups, the archive and members that join."""
 
+import re
+
 import pytest
 from support import archive
 from support.changes import SteadyWriter, tasks_of, until_idle
@@ -71,7 +73,8 @@ def test_minor_downgrade_keeps_writes_backups_and_the_archive(own_server, tmp_pa
     assert cetcd(server, "kv", "get", copy, "during").strip() == "downgrade"
     cetcd(server, "delete", copy)
     assert "--new NAME" in cetcd(server, "restore", instance, "newer", "--replace", code=3)
-    assert f"after-{old}" in output_of(server, "restore", instance, "--latest", "--replace")
+    (last,) = re.findall(rf"(\S*after-{old}\S*) --replace", cetcd(server, "restore", instance, "--at", "latest", "--replace", code=3))
+    cetcd(server, "restore", instance, last, "--replace")
     assert cetcd(server, "kv", "get", instance, "during").strip() == "downgrade"
 
 

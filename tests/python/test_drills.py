@@ -83,5 +83,7 @@ def test_model_refuses_older_rejected_and_invented_data():
 
 
 def test_only_complete_remedies_are_followed():
-    text = "See `cetcd logs a`. Run `cetcd restore ID OLD --new NAME` or `cetcd restore ID --latest --new NAME`.\n  Next: cetcd recover a"
-    assert remedies(text, "a", "b", "/data") == [("restore", "a", "--latest", "--new", "b"), ("recover", "a")]
+    text = (
+        "See `cetcd logs a`. Run `cetcd restore ID OLD --new NAME` or `cetcd restore ID --at latest --new NAME`.\n  Next: cetcd recover a"
+    )
+    assert remedies(text, "a", "b", "/data") == [("restore", "a", "--at", "latest", "--new", "b"), ("recover", "a")]

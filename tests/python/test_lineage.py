@@ -123,7 +123,7 @@ def test_writes_between_two_reverts_need_a_decision(hosts, version, tmp_path, pa
         host.roll_back(part)
         host.loss()
 
-    latest = ["snapshot", "restore", host.id, "--latest", "--replace", "--dry-run"]
+    latest = ["snapshot", "restore", host.id, "--at", "latest", "--replace", "--dry-run"]
     until("the second revert is noticed", lambda: any(one["Blocking"] for one in recovery(host.server, host.id)["Omissions"]), 60)
     assert "between --replace" in cetcd(host.server, *latest, code=3)
 

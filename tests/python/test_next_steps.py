@@ -37,9 +37,8 @@ def value(server, instance, key):
 
 def test_refused_copy_never_suggests_replacing_the_original(subject):
     gap(subject)
-    for data in (["--latest"], ["--at", "latest"]):
-        refusal = cetcd(subject.server, "restore", subject.id, *data, "--new", "second", code=3)
-        assert suggested(refusal)[-2:] == ["--new", "second"] and "--replace" not in refusal, refusal
+    refusal = cetcd(subject.server, "restore", subject.id, "--at", "latest", "--new", "second", code=3)
+    assert suggested(refusal)[-2:] == ["--new", "second"] and "--replace" not in refusal, refusal
     cetcd(subject.server, *suggested(refusal))
     assert value(subject.server, "second", "key") == "value"
 

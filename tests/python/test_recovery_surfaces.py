@@ -146,27 +146,26 @@ def missing_version(subject):
 
 @dataclass(frozen=True)
 class Case:
-    """`newest` and `latest` are a snapshot's name or ARCHIVE, with a revision. `latest` is what `--latest` restores."""
+    """`newest` is a snapshot's name or ARCHIVE, with a revision."""
 
     arrange: Callable[[Subject], object]
     state: str
     newest: tuple[str, int] | None
-    latest: tuple[str, int] | None
     omissions: tuple[str, ...] = ()
     needs_acceptance: bool = False
 
 
 CASES = {
-    "nothing": Case(lambda it: it.create().write(), "serving", None, None),
-    "snapshot-only": Case(lambda it: it.create().write().snapshot("only"), "serving", ("only", 2), ("only", 2)),
-    "archive-only": Case(lambda it: it.create().enable_archive().write(), "serving", (ARCHIVE, 2), None),
-    "archive-newer": Case(archive_newer, "serving", (ARCHIVE, 3), ("older", 2)),
-    "snapshot-newer": Case(lambda it: archive_newer(it).disable_archive().write().snapshot("newer"), "serving", ("newer", 4), ("newer", 4)),
-    "gap": Case(gap, "lost", (ARCHIVE, 3), (ARCHIVE, 3), ("gap",), needs_acceptance=True),
-    "unreadable": Case(unreadable, "lost", ("older", 2), ("older", 2), ("unreadable",), needs_acceptance=True),
-    "missing-version": Case(missing_version, "deleted", ("older", 2), ("older", 2), ("version_missing",), needs_acceptance=True),
-    "lost": Case(lambda it: archive_newer(it).lose(), "lost", (ARCHIVE, 3), (ARCHIVE, 3)),
-    "deleted": Case(lambda it: archive_newer(it).delete(), "deleted", (ARCHIVE, 3), (ARCHIVE, 3)),
+    "nothing": Case(lambda it: it.create().write(), "serving", None),
+    "snapshot-only": Case(lambda it: it.create().write().snapshot("only"), "serving", ("only", 2)),
+    "archive-only": Case(lambda it: it.create().enable_archive().write(), "serving", (ARCHIVE, 2)),
+    "archive-newer": Case(archive_newer, "serving", (ARCHIVE, 3)),
+    "snapshot-newer": Case(lambda it: archive_newer(it).disable_archive().write().snapshot("newer"), "serving", ("newer", 4)),
+    "gap": Case(gap, "lost", (ARCHIVE, 3), ("gap",), needs_acceptance=True),
+    "unreadable": Case(unreadable, "lost", ("older", 2), ("unreadable",), needs_acceptance=True),
+    "missing-version": Case(missing_version, "deleted", ("older", 2), ("version_missing",), needs_acceptance=True),
+    "lost": Case(lambda it: archive_newer(it).lose(), "lost", (ARCHIVE, 3)),
+    "deleted": Case(lambda it: archive_newer(it).delete(), "deleted", (ARCHIVE, 3)),
 }
 
 
@@ -181,7 +180,7 @@ def answer_of(response):
 
 
 def expected(case):
-    return case.state, case.newest, case.latest, case.omissions, case.needs_acceptance
+    return case.state, case.newest, case.newest, case.omissions, case.needs_acceptance
 
 
 def plain(text):
@@ -243,7 +242,7 @@ def check_api_dry_run(subject, case, _):
     if case.needs_acceptance:
         assert getattr(refusal(), "code", None) == "OperationDenied"
         says(str(refusal()), ["AcceptLoss", *messages(subject.recovery())])
-    assert (refusal(AcceptLoss=case.needs_acceptance) is None) == bool(case.latest)
+    assert refusal(AcceptLoss=case.needs_acceptance) is None
 
 
 def check_cli_status(subject, case, _):
@@ -273,18 +272,15 @@ def check_cli_delete_prompt(subject, case, _):
 
 
 def check_cli_dry_run(subject, case, _):
-    command = ["restore", subject.id, "--latest", "--new", "copy", "--size", "1", "--version", subject.version, "--dry-run"]
+    command = ["restore", subject.id, "--at", "latest", "--new", "copy", "--size", "1", "--version", subject.version, "--dry-run"]
     done = run(subject, *command)
     if case.needs_acceptance:
         assert done.returncode != 0, done.stdout
         says(done.stdout, ["--accept-loss", *messages(subject.recovery())])
         done = run(subject, *command, "--accept-loss")
-    assert (done.returncode == 0) == bool(case.latest), done.stdout
-    choice, _, warning = done.stdout.partition("Newer data exists")
-    assert data_named_in(choice) == case.latest, done.stdout
-    assert data_named_in(warning) == (case.newest if case.latest not in (None, case.newest) else None), done.stdout
-    if case.newest and not case.latest:
-        assert re.search("--at|PointInTime", done.stdout), f"the refusal must point to the archive: {done.stdout}"
+    assert done.returncode == 0, done.stdout
+    assert data_named_in(done.stdout) == case.newest, done.stdout
+    assert ("starts with a new snapshot" in done.stdout) == (case.newest is None), done.stdout
 
 
 def check_console(subject, case, browser):

@@ -57,18 +57,19 @@ def server():
 def test_stored_loss_keeps_its_advice_and_the_advice_works(server):
     lost = facts(server, "lost")
     until("the loss is the only problem", lambda: problems(Sdk(server), lost["id"]) == {"HistoryKept"}, 120)
-    # The suggested command has another spelling now. The recorded one is run below.
+    # The suggested command has another spelling now.
     command = lost["report"]["command"].replace("--latest", "--at latest")
     assert loss_report(server, lost["id"]) == {**lost["report"], "command": command}
     assert branch(server, "lost") == lost["branch"]
 
-    assert state_after_restore(server, "lost", "--latest") == "newer"
+    assert state_after_restore(server, "lost", "--at=latest") == "newer"
     until("the loss is repaired", lambda: "HistoryKept" not in problems(Sdk(server), lost["id"]), 120)
 
 
 def test_latest_follows_the_recorded_branch(server):
     assert branch(server, "restored") == facts(server, "restored")["branch"]
-    assert state_after_restore(server, "restored", "--latest") == "continued"
+    newest = Sdk(server).extension("DescribeEtcdRecovery", {"InstanceId": facts(server, "restored")["id"]})["Snapshots"][0]
+    assert state_after_restore(server, "restored", newest["SnapshotName"]) == "continued"
     assert state_after_restore(server, "restored", "rejected") == "rejected"
 
 

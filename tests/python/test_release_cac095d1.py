@@ -1,6 +1,7 @@
 """Everything that release cac095d1 stored opens whole: change IDs, an accepted loss and a restore."""
 
 import json
+import re
 from pathlib import Path
 
 import pytest
@@ -50,7 +51,9 @@ def test_change_ids_select_the_same_revisions(server, name):
 @pytest.mark.parametrize("name", ["accepted", "restored"])
 def test_rejected_data_is_restored_only_by_name(server, name):
     assert "lost data" not in output_of(server, "status", name)
-    for source, value in [("--latest", "kept"), ("rejected", "rejected")]:
+    refusal = cetcd(server, "snapshot", "restore", name, "--at", "latest", "--replace", "--yes", code=3)
+    (newest,) = re.findall(r"its newest snapshot, `(.+?)`", refusal)
+    for source, value in [(newest, "kept"), ("rejected", "rejected")]:
         cetcd(server, "snapshot", "restore", name, source, "--replace", "--yes")
         with client_of(server, name) as client:
             assert client.get("/state") == value

@@ -54,7 +54,7 @@ def replace(hosts, host):
     """Follows the guide for a lost host."""
     new = hosts(host.server)
     until("the loss is seen", lambda: recovery(new, host.id)["State"] == "lost", 90)
-    cetcd(new, "snapshot", "restore", "--all", "--latest")
+    cetcd(new, "snapshot", "restore", "--all")
     return new
 
 
@@ -91,7 +91,7 @@ def test_rollback_is_stored_once_the_storage_accepts_it(hosts, version, tmp_path
 
     cetcd(host.server, "snapshot", "delete", host.id, "good", "--yes")
     cetcd(host.server, "delete", host.id, "--yes")
-    assert "given up" in cetcd(host.server, "snapshot", "restore", host.id, "--latest", "--new=copy", code=3)
+    assert "given up" in cetcd(host.server, "snapshot", "restore", host.id, "--at", "latest", "--new=copy", code=3)
     for snapshot in backups(host.api, host.id):
         cetcd(host.server, "snapshot", "delete", host.id, snapshot["Name"], "--yes")
     until("the record is deleted with the last snapshot", lambda: not stored.exists())
@@ -170,7 +170,7 @@ def test_detached_cluster_remembers_its_loss(version, tmp_path, archived, accept
             taken(api, instance, "wiped")
         before = recovery(server, instance)["Latest"]["Revision"]
         cetcd(server, "delete", "prod", "--yes")
-        cetcd(server, "snapshot", "restore", instance, "--latest", "--new=copy", "--size=1")
+        cetcd(server, "snapshot", "restore", instance, "--at", "latest", "--new=copy", "--size=1")
         assert (keys(server, "copy"), before) == ((["new"], 2) if accepted else (["old"], 6))
 
 
@@ -185,7 +185,7 @@ def test_detaching_before_the_next_base_does_not_block_the_restore(version, tmp_
         until("the rebuilt cluster is watched", lambda: watching in server.log.read_text(), 60, 0.01)
         put(source, "new")
         cetcd(server, "delete", "prod", "--yes")
-        cetcd(server, "snapshot", "restore", instance, "--latest", "--new=copy", "--size=1")
+        cetcd(server, "snapshot", "restore", instance, "--at", "latest", "--new=copy", "--size=1")
         assert keys(server, "copy") == ["old"]
 
 

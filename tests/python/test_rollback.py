@@ -180,7 +180,7 @@ def test_archive_that_followed_the_rollback_does_not_hide_a_snapshot(server, ver
     host.roll_back(EVERYTHING, "caught-up")
     host.loss()
 
-    refused = cetcd(server, "snapshot", "restore", host.id, "--latest", "--replace", code=3)
+    refused = cetcd(server, "snapshot", "restore", host.id, "--at", "latest", "--replace", code=3)
     assert "Another history" in refused and "good --replace" in refused
     cetcd(server, *host.next_command())
     assert host.is_well() and host.has("old/19")

@@ -72,7 +72,7 @@ def test_every_surface_offers_the_intact_database_and_recover_keeps_all_keys(own
     status = cetcd(server, "status", instance)
     assert f"in the snapshot {name}" in status and "--skip-backup" not in status and "restore a snapshot" not in status
     assert name in output_of(server, "recover", instance)
-    assert name in output_of(server, "restore", instance, "--latest", "--replace", "--skip-backup", "--dry-run")
+    assert name in output_of(server, "restore", instance, "--at", "latest", "--replace", "--skip-backup", "--dry-run")
 
     cetcd(server, "recover", instance, "--yes")
     until("the cluster serves", client.answers, 60)
@@ -108,7 +108,7 @@ def test_latest_restores_the_newest_database_if_all_wals_are_lost(own_server: Se
     instance, client = damaged(server, version, tmp_path, 3, empty_the_wal)
     await_salvage(server, instance)
     until("all databases are compared", lambda: next_command(server, instance) == f"cetcd recover {instance}")
-    cetcd(server, "restore", instance, "--latest", "--replace", "--skip-backup", "--yes")
+    cetcd(server, "restore", instance, "--at", "latest", "--replace", "--skip-backup", "--yes")
     until("the cluster serves", client.answers, 60)
     assert client.prefix("kept/") == KEYS
     assert_survives_the_next_backup(server, instance, 3)
@@ -124,7 +124,7 @@ def test_damaged_database_is_not_offered_and_stays_in_quarantine(own_server: Ser
     instance, client = damaged(server, version, tmp_path, 1, both)
     until("the damage is found", lambda: "its data is damaged" in health(Sdk(server), instance)["Quorum"]["Reason"], 60)
     assert "cannot recover" in cetcd(server, "recover", instance, code=1)
-    cetcd(server, "restore", instance, "--latest", "--replace", "--skip-backup", "--yes")
+    cetcd(server, "restore", instance, "--at", "latest", "--replace", "--skip-backup", "--yes")
     until("the cluster serves", client.answers, 60)
     assert not client.prefix("kept/")
     assert_survives_the_next_backup(server, instance, 1)

@@ -137,7 +137,7 @@ class Site:
         new = self.new_host(**storage)
         cetcd(new, "store", "recover", *flags, **new.settings)
         wait_for_loss(new.start(), self.orders.id)
-        cetcd(new, "snapshot", "restore", "--all", "--latest", "--yes", *["--accept-loss"] * accepts_loss)
+        cetcd(new, "snapshot", "restore", "--all", "--yes", *["--accept-loss"] * accepts_loss)
         return new, cetcd(new, "kv", "get", "orders", "key").strip()
 
     def choices(self):

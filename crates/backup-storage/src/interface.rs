@@ -3,6 +3,7 @@
 use std::{collections::BTreeSet, path::PathBuf};
 
 use async_trait::async_trait;
+use cetcd_backup::jobs::JobFolder;
 use cetcd_cluster::{Login, Target};
 use cetcd_core::{
     EtcdVersion, Instance, InstanceId,
@@ -122,6 +123,11 @@ pub trait Backups: Send + Sync + 'static {
         Err(BackupError { reason: "this backup storage takes no database files".to_owned(), cause: Cause::Refused })
     }
 
+    /// Saves a verified snapshot of `member` on this host. The storage is not used. A lack of space is [`Cause::Refused`].
+    async fn save_locally(&self, _member: &Target) -> Result<LocalSnapshot, BackupError> {
+        Err(BackupError { reason: "this host saves no snapshots".to_owned(), cause: Cause::Refused })
+    }
+
     /// Returns the decrypted snapshot that `fetch` downloaded for this restore. If the file is gone, it is fetched
     /// again.
     async fn fetched_file(&self, snapshot: &Snapshot, restore: &str) -> Result<PathBuf, BackupError>;
@@ -152,6 +158,16 @@ pub struct TakenSnapshot {
     pub location: String,
     /// The time of its data, if that is not from this attempt: an earlier attempt's start, or a moment of the archive.
     pub earlier_start: Option<Timestamp>,
+}
+
+/// A snapshot in a temporary file.
+pub struct LocalSnapshot {
+    /// The file.
+    pub file: PathBuf,
+    /// The revision of its keys.
+    pub revision: i64,
+    /// The folder of the file, which is removed on drop.
+    pub folder: Option<JobFolder>,
 }
 
 /// The member that a snapshot is taken from.

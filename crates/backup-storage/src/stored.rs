@@ -8,6 +8,7 @@ mod clones;
 mod import;
 mod inheritance;
 mod keys;
+mod local;
 mod moment;
 mod places;
 mod rehearsal;
@@ -568,6 +569,10 @@ impl Backups for StoredBackups {
         from: &super::StoppedMember<'_>,
     ) -> Result<TakenSnapshot, BackupError> {
         self.store_member_database(instance, snapshot, from).await
+    }
+
+    async fn save_locally(&self, member: &cetcd_cluster::Target) -> Result<super::LocalSnapshot, BackupError> {
+        self.save_member_snapshot(member).await
     }
 
     async fn fetched_file(&self, snapshot: &Snapshot, restore: &str) -> Result<PathBuf, BackupError> {

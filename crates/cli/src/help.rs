@@ -166,7 +166,7 @@ mod tests {
             let help = parse(&format!("{restore} -h")).unwrap_err().to_string();
             assert!(help.contains(&format!("Usage: {restore} [OPTIONS] [ID] [NAME]")), "{help}");
             for (rest, is_valid) in
-                [("a b", true), ("a --latest", true), ("--all", true), ("a", true), ("--latest", false)]
+                [("a b", true), ("a --at latest", true), ("--all", true), ("a", true), ("--at latest", false)]
             {
                 assert_eq!(parse(&format!("{restore} {rest}")).is_ok(), is_valid, "{restore} {rest}");
             }

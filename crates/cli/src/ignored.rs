@@ -143,8 +143,8 @@ mod tests {
     #[test]
     fn flag_that_would_give_a_wrong_result_is_refused() {
         for (line, flag) in [
-            ("cetcd restore a --latest --replace --vpc b", "--vpc"),
-            ("cetcd snapshot restore a --latest --replace --option metrics=basic", "--option"),
+            ("cetcd restore a --at latest --replace --vpc b", "--vpc"),
+            ("cetcd snapshot restore a --at latest --replace --option metrics=basic", "--option"),
             ("cetcd --dry-run ctl a -- del b", "--dry-run"),
             ("cetcd account list --endpoint https://elsewhere.example", "--endpoint"),
         ] {
@@ -155,8 +155,8 @@ mod tests {
     #[test]
     fn only_a_typed_flag_without_effect_gets_a_warning() {
         for (line, count) in [
-            ("cetcd restore a --latest --new b --skip-backup", 1),
-            ("cetcd restore a --latest --new b --vpc c", 0),
+            ("cetcd restore a --at latest --new b --skip-backup", 1),
+            ("cetcd restore a --at latest --new b --vpc c", 0),
             ("cetcd resize a 3 --no-wait --timeout 5s", 1),
             ("cetcd resize a 3 --no-wait", 0),
             ("cetcd settings a --no-wait --timeout 5s", 0),

@@ -26,9 +26,9 @@ const NOW: &str = "now";
 #[derive(Debug, Clone, Default, clap::Args)]
 #[group(id = "moment", multiple = false)]
 pub struct Moment {
-    /// `latest` for the newest restorable data. With the archive, also a time: 2026-11-29T20:15:00Z, 10m (ago) or now
+    /// `latest` for the newest data. With the archive, also a time: 2026-11-29T20:15:00Z, 10m (ago) or now
     #[arg(long, value_name = "TIME")]
-    #[arg(add = CalledElsewhere(&["to", "time"]))]
+    #[arg(add = CalledElsewhere(&["to", "time", "latest"]))]
     at: Option<String>,
     /// Restore the archive up to this revision
     #[arg(long)]
@@ -42,11 +42,6 @@ pub struct Moment {
 }
 
 impl Moment {
-    /// The same as `--at latest`.
-    pub fn latest() -> Self {
-        Self { at: Some(LATEST.to_owned()), ..Self::default() }
-    }
-
     /// The same as `--index`.
     pub fn at_index(index: u64) -> Self {
         Self { index: Some(index), ..Self::default() }
@@ -91,8 +86,8 @@ impl Moment {
             }
 
             let problem = format!(
-                "the archive of {id} is {} and lacks the newest writes. Use `--at latest` for the newest stored data, \
-                 or take a snapshot",
+                "the archive of {id} is {} and lacks the newest writes. Take a snapshot, or copy the \
+                 instance with `cetcd restore {id} --at latest --new NAME`",
                 archive.state
             );
             ensure!(["starting", "archiving"].contains(&archive.state.as_str()), problem);

@@ -42,12 +42,13 @@ pub fn summary_with_omissions(recovery: &DescribeEtcdRecoveryResponse) -> String
     omissions.fold(one_line(&recovery.summary), |text, line| text + &line)
 }
 
-/// Reports which data `--latest` would restore. Prints nothing if the lookup fails, as when a policy denies it.
+/// Reports which data `--at latest` would restore. Prints nothing if the lookup fails, as when a policy denies it.
 pub fn preview_latest(client: &Client, id: &str) {
     let ui = client.ui();
     let Ok(recovery) = fetch_report(client, id, true) else { return };
     if let Some(latest) = &recovery.latest {
-        inform!(ui, "{id}: the latest data is {}", describe_point(latest));
+        let subject = if recovery.state == "serving" { "newest backup" } else { "latest data" };
+        inform!(ui, "{id}: the {subject} is {}", describe_point(latest));
         warn_about_lost_history(client, id);
     }
     // If the restore needs `--accept-loss`, its refusal lists the omissions instead.

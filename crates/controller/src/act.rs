@@ -3,6 +3,7 @@
 mod archive;
 mod auth;
 mod budget;
+mod bump;
 mod downgrade;
 mod endpoint;
 pub(crate) mod halt;
@@ -155,6 +156,7 @@ pub(crate) async fn perform_action(world: &World, subject: &Subject<'_>, action:
         | Action::AgeLog
         | Action::TrimHistory
         | Action::SalvageDatabase { .. }
+        | Action::StageBump { .. }
         | Action::TakeUpgradeSnapshot
         | Action::TakeFinalBackup
         | Action::Compact
@@ -214,6 +216,7 @@ pub(crate) async fn perform_action(world: &World, subject: &Subject<'_>, action:
         Action::Quarantine { ordinals } => recovery::quarantine(world, subject, ordinals).await,
         Action::DropQuarantined { name } => Ok(world.members.drop_quarantined(&instance.id, name).await?),
         Action::ForceNewCluster { ordinal } => recovery::force_new_cluster(world, subject, *ordinal).await,
+        Action::SwapBump { ordinal } => bump::swap(world, subject, *ordinal).await,
         Action::EndRecovery { forced } => recovery::finish(world, subject, *forced).await,
         Action::Release => release::release(world, subject).await,
         Action::Forget => forget_instance(world, subject).await,

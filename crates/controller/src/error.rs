@@ -90,6 +90,12 @@ pub enum Error {
         /// Which member, and what is waited for.
         reason: String,
     },
+    /// The snapshot that a restore needs is still being taken.
+    #[error("the snapshot {name} is still being taken")]
+    NotYetTaken {
+        /// Its name.
+        name: String,
+    },
     /// The desired Prometheus fails to scrape the instance.
     #[error("Prometheus monitoring is not in the desired state yet: {reason}")]
     NotWatched {
@@ -100,10 +106,15 @@ pub enum Error {
 
 impl Error {
     /// Whether the action failed only because it came too early: a learner still lags, a member has just come back, a
-    /// pod is starting, or a Prometheus has not caught up.
+    /// pod is starting, a snapshot is being taken, or a Prometheus has not caught up.
     pub fn is_too_early(&self) -> bool {
         use cetcd_cluster::Error as Etcd;
-        if matches!(self, Self::NotYetWatched { .. } | Self::Runtime(cetcd_runtime::Error::Starting { .. })) {
+        if matches!(
+            self,
+            Self::NotYetWatched { .. }
+                | Self::NotYetTaken { .. }
+                | Self::Runtime(cetcd_runtime::Error::Starting { .. })
+        ) {
             return true;
         }
         let Self::Etcd(error) = self else { return false };

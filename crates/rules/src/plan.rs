@@ -5,6 +5,7 @@
 //! It tries the rules in the order of [`RULES`].
 
 mod auth;
+pub mod bump;
 mod certificates;
 mod cordon;
 mod corrupt;

@@ -16,6 +16,7 @@ use cetcd_core::{
         migration::Stage,
         recovery::QuorumLoss,
     },
+    report::reason::Fact,
 };
 use cetcd_store::{
     Entry,
@@ -159,6 +160,10 @@ impl Audit {
         if let (None, Some(recovery)) = (before.quorum.recovery(), next.quorum.recovery()) {
             self.check_recovery(id, &before, recovery.from.ordinal, host, now);
         }
+        if before.recovered != next.recovered {
+            self.check_revisions_after_recovery(id, &next, host);
+        }
+        let is_bumped = before.quorum.recovery().is_some() && next.cluster_before_bump() == before.cluster_id;
         let source =
             self.instances.get(id).and_then(|instance| instance.spec.requests.restore.as_ref()).map(|r| &r.source);
         if let (None, Some(_), Some(source)) = (before.restore.in_progress(), next.restore.in_progress(), source)
@@ -179,12 +184,14 @@ impl Audit {
                 kept(
                     "the cluster ID",
                     before.cluster_id.is_none()
+                        || is_bumped
                         || before.cluster_id == next.cluster_id
                         || next.restore.in_progress().is_some_and(|begun| begun.committed),
                 ),
                 kept(
                     "the token",
                     is_aborted
+                        || is_bumped
                         || before.cluster_token.is_empty()
                         || before.cluster_token == next.cluster_token
                         || next.restore.in_progress().is_some_and(|begun| begun.committed),
@@ -231,6 +238,17 @@ impl Audit {
         }
         if let Some(better) = host.better_survivor(id, ordinal, now) {
             self.record_violation(format!("{id} goes on with member {ordinal}, though member {better} holds more"));
+        }
+    }
+
+    /// Checks the end of a forced recovery. If it uses a revision again, it must report that. A bump replaces the cluster,
+    /// and the new one has dropped nothing.
+    fn check_revisions_after_recovery(&mut self, id: &InstanceId, status: &Status, host: &Host) {
+        let Some((recovered, cluster)) = status.recovered.as_ref().zip(host.clusters.get(id)) else { return };
+        if let Some(seen) = cluster.dropped
+            && !recovered.bump.facts().contains(&Fact::WatchesMustRestart)
+        {
+            self.record_violation(format!("{id} uses the revisions up to {seen} again, and does not say so"));
         }
     }
 

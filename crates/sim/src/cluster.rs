@@ -40,6 +40,8 @@ pub(crate) struct Cluster {
     pub version: crate::downgrade::ClusterVersion,
     /// The oldest readable revision, if the scenario models the cost of history.
     pub oldest: Option<i64>,
+    /// The last acknowledged write that the last forced start dropped. Clients have seen its revision.
+    pub dropped: Option<u64>,
 }
 
 /// A member as the cluster lists it.
@@ -96,6 +98,7 @@ impl Cluster {
             history: Vec::new(),
             version: crate::downgrade::ClusterVersion::default(),
             oldest: None,
+            dropped: None,
         }
     }
 
@@ -473,6 +476,7 @@ impl Host {
             let what = format!("{id} lost write {write} of {at} ms, said to be held by member {ordinal}");
             self.violations.push(what);
         }
+        cluster.dropped = Some(cluster.acknowledged).filter(|last| *last > data.index);
         cluster.acknowledged = cluster.acknowledged.min(data.index);
         cluster.history.retain(|(_, write)| *write <= data.index);
         cluster.alarms.retain(|alarm| *alarm == data.id);

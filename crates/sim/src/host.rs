@@ -396,7 +396,10 @@ impl Host {
             return;
         }
         self.formed.insert(instance.clone(), BTreeSet::from([cluster]));
-        let seen = self.clusters.get(instance).map_or(seen, |before| before.acknowledged.max(seen));
+        let seen = self
+            .clusters
+            .get(instance)
+            .map_or(seen, |before| before.acknowledged.max(before.dropped.unwrap_or(0)).max(seen));
         if index <= seen {
             self.violations.push(format!("the revisions of {instance} go back from {seen} to {index}"));
         }

@@ -59,7 +59,7 @@ class Disasters:
             self._lose_data()
             if self.changes.is_hibernated:
                 self.changes.wake("--no-wait")
-            command = ("snapshot", "restore", "--all", "--latest")
+            command = ("snapshot", "restore", "--all")
             self.owner.dry_run(*command)
             if not self.site.run(*command, "--yes", TIMEOUT, check=False).returncode:
                 self.owner.check_result(command)
@@ -291,7 +291,7 @@ class Disasters:
                 until(
                     "the loss is confirmed", lambda: self.site.ask("DescribeEtcdHealth", InstanceId=self.owner.id)["DataLost"], PATIENCE, 1
                 )
-                self.site.run("snapshot", "restore", self.owner.id, "--latest", "--replace", "--no-wait", check=False)
+                self.site.run("snapshot", "restore", self.owner.id, "--at", "latest", "--replace", "--no-wait", check=False)
 
     def outdate_members(self):
         self._crash_all(self.site.outdate)

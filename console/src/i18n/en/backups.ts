@@ -47,10 +47,10 @@ export const backups = {
   'zoom.minutes': '5 minutes',
   'restore.data': 'Data to restore',
   'restore.checking': 'Checking the backup storage…',
-  'restore.latest': 'The latest backup',
-  'restore.serverChooses':
-    'Its details cannot be shown. This is the newest snapshot if the instance is serving, and otherwise the newest restorable data.',
-  'restore.archiveEnd': 'The latest archived write',
+  'restore.latest': 'The latest data',
+  'restore.serverChooses': 'Details cannot be shown. The service chooses the newest data.',
+  'restore.whileServing':
+    'While the instance serves, a new instance also gets any later writes. To go back in place, choose a snapshot or a moment.',
   'restore.acceptLoss': 'Restore it although newer data may exist. I accept that loss.',
   'restore.alternative': 'Another history, with writes that the newest data lacks',
   'restore.chosen': 'The moment chosen on the timeline',

@@ -12,7 +12,7 @@ import { MomentFields } from '../archive/MomentFields'
 import { type Moment, parametersOf } from '../archive/moment'
 import { useBackups } from '../snapshots/backups'
 import { Omissions } from './NewestData'
-import { labelOf, newestOf, type Point, type Source, sourceOf, useRefreshedRecovery } from './recovery'
+import { labelOf, type Point, type Source, sourceOf, useRefreshedRecovery } from './recovery'
 
 /** The data that is chosen when the dialog opens: a snapshot's name or a point. The default is the newest data. */
 export type Preset = string | Point | undefined
@@ -46,15 +46,20 @@ export function useSourceChoice(id: string, preset: Preset): Choice {
   const [accepts, setAccepts] = useState(false)
   const [wasRefused, setWasRefused] = useState(false)
 
-  const newest = newestOf(recovery)
-  const asks = newest.needsAcceptance || wasRefused
-  const hasNothing = recovery !== undefined && !recovery.Newest
+  const asks = recovery?.NeedsAcceptLoss || wasRefused
+  const isServing = recovery?.State === 'serving'
+  const hasNothing = recovery !== undefined && !recovery.Newest && !isServing
   const isReady = !isPending && !hasNothing && (accepts || !asks)
   const describeNewest = () => {
     if (isPending) return <span role="status">{t('restore.checking')}</span>
     if (!recovery) return t('restore.serverChooses')
     return (
-      <span data-newest={id}>{recovery.Newest ? labelOf(t, recovery.Newest) : <Prose text={recovery.Summary} />}</span>
+      <>
+        <span data-newest={id}>
+          {recovery.Newest ? labelOf(t, recovery.Newest) : <Prose text={recovery.Summary} />}
+        </span>
+        {isServing && <span className="option-detail"> {t('restore.whileServing')}</span>}
+      </>
     )
   }
   const latest = (source: Source) => ({
@@ -71,7 +76,7 @@ export function useSourceChoice(id: string, preset: Preset): Choice {
       key: 'newest',
       title: t(isUnknown ? 'restore.latest' : 'backups.newest'),
       detail: describeNewest(),
-      ...latest(newest.source),
+      ...latest({ Latest: true }),
     },
     ...(recovery?.Alternatives ?? []).map((other) => ({
       key: `${other.SnapshotName}/${other.Timeline}/${other.Index}`,
@@ -82,8 +87,6 @@ export function useSourceChoice(id: string, preset: Preset): Choice {
       source: sourceOf(other),
     })),
   ]
-  if (isUnknown)
-    options.push({ key: 'end', title: t('restore.archiveEnd'), ...latest({ PointInTime: { Latest: true } }) })
   if (point)
     options.push({ key: 'point', title: t('restore.chosen'), detail: labelOf(t, point), source: sourceOf(point) })
   if (named || recovery?.Snapshots.length !== 0) {

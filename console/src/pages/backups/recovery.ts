@@ -64,18 +64,6 @@ export function sourceOf({ Source, SnapshotName, Timeline, Index, Time }: Point)
   return { PointInTime: Index === undefined ? { Timeline, Time } : { Timeline, Index } }
 }
 
-/**
- * The request for the newest data, and whether the server will ask for AcceptLoss. `recovery` is absent if it cannot be
- * read. While an instance serves, `Latest` means its newest snapshot, so a newer archive has to be named.
- */
-export function newestOf(recovery: Recovery | undefined): { source: Source; needsAcceptance: boolean } {
-  if (recovery?.State === 'serving' && recovery.Newest?.Source === 'archive') {
-    const needsAcceptance = recovery.Omissions.some(({ Blocking }) => Blocking)
-    return { source: { PointInTime: { Latest: true } }, needsAcceptance }
-  }
-  return { source: { Latest: true }, needsAcceptance: recovery?.NeedsAcceptLoss ?? false }
-}
-
 /** Where the data is: `Snapshot nightly, revision 12`. */
 export function placeOf(t: Translate, { Source, SnapshotName = '', Revision }: Point): string {
   const place = Source === 'snapshot' ? t('backups.inSnapshot', { name: SnapshotName }) : t('backups.inArchive')

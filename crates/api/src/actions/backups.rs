@@ -201,7 +201,7 @@ action! {
             and [Hibernating, Hibernated] if HibernationOpen,
         effects: [
             COPIES_DATA by ["NewInstance"], CREATES_INSTANCE by ["NewInstance"], CHOOSES_CA by ["NewInstance.ClientCa"],
-            READS_KEY_NAMES by ["PointInTime.BeforeDeleteOf"],
+            READS_KEY_NAMES by ["PointInTime.BeforeDeleteOf"], TAKES_SNAPSHOT by ["Latest", "PointInTime.Latest"],
         ],
         extension: true,
         errors: [
@@ -216,8 +216,9 @@ action! {
             /// A moment in the instance's archive to restore instead. The restore first builds a snapshot of that moment,
             /// which is kept until you delete it.
             "PointInTime" point_in_time: Option<EtcdPointInTime>;
-            /// Restores the data that DescribeEtcdRecovery returns as Latest: the newest good snapshot while the instance
-            /// serves, and otherwise the newest data in a snapshot or in the archive.
+            /// Restores the newest data. While the instance serves and has lost nothing, that is its current data: a new
+            /// instance gets it from a new snapshot unless a backup has it, and a restore in place is refused. Otherwise
+            /// it is the backup that DescribeEtcdRecovery returns as Newest.
             "Latest" latest: Option<bool> => example("false");
             /// With Latest or PointInTime.Latest: restores although newer data may exist that cannot be used, for example
             /// behind a gap in the archive. Without it, such a request is refused.
@@ -238,13 +239,15 @@ action! {
             "InstanceId" instance_id: String => example("etcd-abcd1234");
             /// Name of the snapshot that is restored.
             "SnapshotName" snapshot_name: String => example("test");
+            /// Whether that snapshot is taken for this restore. It is kept until you delete it.
+            "TakesSnapshot" takes_snapshot: bool => example("false");
             /// If the archive is restored: when the archiver observed that state.
             "RestoredTime" restored_time: Option<String> => example("2026-11-29T20:14:59.8Z");
             /// The data and the settings that the restore leaves out.
             "Warnings" warnings: Vec<String>;
         }
         example_request: r#"{"InstanceId":"etcd-abcd1234","SnapshotName":"test"}"#,
-        example_response: r#"{"Response":{"InstanceId":"etcd-abcd1234","SnapshotName":"test","RestoredTime":null,"Warnings":[],"RequestId":"51abd77d-f503-41e7-ab28-010083e02a78"}}"#,
+        example_response: r#"{"Response":{"InstanceId":"etcd-abcd1234","SnapshotName":"test","TakesSnapshot":false,"RestoredTime":null,"Warnings":[],"RequestId":"51abd77d-f503-41e7-ab28-010083e02a78"}}"#,
     }
 }
 

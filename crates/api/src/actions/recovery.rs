@@ -23,8 +23,7 @@ action! {
             "Summary" summary: String => example("No usable backup yet.");
             /// The newest data that can be restored. Null if nothing can.
             "Newest" newest: Option<EtcdRecoveryPoint>;
-            /// The data that RestoreEtcdSnapshot restores with Latest. It is the newest snapshot while State is `serving`,
-            /// and otherwise equal to Newest. Null if there is none.
+            /// The same as Newest. RestoreEtcdSnapshot restores it with Latest, unless the cluster serves newer data.
             "Latest" latest: Option<EtcdRecoveryPoint>;
             /// Whether RestoreEtcdSnapshot refuses Latest without AcceptLoss, because newer data may exist.
             "NeedsAcceptLoss" needs_accept_loss: bool => example("false");

@@ -189,7 +189,8 @@ structure! {
     in EtcdPointInTime {
         /// A time in RFC 3339 form, with `Z` or an offset. Selects the last state that the archiver observed at or before it.
         "Time" time: Option<String> => length(1, 64), example("2026-11-29T20:15:00Z");
-        /// Selects the newest state in the archive. If newer data may exist there, this needs AcceptLoss.
+        /// Selects the newest state in the archive. If newer data may exist there, this needs AcceptLoss. In a restore
+        /// without Timeline, it is the same as the parameter Latest.
         "Latest" latest: Option<bool> => example("true");
         /// Selects the state after the Raft entry with this index.
         "Index" index: Option<u64> => example("1042");

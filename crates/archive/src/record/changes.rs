@@ -29,6 +29,8 @@ pub struct TimelineStart<'a> {
     pub forked: Option<String>,
     /// A listing from just before.
     pub catalog: &'a Catalog,
+    /// The cluster's ID before the bump of a recovery. Unlike a restore, that bump has resolved no conflict.
+    pub bumped_from: Option<u64>,
 }
 
 impl ArchiveRecord {
@@ -45,13 +47,14 @@ impl ArchiveRecord {
     /// Ends the current timeline, and starts another.
     pub fn start_timeline(
         &mut self,
-        TimelineStart { current, place, incarnation, forked, catalog }: TimelineStart<'_>,
+        TimelineStart { current, place, incarnation, forked, catalog, bumped_from }: TimelineStart<'_>,
     ) {
         let last_own = self.timelines.iter().rfind(|timeline| self.owned.contains(&timeline.id));
         let last_cluster =
             self.current.as_ref().map(|last| last.cluster_id).or(last_own.and_then(|last| last.cluster_id));
+        let continued = bumped_from.filter(|id| last_cluster == Some(*id)).unwrap_or(current.cluster_id);
         self.end_timeline();
-        self.protect_partly_restored_timelines(current.cluster_id);
+        self.protect_partly_restored_timelines(continued);
         let is_new_service = std::mem::replace(&mut self.incarnation, incarnation) != incarnation;
         if is_new_service {
             self.owned.clear();
@@ -61,11 +64,11 @@ impl ArchiveRecord {
             self.record_inherited_revisions();
             // A reverted record may not know that this cluster has a timeline already.
             let last_listed = self.timelines.iter().rev().find_map(|timeline| timeline.cluster_id);
-            let is_same_cluster = last_cluster.is_none_or(|last| last == current.cluster_id);
+            let is_same_cluster = last_cluster.is_none_or(|last| last == continued);
             if is_new_service && (is_same_cluster || last_listed == Some(current.cluster_id)) {
                 self.carry_over_rivals();
             }
-        } else if last_cluster != Some(current.cluster_id) {
+        } else if last_cluster != Some(continued) {
             // The restore chose its data from the recorded listing, so it did not consider later writes.
             self.record_inherited_revisions();
         }

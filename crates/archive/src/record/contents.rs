@@ -16,7 +16,8 @@ use crate::{Catalog, Lineage, Point, Span, is_fed_by_watch};
 const MAX_NORMAL_LAG: SignedDuration = SignedDuration::from_secs(10);
 
 impl ArchiveRecord {
-    pub(crate) fn is_current(&self, timeline: &str) -> bool {
+    /// Whether new entries go to this timeline.
+    pub fn is_current(&self, timeline: &str) -> bool {
         self.current.as_ref().is_some_and(|current| current.timeline == timeline)
     }
 

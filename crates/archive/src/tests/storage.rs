@@ -205,7 +205,14 @@ async fn limit_spares_a_timeline_that_was_restored_in_part() {
     let start = |record: &mut ArchiveRecord, timeline: &str, cluster_id, catalog: &Catalog| {
         let current = Current { timeline: timeline.to_owned(), cluster_id, ..record.current.clone().unwrap() };
         let place = Place { name: String::new(), bucket: None };
-        record.start_timeline(TimelineStart { current, place, incarnation: 0, forked: None, catalog });
+        record.start_timeline(TimelineStart {
+            current,
+            place,
+            incarnation: 0,
+            forked: None,
+            catalog,
+            bumped_from: None,
+        });
     };
     let mut unrestored = record.clone();
     start(&mut unrestored, "2-a", 1, &catalog);

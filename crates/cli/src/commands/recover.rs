@@ -3,8 +3,8 @@
 use anyhow::{Result, bail};
 use cetcd_api::{
     actions::{
-        DisableEtcdInstanceDeletionProtectionRequest, EnableEtcdInstanceDeletionProtectionRequest,
-        RecoverEtcdInstanceRequest,
+        DescribeEtcdHealthRequest, DisableEtcdInstanceDeletionProtectionRequest,
+        EnableEtcdInstanceDeletionProtectionRequest, RecoverEtcdInstanceRequest,
     },
     structures::EtcdSurvivor,
 };
@@ -15,7 +15,7 @@ use crate::{
     change::{Wait, request_and_wait},
     client::Client,
     declaration::{Common, Examples, InstanceName, Rare},
-    output::{Ui, cells, inform},
+    output::{Ui, cells, inform, one_line},
 };
 
 /// Show how to recover from quorum loss. With --yes, do it
@@ -72,7 +72,19 @@ pub fn recover(global: &Global, recover: &Recover) -> Result<()> {
         inform!(ui, "Nothing was changed. To recover, run `cetcd recover {}{flag} --yes`.", quote(&recover.id));
         return Ok(());
     }
-    request_and_wait(client, &recover.id, &request(None), &recover.wait)
+    request_and_wait(client, &recover.id, &request(None), &recover.wait)?;
+    if !recover.wait.no_wait {
+        print_outcome(client, &recover.id);
+    }
+    Ok(())
+}
+
+/// Prints what the recovery kept, and whether clients must restart. Prints nothing if a policy denies the lookup.
+fn print_outcome(client: &Client, id: &str) {
+    let Ok(health) = client.call(&DescribeEtcdHealthRequest { instance_id: id.into() }) else { return };
+    if let Some(quorum) = health.conditions.iter().flatten().find(|condition| condition.kind == "Quorum") {
+        inform!(client.ui(), "{}", client.ui().localize_times(&one_line(&quorum.reason)));
+    }
 }
 
 /// States which member a recovery keeps and which writes it may lose.

@@ -55,16 +55,13 @@ pub struct Restore {
     /// Name of the snapshot. Without it or --at, the choices are listed
     #[arg(conflicts_with = "moment")]
     name: Option<String>,
-    /// Like `--at latest`, but while the instance serves, use its newest good snapshot even if the archive is newer
-    #[arg(long, conflicts_with_all = ["name", "moment"], add = Rare)]
-    latest: bool,
-    /// With `--at latest`, --latest or --all: restore although newer data may exist that cannot be used
+    /// With `--at latest` or --all: restore although newer data may exist that cannot be used
     #[arg(long, conflicts_with_all = ["name", "revision", "index", "before_delete_of"], add = Rare)]
     accept_loss: bool,
     #[command(flatten)]
     point: moment::Moment,
     /// Timeline of the archive, from `cetcd archive status` [default: the one that served at the time, or the newest]
-    #[arg(long, requires = "moment", conflicts_with_all = ["name", "latest", "all"], add = Rare)]
+    #[arg(long, requires = "moment", conflicts_with_all = ["name", "all"], add = Rare)]
     timeline: Option<String>,
     /// Restore every instance whose members have all lost their data, in all regions, with its newest data
     #[arg(long, conflicts_with_all = ["id", "name", "new", "moment"])]
@@ -112,6 +109,11 @@ pub struct Restore {
 }
 
 impl Restore {
+    /// Whether the service chooses the newest data. With --timeline, `--at latest` is the end of that timeline.
+    fn wants_latest(&self) -> bool {
+        self.point.is_latest() && self.timeline.is_none()
+    }
+
     fn destination(&self) -> Destination {
         match &self.new {
             Some(name) => Destination::New(Some(name.clone())),
@@ -141,7 +143,6 @@ pub fn run(global: &Global, wanted: &Restore) -> Result<()> {
     if wanted.new.is_none() {
         require_same_version_and_size(&here, id, wanted)?;
     }
-    let wanted = &source::resolve_at_latest(&here, wanted, id)?;
     let there = wanted.into_region.as_deref().map(|region| here.in_region(region));
     let there = there.as_ref().unwrap_or(&here);
     let mut request = build_request(ui, wanted, id, client_ca, root_password);
@@ -152,7 +153,7 @@ pub fn run(global: &Global, wanted: &Restore) -> Result<()> {
         crate::confirm::check_name_reuse(there, name, None, || here.check_with_dry_run(&request))?;
     }
     wanted.point.await_archive(&here, id)?;
-    if wanted.latest && here.is_dry_run() {
+    if wanted.wants_latest() && here.is_dry_run() {
         recovery::preview_latest(&here, id);
     }
     if wanted.new.is_none() && here.is_dry_run() {
@@ -174,8 +175,10 @@ pub fn run(global: &Global, wanted: &Restore) -> Result<()> {
         if let Some(time) = &reply.restored_time {
             let time = ui.localize_times(time);
             inform!(ui, "{id}: restoring the archive as of {time}. It will be kept as the snapshot {name}");
-        } else if wanted.latest {
-            inform!(ui, "{id}: the newest good snapshot is {name}");
+        } else if reply.takes_snapshot {
+            inform!(ui, "{id}: taking the snapshot {name} of the current data. It will be kept");
+        } else if wanted.wants_latest() {
+            inform!(ui, "{id}: the latest data is in the snapshot {name}");
             recovery::warn_about_lost_history(&here, id);
         }
         recovery::print_warnings(ui, &reply.warnings);
@@ -189,13 +192,14 @@ pub fn run(global: &Global, wanted: &Restore) -> Result<()> {
             super::data_loss::warn_about_lost_auth(there, &restored);
             crate::auth_warning::warn_about_lost_users(there, &restored);
         }
+        let has_chosen_backup = wanted.wants_latest() && !reply.takes_snapshot;
         match outcome {
             Ok(()) if ui.format == Format::Table => return say!(ui, "{restored}"),
-            Err(error) if wanted.latest && reply.restored_time.is_some() => {
+            Err(error) if has_chosen_backup && reply.restored_time.is_some() => {
                 inform!(ui, "{}", failed_replay_advice(&here, id, wanted.destination()));
                 return Err(error);
             }
-            Err(error) if wanted.latest && !tried.contains(&name) && is_no_longer_restorable(&here, id, &name) => {
+            Err(error) if has_chosen_backup && !tried.contains(&name) && is_no_longer_restorable(&here, id, &name) => {
                 inform!(ui, "{error:#}\n{id}: trying an older snapshot");
                 if wanted.new.is_some() {
                     // This command has just created the instance, which never got any data, so no confirmation is
@@ -285,8 +289,8 @@ fn build_request(
     RestoreEtcdSnapshotRequest {
         instance_id: id.into(),
         snapshot_name: wanted.name.clone(),
-        point_in_time: wanted.point.to_point_in_time(ui, wanted.timeline.clone()),
-        latest: wanted.latest.then_some(true),
+        point_in_time: wanted.point.to_point_in_time(ui, wanted.timeline.clone()).filter(|_| !wanted.wants_latest()),
+        latest: wanted.wants_latest().then_some(true),
         accept_loss: wanted.accept_loss.then_some(true),
         new_instance,
         skip_backup,

@@ -65,7 +65,7 @@ impl BackupSummary {
         found.map_or_else(|| name.to_owned(), |one| format!("{name} (taken {})", ago(&one.time)))
     }
 
-    /// The data that `--latest` restores, as far as the records show.
+    /// The newest backup, as far as the records show.
     fn describe_latest_source(&self) -> String {
         let latest = self.recovery.as_ref().and_then(|found| found.latest.as_ref());
         latest.map_or_else(

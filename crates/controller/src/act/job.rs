@@ -6,7 +6,7 @@ use cetcd_core::{
 };
 use cetcd_rules::cluster::trim::budget_compaction;
 
-use super::{Subject, budget, hibernation, maintenance, salvage, staging, trim};
+use super::{Subject, budget, bump, hibernation, maintenance, salvage, staging, trim};
 use crate::{Error, Result, World};
 
 /// The result of a job that succeeded.
@@ -15,6 +15,7 @@ pub(crate) enum Output {
     Nothing,
     Restore(staging::FinishedStep),
     Salvaged(Box<Snapshot>),
+    Bump(bump::Staging),
     Trimmed(trim::FinishedTrim),
     Budgeted(budget::FinishedCompaction),
     UpgradeSnapshot(UpgradeSnapshot),
@@ -34,6 +35,7 @@ pub(crate) enum Output {
 pub(crate) async fn begin(world: &World, subject: &Subject<'_>, action: &Action) -> Result<()> {
     match action {
         Action::Defragment { ordinal } => maintenance::begin_defragmentation(world, subject, *ordinal).await,
+        Action::StageBump { .. } => bump::begin_staging(world, subject).await,
         _ => Ok(()),
     }
 }
@@ -49,6 +51,7 @@ pub(crate) async fn run(world: &World, subject: &Subject<'_>, action: &Action) -
         Action::TakeFinalBackup => hibernation::take_final_backup(world, subject).await,
         Action::TrimHistory => trim_history(world, subject).await,
         Action::SalvageDatabase { ordinal } => salvage::run(world, subject, *ordinal).await.map(Output::Salvaged),
+        Action::StageBump { ordinal } => bump::stage(world, subject, *ordinal).await.map(Output::Bump),
         Action::AgeLog => maintenance::pad_raft_log(world, subject).await,
         Action::Compact => maintenance::compact(world, subject).await,
         Action::Defragment { ordinal } => maintenance::defragment(world, subject, *ordinal).await,
@@ -72,6 +75,8 @@ pub(crate) async fn finish(
         (Ok(Output::Budgeted(done)), _) => budget::record_compaction(world, subject, done).await,
         (Err(_), Action::TrimHistory) => trim::record_attempt(world, subject, None).await,
         (Ok(Output::Salvaged(snapshot)), _) => salvage::record_salvaged_snapshot(world, subject, snapshot).await,
+        (Ok(Output::Bump(staging)), _) => bump::record_staging(world, subject, Ok(staging)).await,
+        (Err(error), Action::StageBump { .. }) => bump::record_staging(world, subject, Err(error)).await,
         (Ok(Output::UpgradeSnapshot(snapshot)), _) => {
             maintenance::record_upgrade_snapshot(world, subject, snapshot).await
         }

@@ -1,23 +1,33 @@
 //! Recovers a lost quorum: restarts the cluster from one member, and quarantines the data of the others.
 
 use cetcd_core::{
+    Status,
     base::clock::has_elapsed,
     effects::member::Start,
     recorded::{
-        recovery::{ArchiveEnd, QuorumState, Recovered, Recovery, Survivor},
+        recovery::{ArchiveEnd, Bump, QuorumLoss, QuorumState, Recovered, Recovery, Survivor},
         status::Replaced,
     },
 };
-use cetcd_rules::{cluster::quarantine::name_prefix, plan::REPLACEMENT_RESET_INTERVAL};
+use cetcd_rules::{
+    cluster::quarantine::name_prefix,
+    plan::{
+        REPLACEMENT_RESET_INTERVAL,
+        bump::{bumped_cluster, describe_outcome},
+    },
+};
 use cetcd_runtime::Stop;
 
-use super::{Subject, required, start_members, write_status};
+use super::{Subject, bump, required, start_members, write_status};
 use crate::{Result, World};
 
 /// Records which survivor the recovery starts from. Later actions use only this member, even after a crash.
 pub(super) async fn begin(world: &World, subject: &Subject<'_>, from: &Survivor) -> Result<()> {
     let mut status = subject.status.value.clone();
-    let recovery = Recovery { from: from.clone(), began_at: world.clock.now(), forced_at: None };
+    let mut recovery = Recovery::new(from.clone(), world.clock.now());
+    if status.quorum.loss().is_some_and(QuorumLoss::has_complete_survivor) {
+        recovery.bump = Bump::Unneeded;
+    }
     status.quorum = QuorumState::Recovering(recovery);
     write_status(world, subject, &status).await
 }
@@ -74,18 +84,20 @@ pub(super) async fn force_new_cluster(world: &World, subject: &Subject<'_>, ordi
 
 /// Ends the recovery. `forced` is true if the member now serves alone, and false if that was not necessary.
 pub(super) async fn finish(world: &World, subject: &Subject<'_>, forced: bool) -> Result<()> {
-    let mut status = subject.status.value.clone();
-    let recovery = required(status.quorum.recovery(), "the recovery")?;
+    let (instance, stored) = (&subject.instance.value, &subject.status.value);
+    let recovery = required(stored.quorum.recovery(), "the recovery")?;
+    let mut status = Status { quorum: QuorumState::Held, ..stored.clone() };
     if forced {
-        status.recovered = Some(Recovered { from: recovery.from.clone(), at: world.clock.now() });
+        let mut recovered = Recovered::new(recovery.from.clone(), world.clock.now());
+        recovered.bump = describe_outcome(instance, stored, subject.observed);
+        if let Some(bumped) = bumped_cluster(instance, recovery, subject.observed) {
+            recovered.replaced_cluster = stored.cluster_id;
+            bump::adopt_cluster(&mut status, bumped, recovery.bump_token(&instance.id), recovered.at);
+        } else {
+            bump::remove_staged_data(world, subject, recovery).await;
+        }
+        status.recovered = Some(recovered);
     }
-    status.quorum = QuorumState::Held;
-    crate::backups::ancestry::start_branch_if_forked(
-        world,
-        &subject.instance.value.id,
-        &subject.status.value,
-        &mut status,
-    )
-    .await?;
+    crate::backups::ancestry::start_branch_if_forked(world, &instance.id, stored, &mut status).await?;
     write_status(world, subject, &status).await
 }

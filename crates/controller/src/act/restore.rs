@@ -9,7 +9,7 @@ use cetcd_backup::restore::DEFAULT_REVISION_BUMP;
 use cetcd_backup_storage::{BackupError, Cause};
 use cetcd_cluster::KvHash;
 use cetcd_core::{
-    Instance,
+    Instance, InstanceId,
     desired::{instance::Restore, task::TaskKind},
     observed::Process,
     recorded::{
@@ -118,19 +118,19 @@ pub(super) async fn snapshot_being_restored(world: &World, subject: &Subject<'_>
 
 /// Returns the highest revision that clients are known to have seen, of this instance or of the snapshot's source.
 /// Members may be down, so recorded revisions count too.
-pub(super) async fn highest_seen_revision(world: &World, subject: &Subject<'_>, restore: &Restore) -> Result<i64> {
+pub(super) async fn highest_seen_revision(world: &World, subject: &Subject<'_>, from: &InstanceId) -> Result<i64> {
     let (store, id) = (world.store.as_ref(), &subject.instance.value.id);
     let mut seen = vec![subject.status.value.revision];
-    for of in BTreeSet::from([id, &restore.source]) {
+    for of in BTreeSet::from([id, from]) {
         for Record { value, .. } in records::snapshots(store, of).await? {
             seen.extend([value.raised_to, value.contents.map_or(0, |contents| contents.revision)]);
         }
     }
-    let source: Option<Record<Status>> = records::get(store, &records::status_key(&restore.source)).await?;
+    let source: Option<Record<Status>> = records::get(store, &records::status_key(from)).await?;
     if let Some(Record { value: source, .. }) = source {
         seen.push(source.revision);
         // If the source is being restored too, its clients will see the revisions of that restore.
-        seen.extend(source.restore.in_progress().filter(|_| restore.source != *id).map(start_revision));
+        seen.extend(source.restore.in_progress().filter(|_| from != id).map(start_revision));
     }
     for member in subject.observed.members.iter().filter(|member| member.serving().is_some()) {
         let status = world.admin.status(&subject.target(member.ordinal)?).await;
@@ -180,7 +180,17 @@ pub(super) async fn begin(world: &World, subject: &Subject<'_>) -> Result<()> {
     }
     clean_up_replaced_restore(world, subject).await?;
     let is_there = |known: &Snapshot| known.state == SnapshotState::Done && !known.deleting;
-    let known = current_snapshot_record(world, restore).await?.filter(|known| is_there(&known.value));
+    let known = current_snapshot_record(world, restore).await?;
+    // A copy of a serving instance may have requested its snapshot.
+    match known.as_ref().map(|known| &known.value).filter(|known| !known.deleting && restore.moment.is_none()) {
+        Some(known) if known.is_unfinished() => return Err(Error::NotYetTaken { name: known.name.clone() }),
+        Some(known) if known.state == SnapshotState::Failed => {
+            let reason = format!("the snapshot {} of {} failed: {}", known.name, known.instance, known.message);
+            return refuse(world, subject, restore, &BackupError { reason, cause: Cause::Refused }).await;
+        }
+        _ => {}
+    }
+    let known = known.filter(|known| is_there(&known.value));
     // A point-in-time restore has no snapshot yet. The next step builds it.
     if known.is_none() && restore.moment.is_none() {
         let reason = format!("the snapshot {} of {} was deleted", restore.snapshot, restore.source);
@@ -191,7 +201,7 @@ pub(super) async fn begin(world: &World, subject: &Subject<'_>) -> Result<()> {
     let restoring = Restoring {
         id: restore.id.clone(),
         snapshot: known.as_ref().map(|known| Box::new(known.value.clone())),
-        above: highest_seen_revision(world, subject, restore).await?,
+        above: highest_seen_revision(world, subject, &restore.source).await?,
         raft_index: Restoring::first_raft_index(world.clock.now(), highest_raft_index(world, subject).await),
         // A new token, so that members of the old and the new cluster never accept each other as peers.
         token: format!("{id}-{}", world.entropy.lowercase_alphanumeric(12)),

@@ -89,6 +89,8 @@ impl EarlyStaging<'_> {
         let is_known = |member: &ObservedMember| member.process != Process::Unknown && member.data.doubt().is_none();
         instance.spec.hosting.is_process()
             && !awaits_backup(instance, status)
+            // A recovery may stage its bump in the same place meanwhile.
+            && status.quorum.recovery().is_none()
             && status.members.iter().all(|record| self.subject.observed.member(record.ordinal).is_none_or(is_known))
     }
 }
@@ -158,8 +160,13 @@ async fn build_member_data(
         })
     };
     let members: Vec<NewData> = ordinals.iter().map(new_data).collect::<Result<_>>()?;
-    let raise_by = DEFAULT_REVISION_BUMP + u64::try_from(begun.above.saturating_sub(held)).unwrap_or(0);
+    let raise_by = revision_bump(begun.above, held);
     Ok(world.members.stage_restored_data(&instance.id, &PlainSnapshot { file, version, raise_by }, &members).await?)
+}
+
+/// How far to raise the revision `held` of a snapshot, so that it is far beyond the revision `above`.
+pub(super) fn revision_bump(above: i64, held: i64) -> u64 {
+    DEFAULT_REVISION_BUMP + u64::try_from(above.saturating_sub(held)).unwrap_or(0)
 }
 
 /// Returns the status with a change to the restore's record.
@@ -249,7 +256,7 @@ fn may_have_swapped(subject: &Subject<'_>, begun: &Restoring) -> bool {
 pub(super) async fn commit(world: &World, subject: &Subject<'_>) -> Result<()> {
     let (restore, begun) = (requested_restore(subject)?, restore_in_progress(subject)?);
     let (revision, index) =
-        (highest_seen_revision(world, subject, restore).await?, highest_raft_index(world, subject).await);
+        (highest_seen_revision(world, subject, &restore.source).await?, highest_raft_index(world, subject).await);
     // A restore begun by an earlier cetcd release has no Raft index, and gets one here.
     let is_ahead = revision.saturating_add_unsigned(MIN_REVISION_AND_INDEX_LEAD) <= start_revision(begun)
         && index.saturating_add(MIN_REVISION_AND_INDEX_LEAD) <= begun.raft_index;

@@ -253,8 +253,14 @@ impl ArchiveMaintainer {
             branch: plan::branch_for_new_timeline(instance, &seen.status, &known),
         };
         tracing::info!(instance = %id, timeline = current.timeline, "starting a timeline of the WAL archive");
-        let start =
-            TimelineStart { current, place: place.clone(), incarnation: seen.incarnation, forked, catalog: &catalog };
+        let start = TimelineStart {
+            current,
+            place: place.clone(),
+            incarnation: seen.incarnation,
+            forked,
+            catalog: &catalog,
+            bumped_from: seen.status.cluster_before_bump(),
+        };
         let names = seen.record.locations.iter().map(|place| place.name.clone());
         let foreign: Vec<String> = names.filter(|name| backups.is_read_only(name)).collect();
         let change = |record: &mut ArchiveRecord| {

@@ -315,6 +315,16 @@ pub enum Action {
         /// The member.
         ordinal: u32,
     },
+    /// Build data with a raised revision from the survivor's own snapshot, beside the data that it serves.
+    StageBump {
+        /// The survivor.
+        ordinal: u32,
+    },
+    /// Swap in the data with the raised revision. The survivor is stopped, and its old data is kept.
+    SwapBump {
+        /// The survivor.
+        ordinal: u32,
+    },
     /// Record that the recovery is over. No member is started with `--force-new-cluster` after that.
     EndRecovery {
         /// Whether a new cluster was forced. If not, the quorum returned by itself or the survivor lost its data first.
@@ -345,6 +355,7 @@ impl Action {
         matches!(self, Self::InstallVersion | Self::TakeUpgradeSnapshot | Self::Compact | Self::Defragment { .. })
             || matches!(self, Self::FetchSnapshot | Self::BackUpReplaced | Self::StageRestore { .. })
             || matches!(self, Self::AgeLog | Self::TakeFinalBackup | Self::TrimHistory | Self::SalvageDatabase { .. })
+            || matches!(self, Self::StageBump { .. })
     }
 
     /// Whether the action's duration depends on the size of the data or on a download.
@@ -432,6 +443,8 @@ impl Action {
             Self::Quarantine { .. } => "quarantine",
             Self::DropQuarantined { .. } => "drop_quarantined",
             Self::ForceNewCluster { .. } => "force_new_cluster",
+            Self::StageBump { .. } => "stage_bump",
+            Self::SwapBump { .. } => "swap_bump",
             Self::EndRecovery { .. } => "end_recovery",
             Self::Release => "release",
             Self::Forget => "forget",

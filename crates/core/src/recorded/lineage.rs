@@ -91,10 +91,11 @@ impl ForkReason {
             |status: &Status| status.has_lost_history().then(|| status.history.fall.as_ref().map_or(0, Fall::repeats));
         let recovered_at = |status: &Status| status.recovered.as_ref().map(|recovered| recovered.at);
 
-        if next.cluster_id != before.cluster_id {
-            (before.cluster_id.is_some() || next.restore.in_progress().is_some()).then_some(Self::NewCluster)
-        } else if recovered_at(next) != recovered_at(before) {
+        // A recovery's bump changes the cluster ID too.
+        if recovered_at(next) != recovered_at(before) {
             Some(Self::Recovery)
+        } else if next.cluster_id != before.cluster_id {
+            (before.cluster_id.is_some() || next.restore.in_progress().is_some()).then_some(Self::NewCluster)
         } else if falls(next) > falls(before) {
             Some(Self::Fall)
         } else if next.history.accepted > before.history.accepted {

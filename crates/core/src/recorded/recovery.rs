@@ -3,12 +3,16 @@
 //! Only entries that are known to be committed survive `--force-new-cluster`. All members agree on those entries as far
 //! as they have them, so the survivor with the most of them has everything that any other survivor has.
 
+mod bump;
 mod failure;
 
 use jiff::{SignedDuration, Timestamp};
 use serde::{Deserialize, Serialize};
 
-pub use self::failure::FailedRecovery;
+pub use self::{
+    bump::{Attempts, Bump},
+    failure::FailedRecovery,
+};
 use crate::{
     base::{log_end::LogEnd, quorum::quorum},
     desired::instance::Moment,
@@ -172,6 +176,9 @@ pub struct Recovery {
     /// to be committed, so a second forced start could lose writes that were acknowledged since the first.
     #[serde(default)]
     pub forced_at: Option<Timestamp>,
+    /// The progress of its revision bump.
+    #[serde(default)]
+    pub bump: Bump,
 }
 
 /// A forced recovery that has finished, so that the cluster served again.
@@ -181,6 +188,26 @@ pub struct Recovered {
     pub from: Survivor,
     /// When the cluster served again.
     pub at: Timestamp,
+    /// The outcome of its revision bump. Empty if it needed none.
+    #[serde(default, skip_serializing_if = "Reason::is_empty")]
+    pub bump: Reason,
+    /// The cluster's former ID, if the bump has changed it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub replaced_cluster: Option<u64>,
+}
+
+impl Recovery {
+    /// A recovery that has not forced its survivor yet.
+    pub fn new(from: Survivor, began_at: Timestamp) -> Self {
+        Self { from, began_at, forced_at: None, bump: Bump::default() }
+    }
+}
+
+impl Recovered {
+    /// A recovery that needed no revision bump.
+    pub fn new(from: Survivor, at: Timestamp) -> Self {
+        Self { from, at, bump: Reason::default(), replaced_cluster: None }
+    }
 }
 
 impl QuorumLoss {
@@ -218,6 +245,12 @@ impl QuorumLoss {
         self.listed
             && self.survivors.len() >= quorum(self.voters)
             && self.survivors.iter().all(|survivor| survivor.log_end.is_some())
+    }
+
+    /// Whether the [best survivor](Self::best_survivor) provably has every write that a client has seen. It is not enough
+    /// that all voters survive, because a commit index may not have reached the disk.
+    pub fn has_complete_survivor(&self) -> bool {
+        self.keeps_every_write() || self.is_only_real_voter_alive()
     }
 
     /// Whether no backup can have a write that the survivors lack.

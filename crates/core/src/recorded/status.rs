@@ -170,7 +170,7 @@ pub struct Status {
     /// The restore that is under way, or was refused.
     #[serde(flatten)]
     pub restore: RestoreState,
-    /// The last restore that finished.
+    /// The last restore that finished. A recovery's bump replaces the data too, so it updates the time.
     #[serde(default)]
     pub restored: Option<Restored>,
     /// The last restore whose data was seen to have authentication on, if that was expected.

@@ -59,6 +59,8 @@ impl State {
 pub struct Cluster {
     /// Its state.
     pub state: State,
+    /// Whether it serves its newest data, so that a snapshot of that data can be taken.
+    pub is_live: bool,
     /// Its ID and the highest revision that it was seen at.
     pub seen: Option<(u64, i64)>,
     /// The last rollback, until the owner has accepted it.
@@ -80,6 +82,7 @@ impl Cluster {
     pub fn new(state: State) -> Self {
         Self {
             state,
+            is_live: state == State::Serving,
             seen: None,
             fallen: None,
             fall: None,
@@ -106,24 +109,27 @@ impl Cluster {
     pub fn from_records(instance: Option<&Instance>, status: &Status) -> Self {
         let Some(instance) = instance else { return Self::new(State::Deleted) };
         let fallen = status.cluster_id.filter(|_| status.has_lost_history());
+        let is_attached = !instance.spec.hosting.is_hosted();
+        let fails = |kind| status.conditions.iter().any(|one| one.kind == kind && !one.holds);
+        let lacks_quorum = fails(ConditionKind::Quorum) || (is_attached && fails(ConditionKind::ClusterAccessible));
+        let runs = status.cluster_id.is_some() && !status.is_dormant() && !instance.spec.requests.deleting;
         let serving = Self {
+            is_live: runs && fallen.is_none() && !lacks_quorum,
             fallen: fallen.and_then(|_| status.branch()?.loss),
             fall: fallen.and(status.history.fall.clone()),
             accepted: instance.spec.requests.rebuilds_accepted,
             ..Self::new(if fallen.is_some() { State::RolledBack } else { State::Serving })
         };
-        // Without an archive, an attached cluster has no newer data than its snapshots, so an outage changes nothing.
-        let is_attached = !instance.spec.hosting.is_hosted();
+        // An attached cluster may only be unreachable. Without an archive, no backup depends on the difference.
         if is_attached && instance.spec.meta.archive_days.is_none() {
             return serving;
         }
-        let fails = |kind| status.conditions.iter().any(|one| one.kind == kind && !one.holds);
-        let lacks_quorum = fails(ConditionKind::Quorum) || (is_attached && fails(ConditionKind::ClusterAccessible));
         let is_down = status.quorum != QuorumState::Held
             || status.halt.is_some()
             || (lacks_quorum && status.cluster_id.is_some() && !status.is_expected_down());
         Self {
             state: if is_down { State::Lost } else { serving.state },
+            is_live: serving.is_live && !is_down,
             seen: status.cluster_id.map(|id| (id, status.history.highest.max(status.revision))),
             final_revision: status.final_revision,
             unsaved: status
@@ -259,6 +265,8 @@ pub struct Omission {
 pub struct Restorable {
     /// The state of the cluster.
     pub state: State,
+    /// Whether the cluster serves its newest data, which no backup may have yet.
+    pub is_live: bool,
     /// The good snapshots, newest data first. Those of data that the owner replaced or rejected come last.
     pub snapshots: Vec<RestorePoint>,
     /// The parts of the archive in which every moment can be restored, oldest first.
@@ -327,7 +335,8 @@ impl Restorable {
             found.add(OmissionCause::Conflict(choice.clone()), cluster.state == State::Lost);
         }
         found.add_conflicting_branches(&snapshots, &ends);
-        if let Some(((id, revision), (_, place))) = cluster.seen.filter(|_| cluster.state != State::Serving).zip(newest)
+        let may_lack_writes = cluster.state != State::Serving || (!cluster.is_live && cluster.final_revision.is_some());
+        if let Some(((id, revision), (_, place))) = cluster.seen.filter(|_| may_lack_writes).zip(newest)
             && place.cluster_id == Some(id)
             && found.all.iter().all(|omission| !omission.is_blocking)
         {
@@ -339,18 +348,26 @@ impl Restorable {
         }
         let (newest, omissions) = (newest.map(|(choice, _)| choice.clone()), found.all);
         let snapshots = snapshots.into_iter().map(|(choice, _)| choice).collect();
-        Self { state: cluster.state, snapshots, ranges, gaps, newest, is_after_fall, omissions }
+        Self {
+            state: cluster.state,
+            is_live: cluster.is_live,
+            snapshots,
+            ranges,
+            gaps,
+            newest,
+            is_after_fall,
+            omissions,
+        }
     }
 
-    /// The data that "latest" restores. While the cluster serves, this is a snapshot, because people then use "latest"
-    /// to roll back.
+    /// The backup that "latest" restores. While the cluster [is live](Self::is_live), that needs its current data.
     pub fn latest(&self) -> Option<&RestorePoint> {
-        if self.state == State::Serving { self.snapshots.first() } else { self.newest.as_ref() }
+        self.newest.as_ref()
     }
 
     /// The omissions that a person must accept before "latest" is restored.
     pub fn blocking_omissions(&self) -> impl Iterator<Item = &Omission> {
-        self.omissions.iter().filter(|omission| omission.is_blocking && self.state != State::Serving)
+        self.omissions.iter().filter(|omission| omission.is_blocking && !self.is_live)
     }
 
     /// Whether "latest" is refused until a person accepts the loss.

@@ -8,7 +8,7 @@ use cetcd_core::{
     recorded::{backup::Snapshot, status::Founder},
 };
 
-use crate::cluster::membership;
+use crate::{cluster::membership, plan::bump};
 
 /// The reason for a job. When the purpose changes, the job is aborted and its result is discarded.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -46,6 +46,10 @@ impl Purpose {
         match action {
             Action::FetchSnapshot | Action::BackUpReplaced => restore(Vec::new()),
             Action::StageRestore { .. } => restore(membership::founders(status, observed)),
+            Action::StageBump { .. } => {
+                let recovery = status.quorum.recovery().filter(|_| !bump::yields_to_restore(instance, status))?;
+                Some(Self::Restore(recovery.bump_token(&instance.id), Vec::new()))
+            }
             Action::InstallVersion => {
                 Some(Self::Versions(status.version(&instance.spec).clone(), observed.missing_versions.clone()))
             }

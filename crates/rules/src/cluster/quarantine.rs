@@ -137,11 +137,11 @@ mod tests {
     fn what_a_recovery_by_force_quarantined_stays_until_a_person_removes_it() {
         let survivor = Survivor { ordinal: 0, index: 1, revision: 1, ..Survivor::default() };
         let mut status = testing::status(3);
-        status.quorum = QuorumState::Recovering(Recovery { from: survivor.clone(), began_at: at(0), forced_at: None });
+        status.quorum = QuorumState::Recovering(Recovery::new(survivor.clone(), at(0)));
         let mut seen = observed(&["a"]);
         seen.quarantine.room = Some(Room { size: 1 << 40, free: 1 << 30 });
         status.quarantined = copies_to_record(&status, &seen, at(1));
-        (status.quorum, status.recovered) = (QuorumState::Held, Some(Recovered { from: survivor, at: at(9) }));
+        (status.quorum, status.recovered) = (QuorumState::Held, Some(Recovered::new(survivor, at(9))));
         assert_eq!(next(&status, &seen, 300), None);
         let (given, instance) = (given(), testing::instance(3));
         let (is_settled, reason) = describe(&given.inputs(&instance, &status, &seen, at(300 * DAY)));

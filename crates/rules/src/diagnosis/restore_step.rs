@@ -47,7 +47,8 @@ pub fn for_restore_point(choice: &RestorePoint, records: Records<'_>) -> Restore
 pub fn for_newest_data(found: &Restorable, records: Records<'_>) -> Option<RestoreStep> {
     let newest = found.newest.as_ref()?;
     let mut step = for_restore_point(newest, records);
-    if found.latest() == Some(newest) {
+    // "Latest" does not replace the data of a cluster that has it.
+    if !found.is_live {
         // If the service was moved, `cetcd store claim` brings the newer data back. The restore is left to be refused,
         // and the refusal explains that option.
         step.data = RestoreData::Latest { accept_loss: found.needs_acceptance() && !found.may_need_claim() };

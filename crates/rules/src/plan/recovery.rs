@@ -2,7 +2,8 @@
 //!
 //! ```text
 //!   no member serves, and no restart helps ─ BeginRecovery (the intent) ─ empty the endpoint ─ stop the others
-//!     ─ quarantine their data ─ ForceNewCluster ─ the survivor serves ─ EndRecovery ─ the others join as learners
+//!     ─ quarantine their data ─ ForceNewCluster ─ the survivor serves ─ the revision bump ─ EndRecovery
+//!     ─ the others join as learners
 //! ```
 //!
 //! The intent is recorded first, so that a new control plane continues with the same survivor. Until the survivor is
@@ -11,14 +12,14 @@
 
 use cetcd_core::{
     desired::migration::Migration,
-    recorded::recovery::{FailedRecovery, QuorumLoss, Survivor},
+    recorded::recovery::{FailedRecovery, QuorumLoss, Recovery, Survivor},
 };
 
 use super::{
-    Action, Fact, Inputs, IntoPlan, ObservedMember, Plan, Process, Reason, SignedDuration, certificates, corrupt,
-    internet, objects,
+    Action, Fact, Inputs, IntoPlan, ObservedMember, Plan, Process, Reason, SignedDuration, Step, bump, certificates,
+    corrupt, internet, objects,
     recovery_source::{self, Source},
-    restart,
+    restart, unresponsive,
 };
 use crate::cluster::{membership::UNKNOWN_MEMBER_START_TIMEOUT, quorum_loss::assess, salvage::is_repaired};
 
@@ -34,17 +35,14 @@ pub(super) fn advance(inputs: &Inputs<'_>) -> Option<Plan> {
     };
     let forced = recovery.forced_at.is_some();
     let act = |action: Action| Some(action.because(Fact::ContinuesWith { ordinal }));
-    if inputs.observed.membership.is_some() && !inputs.serving_voters().is_empty() {
-        let alone = inputs.voters() == 1 && inputs.serving_voters().iter().any(|(server, _)| server.ordinal == ordinal);
-        // If other members serve, the quorum has returned and nothing needs to be forced.
-        if alone || !forced {
-            let serves = Fact::SurvivorServes { ordinal };
-            return Some(Action::EndRecovery { forced: alone && forced }.because(serves));
-        }
-    }
+    let next = bump::swap(inputs, recovery, member).or_else(|| continue_with_serving_members(inputs, recovery));
+    let ends = matches!(&next, Some(Plan { step: Step::Act(Action::EndRecovery { .. }), .. }));
     // A write that is acknowledged before the recovery's end is recorded could be lost, so keep clients away.
-    if inputs.observed.endpoint.routed && !inputs.observed.endpoint.backends.is_empty() {
+    if !ends && inputs.observed.endpoint.routed && !inputs.observed.endpoint.backends.is_empty() {
         return act(Action::ServeEndpoint { backends: Vec::new(), public: internet::route(inputs) });
+    }
+    if next.is_some() {
+        return next;
     }
     let others = || inputs.members().filter_map(|(_, member)| member).filter(|member| member.ordinal != ordinal);
     if let Some(wait) = inputs.wait_for_unknown_data() {
@@ -76,8 +74,12 @@ pub(super) fn advance(inputs: &Inputs<'_>) -> Option<Plan> {
     if saving.is_some() && inputs.observed.job_of_same_kind(&Action::SalvageDatabase { ordinal }).is_some() {
         return saving;
     }
+    // A survivor that has served alone needs no more force.
+    let is_bumped = bump::has_bumped_data(inputs.instance, recovery, member);
+    let has_served = is_bumped || bump::is_staging(inputs);
     let due_again = recovery.forced_at.map(|at| at.saturating_add(FORCED_START_TIMEOUT).unwrap_or(inputs.now));
-    if due_again.is_none_or(|at| at <= inputs.now) {
+    let due_again = due_again.filter(|_| !has_served);
+    if !has_served && due_again.is_none_or(|at| at <= inputs.now) {
         return act(Action::ForceNewCluster { ordinal });
     }
     // The survivor was forced once. Its next ordinary start shows whether that took effect.
@@ -85,11 +87,38 @@ pub(super) fn advance(inputs: &Inputs<'_>) -> Option<Plan> {
     if !due.is_empty() {
         return act(Action::RestartMembers { ordinals: due });
     }
+    if is_bumped && let Some(plan) = unresponsive::restart_founder(inputs) {
+        return Some(plan);
+    }
     // With invalid certificates, the survivor cannot be seen to serve.
     saving.or_else(|| certificates::deliver(inputs)).or_else(|| {
         let because = Reason::from(Fact::ContinuesWith { ordinal }).and(Fact::SurvivorStarts { ordinal });
         Some(Plan::wait(until.or(due_again), because))
     })
+}
+
+/// The step once members serve again: the revision bump, or the end of the recovery.
+fn continue_with_serving_members(inputs: &Inputs<'_>, recovery: &Recovery) -> Option<Plan> {
+    let Inputs { instance, status, observed, .. } = *inputs;
+    let ordinal = recovery.from.ordinal;
+    let serves = Reason::from(Fact::SurvivorServes { ordinal });
+    let end = || {
+        let because = serves.clone().and(bump::describe_outcome(instance, status, observed));
+        Action::EndRecovery { forced: true }.because(because)
+    };
+    if bump::bumped_cluster(instance, recovery, observed).is_some() {
+        return Some(end());
+    }
+    if observed.membership.is_none() || inputs.serving_voters().is_empty() {
+        return None;
+    }
+    // The quorum has returned, and nothing needs to be forced.
+    if recovery.forced_at.is_none() {
+        return Some(Action::EndRecovery { forced: false }.because(serves));
+    }
+
+    let alone = inputs.voters() == 1 && inputs.serving_voters().iter().any(|(server, _)| server.ordinal == ordinal);
+    alone.then(|| bump::stage(inputs, recovery).unwrap_or_else(end))
 }
 
 fn await_lost_survivor(ordinal: u32) -> Plan {
@@ -118,6 +147,9 @@ fn why_recovery_cannot_finish(inputs: &Inputs<'_>) -> Option<Reason> {
         status.is_recovery_requested(instance) && status.quorum.loss().is_some_and(|loss| loss.survivors.is_empty());
     let is_wanted = status.quorum.recovery().is_some() || has_no_survivor;
     if !is_wanted || observed.unobserved.is_some() || status.pending_restore(instance).is_some() {
+        return None;
+    }
+    if status.quorum.recovery().is_some_and(bump::may_be_swapping) {
         return None;
     }
     let mut crashing = Vec::new();

@@ -128,6 +128,8 @@ pub fn event_for_action(
         | Action::AgeLog
         | Action::TrimHistory
         | Action::SalvageDatabase { .. }
+        | Action::StageBump { .. }
+        | Action::SwapBump { .. }
         | Action::DropMember { .. }
         | Action::AbandonMember { .. }
         | Action::ApplyObjects

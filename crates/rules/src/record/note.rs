@@ -15,7 +15,7 @@ use crate::{
         divergence, inputs::Inputs, member_ports, membership, objects, quarantine, quorum_loss, salvage,
         sickness::is_transfer_finished, trim,
     },
-    plan::{Step, failed_recovery, is_auth_converged, is_unresponsive, member_revocations, restore},
+    plan::{Step, bump, failed_recovery, is_auth_converged, is_unresponsive, member_revocations, restore},
 };
 
 /// Returns the status, updated with the observation and the decision.
@@ -55,6 +55,7 @@ fn update_change_progress(next: &mut Status, round: &Round<'_>) {
     next.defragmenting = status.defragmenting.filter(|running| running.may_still_run(observed, now));
     next.objects = objects::status_to_record(&instance.spec, status, observed);
     restore::update_records(next, observed);
+    bump::update_record(next, instance);
 }
 
 fn update_members(next: &mut Status, round: &Round<'_>) {

@@ -69,7 +69,17 @@ pub fn newest_data_request(
     recovery: &Recovery,
     accept_loss: bool,
 ) -> Result<RestoreEtcdSnapshotRequest, Error> {
-    let request = RestoreEtcdSnapshotRequest { instance_id: instance_id.to_owned(), ..Default::default() };
+    let request = RestoreEtcdSnapshotRequest {
+        instance_id: instance_id.to_owned(),
+        latest: Some(true),
+        accept_loss: accept_loss.then_some(true),
+        ..Default::default()
+    };
+    // The service takes a snapshot if the backups lack the current data.
+    if recovery.state == STATE_SERVING {
+        return Ok(request);
+    }
+
     let obstacles = blocking_omissions(recovery);
     let Some(newest) = &recovery.newest else {
         let cause = obstacles.map(|obstacles| format!(" Data may still exist: {obstacles}.")).unwrap_or_default();
@@ -86,16 +96,7 @@ pub fn newest_data_request(
             others: others.collect(),
         });
     }
-    // While an instance is serving, the API's `Latest` means its newest snapshot, and the archive may have newer data.
-    Ok(if recovery.state != STATE_SERVING {
-        RestoreEtcdSnapshotRequest { latest: Some(true), accept_loss: accept_loss.then_some(true), ..request }
-    } else if newest.source == SOURCE_ARCHIVE {
-        let (timeline, index) = (Some(newest.timeline.clone()), Some(newest.index));
-        let point_in_time = Some(EtcdPointInTime { index, timeline, ..Default::default() });
-        RestoreEtcdSnapshotRequest { point_in_time, ..request }
-    } else {
-        RestoreEtcdSnapshotRequest { snapshot_name: Some(newest.snapshot_name.clone()), ..request }
-    })
+    Ok(request)
 }
 
 fn describe_recovery_point(point: &EtcdRecoveryPoint) -> String {

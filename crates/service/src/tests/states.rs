@@ -136,7 +136,7 @@ pub(super) async fn enter(World { bench, id }: &World, state: State) -> &'static
         }
         State::Recovering => {
             let from = Survivor { ordinal: 0, index: 1, revision: 1, ..Survivor::default() };
-            status.quorum = QuorumState::Recovering(Recovery { from, began_at: at(0), forced_at: None });
+            status.quorum = QuorumState::Recovering(Recovery::new(from, at(0)));
             (None, "forced recovery")
         }
         State::Halted => {

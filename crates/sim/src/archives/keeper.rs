@@ -148,7 +148,8 @@ impl Keeper<'_> {
         self.maybe_crash()?;
         count_event(self.counts, "timeline");
         let incarnation = self.host.incarnation;
-        let start = TimelineStart { current, place: place.clone(), incarnation, forked, catalog: &catalog };
+        let start =
+            TimelineStart { current, place: place.clone(), incarnation, forked, catalog: &catalog, bumped_from: None };
         plan::start_timeline(&mut self.host.record, start, &self.host.status, &[]);
         self.host.memory.record_timeline_started(self.host.uptime);
         if self.bug == Bug::OwnsEveryTimeline {

@@ -6,7 +6,8 @@ use std::{
 };
 
 use async_trait::async_trait;
-use cetcd_backup_storage::{BackupError, Backups, Cause, Source, Stager, TakenSnapshot};
+use cetcd_backup_storage::{BackupError, Backups, Cause, LocalSnapshot, Source, Stager, TakenSnapshot};
+use cetcd_cluster::Target;
 use cetcd_core::{
     EtcdVersion, Instance, InstanceId,
     desired::instance::{Moment, Restore},
@@ -14,6 +15,7 @@ use cetcd_core::{
         Contents, Finding, RestoreTestReport, Snapshot, TroubleKind,
         location::{LookupResult, locate_snapshot},
     },
+    recorded::lineage::Branch,
 };
 
 use super::{SimEtcd, injected_io_error, timestamp_at};
@@ -57,6 +59,24 @@ fn key(snapshot: &Snapshot) -> (InstanceId, String) {
     (snapshot.instance.clone(), snapshot.object.clone())
 }
 
+/// The contents of a snapshot that is taken from the member now.
+fn contents_of_member(state: &mut State, member: &Target, branch: Option<Branch>) -> Result<Contents, BackupError> {
+    let refused = |error: cetcd_cluster::Error| BackupError { reason: error.to_string(), cause: Cause::Passing };
+    let (_, data) = SimEtcd::serving_member(state, member).map_err(refused)?;
+    let cluster = &state.host.clusters[&member.instance];
+    Ok(Contents {
+        version: EtcdVersion::new(3, 5, 16),
+        cluster_id: data.cluster,
+        // A member applies only the entries that are committed.
+        revision: data.index.min(cluster.acknowledged).cast_signed(),
+        keys: data.index.saturating_sub(cluster.oldest.unwrap_or(0).unsigned_abs()),
+        bytes: 20_512,
+        stored_bytes: 4000,
+        sha256: String::new(),
+        position: branch.map(|branch| cetcd_core::recorded::backup::Position { branch, index: data.index }),
+    })
+}
+
 #[async_trait]
 impl Backups for SimBackups {
     async fn take_snapshot(&self, snapshot: &Snapshot, from: &Source) -> Result<TakenSnapshot, BackupError> {
@@ -71,24 +91,7 @@ impl Backups for SimBackups {
             if state.host.storage.is_full {
                 return Err(BackupError { reason: "the storage is full".to_owned(), cause: Cause::Passing });
             }
-            let refused =
-                |error: cetcd_cluster::Error| BackupError { reason: error.to_string(), cause: Cause::Passing };
-            let (_, data) = SimEtcd::serving_member(state, &from.target).map_err(refused)?;
-            let compacted = state.host.clusters[&from.target.instance].oldest.unwrap_or(0);
-            let contents = Contents {
-                version: EtcdVersion::new(3, 5, 16),
-                cluster_id: data.cluster,
-                // A member applies only the entries that are committed.
-                revision: data.index.min(state.host.clusters[&from.target.instance].acknowledged).cast_signed(),
-                keys: data.index.saturating_sub(compacted.unsigned_abs()),
-                bytes: 20_512,
-                stored_bytes: 4000,
-                sha256: String::new(),
-                position: from
-                    .branch
-                    .clone()
-                    .map(|branch| cetcd_core::recorded::backup::Position { branch, index: data.index }),
-            };
+            let contents = contents_of_member(state, &from.target, from.branch.clone())?;
             let whole =
                 StoredSnapshot { snapshot: snapshot.clone(), contents: Some(contents.clone()), at: Some(location) };
             state.host.stored.insert(key(snapshot), whole);
@@ -183,6 +186,17 @@ impl Backups for SimBackups {
     ) -> Result<(Snapshot, bool), BackupError> {
         let apply = |state: &mut State| Ok((state.rebuild_snapshot(instance, restore, moment)?, false));
         self.effect("replay the archive of", &instance.id, apply, |_| {}).await
+    }
+
+    async fn save_locally(&self, member: &Target) -> Result<LocalSnapshot, BackupError> {
+        self.0.slow_call(crate::jobs::SlowCallKind::Snapshot).await;
+        let apply = |state: &mut State| {
+            let contents = contents_of_member(state, member, None)?;
+            let (file, revision) = (member.instance.to_string(), contents.revision);
+            state.host.fetched.insert(file.clone(), contents);
+            Ok(LocalSnapshot { file: file.into(), revision, folder: None })
+        };
+        self.effect("save a local snapshot of", &member.instance, apply, |_| {}).await
     }
 
     async fn fetched_file(&self, snapshot: &Snapshot, restore: &str) -> Result<PathBuf, BackupError> {

@@ -473,7 +473,14 @@ impl State {
         if self.host.members_of(instance).any(|(other, member)| member.is_running() && is_reachable(other)) {
             self.host.violations.push(format!("the data of {name} is replaced while a member runs"));
         }
-        if self.host.routes.contains_key(instance) || !self.is_restore_committed(instance) {
+        let route = self.host.routes.get(instance);
+        let recovery = self.audit.status.get(instance).and_then(|status| status.quorum.recovery());
+        let is_closed = if recovery.is_some_and(|recovery| recovery.bump_token(instance) == token) {
+            route.is_none_or(|route| route.backends.is_empty())
+        } else {
+            route.is_none() && self.is_restore_committed(instance)
+        };
+        if !is_closed {
             self.host.violations.push(format!("the data of {name} is replaced while clients are let in"));
         }
         let member = self.host.ensure_member_dir(instance, ordinal);

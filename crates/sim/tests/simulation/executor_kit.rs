@@ -610,6 +610,8 @@ fn the_kit_reaches_every_action() {
         "end_unresponsive",
         "begin_recovery",
         "force_new_cluster",
+        "stage_bump",
+        "swap_bump",
         "end_recovery",
         "serve_endpoint",
         "start_monitoring",

@@ -19,6 +19,7 @@ mod jobs;
 mod migration;
 mod one_broken_member;
 mod planned;
+mod recoveries;
 mod releases;
 mod replicas;
 mod restore_tests;

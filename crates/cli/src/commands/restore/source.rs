@@ -1,16 +1,13 @@
-//! Decides which data a restore takes, if the arguments leave that open or ask for the newest.
+//! Decides which data a restore takes, if the arguments leave that open.
 
 use anyhow::{Result, ensure};
-use cetcd_api::{Code, actions::DescribeEtcdRecoveryResponse};
-use cetcd_core::{
-    base::shell::quote,
-    report::suggestion::{RestoreData, RestoreStep},
-};
+use cetcd_api::actions::DescribeEtcdRecoveryResponse;
+use cetcd_core::base::shell::quote;
 
 use super::Restore;
 use crate::{
     Global,
-    client::{Client, Error, unless_refused},
+    client::Client,
     confirm::{self, choice, print_wrapped},
     duration::relative,
     exit::UsageError,
@@ -25,22 +22,14 @@ const MAX_LISTED_SNAPSHOTS: usize = 8;
 /// The data to restore.
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum Source {
-    /// The API's `Latest`, which also falls back to an older snapshot if one turns out to be damaged.
-    Latest,
-    EndOfArchive,
     Snapshot(String),
-    Moment {
-        timeline: String,
-        index: u64,
-    },
+    Moment { timeline: String, index: u64 },
 }
 
 impl Restore {
     fn with_source(&self, source: Source) -> Self {
-        let bare = Self { name: None, latest: false, point: Moment::default(), ..self.clone() };
+        let bare = Self { name: None, point: Moment::default(), ..self.clone() };
         match source {
-            Source::Latest => Self { latest: true, ..bare },
-            Source::EndOfArchive => Self { point: Moment::latest(), ..bare },
             Source::Snapshot(name) => Self { name: Some(name), accept_loss: false, ..bare },
             Source::Moment { timeline, index } => {
                 Self { point: Moment::at_index(index), timeline: Some(timeline), accept_loss: false, ..bare }
@@ -53,7 +42,7 @@ impl Restore {
 /// arguments.
 pub(super) fn prompt_for_missing_arguments(global: &Global, wanted: &Restore, id: &str) -> Result<Restore> {
     let ui = &global.ui;
-    if wanted.name.is_some() || wanted.latest || wanted.point.to_point_in_time(ui, None).is_some() {
+    if wanted.name.is_some() || wanted.point.to_point_in_time(ui, None).is_some() {
         return Ok(wanted.clone());
     }
 
@@ -115,93 +104,4 @@ fn choices(found: &DescribeEtcdRecoveryResponse) -> Vec<(Source, Vec<String>)> {
         (source, vec![name.to_owned(), relative(&point.time), point.revision.to_string()])
     });
     choices.collect()
-}
-
-/// Replaces `--at latest` in the arguments with the source that has the newest data: the archive or a snapshot.
-pub(super) fn resolve_at_latest(client: &Client, wanted: &Restore, id: &str) -> Result<Restore> {
-    if !wanted.point.is_latest() || wanted.timeline.is_some() {
-        return Ok(wanted.clone());
-    }
-
-    // For a cluster that does not serve, the restore itself reads the storage.
-    let mut found = unless_refused(recovery::fetch_report(client, id, false))?;
-    if found.as_deref().is_some_and(is_serving) {
-        found = unless_refused(recovery::fetch_report(client, id, true))?;
-    }
-    let Some(found) = found else {
-        inform!(
-            client.ui(),
-            "warning: the backups of {id} cannot be listed, so `--at latest` considers only its archive."
-        );
-        return Ok(wanted.clone());
-    };
-
-    let accepting = RestoreStep { data: RestoreData::Latest { accept_loss: true }, into: wanted.destination() };
-    let command = accepting.command(&quote(id));
-    let source = newest_source(&found, wanted.accept_loss).map_err(|causes| Error::Refused {
-        code: Code::OperationDenied.as_str().to_owned(),
-        message: format!("Newer data may exist than can be restored. {causes} To accept that loss, run `{command}`."),
-        steps: Vec::new(),
-        request_id: found.request_id().to_owned(),
-    })?;
-    Ok(wanted.with_source(source))
-}
-
-fn is_serving(found: &DescribeEtcdRecoveryResponse) -> bool {
-    found.state == "serving"
-}
-
-/// Chooses the source with the newest data. Fails with the causes if newer data may exist, unless the loss is accepted
-/// or the service would refuse the request itself.
-fn newest_source(found: &DescribeEtcdRecoveryResponse, accepts_loss: bool) -> Result<Source, String> {
-    let Some(newest) = found.newest.as_ref().filter(|_| is_serving(found)) else { return Ok(Source::Latest) };
-    if newest.snapshot_name.is_empty() {
-        return Ok(Source::EndOfArchive);
-    }
-
-    let causes: Vec<_> = found.omissions.iter().filter(|one| one.blocking).map(|one| one.message.as_str()).collect();
-    if !causes.is_empty() && !accepts_loss {
-        return Err(causes.join(" "));
-    }
-    let is_latest = found.latest.as_ref().is_some_and(|latest| latest.snapshot_name == newest.snapshot_name);
-    Ok(if is_latest { Source::Latest } else { Source::Snapshot(newest.snapshot_name.clone()) })
-}
-
-#[cfg(test)]
-mod tests {
-    use cetcd_api::structures::{EtcdRecoveryOmission, EtcdRecoveryPoint};
-
-    use super::*;
-
-    /// An empty name stands for the archive.
-    fn found(state: &str, newest: &str, latest: &str) -> DescribeEtcdRecoveryResponse {
-        let point = |name: &str| Some(EtcdRecoveryPoint { snapshot_name: name.to_owned(), ..Default::default() });
-        let state = state.to_owned();
-        DescribeEtcdRecoveryResponse { state, newest: point(newest), latest: point(latest), ..Default::default() }
-    }
-
-    #[test]
-    fn newest_data_is_taken_from_wherever_it_is() {
-        for (found, source) in [
-            (found("serving", "", "a"), Source::EndOfArchive),
-            (found("serving", "a", "a"), Source::Latest),
-            (found("serving", "b", "a"), Source::Snapshot("b".to_owned())),
-            (found("lost", "", ""), Source::Latest),
-            (found("deleted", "a", "a"), Source::Latest),
-        ] {
-            assert_eq!(newest_source(&found, false), Ok(source));
-        }
-    }
-
-    #[test]
-    fn snapshot_needs_acceptance_if_newer_data_may_exist() {
-        let mut found = found("serving", "a", "a");
-        found.omissions.push(EtcdRecoveryOmission {
-            message: "A gap.".to_owned(),
-            blocking: true,
-            ..Default::default()
-        });
-        assert_eq!(newest_source(&found, false), Err("A gap.".to_owned()));
-        assert_eq!(newest_source(&found, true), Ok(Source::Latest));
-    }
 }

@@ -42,7 +42,7 @@ fn two_boots_of_one_image_get_distinct_ordered_branches() {
 fn loss_outlasts_a_recovery_but_not_an_acceptance() {
     let fallen = forked(&image(), 0, "fall", fall);
     let recovered = forked(&fallen, 0, "recovery", |status| {
-        status.recovered = Some(Recovered { from: Survivor::default(), at: at(5) });
+        status.recovered = Some(Recovered::new(Survivor::default(), at(5)));
     });
     assert_eq!(recovered.branch().unwrap().loss, fallen.branch().unwrap().loss);
 

@@ -134,7 +134,7 @@ mod tests {
     #[test]
     fn what_is_tried_again_after_a_while_is_not_put_off_for_as_long_as_the_clock_was_wrong() {
         let survivor = Survivor { ordinal: 0, index: 1, revision: 1, ..Survivor::default() };
-        let recovery = Recovery { from: survivor, began_at: at(900), forced_at: Some(at(1000)) };
+        let recovery = Recovery { forced_at: Some(at(1000)), ..Recovery::new(survivor, at(900)) };
         let mut status = Status {
             quorum: QuorumState::Recovering(recovery),
             strangers: vec![Stranger { id: 1, since: at(1000) }],

@@ -190,6 +190,7 @@ impl Run {
         };
         let place = Place { name: self.new.location.clone(), bucket: None };
         self.record.start_timeline(record::TimelineStart {
+            bumped_from: None,
             current,
             place,
             incarnation: 0,

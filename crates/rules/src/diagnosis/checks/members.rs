@@ -184,7 +184,8 @@ fn describe_quorum_loss(status: &Status) -> Reason {
     if let Some(story) = status.quorum.describe() {
         salvage::amend_loss_reason(status, story)
     } else if let Some(recovered) = &status.recovered {
-        Reason::from(Fact::RecoveredAt { at: recovered.at }).and(recovered.from.describe_kept_data())
+        let kept = recovered.from.describe_kept_data();
+        Reason::from(Fact::RecoveredAt { at: recovered.at }).and(kept).and(recovered.bump.clone())
     } else {
         Reason::default()
     }

@@ -1,6 +1,8 @@
 //! Tests every small state of a cluster in which no member serves, with up to five members, before and during a
 //! recovery. Each is followed until a member serves or a person must act.
 
+mod bump;
+
 use std::collections::HashSet;
 
 use cetcd_core::{
@@ -12,7 +14,7 @@ use cetcd_core::{
         Health, Observed, ObservedEndpoint, ObservedMember, Peer, Process, Serving, SurvivorState,
         archive::{ArchiveRead, ArchiveReadResult},
     },
-    recorded::recovery::{ArchiveEnd, QuorumLoss, QuorumState, Recovery, Survivor},
+    recorded::recovery::{ArchiveEnd, Bump, QuorumLoss, QuorumState, Recovery, Survivor},
 };
 
 use crate::{
@@ -103,6 +105,7 @@ impl State {
                 from: survivor(under.ordinal),
                 began_at: at(NOW - 10),
                 forced_at: under.forced.then(|| at(NOW - 5)),
+                bump: Bump::Unneeded,
             });
         }
         let peers = |alone: Option<u32>| -> Vec<Peer> {

@@ -93,7 +93,7 @@ fn restore_waits_five_minutes_for_a_quorum_that_may_return() {
 fn restore_does_not_wait_for_a_recovery_that_cannot_finish() {
     for (members, is_stuck) in [("dee", true), ("eee", true), ("ree", false)] {
         let mut world = outage(members, 1);
-        world.1.quorum = QuorumState::Recovering(Recovery { from: SURVIVOR, began_at: at(NOW), forced_at: None });
+        world.1.quorum = QuorumState::Recovering(Recovery::new(SURVIVOR, at(NOW)));
         assert_eq!(fails(&world), is_stuck, "{members}");
     }
 }

@@ -120,7 +120,7 @@ fn any_other_error_saves_the_database_once_a_recovery_has_failed() {
     let mut world = crashing();
     assert_eq!(next(&world, false), Some(NextStep::Recover));
     world.2.endpoint.backends.clear();
-    let recovery = Recovery { from: Survivor::default(), began_at: at(NOW - 20), forced_at: Some(at(NOW - 19)) };
+    let recovery = Recovery { forced_at: Some(at(NOW - 19)), ..Recovery::new(Survivor::default(), at(NOW - 20)) };
     world.1.quorum = QuorumState::Recovering(recovery);
     record(&mut world);
     assert!(world.1.recovery_failure().is_some());

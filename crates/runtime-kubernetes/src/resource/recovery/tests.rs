@@ -52,16 +52,10 @@ fn instance(restores: Restores, restored_from: Option<&str>) -> Instance {
 
 #[test]
 fn latest_is_the_newest_data_in_every_state() {
-    for (state, source, expected) in [
-        (
-            STATE_SERVING,
-            SOURCE_ARCHIVE,
-            json!({ "InstanceId": SOURCE, "PointInTime": { "Index": 30, "Timeline": "1-a" } }),
-        ),
-        (STATE_SERVING, "snapshot", json!({ "InstanceId": SOURCE, "SnapshotName": "monday" })),
-        (STATE_LOST, SOURCE_ARCHIVE, json!({ "InstanceId": SOURCE, "Latest": true })),
-        ("deleted", "snapshot", json!({ "InstanceId": SOURCE, "Latest": true })),
-    ] {
+    let expected = json!({ "InstanceId": SOURCE, "Latest": true });
+    let without_backups = Recovery { newest: None, ..restorable(STATE_SERVING, SOURCE_ARCHIVE, true) };
+    assert_eq!(json!(newest_data_request(SOURCE, &without_backups, false).unwrap()), expected);
+    for (state, source) in [(STATE_LOST, SOURCE_ARCHIVE), ("deleted", "snapshot")] {
         assert_eq!(json!(newest_data_request(SOURCE, &restorable(state, source, false), false).unwrap()), expected);
         let refusal = newest_data_request(SOURCE, &restorable(state, source, true), false).unwrap_err().to_string();
         assert!(refusal.contains("a segment is missing") && refusal.contains("`acceptLoss: true`"), "{refusal}");

@@ -105,7 +105,7 @@ impl Service {
         let mut archive =
             ArchiveSummary { is_uploading: archive.is_uploading && cluster.state.is_down(), ..archive.clone() };
         if cluster.state == State::Serving {
-            (cluster.state, cluster.seen) = (State::Lost, None);
+            (cluster.state, cluster.is_live, cluster.seen) = (State::Lost, false, None);
             archive.ignored_revision = None;
         }
         Restorable::from_sources(&Sources { snapshots: &[], unlisted: &[], archive: &archive, cluster: &cluster })
@@ -143,12 +143,12 @@ impl Service {
         Ok(ListedArchive { record, catalog })
     }
 
-    /// Reads the storage. With `for_latest`, the archive is skipped if "latest" cannot choose it.
+    /// Reads the storage. With `skips_live_archive`, the archive is left out while the cluster has the newest data.
     pub(crate) async fn scan_backups(
         &self,
         context: &Context,
         id: &InstanceId,
-        for_latest: bool,
+        skips_live_archive: bool,
     ) -> Result<(BackupInventory, SnapshotListing), Error> {
         let mut snapshots = self.visible_snapshots(context, id.as_str())?;
         let listed = match self.find_instance(context, id.as_str()) {
@@ -164,9 +164,7 @@ impl Service {
                 snapshots.push(Arc::new(stored.clone()));
             }
         }
-        let is_skipped = for_latest
-            && self.cluster_for_recovery(id).state == State::Serving
-            && snapshots.iter().any(|one| one.is_good());
+        let is_skipped = skips_live_archive && self.cluster_for_recovery(id).is_live;
         let archive = if is_skipped { ListedArchive::default() } else { self.list_archive(id).await? };
         let summary = archive.record.summary();
         // Records may be outdated, so check the storage: a missing snapshot may have reappeared, and the best one may
@@ -184,10 +182,7 @@ impl Service {
                 archive: &summary,
                 cluster: &cluster,
             });
-            let is_chosen = |one: &Snapshot| {
-                let mut chosen = restorable.latest().into_iter().chain(&restorable.newest);
-                chosen.any(|choice| matches!(choice, RestorePoint::Snapshot { name, .. } if *name == one.name))
-            };
+            let is_chosen = |one: &Snapshot| matches!(restorable.latest(), Some(RestorePoint::Snapshot { name, .. }) if *name == one.name);
             let is_back = |one: &Snapshot| {
                 let is_listed = listed.snapshots.iter().any(|stored| stored.object == one.object);
                 (one.is_missing() && is_listed) || Some(&one.name) == newest_cold.as_ref()
@@ -276,7 +271,7 @@ impl Service {
         if let Some(latest) = found.latest().filter(|_| accepts_loss || !found.needs_acceptance()) {
             return Ok(latest);
         }
-        let candidates = found.latest().or(found.newest.as_ref()).into_iter().chain(found.alternatives());
+        let candidates = found.latest().into_iter().chain(found.alternatives());
         let step = |choice| {
             self.with_instance_records(id, |records| restore_step::for_restore_point(choice, records))
                 .keeping_requested_destination(into)
@@ -287,16 +282,12 @@ impl Service {
 
 fn cannot_restore_latest_error(id: &InstanceId, found: &Restorable, candidates: Vec<RestoreStep>) -> Error {
     let message = |language: Language| {
-        let mut lines = vec![language.select(match (found.latest(), found.ranges.is_empty()) {
-            (Some(_), _) => text!(
+        let mut lines = vec![language.select(match found.latest() {
+            Some(_) => text!(
                 "The latest data was not restored, because newer data may exist.",
                 "未恢复最新数据，因为可能存在更新的数据。"
             ),
-            (None, false) => text!(
-                "The instance `{id}` has no good snapshot. To restore its archive, set `PointInTime`.",
-                "实例 `{id}` 没有可用的快照。如需恢复其归档，请设置 `PointInTime`。"
-            ),
-            (None, true) => text!(
+            None => text!(
                 "The instance `{id}` has no good snapshot and no restorable archive.",
                 "实例 `{id}` 没有可用的快照，也没有可恢复的归档。"
             ),

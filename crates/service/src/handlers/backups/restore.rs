@@ -1,10 +1,11 @@
 //! RestoreEtcdSnapshot: accepts a restore in place or into a new instance. The controller performs it.
 
+mod latest;
 mod requested;
 
 use cetcd_api::{
     Code, Effect, Error, Text,
-    actions::{RestoreEtcdSnapshot, RestoreEtcdSnapshotRequest, RestoreEtcdSnapshotResponse},
+    actions::{CreateEtcdSnapshot, RestoreEtcdSnapshot, RestoreEtcdSnapshotRequest, RestoreEtcdSnapshotResponse},
     refusal,
     structures::EtcdRestoreTarget,
 };
@@ -29,6 +30,7 @@ use crate::{
         commit::store_error,
         converge::ChangeOptions,
     },
+    dry_run,
     handlers::{
         archive::watched,
         credentials::user_ca::RequestedCa,
@@ -67,20 +69,20 @@ impl Handler<RestoreEtcdSnapshot> for Service {
         } else if request.root_password.is_some() {
             return Err(Error::missing_parameter("NewInstance"));
         }
-        let ResolvedRestore { restore, contents, omissions, newer } =
-            Box::pin(self.resolve_restore_request(context, &source, &request)).await?;
+        let resolved = Box::pin(self.resolve_restore_request(context, &source, &request)).await?;
+        let ResolvedRestore { restore, contents, omissions, fresh_snapshot } = &resolved;
         let mut warnings: Vec<String> =
             omissions.iter().map(|omission| context.language.select(omission.text())).collect();
-        warnings.extend(self.unwritable_storage_warning(&restore).map(|text| context.language.select(text)));
+        warnings.extend(self.unwritable_storage_warning(restore).map(|text| context.language.select(text)));
         let approximate = watched::copy_warning(restore.moment.as_deref());
         warnings.extend(approximate.clone().map(|text| context.language.select(text)));
-        warnings.extend(newer.clone().map(|text| context.language.select(text)));
-        let in_dry_run = |error| watched::add_dry_run_warning(error, approximate.as_ref().or(newer.as_ref()));
-        let (contents, snapshot_name) = (&contents, restore.snapshot.clone());
+        let fresh = fresh_snapshot.as_ref().map(|_| latest::fresh_snapshot_notice());
+        let in_dry_run = |error| watched::add_dry_run_warning(error, approximate.as_ref().or(fresh.as_ref()));
+        let snapshot_name = restore.snapshot.clone();
         let restored_time = restore.moment.as_ref().map(|moment| moment.time.to_string());
         let instance_id = match &request.new_instance {
             None => {
-                let outcome = self.restore_in_place(context, &source, contents, &restore).await;
+                let outcome = self.restore_in_place(context, &source, contents, restore).await;
                 if outcome.as_ref().is_err_and(|error| error.code() == Code::DryRunOperation) && !restore.skip_backup {
                     self.require_quorum_for_backup(&source)?;
                 }
@@ -89,13 +91,14 @@ impl Handler<RestoreEtcdSnapshot> for Service {
             }
             Some(target) => {
                 let password = request.root_password.as_deref();
-                let copy = self.restore_to_new(context, target, contents, restore, client_ca, password);
+                let copy = self.restore_to_new(context, target, &resolved, client_ca, password);
                 let (id, left_out) = Box::pin(copy).await.map_err(in_dry_run)?;
                 warnings.extend(left_out.into_iter().map(|text| context.language.select(text)));
                 id
             }
         };
-        Ok(RestoreEtcdSnapshotResponse { instance_id: instance_id.into(), snapshot_name, restored_time, warnings })
+        let (instance_id, takes_snapshot) = (instance_id.into(), fresh_snapshot.is_some());
+        Ok(RestoreEtcdSnapshotResponse { instance_id, snapshot_name, takes_snapshot, restored_time, warnings })
     }
 }
 
@@ -220,8 +223,7 @@ impl Service {
         &self,
         context: &Context,
         target: &EtcdRestoreTarget,
-        contents: &Contents,
-        restore: Restore,
+        ResolvedRestore { restore, contents, fresh_snapshot, .. }: &ResolvedRestore,
         client_ca: Option<RequestedCa>,
         root_password: Option<&str>,
     ) -> Result<(InstanceId, Vec<Text>), Error> {
@@ -238,7 +240,7 @@ impl Service {
             &there,
             target,
             SpecInputs { version, bytes: contents.bytes, like },
-            Some(restore),
+            Some(restore.clone()),
         )?;
         // If the copy requires client certificates and gets a newly generated CA, no existing client can connect to it.
         let admits_strangers = !requires_client_certificates(spec.cluster.security) || client_ca.is_some();
@@ -261,7 +263,13 @@ impl Service {
         };
         let root_passwords = self.passwords_for_copy(context, &source, &spec, root_password).await?;
         let wanted = CreateParams { spec, backup_password: None, watch, client_ca, root_passwords, archive: None };
-        self.create_copy(&there, &wanted, &self.original_settings(context, &source)).await
+        let original = self.original_settings(context, &source);
+        if let Some(request) = fresh_snapshot.clone().filter(|_| !dry_run::is_active()) {
+            // The snapshot must be recorded first, and a copy that is refused must not leave one behind.
+            latest::require_accepted(self.create_copy(&there, &wanted, &original)).await?;
+            self.run_internal_action::<CreateEtcdSnapshot>(context, request).await?;
+        }
+        self.create_copy(&there, &wanted, &original).await
     }
 
     /// The root passwords that cetcd tries when it logs in to a copy that does not use client certificates. Reusing the

@@ -99,17 +99,19 @@ impl Service {
 
     /// Refuses an in-place restore whose first step, a backup of the present data, would fail.
     pub(crate) fn require_writable_storage(&self, instance: &Instance) -> Result<(), Error> {
-        let bucket = bucket_for_requests(instance, &self.view.policies_of(&instance.id));
-        let health = self.view.backup_storage_health();
-        let Some(failure) = health.failure(bucket.as_deref()).filter(|failure| !failure.writable) else {
-            return Ok(());
-        };
-        let reason = &failure.reason;
+        let Some(reason) = self.why_storage_is_unwritable(instance) else { return Ok(()) };
         Err(refusal!(
             OperationDenied,
             "The current data cannot be backed up before the restore: {reason}. Fix the backup storage, or set `SkipBackup` (`--skip-backup`) to restore without that backup.",
             "恢复前无法备份当前数据：{reason}。请修复备份存储，或设置 `SkipBackup`（`--skip-backup`）跳过该备份。"
         ))
+    }
+
+    /// The failure of the last probe of the storage that the instance's requested snapshots go to.
+    pub(super) fn why_storage_is_unwritable(&self, instance: &Instance) -> Option<String> {
+        let bucket = bucket_for_requests(instance, &self.view.policies_of(&instance.id));
+        let health = self.view.backup_storage_health();
+        health.failure(bucket.as_deref()).filter(|failure| !failure.writable).map(|failure| failure.reason.clone())
     }
 }
 

@@ -23,7 +23,7 @@ const MAX_LOST_ENDS: usize = 64;
 /// The part of a [`History`] that only a hosted cluster has.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Hosted {
-    /// A restore changes it.
+    /// A restore or a recovery's bump changes it.
     pub cluster_id: u64,
     /// The end of the last forced recovery.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -93,7 +93,8 @@ impl History {
         let Some(cluster_id) = status.cluster_id else { return false };
         let (accepted, is_interrupted) =
             (instance.spec.requests.rebuilds_accepted, may_drop_writes(status) || sees_difference);
-        let same = self.hosted.filter(|known| known.cluster_id == cluster_id && accepted == self.accepted);
+        let is_continued = |id: u64| id == cluster_id || Some(id) == status.cluster_before_bump();
+        let same = self.hosted.filter(|known| is_continued(known.cluster_id) && accepted == self.accepted);
         let recovered_at = status.recovered.as_ref().map(|recovered| recovered.at);
         let branch = status.branch().map(|branch| branch.id);
         if same.is_none_or(|known| known.recovered_at != recovered_at || (known.is_interrupted && !is_interrupted)) {

@@ -235,6 +235,8 @@ fn rule(state: &State, plan: &Step) -> Result<(), &'static str> {
         Action::BeginRecovery { .. }
         | Action::RestoreArchive { .. }
         | Action::ForceNewCluster { .. }
+        | Action::StageBump { .. }
+        | Action::SwapBump { .. }
         | Action::EndRecovery { .. } => Err("nobody asked for going on without a quorum"),
         Action::DisarmCorrupt | Action::EndUnresponsive { .. } => {
             Err("nothing differs, and nobody was silent for long")

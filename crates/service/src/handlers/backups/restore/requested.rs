@@ -2,23 +2,25 @@
 
 use std::sync::Arc;
 
-use cetcd_api::{Error, Text, actions::RestoreEtcdSnapshotRequest, refusal, text};
+use cetcd_api::{
+    Error,
+    actions::{CreateEtcdSnapshotRequest, RestoreEtcdSnapshotRequest},
+    refusal,
+    structures::EtcdPointInTime,
+};
 use cetcd_core::{
     InstanceId,
     desired::instance::Restore,
     recorded::backup::{Contents, Snapshot, SnapshotState},
     report::suggestion::{Destination, Suggestion},
 };
-use cetcd_rules::{
-    backups::restorable::{Omission, OmissionCause, RestorePoint, State},
-    diagnosis::restore_step,
-};
+use cetcd_rules::backups::restorable::Omission;
 
+use super::latest::LatestRequest;
 use crate::{
-    Context, Service, dry_run,
-    handlers::archive::archive_error,
+    Context, Service,
     handlers::backups::{
-        moment::{RestorableMoment, describe_moment},
+        moment::RestorableMoment,
         snapshots::{not_completed_error, not_found},
         storage::unusable_snapshot_error,
     },
@@ -28,12 +30,12 @@ use crate::{
 /// Data that can be restored.
 pub(super) struct ResolvedRestore {
     pub restore: Restore,
-    /// For a moment of the archive, this is an estimate.
+    /// For a moment of the archive and for a fresh snapshot, this is an estimate.
     pub contents: Contents,
     /// The newer data that "latest" leaves out.
     pub omissions: Vec<Omission>,
-    /// The warning that "latest" chose a snapshot although the archive has later writes.
-    pub newer: Option<Text>,
+    /// The request for the snapshot that is restored, if that has yet to be taken.
+    pub fresh_snapshot: Option<CreateEtcdSnapshotRequest>,
 }
 
 impl Service {
@@ -48,6 +50,8 @@ impl Service {
             Some(target) => Destination::New(Some(target.name.clone())),
             None => Destination::InPlace { skip_backup },
         };
+        let latest = LatestRequest { source, into: &into, skip_backup, accepts_loss };
+        let only_latest = EtcdPointInTime { latest: Some(true), ..Default::default() };
         match (&request.snapshot_name, &request.point_in_time, request.latest == Some(true)) {
             (Some(name), None, false) => {
                 let mut snapshot = Snapshot::clone(self.find_own_or_shared_snapshot(context, source, name)?.as_ref());
@@ -59,13 +63,16 @@ impl Service {
                 }
                 self.resolve_snapshot_restore(&snapshot, skip_backup, Vec::new())
             }
+            (None, Some(wanted), false) if *wanted == only_latest => {
+                self.resolve_latest_restore(context, &latest).await
+            }
             (None, Some(wanted), false) => {
                 self.visible_snapshots(context, source.as_str())?;
                 let wanted = self.resolve_before_delete_of(context, source, wanted).await?;
                 let (found, omissions) = self.find_moment(source, &wanted, accepts_loss, Some(&into)).await?;
                 Ok(self.resolve_moment_restore(source, found, skip_backup, omissions))
             }
-            (None, None, true) => self.resolve_latest_restore(context, source, skip_backup, accepts_loss, &into).await,
+            (None, None, true) => self.resolve_latest_restore(context, &latest).await,
             (Some(_), Some(_), _) => Err(Error::mutually_exclusive("SnapshotName", "PointInTime")),
             (Some(_), None, true) => Err(Error::mutually_exclusive("SnapshotName", "Latest")),
             (None, Some(_), true) => Err(Error::mutually_exclusive("PointInTime", "Latest")),
@@ -73,65 +80,7 @@ impl Service {
         }
     }
 
-    async fn resolve_latest_restore(
-        &self,
-        context: &Context,
-        source: &InstanceId,
-        skip_backup: bool,
-        accepts_loss: bool,
-        into: &Destination,
-    ) -> Result<ResolvedRestore, Error> {
-        let (survey, listed) = self.scan_backups(context, source, true).await?;
-        if !dry_run::is_active() {
-            self.register_unknown_snapshots(context, source, &listed).await?;
-        }
-        let mut omissions = survey.restorable.omissions.clone();
-        // A version that only earlier moments need does not concern this restore.
-        omissions.retain(|omission| omission.is_blocking || !matches!(omission.cause, OmissionCause::Version(..)));
-        let choice = self.choose_latest(source, &survey.restorable, accepts_loss, Some(into))?;
-        if let Some(moment) = choice.moment() {
-            if let Some(failure) = survey.archive.record.scan.failure {
-                return Err(archive_error(cetcd_archive::Error::Unavailable(failure)));
-            }
-            return Ok(self.resolve_moment_restore(
-                source,
-                describe_moment(&survey.archive.catalog, moment)?,
-                skip_backup,
-                omissions,
-            ));
-        }
-        let is_chosen =
-            |one: &&Arc<Snapshot>| matches!(choice, RestorePoint::Snapshot { name, .. } if *name == one.name);
-        let snapshot = survey.snapshots.iter().find(is_chosen).ok_or_else(Error::internal)?;
-
-        // The scan does not list the archive of a serving cluster, so use the archive's record, as the status does.
-        let record = self.storage.archives().and_then(|archives| archives.cached_record(source));
-        let record = record.filter(|_| survey.restorable.state == State::Serving);
-        let newest =
-            record.and_then(|one| self.compute_restorable(source, &survey.snapshots, &[], &one.summary()).newest);
-        let newer = newest.filter(|newest| newest.moment().is_some() && newest.revision() != choice.revision());
-        let newer = newer.map(|newest| self.newer_data_warning(source, &newest, into));
-        Ok(ResolvedRestore { newer, ..self.resolve_snapshot_restore(snapshot, skip_backup, omissions)? })
-    }
-
-    /// The warning that newer data exists. Its command names the exact moment, because an in-place restore changes the
-    /// meaning of `--at latest`.
-    fn newer_data_warning(&self, source: &InstanceId, newest: &RestorePoint, into: &Destination) -> Text {
-        let into = match into {
-            // Do not suggest the same name, because the current request is about to use it.
-            Destination::New(_) if !dry_run::is_active() => &Destination::New(None),
-            same => same,
-        };
-        let step = self.with_instance_records(source, |records| restore_step::for_restore_point(newest, records));
-        let command = step.keeping_requested_destination(Some(into)).command(source);
-        let Text { en, zh } = newest.text();
-        text!(
-            "Newer data exists: {en}. To restore it, run `{command}`. Unless an instance has lost data, `--latest` means its newest snapshot. `--at latest` always means the newest data.",
-            "存在更新的数据：{zh}。如需恢复该数据，请执行 `{command}`。实例未丢失数据时，`--latest` 指最新的快照，`--at latest` 则始终指最新的数据。"
-        )
-    }
-
-    fn resolve_moment_restore(
+    pub(super) fn resolve_moment_restore(
         &self,
         source: &InstanceId,
         found: RestorableMoment,
@@ -142,11 +91,11 @@ impl Service {
             restore: self.restore_request_for_moment(source, found.moment, skip_backup),
             contents: found.estimate,
             omissions,
-            newer: None,
+            fresh_snapshot: None,
         }
     }
 
-    fn resolve_snapshot_restore(
+    pub(super) fn resolve_snapshot_restore(
         &self,
         snapshot: &Snapshot,
         skip_backup: bool,
@@ -162,7 +111,7 @@ impl Service {
             moment: None,
             recovery: None,
         };
-        Ok(ResolvedRestore { restore, contents, omissions, newer: None })
+        Ok(ResolvedRestore { restore, contents, omissions, fresh_snapshot: None })
     }
 
     /// A snapshot that the caller may restore: the account's own, or one that is shared with it.

@@ -126,7 +126,7 @@ fn archive_unusable_error(id: &InstanceId, error: &Error, into: Destination) -> 
 /// The timelines that have the same log as the surviving members.
 pub(super) fn comparable_timelines(status: &Status, record: &ArchiveRecord) -> ArchiveSummary {
     let mut summary = record.summary();
-    // A restore changes the cluster ID. A forced recovery keeps it, but forks the log.
+    // A restore changes the cluster ID. A forced recovery may keep it, but forks the log.
     let began = status.recovered.as_ref().map(|recovered| recovered.at);
     summary.retain_timelines(|timeline| match &timeline.branch {
         Some(own) => status.is_on_branch(Some(own)),

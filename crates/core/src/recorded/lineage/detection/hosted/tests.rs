@@ -63,7 +63,7 @@ impl Cluster {
     }
 
     fn begin_recovery(&mut self) {
-        let recovery = Recovery { from: Survivor::default(), began_at: at(0), forced_at: None };
+        let recovery = Recovery::new(Survivor::default(), at(0));
         self.status.quorum = QuorumState::Recovering(recovery);
     }
 }
@@ -142,10 +142,24 @@ fn recovery_does_not_accept_an_earlier_fall() {
 }
 
 #[test]
+fn bump_keeps_an_earlier_fall_until_a_restore() {
+    let mut cluster = Cluster::running();
+    cluster.observe(1, 200);
+    let recovered = Recovered { replaced_cluster: Some(1), ..Recovered::new(Survivor::default(), at(201)) };
+    (cluster.status.cluster_id, cluster.status.replaced_clusters) = (Some(2), vec![1]);
+    cluster.status.recovered = Some(recovered);
+    assert_eq!(cluster.observe(1_000_000_101, 202), Some((101, 1, Some("p-100"))));
+    assert!(cluster.holds_retention());
+
+    (cluster.status.cluster_id, cluster.status.replaced_clusters) = (Some(3), vec![2, 1]);
+    assert_eq!(cluster.observe(2_000_000_101, 203), None);
+}
+
+#[test]
 fn snapshots_of_an_earlier_release_count_unless_it_recovered() {
     assert_eq!(Cluster::upgraded().observe(90, 200), Some((101, 90, Some("p-100"))));
     let mut cluster = Cluster::upgraded();
-    cluster.status.recovered = Some(Recovered { from: Survivor::default(), at: at(50) });
+    cluster.status.recovered = Some(Recovered::new(Survivor::default(), at(50)));
     assert_eq!(cluster.observe(90, 200), None);
 }
 
