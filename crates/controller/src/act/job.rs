@@ -6,7 +6,7 @@ use cetcd_core::{
 };
 use cetcd_rules::cluster::trim::budget_compaction;
 
-use super::{Subject, budget, deletion, hibernation, maintenance, salvage, staging, trim};
+use super::{Subject, budget, bump, deletion, hibernation, maintenance, salvage, staging, trim};
 use crate::{Error, Result, World};
 
 /// The result of a job that succeeded.
@@ -16,6 +16,7 @@ pub(crate) enum Output {
     Restore(staging::FinishedStep),
     Salvaged(Box<Snapshot>),
     Deletion(deletion::Saved),
+    Bump(bump::Staging),
     Trimmed(trim::FinishedTrim),
     Budgeted(budget::FinishedCompaction),
     UpgradeSnapshot(UpgradeSnapshot),
@@ -35,6 +36,7 @@ pub(crate) enum Output {
 pub(crate) async fn begin(world: &World, subject: &Subject<'_>, action: &Action) -> Result<()> {
     match action {
         Action::Defragment { ordinal } => maintenance::begin_defragmentation(world, subject, *ordinal).await,
+        Action::StageBump { .. } => bump::begin_staging(world, subject).await,
         _ => Ok(()),
     }
 }
@@ -51,6 +53,7 @@ pub(crate) async fn run(world: &World, subject: &Subject<'_>, action: &Action) -
         Action::SaveBeforeDeletion => deletion::save(world, subject).await.map(Output::Deletion),
         Action::TrimHistory => trim_history(world, subject).await,
         Action::SalvageDatabase { ordinal } => salvage::run(world, subject, *ordinal).await.map(Output::Salvaged),
+        Action::StageBump { ordinal } => bump::stage(world, subject, *ordinal).await.map(Output::Bump),
         Action::AgeLog => maintenance::pad_raft_log(world, subject).await,
         Action::Compact => maintenance::compact(world, subject).await,
         Action::Defragment { ordinal } => maintenance::defragment(world, subject, *ordinal).await,
@@ -76,6 +79,8 @@ pub(crate) async fn finish(
         (Ok(Output::Budgeted(done)), _) => budget::record_compaction(world, subject, done).await,
         (Err(_), Action::TrimHistory) => trim::record_attempt(world, subject, None).await,
         (Ok(Output::Salvaged(snapshot)), _) => salvage::record_salvaged_snapshot(world, subject, snapshot).await,
+        (Ok(Output::Bump(staging)), _) => bump::record_staging(world, subject, Ok(staging)).await,
+        (Err(error), Action::StageBump { .. }) => bump::record_staging(world, subject, Err(error)).await,
         (Ok(Output::UpgradeSnapshot(snapshot)), _) => {
             maintenance::record_upgrade_snapshot(world, subject, snapshot).await
         }
