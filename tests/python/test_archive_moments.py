@@ -105,7 +105,7 @@ def test_random_moments_equal_the_recorded_states(own_server, chance, tmp_path):
     with pytest.raises(grpc.RpcError, match="permission denied"):
         put_returning_previous(subject)
     recorder.work()
-    subject.restore("--at", needs_old_patch[0]["Time"], "--replace")
+    subject.restore("--at", needs_old_patch[0]["Time"], "--replace", "--restore-users")
     assert subject.state() == needs_old_patch[2]
     recorder.work()
     cetcd(own_server, "upgrade", subject.id, installed("v3.6"))

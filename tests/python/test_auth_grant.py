@@ -119,7 +119,7 @@ def test_restore_names_the_applications_that_it_locks_out(server, version):
     cetcd(server, "auth", "grant", "rewound", "early", *PREFIXES, "--out", "early", "--enable-auth")
     cetcd(server, "backup", "rewound", "before")
     cetcd(server, "auth", "grant", "rewound", "late", *PREFIXES, "--out", "late")
-    restore = ["restore", "rewound", "before", "--replace"]
+    restore = ["restore", "rewound", "before", "--replace", "--restore-users"]
     assert "users and roles" in output_of(server, *restore, "--dry-run")
     shown = on_screen(server, *restore, answers=["rewound"]).text
     assert "users and roles" in shown and "has no role for late, so" in shown

@@ -49,48 +49,56 @@ def restore_new(server, source, snapshot):
     return output.split()[-1], output
 
 
+def refuses_strangers(api, version, instance):
+    return "user name is empty" in etcdctl(version, described(api, instance)["Endpoint"], None, "get", "key", check=False).stderr
+
+
 @pytest.mark.timeout(240)
-def test_copy_from_before_auth_enable_is_reported(own_server, version, tmp_path):
+def test_copy_from_before_auth_enable_needs_the_password(own_server, version, tmp_path):
     server, api = own_server, Sdk(own_server)
     source = Cluster(server, version, tmp_path, "plain")
     taken(api, source.instance, "open")
     source.change(EnableAuth=True, Password=PASSWORD)
 
     copy, output = restore_new(server, source, "open")
-    assert "anyone who can reach the endpoint" in output and "`cetcd auth enable copy-open`" in output, output
-    assert not health(api, copy)["AuthKept"]["Holds"]
-    cetcd(server, "auth", "enable", copy, CETCD_ROOT_PASSWORD=PASSWORD)
-    assert "AuthKept" not in problems(api, copy)
-    assert etcdctl(version, described(api, copy)["Endpoint"], None, "get", "key", check=False).returncode
+    assert refuses_strangers(api, version, copy)
+    assert "cetcd turned it on before it opened the endpoint" in output, output
+    assert not problems(api, copy)
+    etcdctl(version, described(api, copy)["Endpoint"], None, "--user", f"root:{PASSWORD}", "get", "key")
 
 
 @pytest.mark.variant
 @pytest.mark.timeout(400)
-def test_only_restores_that_end_without_auth_are_reported(own_server, version, tmp_path):
+def test_no_restore_ends_without_the_authentication_of_its_source(own_server, version, tmp_path):
     server, api = own_server, Sdk(own_server)
     source = Cluster(server, version, tmp_path, "plain")
     taken(api, source.instance, "open")
     source.change(EnableAuth=True, Password=PASSWORD)
     taken(api, source.instance, "closed")
 
-    def restore_in_place(instance):
-        return output_of(server, "snapshot", "restore", instance, "open", "--replace")
+    def restore_in_place(instance, *flags):
+        return output_of(server, "snapshot", "restore", instance, "open", "--replace", *flags)
 
     copy, output = restore_new(server, source, "closed")
     assert "authentication" not in output and "AuthKept" not in health(api, copy)
-    # cetcd turns authentication on again before it opens the endpoint.
-    assert "authentication" not in restore_in_place(source.instance)
-    source.guarded_by(PASSWORD)
+    for flags in ([], ["--restore-users"]):
+        assert "authentication" not in restore_in_place(source.instance, *flags)
+        source.guarded_by(PASSWORD)
 
+    # The passwords of a deleted instance are gone, so root gets a random one.
     cetcd(server, "delete", source.instance)
     copy, output = restore_new(server, source, "open")
-    assert "authentication off" in output
-    cetcd(server, "auth", "disable", copy)
-    assert "AuthKept" not in problems(api, copy)
-
-    # The owner of this copy turns authentication on with etcdctl.
-    taken(api, copy, "open")
+    assert refuses_strangers(api, version, copy) and "`cetcd auth password copy-open`" in output, output
     cetcd(server, "auth", "password", copy, CETCD_ROOT_PASSWORD=PASSWORD)
-    for command in (["user", "add", f"root:{PASSWORD}"], ["auth", "enable"]):
-        etcdctl(version, described(api, copy)["Endpoint"], None, *command)
-    assert "authentication off" in restore_in_place(copy)
+    endpoint = described(api, copy)["Endpoint"]
+    etcdctl(version, endpoint, None, "--user", f"root:{PASSWORD}", "get", "key")
+
+    # The owner of this copy turns authentication off, and later on with etcdctl.
+    cetcd(server, "auth", "disable", copy)
+    taken(api, copy, "open")
+    restore_in_place(copy)
+    assert not refuses_strangers(api, version, copy)
+    etcdctl(version, endpoint, None, "auth", "enable")
+    for flags in ([], ["--restore-users"]):
+        restore_in_place(copy, *flags)
+        assert refuses_strangers(api, version, copy) and "AuthKept" not in problems(api, copy)

@@ -84,6 +84,10 @@ pub enum Call {
         instance: InstanceId,
         ordinal: u32,
     },
+    ReadStoredData {
+        instance: InstanceId,
+        ordinal: u32,
+    },
     ReadDatabase {
         instance: InstanceId,
         ordinal: u32,
@@ -248,6 +252,7 @@ impl Call {
             | Self::V2Data { .. }
             | Self::Examine { .. }
             | Self::Inspect { .. }
+            | Self::ReadStoredData { .. }
             | Self::ReadDatabase { .. }
             | Self::Log { .. }
             | Self::Observe { .. }

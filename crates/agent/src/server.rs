@@ -202,6 +202,9 @@ impl Agent {
             Call::V2Data { instance, ordinal } => result_response(members.find_v2_data(&instance, ordinal).await),
             Call::Examine { instance, ordinal } => result_response(members.examine_data_dir(&instance, ordinal).await),
             Call::Inspect { instance, ordinal } => result_response(members.inspect_process(&instance, ordinal).await),
+            Call::ReadStoredData { instance, ordinal } => {
+                result_response(members.read_stored_data(&instance, ordinal).await)
+            }
             Call::ReadDatabase { instance, ordinal, offset } => {
                 result_response(members.read_database(&instance, ordinal, offset).await)
             }

@@ -34,6 +34,15 @@ pub fn print_auth_off_warning(ui: &Ui, id: &str, subject: &str) {
     );
 }
 
+/// Says what a restore in place does to etcd's users.
+pub fn describe_users_after_restore(restores_users: bool) -> &'static str {
+    if restores_users {
+        "etcd's users and roles are replaced with those in the backup, so deleted users and old passwords work again."
+    } else {
+        "etcd's users and roles stay as they are, unless the cluster has lost data. They then come from the backup."
+    }
+}
+
 /// After a restore, names the users that have a valid certificate and no role. A failed lookup does not fail the
 /// restore.
 pub fn warn_about_lost_users(client: &Client, id: &str) {

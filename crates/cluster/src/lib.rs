@@ -36,6 +36,7 @@ mod traits;
 mod types;
 pub mod undo;
 mod url;
+mod user_steps;
 pub mod users;
 mod v2;
 mod watch;

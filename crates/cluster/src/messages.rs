@@ -29,6 +29,7 @@ calls! {
     GetUser => Names, "/etcdserverpb.Auth/UserGet";
     ListRoles => Names, "/etcdserverpb.Auth/RoleList";
     GetRole => Permissions, "/etcdserverpb.Auth/RoleGet";
+    SetPasswordHash => Done, "/etcdserverpb.Auth/UserChangePassword";
 }
 
 #[derive(Clone, Message)]
@@ -73,6 +74,20 @@ pub struct GetUser {
     #[prost(string, tag = "1")]
     pub name: String,
 }
+
+/// A change of a password that gives only its hash. etcd has that field from 3.5.
+#[derive(Clone, Message)]
+#[prost(skip_debug)]
+pub struct SetPasswordHash {
+    #[prost(string, tag = "1")]
+    pub name: String,
+    #[prost(string, tag = "3")]
+    pub base64: String,
+}
+
+/// A response that has only a header.
+#[derive(Message)]
+pub struct Done {}
 
 #[derive(Clone, Message)]
 pub struct ListRoles {}

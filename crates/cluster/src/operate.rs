@@ -15,7 +15,7 @@ use std::{
 use async_trait::async_trait;
 use cetcd_core::{
     EtcdVersion, InstanceId,
-    effects::member::MemberCertificates,
+    effects::{member::MemberCertificates, user_step::UserStep},
     observed::{Serving, divergence::UserCopy, tally::Position},
     recorded::{fingerprint::Reading, v2::V2Data},
     security::certificates::Validity,
@@ -31,7 +31,7 @@ use crate::{
     edit::{Edit, EditOutcome},
     metrics::{self, FetchError},
     search::{Matches, Search},
-    session::{Passwords, ROOT, Session},
+    session::{Passwords, ROOT, Session, WRITE_TIMEOUT},
     snapshot,
     users::{Change, Page, PageRequest, Role, User},
 };
@@ -419,6 +419,21 @@ impl ClusterAdmin for ClusterClient {
         self.run_with_failover(through, enable).await?;
         self.remember_root_password(through, root_password);
         Ok(())
+    }
+
+    async fn flush_database(&self, target: &Target) -> Result<()> {
+        let flush = async {
+            let member = self.dedicated_session(target).await?;
+            member.linearizable_read().await?;
+            // etcd has no request for this alone, but commits before it sends the first part of a snapshot.
+            snapshot::stream(member).await.map(drop)
+        };
+        let outcome = tokio::time::timeout(WRITE_TIMEOUT, Box::pin(flush)).await;
+        outcome.unwrap_or_else(|_| Err(not_serving(target, timeout_message(WRITE_TIMEOUT))))
+    }
+
+    async fn apply_user_step(&self, through: &[Target], step: &UserStep) -> Result<()> {
+        self.run_data_request(through, |member| async move { Box::pin(member.apply_user_step(step)).await }).await
     }
 
     async fn disable_auth(&self, through: &[Target]) -> Result<()> {

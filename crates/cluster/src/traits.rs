@@ -9,7 +9,7 @@ use std::{net::SocketAddr, time::Duration};
 use async_trait::async_trait;
 use cetcd_core::{
     EtcdVersion, InstanceId,
-    effects::member::MemberCertificates,
+    effects::{member::MemberCertificates, user_step::UserStep},
     observed::{Serving, divergence::UserCopy, tally::Position},
     recorded::{fingerprint::Reading, v2::V2Data},
     security::certificates::Validity,
@@ -240,6 +240,16 @@ pub trait ClusterAdmin: ClusterReader {
     /// If it is already on, only sets the password. Later requests use the password, as after
     /// [`set_password_candidates`](ClusterReader::set_password_candidates).
     async fn enable_auth(&self, through: &[Target], root_password: &str) -> Result<(), Error>;
+
+    /// Makes the member write every acknowledged change to its database file, which otherwise lags by up to 100 ms.
+    async fn flush_database(&self, _target: &Target) -> Result<(), Error> {
+        Ok(())
+    }
+
+    /// Applies one change of the users or roles of a restored cluster.
+    async fn apply_user_step(&self, _through: &[Target], _step: &UserStep) -> Result<(), Error> {
+        Err(Error::NoMemberToAsk)
+    }
 
     /// Turns auth off. Users and roles stay.
     async fn disable_auth(&self, through: &[Target]) -> Result<(), Error>;

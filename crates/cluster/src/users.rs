@@ -184,7 +184,7 @@ impl Session {
     }
 
     /// Returns `None` if the user does not exist.
-    async fn roles_of(&self, user: &str) -> Result<Option<Vec<String>>> {
+    pub async fn roles_of(&self, user: &str) -> Result<Option<Vec<String>>> {
         Ok(none_if_not_found(self.call_large(GetUser { name: user.to_owned() }).await)?.map(|roles| roles.names))
     }
 
@@ -228,7 +228,11 @@ impl Session {
             self.set_password(wanted).await?;
         }
         let Some(roles) = &wanted.roles else { return Ok(()) };
-        let present = present.unwrap_or_default();
+        self.replace_roles(name, &present.unwrap_or_default(), roles).await
+    }
+
+    /// Changes the user's roles from `present` to `roles`.
+    pub async fn replace_roles(&self, name: &str, present: &[String], roles: &[String]) -> Result<()> {
         for role in roles.iter().filter(|role| !present.contains(role)) {
             let grant = || async { self.client.auth_client().user_grant_role(name, role.as_str()).await };
             self.call(WRITE_TIMEOUT, grant).await?;
@@ -242,8 +246,11 @@ impl Session {
 
     async fn set_password(&self, wanted: &DesiredUser) -> Result<()> {
         let Some(password) = &wanted.password else { return Ok(()) };
-        let change =
-            || async { self.client.auth_client().user_change_password(wanted.name.as_str(), password.as_str()).await };
+        self.change_password(&wanted.name, password).await
+    }
+
+    pub async fn change_password(&self, name: &str, password: &str) -> Result<()> {
+        let change = || async { self.client.auth_client().user_change_password(name, password).await };
         Ok(self.call(WRITE_TIMEOUT, change).await.map(|_| ())?)
     }
 

@@ -18,7 +18,9 @@ pub(crate) mod operation;
 mod place;
 mod recovery;
 mod release;
+mod replaced;
 mod restore;
+mod restored_access;
 mod salvage;
 mod staging;
 mod superseding;
@@ -197,6 +199,7 @@ pub(crate) async fn perform_action(world: &World, subject: &Subject<'_>, action:
         Action::RemoveEndpoint => Ok(world.endpoints.remove(&instance.id).await?),
         Action::StopMembers { ordinals } => {
             archive::flush_before_deletion(world, instance).await?;
+            replaced::flush_members(world, subject).await;
             let stop = |ordinal: &u32| world.members.stop(&instance.id, *ordinal, Stop::AtOnce);
             let stopped = join_all(ordinals.iter().map(stop)).await;
             Ok(stopped.into_iter().collect::<Result<(), _>>()?)

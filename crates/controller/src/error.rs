@@ -76,6 +76,15 @@ pub enum Error {
         /// What differs.
         reason: String,
     },
+    /// The users of a serving cluster cannot be carried over a restore in place.
+    #[error(
+        "cannot keep the present users and roles: {reason}. To take those in the backup, restore with `RestoreUsers` \
+         (`--restore-users`)"
+    )]
+    UsersNotKept {
+        /// The cause.
+        reason: String,
+    },
     /// A member's metrics are not those of etcd.
     #[error("the metrics of {member} do not include {metric}")]
     Metrics {

@@ -368,7 +368,7 @@ impl Reconciler {
         if matches!(action, Action::RestoreArchive { .. }) {
             self.archive.record_restore_request(&outcome);
         }
-        if matches!(action, Action::EnableAuth | Action::DisableAuth) {
+        if matches!(action, Action::EnableAuth | Action::DisableAuth | Action::CheckRestored) {
             self.memory.forget_auth();
         }
         match outcome {

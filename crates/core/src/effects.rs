@@ -4,3 +4,4 @@ pub mod action;
 pub mod member;
 pub mod migration;
 pub mod release;
+pub mod user_step;

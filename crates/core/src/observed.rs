@@ -10,6 +10,7 @@ pub mod member_ports;
 pub mod objects;
 pub mod quarantine;
 pub mod source;
+pub mod stored_data;
 pub mod survey;
 pub mod tally;
 pub mod vitals;

@@ -3,3 +3,4 @@
 pub mod certificates;
 pub mod expiry;
 pub mod grantor;
+pub mod users;

@@ -20,6 +20,7 @@ pub mod raft_index;
 pub mod replay;
 mod snapshot;
 pub mod snapshot_file;
+pub mod stored_data;
 #[cfg(feature = "testing")]
 pub mod testing;
 pub mod versions;

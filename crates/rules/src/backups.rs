@@ -11,6 +11,7 @@ pub mod only_copy;
 pub mod plan;
 #[cfg(test)]
 mod rebuilt_tests;
+pub mod replaced;
 pub mod restorable;
 pub mod retention;
 pub mod space;

@@ -12,7 +12,7 @@ use cetcd_core::{
         member::{LogPage, LogRange, MemberCertificates, MemberSpec},
         release::Site,
     },
-    observed::{MemberData, inspection::Inspection, quarantine::QuarantineFolder},
+    observed::{MemberData, inspection::Inspection, quarantine::QuarantineFolder, stored_data::StoredData},
     recorded::v2::V2Data,
     report::disk::Disk,
 };
@@ -167,6 +167,10 @@ impl Members for Runtime {
 
     async fn inspect_process(&self, id: &InstanceId, ordinal: u32) -> Result<Option<Inspection>, Error> {
         self.member_agent(ordinal)?.inspect_process(id, ordinal).await
+    }
+
+    async fn read_stored_data(&self, id: &InstanceId, ordinal: u32) -> Result<StoredData, Error> {
+        self.member_agent(ordinal)?.read_stored_data(id, ordinal).await
     }
 
     async fn read_database(

@@ -9,7 +9,7 @@ use async_trait::async_trait;
 use cetcd_core::{
     EtcdVersion, InstanceId,
     effects::member::{MemberPaths, MemberSpec},
-    observed::MemberData,
+    observed::{MemberData, stored_data::StoredData},
     recorded::v2::V2Data,
 };
 
@@ -76,6 +76,11 @@ pub trait Launcher: Send + Sync + 'static {
         _data: &Path,
         _cancelled: &dyn Fn() -> bool,
     ) -> io::Result<Option<cetcd_core::recorded::salvage::DatabaseEnd>> {
+        Err(io::ErrorKind::Unsupported.into())
+    }
+
+    /// Reads a member's position, users and roles from its data directory. Blocks.
+    fn read_stored_data(&self, _data: &Path) -> io::Result<StoredData> {
         Err(io::ErrorKind::Unsupported.into())
     }
 

@@ -15,7 +15,7 @@ use cetcd_core::{
         member::{LogPage, LogRange, MemberCertificates, MemberSpec},
         release::Site,
     },
-    observed::{MemberData, inspection::Inspection},
+    observed::{MemberData, inspection::Inspection, stored_data::StoredData},
     recorded::v2::V2Data,
     report::disk::Disk,
 };
@@ -198,6 +198,13 @@ impl Members for ProcessMembers {
         let failed = Error::io(format!("read {}", data.display()));
         let launcher = Arc::clone(&self.launcher);
         blocking(move || launcher.examine_data_dir(&data)).await.map_err(failed)
+    }
+
+    async fn read_stored_data(&self, instance: &InstanceId, ordinal: u32) -> Result<StoredData, Error> {
+        let data = member::paths(&self.instance_dir(instance).join(ordinal.to_string())).data;
+        let failed = Error::io(format!("read {}", data.display()));
+        let launcher = Arc::clone(&self.launcher);
+        blocking(move || launcher.read_stored_data(&data)).await.map_err(failed)
     }
 
     async fn inspect_process(&self, instance: &InstanceId, ordinal: u32) -> Result<Option<Inspection>, Error> {

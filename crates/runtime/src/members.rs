@@ -12,7 +12,7 @@ use cetcd_core::{
     },
     observed::{
         DataSpace, MemberData, OomKill, Process, inspection::Inspection, liveness::Liveness,
-        quarantine::QuarantineFolder,
+        quarantine::QuarantineFolder, stored_data::StoredData,
     },
     recorded::{planned_stop::HostStop, v2::V2Data},
     report::disk::Disk,
@@ -71,6 +71,11 @@ pub trait Members: Send + Sync + 'static {
 
     /// Reads a member's identity and position from its files. Use it for a member that does not respond.
     async fn examine_data_dir(&self, instance: &InstanceId, ordinal: u32) -> Result<MemberData, Error>;
+
+    /// Reads a member's position, users and roles from its files, without a pass over its keys. It may be running.
+    async fn read_stored_data(&self, _instance: &InstanceId, _ordinal: u32) -> Result<StoredData, Error> {
+        Err(Error::io("read a member's users")(std::io::ErrorKind::Unsupported.into()))
+    }
 
     /// Measures the process of a running member that has just failed a health check. The measurement covers the time
     /// since the member's last [observation](Self::observe).

@@ -12,7 +12,7 @@ use cetcd_core::{
     EtcdVersion, InstanceId,
     desired::external::nearest_reader_version,
     effects::member::{MemberPaths, MemberSpec},
-    observed::MemberData,
+    observed::{MemberData, stored_data::StoredData},
     recorded::{
         backup::{MemoryShortage, Replay, Replayed, RestoreFindings, RestoreTest},
         v2::V2Data,
@@ -147,6 +147,10 @@ impl Launcher for HostSoftware {
 
     fn examine_data_dir(&self, data: &Path) -> io::Result<MemberData> {
         offline::read(data)
+    }
+
+    fn read_stored_data(&self, data: &Path) -> io::Result<StoredData> {
+        cetcd_etcd::stored_data::read(data)
     }
 
     fn commit_log(&self, data: &Path) -> io::Result<()> {

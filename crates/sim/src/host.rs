@@ -60,6 +60,8 @@ pub(crate) struct Host {
     pub formed: BTreeMap<InstanceId, BTreeSet<u64>>,
     /// Data in quarantine, by instance and name.
     pub quarantined: BTreeMap<InstanceId, BTreeMap<String, DataDirectory>>,
+    /// The backups and the replaced clusters that a restore is checked against.
+    pub replaced: crate::replaced::ReplacedModel,
     /// The object storage, by instance and name.
     pub stored: BTreeMap<(InstanceId, String), StoredSnapshot>,
     /// The locations of the object storage.
@@ -402,7 +404,9 @@ impl Host {
         }
         let mut anew = Cluster::from_founders(cluster, founders);
         anew.acknowledged = index;
-        self.clusters.insert(instance.clone(), anew);
+        if let Some(replaced) = self.clusters.insert(instance.clone(), anew) {
+            self.replaced.clusters.insert(replaced.id, replaced);
+        }
     }
 
     /// The former backends of `route` that have kept running since they were dropped, and so still have clients.

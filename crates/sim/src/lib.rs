@@ -47,6 +47,7 @@ mod nodes;
 mod older;
 pub mod planned;
 mod reconciler;
+mod replaced;
 pub mod replicas;
 mod rng;
 mod safety_backup;

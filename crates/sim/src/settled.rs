@@ -119,9 +119,8 @@ impl State {
             return Some("has another cluster ID than its cluster".to_owned());
         }
         // These conditions may keep failing. Fragmentation and outdated members wait for the maintenance window.
-        // Quarantined data waits for a person, and so does authentication that was turned on by hand before a restore.
+        // Quarantined data waits for a person.
         let waits = [
-            ConditionKind::AuthKept,
             ConditionKind::Fragmentation,
             ConditionKind::QuotaLeft,
             ConditionKind::QuarantineSettled,

@@ -6,7 +6,7 @@ use serde_json::{Map, Value, json};
 use crate::{Sim, host::ProcessState};
 
 /// The fields that depend on times, on random names or on the number of attempts.
-const VOLATILE_FIELDS: [&str; 28] = [
+const VOLATILE_FIELDS: [&str; 29] = [
     "next_event",
     "created_at",
     "updated_at",
@@ -30,6 +30,7 @@ const VOLATILE_FIELDS: [&str; 28] = [
     "task",
     "restore",
     "refused_restore",
+    "restore_notes",
     "revision",
     "raised_to",
     "above",

@@ -35,6 +35,7 @@ pub mod holds;
 pub mod imports;
 pub mod issued;
 pub mod kept_archive;
+pub mod kept_users;
 pub mod memory;
 pub mod metrics_proxy;
 pub mod migrate;

@@ -12,8 +12,12 @@ export const snapshots = {
   'snapshots.none': 'No snapshots yet',
   'snapshots.noneHint':
     'Backup policies take snapshots on a schedule. You can also take one now, for example before a risky change.',
+  'snapshots.restoreUsers': 'Also restore the etcd users, roles and passwords',
+  'snapshots.usersKept': 'They stay as they are, unless the cluster has lost data. They then come from the backup.',
+  'snapshots.usersRestored': 'Users that were deleted after the backup come back, and old passwords work again.',
+  'snapshots.restoreNotes': 'After the last restore',
   'snapshots.replaced':
-    'The backup replaces all data in this instance, including the etcd users and roles, so later writes are removed. Clients cannot connect until the restored data has been verified.',
+    'The backup replaces all keys in this instance, so later writes are removed. Clients cannot connect until the restored data has been verified.',
   'snapshots.restore': 'Restore',
   'snapshots.restoreTitle': 'Restore {name}',
   'snapshots.title': 'Snapshots',

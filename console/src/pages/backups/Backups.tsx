@@ -21,6 +21,7 @@ import { ShareSnapshot } from '../snapshots/ShareSnapshot'
 import { PolicyTable, type SnapshotActions, SnapshotTable } from '../snapshots/tables'
 import { Restorable } from './Restorable'
 import { Restore } from './Restore'
+import { RestoreNotes } from './RestoreWarnings'
 import type { Preset } from './SourceChoice'
 
 /** What the user is about to do. */
@@ -37,6 +38,7 @@ export function Backups() {
   const restore = (preset: Preset) => setRestoring({ preset })
   return (
     <div className="stack">
+      <RestoreNotes id={id} />
       <Restorable id={id} onRestore={restore} />
       <Archive />
       <Snapshots id={id} onRestore={restore} />

@@ -10,6 +10,7 @@ import { Field } from '../../ui/Field'
 import { Input } from '../../ui/Input'
 import { Alert } from '../../ui/Notice'
 import { Select } from '../../ui/Select'
+import { Checkbox } from '../../ui/td'
 import { given } from '../../ui/useForm'
 import { isComplete } from '../ca'
 import { OwnCa } from '../OwnCa'
@@ -35,10 +36,12 @@ export function Restore({ instance, preset, into, skipBackup = false, onClose }:
   const [name, setName] = useState(`${instance.Name}-restored`.slice(0, 60))
   const [password, setPassword] = useState('')
   const [ca, setCa] = useState<EtcdCaInput>()
+  const [restoreUsers, setRestoreUsers] = useState(false)
   const inPlace = where === 'place'
   const restore = async () => {
     const copy = given({ NewInstance: { Name: name.trim(), ...given({ ClientCa: ca }) }, RootPassword: password })
-    const request = { InstanceId: instance.InstanceId, ...source, ...(inPlace ? { SkipBackup: skipBackup } : copy) }
+    const replace = { SkipBackup: skipBackup, ...(restoreUsers ? { RestoreUsers: true } : {}) }
+    const request = { InstanceId: instance.InstanceId, ...source, ...(inPlace ? replace : copy) }
     const response: Partial<RestoreEtcdSnapshotResponse> = await change('RestoreEtcdSnapshot', request).catch(
       (error) => {
         onRefusal(error)
@@ -80,6 +83,10 @@ export function Restore({ instance, preset, into, skipBackup = false, onClose }:
         <>
           <Alert theme="warning" message={t('snapshots.replaced')} />
           {skipBackup && <Alert theme="warning" message={t('fix.skipBackup')} />}
+          <Checkbox checked={restoreUsers} onChange={setRestoreUsers}>
+            {t('snapshots.restoreUsers')}
+          </Checkbox>
+          <p className="quiet">{t(restoreUsers ? 'snapshots.usersRestored' : 'snapshots.usersKept')}</p>
         </>
       ) : (
         <>

@@ -10,6 +10,7 @@ import { Alert } from '../../ui/Notice'
 import { Prose } from '../../ui/Prose'
 import { Button } from '../../ui/td'
 import { capitalized } from '../health'
+import { useBackups } from '../snapshots/backups'
 
 const listeners = new Set<() => void>()
 /** Lists of warnings as JSON. Session storage has a copy, which survives a reload. */
@@ -70,4 +71,24 @@ export function RestoreWarnings({ id }: { id: string }) {
     </div>
   )
   return <Alert theme="warning" role="status" message={message} operation={buttons} />
+}
+
+/** What a recent restore found while it ran. The server keeps these notes for a week. */
+export function RestoreNotes({ id }: { id: string }) {
+  const t = useT()
+  const notes = useBackups(id).data?.restoreNotes ?? []
+  if (notes.length === 0) return null
+  const message = (
+    <section aria-labelledby="restore-notes">
+      <h2 id="restore-notes">{t('snapshots.restoreNotes')}</h2>
+      <ul className="bullets">
+        {notes.map((text) => (
+          <li key={text}>
+            <Prose text={capitalized(text)} />
+          </li>
+        ))}
+      </ul>
+    </section>
+  )
+  return <Alert theme="warning" role="status" message={message} />
 }

@@ -14,6 +14,8 @@ export interface Backups {
   policies: Policy[]
   total: number
   deletedWithInstance: boolean
+  /** What the owner has to know about a recent restore. */
+  restoreNotes: string[]
 }
 
 /** How many snapshots are shown. */
@@ -26,6 +28,7 @@ async function backupsOf(id: string, signal: AbortSignal): Promise<Backups> {
     policies: answer.Policies,
     total: answer.TotalCount,
     deletedWithInstance: answer.DeletedWithInstance === true,
+    restoreNotes: answer.RestoreNotes,
   }
 }
 

@@ -16,7 +16,7 @@ use cetcd_core::{
         member::{LogPage, LogRange, MemberCertificates, MemberSpec},
         release::Site,
     },
-    observed::{MemberData, inspection::Inspection},
+    observed::{MemberData, inspection::Inspection, stored_data::StoredData},
     recorded::{
         backup::{Replay, Replayed, RestoreFindings, RestoreTest},
         internet::PublicAddress,
@@ -78,6 +78,10 @@ impl Members for AgentClient {
 
     async fn inspect_process(&self, instance: &InstanceId, ordinal: u32) -> Result<Option<Inspection>, Error> {
         self.call(Call::Inspect { instance: instance.clone(), ordinal }).await
+    }
+
+    async fn read_stored_data(&self, instance: &InstanceId, ordinal: u32) -> Result<StoredData, Error> {
+        self.call(Call::ReadStoredData { instance: instance.clone(), ordinal }).await
     }
 
     async fn read_database(

@@ -32,13 +32,16 @@ action! {
             /// Download progress of the snapshot that is being restored to this instance. Null if no download is in
             /// progress.
             "Restoring" restoring: Option<EtcdRestoreTransfer>;
+            /// What the owner has to know about a restore that finished in the last week: users that came back, passwords
+            /// that must be set again, and writes that only the quarantine has.
+            "RestoreNotes" restore_notes: Vec<String>;
             /// Why the storage for the instance's new backups failed its last probe; empty if it passed.
             "StorageMsg" storage_msg: String => example("");
             /// Whether deleting the instance also deletes its backups (EnableDeleteCos). Null for a deleted instance.
             "DeletedWithInstance" deleted_with_instance: Option<bool> => example("false");
         }
         example_request: r#"{"InstanceId":"etcd-abcd1234"}"#,
-        example_response: r#"{"Response":{"Backups":[{"Name":"test","State":"done","Origin":"manual","Policy":null,"Version":"v3.5.16","Revision":4711,"Keys":1200,"Size":1048576,"StoredSize":204800,"Sha256":"","TransferredBytes":null,"ExpectedBytes":null,"RequestedAt":"2026-11-23T10:00:00Z","StartedAt":"2026-11-23T10:00:00Z","EndedAt":"2026-11-23T10:00:02Z","SharedWith":[],"Attempts":1,"FailedMsg":"","ProofState":"passed","ProvedAt":"2026-11-23T10:00:09Z","ProofMillis":4200,"ProofMsg":"","Location":"s3://backups/cetcd","StorageMsg":"","ProofBlockedMsg":"","FromArchive":false,"Adopted":false,"LiveKeys":800,"KeptFor":null,"KeptUntil":null}],"TotalCount":1,"Policies":[],"Restoring":null,"StorageMsg":"","DeletedWithInstance":false,"RequestId":"51abd77d-f503-41e7-ab28-010083e02a78"}}"#,
+        example_response: r#"{"Response":{"Backups":[{"Name":"test","State":"done","Origin":"manual","Policy":null,"Version":"v3.5.16","Revision":4711,"Keys":1200,"Size":1048576,"StoredSize":204800,"Sha256":"","TransferredBytes":null,"ExpectedBytes":null,"RequestedAt":"2026-11-23T10:00:00Z","StartedAt":"2026-11-23T10:00:00Z","EndedAt":"2026-11-23T10:00:02Z","SharedWith":[],"Attempts":1,"FailedMsg":"","ProofState":"passed","ProvedAt":"2026-11-23T10:00:09Z","ProofMillis":4200,"ProofMsg":"","Location":"s3://backups/cetcd","StorageMsg":"","ProofBlockedMsg":"","FromArchive":false,"Adopted":false,"LiveKeys":800,"KeptFor":null,"KeptUntil":null}],"TotalCount":1,"Policies":[],"Restoring":null,"RestoreNotes":[],"StorageMsg":"","DeletedWithInstance":false,"RequestId":"51abd77d-f503-41e7-ab28-010083e02a78"}}"#,
     }
 }
 
@@ -228,9 +231,13 @@ action! {
             /// Skips the backup of the current data before an in-place restore, for example because that data is
             /// unreadable.
             "SkipBackup" skip_backup: Option<bool> => example("false");
+            /// Replaces etcd's users, roles and passwords with those in the backup. Without it, a restore in place keeps
+            /// the present ones if the cluster serves and has lost no data. A new instance always has the backup's.
+            "RestoreUsers" restore_users: Option<bool> => example("false");
             /// The password that the etcd user root had when the snapshot was taken, 1 to 72 characters. Only with
             /// `NewInstance`. cetcd needs it if the instance takes no client certificates, authentication was on, and
-            /// the original instance is deleted or does not have the password stored. No password is changed.
+            /// the original instance is deleted or does not have the password stored. If only the original
+            /// instance had authentication on, cetcd turns it on with this password.
             "RootPassword" root_password: Option<String> => length(1, 72), sensitive(), example("123");
         }
         response: RestoreEtcdSnapshotResponse {

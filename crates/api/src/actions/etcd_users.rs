@@ -62,7 +62,7 @@ action! {
     /// ModifyEtcdAttribute.
     changes SetEtcdUser in "etcd" {
         access: Secret on Instance("InstanceId"),
-        states: MEMBERS except [External, Migrating, Finishing],
+        states: MEMBERS except [External, Migrating, Finishing, Restoring],
         effects: [GIVES_DATA_ACCESS],
         extension: true,
         errors: [InternalErrorUnexpectedInternal, OperationDenied, ResourceNotFound, ResourceUnavailable],
@@ -87,7 +87,7 @@ action! {
     /// Creates an etcd role or replaces its permissions. The root role has full access and cannot be changed.
     changes SetEtcdRole in "etcd" {
         access: Secret on Instance("InstanceId"),
-        states: MEMBERS except [External, Migrating, Finishing],
+        states: MEMBERS except [External, Migrating, Finishing, Restoring],
         effects: [GIVES_DATA_ACCESS],
         extension: true,
         errors: [
@@ -113,7 +113,7 @@ action! {
     /// access while authentication is off, and identify any later user with the same name.
     changes DeleteEtcdUser in "etcd" {
         access: Destroy on Instance("InstanceId"),
-        states: MEMBERS except [External, Migrating, Finishing],
+        states: MEMBERS except [External, Migrating, Finishing, Restoring],
         extension: true,
         errors: [InternalErrorUnexpectedInternal, OperationDenied, ResourceNotFound, ResourceUnavailable],
         request: DeleteEtcdUserRequest {
@@ -136,7 +136,7 @@ action! {
     /// Deletes an etcd role and revokes it from its users. Succeeds if the role does not exist.
     changes DeleteEtcdRole in "etcd" {
         access: Destroy on Instance("InstanceId"),
-        states: MEMBERS except [External, Migrating, Finishing],
+        states: MEMBERS except [External, Migrating, Finishing, Restoring],
         extension: true,
         errors: [InternalErrorUnexpectedInternal, OperationDenied, ResourceNotFound, ResourceUnavailable],
         request: DeleteEtcdRoleRequest {

@@ -27,7 +27,7 @@ use crate::{
     ignored::{Ignores, With, Without, refuse, warn},
     moment, names,
     options::OptionFlags,
-    output::{Format, Ui, inform, say},
+    output::{Format, Ui, inform, one_line, say},
     password, recovery, steps, version,
 };
 
@@ -47,6 +47,7 @@ use crate::{
         "a restore in place keeps the instance's settings. Use --new NAME, or change them afterwards",
     ),
     warn(&["skip_backup"], With("new"), "a restore into a new instance replaces no data"),
+    warn(&["restore_users"], With("new"), "a new instance always has the users of the backup"),
 ]))]
 pub struct Restore {
     /// Name or ID of the instance that the snapshot was taken from
@@ -107,6 +108,10 @@ pub struct Restore {
     /// Do not back up the current data first
     #[arg(long, requires = "replace", add = Rare)]
     skip_backup: bool,
+    /// Take etcd's users, roles and passwords from the backup. Without it, a cluster that serves and has lost no data
+    /// keeps its own
+    #[arg(long, conflicts_with = "all", add = Rare)]
+    restore_users: bool,
     #[command(flatten)]
     wait: change::Wait,
 }
@@ -156,7 +161,7 @@ pub fn run(global: &Global, wanted: &Restore) -> Result<()> {
         recovery::preview_latest(&here, id);
     }
     if wanted.new.is_none() && here.is_dry_run() {
-        inform!(ui, "A restore in place also replaces etcd's users and roles with those in the backup.");
+        inform!(ui, "{}", crate::auth_warning::describe_users_after_restore(wanted.restore_users));
     }
     let mut tried = Vec::new();
     loop {
@@ -186,6 +191,7 @@ pub fn run(global: &Global, wanted: &Restore) -> Result<()> {
             Ok(backup_overview(there, &restored)?.restoring.clone())
         });
         if outcome.is_ok() && !wanted.wait.no_wait {
+            print_restore_notes(there, &restored);
             super::data_loss::warn_about_lost_auth(there, &restored);
             crate::auth_warning::warn_about_lost_users(there, &restored);
         }
@@ -208,6 +214,14 @@ pub fn run(global: &Global, wanted: &Restore) -> Result<()> {
             }
             outcome => return outcome,
         }
+    }
+}
+
+/// Prints what the finished restore reports. A failed lookup does not fail the restore.
+fn print_restore_notes(client: &Client, id: &str) {
+    let Ok(overview) = backup_overview(client, id) else { return };
+    for note in &overview.restore_notes {
+        inform!(client.ui(), "warning: {id}: {}", one_line(note));
     }
 }
 
@@ -290,6 +304,7 @@ fn build_request(
         accept_loss: wanted.accept_loss.then_some(true),
         new_instance,
         skip_backup,
+        restore_users: wanted.restore_users.then_some(true),
         root_password,
     }
 }

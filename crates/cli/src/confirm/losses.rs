@@ -166,9 +166,10 @@ pub fn describe(
                 None if get("Latest") == "true" => backups.describe_latest_source(),
                 None => format!("the snapshot {}", backups.name_with_age(&snapshot)),
             };
+            let users = crate::auth_warning::describe_users_after_restore(get("RestoreUsers") == "true");
             format!(
-                "This replaces all keys of {subject} with {source}. Later writes are lost, including changes to \
-                 etcd's users and roles, and clients are disconnected during the restore. {safety}"
+                "This replaces all keys of {subject} with {source}. Later writes are lost, and clients are \
+                 disconnected during the restore. {users} {safety}"
             )
         }
         "DeleteEtcdArchive" => {

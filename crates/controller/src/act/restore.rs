@@ -14,7 +14,7 @@ use cetcd_core::{
     observed::Process,
     recorded::{
         backup::{Extras, Outline, RestoreTestReport, Snapshot, SnapshotState},
-        status::{Halt, Preparation, Replaced, RestoreState, Restored, Restoring, Status},
+        status::{Halt, Preparation, Replaced, ReplacedData, RestoreState, Restored, Restoring, Status},
     },
     report::reason::{Fact, Reason},
 };
@@ -23,7 +23,7 @@ use cetcd_rules::plan::restore::{
 };
 use cetcd_runtime::Stop;
 use cetcd_store::{
-    Txn,
+    Txn, kept_users,
     records::{self, Record},
 };
 use futures::{
@@ -31,7 +31,7 @@ use futures::{
     future::{join, join_all, try_join_all},
 };
 
-use super::{Subject, required, staging, superseding, write_status};
+use super::{Subject, replaced, required, restored_access, staging, superseding, write_status};
 use crate::{Error, Result, World, error::require_committed, world::reading::open_tasks};
 
 /// Returns the requested restore that is in progress.
@@ -200,6 +200,7 @@ pub(super) async fn begin(world: &World, subject: &Subject<'_>) -> Result<()> {
         cluster_id: None,
         again: None,
         is_recovery: restore.recovery.is_some(),
+        replaced: ReplacedData { cluster_id: status.cluster_id, ..ReplacedData::default() },
     };
     status.restore =
         RestoreState::UnderWay(superseding::continue_earlier_attempt(subject, restoring, world.clock.now()));
@@ -308,12 +309,14 @@ async fn prepare_failure_txn(
     let (id, now) = (&subject.instance.value.id, world.clock.now());
     staging::remove_files(world, subject, &restore.id).await;
     let mut status = subject.status.value.clone();
+    let mut txn = subject.txn_if_unchanged();
     if halt.is_none() {
         status.restore = RestoreState::Refused(restore.id.clone());
+        txn = txn.delete(kept_users::key(id));
     }
     status.halt = halt;
     // If another restore was accepted meanwhile, the open task belongs to that restore, and this transaction must fail.
-    let mut txn = subject.txn_if_unchanged().then(records::put_status(id, &status));
+    txn = txn.then(records::put_status(id, &status));
     for Record { value: mut task, revision } in open_tasks(world.store.as_ref(), id).await? {
         if task.kind == TaskKind::RestoreRemoteSnapshot {
             task.fail(refusal.clone(), now);
@@ -378,6 +381,8 @@ async fn hash_members(world: &World, subject: &Subject<'_>, serving: &[u32], rev
 
 /// Verifies the majority that serves. Each member must have at least the snapshot's revision, and all must have the same
 /// keys. Their revision must be above any that clients have seen, or a watch would miss later events.
+///
+/// Then settles the users and the authentication, and finishes the restore.
 pub(super) async fn verify_restored_cluster(world: &World, subject: &Subject<'_>) -> Result<()> {
     let restore = requested_restore(subject)?;
     let (above, snapshot) = (restore_in_progress(subject)?.above, snapshot_being_restored(world, subject).await?);
@@ -420,7 +425,9 @@ pub(super) async fn verify_restored_cluster(world: &World, subject: &Subject<'_>
         is_recovery: restore_in_progress(subject)?.is_recovery,
     });
     status.revision = status.revision.max(lowest);
-    let txn = Txn::new().replace_status(id, &status, subject.status.revision);
+    let access_notes = Box::pin(restored_access::settle(world, subject, &serving, &mut status)).await?;
+    status.restore_notes = access_notes.and(replaced::late_writes_note(restore_in_progress(subject)?));
+    let txn = Txn::new().replace_status(id, &status, subject.status.revision).delete(kept_users::key(id));
     let txn = release_snapshot_hold(world, restore, txn, |snapshot| {
         if restore.source == *id {
             snapshot.raised_to = snapshot.raised_to.max(lowest);

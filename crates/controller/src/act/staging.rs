@@ -27,7 +27,7 @@ use jiff::SignedDuration;
 use super::{
     Subject,
     maintenance::snapshot_for_change,
-    required,
+    replaced, required,
     restore::{
         clean_up_replaced_restore, discard_import, highest_raft_index, highest_seen_revision, record_rebuilt_snapshot,
         refuse, requested_restore, restore_in_progress, snapshot_being_restored, start_revision,
@@ -51,7 +51,8 @@ pub(crate) enum FinishedStep {
     Fetched,
     /// The rebuilt snapshot. Also the founding members, if data was staged for all of them during the rebuild.
     Rebuilt(Box<Snapshot>, Option<Vec<Founder>>),
-    BackedUp,
+    /// The safety backup, which has this revision.
+    BackedUp(i64),
     Staged {
         founders: Vec<Founder>,
         ordinals: Vec<u32>,
@@ -108,9 +109,9 @@ impl Stager for EarlyStaging<'_> {
 
 /// Takes the safety backup. Its failures never fail the restore, which waits until it succeeds or is cancelled.
 pub(super) async fn take_safety_backup(world: &World, subject: &Subject<'_>) -> Result<FinishedStep> {
-    snapshot_for_change(world, subject, Origin::BeforeRestore { restore: requested_restore(subject)?.id.clone() })
-        .await?;
-    Ok(FinishedStep::BackedUp)
+    let origin = Origin::BeforeRestore { restore: requested_restore(subject)?.id.clone() };
+    let snapshot = snapshot_for_change(world, subject, origin).await?;
+    Ok(FinishedStep::BackedUp(snapshot.contents.map_or(0, |contents| contents.revision)))
 }
 
 /// Builds new data for the members, beside the data that they have.
@@ -180,7 +181,10 @@ pub(super) async fn record_success(world: &World, subject: &Subject<'_>, done: &
                     begun.preparation.founders.clone_from(founders);
                 }
             }
-            FinishedStep::BackedUp => begun.preparation.backed_up = true,
+            FinishedStep::BackedUp(revision) => {
+                begun.preparation.backed_up = true;
+                begun.replaced.safety_revision = *revision;
+            }
             FinishedStep::Staged { founders, ordinals } => {
                 begun.preparation.staged = [begun.staged_for(founders), ordinals].concat();
                 begun.preparation.founders.clone_from(founders);
@@ -239,7 +243,8 @@ fn may_have_swapped(subject: &Subject<'_>, begun: &Restoring) -> bool {
             || member.data.doubt().is_some()
             || begun.created_data_marked(member.restored.as_deref())
     };
-    let may_have_quarantined = begun.quarantines_replaced_data() && subject.status.value.cluster_id.is_some();
+    let quarantines = begun.quarantines_replaced_data() || begun.replaced.late_writes.is_some();
+    let may_have_quarantined = quarantines && subject.status.value.cluster_id.is_some();
     begun.committed && (begun.again.is_some() || may_have_quarantined || subject.observed.members.iter().any(may_have))
 }
 
@@ -265,18 +270,24 @@ pub(super) async fn commit(world: &World, subject: &Subject<'_>) -> Result<()> {
             begun.preparation.staged.clear();
         }
     })?;
+    let mut txn = subject.txn_if_unchanged();
     if is_ahead {
+        let begun = required(status.restore.in_progress_mut(), "the restore's record")?;
+        txn = match replaced::save_users(world, subject, begun, txn).await {
+            Ok(txn) => txn,
+            Err(error) => return record_failure(world, subject, &error).await.and(Err(error)),
+        };
         // End any forced recovery: if it continued, it would break up the restored cluster.
         status.quorum = QuorumState::Held;
     }
-    let txn = subject.txn_if_unchanged().then(records::put_status(&subject.instance.value.id, &status));
+    let txn = txn.then(records::put_status(&subject.instance.value.id, &status));
     require_committed(world.store.txn(txn).await?.succeeded, "the status")
 }
 
 /// Swaps in the staged data. A member whose swap keeps failing no longer counts as staged: the restore continues without it,
 /// or stages its data again if the others are no majority.
 pub(super) async fn swap_in_staged_data(world: &World, subject: &Subject<'_>, ordinals: &[u32]) -> Result<()> {
-    let begun = restore_in_progress(subject)?;
+    let begun = &replaced::examine(world, subject).await?;
     let (mut failed, mut last_error) = (Vec::new(), None);
     for ordinal in ordinals {
         if let Err(error) = swap_member(world, subject, begun, *ordinal).await {
@@ -285,6 +296,10 @@ pub(super) async fn swap_in_staged_data(world: &World, subject: &Subject<'_>, or
         }
     }
     let Some(error) = last_error else { return Ok(()) };
+    // The examination has changed the status, so only the later attempts can be counted.
+    if begun != restore_in_progress(subject)? {
+        return Err(error);
+    }
     let status = status_with_restore_change(subject, |begun| {
         let Preparation { failures, staged, .. } = &mut begun.preparation;
         *failures = failures.saturating_add(1);
@@ -296,7 +311,7 @@ pub(super) async fn swap_in_staged_data(world: &World, subject: &Subject<'_>, or
     Err(error)
 }
 
-/// Replaced data is deleted after the next backup, so data without a safety backup is quarantined first.
+/// Replaced data is deleted after the next backup, so data with writes that no backup has is quarantined first.
 async fn swap_member(world: &World, subject: &Subject<'_>, begun: &Restoring, ordinal: u32) -> Result<()> {
     let id = &subject.instance.value.id;
     let is_earlier_attempt = |mark: &str| mark.split('.').next() == begun.token.split('.').next();
@@ -304,7 +319,7 @@ async fn swap_member(world: &World, subject: &Subject<'_>, begun: &Restoring, or
         .observed
         .member(ordinal)
         .is_some_and(|member| !member.data.is_absent() && !member.restored.as_deref().is_some_and(is_earlier_attempt));
-    if begun.quarantines_replaced_data() && has_old_data {
+    if has_old_data && replaced::needs_quarantine(subject, begun, ordinal) {
         world.members.quarantine(id, ordinal, &name_prefix(world.clock.now())).await?;
     }
     Ok(world.members.swap_in_staged_data(id, ordinal, &begun.token).await?)

@@ -32,6 +32,7 @@ pub(super) fn continue_earlier_attempt(subject: &Subject<'_>, new: Restoring, no
         above: new.above.max(start_revision(earlier)),
         again: Some(Replaced { times, last: now }),
         is_recovery: earlier.is_recovery,
+        replaced: earlier.replaced.clone(),
         ..new
     }
 }

@@ -58,6 +58,9 @@ pub struct Restore {
     pub object: Option<String>,
     /// Whether to skip the safety backup of the replaced data.
     pub skip_backup: bool,
+    /// Whether the backup's users and roles replace the present ones, although the cluster has lost nothing.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub restores_users: bool,
     /// Set if the restore first builds the snapshot from the source's archive.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub moment: Option<Box<crate::desired::instance::Moment>>,

@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize};
 pub use self::{
     defragmenting::Defragmenting,
     halt::{Halt, Lack},
-    restore::{Founder, Preparation, RestoreState, Restored, Restoring},
+    restore::{Founder, LateWrites, Preparation, ReplacedData, RestoreState, Restored, Restoring},
     retirement::Retirement,
     upgrade::{FailedUpgrade, UpgradeSnapshot, UpgradeState},
 };
@@ -176,6 +176,12 @@ pub struct Status {
     /// The last restore whose data was seen to have authentication on, if that was expected.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub auth_seen_after: Option<String>,
+    /// Whether authentication was on when it was last observed.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub auth_was_on: bool,
+    /// What the owner has to know about the last restore that finished.
+    #[serde(default, skip_serializing_if = "Reason::is_empty")]
+    pub restore_notes: Reason,
     /// Why the instance has no cluster to run. Read it with [`Status::current_halt`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub halt: Option<Halt>,

@@ -114,6 +114,7 @@ fn update_access(next: &mut Status, inputs: &Inputs<'_>) {
     if instance.spec.cluster.auth.is_managed() && is_auth_converged(instance, status, observed) {
         next.auth_settled_for = instance.generation;
     }
+    next.auth_was_on = observed.auth.unwrap_or(status.auth_was_on);
     if let Some(restore) = status.restore_awaiting_auth(instance).filter(|_| observed.auth == Some(true)) {
         next.auth_seen_after = Some(restore.to_owned());
     }

@@ -177,6 +177,11 @@ pub fn inactive_token_note(instance: &Instance, status: &Status, token: &str, wa
              started or ended.",
         )
     };
+    let is_last = status.restored.as_ref().is_some_and(|done| is(&done.id));
+    let notes = status.restore_notes.facts().iter().filter(|_| is_last);
+    let notes: Vec<String> =
+        notes.map(|fact| format!(" {}.", cetcd_core::report::reason::capitalized(&fact.english()))).collect();
+    let text = format!("{text}{}", notes.concat());
     restore_note(token, reason, &format!("{text} To restore again, copy `status.recovery.restoreToken` to `token`."))
 }
 

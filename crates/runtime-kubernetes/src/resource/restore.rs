@@ -224,7 +224,9 @@ impl<'a> Reconciler<'a> {
             return Err(Error::OtherInstance(source.instance_id));
         }
         let data = self.build_restore_request(source, point).await?;
-        self.send_change(Request::new(&RestoreEtcdSnapshotRequest { skip_backup: wanted.skip_backup, ..data })).await
+        let request =
+            RestoreEtcdSnapshotRequest { skip_backup: wanted.skip_backup, restore_users: wanted.restore_users, ..data };
+        self.send_change(Request::new(&request)).await
     }
 
     /// See [`recovery::predecessor_note`].

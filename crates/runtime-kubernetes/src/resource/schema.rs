@@ -229,6 +229,9 @@ pub struct Restore {
     pub snapshot: Option<String>,
     pub point_in_time: Option<PointInTime>,
     pub skip_backup: Option<bool>,
+    // Left out if absent, so that the stored text of an earlier request still matches.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub restore_users: Option<bool>,
 }
 
 /// What happens to the instance when its resource is deleted.

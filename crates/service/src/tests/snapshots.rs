@@ -222,6 +222,7 @@ async fn a_restore_reports_how_far_its_snapshot_is_brought() {
         object: None,
         moment: None,
         recovery: None,
+        restores_users: false,
         skip_backup: false,
     };
     instance.spec.requests.restore = Some(restore);

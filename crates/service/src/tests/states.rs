@@ -128,6 +128,7 @@ pub(super) async fn enter(World { bench, id }: &World, state: State) -> &'static
                 object: None,
                 moment: None,
                 recovery: None,
+                restores_users: false,
                 skip_backup: true,
             });
             status.restore =

@@ -135,6 +135,7 @@ impl Scenario<'_> {
             source: self.host.instance.id.clone(),
             snapshot: SNAPSHOT_NAME.to_owned(),
             object: None,
+            restores_users: false,
             skip_backup: false,
             moment: Some(Box::new(moment.clone())),
             recovery: None,

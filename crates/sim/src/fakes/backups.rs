@@ -89,6 +89,8 @@ impl Backups for SimBackups {
                     .clone()
                     .map(|branch| cetcd_core::recorded::backup::Position { branch, index: data.index }),
             };
+            let backed_up = state.host.replaced.backed_up.entry(data.cluster).or_default();
+            *backed_up = contents.revision.unsigned_abs().max(*backed_up);
             let whole =
                 StoredSnapshot { snapshot: snapshot.clone(), contents: Some(contents.clone()), at: Some(location) };
             state.host.stored.insert(key(snapshot), whole);

@@ -12,7 +12,7 @@ use cetcd_cluster::{
 use cetcd_core::{
     EtcdVersion, InstanceId,
     base::quorum::quorum,
-    effects::member::MemberCertificates,
+    effects::{member::MemberCertificates, user_step::UserStep},
     observed::{Serving, divergence::UserCopy, tally::Position},
     recorded::fingerprint::Reading,
 };
@@ -619,6 +619,16 @@ impl ClusterAdmin for SimEtcd {
         .await?;
         self.remember_password(through, root_password);
         Ok(())
+    }
+
+    async fn apply_user_step(&self, through: &[Target], step: &UserStep) -> Result<()> {
+        self.request_as_root("change the users of", through, |state, target| {
+            if let Some(cluster) = state.host.clusters.get_mut(&target.instance) {
+                cluster.apply_user_step(step);
+            }
+            Ok(())
+        })
+        .await
     }
 
     async fn disable_auth(&self, through: &[Target]) -> Result<()> {

@@ -12,6 +12,7 @@ use cetcd_core::{
     effects::member::{LogPage, LogRange, MemberCertificates, MemberSpec, Start},
     observed::{
         DataSpace, MemberData, Peer, Process, inspection::Inspection, liveness::Tracker, quarantine::QuarantineFolder,
+        stored_data::StoredData,
     },
     recorded::backup::{RestoreFindings, RestoreTest},
 };
@@ -179,6 +180,13 @@ impl Members for SimMembers {
             Ok(MemberData { cluster_id, member_id, index, revision: index.cast_signed(), peers, log_end })
         };
         self.0.run_effect(format!("files in the data of {name}"), apply, |_| absent()).await
+    }
+
+    async fn read_stored_data(&self, instance: &InstanceId, ordinal: u32) -> Result<StoredData, Error> {
+        let what = format!("read the users of {}", instance.member_name(ordinal));
+        let absent = || injected_io_error(what.clone());
+        let apply = |state: &mut State| state.stored_data(instance, ordinal).ok_or_else(absent);
+        self.0.run_effect(what.clone(), apply, |_| absent()).await
     }
 
     async fn inspect_process(&self, instance: &InstanceId, ordinal: u32) -> Result<Option<Inspection>, Error> {
@@ -476,6 +484,7 @@ impl State {
         if self.host.routes.contains_key(instance) || !self.is_restore_committed(instance) {
             self.host.violations.push(format!("the data of {name} is replaced while clients are let in"));
         }
+        self.check_replaced_writes(instance, ordinal, token);
         let member = self.host.ensure_member_dir(instance, ordinal);
         if member.restored.as_deref() == Some(token) && member.has_data() {
             return Ok(());

@@ -116,6 +116,44 @@ fn revisions_never_go_back_however_often_one_snapshot_is_restored() {
 }
 
 #[test]
+fn writes_after_the_safety_backup_are_in_one_quarantined_copy() {
+    let mut life = Life::begin();
+    let replaced = life.status().cluster_id.unwrap();
+    life.ask_to_restore();
+    life.settle();
+
+    let copies = life.sim.quarantined_writes(&life.id);
+    assert_eq!(copies.len(), 1);
+    assert!(copies[0] >= life.sim.last_replaced_write(replaced).unwrap());
+    assert!(life.status().restore_notes.english().contains("was quarantined"));
+}
+
+#[test]
+fn crashes_during_a_restore_lose_neither_late_writes_nor_authentication() {
+    for crash_after in 0..40 {
+        let mut life = Life::begin();
+        let replaced = life.status().cluster_id.unwrap();
+        life.sim.turn_auth_on(&life.id, "set-with-etcdctl");
+        life.ask_to_restore();
+        life.run_until(|life| life.status().restore.in_progress().is_some_and(|begun| begun.committed));
+        for step in 0..1000 {
+            if step == crash_after {
+                life.schedule.crash();
+            }
+            life.schedule.step();
+            assert!(!life.sim.is_open_to_all(&life.id), "crash after {crash_after} steps");
+            if step >= crash_after && life.outcome().0 == TaskState::Done {
+                break;
+            }
+        }
+
+        assert_eq!(life.outcome().0, TaskState::Done);
+        assert!(life.sim.quarantined_writes(&life.id).into_iter().max() >= life.sim.last_replaced_write(replaced));
+        assert_eq!(life.sim.violations(), Vec::<String>::new());
+    }
+}
+
+#[test]
 fn cancelled_restore_keeps_the_cluster_and_releases_the_snapshot() {
     let mut life = Life::begin();
     let cluster = life.status().cluster_id;

@@ -248,6 +248,7 @@ spec:
                         timeline: {description: "A timeline of the archive, if several have the moment.", type: string, minLength: 1, maxLength: 64}
                         acceptLoss: {description: Restores latest even if newer data may exist and cannot be used., type: boolean}
                     skipBackup: {description: Takes no snapshot of the data that is replaced., type: boolean}
+                    restoreUsers: {description: "Takes etcd's users, roles and passwords from the backup, although the cluster has lost no data.", type: boolean}
                 hibernate: {description: "True stops all members and keeps their data, and false starts them again.", type: boolean}
                 deletionPolicy:
                   description: Whether the instance is deleted with this resource. Its backups stay either way.

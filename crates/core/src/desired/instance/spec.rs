@@ -169,7 +169,7 @@ pub struct Requests {
     /// The last requested restore. The status says whether it has finished.
     #[serde(default)]
     pub restore: Option<Restore>,
-    /// Whether authentication was on before that restore, so that restored data without it is reported.
+    /// Whether authentication was on before that restore, so that it is turned on in restored data without it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub expects_auth: bool,
     /// How often the owner has accepted that the cluster was rebuilt or has lost writes.

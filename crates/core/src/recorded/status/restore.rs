@@ -102,6 +102,39 @@ pub struct Restoring {
     /// exist nowhere else.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_recovery: bool,
+    /// The findings about the data that is replaced. They outlive a rebuild, and a restore that takes over from this one.
+    #[serde(default)]
+    pub replaced: ReplacedData,
+}
+
+/// The findings about the data that a restore replaces.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct ReplacedData {
+    /// The ID of its cluster.
+    pub cluster_id: Option<u64>,
+    /// The revision of its safety backup. It is 0 without one, and if an earlier release took it.
+    pub safety_revision: i64,
+    /// Whether its files had authentication on at the commit.
+    pub had_auth: bool,
+    /// Whether the store has its users and roles, for the restored cluster.
+    pub has_saved_users: bool,
+    /// Whether it was examined after its members had stopped.
+    pub is_examined: bool,
+    /// Its writes that no backup has, although it has a safety backup.
+    pub late_writes: Option<LateWrites>,
+}
+
+/// Where the writes are that arrived after the safety backup.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum LateWrites {
+    /// One member has all of them.
+    In {
+        /// Its ordinal.
+        ordinal: u32,
+    },
+    /// Any member may have some, because too few could be read.
+    Unknown,
 }
 
 /// The slow work of a restore, which is done while the old cluster serves.

@@ -8,6 +8,8 @@ mod container;
 #[macro_use]
 mod external;
 #[macro_use]
+mod restored;
+#[macro_use]
 mod sickness;
 
 use jiff::Timestamp;

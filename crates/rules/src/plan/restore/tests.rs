@@ -93,6 +93,7 @@ impl State {
             object: None,
             moment: None,
             recovery: None,
+            restores_users: false,
             skip_backup: false,
         });
         instance

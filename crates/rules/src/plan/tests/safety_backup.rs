@@ -50,6 +50,7 @@ fn outage(members: &str, seconds: i64) -> World {
         object: None,
         moment: None,
         recovery: None,
+        restores_users: false,
         skip_backup: false,
     });
     let preparation = Preparation { fetched: true, has_served: true, ..Preparation::default() };

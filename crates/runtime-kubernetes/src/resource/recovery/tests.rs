@@ -43,6 +43,7 @@ fn instance(restores: Restores, restored_from: Option<&str>) -> Instance {
         source: InstanceId::parse(source).unwrap(),
         snapshot: "monday".to_owned(),
         object: None,
+        restores_users: false,
         skip_backup: false,
         moment: None,
         recovery: None,

@@ -8,13 +8,13 @@ use cetcd_api::{
     structures::{EtcdBackup, EtcdBackupPolicy, EtcdRestoreTransfer, Filter},
 };
 use cetcd_core::{
-    Instance,
+    Instance, Status,
     desired::policy::Policy,
     recorded::backup::{MemoryShortage, Origin, Snapshot},
-    report::reason::Fact,
+    report::reason::{Fact, Reason},
 };
 use cetcd_rules::backups::only_copy::{self, OnlyCopy};
-use jiff::Timestamp;
+use jiff::{SignedDuration, Timestamp};
 
 use crate::{
     Context, Handler, Service, TransferProgress,
@@ -23,6 +23,8 @@ use crate::{
 
 /// The default and the largest page size.
 const DEFAULT_AND_MAX_PAGE_SIZE: (usize, usize) = (20, 100);
+
+const NOTES_SHOWN_FOR: SignedDuration = SignedDuration::from_hours(7 * 24);
 
 impl Handler<DescribeEtcdBackups> for Service {
     async fn handle(
@@ -71,6 +73,8 @@ impl Handler<DescribeEtcdBackups> for Service {
                 expected_bytes: transferred.expected,
             })
         });
+        let status = instance.as_ref().and_then(|instance| self.view.status(&instance.id));
+        let restore_notes = status.map(|status| recent_restore_notes(&status, context)).unwrap_or_default();
         let deleted_with_instance = instance.as_ref().map(|instance| instance.spec.meta.delete_backups);
         let health = self.view.backup_storage_health();
         let failure = instance.and_then(|instance| health.failure_for(&instance, &self.view.policies_of(&instance.id)));
@@ -80,10 +84,18 @@ impl Handler<DescribeEtcdBackups> for Service {
             total_count,
             policies,
             restoring,
+            restore_notes,
             storage_msg,
             deleted_with_instance,
         })
     }
+}
+
+/// The notes of the last restore, unless they are old or another restore is under way.
+fn recent_restore_notes(status: &Status, context: &Context) -> Vec<String> {
+    let is_recent = status.restored.as_ref().is_some_and(|done| context.now.duration_since(done.at) < NOTES_SHOWN_FOR);
+    let notes = status.restore_notes.facts().iter().filter(|_| is_recent && status.restore.in_progress().is_none());
+    notes.map(|fact| context.language.select(Reason::from(fact.clone()).text())).collect()
 }
 
 /// The attribute that a filter compares.

@@ -278,6 +278,7 @@ impl Service {
             object: Some(import.object.clone()),
             moment: None,
             recovery: None,
+            restores_users: false,
             skip_backup: false,
         };
         let origins = SpecInputs { version: version.clone(), bytes: summary.info.bytes, like: None };

@@ -44,7 +44,9 @@ impl Service {
         if let Some(attachment) = instance.spec.hosting.external() {
             return attachment.auth_enabled;
         }
-        if instance.spec.cluster.auth.enabled == Some(true) || status.has_lost_auth() {
+        // The members of an unfinished restore may not have it on yet.
+        let is_awaited = instance.spec.requests.expects_auth && status.pending_restore(&instance).is_some();
+        if instance.spec.cluster.auth.enabled == Some(true) || status.has_lost_auth() || is_awaited {
             return true;
         }
         let can_ask = status.quorum.loss().is_none() && !status.is_asleep();
@@ -53,7 +55,7 @@ impl Service {
         } else {
             None
         };
-        is_on.unwrap_or(instance.spec.requests.expects_auth)
+        is_on.unwrap_or(status.auth_was_on || instance.spec.requests.expects_auth)
     }
 
     /// Creates the new instance, and describes the settings that were not carried over. A dry run has no response, so

@@ -130,6 +130,7 @@ impl Service {
                 self.entropy.lowercase_alphanumeric(6)
             ),
             object: Some(Snapshot::generate_object_id(self.entropy.as_ref())),
+            restores_users: false,
             skip_backup,
             moment: Some(Box::new(moment)),
             recovery: None,

@@ -15,7 +15,7 @@ use cetcd_core::{
         instance::{Auth, ClusterSpec, DEFAULT_SIZE, MAX_RECOMMENDED_QUOTA_BYTES, Meta, Requests, Restore, Spec},
         task::TaskKind,
     },
-    recorded::{backup::Contents, internet::requires_client_certificates},
+    recorded::backup::Contents,
     report::{condition::ConditionKind, suggestion::Destination},
 };
 use cetcd_rules::{diagnosis::restore_step, plan::restore::would_back_up};
@@ -67,8 +67,9 @@ impl Handler<RestoreEtcdSnapshot> for Service {
         } else if request.root_password.is_some() {
             return Err(Error::missing_parameter("NewInstance"));
         }
-        let ResolvedRestore { restore, contents, omissions, newer } =
+        let ResolvedRestore { mut restore, contents, omissions, newer } =
             Box::pin(self.resolve_restore_request(context, &source, &request)).await?;
+        restore.restores_users = request.restore_users == Some(true);
         let mut warnings: Vec<String> =
             omissions.iter().map(|omission| context.language.select(omission.text())).collect();
         warnings.extend(self.unwritable_storage_warning(&restore).map(|text| context.language.select(text)));
@@ -240,9 +241,7 @@ impl Service {
             SpecInputs { version, bytes: contents.bytes, like },
             Some(restore),
         )?;
-        // If the copy requires client certificates and gets a newly generated CA, no existing client can connect to it.
-        let admits_strangers = !requires_client_certificates(spec.cluster.security) || client_ca.is_some();
-        spec.requests.expects_auth = admits_strangers && self.had_auth(context, &source).await;
+        spec.requests.expects_auth = self.had_auth(context, &source).await;
         // Use the original's Prometheus if possible. A restore must not fail because that Prometheus is down.
         let like = spec
             .cluster
@@ -264,7 +263,7 @@ impl Service {
         self.create_copy(&there, &wanted, &self.original_settings(context, &source)).await
     }
 
-    /// The root passwords that cetcd tries when it logs in to a copy that does not use client certificates. Reusing the
+    /// The root passwords that cetcd tries when it logs in to a copy, or gives to root if it has to turn authentication on. Reusing the
     /// source's passwords gives the caller no new access: copying its data needs the same permission as setting its
     /// root password.
     async fn passwords_for_copy(
@@ -274,7 +273,7 @@ impl Service {
         copy: &Spec,
         given: Option<&str>,
     ) -> Result<Option<RootPasswords>, Error> {
-        if copy.cluster.security.client_cert_auth {
+        if copy.cluster.security.client_cert_auth && !copy.requests.expects_auth {
             return Ok(None);
         }
         let mut passwords = RootPasswords::default();

@@ -1,7 +1,7 @@
 //! The facts about attached clusters and their migration.
 
 /// Declares the facts that are passed in, together with those of this file, as one enum.
-macro_rules! with_external_facts { ($($other:tt)+) => { facts! {
+macro_rules! with_external_facts { ($($other:tt)+) => { with_restored_facts! {
     $($other)+
 
     // External clusters.

@@ -158,6 +158,7 @@ impl Service {
             source: snapshot.instance.clone(),
             snapshot: snapshot.name.clone(),
             object: Some(snapshot.object.clone()),
+            restores_users: false,
             skip_backup,
             moment: None,
             recovery: None,

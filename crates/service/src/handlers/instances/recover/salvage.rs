@@ -77,6 +77,7 @@ impl Service {
                 snapshot: snapshot.name.clone(),
                 object: Some(snapshot.object.clone()),
                 // A safety backup needs a quorum.
+                restores_users: false,
                 skip_backup: true,
                 moment: None,
                 recovery: Some(salvage.end.entry()),

@@ -1,0 +1,149 @@
+//! Settles the users and the authentication of a restored cluster, while its endpoint is still closed.
+
+use cetcd_cluster::Target;
+use cetcd_core::{
+    Status,
+    recorded::status::Restoring,
+    report::reason::{Fact, Reason},
+    security::users::UserTable,
+};
+use cetcd_rules::backups::replaced::{PasswordSources, plan_users};
+use cetcd_store::{Txn, kept_users, passwords::RootPasswords, records};
+
+use super::{
+    Subject, required,
+    restore::{requested_restore, restore_in_progress},
+};
+use crate::{Result, World, error::require_committed};
+
+const RANDOM_PASSWORD_CHARS: usize = 32;
+/// Limits for a list of users in the status.
+const MAX_LISTED_USERS: usize = 200;
+const MAX_NAME_CHARS: usize = 100;
+
+/// Gives the cluster its users, and turns authentication on if its source had it on. `serving` are the members that
+/// serve it, and `next` is the status that finishes the restore. Returns what the owner has to know.
+pub(super) async fn settle(world: &World, subject: &Subject<'_>, serving: &[u32], next: &mut Status) -> Result<Reason> {
+    let instance = &subject.instance.value;
+    let (restore, begun) = (requested_restore(subject)?, restore_in_progress(subject)?);
+    let targets: Vec<Target> = serving.iter().map(|ordinal| subject.target(*ordinal)).collect::<Result<_>>()?;
+
+    let mut notes = if begun.replaced.has_saved_users && !restore.restores_users {
+        keep_users(world, subject, serving, &targets, next).await?
+    } else {
+        list_users(world, &targets).await.into()
+    };
+
+    // If the owner has asked for a state, the planner applies it before it opens the endpoint.
+    let is_left_alone = instance.spec.cluster.auth.desired_state(next.observed_generation).is_none();
+    if is_left_alone && had_auth(subject, begun) {
+        if !world.admin.auth_enabled(&targets).await? {
+            enable_auth(world, subject, &targets).await?;
+            notes = notes.and(Fact::AuthTurnedOnAfterRestore { id: instance.id.to_string() });
+        }
+        next.auth_seen_after = Some(restore.id.clone());
+    }
+    Ok(notes)
+}
+
+fn had_auth(subject: &Subject<'_>, begun: &Restoring) -> bool {
+    subject.instance.value.spec.requests.expects_auth || begun.replaced.had_auth
+}
+
+/// Names the backup's users. The restore does not wait for a list that cannot be read.
+async fn list_users(world: &World, targets: &[Target]) -> Option<Fact> {
+    for target in targets {
+        if let Ok(names) = world.admin.user_names(target).await {
+            return (!names.is_empty()).then(|| Fact::UsersFromBackup { names: list(&names) });
+        }
+    }
+    None
+}
+
+fn list(names: &[String]) -> String {
+    let printable = |name: &String| name.chars().filter(|one| !one.is_control()).take(MAX_NAME_CHARS).collect();
+    let mut listed: Vec<String> = names.iter().take(MAX_LISTED_USERS).map(printable).collect();
+    if names.len() > listed.len() {
+        listed.push(format!("… (+{})", names.len() - listed.len()));
+    }
+    listed.join(", ")
+}
+
+/// Replaces the backup's users and roles with the saved ones.
+async fn keep_users(
+    world: &World,
+    subject: &Subject<'_>,
+    serving: &[u32],
+    targets: &[Target],
+    next: &mut Status,
+) -> Result<Reason> {
+    let instance = &subject.instance.value;
+    let store = world.store.as_ref();
+    let kept = required(kept_users::get(store, &world.sealer, &instance.id).await?, "the record of the kept users")?;
+    let restored = read_restored_users(world, subject, serving).await?;
+    let stored = records::root_passwords(store, &world.sealer, &instance.id).await?.value;
+    let takes_hashes = next.members.iter().all(|member| (member.run.version.major, member.run.version.minor) >= (3, 5));
+    let plan = {
+        let random = || world.entropy.lowercase_alphanumeric(RANDOM_PASSWORD_CHARS);
+        let root = last_root_password(subject, &stored);
+        plan_users(&restored, &kept, &PasswordSources { takes_hashes, root, random: &random })
+    };
+    for step in &plan.steps {
+        world.admin.apply_user_step(targets, step).await?;
+    }
+
+    // Root has its former password again, so cetcd must not reset one that was changed with etcdctl.
+    let replaced_cluster = restore_in_progress(subject)?.replaced.cluster_id;
+    if let (Some(applied), Some(cluster_id)) = (&mut next.root_password, next.cluster_id)
+        && Some(applied.cluster_id) == replaced_cluster
+        && takes_hashes
+        && kept.auth_enabled
+    {
+        applied.cluster_id = cluster_id;
+    }
+
+    let id = || instance.id.to_string();
+    let lost = &plan.lost_passwords;
+    let lost = (!lost.is_empty()).then(|| Fact::PasswordsNotKept { names: list(lost), id: id() });
+    let turned_on = (restored.auth_enabled && !kept.auth_enabled).then(|| Fact::AuthOnAsInBackup { id: id() });
+    Ok(Reason::from(lost).and(turned_on))
+}
+
+/// Reads the users from the files of the first member that can, because etcd returns no hashes.
+async fn read_restored_users(world: &World, subject: &Subject<'_>, serving: &[u32]) -> Result<UserTable> {
+    let read = |ordinal: u32| async move {
+        // The changes of an interrupted attempt may not be in the file yet.
+        world.admin.flush_database(&subject.target(ordinal)?).await?;
+        Ok(world.members.read_stored_data(&subject.instance.value.id, ordinal).await?.users)
+    };
+    let mut outcome = required(None, "a serving member");
+    for ordinal in serving {
+        outcome = read(*ordinal).await;
+        if outcome.is_ok() {
+            break;
+        }
+    }
+    outcome
+}
+
+/// The password that the owner last gave for root. A copy has only those of its source.
+fn last_root_password<'a>(subject: &Subject<'_>, stored: &'a RootPasswords) -> Option<&'a str> {
+    let desired = stored.password_of_generation(subject.instance.value.spec.cluster.auth.password_generation);
+    desired.or_else(|| stored.newest_first().first().copied())
+}
+
+/// Turns authentication on. If no password is known, root gets a random one, which is stored first so that cetcd can
+/// always log in.
+async fn enable_auth(world: &World, subject: &Subject<'_>, targets: &[Target]) -> Result<()> {
+    let id = &subject.instance.value.id;
+    let mut stored = records::root_passwords(world.store.as_ref(), &world.sealer, id).await?;
+    if last_root_password(subject, &stored.value).is_none() {
+        stored.value.add(&world.entropy.lowercase_alphanumeric(RANDOM_PASSWORD_CHARS), None);
+        let plain = zeroize::Zeroizing::new(records::encode(&stored.value));
+        let key = records::root_passwords_key(id);
+        let txn = Txn::new().if_instance_exists(id).replace_secret(&world.sealer, &key, &plain, stored.revision);
+        require_committed(world.store.txn(txn).await?.succeeded, "the root password")?;
+    }
+    let password = required(last_root_password(subject, &stored.value), "the root password")?;
+    Ok(world.admin.enable_auth(targets, password).await?)
+}
