@@ -36,6 +36,7 @@ pub mod imports;
 pub mod issued;
 pub mod kept_archive;
 pub mod kept_data;
+pub mod kept_users;
 pub mod memory;
 pub mod metrics_proxy;
 pub mod migrate;

@@ -92,6 +92,8 @@ impl Backups for SimBackups {
                 return Err(BackupError { reason: "the storage is full".to_owned(), cause: Cause::Passing });
             }
             let contents = contents_of_member(state, &from.target, from.branch.clone())?;
+            let backed_up = state.host.replaced.backed_up.entry(contents.cluster_id).or_default();
+            *backed_up = contents.revision.unsigned_abs().max(*backed_up);
             let whole =
                 StoredSnapshot { snapshot: snapshot.clone(), contents: Some(contents.clone()), at: Some(location) };
             state.host.stored.insert(key(snapshot), whole);

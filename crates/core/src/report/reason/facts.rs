@@ -12,6 +12,8 @@ mod deletion;
 #[macro_use]
 mod external;
 #[macro_use]
+mod restored;
+#[macro_use]
 mod sickness;
 
 use jiff::Timestamp;
