@@ -22,7 +22,12 @@ chapter('an application gets its prefixes, and authentication is turned on', asy
   await dialog()
     .getByText(`${old.slice(0, 8)} (legacy)`)
     .waitFor();
+  assert(await button('Grant access').isDisabled(), 'authentication is off');
   await dialog().getByText('Turn on authentication').click();
+  if (api('DescribeEtcdUsers', { InstanceId: story.id }).PermissionBypass) {
+    assert(await button('Grant access').isDisabled(), 'the version has a bypass');
+    await dialog().getByText('Accept the risk of this version').click();
+  }
   await inspect(page, 'grant-form');
   await button('Grant access').click();
   const files = page.getByRole('dialog', { name: 'Access granted' });

@@ -4,10 +4,12 @@ import subprocess
 
 import pytest
 from support.command import cetcd, output_of
-from support.server import VERSIONS
+from support.server import VERSIONS, installed
 from support.terminal import on_screen
 
-PREFIXES = ["--read-prefix", "/config/", "--write-prefix", "/app/"]
+LIMITS = ["--read-prefix", "/config/", "--write-prefix", "/app/"]
+# The version under test may have a permission bypass.
+PREFIXES = [*LIMITS, "--accept-bypass"]
 FULL_ACCESS = "authentication is off, so"
 
 
@@ -43,8 +45,13 @@ def test_certificate_warns_until_a_grant_turns_on_authentication(server, version
     legacy = cetcd(server, *issue, "legacy", "-o", "json")["SerialNumber"]
 
     grant = ["auth", "grant", "orders", "app", *PREFIXES, "--out", "app"]
-    declined = on_screen(server, *grant, answers=["n"]).text
-    assert f"{legacy} (legacy)" in declined and "(viewer)" not in declined and FULL_ACCESS in declined
+    declined = on_screen(server, *grant, answers=["n"], code=1).text
+    assert f"{legacy} (legacy)" in declined and "(viewer)" not in declined
+    for script in ([], ["--yes"], ["--dry-run"]):
+        assert "--enable-auth-later" in cetcd(server, *grant, *script, code=1)
+    assert "app" not in names(server, "role", "orders") and not (server.home / "app").exists()
+
+    assert FULL_ACCESS in on_screen(server, *grant, "--enable-auth-later").text
     assert allows(server, version, "app", "put", "/other", "1")
 
     assert FULL_ACCESS not in on_screen(server, *grant, answers=["y"]).text
@@ -54,7 +61,9 @@ def test_certificate_warns_until_a_grant_turns_on_authentication(server, version
     assert cetcd(server, "kv", "get", "orders", "/config/mode") == "fast"
 
     # A later grant only adds.
-    on_screen(server, "auth", "grant", "orders", "app", "--read-prefix", "/app/", "--read-prefix", "/other", "--out", "app")
+    on_screen(
+        server, "auth", "grant", "orders", "app", "--read-prefix", "/app/", "--read-prefix", "/other", "--out", "app", "--accept-bypass"
+    )
     assert allows(server, version, "app", "put", "/app/a", "2") and allows(server, version, "app", "get", "/other")
 
 
@@ -74,7 +83,7 @@ def test_script_turns_on_authentication_only_with_the_flag(server, version):
     cetcd(server, "auth", "role", "set", "scripted", "shared")
     cetcd(server, "auth", "user", "set", "scripted", "ann", "--role", "shared")
     assert "also belongs to ann" in grant("shared", code=1)
-    assert not grant("ann", "--yes", "-o", "json")["AuthEnabled"]
+    assert not grant("ann", "--enable-auth-later", "-o", "json")["AuthEnabled"]
 
     cetcd(server, "ctl", "scripted", "--", "user", "add", "root:by-hand")
     assert "does not know the password of root" in grant("app", "--enable-auth", code=1)
@@ -86,7 +95,8 @@ def test_script_turns_on_authentication_only_with_the_flag(server, version):
 
 def test_grant_checks_its_directory_and_prefixes_first(server, version):
     def grant(instance, user, folder, *more, **options):
-        return output_of(server, "auth", "grant", instance, user, *(more or PREFIXES), "--out", folder, **options)
+        flags = [*(more or LIMITS), "--out", folder, "--enable-auth-later", "--accept-bypass"]
+        return output_of(server, "auth", "grant", instance, user, *flags, **options)
 
     create(server, version, "guarded")
     create(server, version, "neighbour")
@@ -111,6 +121,23 @@ def test_grant_checks_its_directory_and_prefixes_first(server, version):
     assert r"read /l/\xff*" in grant("guarded", "second", "new", "--read-prefix", r"/l/\xff", "--escaped")
     cetcd(server, "credentials", "guarded", "--write", "kept", "--replace")
     assert (server.home / "kept/client.key").read_bytes() == (server.home / "roots/client.key").read_bytes()
+
+
+def test_grant_on_a_version_with_a_bypass_needs_consent(own_server):
+    server = own_server
+    create(server, installed("v3.5.16"), "old")
+    grant = ["auth", "grant", "old", "app", *LIMITS, "--out", "app"]
+    refusal = cetcd(server, *grant, "--enable-auth", "--yes", code=1)
+    assert "fixed in v3.5.33" in refusal and "cetcd upgrade old v3.5.33" in refusal and "--accept-bypass" in refusal
+    assert not names(server, "role", "old")
+
+    cetcd(server, "auth", "enable", "old", CETCD_ROOT_PASSWORD="secret")
+    on_screen(server, *grant, answers=["n"], code=1)
+    on_screen(server, *grant, answers=["y"])
+    cetcd(server, *grant, "--accept-bypass")
+
+    create(server, installed("v3.6.18"), "fixed")
+    cetcd(server, "auth", "grant", "fixed", "app", *LIMITS, "--out", "fixed", "--enable-auth")
 
 
 @pytest.mark.variant

@@ -7,11 +7,11 @@ from pathlib import Path
 import pytest
 from support.clients import Sdk
 from support.command import cetcd
-from support.life import creation, wait_until_running
+from support.life import creation, described, wait_until_running
 from support.lines import CHART_VERSIONS, HOST_LINE, LINES
 from support.members import member_processes
 from support.receiver import Receiver
-from support.server import CACHE, NO_RATE_LIMIT, ROOT, VERSIONS, Server, needs_own_members
+from support.server import CACHE, NO_RATE_LIMIT, ROOT, VERSIONS, Server, free_port, installed, needs_own_members
 from support.waiting import until
 from test_production import checks
 
@@ -69,6 +69,17 @@ def test_host_without_etcd_downloads_the_default(tmp_path):
         cetcd(server.start(), "create", "orders", "--size", "1", "--no-wait")
         assert until("a download starts", lambda: site.paths)[0] == f"/{HOST_LINE.default}"
         assert f"{HOST_LINE.default} is downloaded" in checks(server)["versions"]["Finding"]
+
+
+@pytest.mark.parametrize("is_online", [True, pytest.param(False, marks=pytest.mark.variant)])
+def test_etcd_with_a_bypass_is_the_default_only_if_no_fix_can_be_downloaded(tmp_path, is_online):
+    fix = next(line.default for line in LINES if line.default.startswith("v3.5."))
+    with Receiver() as site, new_installation(tmp_path, site) as server:
+        server.settings |= {"CETCD_ETCD_SEARCH_PATH": "true", "PATH": f"{VERSIONS / installed('v3.5.16')}:{os.environ['PATH']}"}
+        if not is_online:
+            server.settings["CETCD_ETCD_DOWNLOAD_URL"] = f"http://127.0.0.1:{free_port()}/{{version}}"
+        instance = cetcd(server.start(), "create", "orders", "--size", "1", "--no-wait").strip()
+        assert described(Sdk(server), instance)["Version"] == (fix if is_online else "v3.5.16")
 
 
 def test_default_version_works_and_leads_to_the_recommended_patch(tmp_path):

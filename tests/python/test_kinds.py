@@ -75,7 +75,7 @@ class Person:
         if command.endswith("--password"):
             on_screen(self.server, *command.split()[1:], answers=[NEW_PASSWORD] * 2)
         elif command.startswith("cetcd auth grant"):
-            self.type(command)
+            self.type(f"{command} --accept-bypass")
         elif command.startswith("cetcd undo") or command.endswith("--allow-keys off"):
             # These would take back the job that was just done.
             self.type(f"{command} --dry-run")
@@ -191,7 +191,7 @@ def restore(person, needs):
 
 
 def add_user(person, needs):
-    grant = "cetcd auth grant INSTANCE app --write-prefix /app/ --out app --enable-auth"
+    grant = "cetcd auth grant INSTANCE app --write-prefix /app/ --out app --enable-auth --accept-bypass"
     if needs == "attached":
         assert "`etcdctl user add`" in person.do(grant, code=3)
         person.source.etcdctl("user", "add", "app", "--interactive=false", stdin=PASSWORD.split()[-1])

@@ -79,6 +79,21 @@ enumeration! {
 }
 
 enumeration! {
+    /// How the client connections end that were opened before access was narrowed. Until then, their watches receive
+    /// new values.
+    OpenConnections {
+        /// The endpoint closes them within seconds.
+        Closing = "closing",
+        /// A plain Kubernetes Service cannot close them. A rolling restart does, once all members are healthy.
+        RollingRestart = "rolling-restart",
+        /// That rolling restart waits until the instance is resumed.
+        NeedsResume = "needs-resume",
+        /// The instance has one member behind a plain Kubernetes Service. Call RestartEtcdMembers to close them.
+        NeedsRestart = "needs-restart",
+    }
+}
+
+enumeration! {
     /// Access to the keys and leases of an attached cluster through cetcd.
     AllowKeys {
         /// No access.

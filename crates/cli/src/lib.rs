@@ -27,6 +27,7 @@ mod key_access;
 mod key_text;
 mod moment;
 mod names;
+mod open_connections;
 mod options;
 mod output;
 mod parameters;

@@ -335,6 +335,10 @@ impl DataWriter for ClusterClient {
         self.send_edit(through, edit).await
     }
 
+    async fn narrows_access(&self, through: &[Target], change: &Change) -> Result<bool> {
+        self.run_data_request(through, |member| async move { member.narrows_access(change).await }).await
+    }
+
     async fn change_users(&self, through: &[Target], change: &Change) -> Result<()> {
         self.run_data_request(through, |member| async move {
             match change {

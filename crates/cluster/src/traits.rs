@@ -159,6 +159,9 @@ pub trait DataWriter: Send + Sync + 'static {
     /// Changes a user or a role. Fails with [`Error::NoSuchRole`], and changes nothing, if a user is given an unknown
     /// role.
     async fn change_users(&self, through: &[Target], change: &Change) -> Result<(), Error>;
+
+    /// Whether the change would take access away from a client. No change does while authentication is off.
+    async fn narrows_access(&self, through: &[Target], change: &Change) -> Result<bool, Error>;
 }
 
 /// Changes to the cluster itself (membership, leadership, alarms, space and authentication), and the waits that they

@@ -171,9 +171,8 @@ pub(crate) async fn perform_action(world: &World, subject: &Subject<'_>, action:
         Action::ServeEndpoint { backends, public } => {
             endpoint::route_to_backends(world, subject, backends, public.as_ref()).await
         }
-        Action::EndConnections => {
-            let revocations = subject.observed.issued.revocations;
-            Ok(world.endpoints.close_connections(&instance.id, revocations).await?)
+        Action::EndConnections { cutoff } => {
+            Ok(world.endpoints.close_connections(&instance.id, cutoff.to_number()).await?)
         }
         Action::ReservePublicAddress => {
             place::reserve_public_address(world, instance, status, subject.status.revision).await

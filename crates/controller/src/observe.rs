@@ -30,7 +30,7 @@ use cetcd_core::{
     observed::{Observed, ObservedEndpoint, ObservedMember, Peer, Process, SurvivorState, vitals::SicknessSigns},
     recorded::{
         internet::requires_client_certificates, lineage::detection::History, membership::Identity,
-        prometheus::desired_prometheus,
+        old_connections::Cutoff, prometheus::desired_prometheus,
     },
     report::condition::ConditionKind,
     security::certificates::IssuedCertificates,
@@ -277,7 +277,8 @@ fn observed_endpoint(view: Option<EndpointView>, status: &Status) -> ObservedEnd
         draining: view.draining,
         public: view.public,
         member_ports: view.member_ports,
-        revocations: view.revocations,
+        revocations: view.revocations.map(|number| Cutoff::from_number(number).revocations),
+        batches: view.revocations.map_or(0, |number| Cutoff::from_number(number).batches),
     })
 }
 

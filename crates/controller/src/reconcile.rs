@@ -243,7 +243,9 @@ impl Reconciler {
             Step::Converged => {
                 self.about.clear();
                 self.failure.clear();
-                Ok(ReconcileOutcome::Converged)
+                // No event announces the end of a batch.
+                let awaits_batch = status.value.old_connections.batch.is_some();
+                Ok(if awaits_batch { ReconcileOutcome::Waiting } else { ReconcileOutcome::Converged })
             }
         }
     }

@@ -6,6 +6,7 @@ pub mod kept_history;
 pub mod key_access;
 pub mod lease;
 pub mod migration;
+pub mod narrowing;
 pub mod network;
 pub mod operation;
 pub mod options;

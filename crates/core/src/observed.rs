@@ -422,6 +422,8 @@ pub struct ObservedEndpoint {
     /// The last of [`IssuedCertificates::revocations`] for which it has closed all earlier connections. Absent if it
     /// does not report that.
     pub revocations: Option<u64>,
+    /// Its [`Cutoff::batches`](crate::recorded::old_connections::Cutoff::batches), if it reports `revocations`.
+    pub batches: u32,
 }
 
 /// One observation of the public address of an endpoint.

@@ -13,6 +13,7 @@ pub mod member_ports;
 pub mod membership;
 pub mod migration;
 pub mod objects;
+pub mod old_connections;
 pub mod operation;
 pub mod planned_stop;
 pub mod prometheus;

@@ -35,7 +35,8 @@ pub struct Route {
     /// A request to hold back client traffic. `None` in normal operation.
     #[serde(default, skip_serializing_if = "Option::is_none", rename = "hold")]
     pub pause: Option<Pause>,
-    /// The number of client certificate revocations so far. Connections that predate the last one are closed.
+    /// Changes with each revocation of a certificate or of other access. Connections that predate the last change are
+    /// closed.
     #[serde(default)]
     pub revocations: u64,
     /// The ports that lead to one member each, by ordinal.

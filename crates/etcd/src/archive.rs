@@ -48,8 +48,16 @@ pub fn download_sums(url: &str) -> Result<String, DownloadError> {
     Ok(String::from_utf8_lossy(&bytes).into_owned())
 }
 
-fn fetch(url: &str, max_bytes: u64, file: &mut dyn Write) -> Result<Sha256Sum, DownloadError> {
-    let client = Client::new(Options {
+/// Checks that the download of an archive would start, without reading it. Blocks for up to `timeout`.
+pub fn probe(url: &str, timeout: Duration) -> Result<(), DownloadError> {
+    let client = Client::new(Options { total_timeout: Some(timeout), ..client_options(MAX_ARCHIVE_BYTES) });
+    let request = Request::get(url).body(Bytes::new()).map_err(cetcd_http::Error::from)?;
+    require_success(client.send(request)?)?;
+    Ok(())
+}
+
+fn client_options(max_bytes: u64) -> Options {
+    Options {
         // The machine's CAs, so that a mirror with a private CA works.
         trust: TrustedCertificates::system(),
         proxies: cetcd_http::ProxyMode::WithHttpFallback,
@@ -59,7 +67,11 @@ fn fetch(url: &str, max_bytes: u64, file: &mut dyn Write) -> Result<Sha256Sum, D
         total_timeout: Some(DOWNLOAD_TIMEOUT),
         max_body_bytes: Some(max_bytes),
         keep_alive: None,
-    });
+    }
+}
+
+fn fetch(url: &str, max_bytes: u64, file: &mut dyn Write) -> Result<Sha256Sum, DownloadError> {
+    let client = Client::new(client_options(max_bytes));
     let request = Request::get(url).body(Bytes::new()).map_err(cetcd_http::Error::from)?;
     let mut hasher = Sha256::new();
     for chunk in require_success(client.send(request)?)?.into_body() {

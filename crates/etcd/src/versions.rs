@@ -7,6 +7,7 @@ use std::{
     os::unix::fs::PermissionsExt,
     path::{Path, PathBuf},
     sync::{Arc, Mutex, PoisonError},
+    time::{Duration, Instant},
 };
 
 use async_trait::async_trait;
@@ -17,6 +18,11 @@ use crate::{
     catalogue::{self, Sha256Sum},
     path::{self, PathEtcdCache},
 };
+
+/// How long a request of the API may wait for the download site.
+const PROBE_TIMEOUT: Duration = Duration::from_secs(3);
+/// How long the site's response is remembered.
+const PROBE_TTL: Duration = Duration::from_mins(5);
 
 /// Finds and installs the binaries of etcd versions.
 #[async_trait]
@@ -32,6 +38,11 @@ pub trait Installer: Send + Sync + 'static {
 
     /// The versions that are on this machine or can be downloaded, newest first.
     fn available(&self) -> Vec<EtcdVersion>;
+
+    /// Whether the download site has this version now. An installer that cannot tell returns false.
+    async fn can_download(&self, _version: &EtcdVersion) -> bool {
+        false
+    }
 }
 
 /// The binaries of one version.
@@ -100,12 +111,19 @@ pub struct Versions {
     on_path: PathEtcdCache,
     /// One lock per version, so that concurrent callers share one download.
     under_way: Mutex<HashMap<EtcdVersion, Arc<tokio::sync::Mutex<()>>>>,
+    /// When the download site was last asked for each version, and whether it had that version.
+    probed: Mutex<HashMap<EtcdVersion, (Instant, bool)>>,
 }
 
 impl Versions {
     /// Creates the installer without doing any I/O.
     pub fn new(options: Options) -> Self {
-        Self { options: Arc::new(options), on_path: PathEtcdCache::default(), under_way: Mutex::default() }
+        Self {
+            options: Arc::new(options),
+            on_path: PathEtcdCache::default(),
+            under_way: Mutex::default(),
+            probed: Mutex::default(),
+        }
     }
 
     /// Installs any official release, and pins its SHA-256. A sum that is not known yet is taken from the release's
@@ -131,6 +149,11 @@ impl Versions {
         let sum = sum.ok_or_else(|| unlisted(format!("it has no line for {}", catalogue::archive_name(version))))?;
         self.options.install(version, template, sum, || self.options.pin_sum(version, sum))?;
         Ok(AddOutcome::Verified { sum, trusted: Some(url) })
+    }
+
+    /// Asks the download site whether it has this version. Blocks for up to three seconds.
+    pub fn probe(&self, version: &EtcdVersion) -> bool {
+        self.options.probe(version)
     }
 
     fn etcd_on_path(&self) -> Option<(EtcdVersion, PathBuf)> {
@@ -187,6 +210,18 @@ impl Installer for Versions {
         }
         supported_newest_first(versions.into_iter())
     }
+
+    async fn can_download(&self, version: &EtcdVersion) -> bool {
+        let probed = || self.probed.lock().unwrap_or_else(PoisonError::into_inner);
+        let known = probed().get(version).copied();
+        if let Some((_, is_there)) = known.filter(|(at, _)| at.elapsed() < PROBE_TTL) {
+            return is_there;
+        }
+        let (options, wanted) = (Arc::clone(&self.options), version.clone());
+        let is_there = tokio::task::spawn_blocking(move || options.probe(&wanted)).await.unwrap_or(false);
+        probed().insert(version.clone(), (Instant::now(), is_there));
+        is_there
+    }
 }
 
 /// Sorts versions newest first, and removes duplicates and those that are never offered.
@@ -240,6 +275,12 @@ impl Options {
     fn expected_sum(&self, version: &EtcdVersion) -> Option<Sha256Sum> {
         let configured = self.sums.get(version).copied();
         configured.or_else(|| catalogue::known_sum(version)).or_else(|| self.pinned_sums().remove(version))
+    }
+
+    fn probe(&self, version: &EtcdVersion) -> bool {
+        let Some(template) = &self.url_template else { return false };
+        let probed = archive::probe(&catalogue::archive_url(template, version), PROBE_TIMEOUT);
+        probed.inspect_err(|error| tracing::info!(%version, %error, "this etcd version cannot be downloaded")).is_ok()
     }
 
     /// Installs a version whose sum is known. Blocks.

@@ -6,6 +6,7 @@
 
 mod auth;
 mod certificates;
+mod connections;
 mod cordon;
 mod corrupt;
 mod creation;
@@ -56,6 +57,7 @@ pub(crate) use self::remedies::blocked_remedy;
 pub use self::{
     auth::is_auth_converged,
     certificates::member_revocations,
+    connections::old_connections_to_record,
     corrupt::{
         HashAgreement, REPLACEMENT_RESET_INTERVAL, agreeing_ordinals, hash_agreement, is_sole_listed_member,
         may_be_replaced,

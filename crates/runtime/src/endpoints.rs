@@ -57,7 +57,8 @@ pub trait Endpoints: Send + Sync + 'static {
     /// Ends a pause. Without one, nothing happens.
     async fn resume(&self, instance: &InstanceId) -> Result<(), Error>;
 
-    /// Closes the connections that predate revocation number `revocations`.
+    /// Closes the connections that predate the number `revocations`, which encodes a
+    /// [`Cutoff`](cetcd_core::recorded::old_connections::Cutoff).
     ///
     /// Each is closed as soon as it is idle, and all within a few seconds. Returns once that has started. Does nothing
     /// if it was already requested.
@@ -136,7 +137,7 @@ pub struct EndpointView {
     /// Its ports that lead to one member each.
     #[serde(default = "ObservedPorts::unsupported")]
     pub member_ports: ObservedPorts,
-    /// The number of the last revocation for which the endpoint has closed the older connections. `None` if its process
+    /// The last number for which the endpoint has closed the older connections. `None` if its process
     /// does not report that.
     pub revocations: Option<u64>,
     /// Connections to the public address that were denied since the endpoint process started.

@@ -124,6 +124,24 @@ mod tests {
     }
 
     #[test]
+    fn default_version_avoids_a_permission_bypass() {
+        let carried = parse(BUILT_IN_TOML).unwrap();
+        let parse_all =
+            |list: &str| list.split_whitespace().map(|one| one.parse().unwrap()).collect::<Vec<EtcdVersion>>();
+        for (installed, downloads, version, fixes) in [
+            ("v3.5.16", "v3.5.30 v3.5.33 v3.6.18 v3.7.1", "v3.5.16", "v3.5.33 v3.6.18"),
+            ("v3.5.16", "", "v3.5.16", ""),
+            ("v3.4.23", "v3.4.27 v3.6.18", "v3.4.23", "v3.6.18"),
+            ("v3.3.25 v3.5.16", "", "v3.5.16", ""),
+            ("v3.5.33 v3.6.5", "v3.6.18", "v3.5.33", ""),
+        ] {
+            let available = parse_all(&format!("{installed} {downloads}"));
+            let chosen = cetcd_etcd::lines::default_version(&parse_all(installed), &available, &carried).unwrap();
+            assert_eq!((chosen.version.to_string(), chosen.fixes), (version.to_owned(), parse_all(fixes)));
+        }
+    }
+
+    #[test]
     fn recommended_patches_have_every_fix_of_their_lines() {
         for Advisory { fixed, .. } in parse(BUILT_IN_TOML).unwrap() {
             let line = cetcd_etcd::lines::all().iter().find(|line| line.recommended.minor == fixed.minor).unwrap();

@@ -543,6 +543,7 @@ fn build_service(
         networks: Arc::clone(&base.networks),
         regions: settings.regions.clone(),
         versions: Arc::clone(&base.versions) as _,
+        advisories: advisories::load(&settings.etcd.dir()?),
         images: settings.kubernetes.images.keys().rev().cloned().collect(),
         cluster_domain: settings.kubernetes.cluster_domain.clone(),
         clusters,

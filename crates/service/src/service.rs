@@ -61,6 +61,8 @@ pub struct Service {
     pub regions: Vec<String>,
     /// The versions of etcd on offer.
     pub versions: Arc<dyn Installer>,
+    /// The known problems of etcd versions.
+    pub advisories: Vec<cetcd_core::report::advisory::Advisory>,
     /// The versions on offer on Kubernetes.
     pub images: Vec<EtcdVersion>,
     /// The DNS domain of the Kubernetes cluster.

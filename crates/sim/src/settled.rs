@@ -126,6 +126,8 @@ impl State {
             ConditionKind::QuotaLeft,
             ConditionKind::QuarantineSettled,
             ConditionKind::MembersRefreshed,
+            // A single member behind a plain Service is restarted only on request.
+            ConditionKind::OldConnectionsClosed,
         ];
         let well = status.conditions.iter().all(|condition| condition.holds || waits.contains(&condition.kind));
         if !well {

@@ -1,5 +1,6 @@
 """Using a cluster as its clients do: the matching etcdctl, and gRPC with mTLS."""
 
+import functools
 import os
 import shutil
 import subprocess
@@ -100,7 +101,8 @@ class Client:
             ("grpc.max_reconnect_backoff_ms", connect_ms)]
         address = url.split("://")[1]
         if certificates:
-            pair = [(certificates / name).read_bytes() for name in ("ca.pem", "client.key", "client.pem")]
+            names = ("ca.pem", "client.key", "client.pem") if (certificates / "client.key").exists() else ("ca.pem",)
+            pair = [(certificates / name).read_bytes() for name in names]
             self.channel = grpc.secure_channel(address, grpc.ssl_channel_credentials(*pair), options=options)
         else:
             self.channel = grpc.insecure_channel(address, options=options)
@@ -119,6 +121,12 @@ class Client:
 
     def close(self):
         self.channel.close()
+
+    def log_in(self, user, password):
+        """Makes later reads and watches those of this user."""
+        answer = self.channel.unary_unary("/etcdserverpb.Auth/Authenticate")(_field(1, user.encode()) + _field(2, password.encode()), timeout=30)
+        metadata = [("token", dict(_fields(answer))[2].decode())]
+        self._range, self._watch = (functools.partial(call, metadata=metadata) for call in (self._range, self._watch))
 
     def put(self, key, value, timeout=5.0):
         """Answers with the revision of the write."""

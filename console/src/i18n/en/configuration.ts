@@ -186,7 +186,7 @@ export const configuration = {
   'cluster.off': 'This instance is open to every client: authentication is off, so roles are not enforced.',
   'cluster.byCertificate':
     'Clients with a certificate have full access. To limit them to their roles, turn on authentication on the Configuration tab.',
-  'cluster.passwordKept': 'Leave empty to keep the current password.',
+  'cluster.passwordKept': 'Leave empty to keep the current password. A new one locks out this user’s clients at once. To avoid an outage, create a second user with the same roles, switch the clients to it, and then delete this one.',
   'cluster.passwordNew':
     'If you leave this empty, the user can authenticate only with a client certificate issued to the same name.',
   'cluster.roleLost': 'Users with this role lose its permissions.',

@@ -68,6 +68,10 @@ export const connect = {
   'grant.connected': 'Clients that are connected now, with unknown certificates: {addresses}',
   'grant.connectedUnknown': 'Clients that are connected now, which could not be listed',
   'grant.enable': 'Turn on authentication',
+  'grant.later': 'Leave it off for now. The application has full access until I turn it on.',
+  'grant.bypass':
+    'etcd {version} has a known bug that lets users bypass their permissions. It is fixed in {fixed}. {advice}',
+  'grant.acceptBypass': 'Accept the risk of this version',
   'grant.password': 'Password for root',
   'grant.passwordHint':
     'Optional. Without one, root keeps its password or gets a random one. Its certificate keeps working.',

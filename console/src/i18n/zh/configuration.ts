@@ -176,7 +176,7 @@ export const configuration: Record<keyof typeof en, string> = {
   'cluster.noUsersHint': '开启身份认证后，客户端必须以 etcd 用户的身份通过认证。',
   'cluster.off': '此实例对所有客户端开放：未开启认证，因此角色不生效。',
   'cluster.byCertificate': '持有证书的客户端拥有全部权限。如需按角色授权，请在“配置”页开启身份认证。',
-  'cluster.passwordKept': '留空则保留当前密码。',
+  'cluster.passwordKept': '留空则保留当前密码。修改密码后，该用户的客户端会立即无法访问。如需避免中断，请先创建一个角色相同的新用户，将客户端切换过去，再删除此用户。',
   'cluster.passwordNew': '若留空，该用户只能使用同名的客户端证书进行认证。',
   'cluster.roleLost': '拥有此角色的用户将失去相应权限。',
   'cluster.roles': 'etcd 角色',

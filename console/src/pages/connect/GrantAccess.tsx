@@ -4,7 +4,7 @@ import { useQuery } from '@tanstack/react-query'
 import { type FormEvent, useId, useState } from 'react'
 import { ApiError, call, callNamed } from '../../api/client'
 import { useBegin, useChange, useRead } from '../../api/queries'
-import type { EtcdCredential, EtcdRole, EtcdUser } from '../../api/types'
+import type { EtcdCredential, EtcdPermissionBypass, EtcdRole, EtcdUser } from '../../api/types'
 import { useT } from '../../i18n'
 import { Dialog } from '../../ui/Dialog'
 import { Field } from '../../ui/Field'
@@ -28,6 +28,7 @@ interface Accounts {
   users: EtcdUser[]
   roles: EtcdRole[]
   isAuthOn: boolean
+  bypass: EtcdPermissionBypass | undefined
 }
 
 interface Granted {
@@ -38,13 +39,14 @@ interface Granted {
 }
 
 async function accountsOf(InstanceId: string, signal: AbortSignal): Promise<Accounts> {
-  const all: Accounts = { users: [], roles: [], isAuthOn: false }
+  const all: Accounts = { users: [], roles: [], isAuthOn: false, bypass: undefined }
   for (let isComplete = false; !isComplete; ) {
     const [users, roles] = await Promise.all([
       call('DescribeEtcdUsers', { InstanceId, Offset: all.users.length }, signal),
       call('DescribeEtcdRoles', { InstanceId, Offset: all.roles.length }, signal),
     ])
     all.isAuthOn = users.AuthEnabled
+    all.bypass = users.PermissionBypass ?? undefined
     isComplete = all.users.push(...(users.Users ?? [])) >= users.TotalCount
     isComplete = all.roles.push(...(roles.Roles ?? [])) >= roles.TotalCount && isComplete
   }
@@ -125,7 +127,9 @@ function GrantForm({
   const change = useChange()
   const begin = useBegin()
   const [typed, setTyped] = useState({ name: '', read: '', write: '', password: '' })
-  const [enables, setEnables] = useState(false)
+  const [authChoice, setAuthChoice] = useState<'now' | 'later'>()
+  const [acceptsBypass, setAcceptsBypass] = useState(false)
+  const enables = authChoice === 'now'
   const [busy, setBusy] = useState(false)
   const [error, setError] = useState<unknown>()
   const bind = (field: keyof typeof typed) => ({
@@ -133,10 +137,11 @@ function GrantForm({
     onChange: (text: string) => setTyped({ ...typed, [field]: text }),
     spellCheck: false,
   })
-  const { users, roles, isAuthOn } = accounts
+  const { users, roles, isAuthOn, bypass } = accounts
   const [name, read, write] = [typed.name.trim(), parsePrefixes(typed.read), parsePrefixes(typed.write)]
   const sharers = users.filter((user) => user.Name !== name && user.Roles.includes(name)).map((user) => user.Name)
-  const isComplete = name !== '' && read.length + write.length > 0 && sharers.length === 0
+  const isEnforcedOrAccepted = (isAuthOn || authChoice !== undefined) && (!bypass || acceptsBypass)
+  const isComplete = name !== '' && read.length + write.length > 0 && sharers.length === 0 && isEnforcedOrAccepted
 
   // Every step is checked first. The certificate comes last, so a refusal leaves none behind.
   const submit = async (event: FormEvent) => {
@@ -193,8 +198,14 @@ function GrantForm({
         {!isAuthOn && (
           <>
             <Lockouts id={id} users={users} name={name} />
-            <Checkbox checked={enables} onChange={setEnables}>
+            <Checkbox checked={enables} onChange={(on: boolean) => setAuthChoice(on ? 'now' : undefined)}>
               {t('grant.enable')}
+            </Checkbox>
+            <Checkbox
+              checked={authChoice === 'later'}
+              onChange={(on: boolean) => setAuthChoice(on ? 'later' : undefined)}
+            >
+              {t('grant.later')}
             </Checkbox>
           </>
         )}
@@ -202,6 +213,21 @@ function GrantForm({
           <Field label={t('grant.password')} hint={t('grant.passwordHint')}>
             {(control) => <Input {...control} {...bind('password')} type="password" autoComplete="new-password" />}
           </Field>
+        )}
+        {bypass && (
+          <>
+            <Alert
+              theme="warning"
+              message={t('grant.bypass', {
+                version: bypass.Version,
+                fixed: bypass.FixedVersion,
+                advice: bypass.Advice,
+              })}
+            />
+            <Checkbox checked={acceptsBypass} onChange={setAcceptsBypass}>
+              {t('grant.acceptBypass')}
+            </Checkbox>
+          </>
         )}
         {error !== undefined && <Failure error={error} />}
       </form>

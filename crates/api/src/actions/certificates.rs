@@ -1,6 +1,9 @@
 //! Actions for the client certificates of programs that use an instance.
 
-use crate::structures::{EtcdCa, EtcdCertificate, EtcdCredential};
+use crate::{
+    structures::{EtcdCa, EtcdCertificate, EtcdCredential},
+    values::OpenConnections,
+};
 
 action! {
     /// Issues a client certificate for an application. The certificate can identify an etcd user or no user. Clients of
@@ -85,6 +88,8 @@ action! {
             /// Null until members refuse the certificate, and if the endpoint cannot close connections, such as a plain
             /// Kubernetes Service.
             "ConnectionsEndBy" connections_end_by: Option<String> => example("2026-12-23T10:54:22Z");
+            /// How those connections end. Null if none remain behind a plain Kubernetes Service.
+            "OpenConnections" open_connections: Option<OpenConnections> => example("closing");
         }
         example_request: r#"{"InstanceId":"etcd-abcd1234","SerialNumber":"4f1d02c8a5b34e7f9a1c6d2e8b70f35a91c4de12"}"#,
         example_response: r#"{"Response":{"ConnectionsEndBy":"2026-12-23T10:54:22Z","RequestId":"84d7d7eb-ba89-45fa-b1ee-9d45698ed2b2","State":"revoked"}}"#,

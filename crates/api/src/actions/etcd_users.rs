@@ -1,6 +1,9 @@
 //! Actions for etcd's users and roles. All are extensions.
 
-use crate::structures::{EtcdCertificate, EtcdPermission, EtcdRole, EtcdUser};
+use crate::{
+    structures::{EtcdCertificate, EtcdPermission, EtcdPermissionBypass, EtcdRole, EtcdUser},
+    values::OpenConnections,
+};
 
 action! {
     /// Lists the etcd users of an instance with their roles, sorted by name. To list the users of the cetcd API, call
@@ -25,6 +28,8 @@ action! {
             "TotalCount" total_count: u64 => example("1");
             /// Whether etcd authentication is on. While it is off, every client that can connect has full access.
             "AuthEnabled" auth_enabled: bool => example("true");
+            /// Set if a member of a hosted instance runs an etcd version that lets users bypass their permissions.
+            "PermissionBypass" permission_bypass: Option<EtcdPermissionBypass>;
         }
         example_request: r#"{"InstanceId":"etcd-abcd1234"}"#,
         example_response: r#"{"Response":{"Users":[{"Name":"app","Roles":["app"]}],"TotalCount":1,"AuthEnabled":true,"RequestId":"84d7d7eb-ba89-45fa-b1ee-9d45698ed2b2"}}"#,
@@ -59,7 +64,9 @@ action! {
 
 action! {
     /// Creates or updates an etcd user. Omitted parameters are not changed. To change the password of root, call
-    /// ModifyEtcdAttribute.
+    /// ModifyEtcdAttribute. A new password locks out the user's clients at once. To avoid that outage, create a second
+    /// user with the same roles, move the clients to it, and delete the first. After a new password or the removal of
+    /// a role, all clients must reconnect.
     changes SetEtcdUser in "etcd" {
         access: Secret on Instance("InstanceId"),
         states: MEMBERS except [External, Migrating, Finishing],
@@ -77,14 +84,18 @@ action! {
             /// Roles of the user, at most 100. Replaces the current list.
             "Roles" roles: Option<Vec<String>> => items(0, 100), example("[\"app\"]");
         }
-        response: SetEtcdUserResponse {}
+        response: SetEtcdUserResponse {
+            /// How the open client connections end. Null if the change took no access away, so they stay open.
+            "OpenConnections" open_connections: Option<OpenConnections> => example("closing");
+        }
         example_request: r#"{"InstanceId":"etcd-abcd1234","Name":"app","Roles":["app"]}"#,
         example_response: r#"{"Response":{"RequestId":"84d7d7eb-ba89-45fa-b1ee-9d45698ed2b2"}}"#,
     }
 }
 
 action! {
-    /// Creates an etcd role or replaces its permissions. The root role has full access and cannot be changed.
+    /// Creates an etcd role or replaces its permissions. The root role has full access and cannot be changed. If users
+    /// lose a permission, all clients must reconnect.
     changes SetEtcdRole in "etcd" {
         access: Secret on Instance("InstanceId"),
         states: MEMBERS except [External, Migrating, Finishing],
@@ -102,7 +113,10 @@ action! {
             "Permissions" permissions: Vec<EtcdPermission> => items(0, 100),
                 example(r#"[{"Type":"readwrite","Key":"/app/","Scope":"prefix"}]"#);
         }
-        response: SetEtcdRoleResponse {}
+        response: SetEtcdRoleResponse {
+            /// How the open client connections end. Null if the change took no access away, so they stay open.
+            "OpenConnections" open_connections: Option<OpenConnections> => example("closing");
+        }
         example_request: r#"{"InstanceId":"etcd-abcd1234","Name":"app","Permissions":[{"Type":"readwrite","Key":"/app/","Scope":"prefix"}]}"#,
         example_response: r#"{"Response":{"RequestId":"84d7d7eb-ba89-45fa-b1ee-9d45698ed2b2"}}"#,
     }
@@ -110,7 +124,8 @@ action! {
 
 action! {
     /// Deletes an etcd user. Succeeds if the user does not exist. The user's certificates are not revoked. They have full
-    /// access while authentication is off, and identify any later user with the same name.
+    /// access while authentication is off, and identify any later user with the same name. All clients must
+    /// reconnect.
     changes DeleteEtcdUser in "etcd" {
         access: Destroy on Instance("InstanceId"),
         states: MEMBERS except [External, Migrating, Finishing],
@@ -126,6 +141,8 @@ action! {
             /// The certificates for this user name that members still accept. Null if the caller may not call
             /// DescribeEtcdCertificates, or if they could not be read.
             "Certificates" certificates: Option<Vec<EtcdCertificate>>;
+            /// How the open client connections end. Null if the change took no access away, so they stay open.
+            "OpenConnections" open_connections: Option<OpenConnections> => example("closing");
         }
         example_request: r#"{"InstanceId":"etcd-abcd1234","Name":"app"}"#,
         example_response: r#"{"Response":{"RequestId":"84d7d7eb-ba89-45fa-b1ee-9d45698ed2b2"}}"#,
@@ -133,7 +150,8 @@ action! {
 }
 
 action! {
-    /// Deletes an etcd role and revokes it from its users. Succeeds if the role does not exist.
+    /// Deletes an etcd role and revokes it from its users. Succeeds if the role does not exist. If it had users, all
+    /// clients must reconnect.
     changes DeleteEtcdRole in "etcd" {
         access: Destroy on Instance("InstanceId"),
         states: MEMBERS except [External, Migrating, Finishing],
@@ -145,7 +163,10 @@ action! {
             /// Name of the role.
             "Name" name: String => length(1, 128), example("app");
         }
-        response: DeleteEtcdRoleResponse {}
+        response: DeleteEtcdRoleResponse {
+            /// How the open client connections end. Null if the change took no access away, so they stay open.
+            "OpenConnections" open_connections: Option<OpenConnections> => example("closing");
+        }
         example_request: r#"{"InstanceId":"etcd-abcd1234","Name":"app"}"#,
         example_response: r#"{"Response":{"RequestId":"84d7d7eb-ba89-45fa-b1ee-9d45698ed2b2"}}"#,
     }

@@ -36,3 +36,16 @@ structure! {
         "Encoding" encoding: Option<String> => values(&["utf-8", "base64"]), example("utf-8");
     }
 }
+
+structure! {
+    /// A known bug of an instance's etcd version that lets users bypass their permissions. This structure is a cetcd
+    /// extension.
+    out EtcdPermissionBypass {
+        /// The affected version.
+        "Version" version: String => example("v3.5.16");
+        /// The first patch that fixes all its known bypasses.
+        "FixedVersion" fixed_version: String => example("v3.5.33");
+        /// How to get a fixed version on this server, in the language of the request.
+        "Advice" advice: String => example("To upgrade, run `cetcd upgrade etcd-abcd1234 v3.5.33`.");
+    }
+}

@@ -35,7 +35,7 @@ pub use billing::{ChargePrepaidConfig, EtcdResources, EtcdUsage, InstanceConfig}
 pub use busy::EtcdWriteLoad;
 pub use ca::{EtcdCa, EtcdCaInput};
 pub use clients::EtcdClient;
-pub use etcd_users::{EtcdPermission, EtcdRole, EtcdUser};
+pub use etcd_users::{EtcdPermission, EtcdPermissionBypass, EtcdRole, EtcdUser};
 pub use health::{
     EtcdActivity, EtcdCondition, EtcdEvent, EtcdHealthSummary, EtcdMetricSeries, EtcdOwner, EtcdSharedHost,
     EtcdSilence, EtcdSurvivor,

@@ -12,7 +12,7 @@ use cetcd_api::{
     actions::{DisableEtcdAuthRequest, ModifyEtcdAttributeRequest},
     values::ClientAuth,
 };
-use cetcd_core::base::shell::quote;
+use cetcd_core::{base::shell::quote, report::condition::ConditionKind};
 use clap::Subcommand;
 use console::Term;
 use secrecy::{ExposeSecret, SecretString};
@@ -22,9 +22,11 @@ use crate::{
     Global,
     change::{Wait, change_if_needed, request_and_wait},
     client::Client,
-    client_needs, confirm,
+    client_needs,
+    commands::data_loss::failing_condition,
+    confirm,
     declaration::{Examples, InstanceName},
-    output::{Ui, inform},
+    output::{Ui, inform, one_line},
     password::{new_from_stdin, new_from_variable},
 };
 
@@ -118,6 +120,7 @@ fn enable(client: &Client, id: &str, source: &Source, wait: &Wait) -> Result<()>
 
     if !wait.no_wait {
         inform!(ui, "{}", status::describe(true));
+        warn_about_open_watches(client, id);
     }
     if has_certificates {
         inform!(
@@ -130,6 +133,14 @@ fn enable(client: &Client, id: &str, source: &Source, wait: &Wait) -> Result<()>
         inform!(ui, "Clients now need a user and a password.");
     }
     Ok(())
+}
+
+/// Warns if a finished task that narrows access has left connections open. The change has succeeded, so a failed lookup
+/// is not an error.
+pub(super) fn warn_about_open_watches(client: &Client, id: &str) {
+    if let Ok(Some(open)) = failing_condition(client, id, ConditionKind::OldConnectionsClosed) {
+        inform!(client.ui(), "warning: open watches remain: {}", one_line(&open.reason));
+    }
 }
 
 fn disable(client: &Client, id: &str, wait: &Wait) -> Result<()> {
@@ -146,12 +157,21 @@ fn set_password(client: &Client, id: &str, source: &Source, wait: &Wait) -> Resu
     const PROMPT: &str = "New password for root: ";
 
     let ui = client.ui();
+    if status::is_enabled(client, id) == Some(true) {
+        inform!(
+            ui,
+            "A new password locks out the clients that log in as root with the old one, at once. To avoid an outage, \
+             first give each of them its own user with `cetcd auth grant {} NAME --write-prefix PREFIX --out DIR`.",
+            quote(id)
+        );
+    }
     let is_inherited = !source.password_stdin && source.read_without_prompt(ui)?.is_some();
     let password = read_root_password(client, id, source, PROMPT)?;
     let password = password
         .with_context(|| format!("no password was given. Set {ROOT_PASSWORD_VARIABLE}, or use --password-stdin"))?;
 
     if change_if_needed(client, id, &password_request(id, Some(&password)), wait)? {
+        warn_about_open_watches(client, id);
         if is_inherited {
             inform!(ui, "The new password of root is the value of {ROOT_PASSWORD_VARIABLE}.");
         }
@@ -162,6 +182,7 @@ fn set_password(client: &Client, id: &str, source: &Source, wait: &Wait) -> Resu
         inform!(ui, "{ROOT_PASSWORD_VARIABLE} has the present password of root.");
         let typed = prompt_for_password(PROMPT, || Ok(()))?.context("no password was entered. Nothing was changed")?;
         if change_if_needed(client, id, &password_request(id, Some(&typed)), wait)? {
+            warn_about_open_watches(client, id);
             inform!(ui, "{ROOT_PASSWORD_VARIABLE} still has the old password. Update it wherever it is set.");
             return Ok(());
         }

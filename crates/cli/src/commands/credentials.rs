@@ -301,15 +301,14 @@ fn revoke(client: &Client, id: &str, serial: &str) -> Result<()> {
          `cetcd status {}`, then run this command again to confirm the revocation",
         quote(id)
     );
+    if answer.connections_end_by.is_none() {
+        crate::open_connections::report(ui, id, answer.open_connections);
+    }
     if ui.format != Format::Table {
         return Ok(());
     }
     if answer.connections_end_by.is_none() {
-        return say!(
-            ui,
-            "{serial} is revoked for new connections. This instance's endpoint cannot close existing ones, so they \
-             stay open until the members restart."
-        );
+        return say!(ui, "{serial} is revoked for new connections.");
     }
     say!(ui, "{serial} is revoked. Existing connections will be closed by {}.", cell!(answer.connections_end_by))?;
     inform!(ui, "Direct connections to a member, which bypass the endpoint, stay open until that member restarts.");

@@ -53,7 +53,7 @@ pub fn warn_about_lost_auth(client: &Client, id: &str) {
 }
 
 /// Returns the condition if it fails. Returns `None` if it passes, or if a policy refuses the lookup.
-fn failing_condition(client: &Client, id: &str, kind: ConditionKind) -> Result<Option<EtcdCondition>> {
+pub(super) fn failing_condition(client: &Client, id: &str, kind: ConditionKind) -> Result<Option<EtcdCondition>> {
     let health = unless_refused(client.call(&DescribeEtcdHealthRequest { instance_id: id.into() }))?;
     let mut conditions = health.iter().flat_map(|health| health.conditions.iter().flatten());
     Ok(conditions.find(|one| one.kind == kind.as_str() && !one.holds).cloned())

@@ -4,6 +4,7 @@ use anyhow::Result;
 use cetcd_api::actions::{DescribeEtcdInternetRequest, DisableEtcdInternetRequest, EnableEtcdInternetRequest};
 use clap::Subcommand;
 
+use super::auth::warn_about_open_watches;
 use crate::{
     Global,
     change::{Wait, request_and_wait},
@@ -48,6 +49,7 @@ pub fn run(global: &Global, internet: &Internet) -> Result<()> {
                 &EnableEtcdInternetRequest { instance_id: id.into(), allowed_networks: allow.clone() },
                 wait,
             )?;
+            warn_about_open_watches(client, id);
             let now = client.call(&DescribeEtcdInternetRequest { instance_id: id.into() })?;
             if now.open {
                 say!(ui, "{}", cell!(now.endpoint))?;
@@ -58,7 +60,9 @@ pub fn run(global: &Global, internet: &Internet) -> Result<()> {
             Ok(())
         }
         Internet::Disable { id, wait } => {
-            request_and_wait(client, id, &DisableEtcdInternetRequest { instance_id: id.into() }, wait)
+            request_and_wait(client, id, &DisableEtcdInternetRequest { instance_id: id.into() }, wait)?;
+            warn_about_open_watches(client, id);
+            Ok(())
         }
     }
 }

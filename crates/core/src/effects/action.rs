@@ -7,7 +7,10 @@ use crate::{
     EtcdVersion, Status,
     desired::operation::{Operation, OperationKind},
     effects::migration::MigrationStep,
-    recorded::{hibernation::Stage, internet::PublicRoute, operation::OperationProgress, recovery::Survivor},
+    recorded::{
+        hibernation::Stage, internet::PublicRoute, old_connections::Cutoff, operation::OperationProgress,
+        recovery::Survivor,
+    },
     report::reason::Reason,
     security::certificates::RotationStage,
 };
@@ -211,9 +214,12 @@ pub enum Action {
         /// The public address, if any. The action does not wait for it to open, but does wait for it to close.
         public: Option<PublicRoute>,
     },
-    /// Close the endpoint's connections from before the last certificate revocation. The endpoint cannot see which
-    /// client a connection belongs to.
-    EndConnections,
+    /// Close the endpoint's connections from before a revocation or another change that narrowed access. The endpoint
+    /// cannot see which client a connection belongs to.
+    EndConnections {
+        /// The changes that this covers.
+        cutoff: Cutoff,
+    },
     /// Reserve a public address for the endpoint. Nothing listens there yet.
     ReservePublicAddress,
     /// Release the public address, at which nothing listens any more.
@@ -334,6 +340,7 @@ impl Action {
             Self::RestartMembers { .. }
                 | Self::ServeEndpoint { .. }
                 | Self::DeliverCertificates { .. }
+                | Self::EndConnections { .. }
                 | Self::ApplyObjects
                 | Self::RemoveLeftovers { .. }
                 | Self::FinishJob { .. }
@@ -403,7 +410,7 @@ impl Action {
             Self::DisableAuth => "disable_auth",
             Self::SetRootPassword => "set_root_password",
             Self::ServeEndpoint { .. } => "serve_endpoint",
-            Self::EndConnections => "end_connections",
+            Self::EndConnections { .. } => "end_connections",
             Self::ReservePublicAddress => "reserve_public_address",
             Self::FreePublicAddress => "free_public_address",
             Self::StartMonitoring => "start_monitoring",

@@ -111,7 +111,7 @@ impl Migration {
             | Action::HandOverPlace { .. }
             | Action::RecordAddresses { .. }
             | Action::ServeEndpoint { .. }
-            | Action::EndConnections
+            | Action::EndConnections { .. }
             | Action::RemoveEndpoint
             | Action::ReservePublicAddress
             | Action::FreePublicAddress

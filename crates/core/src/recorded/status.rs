@@ -37,6 +37,7 @@ use crate::{
         membership::{Identity, Stranger},
         migration::MigrationStatus,
         objects::ObjectsStatus,
+        old_connections::OldConnections,
         operation::OperationProgress,
         planned_stop::PlannedStop,
         quarantine::Quarantined,
@@ -146,6 +147,9 @@ pub struct Status {
     /// Kubernetes Service.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub member_revocations: Option<u64>,
+    /// The client connections from before access was narrowed.
+    #[serde(default, skip_serializing_if = "OldConnections::is_empty")]
+    pub old_connections: Box<OldConnections>,
     /// The instance's current conditions.
     #[serde(deserialize_with = "condition::known")]
     pub conditions: Vec<Condition>,

@@ -76,6 +76,11 @@ pub fn adds_known_bug(advisories: &[Advisory], from: &EtcdVersion, to: &EtcdVers
     advisories.iter().any(|one| one.kind == AdvisoryKind::KnownBad && one.affects(to) && !one.affects(from))
 }
 
+/// The first release that fixes every known permission bypass of `version`. `None` if it has none.
+pub fn bypass_fix<'a>(advisories: &'a [Advisory], version: &EtcdVersion) -> Option<&'a EtcdVersion> {
+    advisories.iter().filter(|one| one.auth_bypass.is_some() && one.affects(version)).map(|one| &one.fixed).max()
+}
+
 /// Returns the known problems of a version and their highest severity. Authentication bypasses count only `with_auth`.
 pub fn known_problems(advisories: &[Advisory], version: &EtcdVersion, with_auth: bool) -> (Reason, Severity) {
     let applying = advisories.iter().filter(|one| one.affects(version) && (with_auth || one.auth_bypass.is_none()));

@@ -195,7 +195,7 @@ kinds! {
     HighLatency,
     /// The endpoint's list of members or its address changed.
     EndpointChanged,
-    /// Client connections were closed because a certificate was revoked.
+    /// Client connections were closed because access was narrowed, for example by a revocation.
     ConnectionsEnded,
     /// An etcd version was installed.
     VersionInstalled,

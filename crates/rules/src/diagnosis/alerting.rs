@@ -15,7 +15,7 @@ pub fn is_alert(condition: &Condition, now: Timestamp) -> bool {
         _ if !condition.is_fault() => false,
         ConditionKind::VersionSupported => !is_version_notice(condition) || needs_upgrade(&condition.reason),
         ConditionKind::MembersRefreshed => now.duration_since(condition.since) >= REFRESH_OVERDUE,
-        ConditionKind::DiskFast => condition.severity() > Severity::Info,
+        ConditionKind::DiskFast | ConditionKind::OldConnectionsClosed => condition.severity() > Severity::Info,
         _ => true,
     }
 }

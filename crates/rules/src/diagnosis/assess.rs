@@ -51,6 +51,7 @@ const CHECKS: &[(ConditionKind, Check)] = &[
     (ConditionKind::ConnectionsLeft, Check::Formed(access::check_connections)),
     (ConditionKind::CertificatesFresh, Check::Always(access::check_certificates)),
     (ConditionKind::ClientCertificatesValid, Check::Always(access::check_client_certificates)),
+    (ConditionKind::OldConnectionsClosed, Check::Always(access::check_old_connections)),
     (ConditionKind::ClientCaValid, Check::Always(access::check_client_ca)),
     (ConditionKind::AuthKept, Check::Always(access::check_auth_kept)),
     (ConditionKind::SpaceLeft, Check::Formed(space::check_space_left)),

@@ -75,9 +75,9 @@ pub(super) fn deliver(inputs: &Inputs<'_>) -> Option<Plan> {
     (!ordinals.is_empty()).then(|| Action::DeliverCertificates { ordinals }.because(because))
 }
 
-/// The next step of a revocation, for an instance whose certificates are otherwise left alone.
+/// Delivers a pending revocation, for an instance whose certificates are otherwise left alone.
 pub(super) fn revoke(inputs: &Inputs<'_>) -> Option<Plan> {
-    is_revoking(inputs).then(|| deliver(inputs)).flatten().or_else(|| close_connections(inputs))
+    is_revoking(inputs).then(|| deliver(inputs)).flatten()
 }
 
 fn is_revoking(inputs: &Inputs<'_>) -> bool {
@@ -96,12 +96,6 @@ pub fn member_revocations(status: &Status, observed: &Observed) -> Option<u64> {
     let is_enforced = observed.unobserved.is_none() && observed.members.iter().all(has_list);
     let is_new = observed.issued.revocations > status.enforced_revocations();
     if cannot_close && is_enforced && is_new { Some(observed.issued.revocations) } else { status.member_revocations }
-}
-
-/// Closes the connections from before a revocation, once members refuse the revoked certificate.
-pub(super) fn close_connections(inputs: &Inputs<'_>) -> Option<Plan> {
-    let ended = inputs.observed.endpoint.revocations?;
-    (ended != inputs.observed.issued.revocations).then(|| Action::EndConnections.because(Fact::CertificateRevoked))
 }
 
 /// Begins to give peers their own CA, if an earlier release let them share the clients' CA.

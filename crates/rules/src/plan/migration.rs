@@ -12,8 +12,8 @@ use cetcd_core::{
 
 use super::{
     Action, Fact, Inputs, IntoPlan, MemberRecord, ObservedMember, Peer, Plan, Process, Reason, SignedDuration, Step,
-    certificates, corrupt, creation, diverged, internet, membership, recovery, restart, serving_client_addresses,
-    unresponsive,
+    certificates, connections, corrupt, creation, diverged, internet, membership, recovery, restart,
+    serving_client_addresses, unresponsive,
 };
 use crate::cluster::{census::MigrationMembers, health::why_source_is_down, member_ports};
 
@@ -44,7 +44,7 @@ pub(super) fn run(inputs: &Inputs<'_>) -> Option<Plan> {
         .or_else(|| unresponsive::restart(inputs))
         .or_else(|| update_route(inputs))
         .or_else(|| creation::prepare(inputs))
-        .or_else(|| certificates::close_connections(inputs));
+        .or_else(|| connections::close(inputs));
     Some(plan.unwrap_or_else(|| match (MigrationMembers::from_inputs(inputs), await_source_verdict(inputs)) {
         (Some(census), _) if finishes => finish(inputs, &census),
         (_, Some(hold)) => hold,

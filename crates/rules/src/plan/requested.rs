@@ -3,13 +3,14 @@
 use cetcd_core::desired::operation::{Operation, OperationKind};
 
 use super::{
-    Action, Fact, Inputs, IntoPlan, MemberRecord, Plan, Reason, certificates, internet, maintenance,
+    Action, Fact, Inputs, IntoPlan, MemberRecord, Plan, Reason, certificates, connections, internet, maintenance,
     serving_client_addresses,
 };
 use crate::cluster::{health::why_paused, sickness};
 
 /// Leaves the members alone while a person works on the instance. Only access still changes: the endpoint enforces the
-/// prepaid period, an unprotected public address is closed, and revocations take effect.
+/// prepaid period, an unprotected public address is closed, revocations take effect, and the endpoint
+/// closes the connections from before access was narrowed.
 pub(super) fn plan_while_paused(inputs: &Inputs<'_>) -> Option<Plan> {
     let pause = inputs.pause()?;
     if let Some(plan) = enforce_prepaid_period(inputs) {
@@ -20,7 +21,10 @@ pub(super) fn plan_while_paused(inputs: &Inputs<'_>) -> Option<Plan> {
         let close = Action::ServeEndpoint { backends: endpoint.backends.clone(), public: None };
         return Some(close.because(internet::why_not_public(inputs)));
     }
-    certificates::revoke(inputs).or_else(|| Some(Plan::wait(None, why_paused(pause))))
+    connections::close_after_batch(inputs)
+        .or_else(|| certificates::revoke(inputs))
+        .or_else(|| connections::close(inputs))
+        .or_else(|| Some(Plan::wait(None, why_paused(pause))))
 }
 
 /// Blocks the clients of an expired instance, and admits clients again after a renewal or a finished recovery.

@@ -7,7 +7,9 @@ use cetcd_core::{
     recorded::internet::{advertised_urls, shared_urls},
 };
 
-use super::{Action, Fact, Inputs, IntoPlan, MemberRecord, ObservedMember, Plan, downgrade, nodes, restart};
+use super::{
+    Action, Fact, Inputs, IntoPlan, MemberRecord, ObservedMember, Plan, connections, downgrade, nodes, restart,
+};
 use crate::cluster::divergence::may_lose_password_changes;
 
 /// After this many exits in a row, a member gets the desired configuration at once.
@@ -78,6 +80,8 @@ fn why_restart(inputs: &Inputs<'_>, record: &MemberRecord, wanted: &DesiredConfi
         Fact::RunsWithOtherSettings { ordinal }
     } else if inputs.is_requested(OperationKind::RestartMembers, ordinal) {
         Fact::Requested
+    } else if connections::needs_restart(inputs, ordinal) {
+        Fact::AccessNarrowed
     } else {
         Fact::StartedByEarlierRelease { ordinals: vec![ordinal] }
     }
@@ -139,13 +143,14 @@ pub(super) fn next_to_restart<'a>(inputs: &Inputs<'a>) -> Option<&'a MemberRecor
     if ready { pending.find(|(_, m)| !m.leads()).map(|(record, _)| record) } else { None }
 }
 
-/// Whether a member needs a restart: its configuration is out of date, an earlier release started it, or the owner
-/// requested one.
+/// Whether a member needs a restart: its configuration is out of date, an earlier release started it, the owner
+/// requested one, or nothing else can close its old connections.
 fn needs_restart(inputs: &Inputs<'_>, record: &MemberRecord, member: &ObservedMember, wanted: &DesiredConfig) -> bool {
     wanted.differs(record, member)
         || advertises_other_urls(inputs, record, member)
         || (member.outdated && inputs.may_refresh)
         || inputs.is_requested(OperationKind::RestartMembers, record.ordinal)
+        || connections::needs_restart(inputs, record.ordinal)
 }
 
 /// Whether the public address was opened or closed since the member started. A member that an earlier release started reports

@@ -5,9 +5,9 @@ use cetcd_core::desired::instance::Hosting;
 use cetcd_text::Text;
 
 use super::{
-    Action, Fact, Inputs, IntoPlan, Plan, auth, certificates, cordon, corrupt, creation, defragment, diverged,
-    downgrade, endpoint, external, hibernation, internet, jobs, maintenance, membership, migration, nodes, objects,
-    peer_urls, recovery, release, remedies, requested, restart, restore, rollback, rolling, shrink, space,
+    Action, Fact, Inputs, IntoPlan, Plan, auth, certificates, connections, cordon, corrupt, creation, defragment,
+    diverged, downgrade, endpoint, external, hibernation, internet, jobs, maintenance, membership, migration, nodes,
+    objects, peer_urls, recovery, release, remedies, requested, restart, restore, rollback, rolling, shrink, space,
     unresponsive,
 };
 
@@ -276,6 +276,13 @@ pub const RULES: &[Rule] = &[
         unresponsive::restart,
     ),
     rule(
+        "end-watches",
+        Hosted,
+        "Closing connections that were made before an etcd user lost access or authentication was turned on.",
+        "断开在 etcd 用户失去权限或开启认证之前建立的连接。",
+        connections::close_after_batch,
+    ),
+    rule(
         "rename-certificates",
         Hosted,
         "Reissuing certificates that do not list the expected names and addresses.",
@@ -369,9 +376,9 @@ pub const RULES: &[Rule] = &[
     rule(
         "end-connections",
         Hosted,
-        "Closing connections that were made before a certificate was revoked.",
-        "断开证书吊销之前建立的连接。",
-        certificates::close_connections,
+        "Closing connections that were made before a certificate was revoked, or retrying to close other old connections.",
+        "断开证书吊销之前建立的连接，或重试断开其他旧连接。",
+        connections::close,
     ),
     rule(
         "reconfigure-failing",
@@ -490,8 +497,8 @@ pub const RULES: &[Rule] = &[
     rule(
         "roll",
         Hosted,
-        "Restarting members one at a time, to apply a new version or configuration or because a user requested it.",
-        "逐个重启版本或配置与期望不符的成员，以及用户要求重启的成员。",
+        "Restarting members one at a time, to apply a new version or configuration, to close old connections, or because a user requested it.",
+        "逐个重启版本或配置与期望不符的成员、需要断开旧连接的成员，以及用户要求重启的成员。",
         rolling::next_step,
     ),
     rule(

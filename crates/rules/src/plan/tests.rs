@@ -9,6 +9,7 @@
 
 mod cancel;
 mod cluster;
+mod connections;
 mod cordon;
 mod defragment;
 mod diverged;

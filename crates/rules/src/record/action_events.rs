@@ -103,7 +103,7 @@ pub fn event_for_action(
             let to: Vec<String> = backends.iter().filter(|at| !avoided.contains(at)).map(ToString::to_string).collect();
             event(EventKind::EndpointChanged).detail(to.join(", "))
         }
-        Action::EndConnections => event(EventKind::ConnectionsEnded),
+        Action::EndConnections { .. } => event(EventKind::ConnectionsEnded),
         Action::StartMonitoring => event(EventKind::MonitoringStarted),
         Action::IssueCredentials => event(EventKind::CertificatesIssued),
         Action::DeliverCertificates { ordinals } => {

@@ -15,7 +15,10 @@ use crate::{
         divergence, inputs::Inputs, member_ports, membership, objects, quarantine, quorum_loss, salvage,
         sickness::is_transfer_finished, trim,
     },
-    plan::{Step, failed_recovery, is_auth_converged, is_unresponsive, member_revocations, restore},
+    plan::{
+        Step, failed_recovery, is_auth_converged, is_unresponsive, member_revocations, old_connections_to_record,
+        restore,
+    },
 };
 
 /// Returns the status, updated with the observation and the decision.
@@ -26,6 +29,7 @@ pub(super) fn updated_status(round: &Round<'_>) -> Status {
     update_change_progress(&mut next, round);
     update_members(&mut next, round);
     update_access(&mut next, &round.inputs);
+    *next.old_connections = old_connections_to_record(&round.inputs, &round.decision.step);
     update_data(&mut next, round);
     update_quorum(&mut next, &round.inputs);
     update_lifecycle(&mut next, round);

@@ -16,6 +16,7 @@ pub(crate) mod keys;
 pub(crate) mod keyspace;
 pub(crate) mod members;
 pub(crate) mod names;
+pub(crate) mod narrowing;
 mod object;
 pub(crate) mod polls;
 mod rows;

@@ -77,3 +77,18 @@ async fn a_role_that_does_not_exist_and_keys_that_are_named_twice_are_refused() 
     let error = refusal(bench.ask::<SetEtcdRole>(role(&id, "app", &["/a", "/a"])).await, Code::InvalidParameterValue);
     assert!(error.contains("Permissions.1"), "{error}");
 }
+
+#[tokio::test]
+async fn only_a_change_that_narrows_access_marks_the_instance() {
+    let (bench, id) = settled().await;
+    let instance = || bench.service.view.instance(&id).unwrap().value;
+    let generation = instance().generation;
+    assert_eq!(bench.ask::<SetEtcdUser>(user(&id, "app", &["app"])).await.unwrap().open_connections, None);
+    assert!(instance().spec.meta.narrowing.is_empty());
+
+    let request = DeleteEtcdRoleRequest { instance_id: id.to_string(), name: "app".to_owned() };
+    let open = bench.ask::<DeleteEtcdRole>(request).await.unwrap().open_connections;
+    assert_eq!(open, Some(cetcd_api::values::OpenConnections::Closing));
+    let mark = instance().spec.meta.narrowing;
+    assert_eq!((mark.number, mark.is_unconfirmed, instance().generation), (2, false, generation));
+}

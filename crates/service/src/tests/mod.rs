@@ -159,6 +159,7 @@ impl Bench {
             entropy: Arc::clone(&numbers) as Arc<dyn Entropy>,
             networks: Arc::new(networks()),
             regions: vec![REGION.to_owned(), "ap-shanghai".to_owned(), "on-premises".to_owned()],
+            advisories: Vec::new(),
             versions: Arc::new(FakeVersions {
                 installed: vec![EtcdVersion::new(3, 5, 16)],
                 available: vec![EtcdVersion::new(3, 4, 23), EtcdVersion::new(3, 5, 16), EtcdVersion::new(3, 5, 16)],

@@ -7,10 +7,10 @@ use cetcd_api::{
     Code,
     actions::{
         DescribeEtcdCertificatesRequest, DescribeEtcdClientsRequest, DescribeEtcdRolesRequest,
-        DescribeEtcdUsersRequest, IssueEtcdCertificateRequest, ModifyEtcdAttributeRequest, SetEtcdRoleRequest,
-        SetEtcdUserRequest,
+        DescribeEtcdUsersRequest, DescribeEtcdUsersResponse, IssueEtcdCertificateRequest, ModifyEtcdAttributeRequest,
+        SetEtcdRoleRequest, SetEtcdUserRequest,
     },
-    structures::{EtcdPermission, EtcdUser},
+    structures::{EtcdPermission, EtcdPermissionBypass, EtcdUser},
     values::ClientAuth,
 };
 use cetcd_core::{Entropy, base::shell::quote};
@@ -21,6 +21,7 @@ use serde::Serialize;
 use super::{
     ROOT_PASSWORD_VARIABLE, Source, prompt_for_password,
     users::{PermissionDisplay, permission},
+    warn_about_open_watches,
 };
 use crate::{
     address::Choice,
@@ -66,9 +67,15 @@ pub struct Grant {
     #[arg(long, value_name = "DIR")]
     #[arg(add = CalledElsewhere(&["write", "to"]))]
     out: PathBuf,
-    /// Turn on authentication if it is off [default: ask at a terminal, otherwise leave it off and warn]
+    /// Turn on authentication if it is off [default: ask at a terminal, otherwise refuse]
     #[arg(long)]
     enable_auth: bool,
+    /// Leave authentication off for now. The application has full access until you run `cetcd auth enable`
+    #[arg(long, conflicts_with = "enable_auth")]
+    enable_auth_later: bool,
+    /// Continue although the instance's etcd version has a known bug that lets users bypass their permissions
+    #[arg(long)]
+    accept_bypass: bool,
     #[command(flatten)]
     password: Source,
     /// Validity of the certificate, such as 90 or 90d. Rounded up to whole days
@@ -165,10 +172,9 @@ pub fn run(client: &Client, grant: &Grant) -> Result<()> {
     roles.push(name.clone());
     let user = SetEtcdUserRequest { instance_id: id.into(), name: name.clone(), password: None, roles: None };
     client.check_with_dry_run(&user)?;
+    let enabling = require_enforcement(client, grant, &listed, has_certificates)?;
     let prepare = || CredentialsDir::prepare(client, id, grant.address, &grant.out, grant.owner);
     let place = (!client.is_dry_run()).then(prepare).transpose()?;
-    let enabling =
-        if listed.auth_enabled { None } else { prepare_enable_auth(client, grant, users, has_certificates)? };
     let allowed =
         role.permissions.iter().map(|one| one_line(&PermissionDisplay(one).to_string())).collect::<Vec<_>>().join(", ");
     let Some(place) = place else {
@@ -186,6 +192,7 @@ pub fn run(client: &Client, grant: &Grant) -> Result<()> {
     client.call(&SetEtcdUserRequest { roles: Some(roles.clone()), password, ..user }).with_context(unfinished)?;
     if let Some(request) = &enabling {
         request_and_wait(client, id, request, &Wait::at_most(grant.timeout)).with_context(unfinished)?;
+        warn_about_open_watches(client, id);
     }
     let issued = issue.map(|issue| client.call(&issue)).transpose().with_context(unfinished)?;
     let saved = match login {
@@ -284,6 +291,52 @@ fn require_unshared_role(id: &str, name: &String, users: &[EtcdUser]) -> Result<
     Ok(())
 }
 
+/// Refuses a grant whose limits etcd would not enforce, unless the user has chosen that. Returns the checked request that
+/// turns on authentication, if that is wanted.
+fn require_enforcement(
+    client: &Client,
+    grant: &Grant,
+    listed: &DescribeEtcdUsersResponse,
+    has_certificates: bool,
+) -> Result<Option<ModifyEtcdAttributeRequest>> {
+    let Grant { id, user: name, .. } = grant;
+    let users = listed.users.as_deref().unwrap_or_default();
+    let is_limited = !users.iter().any(|user| user.name == *name && user.roles.iter().any(|role| role == ROOT));
+    let enabling =
+        if listed.auth_enabled { None } else { prepare_enable_auth(client, grant, users, has_certificates)? };
+    if !is_limited {
+        return Ok(enabling);
+    }
+
+    let bypass = listed.permission_bypass.as_ref().filter(|_| !grant.accept_bypass);
+    if !listed.auth_enabled && enabling.is_none() && !grant.enable_auth_later {
+        bail!(
+            "authentication is off for {id}, so {name} could read, write and delete every key. Nothing was changed. Add \
+             --enable-auth to turn it on, or --enable-auth-later if you will run `cetcd auth enable {}` once every \
+             client has its user{}",
+            quote(id),
+            bypass.map(|bypass| format!(". Also, {}", describe_bypass(name, bypass))).unwrap_or_default()
+        );
+    }
+    if let Some(bypass) = bypass {
+        let risk = describe_bypass(name, bypass);
+        ensure!(confirm::is_interactive(client), "nothing was changed: {risk}");
+        confirm::print_wrapped(client.ui(), &format!("warning: {risk}."));
+        ensure!(confirm::ask_yes_no_with_account(client, "Accept the risk? [y/N]"), "nothing was changed");
+    }
+    Ok(enabling)
+}
+
+fn describe_bypass(
+    name: &str,
+    EtcdPermissionBypass { version, fixed_version, advice }: &EtcdPermissionBypass,
+) -> String {
+    one_line(&format!(
+        "etcd {version} has a known bug that lets {name} bypass its permissions. It is fixed in {fixed_version}. {advice} \
+         To accept the risk instead, add --accept-bypass"
+    ))
+}
+
 /// Reports who could be locked out. Returns the checked request that turns on authentication, if that is wanted.
 fn prepare_enable_auth(
     client: &Client,
@@ -299,9 +352,8 @@ fn prepare_enable_auth(
         format!("Authentication is off for {id}. Turning it on locks out every client without a user and a password.")
     };
     confirm::print_wrapped(ui, &format!("{lockouts}\n{}", describe_connected_clients(client, id, has_certificates)));
-    let is_asked = !grant.enable_auth && confirm::is_interactive(client);
+    let is_asked = !grant.enable_auth && !grant.enable_auth_later && confirm::is_interactive(client);
     if !grant.enable_auth && !is_asked {
-        inform!(ui, "Authentication stays off without --enable-auth.");
         return Ok(None);
     }
     let with = |password: Option<&str>| ModifyEtcdAttributeRequest {

@@ -23,7 +23,8 @@ use crate::{
     client_needs,
     declaration::{Examples, InstanceName},
     key_text::{Escaped, escape_key_as_word},
-    output::{Ui, inform},
+    open_connections,
+    output::{Ui, inform, one_line},
 };
 
 /// Users of a cluster.
@@ -49,7 +50,7 @@ pub enum Users {
         /// Revoke all roles from the user
         #[arg(long, conflicts_with = "roles")]
         no_roles: bool,
-        /// Prompt for the user's password
+        /// Prompt for the user's password. Clients with the old one are locked out at once
         #[arg(long)]
         password: bool,
         /// Read the user's password from standard input
@@ -170,6 +171,9 @@ pub fn run(client: &Client, command: &Users) -> Result<()> {
                 password: None,
                 roles: (*no_roles || !roles.is_empty()).then(|| roles.clone()),
             };
+            if *password || *password_stdin {
+                announce_lockout(client, id, name);
+            }
             let password = match (password_stdin, password) {
                 (true, _) => Some(new_from_stdin(ui)?),
                 (_, true) => {
@@ -180,7 +184,8 @@ pub fn run(client: &Client, command: &Users) -> Result<()> {
                 _ => None,
             };
             let exposed = password.as_ref().map(|password| password.expose_secret().to_owned());
-            client.call(&SetEtcdUserRequest { password: exposed, ..request })?;
+            let answer = client.call(&SetEtcdUserRequest { password: exposed, ..request })?;
+            open_connections::report(ui, id, answer.open_connections);
             warn_if_off(client, id, "this user");
             if password.is_none() {
                 explain_login(client, id, name);
@@ -189,10 +194,40 @@ pub fn run(client: &Client, command: &Users) -> Result<()> {
         }
         Users::Delete { id, name } => {
             let answer = client.call(&DeleteEtcdUserRequest { instance_id: id.into(), name: name.clone() })?;
+            open_connections::report(ui, id, answer.open_connections);
             report_certificates(ui, id, name, answer.certificates.as_deref());
             Ok(())
         }
     }
+}
+
+/// Says that a new password locks out the user's clients, and how to avoid that. It runs before the password is read,
+/// so that a person can still stop.
+fn announce_lockout(client: &Client, id: &str, name: &str) {
+    let ui = client.ui();
+    let request = DescribeEtcdUsersRequest { instance_id: id.into(), ..Default::default() };
+    let Ok(listed) = client.call_all_pages(&request) else {
+        return inform!(ui, "If {} exists, a new password locks out its clients at once.", one_line(name));
+    };
+    let users = listed.users.as_deref().unwrap_or_default();
+    // The server refuses a change of root.
+    let Some(user) = users.iter().find(|user| user.name == name && name != "root" && listed.auth_enabled) else {
+        return;
+    };
+
+    let mut candidates = (2..=users.len() + 2).map(|number| format!("{name}-{number}"));
+    let next = candidates.find(|next| users.iter().all(|user| user.name != *next)).unwrap_or_default();
+    let roles: Vec<String> = user.roles.iter().map(|role| format!(" --role {}", quote(role))).collect();
+    let id = quote(id);
+    inform!(
+        ui,
+        "warning: a new password locks out the clients that log in as {} with the old one, at once. To change it without \
+         an outage, do this instead:",
+        one_line(name)
+    );
+    inform!(ui, "  1. cetcd auth user set {id} {}{} --password", quote(&next), one_line(&roles.concat()));
+    inform!(ui, "  2. Switch the clients to the user {}.", one_line(&next));
+    inform!(ui, "  3. cetcd auth user delete {id} {}", quote(name));
 }
 
 /// Explains how a user without a new password logs in. The change has succeeded, so a failed lookup is not an error.
@@ -251,12 +286,16 @@ pub fn run_roles(client: &Client, command: &Roles) -> Result<()> {
             let prefixes = prefixes.iter().map(|grant| grant.to_permission("prefix", *escaped));
             let permissions =
                 prefixes.chain(keys.iter().map(|grant| grant.to_permission("key", *escaped))).collect::<Result<_>>()?;
-            client.call(&SetEtcdRoleRequest { instance_id: id.into(), name: name.clone(), permissions })?;
+            let answer =
+                client.call(&SetEtcdRoleRequest { instance_id: id.into(), name: name.clone(), permissions })?;
+            open_connections::report(client.ui(), id, answer.open_connections);
             warn_if_off(client, id, "any client");
             Ok(())
         }
         Roles::Delete { id, name } => {
-            client.call(&DeleteEtcdRoleRequest { instance_id: id.into(), name: name.clone() }).map(drop)
+            let answer = client.call(&DeleteEtcdRoleRequest { instance_id: id.into(), name: name.clone() })?;
+            open_connections::report(client.ui(), id, answer.open_connections);
+            Ok(())
         }
     }
 }

@@ -11,23 +11,37 @@ use crate::commands::offers::describe_bug;
 pub(super) const CHECK_NAME: &str = "versions";
 
 pub(super) fn check(settings: &Settings) -> Result<CheckOutcome> {
+    let known = advisories::load(&settings.etcd.dir()?);
     if runs_only_pods(settings) {
-        let newest = settings.kubernetes.images.keys().max();
-        let newest = newest.context("no etcd image is configured. Add one to `kubernetes.images`")?;
-        return assess_version(settings, newest, &format!("the newest version with an image is {newest}"));
+        let images: Vec<EtcdVersion> = settings.kubernetes.images.keys().cloned().collect();
+        let default = lines::default_version(&images, &images, &known);
+        let version = default.context("no etcd image is configured. Add one to `kubernetes.images`")?.version;
+        let seen = format!("the {} version with an image is {version}", rank(&version, &images));
+        return assess_version(settings, &version, &seen);
     }
 
     let installer = serve::versions(settings)?;
     let present = installer.installed();
-    let version = lines::default_version(&present, &installer.available()).with_context(|| {
+    let default = lines::default_version(&present, &installer.available(), &known).with_context(|| {
         let cause = if settings.etcd.download { "none can be downloaded" } else { "`etcd.download` is off" };
         format!("no etcd version is installed, and {cause}. Install one with `{}`", import_command())
     })?;
+    let version = default.version;
+    if let Some(fix) = default.fixes.iter().find(|fix| installer.probe(fix)) {
+        let seen =
+            format!("the installed {version} has a permission bypass; {fix} is downloaded for the next instance");
+        return Ok(CheckOutcome::Warning(format!("{seen}{}", patch_advice(settings, fix))));
+    }
     if present.is_empty() {
         let seen = format!("no etcd version is installed; {version} is downloaded when you create the first instance");
         return Ok(CheckOutcome::Warning(format!("{seen}{}", patch_advice(settings, &version))));
     }
-    assess_version(settings, &version, &format!("the newest installed version is {version}"))
+    assess_version(settings, &version, &format!("the {} installed version is {version}", rank(&version, &present)))
+}
+
+/// Describes the default version among `all`. A newer one is passed over if it has a permission bypass.
+fn rank(version: &EtcdVersion, all: &[EtcdVersion]) -> &'static str {
+    if all.iter().max() == Some(version) { "newest" } else { "preferred" }
 }
 
 /// Whether every network is on Kubernetes, so that no member runs on this machine.

@@ -18,6 +18,7 @@ use crate::{
         kept_history::KeptHistory,
         key_access::KeyAccess,
         migration::Migration,
+        narrowing::Narrowing,
         network::OnKubernetes,
         operation::{Operation, Pause},
         options::EtcdOptions,
@@ -83,6 +84,9 @@ pub struct Meta {
     /// The custom resource that created the instance.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub owner: Option<Owner>,
+    /// The last change that took access away from an etcd user.
+    #[serde(default, skip_serializing_if = "Narrowing::is_empty")]
+    pub narrowing: Narrowing,
 }
 
 /// The configuration that the controller converges on.

@@ -479,6 +479,13 @@ conditions! {
         advice: "Clients cannot connect with an expired certificate. Run the command shown in the reason, and give the new files to the clients. If an issued certificate is no longer in use, revoke it with `cetcd credentials revoke ID SERIAL`. The warning stays until the certificate is replaced or revoked, also after it has expired."
             / "证书过期后，客户端将无法连接。请执行原因中给出的命令，并将新文件分发给客户端。若签发的证书已不再使用，可用 `cetcd credentials revoke ID SERIAL` 吊销。该警告会持续到证书被替换或吊销，证书过期后也不会自动解除。",
     }
+    /// No connection remains from before a certificate was revoked or an etcd user lost access.
+    OldConnectionsClosed {
+        Warning, alert: "EtcdOldConnectionsOpen", next: Status, traits: [CoversSource, Optional],
+        trouble: "open watches remain after access was narrowed" / "权限收回后仍有 watch 未结束",
+        advice: "A plain Kubernetes Service cannot close connections, so they end only when their member restarts. With three or more members, cetcd does a rolling restart once all are healthy and the instance is not paused. Restart a single member with `cetcd restart ID`, which interrupts its clients."
+            / "普通的 Kubernetes Service 无法断开连接，连接要到所在成员重启时才会结束。实例有三个或更多成员时，cetcd 会在所有成员健康且实例未暂停时执行滚动重启。单成员实例请用 `cetcd restart ID` 重启，期间客户端会中断。",
+    }
     /// The CA that the user supplied is valid and does not expire soon.
     ClientCaValid {
         Warning, alert: "EtcdClientCaExpiring", next: Status, traits: [Hibernated],

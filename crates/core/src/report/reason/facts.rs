@@ -4,6 +4,8 @@
 //! lower case and has no final period, because it may follow a colon. `field: Type as Unit` formats a number in that unit.
 
 #[macro_use]
+mod access;
+#[macro_use]
 mod container;
 #[macro_use]
 mod external;

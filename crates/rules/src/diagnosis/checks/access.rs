@@ -2,7 +2,7 @@
 
 use cetcd_core::{
     Status,
-    desired::migration::Migration,
+    desired::{migration::Migration, narrowing::Closing},
     observed::Observed,
     report::finding::{Finding, Verdict},
     report::{
@@ -84,6 +84,23 @@ pub fn check_client_certificates(evidence: &Evidence<'_>) -> Finding {
     let Inputs { instance, observed, now, .. } = evidence.inputs;
     Finding::from_problems_or_clear(expiry::client_certificate_warnings(&instance.id, &observed.issued, now))
         .with_severity(Severity::Warning)
+}
+
+/// Checks that no member has connections that only its restart can close.
+pub fn check_old_connections(evidence: &Evidence<'_>) -> Finding {
+    let Inputs { instance, status, .. } = evidence.inputs;
+    let ordinals: Vec<u32> = status.old_connections.members.iter().copied().collect();
+    if ordinals.is_empty() {
+        return Verdict::Inapplicable.into();
+    }
+
+    let id = instance.id.to_string();
+    let (step, grade) = match instance.spec.closing() {
+        Closing::ByEndpoint | Closing::ByRollingRestart => (Fact::RestartEndsWatches { ordinals }, Severity::Info),
+        Closing::AfterPause => (Fact::WatchesAwaitResume { id }, Severity::Warning),
+        Closing::OnRequest => (Fact::WatchesAwaitRestart { id }, Severity::Warning),
+    };
+    Finding::from_problems(Reason::from(Fact::AccessNarrowed).and(step)).with_severity(grade)
 }
 
 pub fn check_client_ca(evidence: &Evidence<'_>) -> Finding {

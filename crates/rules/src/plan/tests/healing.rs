@@ -412,7 +412,7 @@ fn connections_from_before_a_revocation_end_once_every_member_refuses_the_certif
     world.2.members[1].presents = CertificateFileState::OtherCertificates;
     assert_eq!(decided(&world), Step::Act(Action::DeliverCertificates { ordinals: vec![1] }));
     world.2.members[1].presents = CertificateFileState::Same;
-    assert_eq!(decided(&world), Step::Act(Action::EndConnections));
+    assert_eq!(decided(&world), super::connections::closes(1, 0));
     world.2.endpoint.revocations = Some(1);
     assert_eq!(decided(&world), Step::Converged);
     world.2.endpoint.revocations = None;

@@ -137,7 +137,7 @@ fn a_pause_holds_back_renewed_certificates_but_not_a_revocation() {
     world.2.issued.revocations = 1;
     assert_eq!(decided(&world), Step::Act(Action::DeliverCertificates { ordinals: vec![1] }));
     world.2.members[1].presents = CertificateFileState::Same;
-    assert_eq!(decided(&world), Step::Act(Action::EndConnections));
+    assert_eq!(decided(&world), super::connections::closes(1, 0));
     world.2.endpoint.revocations = Some(1);
     assert!(matches!(decided(&world), Step::Wait { .. }));
 }

@@ -256,8 +256,8 @@ pub(crate) fn unusable_ca_error(id: &InstanceId, error: &cetcd_pki::Error) -> Er
 fn client_certs_off_error(id: &InstanceId) -> Error {
     refusal!(
         OperationDenied,
-        "The instance `{id}` does not use client certificates: `Https` or `ClientCertAuth` is off. To give an application a user and a password, run `cetcd auth grant {id} USER --write-prefix PREFIX --out DIR`.",
-        "实例 `{id}` 不使用客户端证书：`Https` 或 `ClientCertAuth` 未开启。如需为应用分配用户和密码，请执行 `cetcd auth grant {id} USER --write-prefix PREFIX --out DIR`。"
+        "The instance `{id}` does not use client certificates: `Https` or `ClientCertAuth` is off. To give an application a user and a password, run `cetcd auth grant {id} USER --write-prefix PREFIX --out DIR --enable-auth`.",
+        "实例 `{id}` 不使用客户端证书：`Https` 或 `ClientCertAuth` 未开启。如需为应用分配用户和密码，请执行 `cetcd auth grant {id} USER --write-prefix PREFIX --out DIR --enable-auth`。"
     )
 }
 

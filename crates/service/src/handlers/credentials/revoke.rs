@@ -9,6 +9,7 @@ use cetcd_api::{
 };
 use cetcd_core::{
     Instance, InstanceId,
+    desired::narrowing::Closing,
     report::{condition::ConditionKind, suggestion::Suggestion},
 };
 use cetcd_pki::Authority;
@@ -20,7 +21,11 @@ use cetcd_store::{
 use jiff::SignedDuration;
 
 use super::certificates::{still_creating_error, unusable_ca_error};
-use crate::{Context, Handler, Service, handlers::lookup::format_api_time, steps::SuggestionExt};
+use crate::{
+    Context, Handler, Service,
+    handlers::{data::narrowing::open_connections, lookup::format_api_time},
+    steps::SuggestionExt,
+};
 
 /// How long a response waits for members to refuse the certificate.
 const ENFORCEMENT_TIMEOUT: Duration = Duration::from_secs(5);
@@ -42,7 +47,12 @@ impl Handler<RevokeEtcdCertificate> for Service {
         let is_in_force = self.with_timeout(ENFORCEMENT_TIMEOUT, in_force).await.is_some();
         let closes_connections = self.view.status(&id).is_some_and(|status| status.revocations >= number);
         let end_by = context.now.saturating_add(CONNECTION_GRACE).unwrap_or(context.now);
+
+        let instance = self.visible_instance(context, &request.instance_id)?;
+        let awaits_restart = self.view.status(&id).is_some_and(|status| !status.old_connections.members.is_empty());
+        let may_remain = !is_in_force || awaits_restart || instance.spec.closing() == Closing::ByEndpoint;
         Ok(RevokeEtcdCertificateResponse {
+            open_connections: may_remain.then(|| open_connections(&instance)),
             state: revocation_state(is_in_force).to_owned(),
             connections_end_by: closes_connections.then(|| format_api_time(end_by)),
         })

@@ -13,15 +13,20 @@ use cetcd_api::{
     refusal,
     structures::{EtcdPermission, EtcdRole, EtcdUser},
     text,
+    values::OpenConnections,
 };
 use cetcd_cluster::{
+    Target,
     browse::KeyRange,
     users::{Access, Change, DesiredUser, PageRequest, Permission, Role},
 };
-use cetcd_core::{Instance, report::suggestion::Suggestion};
+use cetcd_core::{Instance, InstanceId, report::suggestion::Suggestion};
 use cetcd_rules::cluster::divergence::may_lose_password_changes;
 
-use super::clusters::{requested_page, unconfirmed_write_error, unresponsive_error};
+use super::{
+    clusters::{requested_page, unconfirmed_write_error, unresponsive_error},
+    narrowing::open_connections,
+};
 use crate::{Context, Handler, Service, accounts::people::Password, dry_run, steps::SuggestionExt};
 
 /// The user and the role with all permissions. cetcd itself uses them.
@@ -43,6 +48,7 @@ impl Handler<DescribeEtcdUsers> for Service {
             users: Some(users.items.into_iter().map(|user| EtcdUser { name: user.name, roles: user.roles }).collect()),
             total_count: users.total as u64,
             auth_enabled,
+            permission_bypass: self.permission_bypass(context, &instance),
         })
     }
 }
@@ -93,11 +99,11 @@ impl Handler<SetEtcdUser> for Service {
         if let Some(password) = &password {
             self.note_password(context, password).await;
         }
-        self.change_users(&instance, Change::SetUser(user)).await?;
+        let open_connections = self.change_users(context, &instance, Change::SetUser(user)).await?;
         if let Some(password) = &password {
             self.forget_password(context, password).await;
         }
-        Ok(SetEtcdUserResponse {})
+        Ok(SetEtcdUserResponse { open_connections })
     }
 }
 
@@ -120,8 +126,9 @@ impl Handler<SetEtcdRole> for Service {
             }
             permissions.push(wanted);
         }
-        self.change_users(&instance, Change::SetRole(Role { name: request.name, permissions })).await?;
-        Ok(SetEtcdRoleResponse {})
+        let open_connections =
+            self.change_users(context, &instance, Change::SetRole(Role { name: request.name, permissions })).await?;
+        Ok(SetEtcdRoleResponse { open_connections })
     }
 }
 
@@ -129,11 +136,11 @@ impl Handler<DeleteEtcdUser> for Service {
     async fn handle(&self, context: &Context, request: DeleteEtcdUserRequest) -> Result<DeleteEtcdUserResponse, Error> {
         let instance = self.visible_instance(context, &request.instance_id)?;
         refuse_root(&request.name)?;
-        self.change_users(&instance, Change::DeleteUser(request.name.clone())).await?;
+        let open_connections = self.change_users(context, &instance, Change::DeleteUser(request.name.clone())).await?;
         self.forget_password(context, &Password { instance: instance.id.clone(), user: request.name.clone() }).await;
         // The user is gone, so a failure to list its certificates must not fail the request.
         let certificates = self.accepted_user_certificates(context, &instance.id, &request.name).await.ok();
-        Ok(DeleteEtcdUserResponse { certificates })
+        Ok(DeleteEtcdUserResponse { certificates, open_connections })
     }
 }
 
@@ -141,8 +148,8 @@ impl Handler<DeleteEtcdRole> for Service {
     async fn handle(&self, context: &Context, request: DeleteEtcdRoleRequest) -> Result<DeleteEtcdRoleResponse, Error> {
         let instance = self.visible_instance(context, &request.instance_id)?;
         refuse_root(&request.name)?;
-        self.change_users(&instance, Change::DeleteRole(request.name)).await?;
-        Ok(DeleteEtcdRoleResponse {})
+        let open_connections = self.change_users(context, &instance, Change::DeleteRole(request.name)).await?;
+        Ok(DeleteEtcdRoleResponse { open_connections })
     }
 }
 
@@ -172,13 +179,33 @@ impl Service {
         ))
     }
 
-    async fn change_users(&self, instance: &Instance, change: Change) -> Result<(), Error> {
-        let change = match change {
-            change if !dry_run::is_active() => change,
-            Change::SetUser(user) => Change::Check(user.roles.unwrap_or_default()),
-            _ => Change::Check(Vec::new()),
-        };
-        match self.writer.change_users(&self.member_targets(instance).await?, &change).await {
+    /// Applies the change. If it narrows access, returns how the open connections end.
+    async fn change_users(
+        &self,
+        context: &Context,
+        instance: &Instance,
+        change: Change,
+    ) -> Result<Option<OpenConnections>, Error> {
+        let id = &instance.id;
+        let through = self.member_targets(instance).await?;
+        let roles = if let Change::SetUser(user) = &change { user.roles.clone() } else { None };
+        let check = Change::Check(roles.unwrap_or_default());
+        if dry_run::is_active() {
+            return self.send_change(id, &through, &check).await.map(|()| None);
+        }
+
+        let narrows = self.writer.narrows_access(&through, &change).await;
+        if !narrows.map_err(|reason| unresponsive_error(id, &reason))? {
+            return self.send_change(id, &through, &change).await.map(|()| None);
+        }
+        // A request that is refused must not disconnect anybody.
+        self.send_change(id, &through, &check).await?;
+        self.with_narrowing(context, id, self.send_change(id, &through, &change)).await?;
+        Ok(Some(open_connections(instance)))
+    }
+
+    async fn send_change(&self, id: &InstanceId, through: &[Target], change: &Change) -> Result<(), Error> {
+        match self.writer.change_users(through, change).await {
             Ok(()) => Ok(()),
             Err(cetcd_cluster::Error::NoSuchRole { name }) => Err(refusal!(
                 ResourceNotFound,
@@ -186,7 +213,7 @@ impl Service {
                 "etcd 角色 `{name}` 不存在，请通过 SetEtcdRole 创建。"
             )
             .with_suggested_action(Suggestion::SetRole, "SetEtcdRole")),
-            Err(error) => Err(unconfirmed_write_error(&instance.id, &error)),
+            Err(error) => Err(unconfirmed_write_error(id, &error)),
         }
     }
 }

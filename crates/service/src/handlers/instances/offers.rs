@@ -136,16 +136,17 @@ impl Handler<DescribeEtcdSubnets> for Service {
         _request: DescribeEtcdSubnetsRequest,
     ) -> Result<DescribeEtcdSubnetsResponse, Error> {
         let here = self.networks.0.iter().filter(|vpc| vpc.region.as_deref().is_none_or(|r| r == &*context.region));
-        let subnets = here.flat_map(|vpc| {
-            let default_version = self.default_version(vpc.on_kubernetes().is_some());
-            vpc.subnets.iter().map(move |subnet| EtcdSubnet {
+        let mut subnets = Vec::new();
+        for vpc in here.collect::<Vec<_>>() {
+            let default_version = self.default_version(vpc.on_kubernetes().is_some()).await;
+            subnets.extend(vpc.subnets.iter().map(|subnet| EtcdSubnet {
                 vpc_id: vpc.id.clone(),
                 subnet_id: subnet.id.clone(),
                 zone: format!("{}-{}", context.region, subnet.zone),
                 archive_supported: Some(self.can_archive(vpc.on_kubernetes().is_some())),
                 default_version: default_version.as_ref().map(EtcdVersion::to_string),
-            })
-        });
-        Ok(DescribeEtcdSubnetsResponse { subnets: Some(subnets.collect()) })
+            }));
+        }
+        Ok(DescribeEtcdSubnetsResponse { subnets: Some(subnets) })
     }
 }

@@ -38,9 +38,16 @@ impl Service {
     }
 
     /// The version that clients should choose for a new instance.
-    pub(crate) fn default_version(&self, in_pods: bool) -> Option<EtcdVersion> {
+    pub(crate) async fn default_version(&self, in_pods: bool) -> Option<EtcdVersion> {
         let installed = if in_pods { self.images.clone() } else { self.versions.installed() };
-        cetcd_etcd::lines::default_version(&installed, &self.offered_versions_for_runtime(in_pods))
+        let offered = self.offered_versions_for_runtime(in_pods);
+        let default = cetcd_etcd::lines::default_version(&installed, &offered, &self.advisories)?;
+        for fix in default.fixes {
+            if self.versions.can_download(&fix).await {
+                return Some(fix);
+            }
+        }
+        Some(default.version)
     }
 
     /// The choices that the console and the CLI offer for an upgrade or a downgrade.

@@ -1,11 +1,12 @@
 //! The known issues of an instance's etcd version, with advice that can be followed on this server.
 
-use cetcd_api::{Text, text};
+use cetcd_api::{Text, structures::EtcdPermissionBypass, text};
 use cetcd_core::{
     EtcdVersion, Instance,
     base::upgrade,
     recorded::status::Phase,
     report::{
+        advisory::bypass_fix,
         condition::{self, Condition, ConditionKind},
         reason::Fact,
     },
@@ -43,6 +44,25 @@ impl Service {
             advice.iter().fold(summary, |summary, advice| format!("{summary}{space}{advice}"))
         });
         VersionReport { notice, advice, needs_action: gravest.needs_action() }
+    }
+
+    /// The permission bypass of the desired version, or of one that a member still runs.
+    pub(crate) fn permission_bypass(&self, context: &Context, instance: &Instance) -> Option<EtcdPermissionBypass> {
+        if !instance.spec.hosting.is_hosted() {
+            return None;
+        }
+        let status = self.view.status(&instance.id);
+        let desired = self.desired_version(instance);
+        let running = status.iter().flat_map(|status| &status.members).map(|record| &record.run.version);
+        let mut versions = running.chain([&desired]);
+        let (version, fixed) = versions.find_map(|version| Some((version, bypass_fix(&self.advisories, version)?)))?;
+
+        let issue = Issue { kind: Kind::AuthBypass, version, fixed: Some(fixed) };
+        Some(EtcdPermissionBypass {
+            version: version.to_string(),
+            fixed_version: fixed.to_string(),
+            advice: context.language.select(self.version_advice(instance, &issue)),
+        })
     }
 
     fn version_advice(&self, Instance { id, spec, .. }: &Instance, issue: &Issue<'_>) -> Text {

@@ -1,7 +1,7 @@
 //! The facts about a container's variables, networks and memory limit.
 
 /// Declares the facts that are passed in, together with those of this file.
-macro_rules! with_container_facts { ($($other:tt)+) => { with_sickness_facts! {
+macro_rules! with_container_facts { ($($other:tt)+) => { with_access_facts! {
     $($other)+
 
     // Containers.

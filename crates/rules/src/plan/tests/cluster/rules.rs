@@ -183,7 +183,7 @@ fn rule(state: &State, plan: &Step) -> Result<(), &'static str> {
         }
         Action::AbandonUpgrade { .. } => must(false, "nobody ran the new version in vain"),
         Action::ReservePublicAddress | Action::FreePublicAddress => must(false, "nobody wants a public address"),
-        Action::EndConnections => must(false, "no certificate was revoked"),
+        Action::EndConnections { .. } => must(false, "no access was narrowed"),
         Action::Compact => must(state.alarm && !state.compacted, "space is made where it is short"),
         Action::Defragment { ordinal } => {
             must(state.alarm && state.compacted && state.full & (1 << ordinal) != 0, "only the full is defragmented")?;

@@ -130,8 +130,8 @@ fn message_template(event: &Event) -> Text<&'static str> {
             Text::new("The endpoint now routes connections to {}.", "访问地址将连接转发到 {}。")
         }
         EventKind::ConnectionsEnded => Text::new(
-            "Existing connections were closed because a certificate was revoked. Clients will reconnect.",
-            "已吊销证书，并断开此前建立的连接，客户端会重新连接。",
+            "Existing connections were closed because a certificate was revoked or other access was narrowed. Clients will reconnect.",
+            "因吊销证书或收回其他权限，已断开此前建立的连接，客户端会重新连接。",
         ),
         EventKind::VersionInstalled => Text::new("Installed etcd {}.", "已安装 etcd {}。"),
         EventKind::MonitoringStarted => {
