@@ -60,7 +60,7 @@ const shell = createRoute({
   // Also runs when a session ends, because that invalidates the router.
   beforeLoad: ({ location }) => {
     if (currentSession()) return
-    const returns = location.pathname !== '/' && whySignedOut() !== 'left'
+    const returns = location.pathname !== '/' && !['left', 'unconfirmed'].includes(whySignedOut())
     throw redirect({ to: '/sign-in', search: returns ? { next: location.href } : {} })
   },
 })

@@ -12,8 +12,8 @@ export interface Session extends KeyPair {
   region: string
 }
 
-/** Why nobody is signed in. */
-export type SignedOut = 'never' | 'left' | 'refused'
+/** Why nobody is signed in. After `unconfirmed`, the user has left, but the server may still accept the session. */
+export type SignedOut = 'never' | 'left' | 'unconfirmed' | 'refused'
 
 export const DEFAULT_REGION = 'ap-guangzhou'
 
@@ -25,11 +25,15 @@ let kept = session !== undefined
 let why: SignedOut = 'never'
 /** The region of this tab's last session. Other tabs may be in other regions. */
 let formerRegion: string | undefined
+/** The SecretId of a session that the user is ending. The server's refusals of it are expected. */
+let leaving: string | undefined
 
 /** What tabs say to each other. */
 interface Message {
   wanted?: true
   given?: Session
+  /** The SecretId that the server is about to refuse, because the user is signing out. */
+  leaving?: string
   /** The SecretId that is signed out. */
   ended?: string
   reason?: SignedOut
@@ -47,6 +51,7 @@ export function joinTabs(base: string, asks = true): Promise<void> {
   return new Promise((resolve) => {
     channel.onmessage = ({ data }: MessageEvent<Message>) => {
       if (data.wanted && session && kept) channel.postMessage({ given: session } satisfies Message)
+      if (data.leaving) leaving = data.leaving
       if (data.ended && data.ended === session?.secretId) signOut(data.reason ?? 'left')
       if (data.given && asks && !session && why === 'never') signIn(data.given, true)
       if (data.renewed && !session && data.renewed.person === awaitedPerson()) {
@@ -115,8 +120,15 @@ export function identify(secretId: string | undefined, person: string): void {
   if (kept) tabs?.postMessage({ renewed: { person, session } } satisfies Message)
 }
 
-export function signOut(reason: SignedOut): void {
+/** Tells all tabs that the user is ending the session on the server. */
+export function announceLeaving(secretId: string): void {
+  leaving = secretId
+  tabs?.postMessage({ leaving } satisfies Message)
+}
+
+export function signOut(cause: SignedOut): void {
   if (!session) return
+  const reason = cause === 'refused' && leaving === session.secretId ? 'left' : cause
   tabs?.postMessage({ ended: session.secretId, reason } satisfies Message)
   if (reason === 'refused') parkDrafts(kept)
   else claimDrafts(undefined)

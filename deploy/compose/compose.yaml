@@ -6,7 +6,7 @@ services:
       # Turns container mode on. It must be the name of this service.
       CETCD_CONTAINER_NAME: etcd
       # Every container in this network has full access. For a password, remove this and set CETCD_ROOT_PASSWORD.
-      # After the first start, also run `docker compose exec etcd cetcd auth enable etcd`, which cannot be undone.
+      # That also works later, but cannot be undone.
       CETCD_CONTAINER_CLIENT_AUTH: none
     # Docker creates the two folders below for root.
     user: "0:0"

@@ -80,6 +80,22 @@ test('signing in again returns to the same page with the draft', async (context)
   assert.doesNotMatch(await page.evaluate(() => JSON.stringify(sessionStorage)), /green/);
 });
 
+test('signing out ends the session of a link on the server', async (context) => {
+  const page = await visit();
+  context.after(() => page.context().close());
+  await page.goto(cetcd('console'));
+  await button(page, 'Sign out').waitFor();
+  const copy = await page.evaluate(() => sessionStorage.getItem('cetcd.session'));
+
+  await button(page, 'Sign out').click();
+  await page.getByRole('heading', { name: 'Sign in to cetcd' }).waitFor();
+  assert.equal(await page.getByText(/did not confirm|has expired/).count(), 0);
+
+  await page.evaluate((session) => sessionStorage.setItem('cetcd.session', session), copy);
+  await page.goto(`${ORIGIN}/instances`);
+  await page.getByText('Your sign-in has expired').waitFor();
+});
+
 test('a draft overwrites no newer value, and no other user sees it', async (context) => {
   const user = createUser('slow');
   const page = await openEditor(context, user, 'size', 'small');

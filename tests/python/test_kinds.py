@@ -281,26 +281,25 @@ def test_saving_credentials_again_keeps_their_readers(shop, tmp_path):
         assert access() == before and "client.key" in before
 
 
-def test_only_the_preset_lets_a_colleague_read_keys(shop):
+def test_advice_lets_a_colleague_read_one_instance(shop):
     named = new_user(shop, "named", policy(["Describe*"], []))
     viewer = new_user(shop, "viewer", policy(["DescribeEtcdInstances"], []))
     everything = new_user(shop, "everything", policy(["*"], []))
     denied = new_user(shop, "denied", policy(["Describe*"], ["DescribeEtcdCredentials"]))
+    instance = cetcd(shop, "get", "shop", "-o", "json")["InstanceId"]
 
     for name, caller in (("named", named), ("viewer", viewer), ("everything", everything)):
         refusal = output_of(shop, "kv", "get", "shop", "hello", code=3 if caller is viewer else 1, **caller)
-        step = re.search(r"`cetcd (access policy attach \w+) USER`", refusal)[1]
-        cetcd(shop, *step.split(), name)
+        document, write, attach = re.search(r"`echo '(.*)' \| cetcd ([^`]*)` and then `cetcd ([^`]*) USER`", refusal).groups()
+        assert [one["resource"] for one in json.loads(document)["statement"]] == [f"qcs::cetcd:::instance/{instance}"]
+        cetcd(shop, *write.split(), stdin=document)
+        cetcd(shop, *attach.split(), name)
         assert cetcd(shop, "kv", "get", "shop", "hello", **caller) == "world"
         assert "hello" in cetcd(shop, "history", "shop", **caller)
 
-    instance = cetcd(shop, "get", "shop", "-o", "json")["InstanceId"]
     for caller in (viewer, everything):
         assert "Unauthorized" in call(shop, caller, "DeleteEtcdKey", InstanceId=instance, Key="aGVsbG8=", Unconditional=True).code
     assert "Unauthorized" in call(shop, viewer, "DescribeEtcdCredentials", InstanceId=instance).code
 
     cetcd(shop, "access", "policy", "attach", READER, "denied")
     assert "Unauthorized" in call(shop, denied, "DescribeEtcdKeys", InstanceId=instance).code
-
-    copy = new_user(shop, "copy", json.dumps(cetcd(shop, "access", "policy", "show", READER, "-o", "json")))
-    assert "Unauthorized" in call(shop, copy, "DescribeEtcdKeys", InstanceId=instance).code

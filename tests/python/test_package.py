@@ -69,6 +69,7 @@ def test_the_installed_program_runs_with_the_installed_settings(packed, tmp_path
     root = packed[1]
     told = subprocess.run([str(root / "usr/bin/cetcd"), "--version"], capture_output=True, text=True, check=True).stdout
     assert told.startswith("cetcd ")
+    assert (root / "etc/cetcd/cetcd.toml").stat().st_mode & 0o777 == 0o640
     settings = (root / "etc/cetcd/cetcd.toml").read_text()
     assert "/var/cache/cetcd/versions" in settings
     assert "archive = true" in (root / "usr/share/cetcd/cetcd.defaults.toml").read_text()
@@ -118,6 +119,30 @@ def test_only_the_first_installation_enables_the_service(tmp_path, previous, act
     subprocess.run([ROOT / "deploy/deb/postinst", "configure", previous], env={**environment, "DPKG_ROOT": str(tmp_path)}, check=True)
     calls = (tmp_path / "calls").read_text().splitlines()
     assert [call for call in calls if "enable" in call or "update-state" in call] == [f"deb-systemd-helper {action} cetcd.service"]
+
+
+@pytest.mark.parametrize(
+    ("before", "unit_group", "after"),
+    [((0, 0o640), "", (4242, 0o640)), ((0, 0o644), "", (4242, 0o640)), ((0, 0o666), "4343", (4343, 0o640)), ((7, 0o660), "", (7, 0o660))],
+    ids=["installation", "upgrade", "drop-in", "closed-by-hand"],
+)
+def test_only_root_and_the_service_can_read_the_settings(tmp_path, before, unit_group, after):
+    if os.geteuid():
+        pytest.skip("giving files away takes root")
+    settings, old = tmp_path / "etc/cetcd/cetcd.toml", tmp_path / "etc/cetcd/cetcd.toml.dpkg-old"
+    settings.parent.mkdir(parents=True)
+    for file in (settings, old):
+        file.touch()
+        os.chown(file, 0, before[0])
+        file.chmod(before[1])
+    # This machine has no group cetcd, so the number 4242 stands for it.
+    chgrp = 'exec chown ":$(echo "$1" | sed s/cetcd/4242/)" "$2"'
+    stubs = {"getent": '[ -n "$2" ]', "systemctl": f"echo {unit_group}", "chgrp": chgrp, "dpkg_statoverride": "false"}
+    environment = with_stubs(tmp_path / "bin", **stubs, deb_systemd_helper="true", deb_systemd_invoke="true")
+
+    subprocess.run([ROOT / "deploy/deb/postinst", "configure", "0.7.0"], env={**environment, "DPKG_ROOT": str(tmp_path)}, check=True)
+    assert (settings.stat().st_gid, settings.stat().st_mode & 0o777) == after
+    assert not old.stat().st_mode & 0o007
 
 
 @pytest.mark.parametrize(("systemd", "result", "released"), [(257, "success", False), (257, "resources", True), (258, "success", True)])

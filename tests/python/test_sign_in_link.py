@@ -2,11 +2,12 @@
 
 import contextlib
 import json
+import re
 import urllib.parse
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
-from support.command import cetcd
+from support.command import cetcd, new_account
 from support.server import server_fixture
 from support.waiting import until
 
@@ -100,3 +101,38 @@ def test_deny_of_temporary_credentials_covers_links(server, action):
     _, key = user_with(server, f"no-{action.replace('*', 'sts')}", policy("deny", f"sts:{action}"))
     assert call(server, "CreateSignInCode", version=STS, **key).code == DENIED
     assert call(server, "CreateSignInCode", version=STS, headers={"Authorization": "SKIP"}).code.startswith("AuthFailure")
+
+
+def test_sign_out_ends_only_that_session_also_after_a_crash(server):
+    ended, other = (session_of(redeem(server, new_code(server))) for _ in range(2))
+    assert call(server, "EndCallerSession", {"DryRun": True}, version=STS, **ended).code == "DryRunOperation"
+    assert not call(server, "EndCallerSession", version=STS, **ended).error
+    assert call(server, "DescribeEtcdQuota", **ended).code == USED
+
+    server.kill()
+    server.start()
+    assert call(server, "DescribeEtcdQuota", **ended).code == USED
+    assert not call(server, "DescribeEtcdQuota", **other).error
+    assert call(server, "EndCallerSession", version=STS).code == "OperationDenied"
+
+
+def test_root_keeps_one_enabled_key_pair(server):
+    account = new_account(server, "team")
+    leaked = {"secret_id": account["SecretId"], "secret_key": account["SecretKey"]}
+
+    def disable(key):
+        return call(server, "UpdateAccessKey", {"AccessKeyId": key["secret_id"], "Status": "Inactive"}, version=CAM, **key)
+
+    refusal = disable(leaked)
+    assert refusal.code == "OperationDenied"
+    assert call(server, "DeleteAccessKey", {"AccessKeyId": leaked["secret_id"]}, version=CAM, **leaked).code == "OperationDenied"
+    for command in ("disable", "delete"):
+        assert "only enabled key pair" in cetcd(server, "account", "key", command, leaked["secret_id"], code=1)
+
+    step = re.search(r"`cetcd (account key create [^`]*)`", refusal.error["Message"])[1]
+    created = cetcd(server, *step.split(), "-o", "json")
+    new = {"secret_id": created["SecretId"], "secret_key": created["SecretKey"]}
+    until("the server knows the new key pair", lambda: not call(server, "DescribeEtcdQuota", **new).error)
+
+    with ThreadPoolExecutor(2) as pool:
+        assert {answer.code for answer in pool.map(disable, [leaked, new])} == {None, "OperationDenied"}

@@ -4,7 +4,7 @@ import base64
 import json
 from pathlib import Path
 
-from support.command import cetcd
+from support.command import cetcd, output_of
 from support.etcd import _field, _int_field
 from support.moments import Archived, call
 from support.server import Server, needs_own_members
@@ -52,6 +52,7 @@ def test_every_command_shows_objects_and_hides_secrets(own_server: Server, versi
     content = base64.b64encode(deployment(5)).decode()
     assert changes[0]["Value"] == {"Size": len(deployment(5)), "Content": content, "Encoding": "base64", "Truncated": False}
 
+    secret_forms = [PASSWORD, base64.b64encode(values["/registry/secrets/shop/web"]).decode()]
     for command, change in [
         (["history", subject.id, "--values"], "  -   replicas: 3\n  +   replicas: 5\n"),
         (["snapshot", "diff", subject.id, "before", "after", "--values"], "  -   replicas: 3\n  +   replicas: 5\n"),
@@ -67,9 +68,17 @@ def test_every_command_shows_objects_and_hides_secrets(own_server: Server, versi
         assert r"\u200bb\x20" in shown
         assert run(*command, "--prefix", "/registry/", "--show-secrets").count(PASSWORD) == 3
 
+        for output in ("json", "yaml"):
+            hidden = output_of(own_server, *command, "--prefix", "/registry/", "-o", output)
+            assert not any(form in hidden for form in secret_forms)
+            assert hidden.count("Hidden") == 2 and "--show-secrets" in hidden
+            shown = output_of(own_server, *command, "--prefix", "/registry/", "-o", output, "--show-secrets")
+            assert all(form in shown for form in secret_forms)
+
     get = ["kv", "get", subject.id]
     assert run(*get, DEPLOYMENT, "--decode") == "apiVersion: apps/v1\nkind: Deployment\nmetadata:\n  name: web\nspec:\n  replicas: 5\n"
     assert PASSWORD not in run(*get, "/registry/", "--prefix", "--decode")
+    assert not any(form in run(*get, "/registry/", "--prefix", "--decode", "-o", "json") for form in secret_forms)
     assert f"password: {PASSWORD}" in run(*get, "/registry/secrets/shop/web", "--decode", "--show-secrets")
     assert run(*get, "/registry/secrets/shop/json") == manifest.decode()
     assert r"\u200bb\x20" in on_screen(own_server, *get, "/registry/text").text

@@ -1370,6 +1370,14 @@ export interface EnableEtcdInternetResponse {
   RequestId: string
 }
 
+export interface EndCallerSessionRequest {
+  DryRun?: boolean | null
+}
+
+export interface EndCallerSessionResponse {
+  RequestId: string
+}
+
 export interface FinishEtcdMigrationRequest {
   InstanceId: string
   Force?: boolean | null
@@ -2302,6 +2310,7 @@ export interface Actions {
   EnableEtcdArchive: { request: EnableEtcdArchiveRequest; response: EnableEtcdArchiveResponse }
   EnableEtcdInstanceDeletionProtection: { request: EnableEtcdInstanceDeletionProtectionRequest; response: EnableEtcdInstanceDeletionProtectionResponse }
   EnableEtcdInternet: { request: EnableEtcdInternetRequest; response: EnableEtcdInternetResponse }
+  EndCallerSession: { request: EndCallerSessionRequest; response: EndCallerSessionResponse }
   FinishEtcdMigration: { request: FinishEtcdMigrationRequest; response: FinishEtcdMigrationResponse }
   GetCallerIdentity: { request: GetCallerIdentityRequest; response: GetCallerIdentityResponse }
   GetCallerPermissions: { request: GetCallerPermissionsRequest; response: GetCallerPermissionsResponse }

@@ -114,6 +114,7 @@ export function SignInPage() {
         {offered.length === 0 && <p><Prose text={t('signIn.link')} /></p>}
         {!canSign() && <Alert theme="error" message={t('signIn.insecure')} />}
         {whySignedOut() === 'refused' && !error && <Alert theme="warning" message={t('signIn.refused')} />}
+        {whySignedOut() === 'unconfirmed' && <Alert theme="warning" message={t('signIn.unconfirmed')} />}
         {hasDrafts() && <Alert theme="info" message={t('signIn.drafts')} />}
         {refusal && <Alert theme="error" role="alert" message={refusal} />}
         {offered.map((provider) => (

@@ -4,12 +4,13 @@ import { useQueryClient } from '@tanstack/react-query'
 import { Link, Outlet, useNavigate } from '@tanstack/react-router'
 import { AllowedActions, useIdentity, usePermissions } from '../api/caller'
 import { useHasRegions } from '../api/features'
+import { leave } from '../api/leave'
 import { useLive } from '../api/live'
 import { useInstances, useRead } from '../api/queries'
 import { NetworkError } from '../api/reply'
 import { useSchema } from '../api/schema'
 import { setLanguage, useT } from '../i18n'
-import { setRegion, signOut, useSession } from '../session'
+import { setRegion, useSession } from '../session'
 import { setTheme, useTheme, type Theme } from '../theme'
 import { Select } from './Select'
 import { SignedInAs } from './SignedInAs'
@@ -96,7 +97,7 @@ export function Shell() {
           {hasRegions && <RegionSelect region={session.region} />}
           <Preferences />
           <SignedInAs />
-          <Button variant="text" size="small" onClick={() => signOut('left')} title={session.secretId}>
+          <Button variant="text" size="small" onClick={() => void leave()} title={session.secretId}>
             {t('nav.signOut')}
           </Button>
         </div>

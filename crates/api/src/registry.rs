@@ -125,6 +125,7 @@ macro_rules! for_each_action {
             EnableEtcdArchive,
             EnableEtcdInstanceDeletionProtection,
             EnableEtcdInternet,
+            EndCallerSession,
             FinishEtcdMigration,
             GetCallerIdentity,
             GetCallerPermissions,

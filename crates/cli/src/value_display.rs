@@ -15,6 +15,10 @@ use crate::{
 
 /// The most pairs of lines to compare. Beyond it, both objects are printed whole.
 const MAX_DIFF_LINE_PAIRS: usize = 4_000_000;
+/// The field that marks a value whose content is left out of JSON and YAML.
+pub const HIDDEN_FIELD: &str = "Hidden";
+/// Follows JSON or YAML that has such a value.
+pub const HIDDEN_NOTE: &str = "The values of Secrets are left out. Add --show-secrets to get them.";
 const CBOR_NOTE: &str = "a Kubernetes object in CBOR, which cetcd does not decode";
 
 /// How values are shown.
@@ -42,6 +46,25 @@ impl ValueDisplay {
             say!(ui, "    (the values differ only in parts that are not shown)")?;
         }
         Ok(())
+    }
+
+    /// Prints a response as JSON or YAML. Programs get the values as they are stored, without their readable forms.
+    pub fn print_data(&self, ui: &Ui, mut data: Value) -> Result<()> {
+        let has_hidden = strip_values(&mut data, self.show_secrets);
+        ui.print_data(&data)?;
+        if has_hidden {
+            inform!(ui, "{HIDDEN_NOTE}");
+        }
+        Ok(())
+    }
+
+    /// Whether the stored `value` is a Secret that must not be printed.
+    pub fn hides(&self, value: &[u8]) -> bool {
+        !self.show_secrets
+            && matches!(
+                Readable::from_value(value, false),
+                Some(Readable::Protobuf(yaml) | Readable::Json(yaml)) if yaml.revealed.is_some()
+            )
     }
 
     /// Prints a value for `kv get --decode`.
@@ -117,18 +140,25 @@ pub fn escaped_for_terminal(value: &[u8]) -> Option<String> {
     Some(format!("{escaped}  (escaped)"))
 }
 
-/// Removes the readable forms from the values in a response. Programs get only the values themselves.
-pub fn without_decoded_objects(mut data: Value) -> Value {
-    fn strip(data: &mut Value) {
-        match data {
-            Value::Array(items) => items.iter_mut().for_each(strip),
-            Value::Object(value) if value.contains_key("Encoding") => drop(value.shift_remove("Object")),
-            Value::Object(members) => members.values_mut().for_each(strip),
-            _ => {}
+/// Removes the readable forms from the values in `data`, and unless `show_secrets` the content of Secrets too. Returns
+/// whether it hid a Secret.
+fn strip_values(data: &mut Value, show_secrets: bool) -> bool {
+    let strip_next = |has_hidden: bool, item: &mut Value| strip_values(item, show_secrets) || has_hidden;
+    match data {
+        Value::Array(items) => items.iter_mut().fold(false, strip_next),
+        Value::Object(value) if value.contains_key("Encoding") => {
+            let is_secret = value.shift_remove("Object").is_some_and(|object| object["SecretYaml"].is_string());
+            let is_hidden = is_secret && !show_secrets;
+            if is_hidden {
+                value.insert("Content".to_owned(), Value::Null);
+                value.insert("Encoding".to_owned(), Value::Null);
+                value.insert(HIDDEN_FIELD.to_owned(), true.into());
+            }
+            is_hidden
         }
+        Value::Object(members) => members.values_mut().fold(false, strip_next),
+        _ => false,
     }
-    strip(&mut data);
-    data
 }
 
 /// Marks each line as removed or added. With `align`, the longest common subsequence is marked as unchanged.

@@ -93,8 +93,8 @@ pub(crate) fn authenticate(
     if pair.session.as_ref().is_some_and(|session| !credentials.is_trusted(session, instant())) {
         return Err(refusal!(
             AuthFailureTokenFailure,
-            "The temporary credentials are no longer valid, because an administrator ended their session or the role's trust policy no longer allows it. Sign in again, or ask the role's owner for access.",
-            "管理员已结束该会话，或角色的信任策略已不再允许该会话，临时密钥已失效。请重新登录，或向角色的所有者申请权限。"
+            "The temporary credentials are no longer valid, because their session was signed out or the role's trust policy no longer allows it. Sign in again, or ask the role's owner for access.",
+            "该会话已退出登录，或角色的信任策略已不再允许该会话，临时密钥已失效。请重新登录，或向角色的所有者申请权限。"
         ));
     }
     if pair.session.is_none() && !common.token.is_empty() {

@@ -135,6 +135,13 @@ pub fn decide(policies: &[Arc<NamedPolicy>], request: &Request<'_>, resource: &R
     apply_policies(policies, request, |_, statement| statement.matches_resource(resource))
 }
 
+/// Like [`decide`], but an allow counts only if it names the action without a wildcard. Every deny counts.
+pub fn decide_by_name(policies: &[Arc<NamedPolicy>], request: &Request<'_>, resource: &Resource) -> Decision {
+    apply_policies(policies, request, |effect, statement| {
+        statement.matches_resource(resource) && (effect == Effect::Deny || statement.names_action(request))
+    })
+}
+
 /// Decides whether `policies` may allow the request on some resource. This authorizes a list, whose items are then
 /// checked one by one.
 pub fn decide_for_any_resource(policies: &[Arc<NamedPolicy>], request: &Request<'_>) -> Decision {

@@ -63,6 +63,12 @@ impl Statement {
         self.actions.iter().any(|pattern| pattern.matches(&name))
     }
 
+    /// Whether the statement's actions include that of the request by its full name, without a wildcard.
+    pub(crate) fn names_action(&self, request: &Request<'_>) -> bool {
+        let name = format!("{}:{}", request.service, request.action);
+        self.actions.iter().any(|pattern| pattern.as_str() == name)
+    }
+
     /// Whether its resources and conditions are known to match whenever those of `other` do.
     pub(crate) fn covers(&self, other: &Self) -> bool {
         let has_resources =

@@ -10,7 +10,7 @@ use serde_json::json;
 pub const ADMINISTRATOR_PRESET_ID: u64 = 1;
 
 /// The ID of the preset that allows reading keys.
-pub const KEY_READER_PRESET_ID: u64 = 104;
+const KEY_READER_PRESET_ID: u64 = 104;
 
 /// The name of the preset that allows reading keys.
 pub const KEY_READER_PRESET_NAME: &str = "QcloudCetcdKeyReadOnlyAccess";

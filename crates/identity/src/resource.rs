@@ -31,8 +31,8 @@ pub(crate) fn has_no_resource(action: &ActionInfo) -> bool {
 
 /// Returns true if `action` needs no allow, but an explicit deny on the whole service refuses it.
 ///
-/// The other actions about the caller cannot be denied. `GetCallerIdentity` grants nothing, a caller who is
-/// signing in has no policies yet, and `ApproveDeviceSignIn` only copies the caller's own session.
+/// The other actions about the caller cannot be denied. `GetCallerIdentity` and `EndCallerSession` grant nothing, a
+/// caller who is signing in has no policies yet, and `ApproveDeviceSignIn` only copies the caller's own session.
 pub fn is_allowed_unless_denied(action: &ActionInfo) -> bool {
     [CreateSignInCode::INFO.name, GetFederationToken::INFO.name].contains(&action.name)
 }
@@ -67,6 +67,11 @@ impl Resource {
     /// A role, by its ID.
     pub fn role(account: &str, id: u64) -> Self {
         Self { service: Product::Cam.name(), ..Self::cetcd("", account, format!("{ROLE_BY_ID}{id}")) }
+    }
+
+    /// The ID of the instance, if this resource is one. It comes from a request, so it may be any text.
+    pub fn instance_id(&self) -> Option<&str> {
+        self.path.strip_prefix("instance/")
     }
 
     /// Adds another name of the same resource. Messages show only the first name.

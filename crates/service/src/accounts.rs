@@ -9,6 +9,7 @@
 //! Temporary key pairs ([`session`]) are not stored.
 
 mod change;
+pub(crate) mod ended;
 pub mod grant;
 pub mod groups;
 pub mod keys;
@@ -112,9 +113,8 @@ pub trait Credentials: Send + Sync + 'static {
     /// The current permissions of the key's user, for a request from `source`.
     fn rights(&self, pair: &KeyPair, source: IpAddr) -> Rights;
 
-    /// Whether the role of `session` still trusts the user or login that assumed it, and that login has not been signed
-    /// out.
-    /// True for a session without a role.
+    /// Whether `session` was not ended. If it has a role, the role must also still trust the user or login that assumed
+    /// it, and that login must not have been signed out.
     fn is_trusted(&self, session: &Session, now: Timestamp) -> bool;
 
     /// Records that a request was signed with the key pair.
@@ -184,6 +184,9 @@ impl Credentials for Accounts {
     }
 
     fn is_trusted(&self, session: &Session, now: Timestamp) -> bool {
+        if self.known.read().unwrap_or_else(PoisonError::into_inner).sign_outs.contains_key(&ended::key(session)) {
+            return false;
+        }
         let Some(role) = &session.role else { return true };
         let sign_out = role.login.as_ref().and_then(|login| self.last_sign_out(&role.account, login));
         if sign_out.is_some_and(|sign_out| role.last_sign_out != Some(sign_out.id)) {

@@ -13,14 +13,13 @@ use std::sync::Arc;
 use cetcd_api::{ActionInfo, Code, Effect, Error, Target, Text};
 use cetcd_core::PrometheusId;
 use cetcd_identity::{
-    Decision, DecisionReason, Facts, NamedPolicy, Request, Resource, decide, decide_for_any_resource,
+    Decision, DecisionReason, Facts, NamedPolicy, Request, Resource, decide, decide_by_name, decide_for_any_resource,
     is_allowed_unless_denied, reads_keys,
 };
 use jiff::Timestamp;
 use secrecy::SecretString;
 use serde_json::Value;
 
-use crate::accounts::policies::is_preset;
 use crate::accounts::roles::{RoleInfo, RoleRef};
 use crate::accounts::{Credentials, KeyPair, Refusal, Rights, Session};
 use crate::handlers::data::key_access::how_to_allow_reading;
@@ -76,12 +75,6 @@ impl Access {
     /// Whether the caller is the root user with a long-term key pair.
     pub(crate) const fn is_root(&self) -> bool {
         self.0.is_none()
-    }
-
-    /// Whether the preset `id` is attached to the caller's user, groups or role. A session policy does not count.
-    pub(crate) fn has_preset(&self, id: u64) -> bool {
-        let attached = self.0.as_ref().and_then(|limited| limited.policies.as_deref());
-        attached.unwrap_or_default().iter().any(|policy| is_preset(policy, id))
     }
 
     /// The caller's session, if its key pair is temporary.
@@ -213,6 +206,23 @@ impl Context {
     pub(crate) fn may_call(&self, action: &'static ActionInfo, resource: &Resource) -> bool {
         let caller = self.with_action(action);
         caller.is_allowed_on(resource) && caller.missing_unconditional_permission(resource).is_none()
+    }
+
+    /// Whether the caller may call `action` on `resource`, and a policy of its user or role names the action without a
+    /// wildcard. A session policy does not count, because the caller writes it.
+    pub(crate) fn may_call_by_name(&self, action: &'static ActionInfo, resource: &Resource) -> bool {
+        let attached = self.access.0.as_ref().and_then(|limited| limited.policies.as_deref());
+        let decision = decide_by_name(attached.unwrap_or_default(), &self.policy_request(action), resource);
+        decision.is_allowed() && self.may_call(action, resource)
+    }
+
+    /// The caller without the limits of its session policy, if that policy names `action` on `resource` without a wildcard.
+    pub(crate) fn delegator_of(&self, action: &'static ActionInfo, resource: &Resource) -> Option<Self> {
+        let limited = self.access.0.as_ref()?;
+        let policy = limited.session.as_ref()?.policy.as_ref()?;
+        let decision = decide_by_name(std::slice::from_ref(policy), &self.policy_request(action), resource);
+        let access = Access(Some(LimitedAccess { session: None, ..limited.clone() }));
+        decision.is_allowed().then(|| Self { access, ..self.clone() })
     }
 
     /// Requires that a request for `action`, which names no resource, would reach its handler.
@@ -373,8 +383,9 @@ fn refusal(action: &ActionInfo, resource: Option<&Resource>, because: &DecisionR
     let code = refusal_code(action);
     let (service, name) = (action.product.name(), action.name);
     let on = |word: &str| resource.map(|resource| format!("{word}`{resource}`")).unwrap_or_default();
-    let lacks_preset = *because == DecisionReason::Nothing && reads_keys(action);
-    let Text { en: advice, zh: chinese_advice } = lacks_preset.then(how_to_allow_reading).unwrap_or_default();
+    let unopened = resource.filter(|_| *because == DecisionReason::Nothing && reads_keys(action));
+    let advice = unopened.and_then(Resource::instance_id).and_then(how_to_allow_reading);
+    let Text { en: advice, zh: chinese_advice } = advice.unwrap_or_default();
     Error::new(
         code,
         Text::new(

@@ -77,7 +77,9 @@ pub enum Error {
         most: usize,
     },
     /// The first account cannot be disabled.
-    #[error("the first account is used by the server itself and cannot be disabled; disable its key pairs instead")]
+    #[error(
+        "the first account is used by the server itself and cannot be disabled; replace or disable single key pairs instead"
+    )]
     FirstAccount,
     /// There is no such key pair.
     #[error("the key pair `{secret_id}` does not exist; list the key pairs with `cetcd account key list`")]
@@ -92,6 +94,17 @@ pub enum Error {
         user: String,
         /// The key pairs that it has.
         secret_ids: String,
+    },
+    /// The change would leave a root user without an enabled key pair.
+    #[error(
+        "this is the root user's only enabled key pair, so the root user would be locked out. To replace a leaked key \
+         pair, first create another with `cetcd api call CreateAccessKey`, or with `cetcd account key create --user \
+         {account}` on the server. Switch to the new one, also in credentials.env, and then repeat this. If the root user \
+         has a disabled key pair too, delete that one first"
+    )]
+    LastRootKey {
+        /// The account, whose number is also that of its root user.
+        account: String,
     },
     /// Every attempt conflicted with another change.
     #[error("the change conflicted with other concurrent changes; try again")]

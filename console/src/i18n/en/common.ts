@@ -66,6 +66,8 @@ export const common = {
     "No role trusts {name}. Ask an administrator for access. The server's log shows what your identity provider sent.",
   'signIn.orKey': 'Or use a key pair:',
   'signIn.refused': 'Your sign-in has expired, or the server no longer accepts your key. Sign in again.',
+  'signIn.unconfirmed':
+    'This browser is signed out, but the server did not confirm it. A copy of the session may work until it expires. To end it sooner, disable the key pair that created the link, or ask an administrator to sign you out.',
   'signIn.severalRoles': '{name} has several roles. The role decides what you may do in this session.',
   'signIn.submit': 'Sign in',
   'signIn.title': 'Sign in to cetcd',

@@ -64,6 +64,8 @@ export const common: Record<keyof typeof en, string> = {
   'signIn.noRole': '没有角色信任 {name}，请联系管理员授权。服务器日志中记录了身份提供商发送的信息。',
   'signIn.orKey': '或使用密钥对：',
   'signIn.refused': '登录已过期，或服务器不再接受你的密钥。请重新登录。',
+  'signIn.unconfirmed':
+    '此浏览器已退出登录，但服务器未确认。该会话的副本在过期前可能仍然有效。如需提前结束，请禁用创建登录链接的密钥，或请管理员将你登出。',
   'signIn.severalRoles': '{name} 有多个角色。所选角色决定本次会话的权限。',
   'signIn.submit': '登录',
   'signIn.title': '登录 cetcd',

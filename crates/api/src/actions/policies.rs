@@ -233,7 +233,7 @@ action! {
 
 action! {
     /// Checks whether a sub-user or a role is allowed to call an action, and returns the policy statement that decides it.
-    /// The action is not run.
+    /// For an action on keys, the server's and the instance's limits on access to keys apply too. The action is not run.
     reads TestUserAccess in "policy" {
         product: Cam,
         access: Read on Account,

@@ -1,4 +1,4 @@
-//! Signing in to the console with a link.
+//! Signing in to the console with a link, and signing out.
 
 use crate::structures::Credentials;
 
@@ -42,5 +42,20 @@ action! {
         }
         example_request: r#"{"SignInCode":"3f9c"}"#,
         example_response: r#"{"Response":{"Credentials":{"Token":"3f9c","TmpSecretId":"AKIDz8krbsJ5yKBZQpn74WFkmLPx3EXAMPLE","TmpSecretKey":"Gu5t9xGARNpq86cd98joQYCN3EXAMPLE"},"Expiration":"2026-12-24T10:00:00Z","RequestId":"51abd77d-f503-41e7-ab28-010083e02a78"}}"#,
+    }
+}
+
+action! {
+    /// Ends the session of the temporary key pair that signs this request. Later requests with that key pair are refused.
+    /// Other sessions of the same user continue. It needs no permission, and is refused for a long-term key pair.
+    changes EndCallerSession in "identity" {
+        product: Sts,
+        access: Write on Caller,
+        extension: true,
+        errors: [LimitExceeded, OperationDenied],
+        request: EndCallerSessionRequest {}
+        response: EndCallerSessionResponse {}
+        example_request: "{}",
+        example_response: r#"{"Response":{"RequestId":"51abd77d-f503-41e7-ab28-010083e02a78"}}"#,
     }
 }

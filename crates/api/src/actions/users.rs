@@ -149,7 +149,7 @@ action! {
 }
 
 action! {
-    /// Deletes a key pair. It stops working immediately.
+    /// Deletes a key pair. It stops working immediately. The root user's only enabled key pair cannot be deleted.
     changes DeleteAccessKey in "key" {
         product: Cam,
         access: Destroy on Account,
@@ -167,7 +167,7 @@ action! {
 }
 
 action! {
-    /// Enables or disables a key pair.
+    /// Enables or disables a key pair. The root user's only enabled key pair cannot be disabled.
     changes UpdateAccessKey in "key" {
         product: Cam,
         access: Write on Account,

@@ -10,6 +10,7 @@ pub mod key_copy;
 mod obstacles;
 mod old_data;
 mod progress;
+mod root_password;
 mod source;
 mod variables;
 mod volume;
@@ -36,6 +37,7 @@ use self::{
     first_start::FirstStart,
     obstacles::StartupProblems,
     progress::{FirstStartProgress, Stage},
+    root_password::PasswordRecord,
     variables::{Target, Variable, VariableReview},
 };
 use super::{auth, kv::connection};
@@ -91,7 +93,10 @@ fn review_variables(settings: &Settings, variables: &[Variable]) -> Result<Varia
     let password = password.filter(|text| !text.is_empty() && container.client_auth == ContainerAuth::Password);
 
     let name = container.name.as_deref().context("container mode is off")?;
-    Ok(VariableReview::new(variables, Target { name, password: password.as_deref() }))
+    Ok(VariableReview::new(
+        variables,
+        Target { name, password: password.as_deref(), imports: container.import.is_some() },
+    ))
 }
 
 async fn supervise(ui: &Ui, dir: &Path, first_start: FirstStart, stop: impl Future<Output = ()>) -> Result<()> {
@@ -191,6 +196,11 @@ pub fn check_health(settings: &Settings) -> Result<()> {
     ensure!(
         FirstStartProgress::from_settings(settings).read()? == Stage::Served,
         "the first start has not finished. See the container's log"
+    );
+    ensure!(
+        !PasswordRecord::from_settings(settings).is_pending()?,
+        "the changed {} has not been applied yet. See the container's log",
+        auth::ROOT_PASSWORD_VARIABLE
     );
 
     let address = range.address.filter(|address| !address.is_unspecified()).unwrap_or([127, 0, 0, 1].into());

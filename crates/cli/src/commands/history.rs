@@ -22,7 +22,7 @@ use crate::{
     declaration::{Common, Examples, InstanceName, Rare},
     exit::UsageError,
     output::{Format, Ui, format_bytes, inform, one_line, say},
-    value_display::{ValueDisplay, without_decoded_objects},
+    value_display::ValueDisplay,
     waiting::{Poll, WaitLimit, poll_until},
 };
 
@@ -118,7 +118,7 @@ pub fn run(global: &Global, history: &History) -> Result<()> {
         return list::run(client, history, prefix);
     }
 
-    // JSON has the values as they are, including Secrets, so it gets them only on request.
+    // JSON has the values as they are stored, so it gets them only on request.
     let with_values = history.values || (history.change.is_some() && ui.format == Format::Table);
     let mut request = DescribeEtcdHistoryRequest {
         change_id: history.change.clone(),
@@ -149,11 +149,13 @@ pub fn run(global: &Global, history: &History) -> Result<()> {
         suggest_prefix(ui, request.key.as_deref());
     } else if ui.format == Format::Table && with_values {
         print_with_values(ui, &reply.changes, &history.display)?;
+    } else if matches!(ui.format, Format::Json | Format::Yaml) {
+        history.display.print_data(ui, reply.json().clone())?;
     } else {
         let headings = [&HEADINGS[..], &["caller"]].concat();
         let with_caller = |change| [row(ui, change), vec![caller(change).unwrap_or_else(|| "-".to_owned())]].concat();
         let rows = reply.changes.iter().map(with_caller).collect();
-        ui.print(&without_decoded_objects(reply.json().clone()), &headings, rows)?;
+        ui.print(reply.json(), &headings, rows)?;
     }
     if let Some(next) = &reply.next {
         let rest = if history.change.is_some() { "more of this change" } else { "older changes" };

@@ -27,7 +27,7 @@ pub enum Keys {
     /// Create a key pair for the root user (the default), another user or a new user
     #[command(add = Audited)]
     Create {
-        /// Numeric ID of the user
+        /// Numeric ID of a user of the root account, or of another account for its root user
         #[arg(long, conflicts_with = "new_user")]
         user: Option<String>,
         /// Create the key pair for a new user with full access to the root account. For a restricted user, use
@@ -101,7 +101,11 @@ async fn apply(ui: &Ui, dir: &Path, store: &dyn Store, sealer: &Sealer, command:
                 Some(user) => user,
                 None => accounts::ROOT_ACCOUNT.to_owned(),
             };
-            let new = keys::create_key(store, &SystemEntropy, sealer, accounts::ROOT_ACCOUNT, &user, now).await;
+            // The root user of another account has that account's number.
+            let is_root_user = user != accounts::ROOT_ACCOUNT
+                && users::list_accounts(store).await?.iter().any(|one| one.account == user);
+            let account = if is_root_user { user.as_str() } else { accounts::ROOT_ACCOUNT };
+            let new = keys::create_key(store, &SystemEntropy, sealer, account, &user, now).await;
             let new = new.context("the key pair was not created")?;
             let parameters = json!({ "SecretId": new.secret_id, "User": new.user, "NewUser": new_user });
             audit::record(ui, dir, "key create", &new.account, parameters);

@@ -301,7 +301,11 @@ fn get(client: &Client, get: &Get) -> Result<()> {
             report_wildcard(ui, key);
         }
         for pair in &page.pairs {
-            if is_data {
+            if is_data && get.decode && get.display.hides(&pair.value) {
+                let mut item = pair_to_json(pair, false);
+                item[value_display::HIDDEN_FIELD] = true.into();
+                all.push(item);
+            } else if is_data {
                 all.push(pair_to_json(pair, !keys_only));
             } else if keys_only {
                 say!(ui, "{}", escape_key(&pair.key))?;
@@ -318,6 +322,9 @@ fn get(client: &Client, get: &Get) -> Result<()> {
         }
         after = Some(last.key.clone());
         page_keys = next_page_size(&page.pairs);
+    }
+    if all.iter().any(|item| item[value_display::HIDDEN_FIELD] == true) {
+        inform!(ui, "{}", value_display::HIDDEN_NOTE);
     }
     if is_data { ui.print_data(&Value::Array(all)) } else { Ok(()) }
 }

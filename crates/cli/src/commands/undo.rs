@@ -29,7 +29,6 @@ use crate::{
     confirm::{ask_yes_no_with_account, is_interactive},
     output::{Format, Ui, inform, say},
     progress::Progress,
-    value_display::without_decoded_objects,
 };
 
 /// The time that Kubernetes' controllers get to remove an object again.
@@ -123,7 +122,7 @@ pub fn run(global: &Global, undo: &Undo) -> Result<()> {
             summary: &summary,
             removed: &outcome.removed,
         };
-        ui.print_data(&without_decoded_objects(serde_json::to_value(report)?))?;
+        undo.display.print_data(ui, serde_json::to_value(report)?)?;
     }
     print_commands(ui, &summary);
     if client.is_dry_run() {

@@ -40,7 +40,7 @@ impl ContainerAuth {
 pub struct Container {
     /// The name of the instance, which is also its host name. Setting it turns container mode on.
     pub name: Option<String>,
-    /// How clients authenticate. Only the first start uses it.
+    /// How clients authenticate. A later start never turns authentication off.
     pub client_auth: ContainerAuth,
     /// A data directory or a snapshot that the first start imports.
     pub import: Option<PathBuf>,

@@ -5,7 +5,7 @@ use cetcd_store::{Entry, Store, Txn, seal::Sealer};
 use jiff::Timestamp;
 use secrecy::SecretString;
 
-use super::change::{retry_on_conflict, update_record};
+use super::change::{retry_on_conflict, unchanged_precondition};
 use super::record::{
     ACCOUNT_PREFIX, AccountRecord, KEY_PREFIX, KeyRecord, UserRecord, account_key, decode_record, encode_record,
     secret_id_key, user_key,
@@ -134,22 +134,42 @@ pub async fn list_user_keys(store: &dyn Store, account: &str, user: &str) -> Res
     Ok(keys)
 }
 
-/// Enables or disables a key pair. Idempotent.
+/// Enables or disables a key pair. Idempotent. A root user's only enabled key pair cannot be disabled.
 pub async fn set_enabled(store: &dyn Store, secret_id: &str, enabled: bool) -> Result<(), Error> {
-    let (entry, _) = find(store, secret_id).await?;
-    let no_such_key = || Error::NoSuchKey { secret_id: secret_id.to_owned() };
-    update_record(store, &entry.key, no_such_key, |record: &mut KeyRecord| {
+    retry_on_conflict(|| async {
+        let (entry, mut record) = find(store, secret_id).await?;
+        let txn = if enabled { Txn::new() } else { if_root_keeps_a_key(store, &record).await? };
         record.enabled = enabled;
-        Ok(())
+        let txn = txn.when(unchanged_precondition(&entry)).put(&entry.key, encode_record(&record));
+        Ok(store.txn(txn).await?.succeeded.then_some(()))
     })
     .await
 }
 
-/// Deletes a key pair for good.
+/// Starts a transaction that takes `key` out of use. For a root user, it succeeds only while another key pair is enabled,
+/// because no other user can give it a new one.
+async fn if_root_keeps_a_key(store: &dyn Store, key: &KeyRecord) -> Result<Txn, Error> {
+    if key.user != key.account || !key.enabled {
+        return Ok(Txn::new());
+    }
+    let user = store.get(&user_key(&key.account, &key.user)).await?;
+    let user: Option<UserRecord> = user.as_ref().map(decode_record).transpose()?;
+    let secret_ids = user.map(|user| user.secret_ids).unwrap_or_default();
+
+    for other in secret_ids.iter().filter(|other| **other != key.secret_id) {
+        let Some(entry) = store.get(&secret_id_key(other)).await? else { continue };
+        if KeyRecord::read(&entry).is_ok_and(|other| other.enabled) {
+            return Ok(Txn::new().when(unchanged_precondition(&entry)));
+        }
+    }
+    Err(Error::LastRootKey { account: key.account.clone() })
+}
+
+/// Deletes a key pair for good. A root user's only enabled key pair cannot be deleted.
 pub async fn delete_key(store: &dyn Store, secret_id: &str) -> Result<(), Error> {
     retry_on_conflict(|| async {
         let (entry, record) = find(store, secret_id).await?;
-        let txn = Txn::new().remove(&entry.key, entry.mod_revision);
+        let txn = if_root_keeps_a_key(store, &record).await?.remove(&entry.key, entry.mod_revision);
         let mut txn = txn.delete(last_used::key(secret_id));
         if let Some(user) = store.get(&user_key(&record.account, &record.user)).await? {
             let mut owner: UserRecord = decode_record(&user)?;

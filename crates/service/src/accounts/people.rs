@@ -60,8 +60,8 @@ pub(crate) struct Password {
 pub(crate) struct SignOut {
     /// Random, so that neither a clock nor a recovered store can repeat it.
     pub id: u64,
-    /// The provider's tokens are refused up to this `iat`.
-    issued_until: i64,
+    /// The provider's tokens are refused up to this `iat`. In the record of a single session, its expiry.
+    pub(super) issued_until: i64,
 }
 
 impl SignOut {

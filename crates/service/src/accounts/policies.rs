@@ -85,11 +85,6 @@ pub(crate) fn preset(id: u64) -> Option<Arc<NamedPolicy>> {
     PRESETS.get(&id).map(|(_, named)| Arc::clone(named))
 }
 
-/// Whether `policy` is the preset `id` itself. A stored policy may have the same name and document.
-pub(crate) fn is_preset(policy: &Arc<NamedPolicy>, id: u64) -> bool {
-    PRESETS.get(&id).is_some_and(|(_, named)| Arc::ptr_eq(named, policy))
-}
-
 /// A stored policy, ready to be evaluated.
 pub(super) fn parse_stored_policy(record: &PolicyRecord) -> Result<Arc<NamedPolicy>, Error> {
     Ok(Arc::new(NamedPolicy::new(record.name.as_str(), Some(Policy::parse(&record.document)?))))

@@ -1,8 +1,8 @@
 //! Temporary key pairs, which have a part of their user's permissions, or those of a role.
 //!
 //! They are not stored. The token that a client sends with each request contains the whole session, sealed for its
-//! SecretId. A session ends when it expires, or when its user, its role or the key pair that requested it is gone. A
-//! role's session also ends when the role no longer trusts whoever assumed it.
+//! SecretId. A session ends when it expires, when its holder ends it, or when its user, its role or the key pair that
+//! requested it is gone. A role's session also ends when the role no longer trusts whoever assumed it.
 
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -24,6 +24,8 @@ use super::keys;
 /// The session of a temporary key pair.
 #[derive(Debug)]
 pub struct Session {
+    /// The SecretId of its own key pair.
+    pub secret_id: Arc<str>,
     /// The session name, which the caller chose.
     pub name: String,
     /// The SecretId of the key pair that requested it. `None` if it was requested with an OIDC token.
@@ -163,6 +165,6 @@ pub(super) fn open_token(
         account,
         user,
         enabled,
-        session: Some(Arc::new(Session { name, issuer, role, policy, expires })),
+        session: Some(Arc::new(Session { secret_id: secret_id.into(), name, issuer, role, policy, expires })),
     })
 }

@@ -61,6 +61,12 @@ fn to_api_error(error: crate::Error) -> Error {
         Failed::TooManyKeys { user, .. } => {
             (Code::LimitExceeded, format!("子用户 `{user}` 的密钥已达两个的上限，请先删除一个"))
         }
+        Failed::LastRootKey { account } => (
+            Code::OperationDenied,
+            format!(
+                "这是主账号唯一启用的密钥，禁用或删除后主账号将无法登录。如需更换已泄露的密钥，请先执行 `cetcd api call CreateAccessKey`，或在服务器上执行 `cetcd account key create --user {account}` 创建新密钥，改用新密钥（包括更新 credentials.env）后再重试。如果主账号还有一对已禁用的密钥，请先将其删除"
+            ),
+        ),
         Failed::Conflict => (Code::ResourceInUse, "该变更与其他并发变更冲突，请重试".to_owned()),
         _ => {
             tracing::error!(%error, "an account operation failed");

@@ -266,6 +266,7 @@ async fn a_temporary_key_pair_is_good_with_its_own_token_and_ends_with_the_one_t
     assert!(accounts.find_temporary(&root.secret_id, one.token.expose_secret()).is_none());
     assert!(accounts.find_temporary(&one.secret_id, "AAAA").is_none() && accounts.find(&one.secret_id).is_none());
 
+    keys::create_key(&store, &NUMBERS, &sealer(), ROOT_ACCOUNT, ROOT_ACCOUNT, NOW).await.unwrap();
     keys::set_enabled(&store, &root.secret_id, false).await.unwrap();
     accounts.refresh().await.unwrap();
     assert!(!accounts.find_temporary(&one.secret_id, one.token.expose_secret()).unwrap().enabled);

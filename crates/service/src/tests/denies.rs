@@ -35,6 +35,7 @@ async fn deny_of_a_service_refuses_its_actions() {
                 "AssumeRoleWithWebIdentity",
                 "CreateDeviceSignIn",
                 "DescribeDeviceSignIn",
+                "EndCallerSession",
                 "GetCallerIdentity",
                 "GetCallerPermissions",
                 "ListWebIdentityRoles",

@@ -30,7 +30,14 @@ async fn session(bench: &Bench, policy_document: String, grant: Option<Grant>) -
     let id = bench.ask::<CreateRole>(request).await.unwrap().role_id.parse().unwrap();
     let role =
         Some(Role { account: ACCOUNT.to_owned(), id, grant, login: None, login_name: None, last_sign_out: None });
-    Session { name: "build".to_owned(), issuer: None, role, policy: None, expires: at(7200) }
+    Session {
+        secret_id: "AKIDbuild".into(),
+        name: "build".to_owned(),
+        issuer: None,
+        role,
+        policy: None,
+        expires: at(7200),
+    }
 }
 
 async fn set_trust(bench: &Bench, second: i64, policy_document: String) {

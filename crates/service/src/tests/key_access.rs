@@ -1,8 +1,8 @@
-//! The owner's choice of access to the keys of an attached cluster, and the preset for readers.
+//! The owner's choice of access to the keys of an attached cluster, and the policies that open keys for reading.
 
 use cetcd_api::{Action, actions::DescribeEtcdKeys};
 use cetcd_core::recorded::migration::Stage;
-use cetcd_identity::{KEY_READER_PRESET_ID, KEY_READER_PRESET_NAME};
+use cetcd_identity::KEY_READER_PRESET_NAME;
 use serde_json::json;
 
 use super::{
@@ -28,22 +28,36 @@ async fn choice_holds_during_a_migration_and_ends_with_it() {
 }
 
 fn reader() -> Context {
-    let policies = crate::accounts::policies::preset(KEY_READER_PRESET_ID).into_iter().collect();
-    Context {
-        user: "100000000011".into(),
-        access: Access::from_policies(DescribeEtcdKeys::INFO, policies),
-        ..context()
-    }
+    user_with(&preset(KEY_READER_PRESET_NAME))
+}
+
+fn user_with(document: &str) -> Context {
+    Context { user: "100000000011".into(), ..with(DescribeEtcdKeys::INFO, &[("test", document)]) }
 }
 
 #[tokio::test]
-async fn only_the_preset_itself_opens_a_hosted_instance_for_reading() {
+async fn only_a_named_action_opens_a_hosted_instance_for_reading() {
     let (mut bench, id) = settled().await;
-    let namesake = with(DescribeEtcdKeys::INFO, &[(KEY_READER_PRESET_NAME, &preset(KEY_READER_PRESET_NAME))]);
+    let allow = |action: &str, id: &str| json!({ "effect": "allow", "action": action, "resource": format!("qcs::cetcd:::instance/{id}") });
+    let deny = |action: &str| json!({ "effect": "deny", "action": action, "resource": "*" });
+    let named = allow("cetcd:DescribeEtcdKeys", id.as_str());
 
     bench.service.key_access = None;
     assert_eq!(bench.service.key_access_to(&reader(), id.as_str()), KeyAccess::Read);
-    assert_eq!(bench.service.key_access_to(&namesake, id.as_str()), KeyAccess::Off);
+    for (statements, expected) in [
+        (json!([named]), KeyAccess::Read),
+        (json!([allow("name/cetcd:DescribeEtcdKeys", "*")]), KeyAccess::Read),
+        (json!([allow("cetcd:DescribeEtcdKey*", id.as_str())]), KeyAccess::Off),
+        (
+            json!([allow("cetcd:DescribeEtcdKey*", "*"), allow("cetcd:DescribeEtcdKeys", "etcd-abcd1234")]),
+            KeyAccess::Off,
+        ),
+        (json!([named, deny("cetcd:DescribeEtcdK*")]), KeyAccess::Off),
+        (json!([named, deny("cetcd:DescribeEtcdCredentials")]), KeyAccess::Off),
+    ] {
+        let user = user_with(&json!({ "version": "2.0", "statement": statements }).to_string());
+        assert_eq!(bench.service.key_access_to(&user, id.as_str()), expected, "{statements}");
+    }
 
     bench.service.key_access = Some(KeyAccess::Off);
     assert_eq!(bench.service.key_access_to(&reader(), id.as_str()), KeyAccess::Off);

@@ -1,4 +1,4 @@
-//! Creates or imports the container's instance through the API.
+//! Creates or imports the container's instance through the API, and applies a changed password.
 
 use std::{thread, time::Duration};
 
@@ -19,15 +19,17 @@ use super::{
     obstacles::StartupProblems,
     old_data,
     progress::{FirstStartProgress, Stage},
+    root_password::{self, PasswordRecord},
     source::ImportSource,
     variables::VariableReview,
 };
 use crate::{
     Arguments, Global,
+    change::{Wait, change_or_join, tasks},
     client::{Client, is_refusal},
     commands::{Command, auth, create, settings},
     names,
-    output::inform,
+    output::{Ui, inform},
     password,
 };
 
@@ -38,6 +40,11 @@ const STEP_TIMEOUT: &str = "1h";
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// After this many attempts, the log says why the API cannot be used.
 const ATTEMPTS_BEFORE_WARNING: u32 = 600;
+/// The pause after a failure to apply a password. It doubles each time, up to [`MAX_RETRY_DELAY`].
+const FIRST_RETRY_DELAY: Duration = Duration::from_secs(1);
+const MAX_RETRY_DELAY: Duration = Duration::from_mins(1);
+/// How long one attempt waits for a change of the password.
+const PASSWORD_TIMEOUT_SECS: u64 = 60;
 
 /// The remaining work of the first start.
 pub struct FirstStart {
@@ -48,6 +55,8 @@ pub struct FirstStart {
     stage: Stage,
     source: Option<ImportSource>,
     review: VariableReview,
+    /// Whether `CETCD_ROOT_PASSWORD` has changed since the last start.
+    has_new_password: bool,
 }
 
 impl FirstStart {
@@ -68,14 +77,24 @@ impl FirstStart {
             source = Some(checked.with_context(|| format!("cannot import {}", path.display()))?);
         }
 
+        let has_new_password = record_password(&global.ui, settings);
         let global = Global { data_dir: Some(settings.data_dir.clone()), endpoint: None, yes: true, ..global.clone() };
         let name = container.name.clone().unwrap_or_default();
-        Ok(Self { global, settings: settings.clone(), name, progress, stage, source, review })
+        Ok(Self { global, settings: settings.clone(), name, progress, stage, source, review, has_new_password })
     }
 
-    /// Waits for the service, then creates or imports the instance. If an earlier start has done that, only warns of
-    /// the settings that have no effect.
+    /// Waits for the service, and does what the container's variables ask for.
     pub fn run(self) -> Result<()> {
+        self.provide_instance()?;
+        if self.has_new_password {
+            self.apply_password();
+        }
+        Ok(())
+    }
+
+    /// Creates or imports the instance. If an earlier start has done that, only warns of the settings that have no
+    /// effect.
+    fn provide_instance(&self) -> Result<()> {
         self.report_variables();
         if self.stage == Stage::Served {
             if let Err(error) = self.progress.write(Stage::Served) {
@@ -96,6 +115,41 @@ impl FirstStart {
             (_, unfinished) => self.create_or_import(&client, unfinished)?,
         }
         self.progress.write(Stage::Served)
+    }
+
+    /// Retries until root has the variable's value. A failure must not stop an instance that serves, so it only keeps the
+    /// container unhealthy.
+    fn apply_password(&self) {
+        const VARIABLE: &str = auth::ROOT_PASSWORD_VARIABLE;
+
+        let ui = &self.global.ui;
+        inform!(ui, "{VARIABLE} has changed since the last start. Applying it.");
+
+        let mut delay = FIRST_RETRY_DELAY;
+        while let Err(error) = self.try_apply_password() {
+            inform!(
+                ui,
+                "warning: the container is unhealthy until {VARIABLE} is applied or removed. Retrying after this error: {error:#}"
+            );
+            thread::park_timeout(delay);
+            delay = MAX_RETRY_DELAY.min(delay * 2);
+        }
+        inform!(ui, "Authentication is on, and the password of root is the value of {VARIABLE}.");
+    }
+
+    fn try_apply_password(&self) -> Result<()> {
+        let (client, existing) = self.await_service();
+        let id = existing.with_context(|| format!("no instance is named {}", self.name))?;
+        let request = root_password::request(&id)?;
+
+        // An earlier start or attempt may have made the same request.
+        change_or_join(&client, &id, "modify_attribute", &request, &Wait::at_most(PASSWORD_TIMEOUT_SECS))?;
+        // A password also joins tasks of other kinds, such as a restore.
+        let all = tasks(&client, &id)?;
+        let is_changing = all.iter().any(|task| task.life_state == "process" && task.task_type != "create_snapshot");
+        ensure!(!is_changing, "another change of {} has not finished", self.name);
+
+        PasswordRecord::from_settings(&self.settings).settle(request.password.as_deref())
     }
 
     fn report_variables(&self) {
@@ -307,6 +361,23 @@ impl FirstStart {
         let parsed = Arguments::try_parse_from(["cetcd"].iter().chain(words))?;
         parsed.command.run(&self.global)
     }
+}
+
+/// Records this start's password variable, and returns whether it must be applied. This precedes the service, so that
+/// the container is never healthy with the old password. A full disk must not stop the start.
+fn record_password(ui: &Ui, settings: &Settings) -> bool {
+    let warn = |error: &anyhow::Error| {
+        inform!(ui, "warning: cannot keep track of {}: {error:#}", auth::ROOT_PASSWORD_VARIABLE)
+    };
+    let record = PasswordRecord::from_settings(settings);
+    let password = root_password::from_environment();
+    let Ok(has_changed) = record.differs_from(password.as_deref()).inspect_err(warn) else { return false };
+
+    let written = if has_changed { record.mark_pending() } else { record.settle(password.as_deref()) };
+    if let Err(error) = written {
+        warn(&error);
+    }
+    has_changed
 }
 
 /// The quota that etcd's variables ask for, if it is above the default.

@@ -1,5 +1,6 @@
 //! The environment variables of etcd's and Bitnami's images, and how container mode treats each one.
 
+mod config_file;
 #[cfg(test)]
 mod tests;
 
@@ -14,13 +15,11 @@ use cetcd_core::desired::{
 use jiff::SignedDuration;
 
 use super::change::SettingChange;
-use crate::{
-    address,
-    commands::apply::syntax::{self, Content, Node},
-    output::one_line,
-};
+use crate::{address, output::one_line};
 
 const PREFIX: &str = "ETCD_";
+/// Bitnami's image writes the variables with this prefix into etcd's configuration file.
+const CONFIG_PREFIX: &str = "ETCD_CFG_";
 const ALLOW_NO_AUTH_VARIABLE: &str = "ALLOW_NONE_AUTHENTICATION";
 /// The maximum number of characters of a value that a message quotes.
 const MAX_SHOWN_CHARS: usize = 200;
@@ -43,12 +42,22 @@ enum Meaning {
     Tls,
     /// Lists the members.
     Members,
-    /// Finds other members.
+    /// Finds other members, or forwards to them.
     Discovery,
+    /// Makes Bitnami's image look for the other pods of its chart.
+    Replicas,
+    /// Whether the member starts a cluster or joins one.
+    ClusterState,
+    /// Asks for the data of a snapshot.
+    FromSnapshot,
+    /// Limits the web pages that may use etcd's JSON gateway.
+    WebOrigins,
     ListenUrls,
     AdvertisedUrls,
     DataDir,
     ConfigFile,
+    /// The folder of Bitnami's configuration file.
+    ConfigDir,
     /// Asks for something that the container lacks, unless it is false. The text names the consequence.
     Lacking(&'static str),
     /// Makes no difference to clients or data.
@@ -79,19 +88,25 @@ const KNOWN_VARIABLES: &[(&str, Meaning)] = &[
     ("DISCOVERY", Meaning::Discovery),
     ("DISCOVERY_SRV", Meaning::Discovery),
     ("DISCOVERY_ENDPOINTS", Meaning::Discovery),
+    ("PROXY", Meaning::Discovery),
+    ("ON_K8S", Meaning::Replicas),
+    ("CLUSTER_DOMAIN", Meaning::Replicas),
+    ("INITIAL_CLUSTER_STATE", Meaning::ClusterState),
+    ("CORS", Meaning::WebOrigins),
+    ("HOST_WHITELIST", Meaning::WebOrigins),
     ("LISTEN_CLIENT_URLS", Meaning::ListenUrls),
     ("LISTEN_CLIENT_HTTP_URLS", Meaning::ListenUrls),
     ("ADVERTISE_CLIENT_URLS", Meaning::AdvertisedUrls),
     ("DATA_DIR", Meaning::DataDir),
     ("CONFIG_FILE", Meaning::ConfigFile),
     ("CONF_FILE", Meaning::ConfigFile),
+    ("CONF_DIR", Meaning::ConfigDir),
     ("ENABLE_V2", Meaning::Lacking("Only the v3 API is served")),
     ("LISTEN_METRICS_URLS", Meaning::Lacking("The metrics and /health are on port 2379")),
-    ("START_FROM_SNAPSHOT", Meaning::Lacking(SNAPSHOT_ADVICE)),
+    ("START_FROM_SNAPSHOT", Meaning::FromSnapshot),
     ("INIT_SNAPSHOT_FILENAME", Meaning::Lacking(SNAPSHOT_ADVICE)),
     ("DISASTER_RECOVERY", Meaning::Lacking("cetcd takes its own backups")),
     ("NAME", Meaning::Unneeded),
-    ("INITIAL_CLUSTER_STATE", Meaning::Unneeded),
     ("INITIAL_CLUSTER_TOKEN", Meaning::Unneeded),
     ("INITIAL_ADVERTISE_PEER_URLS", Meaning::Unneeded),
     ("LISTEN_PEER_URLS", Meaning::Unneeded),
@@ -114,14 +129,39 @@ pub struct Variable {
     pub value: String,
     /// The name in [`KNOWN_VARIABLES`].
     key: String,
+    source: Source,
+}
+
+/// Where a variable's value comes from. If several variables are for one setting, the last of these counts, as in
+/// Bitnami's image.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Source {
+    /// The variable names a file that cannot be read, so its value is unknown.
+    UnreadableFile,
+    Plain,
+    /// The file that the variable names.
+    File,
+    /// A variable with [`CONFIG_PREFIX`].
+    Config,
 }
 
 impl Variable {
     /// Returns `None` for an empty variable, and for one that is not etcd's or Bitnami's.
     pub fn new(name: &str, value: &str) -> Option<Self> {
-        let key = if name == ALLOW_NO_AUTH_VARIABLE { name } else { name.strip_prefix(PREFIX)? };
+        let (key, source) = match name.strip_prefix(CONFIG_PREFIX) {
+            Some(key @ "CLIENT_CERT_AUTH") => (key, Source::Config),
+            // Here, `CLIENT_` only selects the file's section for the clients' TLS.
+            Some(key) => (key.strip_prefix("CLIENT_").unwrap_or(key), Source::Config),
+            None if name.starts_with(ALLOW_NO_AUTH_VARIABLE) => (name, Source::Plain),
+            None => (name.strip_prefix(PREFIX)?, Source::Plain),
+        };
         let value = cetcd_text::trim(value);
-        (!value.is_empty()).then(|| Self { name: name.to_owned(), value: value.to_owned(), key: key.to_owned() })
+        (!value.is_empty()).then(|| Self {
+            name: name.to_owned(),
+            value: value.to_owned(),
+            key: key.to_owned(),
+            source,
+        })
     }
 
     /// The variable that stands for a flag of etcd, which is given without its dashes.
@@ -161,18 +201,19 @@ impl Variable {
             return self;
         }
         match cetcd_text::read(Path::new(&self.value), cetcd_text::limits::ENVIRONMENT) {
-            Ok(text) => Self { value: cetcd_text::trim(&text).to_owned(), ..plain },
-            Err(_) => plain,
+            Ok(text) => Self { value: cetcd_text::trim(&text).to_owned(), source: Source::File, ..plain },
+            Err(_) => Self { source: Source::UnreadableFile, ..plain },
         }
     }
 }
 
-/// The variables of this process, sorted by name.
+/// The variables of this process, sorted by name, and the files that Bitnami's image reads without a variable.
 pub fn from_environment() -> Vec<Variable> {
     let all = std::env::vars_os().filter_map(|(name, value)| Variable::new(name.to_str()?, &value.to_string_lossy()));
     let mut all: Vec<Variable> =
         all.map(Variable::resolve_file_reference).filter(|one| !one.value.is_empty()).collect();
     all.sort_by(|a, b| a.name.cmp(&b.name));
+    all.extend(config_file::bitnami_defaults());
     all
 }
 
@@ -183,6 +224,8 @@ pub struct Target<'a> {
     pub name: &'a str,
     /// Root's password, if clients need one.
     pub password: Option<&'a str>,
+    /// Whether `container.import` is set.
+    pub imports: bool,
 }
 
 /// The effects of etcd's variables on the container.
@@ -213,10 +256,21 @@ impl VariableReview {
     }
 
     fn add(&mut self, variable: &Variable, all: &[Variable], target: Target<'_>) {
-        let has = |meaning| all.iter().find(|other| other.meaning() == Some(meaning));
+        let has =
+            |meaning| all.iter().filter(|other| other.meaning() == Some(meaning)).max_by_key(|other| other.source);
         let Some(meaning) = variable.meaning() else {
             return self.warnings.push(format!("{} has no effect, because cetcd has no such setting", variable.name));
         };
+
+        if let Some(problem) = danger(variable, meaning, all, target) {
+            self.lacks_password |= matches!(meaning, Meaning::Password | Meaning::AllowsNoPassword);
+            return self.add_danger(variable, &problem);
+        }
+        if matches!(meaning, Meaning::Number(_) | Meaning::CompactionRetention | Meaning::Quota | Meaning::Option)
+            && let Some(other) = all.iter().find(|other| other.key == variable.key && other.source > variable.source)
+        {
+            return self.warn_no_effect(variable, &format!("{} takes precedence", other.name));
+        }
 
         match meaning {
             Meaning::Number(parameter) => self.review_number(variable, parameter),
@@ -224,15 +278,14 @@ impl VariableReview {
             Meaning::CompactionRetention => self.review_compaction(variable, has(Meaning::CompactionMode)),
             Meaning::Quota => self.review_quota(variable),
             Meaning::Option => self.review_option(variable),
-            Meaning::Password => self.review_password(variable, target),
-            Meaning::AllowsNoPassword if variable.is_false() == target.password.is_none() => {
+            Meaning::Password if target.password != Some(variable.value.as_str()) => {
+                self.warnings.push(format!("{} has no effect, and differs from CETCD_ROOT_PASSWORD", variable.name));
+            }
+            Meaning::AllowsNoPassword if !variable.is_false() && target.password.is_some() => {
                 self.warn_no_effect(variable, "CETCD_CONTAINER_CLIENT_AUTH decides whether clients need a password");
             }
-            Meaning::Tls if !variable.is_false() => self.reject_tls(variable),
-            Meaning::Members if member_count(&variable.value) > 1 => self.reject_several_members(variable),
-            Meaning::Discovery => self.reject_several_members(variable),
-            Meaning::ListenUrls if variable.value.to_ascii_lowercase().contains("https://") => {
-                self.reject_tls(variable);
+            Meaning::WebOrigins if variable.value != "*" => {
+                self.warn_no_effect(variable, "Only the password keeps web pages away from the data");
             }
             Meaning::ListenUrls if !urls(variable).all(is_own_listener) => {
                 self.warn_no_effect(
@@ -248,9 +301,10 @@ impl VariableReview {
                 );
             }
             Meaning::ConfigFile => self.review_config_file(variable, target),
+            Meaning::ConfigDir => self.review_config_dir(variable, target),
             Meaning::Lacking(consequence) if !variable.is_false() => self.warn_no_effect(variable, consequence),
             Meaning::DataDir => {
-                self.data_dir = Some(variable.value.clone());
+                self.data_dir.get_or_insert_with(|| variable.value.clone());
                 self.unneeded.push(variable.name.clone());
             }
             _ => self.unneeded.push(variable.name.clone()),
@@ -259,6 +313,11 @@ impl VariableReview {
 
     fn warn_no_effect(&mut self, variable: &Variable, consequence: &str) {
         self.warnings.push(format!("{} has no effect. {consequence}", variable.format_assignment()));
+    }
+
+    /// `problem` continues a sentence that starts with the variable's name.
+    fn add_danger(&mut self, variable: &Variable, problem: &str) {
+        self.dangers.push((variable.name.clone(), format!("{} {problem}", variable.name)));
     }
 
     fn add_change(&mut self, variable: &Variable, change: SettingChange) {
@@ -348,86 +407,85 @@ impl VariableReview {
             self.add_change(variable, SettingChange::Option { name: name.to_owned(), value: value.to_owned() });
         }
     }
-
-    fn review_password(&mut self, variable: &Variable, target: Target<'_>) {
-        let name = &variable.name;
-        match target.password {
-            Some(own) if own == variable.value => self.unneeded.push(name.clone()),
-            Some(_) => self.warnings.push(format!("{name} has no effect, and differs from CETCD_ROOT_PASSWORD")),
-            None => {
-                self.lacks_password = true;
-                let problem = format!(
-                    "{name} has no effect, so it protects nothing. Set CETCD_ROOT_PASSWORD to that password, and do not \
-                     set CETCD_CONTAINER_CLIENT_AUTH"
-                );
-                self.dangers.push((name.clone(), problem));
-            }
-        }
-    }
-
-    fn reject_tls(&mut self, variable: &Variable) {
-        let problem = format!(
-            "{} asks for TLS, but container mode serves only plain HTTP. For TLS, use cetcd's package or Helm chart. To \
-             serve without it, remove that setting",
-            variable.name
-        );
-        self.dangers.push((variable.name.clone(), problem));
-    }
-
-    fn reject_several_members(&mut self, variable: &Variable) {
-        let problem = format!(
-            "{} asks for several members, but each container would be a separate etcd with its own data. For several \
-             members, use cetcd's package or Helm chart. For one, keep one service, point all clients to it, and remove \
-             that setting",
-            variable.name
-        );
-        self.dangers.push((variable.name.clone(), problem));
-    }
-
-    /// The file is not applied, but it may hide the same dangers as variables do.
-    fn review_config_file(&mut self, variable: &Variable, target: Target<'_>) {
-        self.warn_no_effect(variable, "Set the file's limits and timers as ETCD_ variables");
-        let Ok(text) = cetcd_text::read(Path::new(&variable.value), cetcd_text::limits::SETTINGS) else { return };
-
-        let mut entries = Vec::new();
-        let parsed = syntax::parse(&text, |document| {
-            collect_entries(&document, &mut entries);
-            Ok(())
-        });
-        if let Err(error) = parsed {
-            self.warnings.push(format!("the file of {} cannot be checked: {error}", variable.name));
-        }
-
-        for (key, value) in entries {
-            let entry = Variable::from_flag(&key, &value).filter(|entry| entry.meaning() != Some(Meaning::ConfigFile));
-            let Some(entry) = entry else { continue };
-            let entry = Variable { name: format!("`{key}` in the file of {}", variable.name), ..entry };
-            let dangers = Self::new(&[entry], target).dangers.into_iter();
-            self.dangers.extend(dangers.map(|(_, problem)| (variable.name.clone(), problem)));
-        }
-    }
 }
 
-/// Collects the keys and values of etcd's configuration file, whose keys are the names of its flags.
-fn collect_entries(node: &Node, all: &mut Vec<(String, String)>) {
-    let Content::Mapping(entries) = &node.content else { return };
-    for entry in entries.iter() {
-        match &entry.value.content {
-            Content::Text(value) => all.push((entry.key.to_string(), value.to_string())),
-            Content::Mapping(_) if &*entry.key == "client-transport-security" => collect_entries(&entry.value, all),
-            _ => {}
+/// Why ignoring the variable would expose data, split it or start without it, with the step that avoids that.
+fn danger(variable: &Variable, meaning: Meaning, all: &[Variable], target: Target<'_>) -> Option<String> {
+    const TLS: &str = "asks for TLS, but container mode serves only plain HTTP. For TLS, use cetcd's package or Helm \
+                       chart. To serve without it, remove that setting";
+    const SEVERAL_MEMBERS: &str = "asks for several members, but each container would be a separate etcd with its own \
+                                   data. For several members, use cetcd's package or Helm chart. For one, keep one \
+                                   service, point all clients to it, and remove that setting";
+    const SET_PASSWORD: &str = "Set CETCD_ROOT_PASSWORD, and do not set CETCD_CONTAINER_CLIENT_AUTH";
+
+    let is_on = !variable.is_false();
+    let is_open = target.password.is_none();
+    let lists_one_member =
+        |other: &Variable| other.meaning() == Some(Meaning::Members) && member_count(&other.value) == 1;
+
+    Some(match meaning {
+        Meaning::Members | Meaning::ListenUrls | Meaning::ClusterState if variable.source == Source::UnreadableFile => {
+            "names a file that cannot be read, and that may ask for TLS or several members. Mount that file, or remove \
+             that setting"
+                .to_owned()
         }
-    }
+        Meaning::Password if is_open => "has no effect, so it protects nothing. Set CETCD_ROOT_PASSWORD to that \
+                                         password, and do not set CETCD_CONTAINER_CLIENT_AUTH"
+            .to_owned(),
+        Meaning::AllowsNoPassword if !is_on && is_open => {
+            format!("asks for a password. {SET_PASSWORD}. To serve without one, remove that setting")
+        }
+        Meaning::Tls if is_on => TLS.to_owned(),
+        Meaning::ListenUrls if urls(variable).any(is_tls) => TLS.to_owned(),
+        Meaning::ListenUrls if is_open && urls(variable).all(is_local) => format!(
+            "admits only local clients, but the container serves all its private networks. {SET_PASSWORD}. To serve \
+             those networks without a password, remove that setting"
+        ),
+        Meaning::WebOrigins if is_open && variable.value != "*" => format!(
+            "has no effect, so every web page that reaches etcd could use its data. {SET_PASSWORD}. To accept that, \
+             remove that setting"
+        ),
+        Meaning::Members if member_count(&variable.value) > 1 => SEVERAL_MEMBERS.to_owned(),
+        Meaning::Discovery if is_on => SEVERAL_MEMBERS.to_owned(),
+        Meaning::Replicas if is_on && !all.iter().any(lists_one_member) => SEVERAL_MEMBERS.to_owned(),
+        Meaning::ClusterState if variable.value.eq_ignore_ascii_case("existing") && !target.imports => {
+            "asks for the data of an existing cluster, but cetcd joins none. To import that data, set \
+             CETCD_CONTAINER_IMPORT before the first start. Otherwise, remove that setting"
+                .to_owned()
+        }
+        Meaning::FromSnapshot if is_on && !target.imports => {
+            "asks for the data of a snapshot, but has no effect. To import the snapshot, set CETCD_CONTAINER_IMPORT to \
+             its path before the first start. Otherwise, remove that setting"
+                .to_owned()
+        }
+        _ => return None,
+    })
+}
+
+/// Splits a list. Bitnami's scripts take semicolons and spaces as well as commas.
+fn items(list: &str) -> impl Iterator<Item = &str> {
+    list.split(|character: char| matches!(character, ',' | ';') || character.is_whitespace())
+        .filter(|item| !item.is_empty())
 }
 
 /// A member with several peer URLs is listed once for each.
 fn member_count(initial_cluster: &str) -> usize {
-    let names = initial_cluster.split(',').filter_map(|member| Some(member.split_once('=')?.0.trim()));
+    let names = items(initial_cluster).filter_map(|member| Some(member.split_once('=')?.0));
     names.collect::<BTreeSet<_>>().len()
 }
 
 fn urls(variable: &Variable) -> impl Iterator<Item = &str> {
-    variable.value.split(',').map(|url| url.trim().trim_end_matches('/'))
+    items(&variable.value).map(|url| url.trim_end_matches('/'))
+}
+
+fn is_tls(url: &str) -> bool {
+    let url = url.to_ascii_lowercase();
+    url.contains("https://") || url.contains("unixs:")
+}
+
+/// Whether only processes in the container's own network namespace reach this listener.
+fn is_local(url: &str) -> bool {
+    url.starts_with("unix:") || address::is_loopback(url)
 }
 
 fn is_own_listener(url: &str) -> bool {

@@ -13,7 +13,7 @@ use crate::{
     declaration::{InstanceName, Rare},
     names,
     output::{Format, inform, say},
-    value_display::{ValueDisplay, without_decoded_objects},
+    value_display::ValueDisplay,
     waiting::{Poll, WaitLimit, poll_until},
 };
 
@@ -72,7 +72,7 @@ pub fn run(client: &Client, diff: &Diff) -> Result<()> {
                     diff.display.print(ui, one.previous.as_ref(), one.value.as_ref())?;
                 }
                 Format::Name => say!(ui, "{}", one.key)?,
-                Format::Json | Format::Yaml if diff.values => keys.push(without_decoded_objects(json!(one))),
+                Format::Json | Format::Yaml if diff.values => keys.push(json!(one)),
                 Format::Json | Format::Yaml => keys.push(json!({ "Key": one.key, "Change": one.change })),
             }
         }
@@ -87,7 +87,7 @@ pub fn run(client: &Client, diff: &Diff) -> Result<()> {
     let cut = if last.next.is_some() { " Omit --limit to list them all." } else { "" };
     inform!(ui, "From {from} to {to}: {added} added, {changed} changed, {removed} removed.{cut}");
     if matches!(ui.format, Format::Json | Format::Yaml) {
-        ui.print_data(&json!({ "Added": added, "Changed": changed, "Removed": removed, "Keys": keys }))?;
+        diff.display.print_data(ui, json!({ "Added": added, "Changed": changed, "Removed": removed, "Keys": keys }))?;
     }
     Ok(())
 }

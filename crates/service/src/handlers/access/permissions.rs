@@ -31,15 +31,26 @@ impl Handler<GetCallerPermissions> for Service {
 }
 
 impl Service {
+    /// Makes the checks of access that the handler of `action` makes for every request about the instance `id`.
+    pub(super) fn require_handler_admits(
+        &self,
+        context: &Context,
+        action: &'static ActionInfo,
+        id: &str,
+    ) -> Result<(), Error> {
+        let caller = Context { action: Some(action), ..context.with_action(action) };
+        let instance = caller.instance_resource(id);
+        required_effects(action).try_for_each(|effect| caller.require_effect(effect, &instance))?;
+        self.require_key_access(&caller, id, needed_key_access(action))
+    }
+
     fn is_permitted(&self, context: &Context, action: &'static ActionInfo, id: Option<&str>) -> bool {
         let caller = context.with_action(action);
 
         match (action.target, id) {
             (Target::Instance(_), Some(id)) => {
-                let instance = caller.instance_resource(id);
-                caller.may_call(action, &instance)
-                    && required_effects(action).all(|effect| caller.require_effect(effect, &instance).is_ok())
-                    && self.key_access_to(&caller, id) >= needed_key_access(action)
+                caller.may_call(action, &caller.instance_resource(id))
+                    && self.require_handler_admits(&caller, action, id).is_ok()
             }
             // A list is only filtered, but a change such as a cancel needs permission on the instance.
             (Target::Each, Some(id)) if action.changes && action.product == Product::Cetcd => {
@@ -58,7 +69,7 @@ fn required_effects(action: &'static ActionInfo) -> impl Iterator<Item = &'stati
     of_instance.map(|declared| declared.effect).filter(|effect| REQUIRED_BY_HANDLERS.contains(effect))
 }
 
-fn needed_key_access(action: &'static ActionInfo) -> KeyAccess {
+pub(super) fn needed_key_access(action: &'static ActionInfo) -> KeyAccess {
     let has = |wanted: &Effect| required_effects(action).any(|effect| effect == wanted);
     let writers = [SetEtcdKey::INFO.name, DeleteEtcdKey::INFO.name, RevokeEtcdLease::INFO.name];
     let readers = [DescribeEtcdKeys::INFO.name, DescribeEtcdLeases::INFO.name];

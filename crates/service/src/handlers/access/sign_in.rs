@@ -1,4 +1,4 @@
-//! The codes in the links that `cetcd console` prints.
+//! The codes in the links that `cetcd console` prints, and the end of a session.
 //!
 //! A code is its creator's SecretId and an expiry time, sealed. The code itself is not stored. Its first use is
 //! recorded, so that no replica accepts it again.
@@ -9,8 +9,9 @@ use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
 use cetcd_api::{
     Action, Error,
     actions::{
-        CreateSignInCode, CreateSignInCodeRequest, CreateSignInCodeResponse, GetFederationToken, RedeemSignInCode,
-        RedeemSignInCodeRequest, RedeemSignInCodeResponse,
+        CreateSignInCode, CreateSignInCodeRequest, CreateSignInCodeResponse, EndCallerSession, EndCallerSessionRequest,
+        EndCallerSessionResponse, GetFederationToken, RedeemSignInCode, RedeemSignInCodeRequest,
+        RedeemSignInCodeResponse,
     },
     refusal,
 };
@@ -20,7 +21,8 @@ use sha2::{Digest, Sha256};
 
 use super::sts::require_long_term_key;
 use crate::{
-    Context, Credentials as _, Handler, Service, changes::commit::store_error, handlers::lookup::format_api_time,
+    Context, Credentials as _, Handler, Service, accounts::ended, changes::commit::store_error,
+    handlers::lookup::format_api_time,
 };
 
 const SEALING_CONTEXT: &str = "auth/sign-in-code";
@@ -68,6 +70,31 @@ impl Handler<RedeemSignInCode> for Service {
         let (credentials, expires) =
             self.issue_session(&creator, "console".to_owned(), None, None, SESSION_LIFETIME_SECS);
         Ok(RedeemSignInCodeResponse { credentials, expiration: format_api_time(expires) })
+    }
+}
+
+impl Handler<EndCallerSession> for Service {
+    async fn handle(
+        &self,
+        context: &Context,
+        _request: EndCallerSessionRequest,
+    ) -> Result<EndCallerSessionResponse, Error> {
+        let Some(session) = context.access.session() else {
+            return Err(refusal!(
+                OperationDenied,
+                "A long-term key pair has no session to end. To stop it from working, disable it with UpdateAccessKey.",
+                "长期密钥没有可结束的会话。如需使其失效，请通过 UpdateAccessKey 将其禁用。"
+            ));
+        };
+        let outcome = ended::end(self.account_store(), session, context.now).await;
+        if !self.refresh_accounts_after(outcome).await? {
+            return Err(refusal!(
+                LimitExceeded,
+                "Too many sessions of this caller were ended recently. To end all of them, disable the key pair that requested them, or run `cetcd access user sign-out` for a person from an identity provider.",
+                "该调用者近期结束的会话过多。如需结束其全部会话，请禁用申请这些会话的密钥；对于来自身份提供商的人员，请执行 `cetcd access user sign-out`。"
+            ));
+        }
+        Ok(EndCallerSessionResponse {})
     }
 }
 

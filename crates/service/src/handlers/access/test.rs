@@ -1,21 +1,21 @@
-//! TestUserAccess: evaluates the policies for a request without making it.
+//! TestUserAccess: decides on a request without making it.
 
 use std::net::IpAddr;
 
 use cetcd_api::{
-    Error, Target,
+    ActionInfo, Error, Target,
     actions::{TestUserAccess, TestUserAccessRequest, TestUserAccessResponse},
     refusal, text,
 };
 use cetcd_core::{InstanceId, PrometheusId};
 use cetcd_identity::{CREDENTIAL_ACTIONS, KEY_ACTIONS, KnownInstance, Resource};
 
-use super::to_api_error;
+use super::{permissions::needed_key_access, to_api_error};
 use crate::accounts::{
     Rights, policies, review,
     roles::{self, RoleInfo, RoleRef},
 };
-use crate::{Access, Context, Handler, Service};
+use crate::{Access, Context, Handler, KeyAccess, Service};
 
 impl Handler<TestUserAccess> for Service {
     async fn handle(&self, context: &Context, request: TestUserAccessRequest) -> Result<TestUserAccessResponse, Error> {
@@ -65,6 +65,12 @@ impl Handler<TestUserAccess> for Service {
         } else {
             asking.decide_for_id(id.as_deref())
         };
+        let refusal =
+            id.as_deref().filter(|_| decision.is_allowed()).and_then(|id| self.handler_refusal(&asking, action, id));
+        let reason = refusal.as_ref().map_or_else(
+            || context.language.select(decision.reason().text()),
+            |refusal| refusal.message(context.language).to_owned(),
+        );
         let is_denied_on_keys = !decision.is_allowed() && KEY_ACTIONS.contains(&action.name);
         let hosted =
             resource.as_ref().filter(|_| is_denied_on_keys && !self.is_attached_cluster(&asking, id.as_deref()));
@@ -72,8 +78,8 @@ impl Handler<TestUserAccess> for Service {
             bypasses: hosted
                 .map(|resource| allowed_credential_actions(&asking, resource))
                 .filter(|actions| !actions.is_empty()),
-            allowed: decision.is_allowed(),
-            reason: context.language.select(decision.reason().text()),
+            allowed: decision.is_allowed() && refusal.is_none(),
+            reason,
             resource: resource.map_or_else(|| "*".to_owned(), |resource| resource.to_string()),
         })
     }
@@ -86,6 +92,22 @@ fn allowed_credential_actions(caller: &Context, instance: &Resource) -> Vec<Stri
 }
 
 impl Service {
+    /// The refusal that the action's handler gives a request that the policies admit. If `id` is `*`, the keys of every
+    /// instance in the region must be open to the caller.
+    fn handler_refusal(&self, caller: &Context, action: &'static ActionInfo, id: &str) -> Option<Error> {
+        let refusal = |id: &str| self.require_handler_admits(caller, action, id).err();
+        if !matches!(action.target, Target::Instance(_)) {
+            return None;
+        }
+        let needed = needed_key_access(action);
+        // Without a setting, access to keys depends on the instance. With one, it is the limit for all of them.
+        if id != "*" || needed == KeyAccess::Off || self.key_access.is_some_and(|ceiling| ceiling < needed) {
+            return refusal(id);
+        }
+        let all = self.view.instances_where(|one| one.account == *caller.account && one.region == *caller.region);
+        all.iter().find_map(|instance| refusal(instance.id.as_str()))
+    }
+
     /// The user or the role that the request is about, as the `user` of a context, and its rights.
     async fn tested_user_and_rights(
         &self,

@@ -1,18 +1,19 @@
 //! Decides who may read and change keys, from the setting `console.keys`, the owner's choice for an attached cluster,
-//! and the preset for readers.
+//! and the policies that name `DescribeEtcdKeys`.
 
 use cetcd_api::{
     Action, Code, Effect, Error, Text,
     actions::{
-        DescribeEtcdCredentials, DescribeEtcdKeys, DescribeEtcdUndo, ModifyEtcdKeyAccess, ModifyEtcdKeyAccessRequest,
-        ModifyEtcdKeyAccessResponse, UndoEtcdKeys,
+        DescribeEtcdCredentials, DescribeEtcdInstances, DescribeEtcdKeys, DescribeEtcdUndo, ModifyEtcdKeyAccess,
+        ModifyEtcdKeyAccessRequest, ModifyEtcdKeyAccessResponse, UndoEtcdKeys,
     },
     text,
     values::{AllowKeys, ClientAuth},
 };
-use cetcd_core::Instance;
-use cetcd_identity::{KEY_READER_PRESET_ID, KEY_READER_PRESET_NAME};
+use cetcd_core::{Instance, InstanceId};
+use cetcd_identity::reads_keys;
 use cetcd_store::Txn;
+use serde_json::json;
 
 use crate::{
     Context, Handler, KeyAccess, Service, handlers::instances::client_auth, states::refusal::only_for_external,
@@ -53,8 +54,8 @@ impl Handler<ModifyEtcdKeyAccess> for Service {
 
 impl Service {
     /// The caller's access to the keys of the instance `id`. If neither the setting nor the owner decides, the caller gets
-    /// the access that it could get anyway by downloading the instance's credentials. Any other caller needs the
-    /// preset for readers.
+    /// the access that it could get anyway by downloading the instance's credentials. Any other caller needs a
+    /// policy that names `DescribeEtcdKeys`.
     pub(crate) fn key_access_to(&self, context: &Context, id: &str) -> KeyAccess {
         let instance = self.find_instance(context, id);
         let chosen = instance.as_ref().and_then(|instance| instance.spec.allowed_keys());
@@ -67,12 +68,24 @@ impl Service {
             };
             if may_download && instance.as_deref().is_some_and(is_open) {
                 KeyAccess::Write
-            } else if instance.as_deref().is_some_and(|instance| allowed_by_reader_preset(context, instance)) {
+            } else if instance.as_deref().is_some_and(|instance| self.is_named_reader(context, instance)) {
                 KeyAccess::Read
             } else {
                 KeyAccess::Off
             }
         })
+    }
+
+    /// Whether a policy opens the instance's keys for reading. It must name the action, because the author of a wildcard
+    /// such as `Describe*` may not mean the data. A session policy can only pass on the access of its user or role.
+    fn is_named_reader(&self, context: &Context, instance: &Instance) -> bool {
+        let action = DescribeEtcdKeys::INFO;
+        let resource = context.instance_resource(instance.id.as_str());
+        let is_hosted = instance.spec.hosting.is_hosted() && instance.spec.attachment().is_none();
+        let can_read = |delegator: Context| self.key_access_to(&delegator, instance.id.as_str()) >= KeyAccess::Read;
+        let is_delegated =
+            || context.may_call(action, &resource) && context.delegator_of(action, &resource).is_some_and(can_read);
+        is_hosted && (context.may_call_by_name(action, &resource) || is_delegated())
     }
 
     /// Requires this access to the keys of the instance `id`. A refusal names the step that allows it.
@@ -120,13 +133,12 @@ impl Service {
         if needed == KeyAccess::Read
             && !is_undo
             && instance.is_some()
-            && !context.access.has_preset(KEY_READER_PRESET_ID)
             && context.user != context.account
+            && let Some(Text { en: advice, zh: chinese_advice }) = how_to_allow_reading(id)
         {
-            let Text { en: advice, zh: chinese_advice } = how_to_allow_reading();
             return text!(
-                "Reading the keys of this instance needs a preset policy, which no other policy replaces.{advice}",
-                "读取此实例的键需要一个预设策略，其他策略不能代替。{chinese_advice}"
+                "Reading the keys of this instance needs a policy that names `cetcd:DescribeEtcdKeys` without a wildcard.{advice}",
+                "读取此实例的键，需要在策略中明确写出 `cetcd:DescribeEtcdKeys`，通配符不能代替。{chinese_advice}"
             );
         }
 
@@ -152,21 +164,23 @@ fn credentials_suffice(instance: &Instance) -> bool {
     instance.spec.hosting.is_hosted() && client_auth::required_credentials(&instance.spec) != ClientAuth::Password
 }
 
-/// Whether the preset for readers gives the caller the instance's keys. Only an administrator's explicit choice counts,
-/// because a wildcard in an existing policy would widen access at an upgrade.
-fn allowed_by_reader_preset(context: &Context, instance: &Instance) -> bool {
-    let is_hosted = instance.spec.hosting.is_hosted() && instance.spec.attachment().is_none();
-    let is_allowed = context.may_call(DescribeEtcdKeys::INFO, &context.instance_resource(instance.id.as_str()));
-    is_hosted && is_allowed && context.access.has_preset(KEY_READER_PRESET_ID)
-}
+/// A further sentence for a refusal, with the commands that open the keys of the instance `id` and of no other. `None`
+/// if `id` is no instance's ID, because other text is not safe in a shell command.
+pub(crate) fn how_to_allow_reading(id: &str) -> Option<Text> {
+    InstanceId::parse(id)?;
+    // The CLI and the console find an instance by listing it.
+    let needed =
+        cetcd_api::actions().iter().filter(|info| reads_keys(info) || info.name == DescribeEtcdInstances::INFO.name);
+    let actions: Vec<String> = needed.map(|info| format!("cetcd:{}", info.name)).collect();
+    let statement = json!({ "effect": "allow", "action": actions, "resource": format!("qcs::cetcd:::instance/{id}") });
+    let document = json!({ "version": "2.0", "statement": [statement] });
 
-/// A further sentence for a refusal, in English and in Chinese.
-pub(crate) fn how_to_allow_reading() -> Text {
-    let command = format!("`cetcd access policy attach {KEY_READER_PRESET_NAME} USER`");
-    text!(
-        " To allow reading keys without writing them, an administrator can run {command}.",
-        "如需允许读取键而不允许写入，管理员可执行 {command}。"
-    )
+    let write = format!("`echo '{document}' | cetcd access policy write read-{id} -`");
+    let attach = format!("`cetcd access policy attach read-{id} USER`");
+    Some(text!(
+        " To allow reading only this instance's keys, an administrator can run {write} and then {attach}.",
+        "如需仅允许读取此实例的键，管理员可先执行 {write}，再执行 {attach}。"
+    ))
 }
 
 pub(crate) fn from_wire(access: AllowKeys) -> KeyAccess {

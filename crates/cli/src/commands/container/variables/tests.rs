@@ -1,6 +1,6 @@
 use super::*;
 
-const OPEN: Target<'static> = Target { name: "etcd", password: None };
+const OPEN: Target<'static> = Target { name: "etcd", password: None, imports: false };
 
 fn review(lines: &str, target: Target<'_>) -> VariableReview {
     let pairs = lines.split_whitespace().filter_map(|pair| pair.split_once('='));
@@ -30,6 +30,8 @@ fn limits_and_timers_become_flags_of_settings() {
         ("ETCD_QUOTA_BACKEND_BYTES=17179869184", "--disk-size=35 --option=quota-backend-bytes=17179869184", 0),
         ("ETCD_EXPERIMENTAL_WATCH_PROGRESS_NOTIFY_INTERVAL=5s", "--option=watch-progress-notify-interval=5s", 0),
         ("ETCD_LOG_LEVEL=error", "", 1),
+        ("ETCD_CFG_MAX_TXN_OPS=1000", "--max-txn-ops=1000", 0),
+        ("ETCD_CFG_MAX_TXN_OPS=1000 ETCD_MAX_TXN_OPS=500", "--max-txn-ops=1000", 1),
     ] {
         let review = review(lines, OPEN);
         let flags: Vec<_> = review.changes.iter().flat_map(|(_, change)| change.flags()).collect();
@@ -39,7 +41,7 @@ fn limits_and_timers_become_flags_of_settings() {
 }
 
 #[test]
-fn only_passwords_tls_and_several_members_are_dangers() {
+fn settings_that_protect_or_supply_data_are_dangers() {
     for (line, dangers, warnings) in [
         ("ETCD_ROOT_PASSWORD=hunter2", 1, 0),
         ("ETCD_ROOT_PASSWORD_FILE=/absent", 1, 0),
@@ -51,7 +53,28 @@ fn only_passwords_tls_and_several_members_are_dangers() {
         ("ETCD_LISTEN_CLIENT_URLS=https://0.0.0.0:2379", 1, 0),
         ("ETCD_LISTEN_CLIENT_URLS=http://0.0.0.0:2379", 0, 0),
         ("ETCD_LISTEN_CLIENT_URLS=http://0.0.0.0:2379,http://0.0.0.0:4001", 0, 1),
-        ("ETCD_LISTEN_CLIENT_URLS=http://127.0.0.1:2379", 0, 1),
+        ("ETCD_LISTEN_CLIENT_URLS=http://127.0.0.1:2379", 1, 0),
+        ("ETCD_LISTEN_CLIENT_URLS=http://[::1]:2379,http://localhost:2379", 1, 0),
+        ("ETCD_LISTEN_CLIENT_URLS=http://127.0.0.1:2379,http://172.18.0.2:2379", 0, 1),
+        ("ETCD_CFG_CLIENT_CERT_AUTH=true", 1, 0),
+        ("ETCD_CFG_CLIENT_CERT_AUTH=false", 0, 0),
+        ("ETCD_CFG_CLIENT_CLIENT_CERT_AUTH=true", 1, 0),
+        ("ETCD_CFG_CLIENT_KEY_FILE=/a.key", 1, 0),
+        ("ETCD_CFG_PEER_CLIENT_CERT_AUTH=true", 0, 0),
+        ("ETCD_CFG_INITIAL_CLUSTER=a=http://a:2380,b=http://b:2380", 1, 0),
+        ("ETCD_INITIAL_CLUSTER=a=http://a:2380;b=http://b:2380", 1, 0),
+        ("ETCD_INITIAL_CLUSTER_FILE=/absent", 1, 0),
+        ("ETCD_INITIAL_CLUSTER_STATE=existing", 1, 0),
+        ("ETCD_INITIAL_CLUSTER_STATE=new", 0, 0),
+        ("ETCD_ON_K8S=yes", 1, 0),
+        ("ETCD_ON_K8S=yes ETCD_CLUSTER_DOMAIN=etcd.svc ETCD_INITIAL_CLUSTER=a=http://a:2380", 0, 0),
+        ("ETCD_PROXY=on", 1, 0),
+        ("ETCD_PROXY=off", 0, 0),
+        ("ETCD_START_FROM_SNAPSHOT=yes", 1, 0),
+        ("ETCD_START_FROM_SNAPSHOT=no", 0, 0),
+        ("ETCD_HOST_WHITELIST=etcd", 1, 0),
+        ("ETCD_CORS=*", 0, 0),
+        ("ETCD_CONFIG_FILE=/absent", 1, 1),
         ("ETCD_INITIAL_CLUSTER=a=http://a:2380,b=http://b:2380", 1, 0),
         ("ETCD_INITIAL_CLUSTER=a=http://a:2380,a=http://a:7001", 0, 0),
         ("ETCD_DISCOVERY_SRV=example.com", 1, 0),
@@ -59,7 +82,7 @@ fn only_passwords_tls_and_several_members_are_dangers() {
         ("ETCD_ADVERTISE_CLIENT_URLS=http://10.0.0.5:2379", 0, 1),
         ("ETCD_ENABLE_V2=true", 0, 1),
         ("ALLOW_NONE_AUTHENTICATION=yes", 0, 0),
-        ("ALLOW_NONE_AUTHENTICATION=no", 0, 1),
+        ("ALLOW_NONE_AUTHENTICATION=no", 1, 0),
         ("ETCD_AUTH_TOKEN=hunter2", 0, 1),
     ] {
         let review = review(line, OPEN);
@@ -78,10 +101,25 @@ fn old_password_is_no_danger_beside_the_new_one() {
 }
 
 #[test]
+fn password_and_import_remove_their_dangers() {
+    let with_password = Target { password: Some("secret"), ..OPEN };
+    for line in ["ALLOW_NONE_AUTHENTICATION=no", "ETCD_LISTEN_CLIENT_URLS=http://127.0.0.1:2379", "ETCD_CORS=http://a"]
+    {
+        assert!(review(line, with_password).dangers.is_empty(), "{line}");
+    }
+    for line in ["ETCD_START_FROM_SNAPSHOT=yes", "ETCD_INITIAL_CLUSTER_STATE=existing"] {
+        assert!(review(line, Target { imports: true, ..OPEN }).dangers.is_empty(), "{line}");
+    }
+}
+
+#[test]
 fn dangers_in_a_configuration_file_are_found() -> std::io::Result<()> {
     let file = tempfile::NamedTempFile::new()?;
     for (text, dangers) in [
         ("name: a\n# initial-cluster: a=x,b=y\nclient-transport-security:\n  cert-file:\n  auto-tls: false\n", 0),
+        ("", 0),
+        ("proxy: 'off'\ndiscovery:\ncors:\ninitial-cluster-state: 'new'\n", 0),
+        ("name: [unclosed\n", 1),
         ("peer-transport-security:\n  cert-file: /a.crt\n", 0),
         ("client-transport-security:\r\n  cert-file: '/a.crt' # ours\r\n", 1),
         (r#"{"client-transport-security": {"auto-tls": true}}"#, 1),
