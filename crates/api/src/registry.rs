@@ -126,6 +126,7 @@ macro_rules! for_each_action {
             EnableEtcdArchive,
             EnableEtcdInstanceDeletionProtection,
             EnableEtcdInternet,
+            EndCallerSession,
             FinishEtcdMigration,
             GetCallerIdentity,
             GetCallerPermissions,

@@ -1,7 +1,7 @@
 //! The facts about connections from before access was narrowed.
 
 /// Declares the facts that are passed in, together with those of this file.
-macro_rules! with_access_facts { ($($other:tt)+) => { with_sickness_facts! {
+macro_rules! with_access_facts { ($($other:tt)+) => { with_bump_facts! {
     $($other)+
 
     // Open connections.
