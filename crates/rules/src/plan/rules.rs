@@ -5,10 +5,10 @@ use cetcd_core::desired::instance::Hosting;
 use cetcd_text::Text;
 
 use super::{
-    Action, Fact, Inputs, IntoPlan, Plan, auth, certificates, connections, cordon, corrupt, creation, defragment, deletion,
-    diverged, downgrade, endpoint, external, hibernation, internet, jobs, maintenance, membership, migration, nodes,
-    objects, peer_urls, recovery, release, remedies, requested, restart, restore, rollback, rolling, shrink, space,
-    unresponsive,
+    Action, Fact, Inputs, IntoPlan, Plan, auth, certificates, connections, cordon, corrupt, creation, defragment,
+    deletion, diverged, downgrade, endpoint, external, hibernation, internet, jobs, maintenance, membership, migration,
+    nodes, objects, peer_urls, recovery, release, remedies, requested, restart, restore, rollback, rolling, shrink,
+    space, unresponsive,
 };
 
 /// The clusters that a rule applies to.

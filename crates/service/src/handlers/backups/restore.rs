@@ -261,7 +261,8 @@ impl Service {
             PrometheusChoice::Unwatched
         };
         let root_passwords = self.passwords_for_copy(context, &source, &spec, root_password).await?;
-        let wanted = CreateParams { spec, backup_password: None, watch, client_ca, root_passwords, archive: target.archive };
+        let wanted =
+            CreateParams { spec, backup_password: None, watch, client_ca, root_passwords, archive: target.archive };
         let original = self.original_settings(context, &source);
         if let Some(request) = fresh_snapshot.clone().filter(|_| !dry_run::is_active()) {
             // The snapshot must be recorded first, and a copy that is refused must not leave one behind.
