@@ -8,6 +8,8 @@ from support.interface import breaks, columns, describe, from_text, metrics
 from support.waiting import until
 
 (BASELINE,) = (Path(__file__).parent / "fixtures").glob("interface-*.txt")
+# Each has its upgrade step in the changelog.
+INTENDED_BREAKS = {f"command cetcd {command}: --latest was removed or changed" for command in ("restore", "snapshot restore")}
 RELEASED = "command cetcd get: --wide argument1\nrequired by command cetcd get: argument1\napi cetcd Etcd: Size=integer\n"
 
 
@@ -16,7 +18,7 @@ def test_released_interface_is_still_offered(server):
     with contextlib.suppress(AssertionError):  # missing metrics are named below
         until("every metric is collected", lambda: set(released["metrics"]) <= set(metrics(server)), 60)
     found = breaks(released, current | {"metrics": metrics(server)})
-    assert not found, "\n".join(found)
+    assert set(found) == INTENDED_BREAKS, "\n".join(found)
 
 
 @pytest.mark.parametrize(

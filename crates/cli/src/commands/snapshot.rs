@@ -345,7 +345,6 @@ fn list(client: &Client, id: Option<&str>) -> Result<()> {
     ui.print_wide(&serde_json::Value::Array(data), &headings, rows, &chosen)
 }
 
-/// The service deletes the objects in the background, so this waits briefly for the outcome.
 fn delete_all(client: &Client, id: &str) -> Result<()> {
     client.call(&DeleteEtcdBackupsRequest { instance_id: id.into() })?;
     let request = DescribeEtcdBackupsRequest { instance_id: id.into(), limit: Some(1), ..Default::default() };
@@ -367,6 +366,7 @@ fn delete_all(client: &Client, id: &str) -> Result<()> {
     Ok(())
 }
 
+/// The service deletes the objects in the background, so this waits briefly for the outcome.
 fn delete(client: &Client, id: &str, name: &str, record_only: bool) -> Result<()> {
     let ui = client.ui();
     let (instance_id, record_only) = (id.to_owned(), record_only.then_some(true));

@@ -272,9 +272,9 @@ impl Service {
         self.create_copy(&there, &wanted, &original).await
     }
 
-    /// The root passwords that cetcd tries when it logs in to a copy, or gives to root if it has to turn authentication on. Reusing the
-    /// source's passwords gives the caller no new access: copying its data needs the same permission as setting its
-    /// root password.
+    /// The root passwords that cetcd tries when it logs in to a copy, or gives to root if it has to turn
+    /// authentication on. Reusing the source's passwords gives the caller no new access: copying its data needs the
+    /// same permission as setting its root password.
     async fn passwords_for_copy(
         &self,
         context: &Context,

@@ -229,6 +229,7 @@ impl Service {
             source: instance.id.clone(),
             snapshot: request.snapshot_name.clone(),
             object: None,
+            restores_users: false,
             skip_backup: false,
             moment: None,
             recovery: None,

@@ -76,8 +76,8 @@ impl Service {
                 source: id.clone(),
                 snapshot: snapshot.name.clone(),
                 object: Some(snapshot.object.clone()),
-                // A safety backup needs a quorum.
                 restores_users: false,
+                // A safety backup needs a quorum.
                 skip_backup: true,
                 moment: None,
                 recovery: Some(salvage.end.entry()),
