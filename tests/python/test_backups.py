@@ -1,7 +1,6 @@
 """Backups by the official SDK: policies, snapshots under load, restores in place and into a new instance, damage, kills."""
 
 import json
-import random
 import shutil
 import subprocess
 import time
@@ -16,31 +15,10 @@ from support.life import credentials_of, described, quiet, refused, wait_until_g
 from support.members import health, made, member_processes
 from support.server import VERSIONS
 from support.store import edit, never_due
+from support.snapshots import backups, fill, one, taken
 from support.waiting import RESTORE_TEST_TIMEOUT, until
 
 MEGABYTE = 1_000_000
-
-
-def backups(api, instance, **filters):
-    wanted = [{"Name": name, "Values": [value]} for name, value in filters.items()]
-    return api.extension("DescribeEtcdBackups", {"InstanceId": instance, "Filters": wanted, "Limit": 100})["Backups"]
-
-
-def one(api, instance, name):
-    found = backups(api, instance, name=name)
-    return found[0] if found else None
-
-
-def taken(api, instance, name, patience=120):
-    """A snapshot that was asked for through the SDK and is there."""
-    api.call("CreateEtcdSnapshot", {"InstanceId": instance, "SnapshotName": name})
-
-    def done():
-        backup = one(api, instance, name)
-        assert backup["State"] != "failed", backup
-        return backup["State"] == "done" and backup
-
-    return until(f"the snapshot {name} is there", done, patience, 0.1)
 
 
 def restored(api, params, patience=180):
@@ -59,14 +37,6 @@ def restored(api, params, patience=180):
     until(f"the restore of {instance} is done", over, patience, 0.1)
     assert described(api, instance)["Status"] == "running"
     return instance
-
-
-def fill(endpoint, certificates, megabytes):
-    """Random values, which do not compress, of 500 kB each."""
-    chance = random.Random(7)
-    with Client(endpoint, certificates) as client:
-        for number in range(2 * megabytes):
-            client.put(f"bulk/{number:05}", chance.randbytes(250_000).hex(), 30)
 
 
 def held(version, endpoint, certificates, megabytes):

@@ -11,6 +11,7 @@ import grpc
 import pytest
 from support import archive
 from support.bed import CONTROL, REPLACE_AFTER, UNPULLABLE, config, kubectl, members, needs_bed
+from support.command import cetcd
 from support.etcd import Client, etcdctl, write_credentials
 from support.kubectl import CHART
 from support.resources import Resources

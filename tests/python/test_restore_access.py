@@ -5,16 +5,16 @@ import threading
 
 import grpc
 import pytest
+from support.auth_cluster import Cluster
 from support.clients import Sdk
 from support.command import cetcd, output_of
 from support.etcd import Client
 from support.members import health, member_processes, wipe
 from support.progress import caught_up
+from support.restore_subject import Subject
 from support.server import installed
+from support.snapshots import taken
 from support.waiting import until
-from test_auth import Cluster
-from test_backups import taken
-from test_restore_preparation import Subject
 
 pytestmark = pytest.mark.timeout(400)
 ROOT = "root:root-now"
@@ -64,10 +64,13 @@ def restore(cluster, *flags):
     return output
 
 
-@pytest.mark.parametrize(("line", "mode", "size", "flags"), [
-    ("v3.5", "plain", 1, []),
-    pytest.param("v3.6", "certificates", 3, ["--skip-backup"], marks=pytest.mark.variant),
-])
+@pytest.mark.parametrize(
+    ("line", "mode", "size", "flags"),
+    [
+        ("v3.5", "plain", 1, []),
+        pytest.param("v3.6", "certificates", 3, ["--skip-backup"], marks=pytest.mark.variant),
+    ],
+)
 def test_users_stay_unless_the_flag_takes_the_backups(own_server, tmp_path, line, mode, size, flags):
     cluster = with_changed_users(own_server, installed(line), tmp_path, mode, size)
     before = listed(cluster)
@@ -151,9 +154,15 @@ def test_late_writes_that_the_archive_has_are_not_quarantined(own_server, versio
     obstacle = member / "data.making"
     obstacle.write_text("")
     subject.restore()
-    until("the safety backup is taken", lambda: any(
-        one["Name"].startswith("before-restore") and one["State"] == "done"
-        for one in subject.api.extension("DescribeEtcdBackups", {"InstanceId": subject.id})["Backups"]), 60, 0.02)
+    until(
+        "the safety backup is taken",
+        lambda: any(
+            one["Name"].startswith("before-restore") and one["State"] == "done"
+            for one in subject.api.extension("DescribeEtcdBackups", {"InstanceId": subject.id})["Backups"]
+        ),
+        60,
+        0.02,
+    )
     with Client(subject.endpoint, subject.certificates) as client:
         revision = client.put("key", "late")
     caught_up(own_server, subject.id, "archive", revision=revision)

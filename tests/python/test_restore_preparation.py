@@ -1,47 +1,16 @@
 """A restore in place prepares while the cluster serves, and then needs only a majority."""
 
-import grpc
 import pytest
-from support.changes import tasks_of, until_idle
-from support.clients import Sdk
+from support.changes import until_idle
 from support.disk import leave_free, server_with_mount
-from support.etcd import Client, etcdctl
-from support.life import quiet
-from support.members import health, made, member_processes, one_cluster
+from support.members import health, member_processes, one_cluster
+from support.restore_subject import Subject
 from support.server import NO_RATE_LIMIT
 from support.waiting import until
-from test_backups import fill, restored, taken
+from test_backups import restored, taken
 
 pytestmark = pytest.mark.timeout(240)
 MB = 1_000_000
-
-
-class Subject:
-    """An instance whose key is `before` in the snapshot `s` and `after` now."""
-
-    def __init__(self, server, version, directory, size, megabytes=0):
-        self.api = Sdk(server)
-        self.id, etcd, self.certificates = made(server, version, directory, size)
-        self.endpoint = etcd["Endpoint"]
-        self.request = {"InstanceId": self.id, "SnapshotName": "s"}
-        quiet(self.api, self.id)
-        etcdctl(version, self.endpoint, self.certificates, "put", "key", "before")
-        taken(self.api, self.id, "s")
-        etcdctl(version, self.endpoint, self.certificates, "put", "key", "after")
-        fill(self.endpoint, self.certificates, megabytes)
-
-    def restore(self):
-        self.api.extension("RestoreEtcdSnapshot", self.request)
-
-    def task(self):
-        return next(task for task in tasks_of(self.api, self.id) if task["TaskType"] == "restore_remote_snapshot")
-
-    def serves(self, value):
-        try:
-            with Client(self.endpoint, self.certificates) as client:
-                return client.get("key", 1) == value
-        except grpc.RpcError:
-            return False
 
 
 @pytest.mark.variant

@@ -31,7 +31,11 @@ export function DeletedInstances() {
         <Alert
           key={instance.InstanceId}
           theme="warning"
-          message={t('deleted.quarantined', { name: nameOf(instance), why: instance.QuarantineMsg, place: instance.QuarantinedIn ?? '' })}
+          message={t('deleted.quarantined', {
+            name: nameOf(instance),
+            why: instance.QuarantineMsg,
+            place: instance.QuarantinedIn ?? '',
+          })}
         />
       ))}
       <Table
