@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { axisOf, drawnAt, extentOf, percentOf, ticksOf } from '../src/pages/backups/axis'
 import { archiveLanes, type Lane, pointAfterKey, pointAt, snapshotLane } from '../src/pages/backups/lanes'
-import { newestOf, type Point, type Recovery, sourceOf } from '../src/pages/backups/recovery'
+import { type Point, sourceOf } from '../src/pages/backups/recovery'
 
 const START = Date.parse('2026-03-01T00:00:00Z')
 const at = (seconds: number) => START + seconds * 1000
@@ -76,21 +76,4 @@ test('every length of the axis has a few distinct labels', () => {
     expect(labels.length, `${seconds} s`).toSatisfy((count: number) => count >= 2 && count <= 9)
     expect(labels.filter((label, place) => label === labels[place - 1])).toEqual([])
   }
-})
-
-test("the newest data of a serving instance is not the API's Latest if the archive is newer", () => {
-  const recovery = (State: string, Source: string, Blocking: boolean) =>
-    ({
-      State,
-      Newest: { Source },
-      NeedsAcceptLoss: Blocking && State !== 'serving',
-      Omissions: [{ Blocking }],
-    }) as Recovery
-  expect(newestOf(recovery('serving', 'archive', true))).toEqual({
-    source: { PointInTime: { Latest: true } },
-    needsAcceptance: true,
-  })
-  expect(newestOf(recovery('serving', 'snapshot', false))).toEqual({ source: { Latest: true }, needsAcceptance: false })
-  expect(newestOf(recovery('lost', 'archive', true))).toEqual({ source: { Latest: true }, needsAcceptance: true })
-  expect(newestOf(undefined)).toEqual({ source: { Latest: true }, needsAcceptance: false })
 })

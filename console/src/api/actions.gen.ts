@@ -46,6 +46,7 @@ import type {
   EtcdOwner,
   EtcdPeerCredentials,
   EtcdPermission,
+  EtcdPermissionBypass,
   EtcdPointInTime,
   EtcdPrometheus,
   EtcdReadProgress,
@@ -424,9 +425,19 @@ export interface DeleteEtcdArchiveResponse {
   RequestId: string
 }
 
+export interface DeleteEtcdBackupsRequest {
+  InstanceId: string
+  DryRun?: boolean | null
+}
+
+export interface DeleteEtcdBackupsResponse {
+  RequestId: string
+}
+
 export interface DeleteEtcdInstanceRequest {
   InstanceId: string
   DiscardData?: boolean | null
+  SkipBackup?: boolean | null
   FinalSnapshotName?: string | null
   DryRun?: boolean | null
 }
@@ -467,6 +478,7 @@ export interface DeleteEtcdRoleRequest {
 }
 
 export interface DeleteEtcdRoleResponse {
+  OpenConnections?: string | null
   RequestId: string
 }
 
@@ -509,6 +521,7 @@ export interface DeleteEtcdUserRequest {
 
 export interface DeleteEtcdUserResponse {
   Certificates?: EtcdCertificate[] | null
+  OpenConnections?: string | null
   RequestId: string
 }
 
@@ -642,6 +655,7 @@ export interface DescribeEtcdBackupsResponse {
   TotalCount: number
   Policies: EtcdBackupPolicy[]
   Restoring?: EtcdRestoreTransfer | null
+  RestoreNotes: string[]
   StorageMsg: string
   DeletedWithInstance?: boolean | null
   RequestId: string
@@ -1225,6 +1239,7 @@ export interface DescribeEtcdUsersResponse {
   Users?: EtcdUser[] | null
   TotalCount: number
   AuthEnabled: boolean
+  PermissionBypass?: EtcdPermissionBypass | null
   RequestId: string
 }
 
@@ -1905,6 +1920,7 @@ export interface RestoreEtcdSnapshotRequest {
   AcceptLoss?: boolean | null
   NewInstance?: EtcdRestoreTarget | null
   SkipBackup?: boolean | null
+  RestoreUsers?: boolean | null
   RootPassword?: string | null
   DryRun?: boolean | null
 }
@@ -1912,6 +1928,7 @@ export interface RestoreEtcdSnapshotRequest {
 export interface RestoreEtcdSnapshotResponse {
   InstanceId: string
   SnapshotName: string
+  TakesSnapshot: boolean
   RestoredTime?: string | null
   Warnings: string[]
   RequestId: string
@@ -1935,6 +1952,7 @@ export interface RevokeEtcdCertificateRequest {
 export interface RevokeEtcdCertificateResponse {
   State: string
   ConnectionsEndBy?: string | null
+  OpenConnections?: string | null
   RequestId: string
 }
 
@@ -2001,6 +2019,7 @@ export interface SetEtcdRoleRequest {
 }
 
 export interface SetEtcdRoleResponse {
+  OpenConnections?: string | null
   RequestId: string
 }
 
@@ -2013,6 +2032,7 @@ export interface SetEtcdUserRequest {
 }
 
 export interface SetEtcdUserResponse {
+  OpenConnections?: string | null
   RequestId: string
 }
 
@@ -2239,6 +2259,7 @@ export interface Actions {
   DefragmentEtcdMembers: { request: DefragmentEtcdMembersRequest; response: DefragmentEtcdMembersResponse }
   DeleteAccessKey: { request: DeleteAccessKeyRequest; response: DeleteAccessKeyResponse }
   DeleteEtcdArchive: { request: DeleteEtcdArchiveRequest; response: DeleteEtcdArchiveResponse }
+  DeleteEtcdBackups: { request: DeleteEtcdBackupsRequest; response: DeleteEtcdBackupsResponse }
   DeleteEtcdInstance: { request: DeleteEtcdInstanceRequest; response: DeleteEtcdInstanceResponse }
   DeleteEtcdKey: { request: DeleteEtcdKeyRequest; response: DeleteEtcdKeyResponse }
   DeleteEtcdPrometheus: { request: DeleteEtcdPrometheusRequest; response: DeleteEtcdPrometheusResponse }

@@ -96,6 +96,7 @@ export const CHANGES: ReadonlySet<string> = new Set([
   'DefragmentEtcdMembers',
   'DeleteAccessKey',
   'DeleteEtcdArchive',
+  'DeleteEtcdBackups',
   'DeleteEtcdInstance',
   'DeleteEtcdKey',
   'DeleteEtcdPrometheus',

@@ -253,6 +253,9 @@ export interface EtcdDeletedInstance {
   Name?: string | null
   LastBackupAt?: string | null
   Restore?: EtcdRestoreStep | null
+  KeptUntil?: string | null
+  QuarantinedIn?: string | null
+  QuarantineMsg: string
 }
 
 export interface EtcdEvent {
@@ -480,6 +483,12 @@ export interface EtcdPermission {
   Encoding?: string | null
 }
 
+export interface EtcdPermissionBypass {
+  Version: string
+  FixedVersion: string
+  Advice: string
+}
+
 export interface EtcdPointInTime {
   Time?: string | null
   Latest?: boolean | null
@@ -561,6 +570,7 @@ export interface EtcdRestoreTarget {
   EtcdVersion?: string | null
   Size?: number | null
   DiskSize?: number | null
+  Archive?: boolean | null
   CustomDomains?: string | null
   CustomIPs?: string | null
   MaxRequestBytes?: number | null
@@ -669,6 +679,7 @@ export interface EtcdSubnet {
   SubnetId: string
   Zone: string
   ArchiveSupported?: boolean | null
+  ArchiveByDefault?: boolean | null
   DefaultVersion?: string | null
 }
 
