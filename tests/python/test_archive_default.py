@@ -32,7 +32,7 @@ def state(server, name):
 
 
 def daily_snapshots(server, name):
-    (policy,) = cetcd(server, "backup-policy", "list", name, "-o", "json")["Policies"]
+    (policy,) = cetcd(server, "backup-policy", "list", name, "-o", "json")
     return policy["KeepDaily"]
 
 
@@ -135,7 +135,7 @@ def test_scheduled_snapshots_leave_a_small_disk_to_the_archive(version):
         for hour in range(10):
             assert shop.next_snapshot(HOUR)["State"] == "done"
             revision = shop.client.put(f"/later/{hour}", os.urandom(400_000).hex())
-            archive.archived(server, shop.id, revision)
+            until("the write is archived", lambda goal=revision: shop.call("DescribeEtcdArchive")["LatestRevision"] >= goal, 60)
             assert shutil.disk_usage(disk).free > 200 * MB
 
 

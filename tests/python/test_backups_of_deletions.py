@@ -168,7 +168,8 @@ def test_only_what_was_kept_automatically_expires(version):
         server.kill()
         server.clock.advance(6 * DAY)
         server.start()
-        server.cetcd("snapshot", "test", saved, "mine")
+        # The creation takes longer than a pass of every loop.
+        server.cetcd("create", "later", "--size", "1", "--version", version)
         assert set(kept()) == {saved, blocked} and place.exists()
 
         server.kill()

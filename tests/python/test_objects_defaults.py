@@ -26,12 +26,12 @@ DIFFERENCES = {
         "backup_url": "Backups must outlive the data volume.",
         "store_master_key": "So must the key that opens them.",
     },
-    "chart": DATA_DIR
-    | {
+    "chart": {
         "listen": "A Service does not reach the loopback address.",
         "tls_cert": "The API's certificate is in a Secret.",
         "tls_key": "So is its key.",
         "store_master_key": "The master key must outlive the volume.",
+        "master_key": "That is the flag for the same setting.",
         "networks": "Members run as pods.",
         "kubernetes": "These settings exist only for pods.",
     },

@@ -47,7 +47,7 @@ def test_watch_from_before_a_recovery_gets_a_compaction_error(own_server, versio
         assert min(written) > seen and client.get("/kept") == "before"
         with pytest.raises(WatchCancelled):
             next(client.watch("/watched/", seen + 1, []))
-    assert "the revision jumped to" in said and "must restart" not in said, said
+    assert "The revision jumped to" in said and "must restart" not in said, said
     until("the instance is healthy", lambda: not problems(Sdk(server), instance), 60)
 
 
@@ -61,7 +61,7 @@ def test_archive_and_backups_continue_after_the_bump(own_server, version, tmp_pa
     lose_quorum(server, instance, certificates)
     api = Sdk(server)
 
-    assert "the revision jumped to" in output_of(server, "recover", instance, "--skip-archive", "--yes")
+    assert "The revision jumped to" in output_of(server, "recover", instance, "--skip-archive", "--yes")
     cetcd(server, "kv", "put", instance, "/kept", "after")
     cetcd(server, "snapshot", "create", instance, "after")
     until("the replaced data is deleted", lambda: not list(server.data_dir.glob(f"runtime/replaced/{instance}/*")), 60)

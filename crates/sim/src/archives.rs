@@ -396,7 +396,8 @@ impl<'a> Scenario<'a> {
             }
         }
         let catalog = catalog.unwrap_or_default();
-        let latest = found.latest().filter(|_| !found.needs_acceptance());
+        // A live cluster has the latest data itself.
+        let latest = found.latest().filter(|_| !found.needs_acceptance() && !found.is_live);
         let chosen = latest.map(|latest| checks::restored_data(&self.world, &catalog, latest)).transpose()?.flatten();
         let decided = self.decided;
         let is_rejected = |data: WriteId| data < decided.writes && !self.world.includes_write(decided.data, data);

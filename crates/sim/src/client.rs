@@ -204,6 +204,13 @@ impl Client {
         }
     }
 
+    /// Deletes an instance without a final snapshot.
+    pub async fn discard(&self, id: &InstanceId) -> Result<(), Error> {
+        let (instance_id, discard_data) = (id.to_string(), Some(true));
+        let request = api::DeleteEtcdInstanceRequest { instance_id, discard_data, ..Default::default() };
+        self.send::<api::DeleteEtcdInstance>(request).await
+    }
+
     /// Releases an instance: fetches the release's files, and then confirms with their checksum.
     pub(crate) async fn release(&self, id: &InstanceId) -> Result<(), Error> {
         let request = |checksum| api::ReleaseEtcdInstanceRequest { instance_id: id.to_string(), checksum };

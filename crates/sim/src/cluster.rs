@@ -269,7 +269,8 @@ impl Host {
     /// Makes one write. All members that are up also receive the earlier ones.
     fn replicate_write(&mut self, id: &InstanceId, now: i64) {
         let is_closed = self.being_deleted.contains(id) && !self.routes.contains_key(id);
-        let has_clients = !is_closed || self.clients_bypass_endpoint;
+        let is_emptied = self.recovering.contains(id) && self.routes.get(id).is_none_or(|one| one.backends.is_empty());
+        let has_clients = (!is_closed || self.clients_bypass_endpoint) && !is_emptied;
         let Some(cluster) = self.clusters.get_mut(id) else { return };
         let before = cluster.acknowledged;
         let next = before + u64::from(has_clients);

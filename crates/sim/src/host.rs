@@ -88,6 +88,8 @@ pub(crate) struct Host {
     pub being_deleted: BTreeSet<InstanceId>,
     /// Whether those writes continue instead.
     pub clients_bypass_endpoint: bool,
+    /// The instances in a forced recovery. They get no writes while their endpoint has no backends.
+    pub recovering: BTreeSet<InstanceId>,
     pub violations: Vec<String>,
     /// No event is due before this time. 0 if that is unknown.
     pub quiet_until: i64,

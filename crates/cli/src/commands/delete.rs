@@ -23,7 +23,7 @@ use crate::{
     waiting::{Poll, TimedOut, WaitLimit, is_unreachable, poll_until},
 };
 
-/// Delete an instance, after a final snapshot. An attached cluster is only detached
+/// Back up and delete an instance, or detach an attached cluster
 #[derive(Debug, clap::Args)]
 #[expect(clippy::struct_excessive_bools, reason = "each is a flag")]
 #[command(add = Common(16))]

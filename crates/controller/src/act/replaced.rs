@@ -1,6 +1,6 @@
 //! Preserves the users and the last writes of the data that a restore replaces. See `docs/design/backups.md#the-replaced-data`.
 
-use cetcd_archive::record::{self, ArchiveRecord};
+use cetcd_archive::record::ArchiveRecord;
 use cetcd_core::{
     Status,
     observed::{ObservedMember, Process, stored_data::StoredData},
@@ -88,8 +88,8 @@ pub(super) async fn examine(world: &World, subject: &Subject<'_>) -> Result<Rest
 
     let (copies, _) = read_copies(world, subject).await;
     if !begun.quarantines_replaced_data() {
-        let archive = record::get(world.store.as_ref(), id).await?;
-        let archived = archive.and_then(|archive| archived_revision(&archive.value, status.cluster_id));
+        let archive = world.archive.as_ref().and_then(|archive| archive.cached_record(&subject.instance.value));
+        let archived = archive.and_then(|archive| archived_revision(&archive, status.cluster_id));
         let backed_up = begun.replaced.safety_revision.max(archived.unwrap_or(0));
         begun.replaced.late_writes = late_writes(&copies, status.members.len(), backed_up);
     }

@@ -112,7 +112,9 @@ impl Cluster {
         let is_attached = !instance.spec.hosting.is_hosted();
         let fails = |kind| status.conditions.iter().any(|one| one.kind == kind && !one.holds);
         let lacks_quorum = fails(ConditionKind::Quorum) || (is_attached && fails(ConditionKind::ClusterAccessible));
-        let runs = status.cluster_id.is_some() && !status.is_dormant() && !instance.spec.requests.deleting;
+        let is_replaced =
+            instance.spec.requests.deleting || status.restore.in_progress().is_some_and(|one| one.committed);
+        let runs = status.cluster_id.is_some() && !status.is_dormant() && !is_replaced;
         let serving = Self {
             is_live: runs && fallen.is_none() && !lacks_quorum,
             fallen: fallen.and_then(|_| status.branch()?.loss),

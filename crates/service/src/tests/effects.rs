@@ -96,7 +96,7 @@ impl World {
             ("DescribeEtcdUndo", "Key", "Prefix", json!("/a")),
             ("UndoEtcdKeys", "Key", "Prefix", json!("/a")),
         ] {
-            if info.name == action && request[name].is_null() && request[other].is_null() {
+            if info.name == action && [name, other, "Latest"].iter().all(|one| request[one].is_null()) {
                 request[name] = value;
             }
         }
@@ -193,6 +193,10 @@ async fn scenario(action: &str, effect: &Effect, parameter: &str) -> (World, Val
     if action == "DeleteEtcdBackups" {
         world.bench.write(Txn::new().delete(records::instance_key(&world.id))).await;
     }
+    if parameter.ends_with("Latest") {
+        // The cluster's revision is in no backup.
+        *world.bench.clusters.applied.lock().unwrap() = vec![Some(20); 3];
+    }
     if parameter == "FinalSnapshotName" {
         // No controller runs, so the request repeats one whose snapshot is finished.
         let mut snapshot = snapshots::taken(&world.bench, &world.id, "final").await;
@@ -226,6 +230,8 @@ async fn scenario(action: &str, effect: &Effect, parameter: &str) -> (World, Val
         "MaxSizeMiB" => json!({ "MaxSizeMiB": 1 }),
         "RetentionDays" => json!({ "RetentionDays": 1 }),
         "PointInTime.BeforeDeleteOf" => json!({ "PointInTime": { "BeforeDeleteOf": "/a" } }),
+        "Latest" => json!({ "Latest": true, "NewInstance": {} }),
+        "PointInTime.Latest" => json!({ "PointInTime": { "Latest": true }, "NewInstance": {} }),
         "AllowKeys" => json!({ "AllowKeys": "write" }),
         "Purpose" if effect == Effect::DELETES_KEYS => json!({ "Purpose": "kv del" }),
         "Purpose" if effect == Effect::SETS_KEYS => json!({ "Purpose": "kv put" }),
@@ -351,7 +357,8 @@ async fn explicit_deny_holds_for_every_declared_effect() {
         // Without a deny, the action's own permission is enough unless the effect needs an allow.
         let only = policy("allow", &format!("{}:{}", info.product.name(), info.name), "*");
         let answer = world.send_as(&[&only], info.name, &request).await;
-        assert_eq!(is_refusal(&answer), !effect.needs.is_empty(), "{} {parameter}: {answer:?}", info.name);
+        let needs_allow = !effect.needs.is_empty() || request.get("NewInstance").is_some();
+        assert_eq!(is_refusal(&answer), needs_allow, "{} {parameter}: {answer:?}", info.name);
     }
 }
 

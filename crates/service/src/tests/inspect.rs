@@ -27,7 +27,7 @@ pub struct Clusters {
     /// The metrics of every member, or the reason why they cannot be read.
     pub metrics: Mutex<Result<String, String>>,
     /// Each member's applied index. A member without one does not respond.
-    applied: Mutex<Vec<Option<u64>>>,
+    pub applied: Mutex<Vec<Option<u64>>>,
     page: Mutex<Option<KeyPage>>,
     /// Whether authentication is on. `None` if no member responds.
     pub auth: Mutex<Option<bool>>,
@@ -64,7 +64,7 @@ impl Responses for Clusters {
         let applied = self.applied.lock().unwrap().get(ordinal(target) as usize).copied().flatten();
         let applied = applied.ok_or_else(|| no_response(std::slice::from_ref(target)))?;
         Ok(MemberStatus {
-            cluster_id: 1,
+            cluster_id: 7,
             member_id: ordinal(target).into(),
             leader_id: Some(0),
             learner: ordinal(target) == 2,
@@ -78,6 +78,11 @@ impl Responses for Clusters {
             quota_bytes: None,
             errors: Vec::new(),
         })
+    }
+
+    fn members(&self, through: &[Target]) -> cetcd_cluster::Result<Vec<cetcd_cluster::ClusterMember>> {
+        let responds = self.applied.lock().unwrap().iter().any(Option::is_some);
+        responds.then(Vec::new).ok_or_else(|| no_response(through))
     }
 
     fn auth_enabled(&self, through: &[Target]) -> cetcd_cluster::Result<bool> {

@@ -54,6 +54,8 @@ async fn open_migration_refuses_every_other_change() {
     let before = bench.everything().await;
     let changes = cetcd_api::actions().iter().filter(|info| info.changes && matches!(info.target, Target::Instance(_)));
     let mut requests: Vec<_> = changes
+        // It is refused for every instance that exists.
+        .filter(|info| info.name != "DeleteEtcdBackups")
         .filter(|info| ACCEPTED_CHANGES.split_whitespace().all(|name| name != info.name))
         .map(|info| (info.name, json!({})))
         .collect();

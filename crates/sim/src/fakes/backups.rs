@@ -227,6 +227,7 @@ impl Backups for SimBackups {
         let apply = |state: &mut State| {
             let contents = contents_of_member(state, member, None)?;
             let (file, revision) = (member.instance.to_string(), contents.revision);
+            state.host.replaced.backed_up.insert(contents.cluster_id, revision.unsigned_abs());
             state.host.fetched.insert(file.clone(), contents);
             Ok(LocalSnapshot { file: file.into(), revision, folder: None })
         };

@@ -76,6 +76,8 @@ impl SimStore {
             audit.commit(changes, host, trace, *now);
             let keeping = audit.instances.values().filter(|instance| instance.spec.requests.deletion.is_some());
             host.being_deleted = keeping.map(|instance| instance.id.clone()).collect();
+            let recovering = audit.status.iter().filter(|(_, status)| status.quorum.recovery().is_some());
+            host.recovering = recovering.map(|(id, _)| id.clone()).collect();
         }
         Ok(outcome)
     }

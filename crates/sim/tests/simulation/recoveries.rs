@@ -19,8 +19,9 @@ fn status(sim: &Sim, id: &InstanceId) -> Status {
 
 /// An instance that has just lost two of its three members, with its status from before.
 fn after_quorum_loss(seed: u64) -> (Sim, Scheduler, InstanceId, Status) {
-    let (sim, mut schedule, id) = accepted(seed, "etcd-bump0000", 3);
+    let (sim, _, id) = accepted(seed, "etcd-bump0000", 3);
     sim.enable_automatic_recovery();
+    let mut schedule = Scheduler::new(&sim);
     converge(&sim, &mut schedule);
     let before = status(&sim, &id);
     sim.lose_data(&id, 1);

@@ -174,7 +174,7 @@ async fn an_instance_is_not_gone_while_a_restore_test_of_it_runs() {
     };
     let deleting = async {
         begun.notified().await;
-        client.delete(&id).await.unwrap();
+        client.discard(&id).await.unwrap();
         let mut reconciler = Reconciler::new(world.clone(), Metrics::default(), id.clone());
         while reconciler.reconcile().await.unwrap() != ReconcileOutcome::Gone {}
         world.slots.try_acquire_restore_test_slot(&id).is_some()

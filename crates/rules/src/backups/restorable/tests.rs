@@ -80,10 +80,10 @@ fn after_loss(snapshots: &[Snapshot], archive: &ArchiveSummary) -> String {
 }
 
 #[test]
-fn latest_is_a_snapshot_only_while_the_cluster_serves() {
+fn latest_is_the_newest_backup_and_needs_acceptance_only_after_a_loss() {
     let (snapshots, archive) = ([snapshot(5, 1, 5)], archive(&[(1, &[(1, 9)], 12)]));
     let serving = of(&snapshots, &archive, &Cluster::new(State::Serving));
-    assert_eq!([verdict(&serving), short(serving.newest.as_ref())], ["p-5", "1@9"]);
+    assert_eq!(verdict(&serving), "1@9");
     for state in [State::Lost, State::Deleted, State::RolledBack] {
         assert_eq!(verdict(&of(&snapshots, &archive, &Cluster::new(state))), "1@9 gap");
     }

@@ -219,7 +219,8 @@ fn plain_service_restarts_nobody_while_a_member_is_down_or_it_is_paused() {
     world.observed.members[1].process = Process::Unknown;
     world.observed.members[1].health = Health::NotAsked;
     world.observed.endpoint.backends.remove(1);
-    assert!(matches!(world.reconcile(6), Step::Wait { .. }));
+    let step = world.reconcile(6);
+    assert!(matches!(step, Step::Wait { .. }), "{step:?}");
     assert_eq!(world.status.old_connections.members.len(), 3);
 }
 
