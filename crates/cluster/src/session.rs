@@ -440,8 +440,21 @@ impl Session {
         Ok(self.call(DEFRAGMENT_TIMEOUT, defragment).await.map(|_| ())?)
     }
 
+    /// Hashes the keys up to `revision`, or up to the newest revision if it is 0.
+    ///
+    /// If the member is compacted at exactly `revision`, etcd 3.4 refuses the request, and later versions return a cached
+    /// hash of the data before that compaction. A request for the newest revision has neither problem.
     pub async fn hash_kv(&self, revision: i64) -> Result<KvHash> {
-        self.status().await?;
+        if self.status().await?.revision == revision {
+            let newest = self.request_hash(0).await?;
+            if newest.revision == revision {
+                return Ok(newest);
+            }
+        }
+        self.request_hash(revision).await
+    }
+
+    async fn request_hash(&self, revision: i64) -> Result<KvHash> {
         let hash = || async { self.client.maintenance_client().hash_kv(revision).await };
         let answer = self.call(SCAN_TIMEOUT, hash).await.map_err(|failure| failure.into_revision_error(revision))?;
         let revision = match (answer.hash_revision(), revision) {

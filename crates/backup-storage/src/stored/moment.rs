@@ -181,6 +181,12 @@ impl StoredBackups {
         match findings.failure {
             Some(reason) => Err(refusal_error(reason)),
             None if live.is_none_or(|live| findings.hash_kv == Some(live.hash)) => Ok(()),
+            // etcd may have returned the hash that it cached before the compaction.
+            None if live
+                .is_some_and(|live| live.compact_revision == live.revision && findings.revision > live.revision) =>
+            {
+                Err(inconclusive("a lease expired in the temporary member before its keys were hashed".to_owned()))
+            }
             None if is_other_minor && is_fed_by_watch(&moment.timeline) => Err(inconclusive(
                 "the cluster's minor version of etcd is not available, and another may hash differently".to_owned(),
             )),

@@ -209,6 +209,12 @@ async fn same_everywhere(admin: &ClusterClient, all: &[Target]) {
     assert_eq!(admin.hash_kv(&all[0], 0).await.unwrap(), hashes[0]);
     let gone = admin.hash_kv(&all[0], 2).await.unwrap_err();
     assert!(matches!(gone, Error::Compacted { revision: 2 }), "{gone}");
+
+    // etcd caches a hash for the revision of a compaction, and that hash names the previous compaction.
+    let physical = etcd_client::CompactionOptions::new().with_physical();
+    writer.compact(revision, Some(physical)).await.unwrap();
+    let idle = admin.hash_kv(&all[1], revision).await.unwrap();
+    assert_eq!((idle.compact_revision, idle.revision), (revision, revision));
 }
 
 #[tokio::test]
