@@ -14,7 +14,10 @@ use cetcd_core::{
 };
 use jiff::{SignedDuration, Timestamp};
 
-use crate::{Span, record::ArchiveRecord};
+use crate::{
+    Span,
+    record::{ArchiveRecord, PostponedTest},
+};
 
 /// The lag at which an archive counts as failing. It is above the longest segment interval.
 const MAX_LAG_SECONDS: i64 = 90;
@@ -165,7 +168,7 @@ impl ArchiveRecord {
         };
         let lag_seconds = if state == State::Idle { 0 } else { seconds };
         let since_start = started.unwrap_or(instance.created_at);
-        let mut findings = vec![(ConditionKind::ArchiveIntact, self.integrity_finding(since_start, now))];
+        let mut findings = vec![(ConditionKind::ArchiveIntact, self.integrity_finding(state, since_start, now))];
         findings.extend(self.size_limit_finding(since_start).map(|found| (ConditionKind::ArchiveWindowKept, found)));
         if state == State::Failing {
             let fact = match (is_open, error.clone()) {
@@ -237,13 +240,16 @@ impl ArchiveRecord {
         Some(Finding::new(holds, reason).since(since).with_severity(grade))
     }
 
-    fn integrity_finding(&self, since: Timestamp, now: Timestamp) -> Finding {
+    fn integrity_finding(&self, state: State, since: Timestamp, now: Timestamp) -> Finding {
         let mut facts = self.faults();
         let failed = self.test.as_ref().filter(|test| !test.passed);
         facts.extend(failed.map(|test| Fact::ArchiveTestFailed { error: test.message.clone() }));
         let upkeep = [&self.cleanup_error, &self.error].into_iter().find(|error| !error.is_empty());
         let upkeep = upkeep.filter(|_| self.open_span().is_some());
         facts.extend(upkeep.map(|error| Fact::ArchiveUpkeepFailed { error: error.clone() }));
+        // In other states, `ArchiveCurrent` or a hibernation explains why no test runs.
+        let postponed = self.postponed_test.as_ref().filter(|_| state == State::Archiving);
+        facts.extend(postponed.filter(|test| !test.lacks_memory).and_then(PostponedTest::fact));
         let gap = self.gaps().pop();
         let is_past = |gap: &Span| {
             now.duration_since(gap.to.time) > GAP_WARNING_DURATION || self.is_cluster_replaced(&gap.timeline)
@@ -254,8 +260,11 @@ impl ArchiveRecord {
             && (self.spared.is_empty() || now.duration_since(since) > GAP_WARNING_DURATION);
         facts.extend(self.spared.iter().cloned().map(|timeline| Fact::ArchiveLeftByRecovery { timeline }));
         facts.extend(gap.as_ref().map(|gap| Fact::ArchiveGap { from: gap.from.time, to: gap.to.time }));
+        // As for a snapshot, a test that the memory limit rules out is only a notice.
+        let is_notice = is_old || facts.is_empty();
+        facts.extend(postponed.filter(|test| test.lacks_memory).and_then(PostponedTest::fact));
         let (holds, since) = (facts.is_empty(), gap.map_or(since, |gap| gap.from.time));
         let reason: Reason = facts.into_iter().collect();
-        Finding::new(holds, reason).since(since).with_severity(is_old.then_some(Severity::Info))
+        Finding::new(holds, reason).since(since).with_severity((is_notice && !holds).then_some(Severity::Info))
     }
 }

@@ -2,6 +2,7 @@
 
 mod changes;
 mod contents;
+mod postponed;
 mod size;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -23,7 +24,7 @@ use cetcd_store::{
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
-pub use self::{changes::TimelineStart, size::Sizes};
+pub use self::{changes::TimelineStart, postponed::PostponedTest, size::Sizes};
 use crate::{Point, Span, Unreadable, Uploads, Window, handover::Handovers};
 
 /// The prefix of these records.
@@ -105,6 +106,9 @@ pub struct ArchiveRecord {
     pub cleanup_error: String,
     /// The last restore test.
     pub test: Option<RestoreTestReport>,
+    /// The next restore test of the current timeline, if it was attempted without a result.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub postponed_test: Option<PostponedTest>,
     /// The needed etcd versions that are not installed. This is not stored: each reader computes it.
     #[serde(skip)]
     pub absent: Vec<(EtcdVersion, VersionAbsence)>,

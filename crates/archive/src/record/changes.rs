@@ -39,6 +39,7 @@ impl ArchiveRecord {
         (self.spans, self.timelines) = (self.current_spans(), self.current_timeline_summaries());
         self.scan = Scan { bytes: self.stored_bytes(), at: self.scan.at, ..Scan::default() };
         self.shipped = Shipped::default();
+        self.postponed_test = None;
         self.ended_unlisted.extend(self.current.take());
         self.ended_unlisted.retain(|ended| self.timelines.iter().all(|listed| listed.id != ended.timeline));
         self.ended_unlisted.drain(..self.ended_unlisted.len().saturating_sub(MAX_ENDED_UNLISTED_TIMELINES));

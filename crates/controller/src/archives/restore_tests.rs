@@ -3,7 +3,10 @@
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
-use cetcd_archive::{plan::needs_watch, record};
+use cetcd_archive::{
+    plan::needs_watch,
+    record::{self, ArchiveRecord},
+};
 use cetcd_backup_storage::{Cause, StoredBackups};
 use cetcd_cluster::KvHash;
 use cetcd_core::{
@@ -68,9 +71,7 @@ impl Task for ArchiveTests {
                     Ok(Checked::Tested) => {}
                     // The test stays overdue, but the whole archive must not be read again every few minutes.
                     Ok(Checked::ReadBack) => due = Some(Instant::now() + self.interval),
-                    Err(error) => {
-                        tracing::info!(instance = %instance.id, "postponed the restore test of the archive: {error}");
-                    }
+                    Err(error) => Box::pin(self.postpone(&instance.id, error.to_string())).await,
                 }
             }
             let due = match due {
@@ -106,11 +107,34 @@ impl ArchiveTests {
         software.memory_shortage(bytes + growth, revisions + growth / SMALL_REVISION_BYTES).await.is_some()
     }
 
+    /// Records an attempt without a result, so that the status reports a test that is overdue.
+    async fn postpone(&self, id: &InstanceId, error: String) {
+        tracing::info!(instance = %id, "postponed the restore test of the archive: {error}");
+        let (interval, now) = (self.interval, self.world.clock.now());
+        let is_expected_down = self.view.status(id).is_none_or(|status| status.is_expected_down());
+
+        let change = |record: &mut ArchiveRecord| {
+            if is_expected_down {
+                record.postponed_test = None;
+            } else {
+                record.postpone_test(&error, interval, now);
+            }
+        };
+        if let Err(error) = record::update(self.world.store.as_ref(), id, change).await {
+            tracing::warn!(instance = %id, %error, "cannot record that the archive's restore test was postponed");
+        }
+    }
+
     /// Reads the archive back instead of testing it. That is no restore test, so none is recorded.
     async fn read_back(&self, id: &InstanceId) -> Result<()> {
         let archive = self.backups.archive(id).await?.ok_or_else(|| unavailable("the archive has not started"))?;
         let findings = archive.verify().await?;
-        record::update(self.world.store.as_ref(), id, |record| record.record_findings(&findings)).await?;
+        let now = self.world.clock.now();
+        let change = |record: &mut ArchiveRecord| {
+            record.record_findings(&findings);
+            record.skip_test_for_memory(now);
+        };
+        record::update(self.world.store.as_ref(), id, change).await?;
         tracing::info!(instance = %id, "only read the archive back, because its restore test would not fit into memory");
         Ok(())
     }
@@ -210,7 +234,11 @@ impl ArchiveTests {
             message: failure.unwrap_or_default(),
             millis: u64::try_from(started.elapsed().as_millis()).unwrap_or(u64::MAX),
         };
-        record::update(world.store.as_ref(), &instance.id, |record| record.test = Some(report.clone())).await?;
+        let change = |record: &mut ArchiveRecord| {
+            record.test = Some(report.clone());
+            record.postponed_test = None;
+        };
+        record::update(world.store.as_ref(), &instance.id, change).await?;
         Ok(Checked::Tested)
     }
 

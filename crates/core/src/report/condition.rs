@@ -98,6 +98,9 @@ pub fn title_override(reason: &Reason) -> Option<Text<&'static str>> {
         Fact::DataOfOtherCluster | Fact::DataOfLaterCluster => {
             Some(Text::new("the members have the data of another cluster", "成员持有的是另一个集群的数据"))
         }
+        Fact::ArchiveTestOverdue { .. } | Fact::ArchiveOnlyReadBack => {
+            Some(Text::new("the WAL archive's restore test is overdue", "WAL 归档的恢复测试已逾期"))
+        }
         Fact::PossibleClone { .. } => Some(Text::new("the service was moved or copied", "服务被迁移或复制过")),
         _ => planned_title(reason),
     }

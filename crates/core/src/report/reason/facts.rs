@@ -653,6 +653,8 @@ with_deletion_facts! {
         / "无法列出先前的存储位置：{error}。如果该存储已更换地址或已不存在，请在服务器上运行 `cetcd snapshot move`",
     ArchiveUpkeepFailed { error: String } "the archive's maintenance failed: {error}" / "归档维护失败：{error}",
     ArchiveTestFailed { error: String } "the archive failed its restore test: {error}" / "归档未通过恢复测试：{error}",
+    ArchiveTestOverdue { since: Timestamp, error: String }
+        "the archive's restore test has been postponed since {since}: {error}" / "归档的恢复测试自 {since} 起一直被推迟：{error}",
 
     // Backups.
     NoPolicyTakesBackups "the instance has no active backup policy" / "实例没有生效的备份策略",

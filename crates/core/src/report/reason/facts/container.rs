@@ -20,5 +20,8 @@ macro_rules! with_container_facts { ($($other:tt)+) => { with_access_facts! {
     OnlyReadBack { name: String, needed: u64 as Bytes, limit: u64 as Bytes }
         "snapshot {name} was only read back, because its restore test needs a memory limit of about {needed}, and the limit is {limit}"
         / "快照 {name} 仅做了回读校验，因为其恢复测试需要约 {needed} 的内存上限，而当前上限为 {limit}",
+    ArchiveOnlyReadBack
+        "the archive was only read back, because its restore test does not fit into the memory limit. Raise the limit of the container or the service"
+        / "归档仅做了回读校验，因为其恢复测试所需内存超出了上限。请提高容器或服务的内存上限",
     PatchesAwaitRestoreTest "automatic patches wait until a backup passes a restore test" / "自动补丁升级会等到有备份通过恢复测试后再进行",
 } } }
