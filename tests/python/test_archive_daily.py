@@ -1,5 +1,6 @@
-"""The archive's daily test on an idle instance, and the report of a test that cannot run."""
+"""The archive's daily test on an idle instance, its temporary etcd, and the report of a test that cannot run."""
 
+import contextlib
 from pathlib import Path
 
 import pytest
@@ -45,3 +46,19 @@ def test_overdue_test_is_reported_until_it_runs(version, tmp_path):
         obstacle.unlink()
         until("the report ends", lambda: condition()["Holds"], RESTORE_TEST_TIMEOUT)
         assert subject.describe()["TestedAt"] and not subject.describe()["TestError"]
+
+
+def test_kernel_kills_the_temporary_etcd_first(version, tmp_path):
+    with Server(SETTINGS) as server:
+        subject = Archived(server.start(), version, tmp_path)
+
+        def is_temporary_etcd_preferred():
+            subject.ctl("put", "key", "value")
+            for process in Path("/proc").glob("[0-9]*"):
+                with contextlib.suppress(OSError):
+                    if (process / "comm").read_text() == "etcd\n" and (process / "cwd").readlink().is_relative_to(folder):
+                        return (process / "oom_score_adj").read_text() == "1000\n"
+            return False
+
+        folder = Path(server.data_dir).resolve() / "backup-work" / "drills"
+        until("a temporary etcd has the highest score", is_temporary_etcd_preferred, 120, 0.02)

@@ -13,7 +13,7 @@ use cetcd_etcd::Binaries;
 pub use cetcd_host::files::{RESERVED_BYTES, archive_reserve, free_bytes, require_free_space};
 use futures::{FutureExt, StreamExt, TryStreamExt};
 use tempfile::TempDir;
-use tokio::process::Command;
+use tokio::process::{Child, Command};
 
 use crate::{Error, Result, copying::CopyMonitor, jobs};
 
@@ -178,7 +178,9 @@ impl RestoreTool {
         // A failed start or a timeout is an I/O error, because it is no evidence against the snapshot.
         let running = || format!("run {}", self.program.display());
         let late = |_| io::Error::new(io::ErrorKind::TimedOut, format!("it took longer than {} s", limit.as_secs()));
-        let output = tokio::time::timeout(limit, command.output()).await.map_err(late).flatten();
+        let child = spawn_temporary(command.stdout(Stdio::piped()).stderr(Stdio::piped()));
+        let child = child.map_err(Error::io(running()))?;
+        let output = tokio::time::timeout(limit, child.wait_with_output()).await.map_err(late).flatten();
         let output = output.map_err(Error::io(running()))?;
         let said = [output.stdout, output.stderr].concat();
         let said = String::from_utf8_lossy(&said);
@@ -285,6 +287,16 @@ impl Drop for RemoveOnDrop {
 
 fn parent(path: &Path) -> &Path {
     path.parent().filter(|parent| *parent != Path::new("")).unwrap_or(Path::new("."))
+}
+
+/// Starts a process that the kernel kills before a member if memory runs out.
+pub(crate) fn spawn_temporary(command: &mut Command) -> io::Result<Child> {
+    let child = command.spawn()?;
+    // This fails if the process has already exited, or if `/proc` is read-only. A restore must run anyway.
+    if let Some(Err(error)) = child.id().map(cetcd_host::prefer_for_oom_kill) {
+        tracing::debug!(%error, "cannot raise the out-of-memory score of a temporary process");
+    }
+    Ok(child)
 }
 
 /// Builds a command with a minimal environment. With `gently`, it runs at the lowest priority and on one core.

@@ -7,6 +7,7 @@ mod metrics;
 mod restore_tests;
 mod spot_checks;
 mod supervisor;
+mod test_size;
 mod versions;
 mod voters;
 mod watch;

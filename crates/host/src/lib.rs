@@ -16,7 +16,7 @@ mod usage;
 pub use connections::peer_idle_times;
 pub use directory::{sync_directory, write_files};
 pub use marked::Marked;
-pub use memory::{SharedMemoryLimit, exceeded_memory_limit, memory_limit_shared_with};
+pub use memory::{SharedMemoryLimit, exceeded_memory_limit, memory_limit_shared_with, prefer_for_oom_kill};
 pub use open_files::{FileId, OpenFile, find_open_file, is_systemd_service, processes_with_file_open};
 pub use processes::{boot_id, is_stopped, listening_loopback_blocks, listens, marked, start_time};
 pub use usage::{Usage, move_out_of_frozen_cgroup, open_file_limit, peak_memory_bytes, usage};

@@ -1,7 +1,7 @@
 //! The memory limits of the control groups that this process runs in.
 
 use std::{
-    fs,
+    fs, io,
     path::{Path, PathBuf},
 };
 
@@ -77,6 +77,11 @@ fn has_process(group: &Path, is_wanted: &dyn Fn(&str) -> bool) -> bool {
         pending.extend(entries.filter(|entry| entry.file_type().is_ok_and(|it| it.is_dir())).map(|entry| entry.path()));
     }
     true
+}
+
+/// Makes the process the kernel's first choice when memory runs out. Raising a score needs no privilege.
+pub fn prefer_for_oom_kill(pid: u32) -> io::Result<()> {
+    fs::write(format!("/proc/{pid}/oom_score_adj"), "1000")
 }
 
 /// Returns the container's memory limit in bytes, if the kernel has killed a process for exceeding it.

@@ -1,6 +1,7 @@
 //! Decides whether an automatic restore test fits into a memory limit that it shares with members.
 //!
-//! The kernel kills the largest process under a limit, which is usually a member and not the test's etcd.
+//! The kernel kills the test's etcd first. But members stall while memory is short, and some container runtimes kill all
+//! processes of a container together.
 
 use cetcd_core::recorded::backup::MemoryShortage;
 use cetcd_host::SharedMemoryLimit;

@@ -79,9 +79,14 @@ impl ArchiveRecord {
     /// Whether the entries since the newest base are larger than that base. A new base then shortens replays, and the
     /// member sends no more for it than its clients have written.
     pub(crate) fn is_log_larger_than_base(&self) -> bool {
-        let (database, before) = &self.at_base;
+        self.log_bytes_since_base() >= MIN_LOG_BYTES_FOR_BASE.max(self.at_base.0)
+    }
+
+    /// The size of the entries since the newest base, before compression.
+    pub fn log_bytes_since_base(&self) -> u64 {
+        let before = &self.at_base.1;
         let since = |(archiver, now): (&usize, &u64)| now.saturating_sub(*before.get(archiver).unwrap_or(&0));
-        self.shipped.logged.iter().map(since).sum::<u64>() >= MIN_LOG_BYTES_FOR_BASE.max(*database)
+        self.shipped.logged.iter().map(since).sum()
     }
 
     /// The size of the newest base, if it is so large that the archive exceeds its limit before the next base.

@@ -26,7 +26,7 @@ use super::RestoreTestError;
 use crate::{
     Error, Result,
     jobs::JOB_MARKER_ENV_VAR,
-    restore::{error_if_killed, isolated_command},
+    restore::{error_if_killed, isolated_command, spawn_temporary},
 };
 
 /// The validity of the member's certificates.
@@ -126,7 +126,7 @@ impl TestMember {
             // etcd before 3.5 refuses to start without it.
             command.env("ETCD_UNSUPPORTED_ARCH", "arm64");
         }
-        let mut child = command.spawn().map_err(Error::io(starting()))?;
+        let mut child = spawn_temporary(&mut command).map_err(Error::io(starting()))?;
         let begun = Instant::now();
         while let Err(error) = admin.probe(&self.target).await {
             // The machine may be too busy, so a timeout is no evidence against the snapshot.

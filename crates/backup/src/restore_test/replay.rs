@@ -16,11 +16,9 @@ use super::RestoreTester;
 use crate::{
     Error, RestoreTool, Result,
     jobs::{JOB_MARKER_ENV_VAR, JobFolder},
-    restore::{WAL_BYTES, error_if_killed, isolated_command, require_free_space},
+    restore::{WAL_BYTES, error_if_killed, isolated_command, require_free_space, spawn_temporary},
 };
 
-/// The most bytes of entries that one run of etcd applies, because etcd reads its whole WAL into memory.
-const MAX_ROUND_BYTES: usize = 128 << 20;
 /// The search for a revision keeps this many bytes of entries in memory. Other entries go from file to file.
 const SEEK_BUFFER_BYTES: usize = 16 << 20;
 /// The free space is checked for this many bytes of entries at a time.
@@ -97,7 +95,7 @@ impl ReplayMember<'_> {
     async fn apply_next_entries(&self, mut log: EntryReader, mut left: u64) -> Result<EntryReader> {
         while left > 0 {
             let prepared = self.run_blocking_in_data_dir(move |data| {
-                let count = write_wal(data, next_entries(&mut log, left, MAX_ROUND_BYTES))?;
+                let count = write_wal(data, next_entries(&mut log, left, Replay::MAX_ROUND_BYTES))?;
                 Ok((log, count))
             });
             let (rest, count) = prepared.await?;
@@ -161,7 +159,7 @@ impl ReplayMember<'_> {
             // etcd before 3.5 refuses to start without it.
             command.env("ETCD_UNSUPPORTED_ARCH", "arm64");
         }
-        let (mut child, started) = (command.spawn().map_err(running())?, Instant::now());
+        let (mut child, started) = (spawn_temporary(&mut command).map_err(running())?, Instant::now());
         // Members may be serving from the same disk, so the replay stops before it is full.
         let poll = |data: &Path| require_free_space(data, 0).map(|()| replay::is_finished(data).unwrap_or(false));
         while !self.run_blocking_in_data_dir(poll).await? {

@@ -18,7 +18,7 @@ use cetcd_store::view::View;
 use jiff::Timestamp;
 use tokio::time::{Instant, sleep};
 
-use super::{unavailable, watched_voters};
+use super::{test_size::TestSize, unavailable, watched_voters};
 use crate::{Result, World, backups::source};
 
 /// The longest delay of a test that is overdue or could not run.
@@ -26,8 +26,6 @@ const SOON: Duration = Duration::from_mins(20);
 const EVERY: Duration = Duration::from_secs(30);
 /// The pauses, in seconds, before each check whether the sampled moment is in storage.
 const UPLOAD_PAUSES: [u64; 4] = [2, 5, 20, 60];
-/// The bytes that a revision with a short key and value takes in a database.
-const SMALL_REVISION_BYTES: u64 = 128;
 
 /// Tests one archive at a time. Run it only on the leader.
 #[derive(Clone)]
@@ -96,15 +94,18 @@ impl ArchiveTests {
             .ok_or_else(|| unavailable("this control plane lacks the instance's runtime"))
     }
 
-    /// Whether a temporary member with the instance's data could get members killed. The growth since the newest snapshot
-    /// is assumed to consist of small revisions, which need the most memory.
-    async fn lacks_memory(&self, instance: &Instance, software: &dyn Software, database_bytes: u64) -> bool {
+    /// Whether a temporary member with the instance's data and its replayed log would exceed a limit that members share.
+    async fn lacks_memory(&self, instance: &Instance, software: &dyn Software, database_bytes: u64) -> Result<bool> {
+        let stored = record::get(self.world.store.as_ref(), &instance.id).await?;
+        let archive = stored.map(|found| found.value).unwrap_or_default();
+
         let snapshots = self.view.snapshots_of(&instance.id);
         let newest = snapshots.iter().filter(|one| one.is_stored()).max_by_key(|one| one.sort_key());
-        let (bytes, revisions) = newest.and_then(|one| one.contents.as_ref()).map_or((0, 0), |it| (it.bytes, it.keys));
+        let contents = newest.and_then(|one| one.contents.as_ref());
+        let snapshot = contents.map(|it| TestSize { bytes: it.bytes, revisions: it.keys }).unwrap_or_default();
 
-        let growth = database_bytes.saturating_sub(bytes);
-        software.memory_shortage(bytes + growth, revisions + growth / SMALL_REVISION_BYTES).await.is_some()
+        let size = snapshot.grown_to(database_bytes).with_replay(&archive);
+        Ok(software.memory_shortage(size.bytes, size.revisions).await.is_some())
     }
 
     /// Records an attempt without a result, so that the status reports a test that is overdue.
@@ -161,7 +162,7 @@ impl ArchiveTests {
         let Some(base) = record.unchecked_bases.first() else { return Ok(()) };
         let is_current = record.current.as_ref().is_some_and(|current| current.timeline == base.0);
         let (world, software) = (&self.world, self.software_of(instance)?);
-        if self.lacks_memory(instance, software.as_ref(), 0).await {
+        if self.lacks_memory(instance, software.as_ref(), 0).await? {
             return Err(unavailable("it would not fit into the memory limit"));
         }
         let slot = world.slots.try_acquire_restore_test_slot(&instance.id);
@@ -197,7 +198,7 @@ impl ArchiveTests {
         drop(sampling);
         let moment = self.await_upload(&instance.id, &sample).await?;
         let (mut slot, started) = (take_slot()?, Instant::now());
-        if !sample.is_disputed && self.lacks_memory(instance, software.as_ref(), sample.database_bytes).await {
+        if !sample.is_disputed && self.lacks_memory(instance, software.as_ref(), sample.database_bytes).await? {
             return tokio::select! {
                 read = self.read_back(&instance.id) => read.map(|()| Checked::ReadBack),
                 () = slot.wait_until_preempted() => Err(unavailable("it was interrupted for other work")),

@@ -28,6 +28,11 @@ pub struct Replay {
     pub shrink_above: u64,
 }
 
+impl Replay {
+    /// The most bytes of entries that one run of etcd applies, because etcd reads its whole WAL into memory.
+    pub const MAX_ROUND_BYTES: usize = 128 << 20;
+}
+
 /// The revisions that the cluster can have had after some of a job's entries.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RevisionCheck {
