@@ -226,6 +226,9 @@ def test_full_cluster_is_repaired_only_on_request(elsewhere, tmp_path, version):
         instance = cetcd(server, "attach", "full", "--endpoints", source.urls[0]).strip()
         until("the quota is exhausted", lambda: "space exceeded" in source.etcdctl("put", "big", stdin="x" * 500_000, check=False).stderr)
         until("the alarm is reported", lambda: {"SpaceLeft", "QuotaLeft"} <= problems(api, instance))
+        alarms = api.extension("DescribeEtcdHealth", {"InstanceId": instance})["Alarms"]
+        assert alarms == [{"Name": "NOSPACE", "State": "raised"}, {"Name": "CORRUPT", "State": "clear"}]
+        assert [alarm["State"] for alarm in cetcd(server, "alarm", "full", "-o", "json")] == ["raised", "clear"]
         assert f"cetcd disarm {instance} NOSPACE" in health(api, instance)["SpaceLeft"]["Advice"]
 
         # For a hosted instance, cetcd would have compacted the history by the end of this.

@@ -209,6 +209,10 @@ impl ExternalReconciler {
         let lacks_v2 = external.version().is_some_and(|version| version.at_least(3, 6));
         status.v2_data = if lacks_v2 { Some(V2Data::Absent) } else { survey.details.v2_data.or(status.v2_data) };
         status.external = Some(external);
+        if let Some(alarms) = &survey.alarms {
+            status.alarms.no_space = !alarms.out_of_space.is_empty();
+            status.alarms.corrupt = alarms.corrupt;
+        }
         status.defragmenting = status.defragmenting.filter(|running| running.may_still_run(&observed, now));
 
         let no_starts = FailedStarts::default();

@@ -244,6 +244,8 @@ action! {
                 example("healthy");
             /// The health conditions.
             "Conditions" conditions: Option<Vec<EtcdCondition>>;
+            /// The state of each of etcd's alarms.
+            "Alarms" alarms: Option<Vec<EtcdAlarm>>;
             /// Type of the failing condition to deal with first. Null if none fails, apart from a version notice.
             "MainCondition" main_condition: Option<String> => example("Quorum");
             /// One line about known issues of the etcd version that leave the instance healthy. If it is set, the failing
@@ -274,7 +276,7 @@ action! {
             "FinalBackupComplete" final_backup_complete: Option<bool> => example("true");
         }
         example_request: r#"{"InstanceId":"etcd-abcd1234"}"#,
-        example_response: r#"{"Response":{"Healthy":true,"State":"healthy","Conditions":[{"Type":"MembersHealthy","Holds":true,"Reason":"","Since":"2026-11-23T10:00:00Z","Advice":"","NextStep":null,"CausedBy":null,"Title":null}],"MainCondition":null,"VersionNotice":null,"VersionNeedsAction":null,"Activity":null,"StaleSince":null,"DataLost":false,"SharedHosts":[],"Owner":null,"Hibernation":null,"FinalBackup":null,"FinalBackupComplete":null,"RequestId":"51abd77d-f503-41e7-ab28-010083e02a78"}}"#,
+        example_response: r#"{"Response":{"Healthy":true,"State":"healthy","Conditions":[{"Type":"MembersHealthy","Holds":true,"Reason":"","Since":"2026-11-23T10:00:00Z","Advice":"","NextStep":null,"CausedBy":null,"Title":null}],"Alarms":[{"Name":"NOSPACE","State":"clear"},{"Name":"CORRUPT","State":"clear"}],"MainCondition":null,"VersionNotice":null,"VersionNeedsAction":null,"Activity":null,"StaleSince":null,"DataLost":false,"SharedHosts":[],"Owner":null,"Hibernation":null,"FinalBackup":null,"FinalBackupComplete":null,"RequestId":"51abd77d-f503-41e7-ab28-010083e02a78"}}"#,
     }
 }
 

@@ -45,6 +45,16 @@ structure! {
 }
 
 structure! {
+    /// The state of one of etcd's alarms. This structure is a cetcd extension.
+    out EtcdAlarm {
+        /// Name of the alarm.
+        "Name" name: String => values(&["NOSPACE", "CORRUPT"]), example("NOSPACE");
+        /// If the alarms cannot be read, a raised alarm stays `raised`, and any other is `unknown`.
+        "State" state: String => values(&["raised", "clear", "unknown"]), example("clear");
+    }
+}
+
+structure! {
     /// What cetcd is doing or waiting for on an instance, and why. This structure is a cetcd extension.
     out EtcdActivity {
         /// The controller rule that made the decision. `docs/rules.md` lists the rules.

@@ -37,7 +37,7 @@ pub use ca::{EtcdCa, EtcdCaInput};
 pub use clients::EtcdClient;
 pub use etcd_users::{EtcdPermission, EtcdPermissionBypass, EtcdRole, EtcdUser};
 pub use health::{
-    EtcdActivity, EtcdCondition, EtcdEvent, EtcdHealthSummary, EtcdMetricSeries, EtcdOwner, EtcdSharedHost,
+    EtcdActivity, EtcdAlarm, EtcdCondition, EtcdEvent, EtcdHealthSummary, EtcdMetricSeries, EtcdOwner, EtcdSharedHost,
     EtcdSilence, EtcdSurvivor,
 };
 pub use history::{EtcdChange, EtcdHistoryCoverage, EtcdKeyChange, EtcdKubernetesObject, EtcdReadProgress, EtcdValue};

@@ -11,7 +11,6 @@ use cetcd_api::{
     structures::EtcdMemberState,
 };
 use cetcd_client::Reply;
-use cetcd_core::report::reason::Fact;
 use serde_json::{Value, json};
 
 use crate::{
@@ -178,17 +177,10 @@ pub fn alarms(global: &Global, Alarm { id }: &Alarm) -> Result<()> {
     let client = &Client::open(global)?;
     let health = client.call(&DescribeEtcdHealthRequest { instance_id: id.into() })?;
     let condition = |kind: &str| health.conditions.iter().flatten().find(|one| one.kind == kind);
-    // `DataConsistent` can fail without a CORRUPT alarm, because members can differ without one.
-    let no_alarm = [Fact::NoCorruptAlarm.english(), Fact::NoCorruptAlarm.chinese()].map(|text| text.to_lowercase());
-    let denies_alarm = |reason: &str| no_alarm.iter().any(|text| reason.to_lowercase().contains(text));
     let alarms = [("NOSPACE", "SpaceLeft"), ("CORRUPT", "DataConsistent")].map(|(name, kind)| {
         let of = condition(kind);
-        let state = match of.map(|one| one.holds || denies_alarm(&one.reason)) {
-            Some(false) => "raised",
-            // Alarms can be read only while the cluster has quorum.
-            Some(true) if condition("Quorum").is_some_and(|quorum| quorum.holds) => "clear",
-            _ => "unknown",
-        };
+        let alarm = health.alarms.iter().flatten().find(|alarm| alarm.name == name);
+        let state = alarm.map_or("unknown", |alarm| alarm.state.as_str());
         let (reason, advice) = of.map(|one| (&one.reason, &one.advice)).unzip();
         json!({ "Name": name, "State": state, "Reason": reason, "Advice": advice })
     });

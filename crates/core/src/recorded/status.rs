@@ -28,6 +28,7 @@ use crate::{
         migration::options::Exposed,
     },
     recorded::{
+        alarms::RaisedAlarms,
         divergence::{Difference, UserCheck},
         external::ExternalStatus,
         hibernation::Hibernation,
@@ -198,6 +199,9 @@ pub struct Status {
     /// Members whose revisions differ at the same applied index.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub differences: Vec<Difference>,
+    /// etcd's alarms, as they were last read.
+    #[serde(default, skip_serializing_if = "RaisedAlarms::is_empty")]
+    pub alarms: RaisedAlarms,
     /// How often members that differed were made equal again.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub data_repairs: Option<u32>,

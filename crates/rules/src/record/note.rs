@@ -139,6 +139,10 @@ fn update_data(next: &mut Status, round: &Round<'_>) {
     if observed.membership.is_some() && observed.out_of_space.is_empty() {
         next.relief = None;
     }
+    if observed.membership.is_some() {
+        next.alarms.no_space = !observed.out_of_space.is_empty();
+        next.alarms.corrupt = observed.corrupt;
+    }
     next.trimmed = trim::trim_to_record(&round.inputs);
     if let Some(budget) = &observed.budget {
         next.history_budget = Some(Box::new(budget.ledger.clone()));

@@ -1,5 +1,6 @@
 //! The handlers for health, events, metrics, Prometheus instances and silences.
 
+mod alarms;
 pub(crate) mod clients;
 pub(crate) mod discovery;
 pub(crate) mod events;

@@ -33,7 +33,7 @@ use cetcd_rules::{
 };
 use jiff::{SignedDuration, Timestamp};
 
-use super::shared_hosts::shared_hosts;
+use super::{alarms::alarm_states, shared_hosts::shared_hosts};
 use crate::{Context, Handler, Service, changes::ownership, handlers::lookup::format_api_time, steps};
 
 impl Handler<DescribeEtcdHealth> for Service {
@@ -48,7 +48,9 @@ impl Handler<DescribeEtcdHealth> for Service {
         let diagnosis = Diagnosis::from_conditions(&conditions).with_advice(self.advice(&instance, context.now));
         let backup = self.final_backup(&instance);
         let version = self.version_report(context, &instance, &conditions);
+        let raised = self.view.status(&instance.id).map(|status| status.alarms).unwrap_or_default();
         Ok(DescribeEtcdHealthResponse {
+            alarms: Some(alarm_states(raised, &conditions)),
             healthy: diagnosis.is_healthy() && self.is_awake(&instance),
             state: Some(self.overall_health(&instance, &diagnosis).as_str().to_owned()),
             hibernation: self.hibernation_state(&instance),
