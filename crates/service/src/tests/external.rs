@@ -132,6 +132,25 @@ async fn requests_never_reach_a_cluster_that_was_attached_earlier() {
 }
 
 #[tokio::test]
+async fn requests_ask_a_sick_member_last() {
+    use cetcd_core::recorded::sickness::{Ailment, Sick};
+
+    let (bench, id) = attached().await;
+    let mut status = Status::clone(&bench.service.view.status(&id).unwrap());
+    let external = status.external.as_mut().unwrap();
+    let url = "http://192.0.2.2:2379".to_owned();
+    let sound = ExternalMember { ordinal: 1, id: 2, url: Some(url.clone()), ..external.members[0].clone() };
+    external.members.push(sound);
+    external.serving.push(url);
+    let ailment = Ailment::SlowDisk { ordinal: 0, millis: 200, peer_millis: 5, directory: None };
+    status.sickness.findings = vec![Sick::new(ailment, at(0))];
+    bench.set_status(&id, &status).await;
+
+    let targets = bench.service.member_targets(&bench.instance(&id).await).await.unwrap();
+    assert!(targets[0].address().to_string().contains("192.0.2.2"));
+}
+
+#[tokio::test]
 async fn requested_operations_get_a_task() {
     for (action, parameters, kind) in [
         ("DefragmentEtcdMembers", json!({ "Member": "0" }), "defragment_members"),

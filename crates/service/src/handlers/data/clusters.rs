@@ -5,8 +5,12 @@ use std::time::Duration;
 use cetcd_api::{Code, Error, refusal, text};
 use cetcd_cluster::{Target, users::PageRequest};
 use cetcd_core::{
-    Instance, InstanceId, desired::external::Attachment, recorded::status::MemberPhase, report::suggestion::Suggestion,
+    Instance, InstanceId, Status,
+    desired::external::Attachment,
+    recorded::status::{MemberPhase, MemberRecord},
+    report::suggestion::Suggestion,
 };
+use cetcd_rules::cluster::ranking::Ranking;
 
 use crate::{Service, steps::SuggestionExt};
 
@@ -22,20 +26,17 @@ impl Service {
         while !is_surveyed() && changes.changed().await.is_ok() {}
     }
 
-    /// Returns the targets of the members that may respond, the healthy ones first.
+    /// Returns the targets of the members that may respond, the healthy ones first, and among those the best.
     pub(crate) async fn member_targets(&self, instance: &Instance) -> Result<Vec<Target>, Error> {
         if let Some(attachment) = instance.spec.hosting.external() {
             let cluster = self.clusters.targets.external(instance).await;
             let cluster = cluster.map_err(|reason| unresponsive_error(&instance.id, &reason))?;
             self.with_timeout(MEMBER_DISCOVERY_TIMEOUT, self.wait_for_attached_status(&instance.id, attachment)).await;
 
-            let status = self.view.status(&instance.id);
-            let known = status.as_ref().and_then(|status| status.external_status_for(attachment));
-            return Ok(cluster.targets(known.into_iter().flat_map(|known| &known.serving)));
+            let status = self.view.status(&instance.id).unwrap_or_default();
+            return Ok(cluster.targets(ranked_urls(&status, attachment)));
         }
-        let mut members = self.view.status(&instance.id).map(|status| status.members.clone()).unwrap_or_default();
-        members.retain(|member| matches!(member.phase, MemberPhase::Running | MemberPhase::Unhealthy));
-        members.sort_by_key(|member| (member.phase != MemberPhase::Running, member.ordinal));
+        let members = ranked_members(&self.view.status(&instance.id).unwrap_or_default());
         // Only the source serves until a hosted member has been promoted.
         if let Some(source) = instance.spec.attachment()
             && members.first().is_none_or(|member| member.phase != MemberPhase::Running)
@@ -49,6 +50,28 @@ impl Service {
             .await
             .map_err(|reason| unresponsive_error(&instance.id, &reason))
     }
+}
+
+/// The hosted members that may respond, in the order in which to ask them.
+fn ranked_members(status: &Status) -> Vec<MemberRecord> {
+    let ranking = Ranking::from_status(status);
+    let mut members = status.members.clone();
+    members.retain(|member| matches!(member.phase, MemberPhase::Running | MemberPhase::Unhealthy));
+    members.sort_by_key(|member| (member.phase != MemberPhase::Running, ranking.rank(member.ordinal), member.ordinal));
+    members
+}
+
+/// The URLs at which an attached cluster serves, in the order in which to ask them.
+fn ranked_urls<'a>(status: &'a Status, attachment: &Attachment) -> Vec<&'a String> {
+    let Some(known) = status.external_status_for(attachment) else { return Vec::new() };
+    let ranking = Ranking::from_status(status);
+
+    let mut urls: Vec<&String> = known.serving.iter().collect();
+    urls.sort_by_key(|url| {
+        let member = known.members.iter().find(|member| member.url.as_ref() == Some(*url));
+        member.map(|member| ranking.rank(member.ordinal)).unwrap_or_default()
+    });
+    urls
 }
 
 /// Converts the failure of a request to a cluster. If no member responded, only the log gets the reason.
