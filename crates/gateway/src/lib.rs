@@ -16,6 +16,7 @@ mod budget;
 mod cloud_host;
 mod common;
 mod console;
+mod date;
 mod download;
 mod entrance;
 mod error;

@@ -28,7 +28,7 @@ use tower::ServiceExt;
 
 use crate::entrance::ConnectionAdmission;
 use crate::metrics::GaugeGuard;
-use crate::{Error, Gateway, console, download, ops, streams, upload};
+use crate::{Error, Gateway, console, date, download, ops, streams, upload};
 
 type HttpResponse = Response<Either<Full<Bytes>, axum::body::Body>>;
 
@@ -272,7 +272,11 @@ impl<S: Dispatch> Connection<S> {
             } else {
                 from
             };
-            async move { Ok::<_, Infallible>(shared.0.route(request, &shared.1, from, under_way).await) }
+            async move {
+                let mut response = shared.0.route(request, &shared.1, from, under_way).await;
+                date::set(response.headers_mut(), jiff::Timestamp::now());
+                Ok::<_, Infallible>(response)
+            }
         });
         let connection = builder.serve_connection(TokioIo::new(stream), service).into_owned();
         // In a `FuturesUnordered`, the future is polled only when it is woken, and not for each request.
