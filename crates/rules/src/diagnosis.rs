@@ -65,11 +65,17 @@ impl<'a> Diagnosis<'a> {
         };
         let has_quorum = margin::failing_condition(self.conditions, ConditionKind::Quorum).is_none();
 
+        // Health checks time out sooner than most clients do, so a slow cluster may still accept their writes.
+        let is_slow = |one: &Condition| {
+            matches!(one.reason.facts().first(), Some(Fact::MembersAreSlow { .. } | Fact::LeaderIsSlow { .. }))
+        };
+        let has_lost_quorum = faults().any(|one| one.kind == ConditionKind::Quorum && !is_slow(one));
+
         if self.conditions.is_empty() {
             Health::Unknown
         } else if fails(ConditionKind::HistoryKept) {
             Health::DataLost
-        } else if fails(ConditionKind::Quorum) || fails(ConditionKind::EndpointServing) {
+        } else if has_lost_quorum || fails(ConditionKind::EndpointServing) {
             Health::NotServing
         } else if self.is_healthy() {
             Health::Healthy
@@ -169,6 +175,15 @@ mod tests {
         assert_eq!(health(&[MembersHealthy, Quorum, HistoryKept]), Health::DataLost);
         assert_eq!(health(&[MembersHealthy, HistoryConfirmed]), Health::NeedsAttention);
         assert_eq!(health(&[MembersHealthy, SpaceLeft]), Health::NeedsAttention);
+    }
+
+    #[test]
+    fn slow_cluster_is_not_said_to_have_stopped_serving() {
+        let (since, running, voters) = (at(0), 3, 3);
+        for fact in [Fact::MembersAreSlow { since, running, voters }, Fact::LeaderIsSlow { since, running, voters }] {
+            let slow = [Condition::new(ConditionKind::Quorum, false, fact, since)];
+            assert_eq!(Diagnosis::from_conditions(&slow).health(), Health::NeedsAttention);
+        }
     }
 
     #[test]

@@ -6,7 +6,7 @@ use cetcd_api::{
         DescribeEtcdArchiveRequest, DescribeEtcdArchiveResponse, DescribeEtcdConfigurationRequest,
         DescribeEtcdInternetRequest, DescribeEtcdMetricsRequest, DescribeEtcdRecoveryResponse,
     },
-    structures::{EtcdBackup, EtcdSecuritySettings},
+    structures::{EtcdArchiveSpan, EtcdBackup, EtcdSecuritySettings},
 };
 use jiff::Timestamp;
 
@@ -146,18 +146,8 @@ fn backup_facts(recovery: Option<&DescribeEtcdRecoveryResponse>, stored: &Backup
     let Some(recovery) = recovery else { return vec!["unknown, because the server refused to list them".to_owned()] };
     let mut facts = Vec::new();
 
-    // Earlier ranges may be cut off by a gap or a restore.
     let range = recovery.ranges.last();
-    if let Some(range) = range {
-        let length = range.from.parse().ok().zip(range.to.parse().ok());
-        let length = length.map(|(from, to): (Timestamp, Timestamp)| to.duration_since(from).as_secs().unsigned_abs());
-        let length = format_rounded(length.unwrap_or(0));
-        facts.push(if recovery.archiving {
-            format!("any moment of the last {length}")
-        } else {
-            format!("{length} of archive, up to {}", ago(&range.to))
-        });
-    }
+    facts.extend(archive_fact(recovery));
 
     let last = recovery.snapshots.first();
     let record = last.and_then(|last| stored.snapshots.iter().find(|one| one.name == last.snapshot_name));
@@ -186,6 +176,23 @@ fn backup_facts(recovery: Option<&DescribeEtcdRecoveryResponse>, stored: &Backup
     facts
 }
 
+/// The moments that the archive can restore. A gap or a restore divides them into periods.
+fn archive_fact(recovery: &DescribeEtcdRecoveryResponse) -> Option<String> {
+    let ranges = &recovery.ranges;
+    let (first, last) = ranges.first().zip(ranges.last())?;
+    let seconds = |range: &EtcdArchiveSpan| {
+        let (from, to) = range.from.parse::<Timestamp>().ok().zip(range.to.parse::<Timestamp>().ok())?;
+        Some(to.duration_since(from).as_secs().unsigned_abs())
+    };
+    let length = format_rounded(ranges.iter().filter_map(seconds).sum());
+
+    Some(match (recovery.archiving, ranges.len()) {
+        (true, 1) => format!("any moment of the last {length}"),
+        (true, count) => format!("any moment of {count} periods, from {} until now", ago(&first.from)),
+        (false, _) => format!("{length} of archive, up to {}", ago(&last.to)),
+    })
+}
+
 /// A sentence if the service has not listed the archive lately. It normally does so every hour.
 fn stale_archive_notice(recovery: &DescribeEtcdRecoveryResponse) -> Option<String> {
     let is_old = |at: Timestamp| Timestamp::now().duration_since(at).as_hours() >= 2;
@@ -195,8 +202,6 @@ fn stale_archive_notice(recovery: &DescribeEtcdRecoveryResponse) -> Option<Strin
 
 #[cfg(test)]
 mod tests {
-    use cetcd_api::structures::EtcdArchiveSpan;
-
     use super::*;
 
     fn facts_with(recovery: &DescribeEtcdRecoveryResponse, state: &str) -> Vec<String> {
@@ -222,6 +227,15 @@ mod tests {
         let facts = facts_with(&recovery, "disabled");
         assert!(facts[0].starts_with("2 days of archive, up to ") && facts[1] == "archive off", "{facts:?}");
         assert!(backup_facts(None, &BackupRecords::default())[0].starts_with("unknown"));
+    }
+
+    #[test]
+    fn backups_include_the_periods_before_a_restore() {
+        let hours_ago = |hours: i64| (Timestamp::now() - jiff::SignedDuration::from_hours(hours)).to_string();
+        let range = |from, to| EtcdArchiveSpan { from: hours_ago(from), to: hours_ago(to), ..Default::default() };
+        let ranges = vec![range(80, 1), range(0, 0)];
+        let recovery = DescribeEtcdRecoveryResponse { ranges, archiving: true, ..Default::default() };
+        assert_eq!(facts_with(&recovery, "archiving")[0], "any moment of 2 periods, from 3 days ago until now");
     }
 
     #[test]

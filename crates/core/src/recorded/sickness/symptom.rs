@@ -51,8 +51,7 @@ impl Symptom {
             Reason::from(Fact::CpuLoad { ordinal, used, waited })
         };
         match self {
-            Self::Overloaded(cpu) => load(cpu).and(Fact::KeepsItsClients { ordinal }),
-            Self::ShortOfCpu(cpu) => load(cpu),
+            Self::Overloaded(cpu) | Self::ShortOfCpu(cpu) => load(cpu),
             Self::WaitsForDisk => Fact::DiskStalled { ordinal }.into(),
             Self::Suspended => Fact::ProcessFrozen { ordinal }.into(),
             Self::CutOff => Fact::MissesPeers { ordinal }.into(),

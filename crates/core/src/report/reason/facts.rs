@@ -367,8 +367,8 @@ with_deletion_facts! {
         "the revision of member {ordinal} has not been compared with a voting member's at the same raft index yet"
         / "尚未在相同的 raft 索引处比较成员 {ordinal} 与投票成员的修订版本",
     WouldReplayLog { ordinal: u32 }
-        "the raft log must be compacted before member {ordinal} joins, because another etcd version may have applied its entries"
-        / "raft 日志中的条目可能由其他版本的 etcd 应用，须先压缩日志，成员 {ordinal} 才能加入",
+        "the raft log must be compacted before member {ordinal} joins"
+        / "须先压缩 raft 日志，成员 {ordinal} 才能加入",
     PasswordIsEmpty { name: String, ordinals: Vec<u32> }
         "the etcd user `{name}` has an empty password on {ordinals}. Set its password again"
         / "etcd 用户 `{name}` 在成员 {ordinals} 上的密码为空，请重新设置其密码",

@@ -41,9 +41,6 @@ macro_rules! with_sickness_facts { ($($other:tt)+) => { with_external_facts! {
     CpuLoad { ordinal: u32, used: u32, waited: u32 }
         "during the health check, member {ordinal} used {used}% of a CPU core and waited for one {waited}% of the time"
         / "健康检查期间，成员 {ordinal} 使用了一个 CPU 核心的 {used}%，并有 {waited}% 的时间在等待 CPU",
-    KeepsItsClients { ordinal: u32 }
-        "member {ordinal} hears its peers and keeps its connections, because a client that overloads it would overload the next member too"
-        / "成员 {ordinal} 仍能收到其他成员的消息，因此保留其连接：使它过载的客户端同样会使下一个成员过载",
     MissesPeers { ordinal: u32 }
         "messages from other members did not reach member {ordinal}" / "其他成员的消息未能到达成员 {ordinal}",
     MembersAreSlow { since: Timestamp, running: usize, voters: usize }
