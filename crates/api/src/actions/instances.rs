@@ -1,8 +1,8 @@
 //! Actions that create, list, resize, upgrade, downgrade, recover and delete instances, and report their health.
 
 use crate::structures::{
-    ChargePrepaidConfig, Etcd, EtcdActivity, EtcdAdvancedSettings, EtcdCaInput, EtcdCondition, EtcdHealthSummary,
-    EtcdOption, EtcdOwner, EtcdSharedHost, EtcdSurvivor, Filter,
+    ChargePrepaidConfig, Etcd, EtcdActivity, EtcdAdvancedSettings, EtcdAlarm, EtcdCaInput, EtcdCondition,
+    EtcdHealthSummary, EtcdOption, EtcdOwner, EtcdSharedHost, EtcdSurvivor, Filter,
 };
 use crate::values::{ChargeType, ClientAuth};
 

@@ -14,6 +14,7 @@ pub struct RaisedAlarms {
 
 impl RaisedAlarms {
     /// Whether no alarm is raised.
+    #[allow(clippy::trivially_copy_pass_by_ref, reason = "serde passes a reference")]
     pub fn is_empty(&self) -> bool {
         *self == Self::default()
     }
