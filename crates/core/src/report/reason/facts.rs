@@ -367,8 +367,8 @@ with_deletion_facts! {
         "the revision of member {ordinal} has not been compared with a voting member's at the same raft index yet"
         / "尚未在相同的 raft 索引处比较成员 {ordinal} 与投票成员的修订版本",
     WouldReplayLog { ordinal: u32 }
-        "the raft log must be compacted before member {ordinal} joins, because another etcd version may have applied its entries"
-        / "raft 日志中的条目可能由其他版本的 etcd 应用，须先压缩日志，成员 {ordinal} 才能加入",
+        "the raft log must be compacted before member {ordinal} joins"
+        / "须先压缩 raft 日志，成员 {ordinal} 才能加入",
     PasswordIsEmpty { name: String, ordinals: Vec<u32> }
         "the etcd user `{name}` has an empty password on {ordinals}. Set its password again"
         / "etcd 用户 `{name}` 在成员 {ordinals} 上的密码为空，请重新设置其密码",
@@ -653,6 +653,8 @@ with_deletion_facts! {
         / "无法列出先前的存储位置：{error}。如果该存储已更换地址或已不存在，请在服务器上运行 `cetcd snapshot move`",
     ArchiveUpkeepFailed { error: String } "the archive's maintenance failed: {error}" / "归档维护失败：{error}",
     ArchiveTestFailed { error: String } "the archive failed its restore test: {error}" / "归档未通过恢复测试：{error}",
+    ArchiveTestOverdue { since: Timestamp, error: String }
+        "the archive's restore test has been postponed since {since}: {error}" / "归档的恢复测试自 {since} 起一直被推迟：{error}",
 
     // Backups.
     NoPolicyTakesBackups "the instance has no active backup policy" / "实例没有生效的备份策略",
