@@ -46,6 +46,8 @@ pub enum FailureKind {
     Refused,
 }
 
+const INVALID_TOKEN: &str = "invalid auth token";
+
 /// etcd's error texts and their meanings. The first match wins.
 const ERROR_PATTERNS: &[(&str, FailureKind)] = &[
     ("Peer URLs already exists", FailureKind::UrlTaken),
@@ -72,7 +74,7 @@ const ERROR_PATTERNS: &[(&str, FailureKind)] = &[
     ("auth store is old", FailureKind::OldToken),
     ("user name is empty", FailureKind::NotRoot),
     ("permission denied", FailureKind::NotRoot),
-    ("invalid auth token", FailureKind::NotRoot),
+    (INVALID_TOKEN, FailureKind::NotRoot),
     ("no leader", FailureKind::Unresponsive),
     ("leader changed", FailureKind::Unresponsive),
     ("request timed out", FailureKind::Unresponsive),
@@ -138,6 +140,16 @@ impl Failure {
     /// A failure for a member that did not respond.
     pub fn unresponsive(address: &Address, reason: String) -> Self {
         Self { kind: FailureKind::Unresponsive, address: address.clone(), reason }
+    }
+
+    /// Whether the member refused the request because of who sent it.
+    pub fn needs_login(&self) -> bool {
+        matches!(self.kind, FailureKind::NotRoot | FailureKind::OldToken)
+    }
+
+    /// Whether the member no longer accepts the request's token, as opposed to its user lacking a permission.
+    pub fn is_token_rejected(&self) -> bool {
+        self.kind == FailureKind::OldToken || self.reason.contains(INVALID_TOKEN)
     }
 
     /// Converts the failure of a request about the member `id`.

@@ -3,7 +3,7 @@
 use std::{
     collections::HashMap,
     error::Error as _,
-    sync::{Mutex, MutexGuard, PoisonError},
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
     time::Duration,
 };
 
@@ -12,22 +12,20 @@ use cetcd_core::{
     observed::{Serving, tally::Position},
     recorded::downgrade::DowngradeReadiness,
 };
-use etcd_client::{Certificate, Client, ConnectOptions, GetOptions, Identity, TlsOptions};
+use etcd_client::{Certificate, Client, GetOptions, Identity, TlsOptions};
 
 use crate::{
-    ClientUrl, Error, Result, Target,
+    Error, Result, Target,
     answers::{Failure, FailureKind},
     bulk,
     dial::{self, PreparedChannel},
-    large, metrics,
-    session::Passwords,
+    large,
+    member::{Member, Members},
+    metrics,
+    session::{Passwords, Session},
     target::ConnectionKey,
     watch::ReadQueues,
 };
-
-/// A name that the certificates of all hosted members are valid for. A connection that moves to a learner is verified
-/// against it.
-const SHARED_SERVER_NAME: &str = "127.0.0.1";
 
 /// The key that a health check reads to test for a quorum. It need not exist.
 const HEALTH_CHECK_KEY: &str = "health";
@@ -56,11 +54,12 @@ impl Default for Options {
 /// The client for real etcd members.
 ///
 /// It keeps one connection per address and purpose. A connection is replaced when the credentials change, and dropped
-/// when the member does not respond.
+/// when the member does not respond. All connections to a member share one token, which outlives them.
 #[derive(Default)]
 pub struct ClusterClient {
     pub(crate) options: Options,
     connections: Mutex<HashMap<(ConnectionPurpose, ConnectionKey), Connection>>,
+    pub(crate) member_states: Members,
     pub(crate) passwords: Mutex<HashMap<InstanceId, Passwords>>,
     /// The cached TLS configurations for reading metrics.
     pub(crate) connectors: metrics::TlsConfigCache,
@@ -68,8 +67,7 @@ pub struct ClusterClient {
     pub(crate) turns: ReadQueues,
 }
 
-/// The purpose of a connection. Health checks have their own, so that other requests cannot delay them or fail them
-/// with an expired token.
+/// The purpose of a connection. Health checks have their own, so that other requests cannot delay them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub(crate) enum ConnectionPurpose {
     Probes,
@@ -80,6 +78,8 @@ pub(crate) enum ConnectionPurpose {
 
 struct Connection {
     target: Target,
+    /// The state whose token `client` sends.
+    member: Arc<Member>,
     client: Client,
 }
 
@@ -93,61 +93,41 @@ impl ClusterClient {
         self.connections.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Returns the pooled connection, or a new one that connects on first use.
-    pub(crate) async fn pooled_client(&self, target: &Target, used_for: ConnectionPurpose) -> Result<Client, String> {
+    /// Returns a session on the pooled connection, or on a new one that connects on first use.
+    pub(crate) async fn pooled_session(&self, target: &Target, used_for: ConnectionPurpose) -> Result<Session> {
+        let member = self.member_states.get(target);
         let key = (used_for, target.connection_key());
-        if let Some(kept) = self.connections().get(&key)
-            && kept.target.can_share_connection(target)
-        {
-            return Ok(kept.client.clone());
+        let is_usable =
+            |kept: &&Connection| kept.target.can_share_connection(target) && Arc::ptr_eq(&kept.member, &member);
+        let kept = self.connections().get(&key).filter(is_usable).map(|kept| kept.client.clone());
+        if let Some(client) = kept {
+            return Ok(self.session_from_client(target, client, member));
         }
-        let client = self.connect(target, used_for).await?;
-        self.add_to_pool(target, used_for, &client);
-        Ok(client)
+
+        let session = self.connect(target, used_for, Arc::clone(&member)).await?;
+        self.connections().insert(key, Connection { target: target.clone(), member, client: session.client.clone() });
+        Ok(session)
     }
 
-    fn add_to_pool(&self, target: &Target, used_for: ConnectionPurpose, client: &Client) {
-        let connection = Connection { target: target.clone(), client: client.clone() };
-        self.connections().insert((used_for, target.connection_key()), connection);
-    }
-
-    /// Opens a connection without pooling it. Operations set their own timeout for each call.
-    pub(crate) async fn connect(&self, target: &Target, used_for: ConnectionPurpose) -> Result<Client, String> {
-        self.connect_with_server_name(target, used_for, &target.address().host()).await
-    }
-
-    /// Like `connect`, but verifies the member's certificate against `name`.
-    async fn connect_with_server_name(
+    /// Returns a session on a new connection that is not pooled, and that sends the token of `member`.
+    pub(crate) async fn connect(
         &self,
         target: &Target,
         used_for: ConnectionPurpose,
-        name: &str,
-    ) -> Result<Client, String> {
-        let mut options =
-            ConnectOptions::new().with_connect_timeout(self.options.timeout).with_tcp_keepalive(TCP_KEEPALIVE);
-        if used_for == ConnectionPurpose::Probes && target.external.is_none() {
-            options = options.with_timeout(self.options.timeout);
-        }
-        if let Some(tls) = tls_options(target, name)? {
-            options = options.with_tls(tls);
-        }
-        let unreadable = UNREADABLE_CREDENTIALS;
-        // The client's own connector would bypass the gate of an external cluster.
-        if used_for == ConnectionPurpose::Snapshots || target.external.is_some() {
-            let endpoint = dial::endpoint(target, self.options.timeout)?;
-            let channel = match used_for {
-                ConnectionPurpose::Snapshots => bulk::channel(endpoint, target),
-                ConnectionPurpose::Probes | ConnectionPurpose::Operations => dial::channel(&endpoint, target),
-            };
-            let connected = Client::connect_with_balanced_channel(
-                [target.url.to_string()],
-                Some(options),
-                PreparedChannel(channel),
-            )
-            .await;
-            return connected.map_err(|_| unreadable.to_owned());
-        }
-        Client::connect([target.url.to_string()], Some(options)).await.map_err(|_| unreadable.to_owned())
+        member: Arc<Member>,
+    ) -> Result<Session> {
+        let endpoint = dial::endpoint(target, self.options.timeout).map_err(|reason| not_serving(target, reason))?;
+        let channel = match used_for {
+            ConnectionPurpose::Snapshots => bulk::channel(endpoint, target),
+            ConnectionPurpose::Probes | ConnectionPurpose::Operations => dial::channel(&endpoint, target),
+        };
+
+        // `etcd-client` requires a URL but never connects to it. `https` would make it load a TLS configuration.
+        let unused_url = format!("http://{}", target.address());
+        let prepared = PreparedChannel { channel, member: Arc::clone(&member) };
+        let connected = Box::pin(Client::connect_with_balanced_channel([unused_url], None, prepared)).await;
+        let client = connected.map_err(|error| not_serving(target, error.to_string()))?;
+        Ok(self.session_from_client(target, client, member))
     }
 
     /// Drops the pooled connection, so that the next request opens a new one.
@@ -161,116 +141,110 @@ impl ClusterClient {
     }
 
     pub(crate) async fn run_health_check(&self, target: &Target) -> Result<Serving> {
-        let client = self
-            .pooled_client(target, ConnectionPurpose::Probes)
-            .await
-            .map_err(|reason| not_serving(target, reason))?;
-        let failure = match self.with_health_timeout(target, check_status_and_read(&client)).await? {
-            Ok(serving) => return Ok(serving),
-            Err(error) => Failure::from_request_error(target, &error),
-        };
-        if !matches!(failure.kind, FailureKind::NotRoot | FailureKind::OldToken) {
-            return Err(health_check_error(target, failure));
-        }
-        // From 3.5.28, a member reports its status only to root, so log in and try again.
-        let session = self.session_from_client(target, Ok(client.clone()))?;
-        if !session.may_log_in() {
-            return Err(health_check_error(target, failure));
-        }
-        let login = match target.external {
-            Some(_) => session.log_in_with_backoff(&client).await,
-            None => self.with_health_timeout(target, session.log_in_as_user()).await?,
-        };
-        let client = match login {
-            Ok(()) => client,
-            Err(failure) if failure.kind == FailureKind::Learner && target.external.is_none() => {
-                Box::pin(self.log_in_through_another_member(target)).await?
+        let session = self.pooled_session(target, ConnectionPurpose::Probes).await?;
+        match self.check_with_login(&session).await {
+            Ok(PassedCheck { serving, is_clear }) => {
+                session.member.record_passed_probe(is_clear);
+                Ok(serving)
             }
-            Err(failure) => return Err(health_check_error(target, failure)),
-        };
-        let answer = self.with_health_timeout(target, check_status_and_read(&client)).await?;
-        answer.map_err(|error| health_check_error(target, Failure::new(target.address(), &error)))
+            Err(failure) => {
+                session.member.record_failure();
+                Err(self.fail_health_check(target, failure))
+            }
+        }
     }
 
-    /// Reads the member's applied index and revision. Uses the health check connection, because only that one has a
-    /// token that a learner accepts.
+    async fn check_with_login(&self, session: &Session) -> Result<PassedCheck, Failure> {
+        let check = || session.send_once(self.options.timeout, Box::pin(check_status_and_read(session)));
+        let sent = session.member.token_serial();
+        let mut result = check().await;
+        // The check may pass without a token, and must then not depend on a login.
+        if result.as_ref().is_err_and(Failure::is_token_rejected) {
+            session.member.drop_rejected_token(sent);
+            result = check().await;
+        }
+
+        // From 3.5.28, a member reports its status only to root, so log in and try again.
+        let is_refused = result.as_ref().is_err_and(Failure::needs_login);
+        if !is_refused || !session.passwords.has_candidate() || session.member.is_token_fresh(sent) {
+            return result;
+        }
+        match Box::pin(session.log_in(sent)).await {
+            Err(failure) if failure.kind == FailureKind::Learner && session.target.external.is_none() => {
+                Box::pin(self.log_in_through_another_member(session)).await?;
+            }
+            login => login?,
+        }
+        check().await
+    }
+
+    /// Reads the member's applied index and revision, over the health check connection.
     pub(crate) async fn read_position(&self, target: &Target, id: u64) -> Result<Option<Position>> {
-        let client = self
-            .pooled_client(target, ConnectionPurpose::Probes)
-            .await
-            .map_err(|reason| not_serving(target, reason))?;
-        let mut maintenance = client.maintenance_client();
-        let status = self.with_health_timeout(target, maintenance.status()).await?;
-        let status = status.map_err(|error| health_check_error(target, Failure::from_request_error(target, &error)))?;
+        let session = self.pooled_session(target, ConnectionPurpose::Probes).await?;
+        let mut maintenance = session.client.maintenance_client();
+        let status = session.send_once(self.options.timeout, Box::pin(maintenance.status())).await;
+        let status = status.map_err(|failure| self.fail_health_check(target, failure))?;
         let index = status.raft_applied_index();
         // While an entry or a snapshot is being applied, the revision can be ahead of the applied index.
         let header = status.header().filter(|header| header.member_id() == id && index == status.raft_index());
         Ok(header.map(|header| Position { index, revision: header.revision().unsigned_abs() }))
     }
 
-    /// Returns an authenticated connection to a learner.
+    /// Gets a token for a learner, which accepts one from any member but issues none.
     ///
-    /// A learner accepts a token from any member, but issues none. So this connects to another known member, logs in
-    /// there, and then moves the connection to the learner.
-    async fn log_in_through_another_member(&self, target: &Target) -> Result<Client> {
-        let others: Vec<ClientUrl> = {
-            let kept = self.connections();
-            let of_it = kept.iter().filter(|(_, c)| c.target.instance == target.instance && c.target.url != target.url);
-            of_it
-                .filter(|((used_for, _), _)| *used_for == ConnectionPurpose::Probes)
-                .map(|(_, c)| c.target.url.clone())
-                .collect()
-        };
-        let mut why = not_serving(
-            target,
+    /// The token must be new: a learner that joined with a snapshot does not know the earlier ones.
+    async fn log_in_through_another_member(&self, learner: &Session) -> Result<(), Failure> {
+        let mut why = Failure::unresponsive(
+            learner.target.address(),
             "it is a learner, and no other member is known that can authenticate requests".to_owned(),
         );
-        for url in others {
-            let other = Target { url, ..target.clone() };
-            let client = self.connect_with_server_name(&other, ConnectionPurpose::Probes, SHARED_SERVER_NAME).await;
-            let session = self.session_from_client(&other, client)?;
-            // Not `with_health_timeout`: it would drop the kept connection, and the next attempt would not know this member.
-            match tokio::time::timeout(self.options.timeout, session.log_in_as_user()).await {
-                Ok(Ok(())) => {}
-                Ok(Err(failure)) => {
-                    why = health_check_error(&other, failure);
-                    continue;
+        for other in self.other_probed_members(&learner.target) {
+            let Ok(session) = self.pooled_session(&other, ConnectionPurpose::Probes).await else { continue };
+            let before = session.member.token_serial();
+            match session.log_in(before).await {
+                Ok(()) if session.member.has_newer_token(before) => {
+                    learner.member.set_token(session.member.token());
+                    return Ok(());
                 }
-                Err(_) => {
-                    why = not_serving(&other, timeout_message(self.options.timeout));
-                    continue;
-                }
+                Ok(()) => {}
+                Err(failure) => why = failure,
             }
-            let client = session.client;
-            let move_it = async {
-                client.add_endpoint(target.url.to_string()).await?;
-                client.remove_endpoint(other.url.to_string()).await
-            };
-            move_it.await.map_err(|error| health_check_error(target, Failure::new(target.address(), &error)))?;
-            self.add_to_pool(target, ConnectionPurpose::Probes, &client);
-            return Ok(client);
         }
         Err(why)
     }
 
-    /// Applies the timeout to a health check. Drops the connection unless etcd itself responded.
-    async fn with_health_timeout<T, E: ErrorOrigin>(
-        &self,
-        target: &Target,
-        asked: impl Future<Output = Result<T, E>>,
-    ) -> Result<Result<T, E>> {
-        match tokio::time::timeout(self.options.timeout, asked).await {
-            Ok(Err(error)) if !error.is_from_etcd() => {
-                self.drop_connection(target, ConnectionPurpose::Probes);
-                Ok(Err(error))
-            }
-            Ok(answer) => Ok(answer),
-            Err(_) => {
-                self.drop_connection(target, ConnectionPurpose::Probes);
-                Err(not_serving(target, timeout_message(self.options.timeout)))
+    /// The other members of the instance that responded to their last health check. Those of a migration's source come
+    /// last.
+    fn other_probed_members(&self, target: &Target) -> Vec<Target> {
+        let mut others = Vec::new();
+        for ((used_for, _), kept) in &*self.connections() {
+            let is_other = kept.target.instance == target.instance && kept.target.url != target.url;
+            if is_other && *used_for == ConnectionPurpose::Probes {
+                others.push(kept.target.clone());
             }
         }
+        others.sort_by_key(|other| other.external.is_some());
+        others
     }
+
+    /// Drops the connection if the member did not respond, and returns one of two errors: the member rejects our login,
+    /// or it is not serving.
+    fn fail_health_check(&self, target: &Target, failure: Failure) -> Error {
+        if failure.kind == FailureKind::Unresponsive {
+            self.drop_connection(target, ConnectionPurpose::Probes);
+        }
+        match failure.into() {
+            error @ (Error::NotRoot { .. } | Error::NotServing { .. }) => target.reword_login_error(error),
+            other => not_serving(target, other.to_string()),
+        }
+    }
+}
+
+/// The result of a health check that passed.
+struct PassedCheck {
+    serving: Serving,
+    /// See [`ClusterReader::was_last_probe_clear`](crate::ClusterReader::was_last_probe_clear).
+    is_clear: bool,
 }
 
 /// Returns the TLS options for a member that must present a certificate for `name`, or `None` for plain HTTP.
@@ -291,31 +265,36 @@ pub(crate) fn timeout_message(longest: Duration) -> String {
 /// Returns the member's status if it serves a linearizable read. The caller sets the timeout.
 ///
 /// etcd fails the pending reads when a new leader is elected. That is no loss of quorum, so the check is repeated.
-async fn check_status_and_read(client: &Client) -> Result<Serving, etcd_client::Error> {
-    match check_once(client).await {
+async fn check_status_and_read(session: &Session) -> Result<PassedCheck, etcd_client::Error> {
+    match check_once(session).await {
         Err(etcd_client::Error::GRpcStatus(status)) if status.message() == "etcdserver: leader changed" => {
-            check_once(client).await
+            check_once(session).await
         }
         result => result,
     }
 }
 
-async fn check_once(client: &Client) -> Result<Serving, etcd_client::Error> {
-    let status = client.maintenance_client().status().await?;
+async fn check_once(session: &Session) -> Result<PassedCheck, etcd_client::Error> {
+    let status = session.client.maintenance_client().status().await?;
+    let (cluster_id, member_id) = status.header().map_or((0, 0), |header| (header.cluster_id(), header.member_id()));
+    session.member.record_cluster(cluster_id);
+
     let mut options = GetOptions::new().with_count_only();
     if status.is_learner() {
         // A learner does not serve linearizable reads.
         options = options.with_serializable();
     }
-    match client.kv_client().get(HEALTH_CHECK_KEY, Some(options)).await {
-        Ok(_) => {}
+    let was_permitted = match session.client.kv_client().get(HEALTH_CHECK_KEY, Some(options)).await {
+        Ok(_) => true,
         // This still proves a quorum, because etcd checks permissions only after the quorum has responded.
-        Err(error) if is_permission_error(&error) => {}
+        Err(error) if is_permission_error(&error) => false,
         Err(error) => return Err(error),
-    }
-    let (cluster_id, member_id) = status.header().map_or((0, 0), |header| (header.cluster_id(), header.member_id()));
+    };
+    let reports_alarms = !status.version().starts_with("3.3.");
+    let is_clear = was_permitted && !status.is_learner() && reports_alarms && status.errors().is_empty();
+
     let database_bytes = u64::try_from(status.db_size()).unwrap_or(0);
-    Ok(Serving {
+    let serving = Serving {
         cluster_id,
         member_id,
         leader: member_id != 0 && status.leader() == member_id,
@@ -332,7 +311,8 @@ async fn check_once(client: &Client) -> Result<Serving, etcd_client::Error> {
             is_enabled: status.downgrade_info().is_some_and(etcd_client::DowngradeInfo::enabled),
             storage_minor: status.storage_version().parse::<EtcdVersion>().ok().map(|version| version.minor),
         },
-    })
+    };
+    Ok(PassedCheck { serving, is_clear })
 }
 
 /// Whether etcd refused a read because authentication is on and the client lacks a user or a permission.
@@ -343,33 +323,6 @@ fn is_permission_error(error: &etcd_client::Error) -> bool {
             message.contains("etcdserver: permission denied") || message.contains("etcdserver: user name is empty")
         }
         _ => false,
-    }
-}
-
-/// An error that may or may not come from etcd itself.
-trait ErrorOrigin {
-    /// Whether etcd sent this error, which shows that the connection works.
-    fn is_from_etcd(&self) -> bool;
-}
-
-impl ErrorOrigin for etcd_client::Error {
-    fn is_from_etcd(&self) -> bool {
-        matches!(self, Self::GRpcStatus(status)
-            if status.source().is_none() && status.message().starts_with("etcdserver: "))
-    }
-}
-
-impl ErrorOrigin for Failure {
-    fn is_from_etcd(&self) -> bool {
-        self.kind != FailureKind::Unresponsive
-    }
-}
-
-/// Converts a failed health check into one of two errors: the member rejects our login, or it is not serving.
-fn health_check_error(target: &Target, failure: Failure) -> Error {
-    match failure.into() {
-        error @ (Error::NotRoot { .. } | Error::NotServing { .. }) => target.reword_login_error(error),
-        other => not_serving(target, other.to_string()),
     }
 }
 

@@ -1,23 +1,32 @@
 //! Opens TCP connections. Every connection to an external cluster is opened here, so that it passes the gate.
 
-use std::{io, time::Duration};
+use std::{io, sync::Arc, time::Duration};
 
 use cetcd_pki::tls::etcd_verifier;
 use etcd_client::BalancedChannelBuilder;
+use http::HeaderValue;
 use hyper_util::rt::TokioIo;
 use tokio::{
     net::TcpStream,
     sync::mpsc::{self, Sender},
 };
-use tonic::transport::{Channel, ClientTlsConfig, Endpoint, Error, Identity, Uri, channel::Change};
+use tonic::{
+    body::Body,
+    transport::{Channel, ClientTlsConfig, Endpoint, Error, Identity, Uri, channel::Change},
+};
+use tower::{BoxError, ServiceExt, util::BoxCloneSyncService};
 
 use crate::{
     Target,
     client::{TCP_KEEPALIVE, UNREADABLE_CREDENTIALS, tls_options},
+    member::Member,
 };
 
 /// How long one of a name's addresses may take to accept a connection before the next one is tried as well.
 const NEXT_ADDRESS_DELAY: Duration = Duration::from_millis(250);
+
+/// A login is sent without a token, because etcd may refuse it for an invalid one.
+const AUTHENTICATE_PATH: &str = "/etcdserverpb.Auth/Authenticate";
 
 /// Connects to the target. For an external cluster, it uses exactly the addresses that the gate has checked.
 pub(crate) async fn dial(target: &Target) -> io::Result<TcpStream> {
@@ -73,8 +82,23 @@ pub(crate) fn channel(endpoint: &Endpoint, target: &Target) -> Channel {
     }))
 }
 
-/// Makes `etcd-client` use this channel instead of opening its own connections.
-pub(crate) struct PreparedChannel(pub Channel);
+/// Makes `etcd-client` use this channel instead of opening its own connections, and adds the member's token to each
+/// request. `etcd-client` itself can only keep a token for one connection.
+pub(crate) struct PreparedChannel {
+    pub channel: Channel,
+    pub member: Arc<Member>,
+}
+
+fn with_token(mut request: http::Request<Body>, member: &Member) -> http::Request<Body> {
+    if request.uri().path() != AUTHENTICATE_PATH
+        && let Some(token) = member.token()
+        && let Ok(mut value) = HeaderValue::from_bytes(token.value.as_encoded_bytes())
+    {
+        value.set_sensitive(true);
+        request.headers_mut().insert("token", value);
+    }
+    request
+}
 
 impl BalancedChannelBuilder for PreparedChannel {
     type Error = Error;
@@ -83,6 +107,11 @@ impl BalancedChannelBuilder for PreparedChannel {
         let (sender, mut changes) = mpsc::channel(buffer);
         // The client announces its endpoint here, and fails if nobody receives it.
         tokio::spawn(async move { while changes.recv().await.is_some() {} });
-        Ok((etcd_client::Channel::Tonic(self.0), sender))
+
+        let Self { channel, member } = self;
+        let service = channel
+            .map_request(move |request: http::Request<Body>| with_token(request, &member))
+            .map_err(|error: Error| -> BoxError { Box::new(error) });
+        Ok((etcd_client::Channel::Custom(BoxCloneSyncService::new(service)), sender))
     }
 }

@@ -1,7 +1,7 @@
 //! Calls whose responses grow with a cluster's data.
 //!
 //! tonic accepts responses up to 4 MiB by default, and `etcd-client` can raise that limit only for keys and watches. So
-//! leases, users and roles are read with tonic itself, over a second connection with its own login token.
+//! leases, users and roles are read with tonic itself, over a second connection.
 
 use std::{
     collections::HashMap,
@@ -9,9 +9,7 @@ use std::{
     time::Duration,
 };
 
-use async_trait::async_trait;
 use cetcd_core::InstanceId;
-use etcd_client::Client;
 use http::uri::PathAndQuery;
 use tonic::{Request, client::Grpc, metadata::AsciiMetadataValue, transport::Channel};
 use tonic_prost::ProstCodec;
@@ -21,7 +19,7 @@ use crate::{
     answers::{Failure, FailureKind},
     dial,
     messages::{CountKey, CreateWatch, Header, ListUsers, UnaryRequest},
-    session::{Session, TokenHolder},
+    session::Session,
     target::ConnectionKey,
     watch::WatchReader,
 };
@@ -38,7 +36,6 @@ pub struct Connections(Arc<Mutex<HashMap<ConnectionKey, Arc<Connection>>>>);
 struct Connection {
     target: Target,
     channel: Channel,
-    token: Mutex<Option<AsciiMetadataValue>>,
 }
 
 impl Connections {
@@ -54,7 +51,7 @@ impl Connections {
             return Ok(Arc::clone(kept));
         }
         let channel = dial::channel(&dial::endpoint(target, connect_timeout)?, target);
-        let connection = Arc::new(Connection { target: target.clone(), channel, token: Mutex::default() });
+        let connection = Arc::new(Connection { target: target.clone(), channel });
         self.lock_connections().insert(target.connection_key(), Arc::clone(&connection));
         Ok(connection)
     }
@@ -71,13 +68,12 @@ impl Connections {
 }
 
 impl Connection {
-    fn token(&self) -> MutexGuard<'_, Option<AsciiMetadataValue>> {
-        self.token.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    async fn call<C: UnaryRequest>(&self, message: C) -> Result<C::Response, etcd_client::Error> {
+    async fn call<C: UnaryRequest>(
+        &self,
+        message: C,
+        token: Option<AsciiMetadataValue>,
+    ) -> Result<C::Response, etcd_client::Error> {
         let mut request = Request::new(message);
-        let token = self.token().clone();
         if let Some(token) = token {
             request.metadata_mut().insert("token", token);
         }
@@ -85,26 +81,6 @@ impl Connection {
         grpc.ready().await?;
         let response = grpc.unary(request, PathAndQuery::from_static(C::PATH), ProstCodec::default()).await?;
         Ok(response.into_inner())
-    }
-}
-
-/// Logs in through `client` and stores the token in `connection`. Both are connected to the same member.
-struct LoginThroughClient<'a> {
-    connection: &'a Connection,
-    client: &'a Client,
-}
-
-#[async_trait]
-impl TokenHolder for LoginThroughClient<'_> {
-    async fn set_user(&self, user: Option<(String, String)>) -> Result<(), etcd_client::Error> {
-        let token = match user {
-            Some((name, password)) => {
-                Some(self.client.auth_client().authenticate(name, password).await?.token().parse()?)
-            }
-            None => None,
-        };
-        *self.connection.token() = token;
-        Ok(())
     }
 }
 
@@ -116,8 +92,11 @@ impl Session {
 
     async fn call_with_long_timeout<C: UnaryRequest>(&self, message: C) -> Result<C::Response, Failure> {
         let connection = self.large_connection()?;
-        let login = LoginThroughClient { connection: &connection, client: &self.client };
-        self.call_with_token(&login, LARGE_RESPONSE_TIMEOUT, || connection.call(message.clone())).await
+        self.call(LARGE_RESPONSE_TIMEOUT, || connection.call(message.clone(), self.token_value())).await
+    }
+
+    fn token_value(&self) -> Option<AsciiMetadataValue> {
+        self.member.token().map(|token| token.value)
     }
 
     fn large_connection(&self) -> Result<Arc<Connection>, Failure> {
@@ -143,7 +122,7 @@ impl Session {
     /// refused watch does not trigger a login. The caller sets the timeout.
     pub async fn watch(&self, watches: &[CreateWatch]) -> Result<WatchReader, Failure> {
         let connection = self.large_connection()?;
-        let token = connection.token().clone();
+        let token = self.token_value();
         let opened = Box::pin(WatchReader::open(&self.target, connection.channel.clone(), token, watches)).await;
         opened.map_err(|error| Failure::from_request_error(&self.target, &error))
     }
@@ -153,8 +132,8 @@ impl Session {
         let address = self.target.address();
         let connection = Connections::default().get(&self.target, self.read_timeout);
         let connection = connection.map_err(|reason| Failure::unresponsive(address, reason))?;
-        *connection.token() = Some(AsciiMetadataValue::from_static(token));
-        let Ok(reply) = tokio::time::timeout(limit, connection.call(ListUsers {})).await else { return Ok(false) };
+        let request = connection.call(ListUsers {}, Some(AsciiMetadataValue::from_static(token)));
+        let Ok(reply) = tokio::time::timeout(limit, request).await else { return Ok(false) };
         match reply.map_err(|error| Failure::new(address, &error)) {
             Err(failure) if failure.kind == FailureKind::NotRoot => Ok(true),
             Err(failure) => Err(failure),

@@ -21,6 +21,7 @@ pub mod grant;
 mod in_flight;
 mod large;
 mod login;
+mod member;
 mod messages;
 mod metrics;
 mod operate;

@@ -6,7 +6,7 @@ use std::{
     net::SocketAddr,
     path::Path,
     sync::{
-        MutexGuard, PoisonError,
+        Arc, MutexGuard, PoisonError,
         atomic::{AtomicBool, AtomicU32, Ordering},
     },
     time::Duration,
@@ -29,6 +29,7 @@ use crate::{
     browse::{FoundLease, KeyPage, KeyRange},
     client::{ConnectionPurpose, not_serving, timeout_message},
     edit::{Edit, EditOutcome},
+    member::Member,
     metrics::{self, FetchError},
     search::{Matches, Search},
     session::{Passwords, ROOT, Session, WRITE_TIMEOUT},
@@ -41,24 +42,21 @@ impl ClusterClient {
         self.passwords.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Returns a session on the pooled connection.
-    async fn session(&self, target: &Target) -> Result<Session> {
-        self.session_from_client(target, self.pooled_client(target, ConnectionPurpose::Operations).await)
-    }
-
     /// Returns a session on a new connection, for operations that move much data or take minutes.
     async fn dedicated_session(&self, target: &Target) -> Result<Session> {
-        self.session_from_client(target, self.connect(target, ConnectionPurpose::Operations).await)
+        self.connect(target, ConnectionPurpose::Operations, self.member_states.get(target)).await
     }
 
     pub(crate) fn session_from_client(
         &self,
         target: &Target,
-        client: Result<etcd_client::Client, String>,
-    ) -> Result<Session> {
+        client: etcd_client::Client,
+        member: Arc<Member>,
+    ) -> Session {
         let login = target.external.as_ref().map(|access| access.login.as_ref());
-        Ok(Session {
-            client: client.map_err(|reason| Error::NotServing { address: target.address().clone(), reason })?,
+        Session {
+            client,
+            member,
             passwords: match login {
                 Some(Some(login)) => self.shared_passwords(&target.instance, login),
                 Some(None) => Passwords::default(),
@@ -70,7 +68,7 @@ impl ClusterClient {
             is_last_resort: false,
             large: self.large.clone(),
             turns: self.turns.clone(),
-        })
+        }
     }
 
     /// All sessions of an external cluster share one entry, so that a rejected login is not repeated at once.
@@ -92,27 +90,36 @@ impl ClusterClient {
     where
         Answer: Future<Output = Result<T>>,
     {
-        let answer = operation(self.session(target).await?).await;
+        let answer = operation(self.pooled_session(target, ConnectionPurpose::Operations).await?).await;
         if let Err(Error::NotServing { reason, .. }) = &answer {
             tracing::debug!(address = %target.address(), %reason, "an operation was not answered");
             self.drop_connection(target, ConnectionPurpose::Operations);
             self.large.close(target);
+            self.member_states.get(target).record_failure();
         }
         answer.map_err(|error| target.reword_login_error(error))
     }
 
-    /// Tries the members in order until one returns a definite result. If none does, returns the most informative
-    /// error.
-    pub(crate) async fn run_with_failover<T, Answer>(
+    /// Tries the members until one returns a definite result. If none does, returns the most informative error.
+    ///
+    /// A member that has just failed is tried last, so that a series of requests does not wait for it each time.
+    pub(crate) fn run_with_failover<T, Answer>(
         &self,
         through: &[Target],
         operation: impl Fn(Session) -> Answer,
-    ) -> Result<T>
+    ) -> impl Future<Output = Result<T>>
+    where
+        Answer: Future<Output = Result<T>>,
+    {
+        self.try_in_order(self.member_states.failed_last(through), operation)
+    }
+
+    async fn try_in_order<T, Answer>(&self, ordered: Vec<&Target>, operation: impl Fn(Session) -> Answer) -> Result<T>
     where
         Answer: Future<Output = Result<T>>,
     {
         let mut worst = None;
-        for target in through {
+        for target in ordered {
             match self.run_on_member(target, &operation).await {
                 // This refusal depends on the member's own peer connections and their age, so another member may
                 // accept.
@@ -134,8 +141,10 @@ impl ClusterClient {
     where
         Answer: Future<Output = Result<T>>,
     {
-        self.run_with_failover(through, move |member| {
-            let is_last_resort = through.last().is_some_and(|last| last.url == member.target.url);
+        let ordered = self.member_states.failed_last(through);
+        let last = ordered.last().copied();
+        self.try_in_order(ordered, move |member: Session| {
+            let is_last_resort = last.is_some_and(|last| last.url == member.target.url);
             operation(Session { is_last_resort, ..member })
         })
     }
@@ -170,10 +179,19 @@ impl ClusterReader for ClusterClient {
 
     fn forget_instance(&self, instance: &InstanceId) {
         self.drop_connections(instance);
+        self.member_states.forget(instance);
         self.passwords().remove(instance);
         self.connectors.forget(instance);
         self.large.close_all_of_instance(instance);
         self.turns.forget(instance);
+    }
+
+    fn drop_tokens(&self, instance: &InstanceId) {
+        self.member_states.drop_tokens(instance);
+    }
+
+    fn was_last_probe_clear(&self, target: &Target) -> bool {
+        self.member_states.get(target).was_last_probe_clear()
     }
 
     async fn probe(&self, target: &Target) -> Result<Serving> {
@@ -283,9 +301,13 @@ impl ClusterReader for ClusterClient {
     }
 
     async fn snapshot(&self, target: &Target, login: Option<&Login>) -> Result<SnapshotStream> {
-        let connected = self.connect(target, ConnectionPurpose::Snapshots).await;
-        let root = self.session_from_client(target, connected)?;
-        let session = if let Some(login) = login { root.for_user(login) } else { root };
+        let shared = self.member_states.get(target);
+        let member = if login.is_some() { Arc::new(shared.for_another_user()) } else { shared };
+        let mut session = self.connect(target, ConnectionPurpose::Snapshots, member).await?;
+        if let Some(login) = login {
+            session.user.clone_from(&login.user);
+            session.passwords = Passwords::new(&[&login.password]);
+        }
         snapshot::stream(session).await.map_err(|error| target.reword_login_error(error))
     }
 

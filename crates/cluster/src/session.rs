@@ -10,18 +10,17 @@ use std::{
     time::{Duration, Instant},
 };
 
-use async_trait::async_trait;
 use etcd_client::{AlarmAction, AlarmOptions, AlarmType, Client, CompactionOptions, GetOptions, MemberAddOptions};
 use futures::future::BoxFuture;
-use tokio::time::timeout_at;
+use tokio::time::timeout;
 use zeroize::Zeroizing;
 
 use crate::{
-    Alarm, AlarmKind, ClusterMember, Error, KvHash, Login, MemberStatus, Result, Target,
+    Alarm, AlarmKind, ClusterMember, Error, KvHash, MemberStatus, Result, Target,
     answers::{Failure, FailureKind},
     client::timeout_message,
     large,
-    login::{Backoff, LOGIN_TIMEOUT},
+    member::Member,
     watch::ReadQueues,
 };
 
@@ -38,8 +37,11 @@ pub const DEFRAGMENT_TIMEOUT: Duration = Duration::from_mins(10);
 pub const ROOT: &str = "root";
 /// A user that does not exist. The error for its login shows whether authentication is on.
 const UNKNOWN_USER: &str = "cetcd-asks-whether-auth-is-on";
-/// The pause after all passwords were refused. Each attempt costs the member about 0.1 s of CPU time.
-const REFUSED_LOGIN_BACKOFF: Duration = Duration::from_secs(10);
+/// The shortest pause after all passwords were refused. By default, an attempt costs the member 0.1 s of CPU time.
+const MIN_REFUSED_LOGIN_BACKOFF: Duration = Duration::from_secs(10);
+const MAX_REFUSED_LOGIN_BACKOFF: Duration = Duration::from_mins(2);
+/// Within those limits, the pause is this many times as long as the attempts took.
+const REFUSED_LOGIN_BACKOFF_FACTOR: u32 = 10;
 
 /// The key for reads whose only purpose is to require a quorum.
 const QUORUM_READ_KEY: &str = "health";
@@ -51,9 +53,8 @@ pub struct Passwords(Arc<Mutex<PasswordState>>);
 #[derive(Default)]
 struct PasswordState {
     all: Vec<Zeroizing<String>>,
-    /// When all of them were last refused.
-    refused_at: Option<Instant>,
-    backoff: Backoff,
+    /// The end of the pause after all of them were refused.
+    refused_until: Option<Instant>,
 }
 
 impl Passwords {
@@ -68,9 +69,9 @@ impl Passwords {
     }
 
     /// Whether there is a password to try, and no pause after a refusal is running.
-    fn has_candidate(&self) -> bool {
+    pub fn has_candidate(&self) -> bool {
         let known = self.lock_state();
-        !known.all.is_empty() && known.refused_at.is_none_or(|at| at.elapsed() >= REFUSED_LOGIN_BACKOFF)
+        !known.all.is_empty() && known.refused_until.is_none_or(|until| Instant::now() >= until)
     }
 
     /// Whether this is the only password.
@@ -78,12 +79,13 @@ impl Passwords {
         matches!(self.lock_state().all.as_slice(), [only] if **only == password)
     }
 
-    fn candidates(&self) -> Vec<Zeroizing<String>> {
+    pub fn candidates(&self) -> Vec<Zeroizing<String>> {
         self.lock_state().all.clone()
     }
 
-    fn record_all_refused(&self) {
-        self.lock_state().refused_at = Some(Instant::now());
+    pub fn record_all_refused(&self, took: Duration) {
+        let pause = (took * REFUSED_LOGIN_BACKOFF_FACTOR).clamp(MIN_REFUSED_LOGIN_BACKOFF, MAX_REFUSED_LOGIN_BACKOFF);
+        self.lock_state().refused_until = Some(Instant::now() + pause);
     }
 
     /// Moves a correct password to the front. Returns whether it is in the list.
@@ -93,14 +95,14 @@ impl Passwords {
         let place = all.iter().position(|known| **known == password);
         if let Some(place) = place {
             all[..=place].rotate_right(1);
-            known.refused_at = None;
+            known.refused_until = None;
         }
         place.is_some()
     }
 
     /// Moves a wrong password to the back. The correct one thus reaches the front, even if no single call has time to
     /// try them all.
-    fn mark_wrong(&self, password: &str) {
+    pub fn mark_wrong(&self, password: &str) {
         let mut known = self.lock_state();
         let all = &mut known.all;
         if all.first().is_some_and(|first| **first == password) {
@@ -115,23 +117,11 @@ impl fmt::Debug for Passwords {
     }
 }
 
-/// A connection that sends a login token with its requests.
-#[async_trait]
-pub trait TokenHolder: Sync {
-    /// Logs in with a name and a password. `None` drops the token.
-    async fn set_user(&self, user: Option<(String, String)>) -> Result<(), etcd_client::Error>;
-}
-
-#[async_trait]
-impl TokenHolder for Client {
-    async fn set_user(&self, user: Option<(String, String)>) -> Result<(), etcd_client::Error> {
-        self.clone().update_user(user).await
-    }
-}
-
 /// A connection to one member, with the credentials to log in.
 pub struct Session {
+    /// Sends the token of `member` with its requests.
     pub client: Client,
+    pub(crate) member: Arc<Member>,
     pub target: Target,
     /// The user that `passwords` belong to.
     pub user: String,
@@ -145,12 +135,7 @@ pub struct Session {
 }
 
 impl Session {
-    /// Returns this session with another login, which is used if the member requires one.
-    pub fn for_user(self, login: &Login) -> Self {
-        Self { user: login.user.clone(), passwords: Passwords::new(&[&login.password]), ..self }
-    }
-
-    fn small_read_timeout(&self) -> Duration {
+    pub fn small_read_timeout(&self) -> Duration {
         if self.is_last_resort { self.read_timeout.max(large::LARGE_RESPONSE_TIMEOUT) } else { self.read_timeout }
     }
 
@@ -160,24 +145,10 @@ impl Session {
         T: Send,
         Answer: Future<Output = Result<T, etcd_client::Error>> + Send,
     {
-        self.call_with_token(&self.client, limit, call).await
-    }
-
-    /// Like [`Self::call`], for a call that is sent with the token of `holder`.
-    pub async fn call_with_token<T, Answer>(
-        &self,
-        holder: &dyn TokenHolder,
-        limit: Duration,
-        call: impl Fn() -> Answer + Send + Sync,
-    ) -> Result<T, Failure>
-    where
-        T: Send,
-        Answer: Future<Output = Result<T, etcd_client::Error>> + Send,
-    {
         // Pass the result through a cell, so that `call_with_login_retry` is not generic and is compiled only once.
         let result = Mutex::new(None);
         let keep = |value| *result.lock().unwrap_or_else(PoisonError::into_inner) = Some(value);
-        self.call_with_login_retry(holder, limit, &|| Box::pin(async { call().await.map(keep) })).await?;
+        self.call_with_login_retry(limit, &|| Box::pin(async { call().await.map(keep) })).await?;
         Ok(result
             .into_inner()
             .unwrap_or_else(PoisonError::into_inner)
@@ -186,85 +157,49 @@ impl Session {
 
     async fn call_with_login_retry<'a>(
         &self,
-        holder: &dyn TokenHolder,
         limit: Duration,
         call: &(dyn Fn() -> BoxFuture<'a, Result<(), etcd_client::Error>> + Sync),
     ) -> Result<(), Failure> {
-        let timed_out = |_| Failure::unresponsive(self.target.address(), timeout_message(limit));
-        let mut deadline = tokio::time::Instant::now() + limit;
-        let failure = match timeout_at(deadline, call()).await.map_err(timed_out)? {
-            Ok(()) => return Ok(()),
-            Err(error) => Failure::from_request_error(&self.target, &error),
+        let sent = self.member.token_serial();
+        let failure = match self.send_once(limit, call()).await {
+            Err(failure) if failure.needs_login() => failure,
+            result => return result,
         };
-        match (failure.kind, self.passwords.has_candidate()) {
-            (FailureKind::NotRoot | FailureKind::OldToken, true) if self.target.external.is_some() => {
-                Box::pin(self.log_in_with_backoff(holder)).await?;
-                deadline = tokio::time::Instant::now() + limit;
-            }
-            (FailureKind::NotRoot | FailureKind::OldToken, true) => {
-                timeout_at(deadline, self.get_token(holder)).await.map_err(timed_out)??;
-            }
-            (FailureKind::OldToken, false) => {}
-            _ => return Err(failure),
+
+        if failure.is_token_rejected() {
+            self.member.drop_rejected_token(sent);
         }
-        let answer = timeout_at(deadline, call()).await.map_err(timed_out)?;
-        answer.map_err(|error| Failure::from_request_error(&self.target, &error))
-    }
-
-    /// Logs in at an external member, with a timeout of its own and with backoff.
-    pub async fn log_in_with_backoff(&self, holder: &dyn TokenHolder) -> Result<(), Failure> {
-        let (address, began) = (self.target.address(), Instant::now());
-        let timed_out =
-            || Failure::unresponsive(address, "the login timed out, and is retried with backoff".to_owned());
-        if self.passwords.lock_state().backoff.is_backing_off(address) {
-            return Err(timed_out());
+        if self.passwords.has_candidate() && !self.member.is_token_fresh(sent) {
+            Box::pin(self.log_in(sent)).await?;
+        } else if !failure.is_token_rejected() {
+            return Err(failure);
         }
-        let result = tokio::time::timeout(LOGIN_TIMEOUT, self.get_token(holder)).await;
-        let result = result.unwrap_or_else(|_| Err(timed_out()));
-        let is_unanswered = result.as_ref().is_err_and(|failure| failure.kind == FailureKind::Unresponsive);
-        self.passwords.lock_state().backoff.record_login(address, is_unanswered && began.elapsed() > self.read_timeout);
-        result
+        self.send_once(limit, call()).await
     }
 
-    /// Whether there is a password that has not just been refused.
-    pub fn may_log_in(&self) -> bool {
-        self.passwords.has_candidate()
-    }
-
-    pub async fn log_in_as_user(&self) -> Result<(), Failure> {
-        self.get_token(&self.client).await
-    }
-
-    async fn get_token(&self, holder: &dyn TokenHolder) -> Result<(), Failure> {
-        let failure = |error| Failure::new(self.target.address(), &error);
-        let mut last = Ok(());
-        for password in self.passwords.candidates() {
-            last = match holder.set_user(Some((self.user.clone(), password.as_str().to_owned()))).await.map_err(failure)
-            {
-                Ok(()) => return Ok(()),
-                // Authentication was turned off meanwhile. Drop the token, because etcd before 3.5 still rejects an old
-                // one.
-                Err(refused) if refused.kind == FailureKind::AuthOff => {
-                    return holder.set_user(None).await.map_err(failure);
-                }
-                Err(refused) if refused.kind == FailureKind::WrongPassword => {
-                    self.passwords.mark_wrong(&password);
-                    Err(refused)
-                }
-                Err(other) => return Err(other),
-            };
-        }
-        self.passwords.record_all_refused();
-        last
+    /// Waits for a response for at most `limit`, and does not log in.
+    pub async fn send_once<T>(
+        &self,
+        limit: Duration,
+        request: BoxFuture<'_, Result<T, etcd_client::Error>>,
+    ) -> Result<T, Failure> {
+        let began = Instant::now();
+        let Ok(response) = timeout(limit, request).await else {
+            self.member.record_timeout(began);
+            return Err(Failure::unresponsive(self.target.address(), timeout_message(limit)));
+        };
+        response.map_err(|error| Failure::from_request_error(&self.target, &error))
     }
 
     /// Makes a read that needs a quorum. The member's later responses are at least as recent as this read.
     pub async fn linearizable_read(&self) -> Result<(), Failure> {
-        let read = || async {
-            let options = GetOptions::new().with_count_only();
-            self.client.kv_client().get(QUORUM_READ_KEY, Some(options)).await.map(|_| ())
-        };
-        self.call(self.small_read_timeout(), read).await
+        self.call(self.small_read_timeout(), || self.send_quorum_read()).await
+    }
+
+    /// The request of [`Self::linearizable_read`], without a timeout or a login.
+    pub async fn send_quorum_read(&self) -> Result<(), etcd_client::Error> {
+        let options = GetOptions::new().with_count_only();
+        self.client.kv_client().get(QUORUM_READ_KEY, Some(options)).await.map(|_| ())
     }
 
     pub async fn members(&self) -> Result<Vec<ClusterMember>> {
@@ -480,7 +415,10 @@ impl Session {
     /// Every version needs a quorum for that, and has distinct errors for a wrong name and for authentication being
     /// off.
     pub async fn auth_enabled(&self) -> Result<bool> {
-        Ok(self.check_password(UNKNOWN_USER, UNKNOWN_USER).await?.is_some())
+        // etcd hashes no password for an unknown user, so this need not wait for other logins.
+        let log_in =
+            || async { self.client.auth_client().authenticate(UNKNOWN_USER.to_owned(), UNKNOWN_USER.to_owned()).await };
+        Ok(password_verdict(self.call(WRITE_TIMEOUT, log_in).await)?.is_some())
     }
 
     /// Whether root has this password, or `None` if authentication is off.
@@ -490,13 +428,7 @@ impl Session {
 
     /// Whether the user has this password, or `None` if authentication is off.
     pub async fn check_password(&self, name: &str, password: &str) -> Result<Option<bool>> {
-        let log_in = || async { self.client.auth_client().authenticate(name.to_owned(), password.to_owned()).await };
-        match self.call(WRITE_TIMEOUT, log_in).await {
-            Ok(_) => Ok(Some(true)),
-            Err(failure) if failure.kind == FailureKind::AuthOff => Ok(None),
-            Err(failure) if failure.kind == FailureKind::WrongPassword => Ok(Some(false)),
-            Err(failure) => Err(failure.into()),
-        }
+        password_verdict(self.try_login(name, password).await)
     }
 
     pub async fn ensure_root_user(&self, password: &str) -> Result<()> {
@@ -530,5 +462,15 @@ impl Session {
     pub async fn disable_auth(&self) -> Result<()> {
         let disable = || async { self.client.auth_client().auth_disable().await };
         Ok(self.call(WRITE_TIMEOUT, disable).await.map(|_| ())?)
+    }
+}
+
+/// Whether a login's password was correct, or `None` if authentication is off.
+fn password_verdict<T>(login: Result<T, Failure>) -> Result<Option<bool>> {
+    match login {
+        Ok(_) => Ok(Some(true)),
+        Err(failure) if failure.kind == FailureKind::AuthOff => Ok(None),
+        Err(failure) if failure.kind == FailureKind::WrongPassword => Ok(Some(false)),
+        Err(failure) => Err(failure.into()),
     }
 }

@@ -1,8 +1,8 @@
 //! The operations on a running cluster, split by what they may change.
 //!
 //! Every operation is bounded in time and can be repeated after any failure. [`Error::is_retryable`] reports whether a
-//! retry can help. The members in `through` are tried in order until one responds, so put healthy members first. A
-//! learner serves only its status and snapshots.
+//! retry can help. The members in `through` are tried in order until one responds, so put healthy members first. One
+//! that has just failed is tried last. A learner serves only its status and snapshots.
 
 use std::{net::SocketAddr, time::Duration};
 
@@ -37,9 +37,22 @@ pub trait ClusterReader: Send + Sync + 'static {
     /// Drops every connection to the instance's members, and the passwords that it was given for them.
     fn forget_instance(&self, instance: &InstanceId);
 
+    /// Drops the tokens for the instance's members. Call it when the instance's cluster is replaced, because the new
+    /// one may wait for the Raft index in an old token instead of rejecting it.
+    fn drop_tokens(&self, _instance: &InstanceId) {}
+
+    /// Whether the member's last health check showed that it has no alarm, and that it permits our linearizable reads.
+    ///
+    /// Its local member list is then at least as recent as that check. Always false for etcd 3.3, whose status has no
+    /// alarms.
+    fn was_last_probe_clear(&self, _target: &Target) -> bool {
+        false
+    }
+
     /// Runs a health check on one member: its status and a linearizable read, over a pooled connection.
     ///
-    /// A member that accepts the connection but does not respond causes a timeout error.
+    /// A member that accepts the connection but does not respond causes a timeout error. If the check needs a login,
+    /// it waits for that as long as the member serves reads.
     async fn probe(&self, target: &Target) -> Result<Serving, Error>;
 
     /// Like `probe`, but fails after `longest`. Use it if the quorum is known to be in doubt.
@@ -89,7 +102,7 @@ pub trait ClusterReader: Send + Sync + 'static {
     /// Lists the members by ascending ID, from one member's local view. Needs no quorum, so the list may be stale.
     async fn local_member_list(&self, target: &Target) -> Result<Vec<ClusterMember>, Error>;
 
-    /// Lists the active alarms. Needs a quorum.
+    /// Lists the active alarms. Needs a quorum, and adds an entry to the Raft log.
     async fn alarms(&self, through: &[Target]) -> Result<Vec<Alarm>, Error>;
 
     /// Returns the hash of the member's keys up to `revision`.

@@ -8,6 +8,7 @@ mod skip;
 mod support;
 
 mod live;
+mod logins;
 mod operator;
 mod searches;
 mod stalls;
