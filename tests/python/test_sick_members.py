@@ -41,6 +41,7 @@ def linked(version, tmp_path):
 def test_leader_with_a_slow_disk_loses_the_leadership_and_new_clients(cluster):
     slow, slow_id = cluster.leader, cluster.id_of(cluster.leader)
     with slow_disk(slow.pid, 400):
+        cluster.write_once()
         [moved] = until("the leadership is moved", lambda: cluster.events("LeaderMoved"), FOUND_WITHIN)
         assert not cluster.leads(slow) and moved["Level"].lower() == "warning"
         assert slow_id not in cluster.given_to_new_clients()
@@ -192,7 +193,8 @@ def test_two_stalled_disks_are_named_and_recover_is_never_advised(cluster, milli
 @pytest.mark.variant
 def test_error_of_the_file_system_is_reported_with_its_path(cluster):
     member = cluster.followers[0]
-    with failing_disk(member.pid, "EIO"):
+    with Client(client_url(cluster.leader), cluster.certificates) as client, failing_disk(member.pid, "EIO"):
+        client.put("key", "value")
         [down] = until("the member exits", lambda: cluster.events("MemberDown"))
     assert f"file system of member {ordinal_of(member)} at {member.flag('data-dir')}: input/output error" in down["Reason"]
 

@@ -160,6 +160,7 @@ def test_shrinking_cluster_removes_its_slow_members(version, tmp_path):
     with Server(SETTINGS) as server:
         cluster = Cluster(server.start(), version, tmp_path, 5)
         with slow_disks(cluster.members[:2], 200):
+            cluster.write_once()
             reports_during(cluster, 0, lambda text: text.count("on a majority of the members") == 2)
             cetcd(server, "resize", cluster.instance, "3")
         assert sorted(map(ordinal_of, member_processes(server, cluster.instance).values())) == [2, 3, 4]
@@ -198,6 +199,7 @@ def test_slow_leader_is_relieved_while_a_resize_waits_for_a_learner(version, tmp
 
 def test_status_gives_the_command_for_a_transfer_that_backs_off(cluster):
     with slow_disk(cluster.leader.pid, 200):
+        cluster.write_once()
         until("the leadership is moved", lambda: cluster.events("LeaderMoved"), FOUND_WITHIN)
     second = next(filter(cluster.leads, cluster.followers))
 

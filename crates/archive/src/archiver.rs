@@ -8,6 +8,7 @@
 //! dir/report.json            Report, for the control plane and for the next start
 //! ```
 
+mod idle;
 mod log;
 mod probe;
 pub(crate) mod shipper;

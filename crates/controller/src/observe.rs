@@ -3,6 +3,7 @@
 pub(crate) mod absences;
 pub(crate) mod archive_end;
 mod crashes;
+mod disk_probe;
 mod ends;
 mod hashes;
 pub(crate) mod history_budget;
@@ -41,7 +42,9 @@ use cetcd_store::{Store, records};
 use futures::future::join_all;
 use jiff::{SignedDuration, Timestamp};
 
-use self::{ends::ProcessExits, keys::KeyComparison, revisions::RevisionComparer, users::UserComparison};
+use self::{
+    disk_probe::DiskProbe, ends::ProcessExits, keys::KeyComparison, revisions::RevisionComparer, users::UserComparison,
+};
 use crate::{
     Error, Result, World,
     certificates::cache::Certificates,
@@ -82,6 +85,9 @@ pub(crate) struct ObserverCache {
     keys: KeyComparison,
     users: UserComparison,
     v2: v2::V2Check,
+    pub disk_probe: DiskProbe,
+    /// The recorded cluster at the last observation.
+    cluster_id: Option<u64>,
 }
 
 struct CachedAuthState {
@@ -123,6 +129,7 @@ pub(crate) async fn observe(
     };
     memory.certificates.clone_from(&certificates);
     load_missing_root_passwords(world, instance, memory).await?;
+    drop_tokens_of_replaced_cluster(world, instance, status, memory);
     let changes = world.members.changes();
     let (seen, unobserved) = observe_runtime(world, instance, memory).await;
     let endpoint = match world.endpoints.observe(&instance.id).await {
@@ -162,13 +169,16 @@ pub(crate) async fn observe(
     let (mut source, mut of_source) =
         Box::pin(source::observe(world, instance, status, &members, &mut memory.surveyor)).await;
     through.extend_from_slice(&of_source);
-    let mut cluster = ends.unless_process_exits(observe_cluster(world, instance, &through)).await?;
+    let is_quiet = disk_probe::is_steady(instance, status, &members)
+        && through.iter().all(|target| world.reader.was_last_probe_clear(target));
+    let lists_alarms = memory.disk_probe.take_turn(is_quiet, world.clock.now());
+    let mut cluster = ends.unless_process_exits(observe_cluster(world, instance, &through, lists_alarms)).await?;
     // Compare the histories only after reading the member list, so that a source that is wiped in between is noticed.
     let sides = split::MigrationSides { world, instance, status, members: &members, source: &of_source };
     if !Box::pin(sides.compare_histories(&mut source, &mut memory.history)).await? && !of_source.is_empty() {
         through.truncate(through.len() - of_source.len());
         of_source.clear();
-        cluster = ends.unless_process_exits(observe_cluster(world, instance, &through)).await?;
+        cluster = ends.unless_process_exits(observe_cluster(world, instance, &through, true)).await?;
     }
     split::mark_learners_not_serving(instance, status, &source, &mut members);
     let ClusterReport { membership, alarms, revision, refused } = cluster;
@@ -318,6 +328,14 @@ async fn load_missing_root_passwords(world: &World, instance: &Instance, memory:
     Ok(())
 }
 
+/// Only the reconciler does this, because it sees every change of the cluster.
+fn drop_tokens_of_replaced_cluster(world: &World, instance: &Instance, status: &Status, memory: &mut ObserverCache) {
+    let before = std::mem::replace(&mut memory.cluster_id, status.cluster_id);
+    if memory.revisions.is_some() && before.is_some() && before != status.cluster_id {
+        world.reader.drop_tokens(&instance.id);
+    }
+}
+
 fn is_root_login_rejected(error: &cetcd_cluster::Error) -> bool {
     matches!(error, cetcd_cluster::Error::NotRoot { .. })
 }
@@ -348,9 +366,13 @@ struct ClusterReport {
     refused: Option<String>,
 }
 
-async fn observe_cluster(world: &World, instance: &Instance, through: &[Target]) -> ClusterReport {
-    if through.is_empty() {
-        return ClusterReport::default();
+/// `lists_alarms` may be false only if the health checks of all of `through` were clear.
+async fn observe_cluster(world: &World, instance: &Instance, through: &[Target], lists_alarms: bool) -> ClusterReport {
+    let Some(first) = through.first() else { return ClusterReport::default() };
+    // The health check was a linearizable read, so the member's own list is current.
+    if !lists_alarms && let Ok(listed) = world.reader.local_member_list(first).await {
+        let membership = Some(listed.into_iter().map(peer_from_member).collect());
+        return ClusterReport { membership, ..ClusterReport::default() };
     }
     let (listed, alarms) = futures::join!(world.reader.members(through), world.reader.alarms(through));
     let errors = [listed.as_ref().err(), alarms.as_ref().err()];

@@ -276,6 +276,7 @@ impl Reconciler {
         self.timekeeper.mark_observed(self.world.clock.now());
         let vitals = self.world.vitals.as_ref().and_then(|source| source.latest(&self.id));
         self.signs.observe((instance, status), &mut observed, vitals.as_ref(), self.world.clock.now());
+        self.memory.disk_probe.is_urgent = self.signs.needs_disk_samples(status, self.world.clock.now());
         self.served.add_observation(&observed, began);
         self.unrecorded.detect_leader_change(&observed, self.world.clock.now());
         self.failed_starts.forget_resolved(status, &observed);

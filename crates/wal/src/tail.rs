@@ -65,6 +65,11 @@ impl Tail {
         self.next
     }
 
+    /// Whether entries were read that have not been returned, for example because they are not committed yet.
+    pub fn has_pending_entries(&self) -> bool {
+        !self.pending.is_empty()
+    }
+
     /// The IDs in the file that is being read.
     pub fn metadata(&self) -> Option<Metadata> {
         self.metadata

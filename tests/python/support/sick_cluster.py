@@ -64,6 +64,11 @@ class Cluster(Observed):
     def id_of(self, member: Process) -> int:
         return int(self.status_of(client_url(member))["member"])
 
+    def write_once(self) -> None:
+        """Makes every member sync its WAL. In an idle cluster, that happens only once a minute."""
+        with Client(self.endpoint, self.certificates) as client:
+            client.put("once", "value", timeout=15)
+
     def given_to_new_clients(self) -> set[int]:
         """The IDs of the members that six new connections get."""
         with contextlib.ExitStack() as stack:

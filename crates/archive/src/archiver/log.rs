@@ -1,10 +1,13 @@
 //! Reads one sequence of entries from the WALs of several members.
 
-use std::path::{Path, PathBuf};
+use std::{
+    fs,
+    path::{Path, PathBuf},
+};
 
 use cetcd_wal::{AppliedPosition, Tail};
 
-use super::{Config, Cursor};
+use super::{Config, Cursor, idle::WriteTimes};
 use crate::{Entry, segment::entry_digest};
 
 /// How much is read at once.
@@ -75,6 +78,17 @@ impl ClusterLogReader {
     /// Closes the files. Call it when the cursor jumps.
     pub fn close(&mut self) {
         (self.followed, self.substitute) = (None, None);
+    }
+
+    /// Whether the followed WAL has entries that may still be committed without another write.
+    pub fn has_pending_entries(&self) -> bool {
+        self.followed.as_ref().is_some_and(|(_, source)| source.tail.has_pending_entries())
+    }
+
+    /// When each member's WAL was last written. `None` if that is unknown for any.
+    pub fn write_times(&self) -> Option<WriteTimes> {
+        let newest_file = |dir: &PathBuf| cetcd_wal::files(dir).ok()?.pop();
+        self.dirs.iter().map(|dir| fs::metadata(newest_file(dir)?).ok()?.modified().ok()).collect()
     }
 
     /// Returns the next entries after `cursor`.

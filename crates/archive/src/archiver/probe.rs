@@ -35,6 +35,11 @@ pub(super) struct MemberResponse {
 }
 
 impl MemberResponse {
+    /// Whether the member has a leader, and has applied every entry that it knows to be committed.
+    pub fn is_caught_up(&self) -> bool {
+        self.has_leader && self.applied == self.committed
+    }
+
     /// The entries that are known to be final. A leader's log has no entries that could still be overwritten, so its
     /// term need not be known.
     pub fn applied(&self) -> AppliedPosition {
@@ -144,7 +149,7 @@ impl Probe {
 }
 
 /// The time in whole microseconds, as segment names have it.
-fn now() -> Timestamp {
+pub(super) fn now() -> Timestamp {
     Timestamp::from_microsecond(Timestamp::now().as_microsecond()).unwrap_or_default()
 }
 

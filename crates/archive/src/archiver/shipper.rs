@@ -9,8 +9,9 @@ use tokio::time::Instant;
 
 use super::{
     ArchiverRun, BASE_FILE, Cursor,
+    idle::IdleLog,
     log::{ClusterLogReader, WalReadError},
-    probe::{MemberResponse, Probe},
+    probe::{self, MemberResponse, Probe},
     upload,
 };
 use crate::{
@@ -40,6 +41,7 @@ pub(super) struct Shipper {
     job: Arc<ArchiverRun>,
     probe: Probe,
     log: ClusterLogReader,
+    idle: IdleLog<MemberResponse>,
     cursor: Cursor,
     /// The member's last response, while this archiver is the one that archives the log.
     active: Option<MemberResponse>,
@@ -60,6 +62,7 @@ impl Shipper {
         Self {
             probe: Probe::new(&job.config),
             log: ClusterLogReader::new(&job.config, &job.paths.members),
+            idle: IdleLog::new(),
             job,
             cursor,
             active: None,
@@ -108,7 +111,7 @@ impl Shipper {
         if has_more { Duration::ZERO } else { tick }
     }
 
-    /// Whether the open segment, if there is one, adds nothing to a restore. Health checks keep an idle cluster's log
+    /// Whether the open segment, if there is one, adds nothing to a restore. Disk probes keep an idle cluster's log
     /// growing, and must not cost an upload each.
     fn has_nothing_to_upload(&self) -> bool {
         let Some((segment, _)) = &self.open else { return true };
@@ -119,10 +122,32 @@ impl Shipper {
             && base().is_ok_and(|base| base < segment.first)
     }
 
+    /// Asks the best member, unless the WALs show that its last response still holds.
+    async fn observe(&mut self) -> Result<MemberResponse, String> {
+        // The time comes first, so that it is not later than the evidence.
+        let time = probe::now();
+        self.idle.record_write_times(self.log.write_times(), Instant::now());
+        if !self.log.has_pending_entries()
+            && let Some(mut look) = self.idle.valid_response(Instant::now())
+            && self.has_nothing_to_upload()
+        {
+            look.time = time;
+            return Ok(look);
+        }
+
+        let asked_at = Instant::now();
+        let response = self.probe.query_best_member().await;
+        // A leader in a pod is always asked: its own WAL does not show that the other pods have replaced it.
+        let has_peers = self.job.config.has_peers;
+        let is_reusable = |look: &&MemberResponse| look.is_caught_up() && look.is_leader != has_peers;
+        self.idle.record_response(response.as_ref().ok().filter(is_reusable).cloned(), asked_at);
+        response
+    }
+
     /// Returns whether more entries are waiting.
     async fn observe_and_read(&mut self) -> Result<bool, String> {
         let has_peers = self.job.config.has_peers;
-        let look = match self.probe.query_best_member().await {
+        let look = match self.observe().await {
             Ok(look) if look.is_leader || !look.has_leader || !has_peers => look,
             other => {
                 // The files of a member that has just stopped may have more committed entries.

@@ -40,6 +40,8 @@ use self::{
 const MAX_ROUND_AGE: SignedDuration = SignedDuration::from_secs(20);
 /// An overload can outlast its last failed health check by this long.
 const OVERLOAD_LINGER_TIME: SignedDuration = SignedDuration::from_secs(10);
+/// After one slow sample, the disks are sampled for as long as their percentiles are averaged.
+const SLOW_SAMPLE_LINGER_TIME: SignedDuration = SignedDuration::from_mins(5);
 
 /// The evidence about one cluster.
 #[derive(Debug, Default)]
@@ -58,6 +60,8 @@ pub struct SicknessTracker {
     started: Vec<u32>,
     /// When each member last failed a health check because it was overloaded.
     overloads: Vec<(u32, Timestamp)>,
+    /// The last round in which any disk was slow.
+    slow_sample_at: Option<Timestamp>,
 }
 
 impl SicknessTracker {
@@ -93,6 +97,18 @@ impl SicknessTracker {
             let checks = self.members.iter().find(|checks| checks.ordinal == member.ordinal);
             member.has_stalled_disk = checks.is_some_and(HealthCheckHistory::has_stalled_disk);
         }
+    }
+
+    /// Whether a fault is suspected or recorded. Raising or resolving it, and choosing a new leader, then need an fsync
+    /// in every round, which an idle cluster does not make by itself.
+    pub fn needs_disk_samples(&self, status: &Status, now: Timestamp) -> bool {
+        let recorded = &status.sickness;
+        let is_recorded =
+            !recorded.findings.is_empty() || !recorded.slow_disks.is_empty() || recorded.slow_period.is_some();
+        let was_slow = self.slow_sample_at.is_some_and(|at| !has_elapsed(at, SLOW_SAMPLE_LINGER_TIME, now));
+        let has_streak = !self.streaks.is_empty() || self.latency.is_some();
+
+        is_recorded || was_slow || has_streak || self.members.iter().any(HealthCheckHistory::has_recent_trouble)
     }
 
     fn assign_symptoms(&mut self, status: &Status, observed: &mut Observed, now: Timestamp) {
@@ -144,6 +160,10 @@ impl SicknessTracker {
     fn add_round(&mut self, status: &Status, voters: &[Voter<'_>], vitals: &Vitals) {
         let at = vitals.at;
         let recorded = &status.sickness;
+
+        if vitals.members.iter().any(disks::is_slow_sample) {
+            self.slow_sample_at = Some(at);
+        }
 
         let ordinals: Vec<u32> = voters.iter().map(|voter| voter.ordinal).collect();
         let disks = self.disks.add_round(at, &vitals_per_member(status, vitals), &ordinals, recorded);

@@ -66,6 +66,11 @@ impl HealthCheckHistory {
         self.stalled_at.is_some()
     }
 
+    /// Whether it has recently had an unplanned outage or a stalled disk.
+    pub fn has_recent_trouble(&self) -> bool {
+        self.outages.is_some() || self.has_stalled_disk()
+    }
+
     /// Whether it has served for long enough to resolve a finding.
     pub fn is_stable(&self, now: Timestamp) -> bool {
         self.has_served_for(STABLE_UPTIME, now)

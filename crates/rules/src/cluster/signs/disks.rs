@@ -158,6 +158,13 @@ impl DiskTracker {
     }
 }
 
+/// Whether the figures of one round would raise a finding if they lasted.
+pub(super) fn is_slow_sample(figures: &MemberVitals) -> bool {
+    figures.fsync_micros.is_some_and(|micros| micros >= SLOW_FSYNC_MICROS)
+        || figures.fsync_p99_millis.is_some_and(|millis| millis > FSYNC_P99_MILLIS)
+        || figures.commit_p99_millis.is_some_and(|millis| millis > COMMIT_P99_MILLIS)
+}
+
 fn judge_disk(figures: &MemberVitals, disk: &Disk, peers: PeerLatency, recorded: &Sickness) -> Verdict {
     let ordinal = figures.ordinal;
     let known = recorded_latency(recorded, ordinal);

@@ -46,6 +46,21 @@ impl Cluster {
 }
 
 #[test]
+fn one_slow_fsync_asks_for_more_samples() {
+    let needs_samples = |cluster: &Cluster| cluster.tracker.needs_disk_samples(&cluster.status, at(cluster.second));
+    let mut cluster = Cluster::of(3);
+    cluster.after(1, &[Some(2); 3]);
+    cluster.after(5, &[None; 3]);
+    assert!(!needs_samples(&cluster));
+
+    cluster.after(1, &[Some(400), Some(2), Some(2)]);
+    assert!(needs_samples(&cluster));
+
+    cluster.after(31, &[Some(2); 3]);
+    assert!(!needs_samples(&cluster));
+}
+
+#[test]
 fn slow_disk_needs_a_floor_a_factor_and_a_fast_majority() {
     for (millis, expected) in [
         (vec![200, 5, 5], vec![0]),
