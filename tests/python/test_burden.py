@@ -9,7 +9,7 @@ import pytest
 from support.command import cetcd
 from support.etcd import Client, _field, _fields
 from support.members import client_url, member_processes, problems
-from support.server import DEFAULT_ARCHIVE, Server, needs_own_members
+from support.server import Server, needs_own_members
 from support.sick import slow_disk
 from support.sick_cluster import FOUND_WITHIN, OFTEN, Cluster, Observed
 from support.waiting import until
@@ -41,7 +41,7 @@ def requests(text, method=None):
 
 
 def test_idle_instance_gets_few_requests_and_one_entry_a_minute(version, tmp_path):
-    with Server(DEFAULT_ARCHIVE) as server:
+    with Server({"CETCD_BACKUP_ARCHIVE": "true"}) as server:
         cluster = Cluster(server.start(), version, tmp_path)
 
         def read():
@@ -49,9 +49,9 @@ def test_idle_instance_gets_few_requests_and_one_entry_a_minute(version, tmp_pat
 
         def cost_of_a_minute():
             before = read()
-            # Each observation reads one key at each member.
-            goal = requests(before, "Range") + 3 * OBSERVATIONS
-            until("the members were observed", lambda: requests(read(), "Range") >= goal, 120, pause=1)
+            # Each observation lists the members once.
+            goal = requests(before, "MemberList") + OBSERVATIONS
+            until("the members were observed", lambda: requests(read(), "MemberList") >= goal, 120, pause=1)
             after = read()
             committed = "etcd_server_proposals_committed_total"
             return requests(after) - requests(before), (total(after, committed) - total(before, committed)) / 3
@@ -77,7 +77,7 @@ def test_slow_password_costs_one_login_and_is_backed_up(version):
         flags = ("--size=1", f"--version={version}", "--client-auth=password", "--no-tls", "--password-stdin")
         cetcd(server.start(), "create", "app", *flags, stdin="secret\n")
         [(name, member)] = member_processes(server, "etcd-").items()
-        instance, url = Observed(server, name.removesuffix("-etcd-0")), client_url(member)
+        instance, url = Observed(server, name.removesuffix("-etcd-0")), member.flag("listen-client-urls").split(",")[0]
 
         def logins():
             # The check of whether authentication is on fails with this code, and hashes nothing.
