@@ -78,7 +78,7 @@ def await_repair(subject, key, value):
     def is_repaired():
         with contextlib.suppress(grpc.RpcError, AssertionError):
             settled(subject.server, subject.id, subject.certificates, subject.version, zones)
-            return health(subject.api, subject.id)["DataConsistent"]["Holds"]
+            return health(subject.api, subject.id).get("DataConsistent", {}).get("Holds")
 
     described = subject.api.call("DescribeEtcdInstances", {"InstanceIds": [subject.id]})["Etcds"][0]
     zones = [int(member["Zone"].rsplit("-", 1)[1]) for member in described["Members"]]

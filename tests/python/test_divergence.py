@@ -72,7 +72,7 @@ class Cluster:
         self.api.call("ResizeEtcdInstance", {"InstanceId": self.id, "Size": size})
 
     def inconsistency(self):
-        condition = health(self.api, self.id)["DataConsistent"]
+        condition = until("the check has a result", lambda: health(self.api, self.id).get("DataConsistent"), 60)
         return "" if condition["Holds"] else condition["Reason"]
 
     def quarantined(self):

@@ -48,7 +48,7 @@ def test_oldest_history_is_trimmed_before_the_quota_is_full(own_server: Server, 
     until("the oldest revision is gone", lambda: not subject.has(revisions[0]), 40)
     until("the event is there", lambda: "were discarded" in cetcd(own_server, "events", subject.id))
     assert subject.has(revisions[200]), "most of the history fits"
-    until("nobody is warned", lambda: health(subject.api, subject.id)["QuotaLeft"]["Holds"])
+    until("nobody is warned", lambda: health(subject.api, subject.id).get("QuotaLeft", {}).get("Holds"))
 
 
 @pytest.mark.variant

@@ -75,10 +75,10 @@ def test_a_voter_that_a_person_added_and_never_started_is_removed(patient_server
         return answer.returncode == 0
 
     until("it is added", added, 30, 0.5)
-    until("it is told", lambda: "never" in health(api, instance)["MembersKnown"]["Reason"]
-          or "was added manually" in health(api, instance)["MembersKnown"]["Reason"], 20, 0.1)
+    until("it is told", lambda: "never" in health(api, instance).get("MembersKnown", {}).get("Reason", "")
+          or "was added manually" in health(api, instance).get("MembersKnown", {}).get("Reason", ""), 20, 0.1)
     until("it is removed", lambda: peers(version, etcd["Endpoint"], certificates) == before, 90, 0.5)
-    until("nothing is wrong", lambda: health(api, instance)["MembersKnown"]["Holds"], 20, 0.2)
+    until("nothing is wrong", lambda: health(api, instance).get("MembersKnown", {}).get("Holds"), 20, 0.2)
 
 
 def test_a_member_that_a_person_removed_joins_anew(patient_server, version, tmp_path):

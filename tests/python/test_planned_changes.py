@@ -2,13 +2,17 @@
 
 import re
 import threading
+import time
+from pathlib import Path
 
 import pytest
+from support.changes import until_idle
 from support.clients import Sdk
 from support.command import cetcd
+from support.members import member_processes
 from support.receiver import Receiver
 from support.server import NO_RATE_LIMIT, Server, installed, needs_own_members
-from support.sick import wrapped_versions
+from support.sick import held_defragmentation, wrapped_versions
 from support.terminal import on_screen
 from support.waiting import until
 
@@ -17,6 +21,9 @@ pytestmark = [needs_own_members, pytest.mark.variant]
 ALARMS = re.compile(
     r"\b((?<!the cluster )is down|are down|degraded|abnormal|not serving|no member is serving|lost quorum|needs attention|cetcd recover|slowly)\b"
 )
+
+# Longer than the grace periods of an election, an alert, an unresponsive member, an outage and a planned restart.
+LONG_DEFRAGMENTATION_SECONDS = 130
 
 
 class Watcher(threading.Thread):
@@ -47,7 +54,26 @@ class Watcher(threading.Thread):
                 self.note(step, line)
 
 
-@pytest.mark.timeout(900)
+def defragment_slowly(server, name):
+    """Defragments one member, which takes longer than every grace period."""
+    api, instance = Sdk(server), cetcd(server, "get", name, "-o", "json")["InstanceId"]
+    member, process = min(member_processes(server, instance).items())
+    folder = Path(process.flag("data-dir")) / "member/snap"
+
+    def is_shown():
+        return "is being defragmented" in cetcd(server, "status", name)
+
+    with held_defragmentation(process.pid):
+        api.extension("DefragmentEtcdMembers", {"InstanceId": instance, "Member": member})
+        until("the copy is being written", lambda: list(folder.glob("db.tmp*")), 60)
+        time.sleep(LONG_DEFRAGMENTATION_SECONDS)
+        assert list(folder.glob("db.tmp*")) and is_shown()
+        assert not api.extension("RecoverEtcdInstance", {"InstanceId": instance, "DryRun": True})["Recoverable"]
+    until_idle(api, instance)
+    assert member_processes(server, instance)[member] == process
+
+
+@pytest.mark.timeout(1100)
 @pytest.mark.alone  # a starved member misses health checks, which is a fault
 @pytest.mark.parametrize(("size", "other_size"), [(1, 3), (3, 5)])
 def test_no_fault_is_shown_during_planned_changes(size, other_size, tmp_path):
@@ -80,6 +106,9 @@ def test_no_fault_is_shown_during_planned_changes(size, other_size, tmp_path):
                 for step in steps:
                     watcher.step = " ".join(step)
                     cetcd(server, *step, *(["--yes"] if "--yes" in cetcd(server, *step, "--help") else []))
+                    if step[0] == "defrag":
+                        watcher.step = "a long defragmentation"
+                        defragment_slowly(server, "shop")
                 until("the archive runs again", lambda: cetcd(server, "archive", "status", "shop", "-o", "json")["State"] == "archiving")
                 assert watcher.is_alive()
             finally:

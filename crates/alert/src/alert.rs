@@ -26,14 +26,17 @@ pub struct Alert {
     pub since: Timestamp,
     /// The reason, in English.
     pub reason: String,
-    /// Whether the cluster is external, which changes the advice.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub external: bool,
+    /// The title that the status shows, in English. Empty in the records of earlier releases.
+    #[serde(default)]
+    pub title: String,
+    /// The advice that the status gives, in English.
+    #[serde(default)]
+    pub advice: String,
 }
 
 impl Alert {
     /// Creates the alert for a failing condition.
-    pub(crate) fn new(instance: &Instance, condition: Condition) -> Self {
+    pub(crate) fn new(instance: &Instance, condition: &Condition, advice: String) -> Self {
         Self {
             instance: instance.id.clone(),
             name: instance.spec.meta.name.clone(),
@@ -43,7 +46,8 @@ impl Alert {
             severity: condition.severity(),
             since: condition.since,
             reason: condition.reason.english(),
-            external: !instance.spec.hosting.is_hosted(),
+            title: condition.title_and_cause().0.en,
+            advice,
         }
     }
 

@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use bytes::Bytes;
-use cetcd_core::{Backoff, Clock};
+use cetcd_core::{Backoff, Clock, report::condition::ConditionKind};
 use cetcd_driver::{Driver, NextRun, OnStop, Task};
 use cetcd_store::{
     Store, Txn,
@@ -106,7 +106,7 @@ impl Deliveries {
     async fn prune_removed_webhooks(&self) -> Result<(), Error> {
         let known: Vec<String> = self.webhooks.iter().map(Webhook::url_hash).collect();
         for entry in self.dependencies.store.range(ALERTS_PREFIX).await?.entries {
-            let webhook = entry.key[ALERTS_PREFIX.len()..].split('/').next().unwrap_or_default();
+            let webhook = entry.key[ALERTS_PREFIX.len()..].split(['/', '+']).next().unwrap_or_default();
             if !known.iter().any(|known| known == webhook) {
                 self.dependencies.store.txn(Txn::new().delete(entry.key)).await?;
             }
@@ -169,7 +169,15 @@ impl Delivery {
     }
 
     fn store_key_prefix(&self) -> String {
-        format!("{ALERTS_PREFIX}{}/", self.webhook.url_hash())
+        format!("{ALERTS_PREFIX}{}", self.webhook.url_hash())
+    }
+
+    /// Release 0.7.0 delivers nothing if a record in the webhook's folder has a kind that it does not know. Those
+    /// records are kept beside the folder, where that release only prunes them.
+    fn store_key(&self, alert: &Alert) -> String {
+        let is_newer = matches!(alert.kind, ConditionKind::InstanceStable | ConditionKind::OldConnectionsClosed);
+        let separator = if is_newer { '+' } else { '/' };
+        format!("{}{separator}{}", self.store_key_prefix(), alert.key())
     }
 
     async fn load(&mut self) -> Result<(), Error> {
@@ -205,6 +213,13 @@ impl Delivery {
         let now = self.dependencies.clock.now();
         let firing: BTreeMap<String, Alert> =
             self.dependencies.source.firing(now).into_iter().map(|alert| (alert.key(), alert)).collect();
+        // A resent alert names the present cause and step.
+        for (key, posted) in &mut self.posted {
+            if let Some(current) = firing.get(key) {
+                *posted = Alert { since: posted.since, ..current.clone() };
+            }
+        }
+
         let over = self
             .posted
             .values()
@@ -268,9 +283,10 @@ impl Delivery {
                 }
             }
             for key in keys {
-                if !self.resolved.get_mut(key).is_some_and(ResolvedAlert::schedule_next) {
-                    self.resolved.remove(key);
-                    self.write_records(Txn::new().delete(format!("{}{key}", self.store_key_prefix()))).await;
+                if !self.resolved.get_mut(key).is_some_and(ResolvedAlert::schedule_next)
+                    && let Some(finished) = self.resolved.remove(key)
+                {
+                    self.write_records(Txn::new().delete(self.store_key(&finished.alert))).await;
                 }
             }
         }
@@ -297,7 +313,7 @@ impl Delivery {
         }
         self.dependencies.metrics.count_attempt(self.place, "success");
         tracing::info!(%instance, kind, what, webhook = self.webhook.origin(), "delivered an alert");
-        let key = format!("{}{}", self.store_key_prefix(), alert.key());
+        let key = self.store_key(&alert);
         let record = Record { alert, ended };
         let is_finished = ended.is_some() && !self.webhook.is_alertmanager;
         self.write_records(if is_finished {

@@ -3,7 +3,6 @@
 //! Webhooks get version 4 of Alertmanager's webhook format, so that existing receivers work. An Alertmanager itself
 //! gets the format that Prometheus posts.
 
-use cetcd_core::report::condition::insert_instance_id;
 use jiff::{SignedDuration, Timestamp};
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
@@ -61,6 +60,7 @@ pub(crate) fn alertmanager_body<'a>(
 }
 
 fn alert_json(alert: &Alert, end: &str, url: &str) -> Value {
+    let title = if alert.title.is_empty() { alert.kind.trouble().en } else { alert.title.as_str() };
     json!({
         "labels": {
             "account": alert.account,
@@ -71,11 +71,11 @@ fn alert_json(alert: &Alert, end: &str, url: &str) -> Value {
             "severity": alert.severity.as_str(),
         },
         "annotations": {
-            "advice": insert_instance_id(alert.kind.advice_for(alert.external).en, &alert.instance),
+            "advice": alert.advice,
             "description": alert.reason,
             "name": alert.name,
             "runbook": format!("docs/runbooks.md#{}", alert.kind.as_str().to_ascii_lowercase()),
-            "summary": format!("{} ({}): {}", alert.name, alert.instance, alert.kind.trouble().en),
+            "summary": format!("{} ({}): {title}", alert.name, alert.instance),
         },
         "startsAt": alert.since.to_string(),
         "endsAt": end,
@@ -105,6 +105,7 @@ mod tests {
             ("/alerts/0/labels/severity", json!("critical")),
             ("/alerts/0/labels/region", json!("ap-guangzhou")),
             ("/alerts/0/annotations/description", json!("why")),
+            ("/alerts/0/annotations/advice", json!("the step")),
             ("/alerts/0/labels/instance", json!("etcd-abcd1234")),
             ("/alerts/0/annotations/summary", json!("orders (etcd-abcd1234): the cluster has lost quorum")),
             ("/alerts/0/startsAt", json!("1970-01-01T00:00:01Z")),

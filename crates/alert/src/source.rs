@@ -2,7 +2,13 @@
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
-use cetcd_core::report::condition::{Condition, ConditionKind, Trait};
+use cetcd_core::{
+    Instance,
+    report::{
+        condition::{Condition, ConditionKind, Trait},
+        margin,
+    },
+};
 use cetcd_monitor::Monitor;
 use cetcd_rules::diagnosis::{Diagnosis, alerting::is_alert};
 use cetcd_store::view::View;
@@ -19,19 +25,36 @@ pub trait Source: Send + Sync + 'static {
     fn is_resolved(&self, alert: &Alert, now: Timestamp) -> bool;
 }
 
+/// Returns the status's advice for each failing condition of an instance.
+type Advise = Box<dyn Fn(&Instance, &[Condition], Timestamp) -> BTreeMap<ConditionKind, String> + Send + Sync>;
+
 /// The conditions of all instances.
 pub struct InstanceAlerts {
     view: Arc<View>,
     monitor: Arc<Monitor>,
     after: Duration,
+    advise: Advise,
     reports_key_drops: bool,
     recent_lag: RecentLag,
 }
 
 impl InstanceAlerts {
     /// A condition must fail for `after` before it fires, so that a member that restarts within seconds wakes nobody.
-    pub fn new(view: Arc<View>, monitor: Arc<Monitor>, after: Duration) -> Self {
-        Self { view, monitor, after, reports_key_drops: false, recent_lag: RecentLag::default() }
+    /// `advise` returns the status's advice for each failing condition of an instance.
+    pub fn new(
+        view: Arc<View>,
+        monitor: Arc<Monitor>,
+        after: Duration,
+        advise: impl Fn(&Instance, &[Condition], Timestamp) -> BTreeMap<ConditionKind, String> + Send + Sync + 'static,
+    ) -> Self {
+        Self {
+            view,
+            monitor,
+            after,
+            advise: Box::new(advise),
+            reports_key_drops: false,
+            recent_lag: RecentLag::default(),
+        }
     }
 
     /// Sets whether a sharp fall in the number of keys is an alert.
@@ -50,14 +73,24 @@ impl Source for InstanceAlerts {
             if instance.spec.requests.is_being_deleted() {
                 continue;
             }
-            let all = self.monitor.all_conditions(&instance, now);
-            let diagnosis = Diagnosis::from_conditions(&all);
+            let mut all = self.monitor.all_conditions(&instance, now);
             let has_lasted = |one: &&Condition| now.duration_since(one.since).as_secs_f64() >= self.after.as_secs_f64();
-            let wrong = diagnosis.alerts(now).filter(has_lasted);
+            let mut wrong: Vec<Condition> =
+                Diagnosis::from_conditions(&all).alerts(now).filter(has_lasted).cloned().collect();
+
             // The monitor has already confirmed the fall, so it does not wait for `after`.
             let drop = drops.get(&id).filter(|drop| drop.is_alarming(now));
             let drop = drop.map(|drop| Condition::new(ConditionKind::KeysKept, false, drop.fact(&id), drop.at));
-            firing.extend(wrong.cloned().chain(drop).map(|condition| Alert::new(&instance, condition)));
+            wrong.extend(drop.clone());
+            all.extend(drop);
+            if wrong.is_empty() {
+                continue;
+            }
+
+            let mut advice = (self.advise)(&instance, &all, now);
+            for condition in &wrong {
+                firing.push(Alert::new(&instance, condition, advice.remove(&condition.kind).unwrap_or_default()));
+            }
         }
         self.recent_lag.record_lagging_archives(&firing, now);
         firing
@@ -72,6 +105,10 @@ impl Source for InstanceAlerts {
             return false;
         }
         let all = self.monitor.all_conditions(&instance, now);
+        // Otherwise the alert would resolve and fire again with each recurrence of its fault.
+        if alert.kind.has(Trait::Serving) && margin::failing_condition(&all, ConditionKind::InstanceStable).is_some() {
+            return false;
+        }
         // After a start, a condition that is not known yet keeps its alert firing.
         let Some(condition) = all.iter().find(|condition| condition.kind == alert.kind) else {
             let is_gone = alert.kind.has(Trait::Optional) && !all.is_empty();

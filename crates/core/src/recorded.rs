@@ -8,6 +8,7 @@ pub mod external;
 pub mod fingerprint;
 pub mod hibernation;
 pub mod internet;
+pub mod interruptions;
 pub mod ledger;
 pub mod lineage;
 pub mod member_ports;

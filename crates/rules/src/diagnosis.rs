@@ -48,10 +48,11 @@ impl<'a> Diagnosis<'a> {
     }
 
     /// Whether every failing condition is only a notice. An instance is not healthy before its first observation, or during
-    /// a planned stop.
+    /// a planned stop. It is healthy between recurring faults, so that no wait for a repair has to outlast that warning.
     pub fn is_healthy(&self) -> bool {
         let is_notice = |condition: &Condition| condition.severity() == Severity::Info && !condition.is_planned();
-        !self.conditions.is_empty() && self.conditions.iter().all(|condition| condition.holds || is_notice(condition))
+        let is_fine = |one: &Condition| one.holds || is_notice(one) || one.kind == ConditionKind::InstanceStable;
+        !self.conditions.is_empty() && self.conditions.iter().all(is_fine)
     }
 
     /// The health in one word. A member that is down is `Degraded` only if nothing worse is known or suspected.
@@ -71,7 +72,7 @@ impl<'a> Diagnosis<'a> {
             Health::DataLost
         } else if fails(ConditionKind::Quorum) || fails(ConditionKind::EndpointServing) {
             Health::NotServing
-        } else if self.is_healthy() {
+        } else if self.is_healthy() && !fails(ConditionKind::InstanceStable) {
             Health::Healthy
         } else if fails(ConditionKind::MembersHealthy) && has_quorum && !faults().any(is_grave) {
             Health::Degraded
@@ -210,7 +211,14 @@ mod tests {
     #[test]
     fn a_failed_upgrade_is_the_cause_of_an_outage_that_began_with_it_and_of_no_later_one() {
         let version = EtcdVersion::new(3, 5, 99);
-        let failed = FailedUpgrade { upgrade: 1, version, back_to: None, reason: Reason::default(), at: at(10) };
+        let failed = FailedUpgrade {
+            upgrade: 1,
+            version,
+            back_to: None,
+            reason: Reason::default(),
+            at: at(10),
+            is_healed: false,
+        };
         let shown = |since| {
             let mut all = vec![Condition::new(ConditionKind::Quorum, false, "", at(since))];
             failed.finding(&all).record(ConditionKind::UpgradeSucceeded, &mut all, at(20));

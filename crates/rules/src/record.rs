@@ -5,6 +5,7 @@ pub mod activity;
 pub mod divergence;
 pub mod events;
 pub mod hibernation;
+mod interruptions;
 pub mod journal;
 pub mod last_served;
 pub mod migration;
@@ -64,6 +65,7 @@ pub fn next_status(round: &Round<'_>, changing: Option<TaskKind>) -> Status {
         failure,
         history: round.history.as_ref().map(|checked| checked.history),
     });
+    next.interruptions = interruptions::series_to_record(inputs, &next);
 
     // The task finishes in the transaction that records the convergence.
     let changing = changing.filter(|_| decision.step != Step::Converged);

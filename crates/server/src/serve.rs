@@ -260,7 +260,7 @@ pub async fn serve(settings: Settings, start: Start, reload: Arc<Notify>, stop: 
         view: Arc::clone(&base.view),
     }));
     let leader = Leader {
-        alerts: build_alert_dependencies(&base, &monitor, alert_metrics, url),
+        alerts: build_alert_dependencies(&base, gateway.clone(), alert_metrics, url),
         settings: base.settings.clone(),
         gateway: gateway.clone(),
         world,
@@ -604,12 +604,16 @@ async fn build_prometheus_world(
 /// Builds the dependencies for delivering alerts. `url` is the service's address in their messages.
 fn build_alert_dependencies(
     base: &SharedDependencies,
-    monitor: &Arc<Monitor>,
+    gateway: Gateway<Service>,
     metrics: AlertMetrics,
     url: String,
 ) -> cetcd_alert::Dependencies {
     let alerts = &base.settings.alerts;
-    let instances = InstanceAlerts::new(Arc::clone(&base.view), Arc::clone(monitor), alerts.report_delay());
+    let monitor = Arc::clone(&gateway.service().monitor);
+    let instances =
+        InstanceAlerts::new(Arc::clone(&base.view), monitor, alerts.report_delay(), move |one, all, now| {
+            gateway.service().advice_by_condition(one, all, now)
+        });
     cetcd_alert::Dependencies {
         source: Arc::new(instances.with_key_drops(alerts.key_drop)),
         store: base.leader_store(),

@@ -128,7 +128,9 @@ fn mask_volatile_fields(value: Value) -> Value {
                 (name, value)
             };
             // Drop `because`, since the reason's text already contains all its facts.
-            Value::Object(fields.into_iter().filter(|(name, _)| name != "because").map(plain_field).collect())
+            // Whether an interruption is counted depends on when the control plane runs.
+            let compared = fields.into_iter().filter(|(name, _)| name != "because" && name != "interruptions");
+            Value::Object(compared.map(plain_field).collect())
         }
         other => other,
     }

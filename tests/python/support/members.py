@@ -23,9 +23,9 @@ def health(api, instance):
 
 
 def problems(api, instance):
-    """The types of the failing conditions, apart from advisories about the etcd version under test."""
+    """The types of the failing conditions, apart from advisories about the etcd version and the warning about past faults."""
     conditions = health(api, instance)
-    return {kind for kind, one in conditions.items() if not one["Holds"] and kind != "VersionSupported"}
+    return {kind for kind, one in conditions.items() if not one["Holds"] and kind not in ("VersionSupported", "InstanceStable")}
 
 
 def member_processes(server, instance):

@@ -29,8 +29,8 @@ def program(name: str) -> str:
 
 
 @contextlib.contextmanager
-def _injected(pid: int, fault: str) -> Iterator[None]:
-    command = [program("strace"), "-f", "-qq", "-o", os.devnull, "-p", str(pid), "-e", "trace=fdatasync", "-e", f"inject=fdatasync:{fault}"]
+def _injected(pid: int, fault: str, call: str = "fdatasync") -> Iterator[None]:
+    command = [program("strace"), "-f", "-qq", "-o", os.devnull, "-p", str(pid), "-e", f"trace={call}", "-e", f"inject={call}:{fault}"]
     with subprocess.Popen(command, stdin=subprocess.DEVNULL) as tracer:
 
         def is_attached() -> bool:
@@ -47,6 +47,11 @@ def _injected(pid: int, fault: str) -> Iterator[None]:
 def slow_disk(pid: int, millis: int) -> contextlib.AbstractContextManager[None]:
     """Delays each fsync of the process."""
     return _injected(pid, f"delay_exit={millis * 1000}")
+
+
+def held_defragmentation(pid: int) -> contextlib.AbstractContextManager[None]:
+    """Keeps a defragmentation from finishing. It grows its copy with `fsync`, whereas commits and the WAL use `fdatasync`."""
+    return _injected(pid, f"delay_exit={600 * 1_000_000}", "fsync")
 
 
 def failing_disk(pid: int, error: str) -> contextlib.AbstractContextManager[None]:

@@ -19,7 +19,8 @@ use super::*;
 /// An alert for `etcd-abcd1234`.
 pub(crate) fn alert(kind: ConditionKind) -> Alert {
     Alert {
-        external: false,
+        title: String::new(),
+        advice: "the step".to_owned(),
         instance: InstanceId::parse("etcd-abcd1234").unwrap(),
         name: "orders".to_owned(),
         account: "100000000001".to_owned(),
@@ -336,4 +337,31 @@ fn record_of_a_firing_alert_is_the_bare_alert() {
     let stored = records::encode(&alert(ConditionKind::Quorum));
     let record: Record = serde_json::from_slice(&stored).unwrap();
     assert_eq!((record.ended, records::encode(&record)), (None, stored));
+}
+
+#[tokio::test]
+async fn newer_kind_survives_a_restart_outside_the_webhooks_folder() {
+    let bench = Bench::new();
+    bench.fires(&[ConditionKind::InstanceStable]);
+    let mut delivery = bench.delivery().await;
+    assert!(delivery.reconcile().await);
+    let folder = format!("{}/", delivery.store_key_prefix());
+    assert!(bench.store.range(&folder).await.unwrap().entries.is_empty());
+
+    bench.fires(&[]);
+    assert!(bench.delivery().await.reconcile().await);
+    assert_eq!(bench.heard(), heard(&[("firing", "InstanceStable"), ("resolved", "InstanceStable")]));
+}
+
+#[tokio::test]
+async fn changed_advice_is_kept_for_resending_and_notifies_nobody() {
+    let bench = Bench::new();
+    let mut delivery = bench.delivery().await;
+    for advice in ["first", "second"] {
+        *bench.truth.firing.lock().unwrap() = vec![Alert { advice: advice.to_owned(), ..alert(ConditionKind::Quorum) }];
+        assert!(delivery.reconcile().await);
+    }
+
+    assert_eq!(bench.heard(), heard(&[("firing", "Quorum")]));
+    assert_eq!(delivery.posted.values().next().unwrap().advice, "second");
 }

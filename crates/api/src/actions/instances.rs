@@ -234,8 +234,8 @@ action! {
             "InstanceId" instance_id: String => example("etcd-abcd1234");
         }
         response: DescribeEtcdHealthResponse {
-            /// True if no problem affects clients or needs an operator. Informational conditions are ignored. False for a
-            /// hibernated instance.
+            /// True if no problem affects clients or needs an operator. Informational conditions and `InstanceStable` are
+            /// ignored. False for a hibernated instance.
             "Healthy" healthy: bool => example("true");
             /// The health in one word. `degraded` means that a member is down and the cluster serves. `planned` means that
             /// members are stopped on purpose, as in a hibernation or a rolling restart.

@@ -190,9 +190,14 @@ pub fn version_notice(health: &DescribeEtcdHealthResponse) -> Option<&str> {
     health.version_notice.as_deref().filter(|_| health.version_needs_action != Some(false))
 }
 
-/// Describes the last change if it failed.
-fn describe_failed_change(client: &Client, id: &str) -> Result<Option<String>> {
+/// Describes the last change if it failed, unless it is an upgrade that has healed since.
+fn describe_failed_change(client: &Client, id: &str, health: &DescribeEtcdHealthResponse) -> Result<Option<String>> {
     let Some(task) = last_change(client, id)?.filter(|task| task.life_state == "failed") else { return Ok(None) };
+    let is_upgraded = health.conditions.iter().flatten().any(|one| one.kind == "UpgradeSucceeded" && one.holds);
+    if is_upgraded && task.task_type == "upgrade_instance" {
+        return Ok(None);
+    }
+
     let (kind, why) = (titles::task_type_title(&task), describe_task_error(client, &task)?);
     let at = client.ui().format_time(&task.updated_at);
     Ok(Some(format!("The last change ({kind}) failed at {at}\n  {why}\n  Next: cetcd events {id}")))

@@ -150,7 +150,7 @@ pub(super) async fn abandon_upgrade(
     let reason = Reason::from(Fact::DoesNotServeWith { ordinal, version: version.clone() }).and(why).and(outcome);
     tracing::warn!(instance = %instance.id, %reason, "abandoning the upgrade");
     let back_to = back_to.cloned();
-    let failed = FailedUpgrade { upgrade, version, back_to, reason, at: world.clock.now() };
+    let failed = FailedUpgrade { upgrade, version, back_to, reason, at: world.clock.now(), is_healed: false };
     status.upgrade = UpgradeState::Abandoned(failed);
     write_status(world, subject, &status).await?;
     Ok(world.members.stop(&instance.id, ordinal, Stop::Gracefully).await?)

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use crate::{
     Status,
     base::clock::has_elapsed,
-    recorded::status::MemberRecord,
+    recorded::status::{Defragmenting, MemberRecord},
     report::condition::{ConditionKind, is_transient},
 };
 
@@ -96,11 +96,14 @@ impl MemberRecord {
 }
 
 impl Status {
-    /// Whether any member is in a planned stop that has not expired.
+    /// Whether any member is in a planned stop or a defragmentation that has not expired.
     pub fn has_planned_stop(&self, now: Timestamp) -> bool {
         // A request may have read the clock just before the stop was recorded.
-        let is_current = |stop: PlannedStop| now.duration_since(stop.since).abs() < stop.cause.max_duration();
-        self.members.iter().filter_map(|record| record.planned_stop).any(is_current)
+        let is_current = |since: Timestamp, limit: SignedDuration| now.duration_since(since).abs() < limit;
+        let mut stops = self.members.iter().filter_map(|record| record.planned_stop);
+
+        stops.any(|stop| is_current(stop.since, stop.cause.max_duration()))
+            || self.defragmenting.is_some_and(|running| is_current(running.since, Defragmenting::MAX_DURATION))
     }
 
     /// Whether the condition fails only because of a planned stop that has not expired.

@@ -32,6 +32,7 @@ use crate::{
         external::ExternalStatus,
         hibernation::Hibernation,
         internet::PublicAddress,
+        interruptions::Interruptions,
         lineage::{Branch, detection::History},
         member_ports::MemberPorts,
         membership::{Identity, Stranger},
@@ -153,6 +154,9 @@ pub struct Status {
     /// The instance's current conditions.
     #[serde(deserialize_with = "condition::known")]
     pub conditions: Vec<Condition>,
+    /// The latest series of faults that interrupted a member or the clients.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub interruptions: Option<Box<Interruptions>>,
     /// When a member was last defragmented. It is written before the defragmentation.
     #[serde(default)]
     pub defragmented_at: Option<Timestamp>,

@@ -203,6 +203,7 @@ fn planned_title(reason: &Reason) -> Option<Text<&'static str>> {
             Text::new("a member is being restarted", "有成员正在重启")
         }
         Fact::PlannedReplacement { .. } => Text::new("a member is being replaced", "有成员正在替换"),
+        Fact::PlannedDefragmentation { .. } => Text::new("a member is being defragmented", "有成员正在整理碎片"),
         Fact::BeingCreated => Text::new("the instance is being created", "实例正在创建"),
         Fact::BeingRestored => Text::new("the instance is being restored", "实例正在从快照恢复"),
         Fact::MemberJoins { .. } => Text::new("a member is joining", "有成员正在加入"),

@@ -2,6 +2,7 @@
 
 use cetcd_core::{
     Status,
+    observed::Observed,
     recorded::lineage::detection::History,
     report::finding::{Finding, Verdict},
     report::{
@@ -100,6 +101,11 @@ pub fn findings(evidence: &Evidence<'_>) -> impl Iterator<Item = (ConditionKind,
             (Check::Formed(_), None) => Verdict::Unknown.into(),
         };
 
+        let passes = matches!(finding.verdict, Verdict::Holds(_) | Verdict::Clear);
+        if passes && status.cluster_id.is_some() && !was_read(kind, evidence.inputs.observed) {
+            finding = Verdict::Unconfirmed.into();
+        }
+
         if status.cluster_id.is_some()
             && let Verdict::Fails(symptoms) = &mut finding.verdict
             && let Some(cause) = CAUSES.iter().find_map(|entry| entry.reason_for(evidence, kind))
@@ -113,6 +119,24 @@ pub fn findings(evidence: &Evidence<'_>) -> impl Iterator<Item = (ConditionKind,
             None => (kind, finding),
         }
     })
+}
+
+/// Whether the observation has the input of this check. Without it, the check finds no problem and proves nothing.
+fn was_read(kind: ConditionKind, observed: &Observed) -> bool {
+    match kind {
+        // The alarms are known whenever the member list is.
+        ConditionKind::SpaceLeft | ConditionKind::DataConsistent | ConditionKind::MembersKnown => {
+            observed.membership.is_some()
+        }
+        ConditionKind::QuotaLeft | ConditionKind::Fragmentation => {
+            observed.members.iter().any(|member| member.serving().is_some())
+        }
+        ConditionKind::DiskWithinLimit
+        | ConditionKind::DataReadable
+        | ConditionKind::ResourcesLimited
+        | ConditionKind::ConnectionsLeft => observed.unobserved.is_none(),
+        _ => true,
+    }
 }
 
 #[cfg(test)]

@@ -113,7 +113,7 @@ causes! {
             .found_by(find::other_cluster);
 
     Interrupted:
-        "A leader is being elected, or members are returning from a planned stop."
+        "A leader is being elected, or members are returning from a planned stop or a defragmentation."
         => "None is needed. `cetcd logs` shows the progress.",
         CauseEntry::new(Outage, |kind| kind.has(Trait::Serving) || kind == MembersObserved)
             .found_by(find::interrupted)
@@ -241,7 +241,7 @@ causes! {
             .found_by(find::slow_member);
 
     MemberRestarting:
-        "A member is in a planned stop, and the others serve."
+        "A member is in a planned stop or is being defragmented, and the others serve."
         => "None is needed. `cetcd logs` shows the progress.",
         CauseEntry::new(Otherwise, |kind| matches!(kind, MembersHealthy | Quorum))
             .found_by(|it| it.status.fails_transiently(MembersHealthy).then_some(Cause::MemberRestarting));

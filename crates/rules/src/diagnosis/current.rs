@@ -103,6 +103,8 @@ fn findings(input: &Input<'_>) -> Findings {
     let abandoned = status.and_then(|status| status.abandoned_upgrade(&instance.spec));
     all.extend(abandoned.map(|failed| (ConditionKind::UpgradeSucceeded, failed.finding(stored_conditions(input)))));
 
+    all.extend(recurring_fault(input).map(|found| (ConditionKind::InstanceStable, found)));
+
     // The age of a backup needs no observation: it follows from the records and the time.
     if status.is_some_and(|status| status.observed_generation > 0) {
         let Input { policies, snapshots, storage, .. } = *input;
@@ -115,6 +117,17 @@ fn findings(input: &Input<'_>) -> Findings {
         all.extend(input.archive.iter().cloned());
     }
     all
+}
+
+/// Reports a fault that keeps recurring. It is not stored, so neither the planner nor the phase depends on it.
+fn recurring_fault(input: &Input<'_>) -> Option<Finding> {
+    // An outdated status does not show that the fault has stopped.
+    let known_until = input.staleness.as_ref().map_or(input.now, |(since, _)| *since);
+    let series = input.status?.interruptions.as_deref().filter(|series| series.is_recurring(known_until))?;
+
+    let count = Fact::KeepsFailing { times: series.times, since: series.since };
+    let last = Fact::LastFailure { at: series.last, because: series.cause.clone() };
+    Some(Finding::from_problems(Reason::from(count).and(last)).since(series.since))
 }
 
 /// One finding for each stored condition, which shows whether that condition is still up to date.

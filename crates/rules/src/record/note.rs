@@ -4,7 +4,7 @@ use cetcd_core::{
     Status,
     effects::action::Action,
     observed::ObservedMember,
-    recorded::status::{Halt, Lack, MemberRecord},
+    recorded::status::{Halt, Lack, MemberPhase, MemberRecord, UpgradeState},
     security::certificates::RotationStage,
 };
 
@@ -28,6 +28,7 @@ pub(super) fn updated_status(round: &Round<'_>) -> Status {
     // Each step may read the updates of the earlier ones.
     update_change_progress(&mut next, round);
     update_members(&mut next, round);
+    update_failed_upgrade(&mut next, &round.inputs);
     update_access(&mut next, &round.inputs);
     *next.old_connections = old_connections_to_record(&round.inputs, &round.decision.step);
     update_data(&mut next, round);
@@ -104,6 +105,18 @@ fn update_observed_member(record: &mut MemberRecord, member: &ObservedMember, ro
     let is_listed = membership::member_list_entry(status, observed, record).is_some_and(|peer| peer.started);
     record.adding &= !is_listed && member.serving().is_none();
     round.served.update_record(record, member);
+}
+
+/// An upgrade that could not be rolled back is done once its last member was repaired or replaced.
+fn update_failed_upgrade(next: &mut Status, inputs: &Inputs<'_>) {
+    let UpgradeState::Abandoned(failed) = &mut next.upgrade else { return };
+    let serves_with_version = |record: &MemberRecord| {
+        record.phase == MemberPhase::Running && record.run.version == failed.version && record.moved_from.is_none()
+    };
+
+    let is_complete = next.members.len() >= inputs.instance.spec.member_subnets().count();
+    let is_healed = failed.back_to.is_none() && is_complete && next.members.iter().all(serves_with_version);
+    failed.is_healed |= is_healed;
 }
 
 fn update_access(next: &mut Status, inputs: &Inputs<'_>) {

@@ -1,5 +1,7 @@
 //! Tests of the whole step from an observation to the stored status.
 
+mod over_time;
+
 use cetcd_core::{
     Instance, Status,
     observed::{Observed, Process},

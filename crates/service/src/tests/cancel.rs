@@ -153,6 +153,7 @@ async fn an_upgrade_that_follows_one_that_was_abandoned_goes_back_to_what_runs()
         back_to: Some(runs.clone()),
         reason: "".into(),
         at: at(1),
+        is_healed: false,
     };
     let mut status = running(3);
     for member in &mut status.members {

@@ -61,7 +61,8 @@ impl Service {
         }
         let (mut binaries, mut images) = (self.versions.installed(), self.images.clone());
         // A version that failed on one instance is not tried on any other.
-        for failed in all.iter().filter_map(|(instance, status)| status.abandoned_upgrade(&instance.spec)) {
+        let abandoned = all.iter().filter_map(|(instance, status)| status.abandoned_upgrade(&instance.spec));
+        for failed in abandoned.filter(|failed| !failed.is_healed) {
             for candidates in [&mut binaries, &mut images] {
                 candidates.retain(|version| *version != failed.version);
             }

@@ -190,7 +190,13 @@ impl Installation {
     /// The alerts that fire now, without the usual delay.
     pub fn alerts(&self) -> Vec<Alert> {
         let service = self.client.as_ref();
-        let source = InstanceAlerts::new(Arc::clone(&service.view), Arc::clone(&service.monitor), Duration::ZERO);
+        let client = self.client.clone();
+        let source = InstanceAlerts::new(
+            Arc::clone(&service.view),
+            Arc::clone(&service.monitor),
+            Duration::ZERO,
+            move |one, all, now| client.as_ref().advice_by_condition(one, all, now),
+        );
         block_on(self.client.run_with_view_updates(async { source.firing(self.now()) }))
     }
 

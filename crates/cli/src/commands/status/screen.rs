@@ -34,7 +34,7 @@ pub(super) fn print(client: &Client, found: &StatusResponses) -> Result<()> {
     let StatusResponses { instance, health, members, .. } = found;
     let id = &instance.instance_id;
     let is_outage = problems(health).iter().any(|one| one.kind == QUORUM_CONDITION);
-    let failure = if is_outage { None } else { describe_failed_change(client, id)? };
+    let failure = if is_outage { None } else { describe_failed_change(client, id, health)? };
 
     let verdict = verdict(instance, health, failure.is_some());
     let placement = describe_placement(instance, health, members);

@@ -95,6 +95,7 @@ impl Status {
         let trimmed = self.trimmed.as_mut().map(|trimmed| &mut trimmed.at);
         let own = own.chain(hibernation).chain(self.woken_at.as_mut()).chain(trimmed);
         let own = own.chain(self.rotation.retirement.as_mut().map(|retirement| &mut retirement.since));
+        let own = own.chain(self.interruptions.iter_mut().flat_map(|series| [&mut series.since, &mut series.last]));
         let own = own.chain(self.sickness.timestamps_mut());
         let own = own.chain(self.deletion.as_mut().and_then(|deletion| deletion.down_since.as_mut()));
         members.chain(own).chain(defragmenting).chain(conditions).chain(strangers).chain(quarantined)

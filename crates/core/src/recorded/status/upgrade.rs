@@ -70,11 +70,18 @@ pub struct FailedUpgrade {
     pub reason: Reason,
     /// When it was abandoned.
     pub at: Timestamp,
+    /// Whether all members have served with the target version since, so that the upgrade is done after all.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_healed: bool,
 }
 
 impl FailedUpgrade {
     /// The finding for `UpgradeSucceeded`. It is as severe as any outage in `others` that has lasted since the upgrade.
     pub fn finding(&self, others: &[Condition]) -> Finding {
+        if self.is_healed {
+            return Finding::new(true, Reason::default()).since(self.at);
+        }
+
         let left =
             others.iter().filter(|other| !other.holds && other.kind.has(Trait::Serving) && other.since <= self.at);
         let grade = left.map(Condition::severity).max();

@@ -124,10 +124,10 @@ conditions! {
     }
     /// A voter serves linearizable reads, which takes a quorum.
     Quorum {
-        Critical, alert: "EtcdNoLeader", next: Recover, traits: [Vital, Serving],
+        Critical, alert: "EtcdNoLeader", next: Logs, traits: [Vital, Serving],
         trouble: "the cluster has lost quorum" / "集群失去法定人数",
-        advice: "Writes need a majority of the members. First try to bring back the machines or disks of the members that are down. If they are lost for good, run `cetcd recover ID` (RecoverEtcdInstance with DryRun) to see which data a forced recovery would keep, then add `--yes` to start it. If no member has its data, `cetcd status ID` shows the command that restores the newest backup."
-            / "写入需要过半成员正常。请先尝试恢复故障成员所在的机器或磁盘。若它们已彻底丢失，可用 `cetcd recover ID`（即 RecoverEtcdInstance 的 DryRun）查看强制恢复会保留哪些数据，再加 `--yes` 正式执行。若所有成员的数据都已丢失，可用 `cetcd status ID` 查看恢复最新备份的命令。",
+        advice: "Writes need a majority of the members. The next step depends on the cause, and `cetcd status ID` names both while cetcd observes the instance. `cetcd logs ID` shows why members are down."
+            / "写入需要过半成员正常。下一步操作取决于具体原因：只要 cetcd 仍在观测该实例，`cetcd status ID` 就会给出原因和操作。可用 `cetcd logs ID` 查看成员不可用的原因。",
     }
     /// The endpoint accepts connections.
     EndpointServing {
@@ -199,9 +199,9 @@ conditions! {
         advice: "Delete keys, compact the history, or increase the disk size with `cetcd settings ID --disk-size GB`."
             / "请删除部分键或进行压缩，或为实例增加存储：`cetcd settings ID --disk-size GB`。",
     }
-    /// The last upgrade was not abandoned.
+    /// The last upgrade was not abandoned, or all members serve with its version after all.
     UpgradeSucceeded {
-        Info, alert: "EtcdUpgradeFailed", next: Logs, traits: [CausesOutage],
+        Info, alert: "EtcdUpgradeFailed", next: Logs, traits: [CausesOutage, Optional],
         trouble: "the last upgrade or downgrade failed" / "上一次升级或降级失败",
         advice: "A member did not become healthy on the new version. Run `cetcd logs ID` to see why. Fix the cause or choose another version, then run `cetcd upgrade ID` or `cetcd downgrade ID VERSION` again."
             / "有成员无法以新版本提供服务，可用 `cetcd logs ID` 查看原因。请排除原因或换一个版本，然后重新执行 `cetcd upgrade ID` 或 `cetcd downgrade ID VERSION`。",
@@ -324,6 +324,13 @@ conditions! {
         trouble: "the leader changes too often" / "Leader 频繁变更",
         advice: "Check for slow disks, CPU overload and network faults. Each of them can trigger leader elections."
             / "请检查磁盘是否过慢、处理器是否过载、网络是否有故障：它们会引发选举。",
+    }
+    /// No fault keeps recurring. While it fails, the instance still counts as healthy between the faults.
+    InstanceStable {
+        Warning, alert: "EtcdInstanceFlapping", next: Events, traits: [Optional],
+        trouble: "the instance keeps failing and recovering" / "实例反复发生故障又恢复",
+        advice: "`cetcd events ID` lists each failure with its cause. If a member exits without an error in `cetcd logs ID`, find the program that kills it, such as the OOM killer or a watchdog. This warning blocks no change, and clears 5 to 30 minutes after the last failure."
+            / "`cetcd events ID` 会列出每次故障及其原因。若成员退出时 `cetcd logs ID` 中没有错误，请找出终止它的程序，例如 OOM killer 或看门狗。此警告不会阻止任何变更，并会在最后一次故障的 5 到 30 分钟后解除。",
     }
     /// Every member's metrics can be read.
     MetricsRead {

@@ -343,7 +343,8 @@ fn certificates_that_were_not_replaced_in_time_are_reported_with_the_first_that_
 
 /// Injects a fault. Returns whether the condition passes before it, during it and after its repair.
 fn fires_and_clears(kind: ConditionKind, wrong: impl Fn(&mut Status, &mut Observed)) -> [bool; 3] {
-    let before = well();
+    let mut before = well();
+    before.2.membership = Some(Vec::new());
     let mut seen = before.clone();
     wrong(&mut seen.1, &mut seen.2);
     [&before, &seen, &before].map(|seen| condition(kind, seen).0)

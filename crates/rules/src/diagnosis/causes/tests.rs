@@ -15,7 +15,7 @@ use cetcd_core::{
     report::{
         condition::{Condition, ConditionKind},
         reason::{Fact, LostVoter, Reason},
-        suggestion::{Loss, RestoreData, RestoreStep},
+        suggestion::{RestoreData, RestoreStep},
     },
 };
 use serde_json::json;
@@ -230,9 +230,8 @@ fn undeclared_loss_is_replaced_by_a_harmless_step() {
 fn first_step_of_a_condition_loses_no_data() {
     for is_external in [false, true] {
         for kind in ConditionKind::ALL {
-            // Without `--yes`, `cetcd recover` is a dry run.
-            let allowed = (kind == ConditionKind::Quorum && !is_external).then_some(Loss::Recovery);
-            assert_eq!(kind.first_step_for(is_external).loss(), allowed, "{kind:?}");
+            assert_eq!(kind.first_step_for(is_external).loss(), None, "{kind:?}");
+            assert!(!kind.advice_for(is_external).en.contains("cetcd recover"), "{kind:?}");
         }
     }
 }

@@ -22,9 +22,9 @@ use super::{
     data,
     members::describe_members_down,
     sickness,
-    space::{quota_steps_finding, reached_quota_step},
+    space::{fragmented_members, quota_steps_finding, raised_quota_step, reached_quota_step},
 };
-use crate::{cluster::inputs::Inputs, plan::is_worth_defragmenting};
+use crate::cluster::inputs::Inputs;
 
 /// The limit for the snapshots that a condition names.
 const MAX_NAMED_SNAPSHOTS: usize = 10;
@@ -71,12 +71,16 @@ pub(crate) fn survey_conditions(inputs: &Inputs<'_>, attachment: &Attachment, su
     let if_serving = |finding| if has_quorum { finding } else { unconfirmed() };
     let alarms = survey.alarms.as_ref();
     let full = alarms.map(|alarms| alarms.out_of_space.len());
-    let fragmented: Vec<u32> =
-        observed.members.iter().filter(|m| is_worth_defragmenting(status, m)).map(|m| m.ordinal).collect();
+    let fragmented = fragmented_members(status, observed);
+    let planned = planned_defragmentation(status, survey);
+    let unless_planned = |finding: Finding| match &planned {
+        Some(fact) if finding.failure().is_some() => Finding::from_problems(fact.clone()),
+        _ => finding,
+    };
     let findings = [
-        (ConditionKind::ClusterAccessible, check_access(attachment, survey)),
-        (ConditionKind::Quorum, check_quorum(survey)),
-        (ConditionKind::MembersHealthy, check_members(status, survey)),
+        (ConditionKind::ClusterAccessible, unless_planned(check_access(attachment, survey))),
+        (ConditionKind::Quorum, unless_planned(check_quorum(survey))),
+        (ConditionKind::MembersHealthy, unless_planned(check_members(status, survey))),
         (ConditionKind::MembersObserved, if_serving(check_members_reached(status))),
         (
             ConditionKind::SpaceLeft,
@@ -107,6 +111,15 @@ pub(crate) fn survey_conditions(inputs: &Inputs<'_>, attachment: &Attachment, su
         finding.record(kind, &mut all, now);
     }
     all
+}
+
+/// The defragmentation that cetcd has started, if all other members are known to serve.
+fn planned_defragmentation(status: &Status, survey: &Survey) -> Option<Fact> {
+    let ordinal = status.defragmenting?.ordinal;
+    let mut others = status.external_members().iter().filter(|member| member.ordinal != ordinal);
+    let others_serve = others.all(|member| member.phase == Some(MemberPhase::Running));
+
+    (others_serve && !survey.details.is_password_wrong).then_some(Fact::PlannedDefragmentation { ordinal })
 }
 
 fn finding_from_problems(facts: impl IntoIterator<Item = Fact>) -> Finding {
@@ -197,9 +210,11 @@ fn check_members_reached(status: &Status) -> Finding {
 fn check_quota(status: &Status, survey: &Survey) -> Finding {
     let Some(quota) = survey.details.quota_bytes else { return unconfirmed() };
     let step = |member: &ExternalMember| {
-        let used = survey.serving(member.id)?.database_bytes;
-        let percent = reached_quota_step(status, member.ordinal, used, quota)?;
-        Some((member.ordinal, percent))
+        let percent = match survey.serving(member.id) {
+            Some(serving) => reached_quota_step(status, member.ordinal, serving.database_bytes, quota),
+            None => raised_quota_step(status, member.ordinal),
+        };
+        Some((member.ordinal, percent?))
     };
     quota_steps_finding(status.external_members().iter().filter_map(step).collect())
 }

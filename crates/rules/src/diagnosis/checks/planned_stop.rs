@@ -1,4 +1,4 @@
-//! Decides whether the recorded planned stops explain a failing condition.
+//! Decides whether the recorded planned stops and defragmentations explain a failing condition.
 
 use cetcd_core::{
     base::quorum::quorum,
@@ -20,7 +20,8 @@ use crate::{
 /// The reason for a failing condition that planned stops explain completely. The condition still fails.
 pub fn reason(evidence: &Evidence<'_>, kind: ConditionKind) -> Option<Reason> {
     let inputs = &evidence.inputs;
-    let headline = headline(inputs).filter(|_| is_explained(inputs, kind))?;
+    let headline = headline(inputs).or_else(|| defragmentation_headline(inputs));
+    let headline = headline.filter(|_| is_explained(inputs, kind))?;
 
     // A new member can take minutes to receive its database.
     let joining = inputs.observed.members.iter().filter(|member| stop_cause(inputs, member) == Some(Cause::Membership));
@@ -44,6 +45,17 @@ fn headline(inputs: &Inputs<'_>) -> Option<Fact> {
         Cause::Membership if record.is_removed_as_planned() => Fact::MemberLeaves { ordinal },
         Cause::Membership => Fact::MemberJoins { ordinal },
     })
+}
+
+fn defragmentation_headline(inputs: &Inputs<'_>) -> Option<Fact> {
+    let member = inputs.observed.members.iter().find(|member| awaits_defragmentation(inputs, member))?;
+    Some(Fact::PlannedDefragmentation { ordinal: member.ordinal })
+}
+
+/// Whether only its defragmentation keeps the member from serving. A frozen process does not finish one.
+fn awaits_defragmentation(inputs: &Inputs<'_>, member: &ObservedMember) -> bool {
+    let is_working = member.process == Process::Running && !member.is_frozen() && member.data.is_presumed_present();
+    inputs.status.is_defragmenting(member.ordinal) && is_working && member.serving().is_none()
 }
 
 fn is_explained(inputs: &Inputs<'_>, kind: ConditionKind) -> bool {
@@ -81,7 +93,7 @@ fn will_serve(inputs: &Inputs<'_>, member: &ObservedMember) -> bool {
     let responds = observed.survivor_states.iter().any(|state| state.ordinal == member.ordinal && state.answers);
     let awaits_peer = responds && member.data.is_present() && status.quorum.loss().is_some_and(|loss| loss.voters == 2);
 
-    is_up || awaits_peer || stop_cause(inputs, member).is_some()
+    is_up || awaits_peer || stop_cause(inputs, member).is_some() || awaits_defragmentation(inputs, member)
 }
 
 fn will_have_quorum(inputs: &Inputs<'_>) -> bool {

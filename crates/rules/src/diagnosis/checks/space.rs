@@ -60,12 +60,25 @@ fn quota_severity(percent: u64) -> Severity {
 }
 
 /// The highest of the quota thresholds that the member's backend has reached, unless trimming its history keeps it
-/// below the quota.
+/// below the quota. A member that does not report its size keeps its step.
 fn quota_step(status: &Status, record: &MemberRecord, observed: &Observed) -> Option<u64> {
-    let used = observed.member(record.ordinal)?.serving()?.database_bytes;
+    let Some(serving) = observed.member(record.ordinal).and_then(ObservedMember::serving) else {
+        return raised_quota_step(status, record.ordinal);
+    };
+
+    let used = serving.database_bytes;
     let quota = record.run.quota_bytes;
     reached_quota_step(status, record.ordinal, used, quota)
         .filter(|_| !crate::cluster::trim::keeps_below_quota(status, used, quota))
+}
+
+/// The step of the quota that the stored condition reports for a member.
+pub fn raised_quota_step(status: &Status, member: u32) -> Option<u64> {
+    let raised = margin::failing_condition(&status.conditions, ConditionKind::QuotaLeft)?;
+    raised.reason.facts().iter().find_map(|fact| match *fact {
+        Fact::QuotaNearlyUsed { ordinal, percent } if ordinal == member => Some(percent),
+        _ => None,
+    })
 }
 
 /// The highest step of the quota that a member's database has reached, and has not cleared since.
@@ -98,10 +111,22 @@ pub fn check_fragmentation(evidence: &Evidence<'_>, _: u64) -> Finding {
     let Inputs { status, observed, .. } = evidence.inputs;
     let is_fragmented = |member: &ObservedMember| is_worth_defragmenting(status, member);
 
-    let members = observed.members.iter().filter(|member| is_fragmented(member));
-    let ordinals: Vec<u32> = members.map(|member| member.ordinal).collect();
+    let ordinals = fragmented_members(status, observed);
     let fragmented = (!ordinals.is_empty()).then_some(Fact::MostlyFreePages { ordinals });
     Finding::from_problems(Reason::from(fragmented).and(defragmentation_space_fact(observed, is_fragmented)))
+}
+
+/// The members that are worth a defragmentation. One that does not report its size stays among them.
+pub fn fragmented_members(status: &Status, observed: &Observed) -> Vec<u32> {
+    let stays_raised = |member: &ObservedMember| {
+        let is_own =
+            |fact: &Fact| matches!(fact, Fact::MostlyFreePages { ordinals } if ordinals.contains(&member.ordinal));
+        member.serving().is_none() && margin::has_failing_fact(&status.conditions, is_own)
+    };
+
+    let members =
+        observed.members.iter().filter(|member| is_worth_defragmenting(status, member) || stays_raised(member));
+    members.map(|member| member.ordinal).collect()
 }
 
 /// Names the members that need a defragmentation and lack the disk space for it. The fact has no byte counts, because

@@ -60,8 +60,14 @@ fn abandoned(ordinal: u32, back_to: Option<EtcdVersion>) -> Step {
 /// Records the result of abandoning the upgrade.
 fn abandon(world: &mut World, ordinal: usize) {
     let (upgrade, version) = (world.0.spec.requests.upgrades, world.0.spec.cluster.version.clone());
-    world.1.upgrade =
-        UpgradeState::Abandoned(FailedUpgrade { upgrade, version, back_to: Some(OLD), reason: "".into(), at: at(NOW) });
+    world.1.upgrade = UpgradeState::Abandoned(FailedUpgrade {
+        upgrade,
+        version,
+        back_to: Some(OLD),
+        reason: "".into(),
+        at: at(NOW),
+        is_healed: false,
+    });
     world.1.members[ordinal].run.version = OLD;
     world.1.members[ordinal].moved_from = None;
 }
@@ -131,6 +137,7 @@ fn a_member_that_has_no_way_back_and_ends_over_its_files_is_quarantined_once_the
         back_to: None,
         reason: "".into(),
         at: at(NOW),
+        is_healed: false,
     });
     assert_eq!(decided(&world), Step::Act(Action::Quarantine { ordinals: vec![2] }));
 }

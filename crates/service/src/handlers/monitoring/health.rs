@@ -1,6 +1,6 @@
 //! The health of instances: the conditions that the controller recorded, with advice.
 
-use std::sync::Arc;
+use std::{collections::BTreeMap, sync::Arc};
 
 use cetcd_api::{
     Error,
@@ -169,6 +169,23 @@ impl Service {
     /// The step for the instance's main cause.
     pub fn next_step(&self, instance: &Instance, now: Timestamp) -> Option<NextStep> {
         self.advice(instance, now).map(|advice| advice.step)
+    }
+
+    /// The English advice that the status gives for each failing one of `conditions`. Alerts carry it too.
+    pub fn advice_by_condition(
+        &self,
+        instance: &Instance,
+        conditions: &[Condition],
+        now: Timestamp,
+    ) -> BTreeMap<ConditionKind, String> {
+        let context = self.root_context(&instance.account, &instance.region, now);
+        let diagnosis = Diagnosis::from_conditions(conditions).with_advice(self.advice(instance, now));
+        let version = self.version_report(&context, instance, conditions);
+
+        let advise = |condition: &Condition| {
+            to_api_condition(&context, instance, condition, &diagnosis, version.advice.as_deref()).advice
+        };
+        conditions.iter().filter(|one| !one.holds).map(|one| (one.kind, advise(one))).collect()
     }
 
     /// Returns `None` if the status is out of date: a destructive command must not be suggested on old evidence.

@@ -4,6 +4,10 @@
 macro_rules! with_sickness_facts { ($($other:tt)+) => { with_external_facts! {
     $($other)+
 
+    PlannedDefragmentation { ordinal: u32 }
+        "member {ordinal} is being defragmented as planned, and serves again when that has finished"
+        / "成员 {ordinal} 正在按计划整理碎片，完成后即恢复服务",
+
     // Sick members.
     LogWritesSlow { ordinal: u32, millis: u64 }
         "WAL fsync latency on member {ordinal} is {millis} ms" / "成员 {ordinal} 的 WAL fsync 延迟为 {millis} 毫秒",
@@ -32,6 +36,10 @@ macro_rules! with_sickness_facts { ($($other:tt)+) => { with_external_facts! {
     KeepsLeaving { ordinal: u32, times: u32 }
         "member {ordinal} is flapping: it has stopped serving {times} times while the others served"
         / "成员 {ordinal} 时断时续：在其他成员正常期间，它已 {times} 次停止服务",
+    KeepsFailing { times: u32, since: Timestamp }
+        "a member or the endpoint has failed {times} times since {since}" / "自 {since} 起，成员或访问地址已发生 {times} 次故障",
+    LastFailure { at: Timestamp, because: Reason }
+        "the last failure, at {at}, was reported as: {because}" / "最近一次故障发生于 {at}，当时的原因：{because}",
     KeepsMissingChecks { ordinal: u32, times: u32 }
         "member {ordinal} responds slowly, and has missed its health checks {times} times"
         / "成员 {ordinal} 响应缓慢，已 {times} 次未能通过健康检查",

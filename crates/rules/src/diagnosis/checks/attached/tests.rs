@@ -204,3 +204,17 @@ fn attachment_is_stored_under_its_own_key() {
     assert!(stored["external"].is_object() && stored.get("kubernetes").is_none(), "{stored}");
     assert_eq!(serde_json::from_value::<cetcd_core::desired::instance::Spec>(stored).unwrap(), spec);
 }
+
+#[test]
+fn requested_defragmentation_is_planned_unless_another_member_is_down() {
+    let endpoints = [1, 2, 3].map(url);
+    let mut before = status_after(&endpoints, &[healthy()]);
+    let ordinal = before.external_members().iter().find(|member| member.id == 3).unwrap().ordinal;
+    before.defragmenting = Some(cetcd_core::recorded::status::Defragmenting { ordinal, since: at(0) });
+
+    for (second_reply, is_planned) in [(serving(2), true), (refused(), false)] {
+        let during = survey(3, endpoints.clone().into_iter().zip([serving(1), second_reply, refused()]));
+        let status = recorded(&attachment(&endpoints), &before, &during, 1).1;
+        assert_eq!(find(&status, ConditionKind::MembersHealthy).unwrap().is_planned(), is_planned);
+    }
+}
