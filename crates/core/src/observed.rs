@@ -319,6 +319,8 @@ pub struct ObservedMember {
     pub symptom: Option<Symptom>,
     /// Whether its disk has recently kept it waiting for seconds.
     pub has_stalled_disk: bool,
+    /// The fatal error in its log, if that names a [cause on the host](crate::recorded::host_fault::HostCause).
+    pub host_error: Option<String>,
     /// The system's error, if its file system made it exit.
     pub file_system_error: Option<String>,
     /// Its data directory, if the runtime reports that.
@@ -498,6 +500,7 @@ impl ObservedMember {
             inspection: None,
             symptom: None,
             has_stalled_disk: false,
+            host_error: None,
             file_system_error: None,
             directory: None,
             file_limit: None,

@@ -7,6 +7,7 @@ pub mod downgrade;
 pub mod external;
 pub mod fingerprint;
 pub mod hibernation;
+pub mod host_fault;
 pub mod internet;
 pub mod ledger;
 pub mod lineage;

@@ -1,5 +1,7 @@
 //! Finds the cause of a member's exit in the end of its log.
 
+use cetcd_core::recorded::host_fault::HostCause;
+
 /// The kind of cause that a crashed member's log points to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum CrashCause {
@@ -11,33 +13,8 @@ pub enum CrashCause {
     Unknown,
 }
 
-/// Go's messages for file system errors. Unlike etcd's messages for damaged data, they do not depend on the version.
-const FILE_SYSTEM_ERRORS: [&str; 8] = [
-    "no space left on device",
-    "disk quota exceeded",
-    "file too large",
-    "read-only file system",
-    "input/output error",
-    "stale NFS file handle",
-    "stale file handle",
-    "structure needs cleaning",
-];
-
-/// Go's messages for other errors of the host, such as permissions, resource limits, the network and TLS.
-const HOST_ERRORS: [&str; 12] = [
-    "permission denied",
-    "operation not permitted",
-    "too many open files",
-    "resource temporarily unavailable",
-    "file already locked",
-    "failed to create new OS thread",
-    "listen tcp",
-    "listen unix",
-    "dial tcp",
-    "bind: ",
-    "x509: ",
-    "tls: ",
-];
+/// Go's messages for errors of the network and of TLS.
+const CONNECTION_ERRORS: [&str; 3] = ["dial tcp", "x509: ", "tls: "];
 
 const OUT_OF_MEMORY_ERRORS: [&str; 2] = ["out of memory", "cannot allocate memory"];
 
@@ -55,7 +32,7 @@ pub fn classify_crash(words: &str) -> CrashCause {
         .collect();
     let mention = |texts: &[&str]| errors.iter().any(|(_, error)| texts.iter().any(|text| error.contains(text)));
     let opened_data = lines.iter().any(|line| OPENING_DATA_MESSAGES.iter().any(|text| line.contains(text)));
-    if mention(&FILE_SYSTEM_ERRORS) || mention(&HOST_ERRORS) {
+    if host_error(words).is_some() || mention(&CONNECTION_ERRORS) {
         CrashCause::Host
     } else if opened_data && !errors.is_empty() && !mention(&OUT_OF_MEMORY_ERRORS) {
         CrashCause::Internal
@@ -64,11 +41,24 @@ pub fn classify_crash(words: &str) -> CrashCause {
     }
 }
 
+/// Returns the fatal error at the end of a member's log, if it names a cause on the host.
+pub fn host_error(words: &str) -> Option<String> {
+    let (error, (_, named)) =
+        fatal_errors(words).find_map(|error| HostCause::find_in(&error).map(|found| (error, found)))?;
+    // The cause stands last in a long message.
+    let quoted = shorten(error);
+    Some(if HostCause::find_in(&quoted).is_some() { quoted } else { format!("{quoted} {named}") })
+}
+
 /// Returns the system's error, if a file system caused the crash at the end of a member's log.
 pub fn file_system_error(words: &str) -> Option<&'static str> {
+    let mut causes = fatal_errors(words).filter_map(|error| HostCause::find_in(&error));
+    causes.find(|(cause, _)| matches!(cause, HostCause::DiskFull | HostCause::FileSystem)).map(|(_, named)| named)
+}
+
+fn fatal_errors(words: &str) -> impl Iterator<Item = String> {
     let weighed = lines_of_last_run(words).into_iter().filter_map(parse_error_line);
-    let mut fatal = weighed.filter(|(weight, _)| *weight > LineSeverity::Error);
-    fatal.find_map(|(_, error)| FILE_SYSTEM_ERRORS.into_iter().find(|text| error.contains(text)))
+    weighed.filter(|(weight, _)| *weight > LineSeverity::Error).map(|(_, error)| error)
 }
 
 fn lines_of_last_run(words: &str) -> Vec<&str> {
@@ -102,11 +92,15 @@ pub fn exit_message(words: &str) -> Option<String> {
 
     let heaviest = said.iter().map(|(weight, _)| *weight).max()?;
     let (_, line) = said.into_iter().rfind(|(weight, _)| *weight == heaviest)?;
-    Some(if line.chars().count() > MAX_QUOTED_CHARS {
+    Some(shorten(line))
+}
+
+fn shorten(line: String) -> String {
+    if line.chars().count() > MAX_QUOTED_CHARS {
         line.chars().take(MAX_QUOTED_CHARS).chain(['…']).collect()
     } else {
         line
-    })
+    }
 }
 
 /// How strongly a log line indicates the cause of an exit.

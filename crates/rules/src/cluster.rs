@@ -3,6 +3,7 @@
 pub mod census;
 pub mod divergence;
 pub mod health;
+pub mod host_faults;
 pub mod inputs;
 pub mod member_ports;
 pub mod membership;

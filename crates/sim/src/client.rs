@@ -359,7 +359,8 @@ impl Client {
                 self.send::<api::AbortEtcdMigration>(api::AbortEtcdMigrationRequest { instance_id, force }).await
             }
             Change::Recover => {
-                let request = api::RecoverEtcdInstanceRequest { instance_id, dry_run: Some(false), skip_archive: None };
+                let request =
+                    api::RecoverEtcdInstanceRequest { instance_id, dry_run: Some(false), ..Default::default() };
                 self.send::<api::RecoverEtcdInstance>(request).await
             }
             Change::Protect(true) => {

@@ -4,6 +4,8 @@
 //!
 //! In every fourth scenario, the task is a restore in place whose safety backup fails or hangs.
 
+pub mod harmless;
+
 use std::collections::BTreeMap;
 
 use cetcd_api::Error;
@@ -48,6 +50,8 @@ pub enum PlantedBug {
     None,
     /// A forced recovery is suggested although no member survives. The handler refuses it.
     RecoverWithoutSurvivor,
+    /// A forced recovery is suggested although nothing shows that data is gone.
+    RecoverWithoutEvidence,
     /// A paused instance suggests nothing. It never becomes healthy.
     SilentAboutPause,
     /// The advice is right, and the world has this flaw.

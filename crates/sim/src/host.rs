@@ -132,6 +132,10 @@ pub(crate) struct Member {
     pub has_leftovers: bool,
     /// Its files are damaged, so that it exits at every start.
     pub has_damaged_files: bool,
+    /// A fault of its host that makes it exit at every start.
+    pub obstacle: Option<Obstacle>,
+    /// The obstacle that its last start met.
+    pub met: Option<Obstacle>,
     /// Its keys differ from those of the others.
     pub differs: bool,
     /// Its process is frozen.
@@ -153,6 +157,13 @@ pub(crate) struct Member {
     pub making: Option<StagedData>,
     /// The token of the restore that made its data.
     pub restored: Option<String>,
+}
+
+/// A fault that makes a member exit and leaves its data alone.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Obstacle {
+    /// The end of the member's log.
+    pub log: &'static str,
 }
 
 /// Data that a restore has staged from a snapshot.
@@ -230,6 +241,8 @@ impl Member {
             disk_full: false,
             has_leftovers: false,
             has_damaged_files: false,
+            obstacle: None,
+            met: None,
             differs: false,
             unresponsive: false,
             slow_until: 0,
@@ -338,7 +351,8 @@ impl Host {
         member.process =
             ProcessState::Running { since: now, ready: now + delay, end: end.map(|after| now + after), quick_exits };
         member.launch = Some(launch);
-        if member.has_damaged_files || broken {
+        member.met = member.obstacle;
+        if member.has_damaged_files || broken || member.obstacle.is_some() {
             // It exits as soon as it has read its files.
             member.exit_no_later_than(now + 5);
         }

@@ -7,6 +7,7 @@
 //! - `--storage`: failing backup storage
 //! - `--upkeep`: expiry and patching
 //! - `--dead-ends`: a user who follows the suggested commands
+//! - `--advice`: the same user, and faults that destroy nothing
 //! - `--jobs`: jobs that hang, and full disks
 //! - `--deletions`: deleted Kubernetes objects and instances
 //! - `--unmanaged`: attached and released clusters
@@ -33,7 +34,7 @@ use cetcd_sim::{
     sickness, storage, unmanaged, upkeep,
 };
 
-const USAGE: &str = "usage: cetcd-sim --seed N [--trace] | --seeds A..B | --replicas A..B | --services A..B | --storage A..B | --upkeep A..B | --dead-ends A..B | --jobs A..B | --deletions A..B | --unmanaged A..B | --migrations A..B | --divergence A..B | --archives A..B | --planned A..B | --sickness A..B";
+const USAGE: &str = "usage: cetcd-sim --seed N [--trace] | --seeds A..B | --replicas A..B | --services A..B | --storage A..B | --upkeep A..B | --dead-ends A..B | --advice A..B | --jobs A..B | --deletions A..B | --unmanaged A..B | --migrations A..B | --divergence A..B | --archives A..B | --planned A..B | --sickness A..B";
 
 fn main() -> ExitCode {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
@@ -85,6 +86,11 @@ fn main() -> ExitCode {
             "--dead-ends" => {
                 return run_seeds(seeds, "disasters during tasks", |seed, counts| {
                     dead_ends::run(seed, PlantedBug::None, counts)
+                });
+            }
+            "--advice" => {
+                return run_seeds(seeds, "faults that destroy nothing", |seed, counts| {
+                    dead_ends::harmless::run(seed, PlantedBug::None, counts)
                 });
             }
             _ => {}

@@ -63,6 +63,7 @@ export const instance = {
     'If the members that are down cannot be brought back, you can restart the cluster from the surviving member with the newest data.',
   'recover.lost':
     'A forced recovery can lose recent writes and cannot be undone. First try to bring back the members that are down.',
+  'recover.acceptLoss': 'The fault on the host cannot be removed. Recover anyway, and accept the loss of writes.',
   'recover.member': 'Surviving member',
   'recover.title': 'Force the recovery of {name}?',
 

@@ -59,6 +59,7 @@ export const instance: Record<keyof typeof en, string> = {
   'recover.complete': '写入完整截至',
   'recover.hint': '若故障成员无法恢复，可以从数据最新的幸存成员重新启动集群。',
   'recover.lost': '强制恢复可能丢失最近的写入，且无法撤销。请先尝试恢复故障成员。',
+  'recover.acceptLoss': '主机上的故障无法排除。仍然强制恢复，并接受丢失写入。',
   'recover.member': '幸存成员',
   'recover.title': '强制恢复 {name}？',
 

@@ -22,7 +22,8 @@ export function Recover({ id, onClose }: { id: string; onClose: () => void }) {
   const { recovery, isPending } = useRecovery(id)
   const mayHaveArchive = !isPending && recovery?.Ranges.length !== 0
   const [skipsArchive, setSkipsArchive] = useState(false)
-  const request = { InstanceId: id, SkipArchive: skipsArchive }
+  const [acceptsLoss, setAcceptsLoss] = useState(false)
+  const request = { InstanceId: id, SkipArchive: skipsArchive, AcceptLoss: acceptsLoss }
   const report = useRead('RecoverEtcdInstance', { ...request, DryRun: true }, { interval: 3000 })
   const survivors = report.data?.Survivors ?? []
   const kept = survivors.find((survivor) => survivor.Chosen)
@@ -49,6 +50,11 @@ export function Recover({ id, onClose }: { id: string; onClose: () => void }) {
       {(mayHaveArchive || skipsArchive || report.error) && (
         <Checkbox checked={skipsArchive} onChange={setSkipsArchive}>
           {t('archive.skip')}
+        </Checkbox>
+      )}
+      {(acceptsLoss || report.data?.NeedsAcceptLoss) && (
+        <Checkbox checked={acceptsLoss} onChange={setAcceptsLoss}>
+          {t('recover.acceptLoss')}
         </Checkbox>
       )}
       {kept && (

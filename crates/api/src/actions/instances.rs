@@ -320,6 +320,9 @@ action! {
             "DryRun" dry_run: Option<bool> => example("true");
             /// Recovers from the surviving member even if the archive is newer or cannot be read.
             "SkipArchive" skip_archive: Option<bool> => example("false");
+            /// Recovers even if a fault of the host, such as a taken port or a full disk, keeps members with their data
+            /// from starting. Set it only if that fault cannot be removed, because their writes may be lost.
+            "AcceptLoss" accept_loss: Option<bool> => example("false");
         }
         response: RecoverEtcdInstanceResponse {
             /// Whether the instance has lost quorum and has a surviving member or a salvaged database to recover from.
@@ -331,8 +334,10 @@ action! {
             "Survivors" survivors: Option<Vec<EtcdSurvivor>>;
             /// Set if the recovery restores the archive, which has the writes up to this time. No survivor is chosen then.
             "ArchiveUntil" archive_until: Option<String> => example("2026-11-23T10:00:06Z");
+            /// Whether a recovery is refused without AcceptLoss, because a fault of the host keeps members from starting.
+            "NeedsAcceptLoss" needs_accept_loss: Option<bool> => example("false");
         }
         example_request: r#"{"InstanceId":"etcd-abcd1234","DryRun":true}"#,
-        example_response: r#"{"Response":{"Recoverable":true,"Reason":"writes have failed since 2026-11-23T10:00:07Z, with 1 of 3 voting members reachable","Survivors":[{"Member":"etcd-abcd1234-etcd-0","LogIndex":1042,"Revision":980,"CompleteUntil":"2026-11-23T10:00:00Z","Chosen":true}],"ArchiveUntil":null,"RequestId":"51abd77d-f503-41e7-ab28-010083e02a78"}}"#,
+        example_response: r#"{"Response":{"Recoverable":true,"Reason":"writes have failed since 2026-11-23T10:00:07Z, with 1 of 3 voting members reachable","Survivors":[{"Member":"etcd-abcd1234-etcd-0","LogIndex":1042,"Revision":980,"CompleteUntil":"2026-11-23T10:00:00Z","Chosen":true}],"ArchiveUntil":null,"NeedsAcceptLoss":false,"RequestId":"51abd77d-f503-41e7-ab28-010083e02a78"}}"#,
     }
 }

@@ -32,6 +32,9 @@ pub struct Recover {
     /// Continue with the surviving member even if the archive is newer or cannot be read
     #[arg(long, add = Rare)]
     skip_archive: bool,
+    /// Recover even if a fault of the host, such as a taken port, keeps members with their data from starting
+    #[arg(long, add = Rare)]
+    accept_loss: bool,
     #[command(flatten)]
     wait: Wait,
 }
@@ -55,6 +58,7 @@ pub fn recover(global: &Global, recover: &Recover) -> Result<()> {
         instance_id: recover.id.clone(),
         dry_run,
         skip_archive: recover.skip_archive.then_some(true),
+        accept_loss: recover.accept_loss.then_some(true),
     };
     let report = client.call(&request(Some(true)))?;
     let survivors = report.items(|f| f.survivors);
@@ -68,8 +72,9 @@ pub fn recover(global: &Global, recover: &Recover) -> Result<()> {
         inform!(ui, "\n{}", describe_consequences(ui, kept));
     }
     if !global.yes || global.dry_run {
-        let flag = if recover.skip_archive { " --skip-archive" } else { "" };
-        inform!(ui, "Nothing was changed. To recover, run `cetcd recover {}{flag} --yes`.", quote(&recover.id));
+        let skip = if recover.skip_archive { " --skip-archive" } else { "" };
+        let accept = if recover.accept_loss { " --accept-loss" } else { "" };
+        inform!(ui, "Nothing was changed. To recover, run `cetcd recover {}{skip}{accept} --yes`.", quote(&recover.id));
         return Ok(());
     }
     request_and_wait(client, &recover.id, &request(None), &recover.wait)?;

@@ -99,6 +99,7 @@ pub(super) async fn observe(
             .and_then(|view| view.trusted)
             .is_some_and(|trusted| !trusted.is_valid_at(world.clock.now())),
         last_error: words.and_then(cetcd_etcd::words::exit_message),
+        host_error: words.and_then(cetcd_etcd::words::host_error),
         file_system_error: words.and_then(cetcd_etcd::words::file_system_error).map(str::to_owned),
         inspection: None,
         symptom: None,

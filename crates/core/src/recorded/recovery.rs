@@ -219,6 +219,11 @@ impl QuorumLoss {
         self.listed && together < quorum(self.voters)
     }
 
+    /// The ordinals of the voters that are not known to have lost their data.
+    pub fn voters_with_data(&self) -> impl Iterator<Item = u32> {
+        self.survivors.iter().map(|survivor| survivor.ordinal).chain(self.unresponsive.iter().copied())
+    }
+
     /// Whether a member survives and none knows of a leader. During an election no member serves for a moment.
     pub fn is_recoverable(&self) -> bool {
         !self.survivors.is_empty() && !self.survivors.iter().any(|survivor| survivor.led)

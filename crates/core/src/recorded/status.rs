@@ -31,6 +31,7 @@ use crate::{
         divergence::{Difference, UserCheck},
         external::ExternalStatus,
         hibernation::Hibernation,
+        host_fault::HostFault,
         internet::PublicAddress,
         lineage::{Branch, detection::History},
         member_ports::MemberPorts,
@@ -297,6 +298,9 @@ pub struct MemberRecord {
     /// Why it is out of service, if that is routine maintenance.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub planned_stop: Option<PlannedStop>,
+    /// The fault of its host that keeps it from starting.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub host_fault: Option<Box<HostFault>>,
     /// Its previous version, until it has served with the new one.
     #[serde(default)]
     pub moved_from: Option<EtcdVersion>,
@@ -463,6 +467,7 @@ impl MemberRecord {
             unresponsive_since: None,
             stopped_healthy_at: None,
             planned_stop: None,
+            host_fault: None,
             moved_from: None,
             adding: false,
             restarted_unresponsive: 0,

@@ -122,9 +122,14 @@ impl<'a> Inputs<'a> {
 
     /// Whether the member's certificates and binaries are there.
     pub(crate) fn can_start(&self, record: &MemberRecord) -> bool {
+        self.observed.credentials && self.has_binaries(record)
+    }
+
+    /// Whether the member's version of etcd is installed.
+    pub(crate) fn has_binaries(&self, record: &MemberRecord) -> bool {
         let is_wanted = record.run.version == *self.status.version(&self.instance.spec);
         let is_missing = self.observed.missing_versions.contains(&record.run.version);
-        self.observed.credentials && (self.observed.installed || !is_wanted) && !is_missing
+        (self.observed.installed || !is_wanted) && !is_missing
     }
 
     /// The member that is being defragmented, with or without a job.

@@ -103,12 +103,9 @@ pub fn assess(status: &Status, observed: &Observed, now: Timestamp) -> Option<Qu
             loss.misplaced.push(record.ordinal);
         }
     }
-    // A forced start on damaged files would fail after the sound members were quarantined.
-    let is_damaged = |one: &Survivor| observed.member(one.ordinal).is_some_and(|member| member.bad_data.is_some());
-    if !loss.survivors.iter().all(is_damaged) {
-        loss.unresponsive.extend(loss.survivors.extract_if(.., |one| is_damaged(one)).map(|one| one.ordinal));
-        loss.unresponsive.sort_unstable();
-    }
+    // A forced start of these would fail after the sound members were quarantined.
+    pass_over(&mut loss, |ordinal| observed.member(ordinal).is_some_and(|member| member.bad_data.is_some()));
+    pass_over(&mut loss, |ordinal| status.has_host_fault(ordinal));
     let ours: Vec<u64> = status.members.iter().filter_map(|record| Some(entry(record)?.id)).collect();
     for peer in listed.unwrap_or_default().iter().filter(|peer| !peer.learner && !ours.contains(&peer.id)) {
         loss.voters += 1;
@@ -126,4 +123,12 @@ pub fn assess(status: &Status, observed: &Observed, now: Timestamp) -> Option<Qu
         loss.joined_at = if has_come { Some(now) } else { before.joined_at };
     }
     Some(loss)
+}
+
+/// Counts the survivors that cannot start as unresponsive, unless there is no other.
+fn pass_over(loss: &mut QuorumLoss, cannot_start: impl Fn(u32) -> bool) {
+    if !loss.survivors.iter().all(|one| cannot_start(one.ordinal)) {
+        loss.unresponsive.extend(loss.survivors.extract_if(.., |one| cannot_start(one.ordinal)).map(|one| one.ordinal));
+        loss.unresponsive.sort_unstable();
+    }
 }

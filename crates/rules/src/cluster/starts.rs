@@ -77,6 +77,11 @@ impl FailedStarts {
         });
     }
 
+    /// Whether the member's last start failed.
+    pub fn has_failed(&self, ordinal: u32) -> bool {
+        self.0.contains_key(&ordinal)
+    }
+
     /// Whether any member is waiting for a retry.
     pub fn has_pending_retry(&self) -> bool {
         !self.0.is_empty()

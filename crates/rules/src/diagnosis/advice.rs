@@ -54,6 +54,7 @@ pub(super) fn advise(cause: &Cause, situation: &Situation<'_>) -> Option<NextSte
         Cause::OlderCluster => restore_lost_cluster(situation)?,
         Cause::OtherCluster => NextStep::SaveMemberData,
         Cause::Interrupted | Cause::MemberRestarting => NextStep::AwaitMembers,
+        Cause::HostFault { cause } | Cause::MemberBlocked { cause } => NextStep::RemoveHostFault(*cause),
         Cause::DatabaseIntact { is_saved: false, .. } => NextStep::AwaitSalvage,
         Cause::DatabaseIntact { .. } => {
             (outlook.is_salvaged && !outlook.needs_acceptance()).then_some(NextStep::RecoverSalvage)?
@@ -66,6 +67,7 @@ pub(super) fn advise(cause: &Cause, situation: &Situation<'_>) -> Option<NextSte
         Cause::Recovering | Cause::Restoring => NextStep::Wait,
         Cause::MajorityLost if situation.awaits_backup() => NextStep::RecoverBeforeRestore,
         Cause::MajorityLost => NextStep::Recover,
+        Cause::MajorityDown => NextStep::FindCause,
         Cause::NodeCordoned { .. } => NextStep::Uncordon,
         Cause::MembersUnreachable => NextStep::ReadLogs,
         Cause::TaskFailing { task } => cancellation_step(task.clone(), situation),

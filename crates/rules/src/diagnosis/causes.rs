@@ -9,7 +9,7 @@ mod tests;
 
 use cetcd_core::{
     desired::migration::Migration,
-    recorded::{lineage::detection::Fall, status::Lack},
+    recorded::{host_fault::HostCause, lineage::detection::Fall, status::Lack},
     report::{
         condition::{
             ConditionKind::{
@@ -125,6 +125,12 @@ causes! {
         CauseEntry::new(Any, |kind| kind.has(Trait::Serving))
             .reported_by(transition::reason);
 
+    HostFault { cause: HostCause }:
+        "Quorum is lost, and a voter with data cannot start because of its host: a taken port, a permission, a limit, a full or failing disk, or a missing binary."
+        => "`cetcd logs`, with the advice to remove that cause",
+        CauseEntry::new(Outage, is_cluster_wide_condition)
+            .found_by(find::host_fault);
+
     DatabaseIntact { ordinal: u32, is_saved: bool }:
         "A member cannot start, and its intact database has the newest data."
         => "`cetcd status` until the database is saved, then `cetcd recover`",
@@ -151,11 +157,17 @@ causes! {
             .found_by(find::slow_cluster);
 
     MajorityLost:
-        "A majority is down, and a member with undamaged files survives."
+        "Too many voters have lost or damaged data for a quorum to form, and a member with undamaged files survives."
         => "`cetcd recover`",
         CauseEntry::new(Outage, is_quorum_condition)
             .found_by(find::majority_lost)
             .may_lose(&[Loss::Recovery]);
+
+    MajorityDown:
+        "A majority is down and a member with undamaged files survives, but nothing shows that the majority's data is gone."
+        => "`cetcd logs`. The advice also says when a recovery is right.",
+        CauseEntry::new(Outage, is_quorum_condition)
+            .found_by(find::majority_down);
 
     DataLost:
         "No member has data that a cluster can start from, or a forced recovery failed over a minute ago."
@@ -165,7 +177,7 @@ causes! {
             .may_lose(&[Loss::Restore, Loss::Deletion]);
 
     MembersStayDown:
-        "The outage has lasted a minute, and no survivor has undamaged files. No member is busy, and cetcd can inspect all members and their files."
+        "Too many voters have lost or damaged data for a quorum to form, and no survivor has undamaged files. The outage has lasted a minute, no member is busy, and cetcd can inspect all members and their files."
         => "`cetcd snapshot restore`, or `cetcd delete` if there is no backup",
         CauseEntry::new(Outage, is_cluster_wide_condition)
             .found_by(find::members_stay_down)
@@ -227,6 +239,12 @@ causes! {
         => "`cetcd auth enable`",
         CauseEntry::new(Otherwise, |kind| kind == ConditionKind::PublicAddressServing)
             .found_by(find::anonymous_refused);
+
+    MemberBlocked { cause: HostCause }:
+        "A member cannot start because of its host."
+        => "`cetcd logs`, with the advice to remove that cause",
+        CauseEntry::new(Otherwise, |kind| kind == MembersHealthy)
+            .found_by(find::blocked_member);
 
     NetworkFault:
         "Members cannot reach each other, or one keeps missing its peers' messages. No other member is down."

@@ -2,6 +2,7 @@
 
 use cetcd_core::{
     InstanceId,
+    recorded::host_fault::HostCause,
     report::{
         condition::{ConditionKind, insert_instance_id},
         suggestion::{Loss, RestoreStep, Suggestion},
@@ -24,6 +25,10 @@ pub enum NextStep {
     Investigate,
     /// Find out why members that may still have data are down.
     ReadLogs,
+    /// Find out why a majority is down. A recovery is possible, but nothing shows that it is needed.
+    FindCause,
+    /// Remove the fault of the host that keeps members from starting.
+    RemoveHostFault(HostCause),
     /// Save the data of members that belong to another cluster, because no backup may have it.
     SaveMemberData,
     /// Raise the memory limit at which members are killed.
@@ -95,9 +100,13 @@ impl NextStep {
     pub fn suggestion(&self) -> Suggestion {
         match self {
             Self::Wait => Suggestion::Tasks,
-            Self::Investigate | Self::ReadLogs | Self::SaveMemberData | Self::CheckDisks | Self::AwaitMembers => {
-                Suggestion::Logs
-            }
+            Self::Investigate
+            | Self::ReadLogs
+            | Self::FindCause
+            | Self::RemoveHostFault(_)
+            | Self::SaveMemberData
+            | Self::CheckDisks
+            | Self::AwaitMembers => Suggestion::Logs,
             Self::CheckLoad | Self::CheckRequests => Suggestion::SlowRequests,
             Self::AdmitPod | Self::CheckNetwork => Suggestion::Events,
             Self::CheckAccess(_) | Self::AwaitSalvage | Self::Uncordon => Suggestion::Status,
@@ -182,9 +191,14 @@ impl NextStep {
                 "cetcd 无法为此状态给出安全的处理办法。请执行 COMMAND 排查。",
             ),
             Self::ReadLogs => Text::new(
-                "No member is reachable, but some may still have their data. Run COMMAND to see why they are down. If they are lost for good, restore a snapshot.",
-                "所有成员都无法连接，但部分成员可能仍有数据。请用 COMMAND 查看原因。若它们已彻底丢失，请从快照恢复。",
+                "No member is reachable, but some may still have their data. Run COMMAND to see why they are down. Only if they are lost for good, restore a snapshot.",
+                "所有成员都无法连接，但部分成员可能仍有数据。请用 COMMAND 查看原因。仅当它们已彻底丢失时，才从快照恢复。",
             ),
+            Self::FindCause => Text::new(
+                "Nothing shows that a majority has lost its data, and cetcd keeps restarting the members. Run COMMAND to see why they are down, and check their machines, disks and network. A forced recovery can lose writes, and is right only if a majority cannot be brought back. In that case, `cetcd recover ID` shows which data it would keep.",
+                "没有迹象表明过半成员已丢失数据，cetcd 会继续重启成员。请用 COMMAND 查看原因，并检查成员所在的机器、磁盘和网络。强制恢复可能丢失写入，仅在过半成员无法恢复时才应使用。届时可用 `cetcd recover ID` 查看它将保留哪些数据。",
+            ),
+            Self::RemoveHostFault(cause) => remedy(*cause),
             Self::CheckLoad => Text::new(
                 "A majority of the members is running, so a forced recovery would not help. The members may be overloaded, defragmenting or waiting for a slow disk. If this lasts, run COMMAND to see the expensive requests and their clients.",
                 "过半成员仍在运行，强制恢复无济于事。成员可能负载过高、正在整理碎片，或磁盘过慢。若持续如此，请执行 COMMAND 查看高开销的请求及其客户端。",
@@ -303,5 +317,44 @@ impl NextStep {
                 .replace("{caution}", language.select(caution));
             insert_instance_id(&text, id).replace("ACCEPT", &accept).replace("COMMAND", &command)
         })
+    }
+}
+
+/// The advice for a fault of the host.
+fn remedy(cause: HostCause) -> Text<&'static str> {
+    macro_rules! remedy {
+        ($en:literal, $zh:literal) => {
+            Text::new(
+                concat!($en, " cetcd then restarts the members with their data. COMMAND shows their errors."),
+                concat!($zh, "之后 cetcd 会用原有数据重启成员。可用 COMMAND 查看成员的错误。"),
+            )
+        };
+    }
+    match cause {
+        HostCause::Address => remedy!(
+            "Free the address in the reason: `ss -ltnp` shows the program that holds it. If the host has lost that address, add it again.",
+            "请释放原因中的地址，可用 `ss -ltnp` 查看占用它的程序。若主机已没有该地址，请重新添加。"
+        ),
+        HostCause::Permission => remedy!(
+            "Correct the owner and the permissions of the path in the reason, so that the service's user can use it.",
+            "请修正原因中路径的属主和权限，使服务的用户可以使用它。"
+        ),
+        HostCause::Limit => remedy!(
+            "Raise the limit of open files or processes for the service, such as LimitNOFILE or TasksMax under systemd, and restart the service.",
+            "请提高服务的打开文件数或进程数上限（例如 systemd 的 LimitNOFILE 或 TasksMax），然后重启服务。"
+        ),
+        HostCause::DiskFull => remedy!(
+            "Free up space on the members' disk, or enlarge it. Do not delete the members' files.",
+            "请在成员所在的磁盘上释放空间或扩容，不要删除成员的文件。"
+        ),
+        HostCause::FileSystem => remedy!(
+            "Repair or remount the members' file system, so that it can be written. `journalctl -k` shows its errors.",
+            "请修复或重新挂载成员所在的文件系统，使其可以写入。可用 `journalctl -k` 查看其错误。"
+        ),
+        HostCause::Binary => remedy!(
+            "If that version of etcd cannot be downloaded, put its binaries back or install them with `cetcd versions import`.",
+            "若无法下载该版本的 etcd，请放回其程序文件，或用 `cetcd versions import` 安装。"
+        ),
+        HostCause::Other => remedy!("Fix the error of the host that the reason shows.", "请排除原因中所示的主机错误。"),
     }
 }

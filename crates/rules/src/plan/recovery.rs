@@ -207,6 +207,10 @@ pub(super) fn begin(inputs: &Inputs<'_>) -> Option<Plan> {
     if stopped.any(|(record, _)| !inputs.can_start(record)) {
         return Some(restart::provide_prerequisites(inputs));
     }
+    // Only a person can decide that a fault of the host will not be removed.
+    if !asked && inputs.status.host_faults_in_outage().next().is_some() {
+        return None;
+    }
     if inputs.status.pending_restore(inputs.instance).is_some_and(|restore| restore.recovery.is_some()) {
         return None;
     }

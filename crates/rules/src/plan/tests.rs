@@ -21,6 +21,7 @@ mod guarded;
 mod halt;
 pub(crate) mod healing;
 mod hibernation;
+mod host_faults;
 mod internet;
 mod interruption;
 mod jobs;

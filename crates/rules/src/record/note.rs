@@ -12,7 +12,7 @@ use super::{Round, divergence::next_repair_count, hibernation, migration, planne
 use crate::{
     changes::progress,
     cluster::{
-        divergence, inputs::Inputs, member_ports, membership, objects, quarantine, quorum_loss, salvage,
+        divergence, host_faults, inputs::Inputs, member_ports, membership, objects, quarantine, quorum_loss, salvage,
         sickness::is_transfer_finished, trim,
     },
     plan::{
@@ -78,6 +78,7 @@ fn update_members(next: &mut Status, round: &Round<'_>) {
         record.unresponsive_since = record.unresponsive_since.or(Some(now)).filter(|_| is_silent);
         record.stopped_healthy_at = trust::healthy_stop_to_record(&round.inputs, record, step);
         record.planned_stop = planned_stop::stop_to_record(&round.inputs, record.ordinal, step);
+        record.host_fault = host_faults::fault_to_record(&round.inputs, record, &round.failure).map(Box::new);
         if let Some(member) = member {
             update_observed_member(record, member, round);
         }

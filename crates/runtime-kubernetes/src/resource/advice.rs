@@ -4,6 +4,7 @@ use cetcd_api::actions::DescribeEtcdRecoveryResponse as Recovery;
 use cetcd_core::{
     Instance, Status, Task,
     desired::owner::Field,
+    recorded::recovery::QuorumLoss,
     report::{
         condition::ConditionKind,
         suggestion::{RestoreData, RestoreStep, Suggestion},
@@ -25,13 +26,35 @@ pub fn is_stuck(task: &Task, now: Timestamp) -> bool {
 }
 
 /// Identifies the current loss of quorum, so that an annotation that stays in Git does not approve the next recovery.
+/// There is a code whenever a recovery is possible, even if it is not the advised step.
+///
+/// The code changes when a recovery fails, and when it would also have to [accept a loss](needs_accept_loss).
 pub fn recovery_code(progress: &Progress) -> Option<String> {
-    let lost = progress.status.conditions.iter().find(|one| one.kind == ConditionKind::Quorum && !one.holds)?;
-    let may_recover = matches!(
-        progress.next_step,
-        Some(NextStep::Recover | NextStep::RecoverBeforeRestore | NextStep::RecoverSalvage)
-    );
-    may_recover.then(|| format!("outage-{}", lost.since.as_second()))
+    let status = &progress.status;
+    let lost = status.conditions.iter().find(|one| one.kind == ConditionKind::Quorum && !one.holds)?;
+    let has_survivor = status.quorum.loss().is_some_and(QuorumLoss::is_recoverable);
+    let may_recover = match progress.next_step.as_ref()? {
+        NextStep::Recover | NextStep::RecoverBeforeRestore | NextStep::RecoverSalvage => true,
+        NextStep::RemoveHostFault(_) => {
+            has_survivor || status.database_to_salvage().is_some_and(|database| database.snapshot.is_some())
+        }
+        NextStep::FindCause
+        | NextStep::AdmitPod
+        | NextStep::RaiseMemory
+        | NextStep::CancelForMemory { .. }
+        | NextStep::CheckDisks
+        | NextStep::CheckLoad => has_survivor,
+        _ => false,
+    };
+
+    let since = status.recovery_failure().map_or(lost.since, |failed| failed.at);
+    let suffix = if needs_accept_loss(status) { "-accept-loss" } else { "" };
+    may_recover.then(|| format!("outage-{}{suffix}", since.as_second()))
+}
+
+/// Whether a fault of the host keeps members from starting, so that a recovery is refused without `AcceptLoss`.
+pub fn needs_accept_loss(status: &Status) -> bool {
+    status.host_faults_in_outage().next().is_some()
 }
 
 /// Whether no cluster was ever formed, so that no client can have written to the instance.
@@ -64,6 +87,12 @@ fn suggests_downgrade(error: &Error) -> bool {
 /// The advice for an instance. Returns `None` if cetcd needs no help, or if only an administrator can give it.
 pub fn for_instance(instance: &Instance, progress: &Progress, restorable: &Recovery, now: Timestamp) -> Option<String> {
     if let Some(code) = recovery_code(progress) {
+        if needs_accept_loss(&progress.status) {
+            return Some(format!(
+                "Remove the fault that keeps the members from starting, and they return with their data. Only if it cannot be \
+                 removed, add the annotation `{RECOVER_ANNOTATION}: {code}` to force a recovery. Acknowledged writes may be lost."
+            ));
+        }
         let recover = format!(
             "If the other members cannot come back, add the annotation `{RECOVER_ANNOTATION}: {code}` to restart the cluster from a \
              surviving member. The latest writes may be lost."

@@ -421,6 +421,7 @@ impl<'a> Reconciler<'a> {
         {
             return Some(Request::new(&RecoverEtcdInstanceRequest {
                 instance_id: instance.id.to_string(),
+                accept_loss: advice::needs_accept_loss(&progress.status).then_some(true),
                 ..Default::default()
             }));
         }

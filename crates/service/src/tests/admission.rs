@@ -110,7 +110,8 @@ async fn recovery_does_not_interrupt_a_restore_that_replaces_data() {
     let wanted = bench.instance(&id).await.spec.requests.restore.unwrap();
     let committed = RestoreState::UnderWay(Restoring { id: wanted.id, committed: true, ..Restoring::default() });
     bench.set_status(&id, &Status { cluster_id: Some(7), restore: committed, ..running(3) }).await;
-    let request = RecoverEtcdInstanceRequest { instance_id: id.to_string(), dry_run: Some(false), skip_archive: None };
+    let request =
+        RecoverEtcdInstanceRequest { instance_id: id.to_string(), dry_run: Some(false), ..Default::default() };
     let text = refusal(bench.ask::<RecoverEtcdInstance>(request).await, Code::OperationDenied);
     assert!(text.contains(&format!("cetcd snapshot restore {id} --at latest --replace")), "{text}");
 }

@@ -13,7 +13,7 @@ use cetcd_core::{
 use super::*;
 
 fn recover(id: &InstanceId, dry_run: bool) -> RecoverEtcdInstanceRequest {
-    RecoverEtcdInstanceRequest { instance_id: id.to_string(), dry_run: Some(dry_run), skip_archive: None }
+    RecoverEtcdInstanceRequest { instance_id: id.to_string(), dry_run: Some(dry_run), ..Default::default() }
 }
 
 fn survivor(ordinal: u32, index: u64) -> Survivor {
@@ -105,4 +105,22 @@ async fn members_that_reject_the_login_are_not_recovered() {
     bench.set_status(&id, &status).await;
     let text = refusal(bench.ask::<RecoverEtcdInstance>(recover(&id, false)).await, Code::OperationDenied);
     assert!(text.contains("cetcd auth password"), "{text}");
+}
+
+#[tokio::test]
+async fn fault_of_the_host_needs_accept_loss() {
+    use cetcd_core::recorded::host_fault::HostFault;
+    let (bench, id) = without_quorum(vec![survivor(0, 7)]).await;
+    let mut status = Status::clone(&bench.service.view.status(&id).unwrap());
+    status.members[0].host_fault = HostFault::from_error("bind: address already in use").map(Box::new);
+    bench.set_status(&id, &status).await;
+
+    let plan = bench.ask::<RecoverEtcdInstance>(recover(&id, true)).await.unwrap();
+    assert!(!plan.recoverable && plan.needs_accept_loss == Some(true), "{plan:?}");
+    let text = refusal(bench.ask::<RecoverEtcdInstance>(recover(&id, false)).await, Code::OperationDenied);
+    assert!(text.contains("address already in use") && text.contains("--accept-loss"), "{text}");
+
+    let accepting = RecoverEtcdInstanceRequest { accept_loss: Some(true), ..recover(&id, false) };
+    bench.ask::<RecoverEtcdInstance>(accepting).await.unwrap();
+    assert_ne!(bench.instance(&id).await.spec.requests.recovery_asked, 0);
 }

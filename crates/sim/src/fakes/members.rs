@@ -594,7 +594,7 @@ impl State {
             unlimited: None,
             held_memory_limit: None,
             oom_kill: None,
-            last_words: None,
+            last_words: member.met.filter(|_| !member.is_running()).map(|obstacle| obstacle.log.to_owned()),
             intact_database: None,
             damage: (member.has_damaged_files
                 && matches!(member.process, ProcessState::Exited { quick_exits: 2.., .. }))

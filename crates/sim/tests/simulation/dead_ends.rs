@@ -50,3 +50,23 @@ fn state_without_a_suggestion_is_caught() {
     let violation = first_violation(PlantedBug::SilentAboutPause);
     assert!(violation.contains("neither healthy nor deleted"), "{violation}");
 }
+
+#[test]
+#[ignore = "second tier"]
+fn advice_for_a_fault_that_destroys_nothing_loses_no_write() {
+    let mut counts = Counts::default();
+    for seed in 0..SEEDS {
+        dead_ends::harmless::run(seed, PlantedBug::None, &mut counts).unwrap();
+    }
+    for step in ["remove the fault", "find the cause"] {
+        assert!(counts.0.contains_key(step), "`{step}` was never suggested: {counts:?}");
+    }
+}
+
+#[test]
+#[ignore = "second tier"]
+fn recovery_without_evidence_is_caught() {
+    let run = |seed| dead_ends::harmless::run(seed, PlantedBug::RecoverWithoutEvidence, &mut Counts::default()).err();
+    let violation = (0..SEEDS).find_map(run).unwrap();
+    assert!(violation.contains("can lose data, although none is gone"), "{violation}");
+}

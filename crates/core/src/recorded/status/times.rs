@@ -76,7 +76,8 @@ impl Status {
         let members = self.members.iter_mut().flat_map(|member| {
             let replaced = member.replaced.as_mut().map(|replaced| &mut replaced.last);
             let stopped = member.planned_stop.as_mut().map(|stop| &mut stop.since);
-            [member.unresponsive_since.as_mut(), replaced, stopped].into_iter().flatten()
+            let running = member.host_fault.as_mut().and_then(|fault| fault.running_since.as_mut());
+            [member.unresponsive_since.as_mut(), replaced, stopped, running].into_iter().flatten()
         });
         let relief = self.relief.as_mut().map(|relief| &mut relief.at);
         let own =

@@ -124,10 +124,10 @@ conditions! {
     }
     /// A voter serves linearizable reads, which takes a quorum.
     Quorum {
-        Critical, alert: "EtcdNoLeader", next: Recover, traits: [Vital, Serving],
+        Critical, alert: "EtcdNoLeader", next: Logs, traits: [Vital, Serving],
         trouble: "the cluster has lost quorum" / "集群失去法定人数",
-        advice: "Writes need a majority of the members. First try to bring back the machines or disks of the members that are down. If they are lost for good, run `cetcd recover ID` (RecoverEtcdInstance with DryRun) to see which data a forced recovery would keep, then add `--yes` to start it. If no member has its data, `cetcd status ID` shows the command that restores the newest backup."
-            / "写入需要过半成员正常。请先尝试恢复故障成员所在的机器或磁盘。若它们已彻底丢失，可用 `cetcd recover ID`（即 RecoverEtcdInstance 的 DryRun）查看强制恢复会保留哪些数据，再加 `--yes` 正式执行。若所有成员的数据都已丢失，可用 `cetcd status ID` 查看恢复最新备份的命令。",
+        advice: "Writes need a majority of the members. Run `cetcd logs ID` to see why members are down, and try to bring them back. Only if they are lost for good, run `cetcd recover ID` to see which data a forced recovery would keep, then add `--yes` to start it. If no member has its data, `cetcd status ID` shows the command that restores the newest backup."
+            / "写入需要过半成员正常。请用 `cetcd logs ID` 查看成员不可用的原因，并尝试恢复它们。仅当它们已彻底丢失时，才用 `cetcd recover ID` 查看强制恢复会保留哪些数据，再加 `--yes` 正式执行。若所有成员的数据都已丢失，可用 `cetcd status ID` 查看恢复最新备份的命令。",
     }
     /// The endpoint accepts connections.
     EndpointServing {

@@ -2,9 +2,9 @@
 
 use cetcd_core::{
     Status, Task,
-    base::clock::has_elapsed,
+    base::{clock::has_elapsed, quorum::quorum},
     recorded::{
-        recovery::{QuorumLoss, QuorumState, Survivor},
+        recovery::{QuorumLoss, QuorumState},
         salvage::IntactDatabase,
         sickness::Topic,
         status::{MemberPhase, MemberRecord},
@@ -119,15 +119,39 @@ pub(super) fn intact_database(situation: &Situation<'_>) -> Option<Cause> {
     Some(Cause::DatabaseIntact { ordinal: database.ordinal, is_saved: database.snapshot.is_some() })
 }
 
+pub(super) fn host_fault(situation: &Situation<'_>) -> Option<Cause> {
+    let Situation { instance, status, .. } = *situation;
+    let (_, fault) = status.host_faults_in_outage().next()?;
+
+    // The owner has accepted the loss, or a majority runs without that member.
+    let is_given_up = status.quorum.loss().is_some() && status.is_recovery_requested(instance);
+    let has_other_cause = disks_stalled(situation).or_else(|| slow_cluster(situation)).is_some();
+    (!is_given_up && !has_other_cause).then_some(Cause::HostFault { cause: fault.cause })
+}
+
+pub(super) fn blocked_member(&Situation { status, .. }: &Situation<'_>) -> Option<Cause> {
+    margin::failing_condition(&status.conditions, ConditionKind::MembersHealthy).filter(|one| one.is_fault())?;
+    status.host_faults().next().map(|(_, fault)| Cause::MemberBlocked { cause: fault.cause })
+}
+
+fn has_damaged_files(status: &Status, member: u32) -> bool {
+    reports_fact(status, |fact| matches!(fact, Fact::EndsOverItsData { ordinal, .. } if *ordinal == member))
+}
+
 /// The loss of quorum, if a member survives that a forced recovery can start from. It cannot start from damaged files.
 fn loss_with_survivor(status: &Status) -> Option<&QuorumLoss> {
-    let is_damaged = |survivor: &Survivor| {
-        reports_fact(
-            status,
-            |fact| matches!(fact, Fact::EndsOverItsData { ordinal, .. } if *ordinal == survivor.ordinal),
-        )
+    status.quorum.loss().filter(|loss| !loss.survivors.iter().all(|one| has_damaged_files(status, one.ordinal)))
+}
+
+/// Whether there is evidence that no quorum can form from the members' data. Silence and crashes are no evidence.
+fn has_lost_majority(status: &Status, loss: &QuorumLoss) -> bool {
+    let is_unusable = |member: u32| {
+        let is_foreign = |fact: &Fact| matches!(fact, Fact::InOtherCluster { ordinal, .. } if *ordinal == member);
+        let cannot_start = status.intact_databases.iter().any(|one| one.ordinal == member);
+        cannot_start || has_damaged_files(status, member) || reports_fact(status, is_foreign)
     };
-    status.quorum.loss().filter(|loss| !loss.survivors.iter().all(is_damaged))
+    let gone = loss.lost.len() + loss.voters_with_data().filter(|member| is_unusable(*member)).count();
+    loss.is_permanent() || loss.voters.saturating_sub(gone) < quorum(loss.voters)
 }
 
 /// Whether the member that was chosen for the forced recovery has lost its data since.
@@ -189,8 +213,14 @@ pub(super) fn recovering(&Situation { instance, status, .. }: &Situation<'_>) ->
     is_recovering.then_some(Cause::Recovering)
 }
 
-pub(super) fn majority_lost(situation: &Situation<'_>) -> Option<Cause> {
-    loss_with_survivor(situation.status)?.is_recoverable().then_some(Cause::MajorityLost)
+pub(super) fn majority_lost(&Situation { status, .. }: &Situation<'_>) -> Option<Cause> {
+    let loss = loss_with_survivor(status)?;
+    (loss.is_recoverable() && has_lost_majority(status, loss)).then_some(Cause::MajorityLost)
+}
+
+pub(super) fn majority_down(situation: &Situation<'_>) -> Option<Cause> {
+    let loss = loss_with_survivor(situation.status)?;
+    loss.is_recoverable().then_some(Cause::MajorityDown)
 }
 
 pub(super) fn data_lost(situation: &Situation<'_>) -> Option<Cause> {
@@ -210,7 +240,8 @@ pub(super) fn data_lost(situation: &Situation<'_>) -> Option<Cause> {
 }
 
 pub(super) fn members_stay_down(&Situation { status, now, .. }: &Situation<'_>) -> Option<Cause> {
-    let loss = status.quorum.loss().filter(|_| loss_with_survivor(status).is_none())?;
+    let loss =
+        status.quorum.loss().filter(|loss| loss_with_survivor(status).is_none() && has_lost_majority(status, loss))?;
     let is_unknown = status.conditions.iter().any(|one| !one.holds && one.kind.has(Trait::HidesMembers));
     let is_busy =
         reports_fact(status, |fact| matches!(fact, Fact::MakesProgress { .. } | Fact::BusyWithoutProgress { .. }));

@@ -5,6 +5,7 @@ use cetcd_core::{
     desired::{instance::Hosting, migration::Goal, operation::Pause, task::TaskKind},
     recorded::{
         backup::testing::stored_snapshot,
+        host_fault::HostFault,
         lineage::detection::Evidence,
         membership::Identity,
         recovery::{QuorumLoss, Survivor},
@@ -15,7 +16,7 @@ use cetcd_core::{
     report::{
         condition::{Condition, ConditionKind},
         reason::{Fact, LostVoter, Reason},
-        suggestion::{Loss, RestoreData, RestoreStep},
+        suggestion::{RestoreData, RestoreStep},
     },
 };
 use serde_json::json;
@@ -71,6 +72,11 @@ impl Sample {
         self.with_loss(|loss| loss.survivors = (0..count).map(survivor).collect())
     }
 
+    fn with_taken_port(self) -> Self {
+        let fault = HostFault::from_error("listen tcp 127.0.0.1:2380: bind: address already in use");
+        self.with(|it| it.status.members[0].host_fault = fault.map(Box::new))
+    }
+
     fn with_fall(self) -> Self {
         let hosted = json!({ "cluster_id": 1, "is_interrupted": false });
         let history = json!({ "fall": { "from": 9, "to": 1, "snapshot": "daily" }, "hosted": hosted });
@@ -85,6 +91,10 @@ impl Sample {
         let Self { instance, status, task } = self;
         Situation { instance, status, task: task.as_ref(), snapshots, outlook, now: at(NOW) }
     }
+}
+
+fn lose_majority(loss: &mut QuorumLoss) {
+    loss.lost.extend(loss.unresponsive.drain(1..).map(LostVoter::Member));
 }
 
 /// Records in which this cause is the main one. `None` if the cause only supplies a reason.
@@ -133,11 +143,21 @@ fn sample(cause: &str) -> Option<Sample> {
         "Recovering" => {
             Sample::serving().with_survivors(1, false).with(|it| it.instance.spec.requests.recovery_asked = 2)
         }
-        "MajorityLost" => Sample::serving().with_survivors(1, false),
+        "HostFault" => Sample::serving().with_survivors(1, false).with_taken_port(),
+        "MemberBlocked" => Sample::serving().failing(MembersHealthy, Fact::NoProcess { ordinal: 0 }).with_taken_port(),
+        "MajorityLost" => Sample::serving().with_loss(|loss| {
+            lose_majority(loss);
+            loss.survivors
+                .extend(loss.unresponsive.drain(..).map(|ordinal| Survivor { ordinal, ..Survivor::default() }));
+        }),
+        "MajorityDown" => Sample::serving().with_survivors(1, false),
         "DataLost" => {
             Sample::serving().with_loss(|loss| loss.lost.extend(loss.unresponsive.drain(..).map(LostVoter::Member)))
         }
-        "MembersStayDown" => Sample::serving().with_loss(|loss| loss.since = at(NOW - 60)),
+        "MembersStayDown" => Sample::serving().with_loss(|loss| {
+            lose_majority(loss);
+            loss.since = at(NOW - 60);
+        }),
         "NodeCordoned" => {
             Sample::unresponsive().failing(NodesSchedulable, Fact::AwaitsUncordon { ordinal: 0, node: "n1".to_owned() })
         }
@@ -208,13 +228,16 @@ fn advice_can_lose_data_only_as_its_cause_declares() {
     }
 }
 
-/// `MajorityLost` and `MembersStayDown` apply to most outages, so they hide any more specific cause below them.
+/// The causes from `MajorityLost` on apply to most outages, so they hide any more specific cause below them.
 #[test]
 fn new_causes_of_an_outage_outrank_the_general_ones() {
     let below = CAUSES.iter().skip_while(|entry| entry.name != "MajorityLost");
     let names: Vec<&str> = below.filter(|entry| entry.scope != Scope::Otherwise).map(|entry| entry.name).collect();
 
-    assert_eq!(names, ["MajorityLost", "DataLost", "MembersStayDown", "NodeCordoned", "MembersUnreachable"]);
+    assert_eq!(
+        names,
+        ["MajorityLost", "MajorityDown", "DataLost", "MembersStayDown", "NodeCordoned", "MembersUnreachable"]
+    );
 }
 
 #[test]
@@ -230,9 +253,7 @@ fn undeclared_loss_is_replaced_by_a_harmless_step() {
 fn first_step_of_a_condition_loses_no_data() {
     for is_external in [false, true] {
         for kind in ConditionKind::ALL {
-            // Without `--yes`, `cetcd recover` is a dry run.
-            let allowed = (kind == ConditionKind::Quorum && !is_external).then_some(Loss::Recovery);
-            assert_eq!(kind.first_step_for(is_external).loss(), allowed, "{kind:?}");
+            assert_eq!(kind.first_step_for(is_external).loss(), None, "{kind:?}");
         }
     }
 }

@@ -18,6 +18,7 @@ use super::{migration, sickness};
 use crate::{
     cluster::{
         health::{self, is_slow, oom_kill, why_crash_looping, why_down, why_unobserved},
+        host_faults::add_unnamed_faults,
         inputs::Inputs,
         membership::{self, member_list_entry},
         quorum_loss::{self, assess, other_cluster_reason},
@@ -56,7 +57,7 @@ pub fn check_healthy(evidence: &Evidence<'_>) -> Finding {
     let slow: Reason = slow.into_iter().flat_map(|member| cause(member).into_facts()).collect();
     let reason =
         describe_members_down(down, survivors, status.members.len()).and(slow).and(missing_members_fact(inputs));
-    Finding::from_problems(reason)
+    Finding::from_problems(add_unnamed_faults(status, reason))
         .with_severity(is_quorum_doomed(status, observed, cluster_id).then_some(Severity::Critical))
 }
 
@@ -140,7 +141,7 @@ fn why_interrupted(inputs: &Inputs<'_>) -> Option<Reason> {
         // The files on a stalled disk may be unreadable too.
         let has_vote = loss.survivors.iter().any(|one| one.ordinal == member.ordinal)
             || ((member.has_stalled_disk || is_slow(member)) && loss.unresponsive.contains(&member.ordinal));
-        member.process == Process::Running && has_vote && may_vote(member)
+        member.process == Process::Running && has_vote && may_vote(member) && !status.has_host_fault(member.ordinal)
     };
     let (up, away): (Vec<_>, Vec<_>) = observed.members.iter().partition(is_up);
     let (running, voters) = (up.len(), loss.voters);
@@ -168,15 +169,15 @@ fn why_quorum_lost(inputs: &Inputs<'_>, loss: &QuorumLoss, cluster_id: u64) -> R
     let Inputs { status, observed, .. } = *inputs;
 
     // The error of a running member only repeats that it does not respond.
-    let silent = observed.members.iter().filter(|member| loss.unresponsive.contains(&member.ordinal));
-    let stopped = silent.filter(|member| member.process != Process::Running);
+    let voters = observed.members.iter().filter(|member| loss.voters_with_data().any(|one| one == member.ordinal));
+    let stopped = voters.filter(|member| member.process != Process::Running);
     let causes = stopped.flat_map(|member| why_down(status, member, cluster_id).into_facts());
     let described = salvage::amend_loss_reason(status, loss.describe_with(causes.collect()));
 
     // A killed member may count as a survivor, or may be starting again.
     let kills = observed.members.iter().filter_map(oom_kill);
     let unnamed: Reason = kills.filter(|kill| !described.facts().contains(kill)).collect();
-    described.and(unnamed)
+    add_unnamed_faults(status, described.and(unnamed))
 }
 
 /// Describes the outcome of a quorum loss.

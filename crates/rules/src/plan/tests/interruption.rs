@@ -46,7 +46,7 @@ fn election_becomes_a_lost_quorum_only_if_it_lasts() {
     assert!(step == Some(NextStep::AwaitMembers) && !is_reported(&mut world.1));
     let (text, step) = shown(&mut world, ConditionKind::Quorum, 15);
     assert!(text.starts_with("the cluster has lost quorum"), "{text}");
-    assert!(step == Some(NextStep::Recover) && is_reported(&mut world.1));
+    assert!(step == Some(NextStep::FindCause) && is_reported(&mut world.1));
 }
 
 #[test]

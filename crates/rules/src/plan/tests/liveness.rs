@@ -107,7 +107,7 @@ fn status_names_the_next_step_and_its_time() {
 }
 
 #[test]
-fn restore_is_not_suggested_while_the_only_member_is_busy() {
+fn restore_is_not_suggested_while_the_only_member_is_silent() {
     let suggested = |liveness| {
         let (instance, mut status, mut observed) = with(none_serves(1, &[0], 600), 0, liveness);
         observed.survivor_states.clear();
@@ -140,7 +140,7 @@ fn restore_is_not_suggested_while_the_only_member_is_busy() {
     };
     assert_eq!(suggested([0, 0, 0]), Some(NextStep::ReadLogs));
     assert_eq!(suggested([0, 0, 600]), Some(NextStep::ReadLogs));
-    assert_eq!(suggested([0, 600, 600]), Some(NextStep::Delete));
+    assert_eq!(suggested([0, 600, 600]), Some(NextStep::ReadLogs));
 }
 
 fn crashing(times: u32) -> World {

@@ -162,7 +162,7 @@ fn slow_boot_is_a_lost_quorum_only_after_three_minutes() {
 
         assert_eq!(phase(&world.instance, Some(&world.status), None, at(NOW + 180)), Phase::Abnormal);
         assert_eq!(world.record(180, &WAIT), Phase::Abnormal);
-        assert_eq!(world.advice(), Some(NextStep::Recover));
+        assert_eq!(world.advice(), Some(NextStep::FindCause));
         assert!(!planned_stop::expects_members(&world.status, &world.observed.members, at(NOW + 180)));
     }
 }

@@ -118,7 +118,7 @@ fn unknown_error_of_etcd_saves_the_database_and_fails_the_request() {
 #[test]
 fn any_other_error_saves_the_database_once_a_recovery_has_failed() {
     let mut world = crashing();
-    assert_eq!(next(&world, false), Some(NextStep::Recover));
+    assert_eq!(next(&world, false), Some(NextStep::FindCause));
     world.2.endpoint.backends.clear();
     let recovery = Recovery { forced_at: Some(at(NOW - 19)), ..Recovery::new(Survivor::default(), at(NOW - 20)) };
     world.1.quorum = QuorumState::Recovering(recovery);

@@ -2,6 +2,7 @@
 
 mod archive;
 pub(crate) mod automatic;
+mod host_faults;
 mod salvage;
 mod watched;
 
@@ -47,6 +48,9 @@ impl Handler<RecoverEtcdInstance> for Service {
         if let Some(response) = self.decline_during_planned_stop(context, &request)? {
             return Ok(response);
         }
+        if let Some(response) = self.decline_for_host_faults(context, &request)? {
+            return Ok(response);
+        }
         if let Some(response) = Box::pin(self.recover_from_salvage(context, &request)).await? {
             return Ok(response);
         }
@@ -83,9 +87,7 @@ impl Handler<RecoverEtcdInstance> for Service {
                 );
             }
             let answer = recovery_response(context, &instance, status.as_deref());
-            let known = status.clone().unwrap_or_default();
-            let is_running = known.quorum.recovery().is_some() && known.recovery_failure().is_none();
-            if is_running || known.is_recovery_requested(&instance) {
+            if status.as_deref().is_some_and(|status| is_under_way(&instance, status)) {
                 return Ok(Some(answer));
             }
             if !answer.recoverable {
@@ -152,6 +154,12 @@ impl Service {
     }
 }
 
+/// Whether a recovery was requested or is running, and has not failed.
+fn is_under_way(instance: &Instance, status: &Status) -> bool {
+    let is_running = status.quorum.recovery().is_some() && status.recovery_failure().is_none();
+    is_running || status.is_recovery_requested(instance)
+}
+
 /// Describes the loss as the controller last recorded it, and the effect of a recovery.
 fn recovery_response(context: &Context, instance: &Instance, status: Option<&Status>) -> RecoverEtcdInstanceResponse {
     let reason = context.localized_reason(&describe_quorum_loss(instance, status));
@@ -174,6 +182,7 @@ fn recovery_response(context: &Context, instance: &Instance, status: Option<&Sta
         reason,
         survivors: Some(survivors.iter().map(survivor).collect()),
         archive_until: None,
+        needs_accept_loss: Some(status.is_some_and(|status| host_faults::needs_accept_loss(instance, status))),
     }
 }
 

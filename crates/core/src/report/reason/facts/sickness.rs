@@ -21,6 +21,9 @@ macro_rules! with_sickness_facts { ($($other:tt)+) => { with_external_facts! {
     FileSystemFailed { ordinal: u32, path: String, error: String }
         "the cause is the file system of member {ordinal} at {path}: {error}"
         / "原因在于成员 {ordinal} 位于 {path} 的文件系统：{error}",
+    BlockedByHost { ordinal: u32, because: Reason }
+        "member {ordinal} cannot start: {because}" / "成员 {ordinal} 无法启动：{because}",
+    NoSpaceLeft "there is no space left on its disk" / "其磁盘已没有剩余空间",
     PeersSlow { ordinal: u32, millis: u64 }
         "the round-trip time from member {ordinal} to its peers is {millis} ms"
         / "成员 {ordinal} 与其他成员之间的往返延迟为 {millis} 毫秒",
