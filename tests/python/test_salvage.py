@@ -182,18 +182,18 @@ def test_recovery_fails_if_its_survivor_keeps_crashing(own_server: Server, versi
     with stopped(server, instance, member):
         squatter = socket.create_server((host, int(port)))
     with squatter:
-        until("a recovery is suggested", lambda: next_command(server, instance) == f"cetcd recover {instance}", 60)
-        # That command is a dry run, which the status can suggest just before the loss is recorded.
-        dry_run = {"InstanceId": instance, "DryRun": True}
-        until("the recovery is possible", lambda: api.extension("RecoverEtcdInstance", dry_run)["Recoverable"], 60)
-        api.extension("RecoverEtcdInstance", {"InstanceId": instance})
+        request = {"InstanceId": instance, "AcceptLoss": True}
+        until("the port is reported", lambda: api.extension("RecoverEtcdInstance", {**request, "DryRun": True})["NeedsAcceptLoss"], 60)
+        until("the recovery is possible", lambda: api.extension("RecoverEtcdInstance", {**request, "DryRun": True})["Recoverable"], 60)
+        api.extension("RecoverEtcdInstance", request)
         until("the recovery ends", lambda: not tasks_of(api, instance, "process"), 60)
         steps = str(api.extension("DescribeEtcdTaskSteps", {"TaskID": tasks_of(api, instance)[0]["TaskID"]}))
         assert "the forced recovery failed" in steps and "address already in use" in steps
         await_salvage(server, instance)
-        assert next_command(server, instance) == f"cetcd recover {instance}"
+        assert next_command(server, instance) == f"cetcd logs {instance}"
+        assert "--accept-loss" in cetcd(server, "recover", instance, "--yes", code=1)
         if recovers_again:
-            api.extension("RecoverEtcdInstance", {"InstanceId": instance})
+            api.extension("RecoverEtcdInstance", request)
             until("the data is replaced", lambda: quarantined(server, instance), 60)
     until("the cluster serves", client.answers, 90)
     until_idle(api, instance, settling=60)
