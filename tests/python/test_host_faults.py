@@ -83,7 +83,15 @@ def running(version: str, folder: Path, size: int, has_small_disk: bool = False)
 
 def listen_as(member: Any) -> socket.socket:
     address, port = member.flag("listen-peer-urls").removeprefix("https://").split(":")
-    return socket.create_server((address, int(port)))
+
+    def listen() -> socket.socket | None:
+        # A killed process can hold its port for a moment after it is no longer listed.
+        with contextlib.suppress(OSError):
+            return socket.create_server((address, int(port)))
+        return None
+
+    listener: socket.socket = until("the member's port is free", listen)
+    return listener
 
 
 @contextlib.contextmanager
