@@ -8,6 +8,7 @@ pub mod downgrade;
 pub mod external;
 pub mod fingerprint;
 pub mod hibernation;
+pub mod host_fault;
 pub mod internet;
 pub mod interruptions;
 pub mod ledger;
