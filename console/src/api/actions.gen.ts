@@ -11,6 +11,7 @@ import type {
   Etcd,
   EtcdActivity,
   EtcdAdvancedSettings,
+  EtcdAlarm,
   EtcdArchiveSpan,
   EtcdAuditDropped,
   EtcdAuditRecord,
@@ -833,6 +834,7 @@ export interface DescribeEtcdHealthResponse {
   Healthy: boolean
   State?: string | null
   Conditions?: EtcdCondition[] | null
+  Alarms?: EtcdAlarm[] | null
   MainCondition?: string | null
   VersionNotice?: string | null
   VersionNeedsAction?: boolean | null
@@ -1827,6 +1829,7 @@ export interface RecoverEtcdInstanceRequest {
   InstanceId: string
   DryRun?: boolean | null
   SkipArchive?: boolean | null
+  AcceptLoss?: boolean | null
 }
 
 export interface RecoverEtcdInstanceResponse {
@@ -1834,6 +1837,7 @@ export interface RecoverEtcdInstanceResponse {
   Reason: string
   Survivors?: EtcdSurvivor[] | null
   ArchiveUntil?: string | null
+  NeedsAcceptLoss?: boolean | null
   RequestId: string
 }
 

@@ -80,6 +80,11 @@ export interface EtcdAdvancedSettings {
   CustomIPs?: string | null
 }
 
+export interface EtcdAlarm {
+  Name: string
+  State: string
+}
+
 export interface EtcdArchiveSpan {
   Timeline: string
   From: string

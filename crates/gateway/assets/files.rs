@@ -20,7 +20,7 @@ pub(super) static FILES: &[File] = &[
     File {
         path: "/assets/index.js",
         content_type: "text/javascript; charset=utf-8",
-        etag: r#"W/"d22348203512162d126c69b23ff2e805""#,
+        etag: r#"W/"477a44482cb8b67ca20206b3f250a6da""#,
         brotli: include_bytes!("assets/index.js.br"),
         gzip: include_bytes!("assets/index.js.gz"),
     },
@@ -48,7 +48,7 @@ pub(super) static FILES: &[File] = &[
     File {
         path: "/assets/texts.js",
         content_type: "text/javascript; charset=utf-8",
-        etag: r#"W/"fa6cc5babce4d95e84c3e35f4bd72c48""#,
+        etag: r#"W/"65049c9b0cf487ffd516d48cd3152a22""#,
         brotli: include_bytes!("assets/texts.js.br"),
         gzip: include_bytes!("assets/texts.js.gz"),
     },
