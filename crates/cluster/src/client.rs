@@ -22,7 +22,7 @@ use crate::{
     large,
     member::{Member, Members},
     metrics,
-    session::{Passwords, Session},
+    session::{Passwords, Session, WRITE_TIMEOUT},
     target::ConnectionKey,
     watch::ReadQueues,
 };
@@ -116,7 +116,11 @@ impl ClusterClient {
         used_for: ConnectionPurpose,
         member: Arc<Member>,
     ) -> Result<Session> {
-        let endpoint = dial::endpoint(target, self.options.timeout).map_err(|reason| not_serving(target, reason))?;
+        let is_probe = used_for == ConnectionPurpose::Probes;
+        // The health check's own timeout comes first, because its message is clearer.
+        let handshake_timeout = if is_probe { self.options.timeout * 3 / 2 } else { WRITE_TIMEOUT };
+        let endpoint = dial::endpoint(target, self.options.timeout, handshake_timeout);
+        let endpoint = endpoint.map_err(|reason| not_serving(target, reason))?;
         let channel = match used_for {
             ConnectionPurpose::Snapshots => bulk::channel(endpoint, target),
             ConnectionPurpose::Probes | ConnectionPurpose::Operations => dial::channel(&endpoint, target),

@@ -51,7 +51,13 @@ pub(crate) async fn dial(target: &Target) -> io::Result<TcpStream> {
 }
 
 /// Returns the gRPC endpoint of a target, with its TLS settings.
-pub(crate) fn endpoint(target: &Target, connect_timeout: Duration) -> Result<Endpoint, String> {
+///
+/// A frozen member accepts connections. Without `handshake_timeout`, each would stay open after its request has left.
+pub(crate) fn endpoint(
+    target: &Target,
+    connect_timeout: Duration,
+    handshake_timeout: Duration,
+) -> Result<Endpoint, String> {
     let endpoint = Endpoint::from_shared(target.url.to_string())
         .map_err(|error| error.to_string())?
         .connect_timeout(connect_timeout)
@@ -62,10 +68,12 @@ pub(crate) fn endpoint(target: &Target, connect_timeout: Duration) -> Result<End
             tls = tls.identity(Identity::from_pem(&client.cert, &client.key));
         }
         let verifier = etcd_verifier(credentials.ca.as_bytes()).map_err(|_| UNREADABLE_CREDENTIALS.to_owned())?;
-        return endpoint.tls_config_with_verifier(tls, verifier).map_err(|_| UNREADABLE_CREDENTIALS.to_owned());
+        return endpoint
+            .tls_config_with_verifier(tls.timeout(handshake_timeout), verifier)
+            .map_err(|_| UNREADABLE_CREDENTIALS.to_owned());
     }
     match tls_options(target, &target.address().host())? {
-        Some(tls) => endpoint.tls_config(tls).map_err(|_| UNREADABLE_CREDENTIALS.to_owned()),
+        Some(tls) => endpoint.tls_config(tls.timeout(handshake_timeout)).map_err(|_| UNREADABLE_CREDENTIALS.to_owned()),
         None => Ok(endpoint),
     }
 }

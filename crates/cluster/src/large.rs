@@ -50,7 +50,7 @@ impl Connections {
         {
             return Ok(Arc::clone(kept));
         }
-        let channel = dial::channel(&dial::endpoint(target, connect_timeout)?, target);
+        let channel = dial::channel(&dial::endpoint(target, connect_timeout, LARGE_RESPONSE_TIMEOUT)?, target);
         let connection = Arc::new(Connection { target: target.clone(), channel });
         self.lock_connections().insert(target.connection_key(), Arc::clone(&connection));
         Ok(connection)

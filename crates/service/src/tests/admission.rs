@@ -197,7 +197,7 @@ async fn failed_restore_names_the_restore_that_is_needed_now() {
 
 #[tokio::test]
 async fn slow_cluster_with_a_leader_is_not_told_to_recover() {
-    for (voters, reachable, led, command) in [(1, 1, true, "slow"), (3, 2, true, "slow"), (3, 1, false, "recover")] {
+    for (voters, reachable, led, command) in [(1, 1, true, "slow"), (3, 2, true, "slow"), (3, 1, false, "logs")] {
         let mut status = failing(without_quorum(vec![]), ConditionKind::Quorum, Fact::LastWritesMayBeMissing);
         let survivors = (0..reachable).map(|ordinal| Survivor { ordinal, led, ..Survivor::default() }).collect();
         let loss = status.quorum.loss().expect("the fixture has lost quorum").clone();

@@ -216,7 +216,6 @@ fn plain_service_restarts_nobody_while_a_member_is_down_or_it_is_paused() {
     assert!(world.warning().is_some_and(|reason| reason.contains("cetcd resume")));
 
     world.instance.spec.meta.pause = None;
-    world.observed.members[1].process = Process::Unknown;
     world.observed.members[1].health = Health::NotAsked;
     world.observed.endpoint.backends.remove(1);
     let step = world.reconcile(6);
