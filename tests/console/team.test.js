@@ -148,7 +148,7 @@ chapter('after her removal she can do nothing', async () => {
 
   const refused = asAlice('kv', 'del', NAME, '/orders/1', '--yes');
   assert.notEqual(refused.status, 0);
-  assert.match(refused.stderr, /ended their session/);
+  assert.match(refused.stderr, /session was signed out/);
   assert.deepEqual(keys(), ['/orders/1', '/orders/2']);
 
   await alice.goto(INSTANCE);

@@ -142,7 +142,7 @@ def test_ten_everyday_jobs(server, session):
     cetcd(server, "delete", "copy")
 
     cetcd(server, "backup", "shop", "last")
-    session.type("delete shop", "", "shop")
+    session.type("delete shop", "shop")
     session.shows("delete")
 
 

@@ -192,4 +192,4 @@ def test_quorum_loss_shows_its_cause_and_one_next_step(server, version):
     assert sorted((one["Status"], one["DataLost"]) for one in members) == [("Stopped", True), ("Stopped", True), ("Unhealthy", False)]
     waited = output_of(server, "wait", "down", "--timeout", "1s", code=1)
     assert waited.startswith("  Waiting for down to be healthy: The cluster has lost quorum")
-    on_screen(server, "delete", "down", answers=["", "down", "y"])
+    on_screen(server, "delete", "down", answers=["down"])

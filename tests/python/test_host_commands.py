@@ -78,7 +78,7 @@ def test_a_deleted_instance_is_restored_by_its_last_name(own_server, version, tm
     server = own_server
     instance = with_a_snapshot(server, version, tmp_path)
     cetcd(server, "settings", instance, "--name", "renamed")
-    cetcd(server, "delete", instance)
+    cetcd(server, "delete", instance, "--no-final-snapshot")
     new = cetcd(server, "snapshot", "restore", instance, "last", "--new", "again").strip()
     assert_restored_like_the_original(server, new, tmp_path)
     assert cetcd(server, "snapshot", "list", "renamed", "-o", "name").split() == ["last"]

@@ -64,7 +64,8 @@ def running(version: str, folder: Path, size: int, has_small_disk: bool = False)
             "CETCD_ETCD_DOWNLOAD": "false",
             "CETCD_RECOVERY_POLICY": "automatic",
             "CETCD_ALERTS_WEBHOOKS": f"http://127.0.0.1:{receiver.port}",
-            "CETCD_ALERTS_AFTER_SECONDS": "0",
+            # The first observation of an outage precedes the member's start, and so its error.
+            "CETCD_ALERTS_AFTER_SECONDS": "10",
             "CETCD_MONITOR_INTERVAL_SECONDS": "1",
         }
         if has_small_disk:

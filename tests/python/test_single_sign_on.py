@@ -204,7 +204,7 @@ def test_approved_login_gets_the_consoles_role_and_expiry(server, provider, lapt
     assert caller["Expiration"] == signed(console, "GetCallerIdentity")["Expiration"]
 
     cetcd(server, "access", "user", "sign-out", "company/remote")
-    assert "ended their session" in cetcd(server, "list", code=3, **laptop)
+    assert "session was signed out" in cetcd(server, "list", code=3, **laptop)
 
 
 def test_device_code_needs_approval_and_works_once(server, provider):

@@ -48,7 +48,7 @@ pub(super) static FILES: &[File] = &[
     File {
         path: "/assets/texts.js",
         content_type: "text/javascript; charset=utf-8",
-        etag: r#"W/"65049c9b0cf487ffd516d48cd3152a22""#,
+        etag: r#"W/"26974ca3bdf43e8c2b42325eb6e53ed2""#,
         brotli: include_bytes!("assets/texts.js.br"),
         gzip: include_bytes!("assets/texts.js.gz"),
     },

@@ -70,7 +70,7 @@ export const instances = {
   'create.whoVpc': "Only clients in the instance's network",
   'create.whoNetworks': 'Other machines too',
   'deleted.keptUntil': 'Final copy expires',
-  'deleted.purge': 'Delete backups',
+  'deleted.purge': 'Delete all backups',
   'deleted.purgeTitle': 'Delete all backups of {name}',
   'deleted.purgeHint': 'All snapshots, the WAL archive and the quarantined data of {id} will be deleted. This cannot be undone.',
   'deleted.quarantined': 'The backups of {name} may lack writes: {why}. The data of a member is quarantined in {place}.',

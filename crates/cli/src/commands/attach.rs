@@ -25,7 +25,6 @@ use crate::{
 
 /// Monitor and back up an etcd cluster that runs elsewhere
 #[derive(Debug, clap::Args)]
-#[expect(clippy::struct_excessive_bools, reason = "each is a flag")]
 #[command(add = Examples(&[
     ("A cluster without TLS", "attach prod --endpoints http://10.0.0.5:2379"),
     (

@@ -34,6 +34,7 @@ use crate::{
 /// Restore a backup (same as `snapshot restore`)
 #[derive(Debug, Clone, clap::Args)]
 #[expect(clippy::struct_excessive_bools, reason = "each is a flag")]
+#[expect(clippy::struct_field_names, reason = "a field has the name of its flag")]
 #[command(add = Common(14))]
 #[command(add = Examples(&[
     ("Choose from the data that can be restored", "restore shop"),

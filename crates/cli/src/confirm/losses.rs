@@ -101,7 +101,8 @@ pub fn describe_deletion(subject: &str, is_external: bool, saves: bool, backups:
         format!("This deletes {subject} and all its keys. It cannot be undone.")
     };
     if saves && !is_external && backups.deleted_with_instance != Some(true) {
-        return format!("{loss}\nA final snapshot is taken first, and its other backups are kept.");
+        let newest = backups.describe_newest();
+        return format!("{loss}\nA final snapshot is taken first, and other backups are kept. {newest}");
     }
     format!("{loss}\n{}", backups.describe_after_deletion())
 }

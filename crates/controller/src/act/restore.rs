@@ -210,7 +210,7 @@ pub(super) async fn begin(world: &World, subject: &Subject<'_>) -> Result<()> {
         cluster_id: None,
         again: None,
         is_recovery: restore.recovery.is_some(),
-        replaced: ReplacedData { cluster_id: status.cluster_id, ..ReplacedData::default() },
+        replaced: Box::new(ReplacedData { cluster_id: status.cluster_id, ..ReplacedData::default() }),
     };
     status.restore =
         RestoreState::UnderWay(superseding::continue_earlier_attempt(subject, restoring, world.clock.now()));

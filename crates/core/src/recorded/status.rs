@@ -57,6 +57,7 @@ use crate::{
 /// The controller's persistent knowledge of an instance. There is one record for each, which only the controller
 /// writes.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[expect(clippy::struct_excessive_bools, reason = "they are independent facts")]
 pub struct Status {
     /// The phase that the API shows.
     pub phase: Phase,

@@ -13,6 +13,7 @@ use cetcd_core::{
     recorded::{
         deletion::{DeletionProgress, LastCopy},
         hibernation::Stage,
+        status::Restoring,
     },
 };
 
@@ -90,7 +91,7 @@ fn may_repair(inputs: &Inputs<'_>) -> bool {
         && status.cluster_id.is_some()
         && status.current_halt(inputs.instance).is_none()
         && status.quorum.recovery().is_none()
-        && status.restore.in_progress().is_none_or(|begun| begun.is_reversible())
+        && status.restore.in_progress().is_none_or(Restoring::is_reversible)
 }
 
 /// Starts the members without opening the endpoint. `None` if they cannot serve again, or have taken too long.

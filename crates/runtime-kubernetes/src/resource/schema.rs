@@ -223,6 +223,7 @@ pub struct PointInTime {
 /// A restore in place, from one of `backup`, `snapshot` and `point_in_time`.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
+#[expect(clippy::struct_field_names, reason = "a field has its name in the resource")]
 pub struct Restore {
     pub token: String,
     pub backup: Option<String>,

@@ -367,7 +367,7 @@ impl FirstStart {
 /// the container is never healthy with the old password. A full disk must not stop the start.
 fn record_password(ui: &Ui, settings: &Settings) -> bool {
     let warn = |error: &anyhow::Error| {
-        inform!(ui, "warning: cannot keep track of {}: {error:#}", auth::ROOT_PASSWORD_VARIABLE)
+        inform!(ui, "warning: cannot keep track of {}: {error:#}", auth::ROOT_PASSWORD_VARIABLE);
     };
     let record = PasswordRecord::from_settings(settings);
     let password = root_password::from_environment();

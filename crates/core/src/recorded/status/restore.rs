@@ -104,7 +104,7 @@ pub struct Restoring {
     pub is_recovery: bool,
     /// The findings about the data that is replaced. They outlive a rebuild, and a restore that takes over from this one.
     #[serde(default)]
-    pub replaced: ReplacedData,
+    pub replaced: Box<ReplacedData>,
 }
 
 /// The findings about the data that a restore replaces.

@@ -197,7 +197,10 @@ fn plain_service_gets_one_rolling_restart_also_for_a_revocation() {
             match step {
                 Step::Act(Action::RollMember { ordinal: rolled }) => assert_eq!(rolled as usize, ordinal),
                 other => {
-                    assert!(ordinal == 2 && matches!(other, Step::Act(Action::MoveLeader { from: 2, .. })), "{other:?}")
+                    assert!(
+                        ordinal == 2 && matches!(other, Step::Act(Action::MoveLeader { from: 2, .. })),
+                        "{other:?}"
+                    );
                 }
             }
             world.restart(ordinal);

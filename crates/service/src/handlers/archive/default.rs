@@ -31,7 +31,7 @@ pub(crate) fn archive_effect(is_on: bool) -> &'static Effect {
 impl Service {
     /// Whether the service's settings give new instances an archive.
     pub(crate) fn archives_by_default(&self) -> bool {
-        self.storage.archives().is_some_and(|archives| archives.is_enabled_by_default())
+        self.storage.archives().is_some_and(super::Archives::is_enabled_by_default)
     }
 
     /// The retention that a new instance gets if its storage is suitable. A copy has that of its original.

@@ -30,7 +30,9 @@ impl VariableReview {
         self.unneeded.push(variable.name.clone());
         let dir = Path::new(&variable.value);
         if dir != Path::new(BITNAMI_DIR) {
-            files_in(dir).iter().for_each(|file| self.review_config_file(file, target));
+            for file in files_in(dir) {
+                self.review_config_file(&file, target);
+            }
         }
     }
 
