@@ -120,5 +120,9 @@ def test_random_moments_equal_the_recorded_states(own_server, chance, tmp_path):
     for point, revision, recorded in chance.sample(recorder.moments, TARGETS):
         with subject.copy(**point) as (client, snapshot):
             found = list(differences({**recorded, "revision": revision}, {**state(client), "revision": snapshot["Revision"]}))
+        # A copy from before `auth enable` gets authentication, and so the user and the role root.
+        if b"root" not in recorded["User"]:
+            found.remove((("Role", b"root"), None, []))
+            found.remove((("User", b"root"), None, [(2, b"root")]))
         wrong += [(point, *difference) for difference in found]
     assert not wrong

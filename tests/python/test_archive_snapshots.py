@@ -77,6 +77,7 @@ def test_moments_of_an_earlier_timeline_during_a_hibernation(own_server, version
     until("the snapshot is built and tested", lambda: listed(subject)["killed"]["ProofState"] == "passed", 120)
     assert listed(subject)["killed"]["Revision"] == last
     latest = subject.api.extension("DescribeEtcdRecovery", {"InstanceId": subject.id})["Latest"]
-    assert latest["SnapshotName"].startswith("before-hibernation")
+    (final,) = (one for name, one in listed(subject).items() if name.startswith("before-hibernation"))
+    assert latest["Revision"] == final["Revision"] > last
     cetcd(own_server, "wake", subject.id)
     assert cetcd(own_server, "kv", "get", subject.id, "/a") == "1" and "HistoryKept" not in problems(subject.api, subject.id)

@@ -90,7 +90,7 @@ def test_rollback_is_stored_once_the_storage_accepts_it(hosts, version, tmp_path
     until("the rollback is stored", stored.is_file)
 
     cetcd(host.server, "snapshot", "delete", host.id, "good", "--yes")
-    cetcd(host.server, "delete", host.id, "--yes")
+    cetcd(host.server, "delete", host.id, "--yes", "--no-final-snapshot")
     assert "given up" in cetcd(host.server, "snapshot", "restore", host.id, "--at", "latest", "--new=copy", code=3)
     for snapshot in backups(host.api, host.id):
         cetcd(host.server, "snapshot", "delete", host.id, snapshot["Name"], "--yes")

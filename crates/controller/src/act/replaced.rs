@@ -52,9 +52,9 @@ pub(super) async fn save_users(world: &World, subject: &Subject<'_>, begun: &mut
     }
 
     let Some(users) = users else {
-        let reason = error.unwrap_or_else(|| "no member has its data on disk".to_owned());
-        let is_lost = subject.targets().is_empty();
-        return if is_lost { Ok(txn) } else { Err(Error::UsersNotKept { reason }) };
+        // Without an error, the members have another cluster's data or none. That is a loss, like an outage.
+        let reason = error.filter(|_| !subject.targets().is_empty());
+        return reason.map_or(Ok(txn), |reason| Err(Error::UsersNotKept { reason }));
     };
     let too_large = || Error::UsersNotKept { reason: format!("they take more than {} bytes", kept_users::MAX_BYTES) };
     let write = kept_users::put(&world.sealer, &subject.instance.value.id, users).ok_or_else(too_large)?;
