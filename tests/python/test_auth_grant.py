@@ -151,3 +151,7 @@ def test_restore_names_the_applications_that_it_locks_out(server, version):
     shown = on_screen(server, *restore, answers=["rewound"]).text
     assert "users and roles" in shown and "has no role for late, so" in shown
     assert [allows(server, version, folder, "get", "/config/mode") for folder in ("early", "late")] == [True, False]
+
+    # This restore keeps the users as they are, so it locks nobody out.
+    shown = on_screen(server, "restore", "rewound", "before", "--replace", answers=["rewound"]).text
+    assert "users and roles" in shown and "has no role" not in shown

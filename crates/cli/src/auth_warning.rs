@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use anyhow::Result;
 use cetcd_api::actions::{DescribeEtcdCertificatesRequest, DescribeEtcdUsersRequest};
 use cetcd_core::base::shell::quote;
 
@@ -43,32 +44,47 @@ pub fn describe_users_after_restore(restores_users: bool) -> &'static str {
     }
 }
 
-/// After a restore, names the users that have a valid certificate and no role. A failed lookup does not fail the
-/// restore.
-pub fn warn_about_lost_users(client: &Client, id: &str) {
-    let ui = client.ui();
-    let Ok(issued) = client.call(&DescribeEtcdCertificatesRequest { instance_id: id.into() }) else { return };
+/// The users that etcd refuses although they have a valid certificate, because they have no role.
+pub fn users_without_role(client: &Client, id: &str) -> Result<BTreeSet<String>> {
+    // The caller may be allowed to restore and nothing else.
+    let Ok(issued) = client.call(&DescribeEtcdCertificatesRequest { instance_id: id.into() }) else {
+        return Ok(BTreeSet::new());
+    };
     let valid = issued.certificates.iter().flatten().filter(|one| one.state == "valid");
-    let mut lost: BTreeSet<&str> = valid.map(|one| one.common_name.as_str()).filter(|name| !name.is_empty()).collect();
-    if lost.is_empty() {
-        return;
+    let names = valid.map(|one| one.common_name.clone());
+    let mut names: BTreeSet<String> = names.filter(|name| !name.is_empty()).collect();
+    if names.is_empty() {
+        return Ok(names);
     }
-    let Ok(listed) = client.call_all_pages(&DescribeEtcdUsersRequest { instance_id: id.into(), ..Default::default() })
-    else {
+
+    let listed = client.call_all_pages(&DescribeEtcdUsersRequest { instance_id: id.into(), ..Default::default() })?;
+    if !listed.auth_enabled {
+        return Ok(BTreeSet::new());
+    }
+    for user in listed.users.iter().flatten().filter(|user| !user.roles.is_empty()) {
+        names.remove(&user.name);
+    }
+    Ok(names)
+}
+
+/// Names the users that a restore has locked out. Those in `refused_before` lost their access for another reason. A
+/// failed lookup does not fail the restore.
+pub fn warn_about_lost_users(client: &Client, id: &str, refused_before: &BTreeSet<String>) {
+    let ui = client.ui();
+    let Ok(refused) = users_without_role(client, id) else {
         return inform!(
             ui,
             "warning: cannot check whether the restored data has the users of the issued certificates."
         );
     };
-    for user in listed.users.iter().flatten().filter(|user| !user.roles.is_empty()) {
-        lost.remove(user.name.as_str());
-    }
-    if listed.auth_enabled && !lost.is_empty() {
+
+    let lost: Vec<&str> = refused.difference(refused_before).map(String::as_str).collect();
+    if !lost.is_empty() {
         inform!(
             ui,
             "warning: the restored data has no role for {}, so etcd refuses their certificates. Give them access again \
              with `cetcd auth grant`, or with `cetcd auth role set` and `cetcd auth user set`. Their certificates stay valid.",
-            one_line(&Vec::from_iter(lost).join(", "))
+            one_line(&lost.join(", "))
         );
     }
 }

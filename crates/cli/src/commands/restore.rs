@@ -3,6 +3,8 @@
 mod all;
 mod source;
 
+use std::collections::BTreeSet;
+
 use anyhow::{Result, bail};
 use cetcd_api::{
     actions::{
@@ -168,6 +170,11 @@ pub fn run(global: &Global, wanted: &Restore) -> Result<()> {
     if wanted.new.is_none() && here.is_dry_run() {
         inform!(ui, "{}", crate::auth_warning::describe_users_after_restore(wanted.restore_users));
     }
+    let refused_before = match wanted.new {
+        // A cluster that is down cannot say, and then every user without a role is named afterwards.
+        None if !here.is_dry_run() => crate::auth_warning::users_without_role(&here, id).unwrap_or_default(),
+        _ => BTreeSet::new(),
+    };
     let mut tried = Vec::new();
     loop {
         let before =
@@ -200,7 +207,7 @@ pub fn run(global: &Global, wanted: &Restore) -> Result<()> {
         if outcome.is_ok() && !wanted.wait.no_wait {
             print_restore_notes(there, &restored);
             super::data_loss::warn_about_lost_auth(there, &restored);
-            crate::auth_warning::warn_about_lost_users(there, &restored);
+            crate::auth_warning::warn_about_lost_users(there, &restored, &refused_before);
         }
         let has_chosen_backup = wanted.wants_latest() && !reply.takes_snapshot;
         match outcome {
