@@ -5,7 +5,7 @@ mod pages;
 use std::ffi::OsString;
 
 use anyhow::Result;
-use clap::{Command, CommandFactory, FromArgMatches, Parser};
+use clap::{ArgMatches, Args, Command, CommandFactory, FromArgMatches, Parser};
 use clap_complete::{ArgValueCandidates, CompleteEnv, CompletionCandidate};
 
 use super::{
@@ -83,19 +83,18 @@ fn with_short_help(command: Command) -> Command {
 
 /// Parses the process's arguments. Exits if they are invalid, or if they only ask for help or completions.
 ///
-/// `explain` may replace the error for an invalid command line with advice.
+/// `root` declares the commands, without their help. `explain` may replace the error for an invalid command line with advice.
 #[expect(clippy::disallowed_methods, reason = "nothing is open yet, and clap's own errors exit in the same way")]
-pub fn parse(explain: impl Fn(&[OsString]) -> Option<String>) -> Arguments {
+pub fn parse(root: &Command, explain: impl Fn(&[OsString]) -> Option<String>) -> Arguments {
     CompleteEnv::with_factory(|| with_instance_completion(command())).var(COMPLETION_VARIABLE).complete();
-    // clap's own `help` subcommand takes no flags.
-    let matches = if std::env::args_os().skip(1).eq(["help", "--all"]) {
+    let words: Vec<OsString> = std::env::args_os().collect();
+    let matches = if let Some(matches) = parse_without_help(root, &words) {
+        Ok(matches)
+    } else if std::env::args_os().skip(1).eq(["help", "--all"]) {
+        // clap's own `help` subcommand takes no flags.
         command().try_get_matches_from(["cetcd", "--help"])
     } else {
-        guesses::parse(
-            &Ui::default(),
-            &pages::without_global_options(with_short_help(command())),
-            std::env::args_os().collect(),
-        )
+        guesses::parse(&Ui::default(), &pages::without_global_options(with_short_help(command())), words)
     };
     let matches = matches.unwrap_or_else(|error| {
         let arguments: Vec<_> = std::env::args_os().skip(1).collect();
@@ -108,6 +107,15 @@ pub fn parse(explain: impl Fn(&[OsString]) -> Option<String>) -> Arguments {
     let parsed = Arguments::from_arg_matches(&matches)
         .and_then(|arguments| Ok(Arguments { global: Global::from_matches(&matches)?, ..arguments }));
     parsed.unwrap_or_else(|error| error.exit())
+}
+
+/// Parses a valid command line with only the command that it names. Preparing all commands and their help pages is
+/// needed only to print help, to explain an error, or to guess what a word after `backup` means.
+fn parse_without_help(root: &Command, words: &[OsString]) -> Option<ArgMatches> {
+    let named = words.iter().skip(1).find_map(|word| root.find_subcommand(word));
+    let named = named.filter(|command| command.get_name() != "backup")?;
+    let parser = Global::augment_args(Command::new("cetcd")).subcommand_required(true).subcommand(named.clone());
+    super::arguments::with_lenient_parsers(parser).try_get_matches_from(words).ok()
 }
 
 /// Lets every argument that names an instance be completed from the service.
@@ -170,6 +178,22 @@ mod tests {
             {
                 assert_eq!(parse(&format!("{restore} {rest}")).is_ok(), is_valid, "{restore} {rest}");
             }
+        }
+    }
+
+    #[test]
+    fn only_valid_command_lines_are_parsed_without_help() {
+        let root = Arguments::command();
+        let parse = |line: &str| parse_without_help(&root, &line.split(' ').map(OsString::from).collect::<Vec<_>>());
+        for line in ["cetcd kv get shop list -o JSON", "cetcd -y --region r kv list shop", "cetcd create a --size 1"] {
+            let parsed = |matches: &ArgMatches| format!("{:?}", Arguments::from_arg_matches(matches).unwrap());
+            let full = command().try_get_matches_from(line.split(' ')).unwrap();
+            assert_eq!(parsed(&parse(line).expect(line)), parsed(&full));
+        }
+        for line in
+            ["cetcd", "cetcd kv get", "cetcd kv -h", "cetcd help kv", "cetcd backup ls", "cetcd --region kv list"]
+        {
+            assert!(parse(line).is_none(), "{line}");
         }
     }
 

@@ -71,9 +71,9 @@ struct Arguments {
 /// Runs the command that the process's arguments name, and returns its exit code. `commit` is the source of this
 /// build, if it is known.
 pub fn main(commit: Option<&'static str>) -> ExitCode {
-    let Arguments { mut global, command } = help::parse(conversion::explain_command);
-    global.commit = commit;
     let root = Arguments::command();
+    let Arguments { mut global, command } = help::parse(&root, conversion::explain_command);
+    global.commit = commit;
     let invoked = Invocation::new(&root, &global.matches);
 
     let Err(mut error) = run(&global, &command, &invoked) else { return ExitCode::SUCCESS };

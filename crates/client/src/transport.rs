@@ -55,7 +55,7 @@ pub struct Download {
 impl Transport {
     /// Trusts the certificates in `ca_pem`, or the machine's own if it is `None`.
     pub fn new(ca_pem: Option<&[u8]>) -> Result<Self, CaError> {
-        let trust = ca_pem.map_or_else(|| Ok(TrustedCertificates::system()), trust_only)?;
+        let trust = ca_pem.map_or_else(|| Ok(TrustedCertificates::system_on_demand()), trust_only)?;
         let client = Client::new(Options {
             trust: trust.clone(),
             follow_redirects: true,
