@@ -10,7 +10,7 @@ use crate::{
     large::{LARGE_RESPONSE_TIMEOUT, MAX_RESPONSE_BYTES},
     messages::{GetLease, ListLeases},
     session::Session,
-    users::{Page, PageRequest},
+    users::{Page, PageRequest, read_concurrently},
 };
 
 /// The maximum size of a page with several keys. A larger page is requested again with fewer keys, so that it fits an
@@ -60,7 +60,7 @@ impl KeyRange {
     }
 
     /// Returns the options that select this range, starting at `from`.
-    pub(crate) fn options(&self) -> GetOptions {
+    pub fn options(&self) -> GetOptions {
         let options = GetOptions::new().with_limit(i64::from(self.limit));
         // Repeating a long key as the end of its range could exceed etcd's limit for requests.
         let options = if self.to == Self::next_key(&self.from) { options } else { options.with_range(self.to.clone()) };
@@ -138,10 +138,8 @@ impl Session {
     pub async fn leases(&self, part: PageRequest) -> Result<Page<FoundLease>> {
         let mut ids: Vec<i64> = self.call_large(ListLeases {}).await?.leases.iter().map(|lease| lease.id).collect();
         ids.sort_unstable();
-        let mut items = Vec::new();
-        for id in ids.iter().skip(part.offset).take(part.limit) {
-            items.extend(self.lease(*id).await?);
-        }
+        let listed: Vec<i64> = ids.iter().copied().skip(part.offset).take(part.limit).collect();
+        let items = read_concurrently(listed, |id: i64| self.lease(id)).await?;
         Ok(Page { items, total: ids.len() })
     }
 
@@ -223,7 +221,8 @@ impl Session {
     }
 }
 
-pub(crate) fn to_found_key(pair: KeyValue) -> FoundKey {
+/// Converts a key of etcd's response.
+pub fn to_found_key(pair: KeyValue) -> FoundKey {
     let (version, create, modified, lease) =
         (pair.version(), pair.create_revision(), pair.mod_revision(), pair.lease());
     let (key, value) = pair.into_key_value();

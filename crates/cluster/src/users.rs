@@ -16,7 +16,7 @@ use crate::{
     session::{Session, WRITE_TIMEOUT},
 };
 
-/// The number of users or roles that are read concurrently.
+/// The number of users, roles or leases that are read concurrently.
 const MAX_CONCURRENT_READS: usize = 8;
 
 /// A user of a cluster.
@@ -344,7 +344,10 @@ impl Session {
 }
 
 /// Reads the named items concurrently and returns them in order. Items that were deleted meanwhile are omitted.
-async fn read_concurrently<T, Answer>(names: Vec<String>, read: impl Fn(String) -> Answer) -> Result<Vec<T>>
+pub(crate) async fn read_concurrently<Name, T, Answer>(
+    names: Vec<Name>,
+    read: impl Fn(Name) -> Answer,
+) -> Result<Vec<T>>
 where
     Answer: Future<Output = Result<Option<T>>>,
 {

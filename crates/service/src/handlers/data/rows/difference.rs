@@ -14,10 +14,11 @@ use cetcd_history::{
     rows::{Action, ChangeId, Write, deletion_causes},
     truncate_for_display,
 };
+use futures::future::try_join_all;
 
 use super::{
     super::{
-        changes::{ChangeSource, MAX_PAGE_BYTES},
+        changes::{ChangeSource, LiveCluster, MAX_CONCURRENT_READS, MAX_PAGE_BYTES},
         etcd_users::invalid_parameter,
         history::{bad_cursor, parse_key_selection, parse_period, to_api_change, unreadable_values_warning},
         index::{INDEX_WAIT_TIMEOUT, IndexingState},
@@ -60,16 +61,24 @@ async fn add_values(log: ChangeSource<'_>, page: &mut Vec<Change>) -> Result<Ind
         ChangeSource::Index(history, id) => return Ok(history.add_values(id, page, INDEX_WAIT_TIMEOUT).await),
         ChangeSource::Live(window) => window.cluster,
     };
-    for Change { effect, .. } in page {
-        for (value, revision) in effect.values.iter_mut().zip([effect.revision, effect.revision - 1]) {
-            *value = cluster
-                .key_at(&effect.key, revision)
-                .await?
-                .flatten()
-                .map(|found| truncate_for_display(&found.value).to_vec());
+    for changes in page.chunks_mut(MAX_CONCURRENT_READS) {
+        let mut reads = Vec::new();
+        for change in changes {
+            reads.push(add_live_values(&cluster, change));
         }
+        try_join_all(reads).await?;
     }
     Ok(IndexingState::Done)
+}
+
+/// Reads the values after and before a change from the cluster.
+async fn add_live_values(cluster: &LiveCluster<'_>, change: &mut Change) -> Result<(), Error> {
+    let effect = &mut change.effect;
+    for (value, revision) in effect.values.iter_mut().zip([effect.revision, effect.revision - 1]) {
+        let found = cluster.key_at(&effect.key, revision).await?.flatten();
+        *value = found.map(|found| truncate_for_display(&found.value).to_vec());
+    }
+    Ok(())
 }
 
 impl Service {
