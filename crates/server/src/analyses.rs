@@ -1,5 +1,7 @@
 //! Runs keyspace analyses in the background, for as long as a client polls for their results.
 
+mod comparisons;
+
 use std::{
     sync::{Arc, Mutex, PoisonError},
     time::Duration,
@@ -16,6 +18,8 @@ use tokio::{
     time::timeout,
 };
 
+use self::comparisons::{Comparisons, MAX_COMPARISON_BYTES};
+
 /// How long a request waits for the result. Far below the timeouts of clients and proxies.
 const POLL_TIMEOUT: Duration = Duration::from_secs(5);
 /// An analysis is cancelled, or its result forgotten, if nobody asks for it for this long.
@@ -31,6 +35,7 @@ pub struct Analyses {
     jobs: Mutex<Vec<Arc<Job>>>,
     /// One analysis runs at a time, which bounds the memory and the disk space of all.
     turn: Semaphore,
+    comparisons: Comparisons,
 }
 
 struct Job {
@@ -49,7 +54,7 @@ struct SnapshotProgress {
 
 impl Analyses {
     pub fn new(backups: Arc<StoredBackups>) -> Arc<Self> {
-        Arc::new(Self { backups, jobs: Mutex::default(), turn: Semaphore::new(1) })
+        Arc::new(Self { backups, jobs: Mutex::default(), turn: Semaphore::new(1), comparisons: Comparisons::default() })
     }
 
     /// Starts the analysis unless it exists, and waits briefly for its result.
@@ -107,23 +112,31 @@ impl Analyses {
             if let Some(job) = finished.upgrade() {
                 self.forget(&job);
             }
+            self.comparisons.forget_unused_for(ABANDONED_AFTER);
         } else {
             self.forget(&job);
         }
     }
 
     async fn compute_result(&self, job: &Job) -> Result<AnalysisState> {
+        let request = &job.request;
+        if let Some(page) = self.comparisons.find_page(request) {
+            return Ok(AnalysisState::Compared(Arc::new(page)));
+        }
+
         let _turn = self.turn.acquire().await?;
         job.state.send_replace(AnalysisState::Running(0));
-        let request = &job.request;
         if let Some((since, after)) = request.since.as_ref().zip(request.diff_after.clone()) {
             let page = DiffPage {
                 prefix: request.options.prefix.clone(),
-                after,
-                limit: request.rows,
+                after: after.clone(),
+                max_bytes: MAX_COMPARISON_BYTES,
                 with_values: request.with_values,
             };
-            return Ok(AnalysisState::Compared(Arc::new(self.compare(job, since, page).await?)));
+            let diff = self.compare(job, since, page).await?;
+            let first = diff.page(&after, request.rows);
+            self.comparisons.keep(request.clone(), diff);
+            return Ok(AnalysisState::Compared(Arc::new(first)));
         }
         let now = self.analyze(&request.snapshot, &request.options, &job.steps[0]).await?;
         let earlier = match &request.since {

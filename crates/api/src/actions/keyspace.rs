@@ -51,7 +51,8 @@ action! {
 
 action! {
     /// Lists the keys that were added, changed or removed between two snapshots of an instance, in key order.
-    /// The call waits up to 5 seconds. Repeat it until State is `done`. Each page reads both snapshots again.
+    /// The call waits up to 5 seconds. Repeat it until State is `done`. The server keeps a comparison for 30 seconds
+    /// after each page.
     /// Requires the same access as DescribeEtcdKeyspace.
     reads DescribeEtcdSnapshotDiff in "etcd" {
         access: Secret on Instance("InstanceId"),

@@ -6,6 +6,7 @@ use std::{
     fs::File,
     hash::{BuildHasher, RandomState},
     io::{self, ErrorKind},
+    ops::Bound,
 };
 
 use super::{KeyValue, ScanControl, TOMBSTONE_BYTES, Tree, classify_read_error, names};
@@ -14,6 +15,8 @@ use crate::snapshot_file::Error;
 /// The number of keys that fit a hash table of 50 MiB.
 const MAX_KEYS: usize = 1_800_000;
 const MAX_VALUE_BYTES: usize = 64 << 10;
+/// The memory that an entry of a map takes beside its key and value.
+const ENTRY_OVERHEAD_BYTES: usize = 96;
 /// The state of a key that has no revision in the database.
 const UNSEEN: u64 = 0;
 /// The state of a key whose newest revision is a deletion. Every higher state is the hash of a value.
@@ -37,14 +40,14 @@ pub struct DiffPage {
     pub prefix: Vec<u8>,
     /// The [`Diff::next_page_cursor`] of the previous page, or empty.
     pub after: Vec<u8>,
-    /// The maximum number of keys to list.
-    pub limit: usize,
+    /// The memory for the listed keys and values. One key is listed whatever its size.
+    pub max_bytes: usize,
     /// Whether the values of the listed keys are read too.
     pub with_values: bool,
 }
 
 /// The start of a value.
-#[derive(PartialEq, Eq)]
+#[derive(Clone, PartialEq, Eq)]
 pub struct TruncatedValue {
     /// The size of the whole value.
     pub size: u64,
@@ -65,7 +68,12 @@ pub struct Diff {
     keys: BTreeMap<Vec<u8>, Change>,
     /// For each database, the newest revision of the listed keys. A deletion is `None`.
     values: [BTreeMap<Vec<u8>, Option<TruncatedValue>>; 2],
-    has_more: bool,
+    /// The page has all differences between these two positions, without those at the positions themselves.
+    after: Vec<u8>,
+    /// `None` on the last page.
+    end: Option<Vec<u8>>,
+    /// The memory that a comparison has used for `keys` and `values`.
+    bytes: usize,
 }
 
 impl Diff {
@@ -86,20 +94,69 @@ impl Diff {
 
     /// The position after which the next page starts, if there is one.
     pub fn next_page_cursor(&self) -> Option<&[u8]> {
-        self.keys.last_key_value().filter(|_| self.has_more).map(|(key, _)| key.as_slice())
+        self.keys.last_key_value().filter(|_| self.end.is_some()).map(|(key, _)| key.as_slice())
     }
 
-    fn add(&mut self, key: &[u8], change: Change, page: &DiffPage) {
+    /// Whether this page has the differences that directly follow `after`.
+    pub fn covers(&self, after: &[u8]) -> bool {
+        self.after.as_slice() <= after && self.next_page_cursor().is_none_or(|last| after < last)
+    }
+
+    /// A smaller page, with up to `limit` keys that follow `after`. This page must [cover](Self::covers) that position.
+    #[must_use]
+    pub fn page(&self, after: &[u8], limit: usize) -> Self {
+        let mut following = self.keys.range::<[u8], _>((Bound::Excluded(after), Bound::Unbounded));
+        let keys: BTreeMap<Vec<u8>, Change> =
+            following.by_ref().take(limit).map(|(key, change)| (key.clone(), *change)).collect();
+        let end = following.next().map(|(key, _)| key).or(self.end.as_ref()).cloned();
+
+        let values = self.values.each_ref().map(|values| {
+            keys.keys().filter_map(|key| Some((key.clone(), values.get(key)?.clone()))).collect::<BTreeMap<_, _>>()
+        });
+        Self { counts: self.counts, keys, values, after: after.to_vec(), end, bytes: 0 }
+    }
+
+    fn add(&mut self, key: &[u8], change: Change, max_bytes: usize) {
         self.counts[change as usize] += 1;
         let key = names::truncate_key(key).into_owned();
-        if key > page.after {
+        if key > self.after && self.end.as_ref().is_none_or(|end| key < *end) {
+            self.bytes += entry_bytes(&key, None);
             self.keys.insert(key, change);
-        }
-        if self.keys.len() > page.limit {
-            self.keys.pop_last();
-            self.has_more = true;
+            self.shrink_to(max_bytes);
         }
     }
+
+    /// Adds the value of a listed key in one database, unless a newer revision has been added.
+    fn add_value(&mut self, side: usize, entry: &KeyValue, is_deletion: bool, max_bytes: usize) {
+        let key = names::truncate_key(&entry.key);
+        if !self.keys.contains_key(&*key) || self.values[side].contains_key(&*key) {
+            return;
+        }
+
+        let bytes = entry.value[..entry.value.len().min(MAX_VALUE_BYTES)].to_vec();
+        let value = (!is_deletion).then_some(TruncatedValue { size: entry.value.len() as u64, bytes });
+        self.bytes += entry_bytes(&key, value.as_ref());
+        self.values[side].insert(key.into_owned(), value);
+        self.shrink_to(max_bytes);
+    }
+
+    /// Leaves the last keys to the next page, until this one fits.
+    fn shrink_to(&mut self, max_bytes: usize) {
+        while self.bytes > max_bytes
+            && self.keys.len() > 1
+            && let Some((key, _)) = self.keys.pop_last()
+        {
+            self.bytes -= entry_bytes(&key, None);
+            for values in &mut self.values {
+                self.bytes -= values.remove(&key).map_or(0, |value| entry_bytes(&key, value.as_ref()));
+            }
+            self.end = Some(key);
+        }
+    }
+}
+
+fn entry_bytes(key: &[u8], value: Option<&TruncatedValue>) -> usize {
+    ENTRY_OVERHEAD_BYTES + key.len() + value.map_or(0, |value| value.bytes.len())
 }
 
 /// Lists what changed from the first plain snapshot to the second. Values are compared, not revisions, because a
@@ -116,7 +173,7 @@ pub(super) fn diff_with_key_limit(
 ) -> Result<Diff, Error> {
     let mut comparison = Comparison { files, page, control, hasher: RandomState::new(), partitions: 1, max_keys };
     loop {
-        let mut diff = Diff::default();
+        let mut diff = Diff { after: page.after.clone(), ..Diff::default() };
         match (0..comparison.partitions).try_for_each(|partition| comparison.compare_partition(partition, &mut diff)) {
             Err(Error::Input(error)) if error.kind() == ErrorKind::QuotaExceeded => comparison.partitions *= 4,
             Ok(()) if page.with_values && !diff.keys.is_empty() => {
@@ -158,7 +215,7 @@ impl Comparison<'_> {
             }
             self.walk(file, partition, |fingerprint, entry, _| {
                 if let Some(change) = states.remove(&fingerprint).and_then(classify_change) {
-                    diff.add(&entry.key, change, self.page);
+                    diff.add(&entry.key, change, self.page.max_bytes);
                 }
                 Ok(())
             })?;
@@ -167,14 +224,9 @@ impl Comparison<'_> {
     }
 
     fn add_values(&self, diff: &mut Diff) -> Result<(), Error> {
-        for (file, values) in self.files.into_iter().zip(&mut diff.values) {
+        for (side, file) in self.files.into_iter().enumerate() {
             self.walk(file, 0, |_, entry, is_deletion| {
-                let key = names::truncate_key(&entry.key);
-                if diff.keys.contains_key(&*key) && !values.contains_key(&*key) {
-                    let bytes = entry.value[..entry.value.len().min(MAX_VALUE_BYTES)].to_vec();
-                    let value = TruncatedValue { size: entry.value.len() as u64, bytes };
-                    values.insert(key.into_owned(), (!is_deletion).then_some(value));
-                }
+                diff.add_value(side, entry, is_deletion, self.page.max_bytes);
                 Ok(())
             })?;
         }

@@ -202,8 +202,8 @@ fn diff_compares_newest_values_in_any_partitions_and_pages() {
         ("gone", Change::Removed),
         ("new", Change::Added),
     ];
-    for (max_keys, limit) in [(100, 100), (3, 1), (3, 4)] {
-        let (mut page, mut listed) = (DiffPage { limit, ..DiffPage::default() }, Vec::new());
+    for (max_keys, max_bytes, with_values) in [(100, 1000, false), (3, 0, false), (3, 202, false), (3, 500, true)] {
+        let (mut page, mut listed) = (DiffPage { max_bytes, with_values, ..DiffPage::default() }, Vec::new());
         loop {
             let found = diff::diff_with_key_limit([&first, &second], &page, &ScanControl::default(), max_keys).unwrap();
             assert_eq!(found.count(Change::Removed), 2);
@@ -218,10 +218,36 @@ fn diff_compares_newest_values_in_any_partitions_and_pages() {
 #[test]
 fn diff_returns_the_newest_values_of_its_keys() {
     let (first, second) = (puts([("a", "1"), ("b", "1")]), puts([("b", "2"), ("b", "3")]));
-    let page = DiffPage { limit: 10, with_values: true, ..DiffPage::default() };
+    let page = DiffPage { max_bytes: 1000, with_values: true, ..DiffPage::default() };
     let found = diff([&first, &second], &page, &ScanControl::default()).unwrap();
     let values: Vec<_> = found.values().map(|pair| pair.map(|value| value.map(|value| value.bytes[0]))).collect();
     assert_eq!(values, [[Some(b'1'), None], [Some(b'1'), Some(b'3')]]);
+}
+
+#[test]
+fn one_comparison_serves_all_pages_that_it_covers() {
+    let (first, second) = (puts([("same", "1")]), puts((0..100).map(|number| (format!("k{number:02}"), "v"))));
+    for (max_bytes, expected) in [(1 << 20, 1), (10_000, 3)] {
+        let compare = |after: &[u8]| {
+            let page = DiffPage { after: after.to_vec(), max_bytes, with_values: true, ..DiffPage::default() };
+            diff([&first, &second], &page, &ScanControl::default()).unwrap()
+        };
+        let (mut kept, mut comparisons) = (compare(b""), 1);
+        let (mut after, mut listed) = (Vec::new(), Vec::new());
+        loop {
+            if !kept.covers(&after) {
+                (kept, comparisons) = (compare(&after), comparisons + 1);
+            }
+            let page = kept.page(&after, 7);
+            assert_eq!((page.count(Change::Added), page.count(Change::Removed)), (100, 1));
+            assert!(page.values().all(|[before, now]| before.is_some() != now.is_some()));
+            listed.extend(page.keys().map(|(key, _)| key));
+            let Some(next) = page.next_page_cursor() else { break };
+            after = next.to_vec();
+        }
+        let keys: Vec<_> = (0..100).map(|number| format!("k{number:02}")).chain(["same".to_owned()]).collect();
+        assert_eq!((listed, comparisons), (keys, expected));
+    }
 }
 
 #[test]

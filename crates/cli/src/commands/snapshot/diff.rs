@@ -36,7 +36,7 @@ pub struct Diff {
     /// List at most this many keys, up to 5000. The totals still count all [default: list all]
     #[arg(long, value_name = "COUNT")]
     limit: Option<u64>,
-    /// Show both values of each key. Both snapshots are read again for every 100 keys
+    /// Show both values of each key
     #[arg(long)]
     values: bool,
     #[command(flatten)]
