@@ -187,6 +187,7 @@ async fn run_until_changed(paths: &Paths, mut stop: Pin<&mut impl Future<Output 
     let job = Arc::new(ArchiverRun { config, paths: paths.clone(), spool });
     let mut uploads = tokio::spawn(upload::run(Arc::clone(&job)));
     let mut shipper = Shipper::new(Arc::clone(&job), cursor);
+    let mut awaits_first_upload = !job.spool.has_stored();
     let is_stopped = loop {
         let began = Instant::now();
         let pause = shipper.step(false).await;
@@ -194,6 +195,11 @@ async fn run_until_changed(paths: &Paths, mut stop: Pin<&mut impl Future<Output 
             biased;
             () = &mut stop => break true,
             failed = &mut uploads => return failed?.map(|()| true),
+            // The archive counts as started only with this report.
+            () = job.spool.wait_until_stored(), if awaits_first_upload => {
+                awaits_first_upload = false;
+                job.spool.save_report(false);
+            }
             () = sleep_until(began + pause) => {}
         }
         if paths.read_config_file(CONFIG_FILE).is_ok_and(|now| now != sealed) {

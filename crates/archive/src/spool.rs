@@ -182,6 +182,17 @@ impl Spool {
         }
     }
 
+    /// Whether any part of the timeline is known to be in the storage.
+    pub fn has_stored(&self) -> bool {
+        self.state().report.shipped.stored.index > 0
+    }
+
+    pub async fn wait_until_stored(&self) {
+        while !self.has_stored() {
+            self.popped.notified().await;
+        }
+    }
+
     /// Records that the archive was complete at the mark's time, if the mark's entry is the last stored one.
     pub fn record_complete_at(&self, mark: Mark) {
         let mut state = self.state();

@@ -10,10 +10,11 @@ mod supervisor;
 mod test_size;
 mod versions;
 mod voters;
+mod wakes;
 mod watch;
 
 use std::{
-    collections::{BTreeMap, BTreeSet},
+    collections::BTreeMap,
     path::PathBuf,
     sync::{Arc, Mutex, MutexGuard, PoisonError},
     time::Duration,
@@ -27,16 +28,21 @@ use cetcd_archive::{
 };
 use cetcd_backup_storage::StoredBackups;
 use cetcd_core::{Instance, InstanceId, desired::default_archive::Disk, report::finding};
-use cetcd_driver::{Driver, NextRun, OnStop, Queue, Task};
+use cetcd_driver::{Driver, NextRun, Task};
 use cetcd_rules::backups::restorable::predates_loss;
 use cetcd_runtime::{WorkloadPrograms, Workloads};
 use cetcd_store::{Store, view::View};
 use jiff::Timestamp;
 use prometheus_client::registry::Registry;
+use tokio::sync::broadcast;
 use tokio_util::sync::CancellationToken;
 
-use self::{keeper::ArchiveMaintainer, supervisor::Supervisor, versions::NeededVersions, watch::LeftoverSpoolUploader};
 pub use self::{restore_tests::ArchiveTests, voters::watched_voters};
+use self::{
+    versions::NeededVersions,
+    wakes::{MAX_PENDING_WAKES, Wake},
+    watch::LeftoverSpoolUploader,
+};
 use crate::{Error, Result, World};
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -71,6 +77,7 @@ pub struct Archives {
     /// The newest reports. Only the leader has them.
     reports: Mutex<BTreeMap<InstanceId, Shipped>>,
     versions: Arc<NeededVersions>,
+    wakes: broadcast::Sender<Wake>,
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
@@ -86,7 +93,8 @@ impl Archives {
     /// Starts nothing yet.
     pub fn new(parts: Dependencies) -> Arc<Self> {
         let versions = Arc::new(NeededVersions::new(Arc::clone(&parts.world.external)));
-        Arc::new(Self { parts, records: Mutex::default(), reports: Mutex::default(), versions })
+        let wakes = broadcast::Sender::new(MAX_PENDING_WAKES);
+        Arc::new(Self { parts, records: Mutex::default(), reports: Mutex::default(), versions, wakes })
     }
 
     /// Adds the archives' metrics.
@@ -162,31 +170,6 @@ impl Archives {
         if let Ok(records) = record::all(self.parts.store.as_ref()).await {
             *lock(&self.records) = records.into_iter().collect();
         }
-    }
-
-    /// Runs two tasks for each archive until `end`, so that a slow base or merge never delays an archiver's restart.
-    pub async fn run_leader_tasks(self: Arc<Self>, end: CancellationToken) {
-        let (mut supervisors, mut keepers) = (Queue::default(), Queue::default());
-        let mut ticks = tokio::time::interval(POLL_INTERVAL);
-        loop {
-            tokio::select! {
-                () = end.cancelled() => break,
-                _ = supervisors.next() => continue,
-                _ = keepers.next() => continue,
-                _ = ticks.tick() => {}
-            }
-            let mut ids: BTreeSet<InstanceId> = lock(&self.records).keys().cloned().collect();
-            ids.extend(self.parts.view.instances_where(is_archived).iter().map(|instance| instance.id.clone()));
-            ids.extend(self.parts.view.kept_archive_ids());
-            for id in ids {
-                let (archives, own) = (Arc::clone(&self), id.clone());
-                supervisors.add(id.clone(), move |_| Supervisor::new(Arc::clone(&archives), own.clone()));
-                let archives = Arc::clone(&self);
-                keepers.add(id.clone(), move |_| ArchiveMaintainer::new(Arc::clone(&archives), id.clone()));
-            }
-        }
-        tokio::join!(supervisors.stop(OnStop::Cancel), keepers.stop(OnStop::Cancel));
-        lock(&self.reports).clear();
     }
 
     async fn read_record(&self, id: &InstanceId) -> Result<Option<ArchiveRecord>> {

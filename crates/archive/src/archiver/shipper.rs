@@ -51,6 +51,8 @@ pub(super) struct Shipper {
     marks: VecDeque<Mark>,
     /// The newest mark, and whether it was added to `marks`.
     newest: Option<(Mark, bool)>,
+    /// Whether the timeline has no segment yet. The first is not held back, because `cetcd create` waits for it.
+    is_first: bool,
     closed_at: Instant,
     /// The revision at the end of the last segment, or 0 if the next one does not continue it.
     closed_revision: i64,
@@ -63,6 +65,7 @@ impl Shipper {
             probe: Probe::new(&job.config),
             log: ClusterLogReader::new(&job.config, &job.paths.members),
             idle: IdleLog::new(),
+            is_first: job.spool.is_empty() && !job.spool.has_stored(),
             job,
             cursor,
             active: None,
@@ -95,7 +98,7 @@ impl Shipper {
         }
         // Without a leader no more writes follow, and a recovery waits for the last ones, so close the segment at once.
         let is_complete = self.active.as_ref().is_none_or(|look| !look.has_leader && !is_quiet);
-        let is_due = is_last || is_complete || self.closed_at.elapsed() + tick / 2 >= interval;
+        let is_due = is_last || self.is_first || is_complete || self.closed_at.elapsed() + tick / 2 >= interval;
         let result = if is_due { self.close_segment() } else { Ok(()) }.and(followed);
         let read = self.cursor.point.index;
         if let Some((mark, _)) = self.newest.filter(|(mark, _)| result.is_ok() && is_quiet && mark.index == read) {
@@ -264,6 +267,7 @@ impl Shipper {
             self.job.spool.push(segment, &self.cursor).map_err(|error| format!("cannot spool a segment: {error}"))?;
             (self.open, self.closed_at) = (None, Instant::now());
             self.closed_revision = self.cursor.point.revision;
+            self.is_first = false;
         }
         Ok(())
     }

@@ -19,6 +19,8 @@ use crate::{
 };
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
+/// The interval while archiving starts. It stays under the limit of 20 requests a second.
+const START_POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// How long a command waits for a failing archive to recover.
 const FAILURE_GRACE_PERIOD: Duration = Duration::from_secs(15);
 
@@ -157,7 +159,7 @@ pub fn await_archiving(client: &Client, id: &str, timeout: Duration) -> Result<(
     let mut failing_since = None;
     inform!(ui, "Waiting for a base snapshot and the first archived entries.");
 
-    poll_until(client, WaitLimit::new(timeout).with_interval(POLL_INTERVAL), |_| {
+    poll_until(client, WaitLimit::new(timeout).with_interval(START_POLL_INTERVAL), |_| {
         let earlier_failure = failing_since.take();
         let archive = client.call(&DescribeEtcdArchiveRequest { instance_id: id.into() })?;
         match archive.state.as_str() {

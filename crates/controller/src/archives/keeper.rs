@@ -16,7 +16,9 @@ use cetcd_driver::{NextRun, Task};
 use cetcd_store::{Txn, kept_archive, migrate, records};
 use tokio::time::Instant;
 
-use super::{Archives, Dependencies, POLL_INTERVAL, lock, spot_checks::SpotChecks, unavailable, watched_voters};
+use super::{
+    Archives, Dependencies, POLL_INTERVAL, lock, spot_checks::SpotChecks, unavailable, wakes::Wake, watched_voters,
+};
 use crate::{Error, Result, backups::source};
 
 /// How much running time accumulates in memory before it is added to the stored retention clock. Each save is a write
@@ -132,6 +134,7 @@ impl ArchiveMaintainer {
                 Step::StartTimeline { forked } => {
                     self.start_timeline(&seen, forked).await?;
                     self.memory.record_timeline_started(self.uptime());
+                    self.archives.wake(Wake::Supervisor(self.id.clone()));
                 }
                 Step::AddBranch => self.add_branch(&seen).await?,
                 Step::List => {
@@ -146,6 +149,9 @@ impl ArchiveMaintainer {
                         taken => taken?,
                     }
                     self.memory.record_base_step_finished();
+                    if seen.record.current.as_ref().is_some_and(|current| current.start.is_none()) {
+                        self.archives.wake(Wake::Supervisor(self.id.clone()));
+                    }
                 }
                 Step::Upkeep | Step::Delete => self.clean_up_or_delete(&seen).await?,
             }

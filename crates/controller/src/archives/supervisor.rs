@@ -20,7 +20,7 @@ use cetcd_store::migrate;
 use jiff::{SignedDuration, Timestamp};
 use tokio::time::Instant;
 
-use super::{Archives, POLL_INTERVAL, lock, unavailable, watch::WatcherSlot};
+use super::{Archives, POLL_INTERVAL, lock, unavailable, wakes::Wake, watch::WatcherSlot};
 use crate::{Result, backups::source};
 
 /// How often an archiver's access to storage is renewed. A grant expires with the temporary credentials that signed it.
@@ -32,6 +32,10 @@ const ACCESS_RENEWAL_INTERVAL_ON_ERROR: Duration = Duration::from_secs(15);
 const REPORT_SAVE_INTERVAL: Duration = Duration::from_secs(10);
 /// How long the start of an archiver waits for a listing.
 const LISTING_TIMEOUT: Duration = Duration::from_secs(10);
+/// The pause between two reads of a new archiver's report. It is a file, possibly in a pod, so no event announces it.
+const FIRST_REPORT_POLL_INTERVAL: Duration = Duration::from_millis(50);
+/// How long the first segment of a timeline is awaited at that pace.
+const FIRST_REPORT_POLL_PERIOD: Duration = Duration::from_secs(2);
 /// How long a release waits for the last uploads from pods. The members keep those writes.
 const MAX_RELEASE_DELAY: SignedDuration = SignedDuration::from_secs(10);
 
@@ -57,6 +61,8 @@ pub(super) struct Supervisor {
     unwanted_since: Option<Timestamp>,
     /// The timeline that a stopped archiver is to resume, and its end in storage.
     stored_end: Option<(String, Point)>,
+    /// The last timeline that had a base but no stored segment, and when that was first seen.
+    starting: Option<(String, Instant)>,
     watch: WatcherSlot,
 }
 
@@ -82,6 +88,7 @@ impl Supervisor {
             saved_flush: None,
             unwanted_since: None,
             stored_end: None,
+            starting: None,
             watch: WatcherSlot::default(),
         }
     }
@@ -135,7 +142,11 @@ impl Supervisor {
         // must reach.
         let is_awaited = status.is_dormant() && self.saved_end != Some(shipped.stored.index);
         let (end, flushed_at) = (shipped.stored.index, shipped.flushed_at);
+        let is_starting = current.start.is_some() && end == 0 && shipped.error.is_empty() && !is_unwanted;
         lock(&archives.reports).insert(self.id.clone(), shipped);
+        if stored.index == 0 && end > 0 {
+            archives.wake(Wake::Maintainer(self.id.clone()));
+        }
         if is_finished && !is_enabled {
             let sites = self.archiver_hosts(instance.as_deref(), &status);
             return self.remove_archivers(sites).await;
@@ -148,7 +159,14 @@ impl Supervisor {
             archives.update_record(&self.id, &|record| archives.add_reports(&self.id, record)).await?;
             (self.saved_end, self.saved_flush) = (Some(end), flushed_at);
         }
-        Ok(NextRun::After(POLL_INTERVAL))
+        Ok(NextRun::After(if is_starting { self.pause_while_starting(&current.timeline) } else { POLL_INTERVAL }))
+    }
+
+    /// The pause before the next step, while the first segment of `timeline` is awaited.
+    fn pause_while_starting(&mut self, timeline: &str) -> Duration {
+        self.starting.take_if(|(earlier, _)| earlier.as_str() != timeline);
+        let (_, since) = self.starting.get_or_insert_with(|| (timeline.to_owned(), Instant::now()));
+        if since.elapsed() < FIRST_REPORT_POLL_PERIOD { FIRST_REPORT_POLL_INTERVAL } else { POLL_INTERVAL }
     }
 
     /// Whether this report must be saved for the other replicas. After a loss, their restores wait for the first new
